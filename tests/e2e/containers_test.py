@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""containers_test.py BUILD namespaces|podman|churn: containers in a mesh that denies by default.
+"""containers_test.py BUILD namespaces|podman|docker|docker-containerd|churn
 
+Containers in a mesh that denies by default.
 The agent is unprivileged, and meshd-netns has only the capabilities of its unit.
 """
 
@@ -18,7 +19,7 @@ import sys
 import time
 from pathlib import Path
 
-from container_engine import Podman
+from container_engine import Docker, Podman, in_cgroup, make_cgroup
 from harness import PYTHON, Daemon, Steps, as_user, expect, run, wait_until
 from hosts import Network
 from manager import Adopted, Manager, become_subreaper
@@ -41,6 +42,10 @@ open(sys.argv[1], "w").close()
 signal.pause()
 """
 
+OUTSIDE_NAME, OUTSIDE_ADDRESS = "api.example.test", "192.0.2.7"
+DNSMASQ = ["dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--no-resolv",
+           "--no-hosts", "--bind-interfaces", "--cache-size=0", "--log-facility=-"]
+
 
 def eventually(what, probe):
     return wait_until(what, probe, 60, 0.1)
@@ -50,6 +55,15 @@ def fetch(inside, address):
     done = subprocess.run([*inside, "busybox", "wget", "-Y", "off", "-qO-", f"http://{address}/"],
                           stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False)
     return done.stdout == "hello\n"
+
+
+def lookup(inside, name, *server):
+    command = [*inside, "busybox", "nslookup", "-type=a", f"{name}.", *server]
+    return run(command, timeout=60, check=False)[1]
+
+
+def resolves(inside, *server):
+    return OUTSIDE_ADDRESS in lookup(inside, OUTSIDE_NAME, *server)
 
 
 def descriptors(daemon):
@@ -95,14 +109,52 @@ class Base:
     def httpd(self, address):
         return ["busybox", "httpd", "-f", "-p", address, "-h", self.site]
 
-    def spawn(self, command, **how):
-        program = Daemon(command, self.agent.host.path("applications.log"), **how)
+    def spawn(self, command, log="applications", **how):
+        program = Daemon(command, self.agent.host.path(f"{log}.log"), **how)
         self.cleanup.callback(program.stop, signal.SIGKILL)
         return program
 
+    def helper_command(self):
+        return [*as_unit("meshd-netns"), self.agent.programs.netns, "serve", *self.agent.place,
+                "--user", "nobody"]
+
     def start_helper(self):
-        command = [self.agent.programs.netns, "serve", *self.agent.place, "--user", "nobody"]
-        self.helper = self.agent.host.start([*as_unit("meshd-netns"), *command], "netns")
+        self.helper = self.agent.host.start(self.helper_command(), "netns")
+
+    def start_name_servers(self):
+        """The site's name server, and a local stub that also uses the agent, like systemd-resolved."""
+        site = self.server.host.address
+        self.server.host.start([*DNSMASQ, f"--listen-address={site}", "--local=/#/",
+                                f"--host-record={OUTSIDE_NAME},{OUTSIDE_ADDRESS}"], "site-dns")
+        cgroup = make_cgroup(f"{self.agent.host.namespace}-stub")
+        self.cleanup.callback(eventually, "the stub's cgroup is removed",
+                              lambda: run(["rmdir", cgroup], check=False)[0] == 0)
+        self.as_stub = [*in_cgroup(cgroup), "nsenter", f"--net=/run/netns/{self.agent.host.namespace}"]
+        self.spawn([*self.as_stub, *DNSMASQ, "--listen-address=127.0.0.53", "--strict-order",
+                    "--server=/mesh/127.128.0.53", f"--server={site}", "--server=127.128.0.53"])
+        eventually("the stub resolves", lambda: resolves(self.local, "127.0.0.53"))
+
+    @contextlib.contextmanager
+    def host_resolver(self, address):
+        self.agent.host.set_resolver(address)
+        yield
+        self.agent.host.set_resolver("127.128.0.53")
+
+    def outside_names(self):
+        """The host's resolv.conf does not list the agent."""
+        mesh = "127.128.0.53"
+        for server in (self.server.host.address, "127.0.0.53"):
+            eventually("it has no name server to forward to", lambda: not resolves(self.web, mesh))
+            with self.host_resolver(server):
+                eventually(f"it resolves through {server}", lambda: resolves(self.web, mesh))
+                expect("NXDOMAIN" in lookup(self.web, "none.example.test", mesh), "no NXDOMAIN")
+                # This is where a container on the host's network sends its queries.
+                for transport in ("+notcp", "+tcp"):
+                    dig = ["dig", f"@{mesh}", transport, OUTSIDE_NAME]
+                    expect(OUTSIDE_ADDRESS in run([*self.local, *dig])[1], f"no response with {transport}")
+                    if server == "127.0.0.53":
+                        expect("REFUSED" in run([*self.as_stub, *dig])[1], "the stub's query was forwarded")
+                expect("REFUSED" in lookup(self.local, OUTSIDE_NAME, "127.0.0.1:8600"), "port 8600 forwards")
 
     def configure(self, **config):
         self.agent.add_service_file("containers", json.dumps(config))
@@ -189,14 +241,18 @@ class Base:
 
     def traffic_steps(self):
         return [self.separate_identities, self.open_streams, self.agent_restart, self.graceful_replacement,
-                self.helper_crash]
+                self.helper_crash, self.start_name_servers, self.outside_names]
 
 
 class Namespaces(Base):
     def steps(self):
         return [self.declare, self.attach, *self.traffic_steps(), self.loopback_burst, self.dns_over_tcp,
                 self.identity_stays_inside, self.agent_cannot_use_upstreams, self.invalid_declarations,
-                self.unattached_container, self.reload_rate, self.queue_shutdown, self.removal]
+                self.unattached_container, self.reload_rate, self.queue_shutdown, self.removal,
+                self.boot_before_engine]
+
+    def helper_command(self):
+        return [*super().helper_command(), "--state-dir", self.agent.host.path("netns")]
 
     def path(self, name):
         return f"/run/netns/{self.agent.host.namespace}-{name}"
@@ -328,15 +384,35 @@ class Namespaces(Base):
         eventually("its listeners are closed", lambda: "127." not in run([*self.web, "ss", "-Hlntu"])[1])
         eventually("the helper holds nothing", lambda: descriptors(self.helper) <= self.idle_descriptors)
 
+    def boot_before_engine(self):
+        """systemd holds Docker's socket, and starts Docker only after the agent is ready."""
+        engine = self.cleanup.enter_context(socket.socket(socket.AF_UNIX))
+        engine.bind(self.agent.host.path("engine.sock"))
+        engine.listen()
+        self.agent.daemon.stop(signal.SIGTERM, 30)
+        self.helper.stop(signal.SIGTERM)
+        helper_socket = Path(self.agent.host.path("run", "netns.sock"))
+        helper_socket.unlink()
+        config = {"container_engines": [engine.getsockname()], "services": self.services[:1]}
+        self.agent.add_service_file("containers", json.dumps(config))
+        self.start_helper()
+        eventually("the helper listens", helper_socket.exists)
+        logged = len(self.agent.daemon.log_text())
+        self.agent.start_daemon("agent")
+        expect("meshd-netns is unavailable" not in self.agent.daemon.log_text()[logged:], "the agent gave up")
+        expect("web" in self.agent.http.json("/v1/agent/services"), "web waits for the engine")
+
 
 class Labelled(Base):
-    def steps(self):
-        return [self.start_engine, self.start_containers, *self.traffic_steps(), self.loopback_only,
-                self.host_network, self.invalid_labels, self.container_restart, self.engine_outage,
-                self.helper_stopped]
+    def engine_steps(self):
+        return [self.first_call, self.engine_health, self.sibling_names, self.internal_network,
+                self.unlabelled_call, self.loopback_only, self.invalid_labels, self.container_restart]
+
+    def start_helper(self):
+        self.helper = self.spawn([*self.engine.enter, *self.helper_command()], log="netns")
 
     def start_engine(self):
-        self.engine = Podman(self.agent.host)
+        self.engine = self.make_engine()
         self.cleanup.callback(self.engine.close)
         self.engine.serve()
         self.start_helper()
@@ -353,20 +429,90 @@ class Labelled(Base):
         web, = eventually("web is healthy", lambda: self.instances("web", passing=1))
         expect((web["Address"], web["Tags"]) == (self.engine.address("web"), ["v1", "blue"]), web)
 
+    def first_call(self):
+        """Each container has a new identity, and makes one attempt as soon as it starts."""
+        self.engine("network", "create", "app")
+        calls = [("db.mesh", []), ("db.mesh", ["--network=app"]), ("127.0.0.1:5432", []),
+                 (self.server.dig("db.mesh")[0], [])]
+        for number, (address, options) in enumerate(calls):
+            self.server.ctl("intentions", "allow", f"job{number}", "db")
+            body = self.engine.run({"service": f"job{number}", "upstreams": "db:5432"},
+                                   f"wget -Y off -qO- http://{address}/",
+                                   ["--rm", "--dns=127.128.0.53", *options])
+            expect(body == "hello", f"{address} returned {body!r}")
+
+    def engine_health(self):
+        def becomes(status, output):
+            def reached():
+                self.engine.check_health("sick")
+                checks = self.server.http.json("/v1/health/checks/job-sick")
+                return any(each["Status"] == status and output in each["Output"] for each in checks)
+            eventually(f"the check is {status}", reached)
+            if status == "passing":
+                eventually("it is passing", lambda: self.instances("job-sick", passing=1))
+            else:
+                expect(not self.instances("job-sick", passing=1), f"it is passing although {output}")
+
+        self.engine.start("sick", {"service": "job-sick", "port": 80, "check.interval": "1s"},
+                          "httpd -f -p 80",
+                          ["--dns=127.128.0.53", "--health-cmd=test -e /dev/shm/well", "--health-retries=1",
+                           f"--health-interval={self.health_interval}"])
+        becomes("critical", "unhealthy")
+        self.engine("exec", "sick", "busybox", "touch", "/dev/shm/well")
+        becomes("passing", "healthy")
+        self.engine("pause", "sick")
+        becomes("critical", "paused")
+        self.engine("unpause", "sick")
+        becomes("passing", "healthy")
+        ids = sorted(each["CheckID"] for each in self.server.http.json("/v1/health/checks/job-sick"))
+        instance = self.instances("job-sick")[0]["ID"]
+        expect(ids == [f"container:{instance}", f"service:{instance}"], ids)
+        self.engine("rm", "--force", "sick")
+
+    def sibling_names(self):
+        self.engine("network", "create", "back")
+        for name, network in (("cache", "app"), ("queue", "back")):
+            self.engine.start(name, {}, "httpd -f -p 80", [f"--network={network}"])
+        self.engine.start("member", {"service": "job0"}, options=["--network=app", "--dns=127.128.0.53"])
+        self.engine("network", "connect", "back", "member")
+        member = self.engine.inside("member")
+        for name in ("cache", "queue", "db.mesh"):
+            eventually(f"it calls {name}", lambda: fetch(member, name))
+        with self.host_resolver("127.0.0.53"):
+            eventually("it resolves other names", lambda: resolves(member))
+        self.engine("rm", "--force", "member", "queue")
+
+    def internal_network(self):
+        self.engine.start("sealed", {"service": "job0"}, options=self.sealed_options())
+        sealed = self.engine.inside("sealed")
+        with self.host_resolver("127.0.0.53"):
+            eventually("web resolves other names", lambda: resolves(self.web))
+            eventually("mesh names resolve", lambda: "Name:" in lookup(sealed, "db.mesh", "127.128.0.53"))
+            expect("REFUSED" in lookup(sealed, OUTSIDE_NAME, "127.128.0.53"), "DNS leads out of the network")
+        self.engine("rm", "--force", "sealed")
+
+    def sealed_options(self):
+        return ["--network=none"]
+
+    def unlabelled_call(self):
+        """The engine's resolver asks the host, so mesh names resolve to the container's own loopback."""
+        cache = self.engine.inside("cache")
+        expect(self.server.dig("db.mesh")[0] in lookup(cache, "db.mesh"), "db.mesh does not resolve")
+        expect(fetch(cache, "127.0.0.1"), "it cannot call itself")
+        expect(not fetch(cache, "db.mesh"), "it got its own response from db.mesh")
+        self.engine.start("exempt", {"guard": "false"}, "httpd -f -p 80", ["--network=app"])
+        self.engine("restart", "cache")
+        eventually("it serves again", lambda: fetch(cache, "127.0.0.1"))
+        eventually("it is guarded again", lambda: not fetch(cache, "db.mesh"))
+        expect(fetch(self.engine.inside("exempt"), "db.mesh"), "mesh.guard=false has no effect")
+        self.engine("rm", "--force", "exempt")
+
     def loopback_only(self):
         self.engine.start("job", {"service": "job", "port": 80, "loopback": "true", "check": "/"},
-                          "httpd -f -p 127.0.0.1:80", options=[])
+                          "httpd -f -p 127.0.0.1:80", options=["--dns=127.0.0.1"])
         eventually("another host calls it", lambda: fetch(self.remote, "job.mesh"))
         expect(not fetch(self.web, self.engine.address("job")), "it is reachable on the bridge")
         self.reports("explain job db", "warning", "resolves mesh names only if")
-
-    def host_network(self):
-        self.engine.start("host", {"service": "job-host", "port": 81}, "httpd -f -p 81",
-                          options=["--network=host", "--dns=127.128.0.53"])
-        self.server.ctl("intentions", "allow", "job-host", "db")
-        eventually("it calls db", lambda: fetch(self.engine.inside("host"), "db.mesh"))
-        eventually("another host calls it", lambda: fetch(self.remote, "job-host.mesh:81"))
-        expect(not fetch(self.local, "db.mesh"), "the host has the container's identity")
 
     def invalid_labels(self):
         self.engine.import_image("localhost/labelled", "mesh.service=web")
@@ -391,6 +537,39 @@ class Labelled(Base):
         self.verdicts()
         eventually("another host calls web", lambda: fetch(self.remote, "web.mesh:8080"))
 
+    def helper_stopped(self):
+        expect(self.helper.stop(signal.SIGTERM) == 0, self.helper.log_tail())
+        eventually("containers are deregistered", lambda: not self.instances("web"))
+        expect(not fetch(self.web, "db.mesh:8080"), "web got its own response from db.mesh")
+        expect(not fetch(self.engine.inside("cache"), "db.mesh"), "cache got its own response from db.mesh")
+        with self.host_resolver("127.0.0.53"):
+            eventually("other names still resolve", lambda: resolves(self.web))
+        self.start_helper()
+        self.verdicts()
+
+    def unknown_engine(self):
+        self.configure()
+        self.reports("doctor", "warning", "reaches its own loopback")
+
+
+class OnPodman(Labelled):
+    health_interval = "disable"
+
+    def steps(self):
+        return [self.start_engine, self.start_containers, *self.traffic_steps(), *self.engine_steps(),
+                self.host_network, self.engine_outage, self.helper_stopped, self.unknown_engine]
+
+    def make_engine(self):
+        return Podman(self.agent.host)
+
+    def host_network(self):
+        self.engine.start("host", {"service": "job-host", "port": 81}, "httpd -f -p 81",
+                          options=["--network=host", "--dns=127.128.0.53"])
+        self.server.ctl("intentions", "allow", "job-host", "db")
+        eventually("it calls db", lambda: fetch(self.engine.inside("host"), "db.mesh"))
+        eventually("another host calls it", lambda: fetch(self.remote, "job-host.mesh:81"))
+        expect(not fetch(self.local, "db.mesh"), "the host has the container's identity")
+
     def engine_outage(self):
         self.engine.service.stop(signal.SIGKILL)
         self.reports("doctor", "error", "cannot list containers")
@@ -403,14 +582,76 @@ class Labelled(Base):
         self.engine.serve()
         eventually("it is registered again", lambda: fetch(self.remote, "job.mesh"))
 
-    def helper_stopped(self):
-        expect(self.helper.stop(signal.SIGTERM) == 0, self.helper.log_tail())
-        eventually("containers are deregistered", lambda: not self.instances("web"))
+
+class OnDocker(Labelled):
+    health_interval = "1s"
+
+    def steps(self):
+        return [self.start_engine, self.start_containers, *self.traffic_steps(), *self.engine_steps(),
+                self.helper_stopped, self.unknown_engine]
+
+    def make_engine(self):
+        return Docker(self.agent.host, "bookworm")
+
+
+class OnContainerdStore(OnDocker):
+    def steps(self):
+        return [self.start_engine, self.start_containers, self.start_name_servers, self.first_call,
+                self.engine_health, self.sibling_names, self.internal_network, self.unlabelled_call,
+                self.rebuilt_image, self.unseen_image]
+
+    def make_engine(self):
+        return Docker(self.agent.host, "testing")
+
+    def sealed_options(self):
+        self.engine("network", "create", "--internal", "sealed")
+        return ["--network=sealed", "--dns=127.128.0.53"]
+
+    def rebuild(self, name):
+        image = self.engine("inspect", "--format={{.Image}}", name)
+        self.engine.build(name, "LABEL version=2")
+        expect(run([*self.engine.command, "image", "inspect", image], check=False)[0], "the image remains")
+
+    def rebuilt_image(self):
+        for name, label in (("own", "version=1"), ("inherited", "mesh.service=job0")):
+            self.engine.build(name, f"LABEL {label}")
+            self.engine.start(name, {"service": "job0"} if name == "own" else {}, image=name)
+        eventually("it calls db", lambda: fetch(self.engine.inside("own"), "db.mesh"))
+        self.reports("doctor", "error", "its image sets mesh.service")
+        self.rebuild("own")
+        self.rebuild("inherited")
+        self.helper.stop(signal.SIGKILL)
+        self.admit("inherited")  # cannot overrule an image that was seen
+        self.engine("restart", "own", "inherited")
         self.start_helper()
-        self.verdicts()
+        eventually("it calls db again", lambda: fetch(self.engine.inside("own"), "db.mesh"))
+        self.reports("doctor", "error", "its image sets mesh.service")
+        self.engine("restart", "own")
+        eventually("it calls db after a restart", lambda: fetch(self.engine.inside("own"), "db.mesh"))
+        expect(not fetch(self.engine.inside("inherited"), self.server.dig("db.mesh")[0]), "the image chose")
+
+    def admit(self, name):
+        run([*self.engine.enter, self.agent.programs.netns, "admit", self.container_id(name)])
+
+    def container_id(self, name):
+        return self.engine("inspect", "--format={{.Id}}", name)
+
+    def unseen_image(self):
+        self.helper.stop(signal.SIGKILL)
+        self.engine.build("unseen", "LABEL version=0")
+        self.engine.start("unseen", {"service": "job0"}, image="unseen")
+        self.rebuild("unseen")
+        self.start_helper()
+        container = self.container_id("unseen")
+        self.reports("doctor", "error", f"run 'meshd-netns admit {container}'")
+        self.admit("unseen")
+        eventually("it calls db", lambda: fetch(self.engine.inside("unseen"), "db.mesh"))
+        self.engine("rm", "--force", "unseen")
+        eventually("its record is removed",
+                   lambda: container not in run([*self.engine.enter, "find", "/var/lib/meshd-netns"])[1])
 
 
-class Churn(Labelled):
+class Churn(OnPodman):
     def steps(self):
         return [self.start_engine, self.starts_and_stops]
 
@@ -451,11 +692,12 @@ def main():
     become_subreaper()
     steps = Steps()
     with Network("ctr", 2) as network, contextlib.ExitStack() as cleanup:
-        test = {"namespaces": Namespaces, "podman": Labelled, "churn": Churn}[sys.argv[2]](network, cleanup)
+        test = {"namespaces": Namespaces, "podman": OnPodman, "docker": OnDocker,
+                "docker-containerd": OnContainerdStore, "churn": Churn}[sys.argv[2]](network, cleanup)
 
         def stop():
-            cleanup.close()
             expect(test.helper.stop(signal.SIGTERM) == 0, test.helper.log_tail())
+            cleanup.close()
             return end([test.server, test.agent])
 
         for step in (test.start_mesh, *test.steps(), stop):
