@@ -33,7 +33,7 @@ MonoTime next_run_at(MonoTime started, Duration interval) {
 
 Duration run_time_of(const model::CheckDefinition& definition) {
   const Duration wanted = definition.timeout != Duration{} ? definition.timeout : definition.args.empty() ? model::kCheckTimeoutDefault : model::kScriptTimeoutDefault;
-  return std::min({wanted, interval_of(definition), kCheckRunTimeMax});
+  return std::min(wanted, kCheckRunTimeMax);
 }
 
 }  // namespace
@@ -131,7 +131,9 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
   const auto status = status_.on_result(now, result.status, [this] { return !runner_.options_.may_hold || runner_.options_.may_hold(definition_); });
   if (status_.held() && !was_held) ++runner_.counts_.holds_total;
   watch_expiry();
-  const std::string note = status_.held() ? fmt::format("flapping: held critical until it has not failed for {}. ", format_duration(status_.hold())) : "";
+  std::string note = status_.held() ? fmt::format("flapping: held critical until it has not failed for {}. ", format_duration(status_.hold())) : "";
+  if (definition_.timeout > kCheckRunTimeMax && now - started_ >= kCheckRunTimeMax)
+    note += fmt::format("the timeout {} was reduced to the limit of {}. ", format_duration(definition_.timeout), format_duration(kCheckRunTimeMax));
   if (status) runner_.options_.on_result(definition_.check_id, *status, note + result.output);
 }
 

@@ -1,7 +1,7 @@
 // Runs the health checks of this node and reports what they find.
 //
 // A check runs first after a random share of its interval (so that the checks of a host do not all run at
-// once), then an interval after each start; it never runs twice at a time, as a run takes at most the interval. A TTL check
+// once), then an interval after each start. Runs never overlap: one that outlasts the interval delays the next. A TTL check
 // becomes critical when nobody reports in time. A check of a service that has been critical for deregister_after is
 // told to on_expired.
 //

@@ -48,7 +48,7 @@ struct Flap {
   F(13, std::string, tcp, "TCP", "host:port; passing if it connects", kOmitEmpty)                            \
   F(14, Duration, ttl, "TTL", "critical unless the service reports within this time", kOmitEmpty)            \
   F(15, Duration, interval, "Interval", "between two runs; default 10s", kOmitEmpty)                         \
-  F(16, Duration, timeout, "Timeout", "of one run; default 10s, at most the interval", kOmitEmpty)           \
+  F(16, Duration, timeout, "Timeout", "of one run; default 10s, 30s for scripts", kOmitEmpty)                \
   F(17, std::uint32_t, success_before_passing, "SuccessBeforePassing", "in a row; default 1", kOmitEmpty)    \
   F(18, std::uint32_t, failures_before_warning, "FailuresBeforeWarning", "in a row; default as critical", kOmitEmpty) \
   F(19, std::uint32_t, failures_before_critical, "FailuresBeforeCritical", "in a row; default 1", kOmitEmpty) \

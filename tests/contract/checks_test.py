@@ -3,6 +3,7 @@
 
 import os
 import socketserver
+import time
 
 import targets
 from cases import Case, Suite, get, put, soon, story, wait_until, write
@@ -16,6 +17,17 @@ shift 3; exec "$@"
 SYSTEMCTL = """#!/bin/sh
 [ "$*" = "is-active -- up.service" ] && echo active || { echo inactive; exit 3; }
 """
+
+
+class Slow(targets.Web):
+    """Takes 2 s, and reports how many requests for the path arrived meanwhile."""
+
+    def do_GET(self):
+        before = self.asked[self.path] = self.asked.get(self.path, 0) + 1
+        time.sleep(2)
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(f"overlaps: {self.asked[self.path] - before}".encode())
 
 
 def shell(script):
@@ -33,6 +45,8 @@ KINDS = [
                                            "Header": {"X-Probe": ["yes"], "Host": ["web.example"]}}, "passing", "POST web.example yes ping"),
     ("http with a user", {"HTTP": "http://ann:secret@@web/200"}, "passing", "(?s)^(?!.*secret).*200 OK"),
     ("http that is silent", {"HTTP": "http://@web/silent", "Timeout": "100ms"}, "critical", "(?i)time|no answer"),
+    ("http that outlasts its interval", {"HTTP": "http://@slow/written", "Timeout": "5s"}, "passing", "overlaps: 0"),
+    ("the same with the default timeout", {"HTTP": "http://@slow/default"}, "passing", "overlaps: 0"),
     ("http that is refused", {"HTTP": "http://@closed/"}, "critical", "(?i)refused"),
     ("https", {"HTTP": "https://@secure/200", "TLSSkipVerify": True}, "passing", "200 OK"),
     ("https of an unknown root", {"HTTP": "https://@secure/200", "TLSServerName": "localhost"}, "critical", "(?i)certificate"),
@@ -60,6 +74,7 @@ KINDS = [
     ("a script that is not there", {"Args": ["/no/such/program"]}, "critical", "no/such/program"),
     ("a script that says much", shell("yes | head -c 1000000"), "passing", r"^[y\n]{2000,4096}$"),
     ("a script that says no text", shell(r"printf 'a\377\001b'"), "passing", "(?s)^a.*b$"),
+    ("a script that outlasts its interval", shell("sleep 2; echo done"), "passing", "done"),
     ("a script that hangs", {**shell("sleep 600 & echo child $!; wait"), "Timeout": "500ms"}, "critical", "(?i)time|within"),
     ("docker", {"DockerContainerID": "box", "Shell": "/bin/sh", **shell("echo inside")}, "passing", "inside"),
     ("docker that warns", {"DockerContainerID": "box", **shell("echo low; exit 1")}, "warning", "low"),
@@ -183,7 +198,8 @@ with Suite() as suite:
     pair = targets.certificate(suite, "target", targets.certificate(suite, "root"))
     suite.kept.update(web=targets.serve(targets.Web), secure=targets.serve(targets.Web, pair), h2c=targets.serve(targets.Http2),
                       h2=targets.serve(targets.Http2, pair), echo=targets.serve_udp(targets.UdpEcho),
-                      sink=targets.serve_udp(socketserver.BaseRequestHandler), closed=targets.refusing(suite))
+                      sink=targets.serve_udp(socketserver.BaseRequestHandler), closed=targets.refusing(suite),
+                      slow=targets.serve(Slow))
     for program, script in (("docker", DOCKER), ("systemctl", SYSTEMCTL)):
         write(suite.path("bin", program), script, 0o755)
     environment = {**os.environ, "PATH": f"{suite.path('bin')}:{os.environ['PATH']}"}

@@ -144,10 +144,10 @@ TEST_CASE("a status changes when its row of results is long enough") {
   EXPECT_GE(f.runner.counts().failures_total, 2u);
 }
 
-TEST_CASE("one check never runs twice at a time, and a run ends with its interval at the latest") {
+TEST_CASE("one check never runs twice at a time, although its runs outlast the interval") {
   Fixture f;
   Silent silent(f.loop);
-  auto definition = silent_check("slow", silent, hours(1));
+  auto definition = silent_check("slow", silent, milliseconds(30));
   definition.interval = milliseconds(5);
   f.put(definition);
   std::size_t active_max = 0;
@@ -164,7 +164,7 @@ TEST_CASE("runs above the limit wait their turn, and a check that is gone leaves
   Fixture f(2);
   Silent silent(f.loop);
   for (int n = 0; n < 5; ++n) {
-    auto definition = silent_check(fmt::format("check-{}", n), silent, {});
+    auto definition = silent_check(fmt::format("check-{}", n), silent, milliseconds(40));
     definition.interval = milliseconds(40);
     f.put(definition);
   }
