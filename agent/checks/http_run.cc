@@ -50,6 +50,7 @@ void HttpRun::visit(Result<net::HttpUrl> url) {
   if (url.ok()) url_ = *url;
   if (redirects_ == 0) own_ = url_;
   output_.clear();
+  head_.reset();
   dial_ = std::make_unique<net::Dial>(loop_, dial_target(url.ok() ? Result<net::HostPort>(net::HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr, {}, client_certificate_ && at_own_host()}),
                                  [this](Result<std::unique_ptr<net::ByteStream>> connected) { send(std::move(connected)); });
 }
@@ -59,6 +60,7 @@ void HttpRun::send(Result<std::unique_ptr<net::ByteStream>> connected) {
   net::HttpCallOptions options{.to = (*connected)->remote(), .host = host(), .deadline = deadline_, .keep_alive = false};
   options.connected = std::move(*connected);
   options.lenient = true;
+  options.on_head = [this](const net::HttpResponse& head) { head_ = head; };
   options.on_body = [this](ByteView piece) { keep(piece); };
   call_ = client_.send(request(), std::move(options),
                        [this](Result<net::HttpResponse> response) { answered(std::move(response)); });
@@ -92,12 +94,14 @@ void HttpRun::keep(ByteView piece) {
 
 void HttpRun::answered(Result<net::HttpResponse> response) {
   call_.reset();  // it has fired; a run that is done holds nothing of the client
-  if (!response.ok()) return fail(response.error());
-  const auto location = response->headers.get("Location");
-  if (net::is_redirect(response->status) && location && !definition_.disable_redirects)
-    return redirected(response->status, *location);
-  finish(status_of(response->status),
-         fmt::format("{} {} Output: {}", response->status, net::reason_phrase(response->status), output_));
+  if (!response.ok() && !head_) return fail(response.error());
+  const net::HttpResponse head = std::move(response.ok() ? *response : *head_);
+  const auto location = head.headers.get("Location");
+  if (net::is_redirect(head.status) && location && !definition_.disable_redirects)
+    return redirected(head.status, *location);
+  const std::string broken = response.ok() ? "" : fmt::format(" (broken body: {})", response.error().message);
+  finish(status_of(head.status),
+         fmt::format("{} {}{} Output: {}", head.status, net::reason_phrase(head.status), broken, output_));
 }
 
 void HttpRun::redirected(int status, std::string_view location) {

@@ -1,5 +1,6 @@
 // A HTTP check: one request, redirects followed unless the definition says otherwise. The status of the last answer
-// decides: 2xx passing, 429 warning, anything else critical, as is no answer by the deadline.
+// decides: 2xx passing, 429 warning, anything else critical, as is no answer by the deadline. A body that is
+// malformed, truncated or late does not change the result, but the output reports it.
 //
 // Redirects (RFC 9110 section 15.4): 301, 302 and 303 go on with GET (HEAD stays HEAD) and no body, 307 and 308 repeat
 // the request. The definition's headers and the client certificate go to the host and port of its own URL only: a redirect cannot collect them.
@@ -50,6 +51,7 @@ class HttpRun final : public CheckRun {
   std::string output_;  // the start of the answer's body
   net::HttpUrl own_;    // the definition's URL
   net::HttpUrl url_;    // the one in hand
+  std::optional<net::HttpResponse> head_;  // of the current response, once it has arrived
   int redirects_ = 0;
   std::unique_ptr<net::Dial> dial_;
   std::unique_ptr<net::Http1Call> call_;

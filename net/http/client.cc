@@ -72,6 +72,11 @@ void Http1Call::on_connection() {
   stream_->end({});
 }
 
+void Http1Call::on_answer(HttpResponse head, bool) {
+  response_ = std::move(head);
+  if (options_->on_head && response_.status >= 200) options_->on_head(response_);
+}
+
 void Http1Call::on_data(ByteView data) {
   stream_->consume(data.size());
   if (const auto options = options_; options->on_body) return options->on_body(data);

@@ -27,6 +27,8 @@ struct HttpCallOptions {
   UniqueFunction<void(ByteView)> on_body{};
   std::unique_ptr<ByteStream> connected{};  // to `to`, such as by TLS: used instead of one of its own. REQUIRES no keep_alive
   bool lenient = false;                     // accept bare LF and folded headers on `connected`
+  // If set, it receives the final response's status and headers before the body. It must not destroy the call.
+  UniqueFunction<void(const HttpResponse&)> on_head{};
 };
 
 class Http1Client;
@@ -43,7 +45,7 @@ class Http1Call final : HttpStreamObserver, HttpClientObserver {
  private:
   void send_request();
   void on_connection() override;
-  void on_answer(HttpResponse head, bool) override { response_ = std::move(head); }
+  void on_answer(HttpResponse head, bool) override;
   void on_data(ByteView data) override;
   void on_end(HttpHeaders) override { finish(std::move(response_)); }
   void on_reset(HttpReset reset) override;

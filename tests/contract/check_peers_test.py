@@ -4,6 +4,7 @@
 import json
 import os
 import shutil
+import socket
 import socketserver
 from pathlib import Path
 
@@ -19,6 +20,30 @@ case "$3 $4" in
 esac
 shift 3; exec setsid --fork --wait "$@"
 """
+
+
+# The rest of a 200 response, and words of the check's output.
+UNTIDY = {
+    "a short body": ("Content-Length: 40\r\n\r\nsynced", "closed the connection"),
+    "a long body": ("Content-Length: 2\r\n\r\nsynced", "Output: sy"),
+    "a malformed chunk": ("Transfer-Encoding: chunked\r\n\r\nsynced\r\n", "broken body"),
+    "no last chunk": ("Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n", "broken body"),
+}
+
+
+class NeverReads(socketserver.BaseRequestHandler):
+    """Closing with an unread request resets the connection."""
+
+    def handle(self):
+        self.request.recv(1, socket.MSG_PEEK)
+        self.request.sendall(b"HTTP/1.1 200 OK\r\n\r\nfine")
+        self.request.close()
+
+
+class Stalls(socketserver.StreamRequestHandler):
+    def handle(self):
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 40\r\n\r\nfine")
+        self.rfile.read()
 
 
 def responding(response):
@@ -77,10 +102,27 @@ with Suite() as suite:
         (check("bare LF", http=responding("HTTP/1.1 200 OK\nContent-Length: 4\n\nfine\n")),
          "passing", "fine"),
         (check("folded", http=responding("HTTP/1.1 200 OK\r\nX: a\r\n b\r\n\r\nfine")), "passing", "fine"),
+        *[(check(name, http=responding("HTTP/1.1 200 OK\r\n" + rest)), "passing", words)
+          for name, (rest, words) in UNTIDY.items()],
+        (check("a reset", http="http://" + targets.serve(NeverReads)), "passing", "Output: fine"),
+        (check("a reset during an upload", http="http://" + targets.serve(NeverReads), method="POST",
+               body="x" * 4000), "passing", "Output: fine"),
+        (check("a late body", http="http://" + targets.serve(Stalls), timeout="2s"),
+         "passing", "broken body"),
+        (check("an untidy 503", http=responding("HTTP/1.1 503 No\r\nContent-Length: 9\r\n\r\n"),
+               status="passing"), "critical", "503"),
+        (check("an untidy redirect", status="passing", http=responding(
+            f"HTTP/1.1 302 Found\r\nLocation: {private[:-3]}429\r\nContent-Length: 9\r\n\r\n")),
+         "warning", "429"),
+        (check("truncated headers", http=responding("HTTP/1.1 200 OK\r\nServer: x"), status="passing"),
+         "critical", "closed the connection"),
+        (check("only a 100", http=responding("HTTP/1.1 100 Continue\r\n\r\n"), status="passing"),
+         "critical", "closed the connection"),
         (check("Docker warning", docker_container_id="box", args=warns), "warning", "Error rate 2%"),
         (check("no shell", docker_container_id="bare", args=warns), "warning", "Error rate 2%"),
         (check("Docker fails", docker_container_id="gone", args=warns), "critical", "deadline"),
-        (check("Docker timeout", docker_container_id="box", args=hangs), "critical", "timed out"),
+        (check("Docker timeout", docker_container_id="box", args=hangs, timeout="1s"),
+         "critical", "timed out"),
     ]
     write(suite.path("bin", "docker"), DOCKER, 0o755)
     os.environ["PATH"] = f"{suite.path('bin')}:{os.environ['PATH']}"
