@@ -5,11 +5,13 @@
 
 #include <fmt/ranges.h>
 
+#include "agent/doctor/absent_services.h"
 #include "agent/doctor/cluster.h"
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/readiness.h"
+#include "model/identity/token.h"
 
 namespace mesh::daemon {
 
@@ -312,7 +314,7 @@ agent::Explain AgentPart::probe() {
     post_when_loaded(std::move(service), [this, question = std::move(question), done = std::move(done)]() mutable {
       auto respond = on_api_loop(std::move(done));
       doctor_.probe(question, [this, question, next = std::move(respond)](Result<model::Diagnosis> steps) mutable {
-        if (steps.ok() && containers_ != nullptr) containers_->explain(question, steps->findings);
+        if (steps.ok()) add_host_causes(question, steps->findings);
         next(std::move(steps));
       });
     });
@@ -382,10 +384,21 @@ agent::Explain AgentPart::explain() {
       Result<model::Diagnosis> steps = not_joined();
       if (mesh_ != nullptr) steps = error(Code::Unavailable, "this agent has no catalog yet");
       if (mesh_ != nullptr && mesh_->snapshot() != nullptr) steps = proxy::explain(*mesh_->snapshot(), question);
-      if (steps.ok() && containers_ != nullptr) containers_->explain(question, steps->findings);
+      if (steps.ok()) add_host_causes(question, steps->findings);
       (void)api_.loop().ref().post([done = std::move(done), steps = std::move(steps)]() mutable { done(std::move(steps)); });
     });
   };
+}
+
+void AgentPart::add_host_causes(const model::ExplainQuestion& question, agent::doctor::Findings& steps) const {
+  if (mesh_ == nullptr || mesh_->snapshot() == nullptr) return;
+  const agent::AgentViewPtr view = agent_->view();
+  agent::doctor::RegistrationFacts facts{*view, *mesh_->snapshot(), mesh_->certificates(), {}};
+  const auto& allowed = options_.agent.services_allowed;
+  for (const model::ServiceDefinition& service : options_.config.services)
+    if (!allowed.empty() && !model::service_allowed(allowed, service.name)) facts.forbidden.push_back(model::fold_name(service.name));
+  agent::doctor::explain_absent_services(facts, question, steps);
+  if (containers_ != nullptr) containers_->explain(question, steps);
 }
 
 agent::Identify AgentPart::identify() {

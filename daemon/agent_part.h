@@ -119,6 +119,8 @@ class AgentPart {
   [[nodiscard]] agent::Explain explain();
   // Runs `task` on the agent loop, once the proxy has loaded the service or given up. Any thread.
   void post_when_loaded(std::string service, UniqueFunction<void()> task);
+  // Completes an explanation with what the proxy's tables do not show.
+  void add_host_causes(const model::ExplainQuestion& question, agent::doctor::Findings& steps) const;
   [[nodiscard]] agent::Identify identify();
   [[nodiscard]] agent::OpenTap open_tap();
   [[nodiscard]] agent::Reload read_config_again();

@@ -13,8 +13,8 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     depends: [meshd, meshd_server, meshctl], suite: name in ['keys', 'transport'] ? 'e2e' : ['e2e', 'full'], timeout: 120)
 endforeach
 
-# The agent as a client of other servers. The API's HTTP version makes no difference to these.
-foreach name : ['check_peers', 'proxy_peers', 'recursors']
+# The API's HTTP version makes no difference to these.
+foreach name : ['check_peers', 'explain', 'proxy_peers', 'recursors']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
 endforeach
