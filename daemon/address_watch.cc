@@ -12,8 +12,10 @@ AddressWatch::AddressWatch(net::Loop& loop, const model::Config& configured, con
       fixed_(!configured.bind.empty()),
       on_change_(std::move(on_change)),
       timer_(loop, [this] { poll(); }) {
-  if (const auto ip = net::IpAddress::parse(configured.advertise); ip.ok() && net::is_assigned(*ip))
-    advertised_ = *ip;
+  if (const auto ip = net::IpAddress::parse(configured.advertise); ip.ok() && !ip->is_any()) {
+    if (net::is_assigned(*ip)) advertised_ = *ip;
+    if (*ip != current_) awaited_ = *ip;
+  }
   // A new bind address is no use while other hosts are still sent to the old one.
   if (!fixed_ && advertised_ != current_) timer_.start_after(kAddressPollInterval);
 }
@@ -28,16 +30,23 @@ std::optional<agent::LostAddressFact> AddressWatch::lost_address() const {
 void AddressWatch::poll() {
   timer_.start_after(kAddressPollInterval);
   const auto previous = std::exchange(candidate_, std::nullopt);
-  if (net::is_assigned(current_)) return;
+  candidate_ = replacement();
+  if (!candidate_ || candidate_ != previous) return;
+  timer_.start_after(kAddressRetryInterval);
+  on_change_(*candidate_);
+}
+
+std::optional<net::IpAddress> AddressWatch::replacement() const {
+  if (awaited_ && net::is_assigned(*awaited_)) return awaited_;
+  if (net::is_assigned(current_)) return std::nullopt;
   const auto next = net::own_address();
   // Staying in the address family rides out a lapsed DHCP lease on a dual-stack host.
-  if (!next.ok() || next->is_v4() != current_.is_v4() || next->is_any() || next->is_loopback()) return;
+  if (!next.ok() || next->is_v4() != current_.is_v4() || next->is_any() || next->is_loopback())
+    return std::nullopt;
   constexpr std::uint32_t kLinkLocalPrefix = 0xa9fe;  // 169.254.0.0/16, self-assigned when DHCP fails
-  if (*next == current_ || (next->is_v4() && next->v4_value() >> 16U == kLinkLocalPrefix)) return;
-  candidate_ = *next;
-  if (candidate_ != previous) return;
-  timer_.start_after(kAddressRetryInterval);
-  on_change_(*next);
+  if (*next == current_ || (next->is_v4() && next->v4_value() >> 16U == kLinkLocalPrefix))
+    return std::nullopt;
+  return *next;
 }
 
 }  // namespace mesh::daemon

@@ -1,4 +1,5 @@
-// Notices when the address that the daemon uses is removed from this host. Agent loop.
+// Notices when the address that the daemon uses is removed from this host, or when the advertised address
+// is added after the start. Agent loop.
 //
 // A new default route alone is ignored: a VPN or a temporary IPv6 address must not move a working node.
 #pragma once
@@ -29,10 +30,12 @@ class AddressWatch {
 
  private:
   void poll();
+  [[nodiscard]] std::optional<net::IpAddress> replacement() const;
 
   net::IpAddress current_;
   std::optional<net::IpAddress> candidate_;
   std::optional<net::IpAddress> advertised_;  // if it is configured and local, unlike an address behind NAT
+  std::optional<net::IpAddress> awaited_;     // advertised but not bound; its interface may come up late
   bool fixed_;
   OnChange on_change_;
   net::Timer timer_;

@@ -21,10 +21,16 @@ constexpr const char* kUser = "meshd";
 
 }  // namespace
 
+bool binds_advertised_address(const model::Config& config) {
+  const auto ip = net::IpAddress::parse(config.advertise);
+  return config.bind.empty() && ip.ok() && !ip->is_any() && net::is_assigned(*ip);
+}
+
 Status complete(model::Config& config) {
   if (config.node.empty()) config.node = host_name();
   if (!model::is_dns_label(config.node))
     return error(Code::Precondition, "this host's name \"{}\" is not a DNS label; set node in meshd.yaml, or --node", config.node);
+  if (binds_advertised_address(config)) config.bind = config.advertise;
   if (config.bind.empty()) {
     const auto own = net::own_address();
     if (!own.ok())

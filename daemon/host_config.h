@@ -11,6 +11,9 @@
 
 namespace mesh::daemon {
 
+// Whether bind is unset and advertise is an address of this host, which then becomes the default for bind.
+[[nodiscard]] bool binds_advertised_address(const model::Config& config);
+
 // Fills in node, bind and advertise. Errors: Precondition, with the key to set, if the host has no usable name or no
 // default route.
 [[nodiscard]] Status complete(model::Config& config);

@@ -38,7 +38,7 @@ Status NodeProcess::prepare() {
   MESH_TRY(config, replacement_.initial_config(read_config_));
   config_ = std::move(config);
   MESH_TRY_STATUS(set_log(config_));
-  if (process_.notifier().has_manager()) wait_for_address(config_.bind);
+  if (process_.notifier().has_manager() && !binds_advertised_address(config_)) wait_for_address(config_.bind);
   const model::Config configured = config_;
   MESH_TRY_STATUS(complete(config_));
   address_.emplace(process_.loop(), configured, config_, [this](const net::IpAddress& next) { follow_address(next); });

@@ -185,13 +185,11 @@ class ConsulTranslator {
     const std::string advertised = addresses_in(advertise, kDefault).ip;
     if (!advertised.empty()) put(*advertise, "advertise", advertised);
     // Consul listens on all addresses by default, and meshd on one. A template always yields a local address.
+    // The daemon binds a literal one if the host has it.
     if (!bound.empty() && bound != "0.0.0.0" && bound != "::")
       put(*bind, "bind", bound);
     else if (is_address_template(advertised))
       put(*advertise, "bind", advertised);
-    else if (!advertised.empty())
-      writer(*advertise).warn(advertise->mark, fmt::format("without a specific bind_addr, meshd listens only on {}", kDefault),
-                              "set bind if advertise_addr belongs to another interface");
     const ConsulSetting* wan = take("advertise_addr_wan");
     const std::string ip = addresses_in(wan, "the advertised address").ip;
     if (ip.empty()) return;

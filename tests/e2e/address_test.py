@@ -94,6 +94,27 @@ class AddressChanges:
         self.followed(self.fixed, self.server)
         return "with and without a running agent; the fix works"
 
+    def advertised_address_is_bound(self):
+        def reached_at(address):
+            wait_until(address, lambda: self.server.sees(self.agent.name, address), 40, 0.1)
+            for port in (8301, 8303):
+                connect = ["bash", "-c", f"exec 3<>/dev/tcp/{address}/{port}"]
+                wait_until(f"port {port}", lambda: self.server.host.run(connect, check=False)[0] == 0, 30)
+            self.call_from(self.server)
+
+        def restart(advertise):
+            self.agent.kill()
+            self.agent.configure("advertise", advertise)
+            self.agent.start_daemon("agent")
+
+        self.agent.host.run(["ip", "addr", "add", "10.77.0.64/24", "dev", "eth0"])
+        restart("10.77.0.64")
+        reached_at("10.77.0.64")
+        restart("10.77.0.65")
+        self.agent.host.run(["ip", "addr", "add", "10.77.0.65/24", "dev", "eth0"])
+        reached_at("10.77.0.65")
+        return "instead of the default route's, even if it appears after the start"
+
     def leader_of_three_follows(self):
         for host in (self.agent, self.fixed):
             host.kill()
@@ -112,7 +133,7 @@ class AddressChanges:
 
     def steps(self):
         return [self.create_mesh, self.agent_follows, self.only_server_follows, self.fixed_bind_is_reported,
-                self.leader_of_three_follows]
+                self.advertised_address_is_bound, self.leader_of_three_follows]
 
 
 run_steps("address", 3, AddressChanges)
