@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "agent/callers/caller_watch.h"
 #include "daemon/mesh_part.h"
+#include "net/host/own_address.h"
 
 namespace mesh::daemon {
 namespace {
@@ -42,15 +44,19 @@ std::optional<net::IpAddress> dialled(const model::Config& config, const model::
 }
 
 void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
+  const proxy::ProcessRules none;
+  const proxy::ProcessRules& processes = from.mesh != nullptr && from.mesh->snapshot() != nullptr ? *from.mesh->snapshot()->processes : none;
   for (const auto& [id, service] : from.view.local.services()) {
     const model::ServiceInstance target = service.dialled();
-    const auto ip = dialled(from.config, target);
+    const bool ipv6 = agent::may_listen_on_ipv6_loopback(service);
+    const auto ip = ipv6 ? net::IpAddress::loopback() : dialled(from.config, target);
     // As in the proxy, a default sidecar target falls back to the registered address.
-    const auto fallback = target.address.empty() ? dialled(from.config, service.instance) : ip;
+    const auto fallback = target.address.empty() && !ipv6 ? dialled(from.config, service.instance) : ip;
     if (!ip || !fallback) continue;
     const auto add = [&, &name = id](std::uint16_t port) {
       to.services.push_back({.id = name, .where = {*ip, port}});
       if (*fallback != *ip) to.services.push_back({.id = name, .where = {*fallback, port}});
+      if (ipv6) to.services.push_back({.id = name, .where = {net::ipv6_loopback(), port}, .unverified = !processes.accepts_ipv6_loopback(name, port)});
     };
     for (const model::ServicePort& port : target.ports)
       if (port.port != 0) add(port.port);

@@ -53,6 +53,10 @@ bool allows_remote_diagnostics(const model::Config& config) {
   return config.http_config.remote_diagnostics.value_or(new_host);
 }
 
+bool infers_ipv6_listeners(const model::Config& config) {
+  return access(model::ipv6_loopback_path(config.data_dir).c_str(), F_OK) == 0;
+}
+
 Status give_to_daemon_user(const std::string& folder) {
   passwd entry{};
   passwd* found = nullptr;

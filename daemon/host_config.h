@@ -24,6 +24,9 @@ namespace mesh::daemon {
 // http_config.remote_diagnostics, which defaults to false on a host that joined with release 0.1.0.
 [[nodiscard]] bool allows_remote_diagnostics(const model::Config& config);
 
+// False on a host that joined before release 0.3.0, where a listener on ::1 needs a `process` rule.
+[[nodiscard]] bool infers_ipv6_listeners(const model::Config& config);
+
 // Gives a folder with all it holds to the user "meshd", under which the units run, if this process may do so and the user
 // exists; else nothing is changed. Errors: Io.
 [[nodiscard]] Status give_to_daemon_user(const std::string& folder);

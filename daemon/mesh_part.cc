@@ -71,6 +71,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   proxy_options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(options.config.ports.mesh));
   MESH_TRY(host, agent::KernelHostView::open());
   callers_ = std::make_unique<agent::CallerWatch>(loop_, std::move(host), metrics_, [this] { publish(); });
+  if (!options.dev && !infers_ipv6_listeners(options.config)) callers_->require_rule_for_ipv6();
   names_ = std::make_unique<agent::OutsideNames>(loop_, metrics_, [this] { publish(); });
   gateway_keys_ = std::make_unique<agent::GatewayKeys>(loop_, servers, disk, options.config.data_dir, [this] { update_when_due(); });
   tls_files_ = std::make_unique<agent::TlsFiles>(loop_, disk, metrics_, [this] {

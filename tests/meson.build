@@ -80,6 +80,7 @@ e2e_tests = {
   'mesh_api': {},
   'partial_reads': {'full': true},
   'ipv6': {'needs': needs_bpf + ['[http]']},
+  'ipv6_loopback': {},
   'join': {},
   'members': {},
   'mesh': {},

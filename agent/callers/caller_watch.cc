@@ -11,7 +11,25 @@ namespace mesh::agent {
 
 namespace {
 
+// The ports on which a listener on ::1 may be another service, or one of the agent's own.
+std::set<std::uint16_t> declared_ipv6_ports(const LocalState& local) {
+  std::set<std::uint16_t> ports;
+  const auto add_listener = [&ports](const std::string& bind) {
+    if (const auto at = net::Address::parse(bind); at.ok() && at->ip.is_v6()) ports.insert(at->port);
+  };
+  for (const auto& [id, service] : local.services()) {
+    if (service.in_namespace) continue;
+    const model::ServiceInstance target = service.dialled();
+    if (const auto ip = dial_ip(target.address); ip && ip->is_v6())
+      for (const model::ServicePort& port : target.ports) ports.insert(port.port);
+    for (const model::Upstream& upstream : target.upstreams) add_listener(upstream.bind);
+    for (const model::Ingress& ingress : target.ingress) add_listener(ingress.bind);
+  }
+  return ports;
+}
+
 std::vector<ServiceProcess> processes_of(const LocalState& local) {
+  const std::set<std::uint16_t> declared = declared_ipv6_ports(local);
   std::vector<ServiceProcess> all;
   for (const auto& [id, service] : local.services()) {
     if (service.in_namespace) continue;  // a host process on the same port must not get its identity
@@ -24,12 +42,23 @@ std::vector<ServiceProcess> processes_of(const LocalState& local) {
     }
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (upstream.socket != model::UpstreamSocket{}) one.sockets.push_back(upstream.socket);
+    if (may_listen_on_ipv6_loopback(service)) {
+      const model::ServiceInstance target = service.dialled();
+      for (const model::ServicePort& port : target.ports)
+        if (!declared.contains(port.port)) one.ipv6_ports.push_back(port.port);
+    }
     all.push_back(std::move(one));
   }
   return all;
 }
 
 }  // namespace
+
+bool may_listen_on_ipv6_loopback(const LocalService& service) {
+  const auto is_open = [](const std::string& address) { return address.empty() || model::same_name(address, "localhost"); };
+  return !service.in_namespace && service.link == nullptr && is_open(service.instance.address) &&
+         (!service.sidecar_target || is_open(service.sidecar_target->address));
+}
 
 CallerWatch::CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, MetricRegistry& metrics,
                          UniqueFunction<void()> on_change)
@@ -44,7 +73,10 @@ void CallerWatch::update(const LocalState& local) {
   if (revision_ == local.revision()) return;
   revision_ = local.revision();
   auto services = processes_of(local);
-  for (ServiceProcess& service : services) service.infer = infer_;
+  for (ServiceProcess& service : services) {
+    service.infer = infer_;
+    service.ipv6_needs_rule = ipv6_needs_rule_;
+  }
   if (services == services_) return;  // a check has changed
   services_ = std::move(services);
   look();

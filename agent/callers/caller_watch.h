@@ -21,6 +21,9 @@ namespace mesh::agent {
 
 inline constexpr Duration kLookInterval = seconds(2);
 
+// Whether the definition leaves open which loopback address the application listens on.
+[[nodiscard]] bool may_listen_on_ipv6_loopback(const LocalService& service);
+
 class CallerWatch {
  public:
   // on_change: after rules() or accounts() has changed.
@@ -30,6 +33,8 @@ class CallerWatch {
 
   // Uses only explicit `process` rules. Call it before update().
   void disable_inference() { infer_ = false; }
+  // Accepts a listener on ::1 only if it matches an explicit `process` rule. Call it before update().
+  void require_rule_for_ipv6() { ipv6_needs_rule_ = true; }
   // The services may have changed.
   void update(const LocalState& local);
 
@@ -55,6 +60,7 @@ class CallerWatch {
   std::set<std::string> account_failures_;  // as logged
   Gauge unknown_;  // services whose processes cannot be told until somebody does something
   bool infer_ = true;
+  bool ipv6_needs_rule_ = false;
   bool looked_ = false;
   bool looking_ = false;
   bool again_ = false;

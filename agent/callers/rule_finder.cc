@@ -6,6 +6,7 @@
 #include <set>
 
 #include "model/service/shared_unit.h"
+#include "net/host/own_address.h"
 
 namespace mesh::agent {
 
@@ -23,6 +24,12 @@ void name_folder(const net::CgroupTree& tree, std::string_view path, proxy::Proc
 }
 
 bool has_rule(const ServiceProcess& service) { return service.rule != model::ProcessMatch{}; }
+
+bool matches(const proxy::ProcessRule& rule, const net::SocketFacts& socket) {
+  if (rule.uid && rule.uid != socket.uid) return false;
+  if (rule.folder.empty()) return rule.uid.has_value();
+  return socket.cgroup_id && std::ranges::binary_search(rule.cgroups, *socket.cgroup_id);
+}
 
 Result<uid_t> uid_of(HostView& host, const std::string& user) {
   if (const auto number = numeric_id(user)) return *number;
@@ -73,6 +80,7 @@ struct RuleFinder::Round {
   std::map<uid_t, std::set<std::string>> services_of_user;
   std::vector<proxy::ProcessRule> rules;
   std::vector<std::string> guarded;
+  proxy::InstancePorts on_ipv6_loopback;
   std::map<std::string, CallerNote> notes;
 };
 
@@ -81,15 +89,21 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
   std::set<std::string> ids;
   for (const ServiceProcess& service : services) {
     ids.insert(service.id);
-    if (has_rule(service)) find_written(round, service);
-    else if (service.infer) look_at_listener(round, service);
+    if (has_rule(service)) {
+      find_written(round, service);
+      continue;
+    }
+    find_ipv6_by_history(round, service);
+    if (service.infer) look_at_listener(round, service);
   }
+  std::erase_if(loopback_, [&](const auto& known) { return !ids.contains(known.first); });
   std::erase_if(listeners_, [&](const auto& known) { return !ids.contains(known.first); });
   for (const ServiceProcess& service : services)
     if (!has_rule(service) && service.infer) find_default(round, service);
   std::erase_if(units_, [&](const auto& known) { return !round.services_of_unit.contains(known.first); });
   FoundRules found{std::make_shared<const proxy::ProcessRules>(std::move(round.rules), std::move(round.guarded),
-                                                               round.tree ? round.tree->ids() : std::vector<std::uint64_t>()),
+                                                               round.tree ? round.tree->ids() : std::vector<std::uint64_t>(),
+                                                               std::move(round.on_ipv6_loopback)),
                    std::move(round.notes)};
   for (const ServiceProcess& service : services) find_accounts(*host_, service, found);
   return found;
@@ -131,19 +145,61 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
     if (rule.cgroups.empty()) round.note(service, false, fmt::format("there is no cgroup {}", match.cgroup));
   }
   rule.rank = rank_of(below_root(round, rule), rule.uid.has_value(), true);
+  find_ipv6_by_rule(round, service, rule);
   round.rules.push_back(std::move(rule));
+}
+
+// ---- listeners on ::1 ----
+
+// While nothing listens, the last verdict stands, so that a restarted application does not wait for the next look.
+void RuleFinder::find_ipv6_by_rule(Round& round, const ServiceProcess& service, const proxy::ProcessRule& rule) {
+  for (const std::uint16_t port : service.ipv6_ports) {
+    bool& accepted = loopback_[service.id].accepted[port];
+    if (round.host.listener_at({net::IpAddress::loopback(), port}).ok()) accepted = false;
+    else if (const auto socket = round.host.listener_at({net::ipv6_loopback(), port}); socket.ok()) accepted = matches(rule, *socket);
+    if (accepted) round.on_ipv6_loopback.emplace(service.id, port);
+  }
+}
+
+void RuleFinder::find_ipv6_by_history(Round& round, const ServiceProcess& service) {
+  if (service.ipv6_needs_rule || service.ipv6_ports.empty()) return;
+  LoopbackHistory& history = loopback_[service.id];
+  std::map<std::uint16_t, Result<net::SocketFacts>> without_ipv4;
+  for (const std::uint16_t port : service.ipv6_ports) {
+    auto ipv6 = round.host.listener_at({net::ipv6_loopback(), port});
+    if (const auto ipv4 = round.host.listener_at({net::IpAddress::loopback(), port}); ipv4.ok()) {
+      history.ipv4 = listener_of(round, *ipv4);
+      history.accepted[port] = false;
+      if (ipv6.ok()) history.bystanders[port] = ipv6->inode;
+    } else {
+      without_ipv4.emplace(port, std::move(ipv6));
+    }
+  }
+  for (const auto& [port, socket] : without_ipv4) {
+    bool& accepted = history.accepted[port];
+    if (history.ipv4 && socket.ok())
+      accepted = socket->inode != history.bystanders[port] && listener_of(round, *socket) == *history.ipv4;
+    if (accepted || !history.ipv4) round.on_ipv6_loopback.emplace(service.id, port);
+  }
 }
 
 // ---- the default ----
 
+RuleFinder::Listener RuleFinder::listener_of(Round& round, const net::SocketFacts& socket) {
+  Listener seen{socket.uid, {}, {}};
+  const net::Cgroup* cgroup = socket.cgroup_id ? round.cgroups().find(*socket.cgroup_id) : nullptr;
+  if (cgroup != nullptr) (model::stands_for_itself(cgroup->unit) ? seen.unit : seen.place) = cgroup->unit;
+  return seen;
+}
+
 void RuleFinder::look_at_listener(Round& round, const ServiceProcess& service) {
-  for (const net::Address& where : service.listens) {
+  std::vector<net::Address> addresses = service.listens;
+  for (const std::uint16_t port : service.ipv6_ports)
+    if (round.on_ipv6_loopback.contains({service.id, port})) addresses.push_back({net::ipv6_loopback(), port});
+  for (const net::Address& where : addresses) {
     const auto found = round.host.listener_at(where);
     if (!found.ok()) continue;
-    Listener seen{found->uid, {}, {}};
-    const net::Cgroup* cgroup = found->cgroup_id ? round.cgroups().find(*found->cgroup_id) : nullptr;
-    if (cgroup != nullptr) (model::stands_for_itself(cgroup->unit) ? seen.unit : seen.place) = cgroup->unit;
-    listeners_.insert_or_assign(service.id, std::move(seen));
+    listeners_.insert_or_assign(service.id, listener_of(round, *found));
     break;
   }
   const auto known = listeners_.find(service.id);

@@ -7,6 +7,10 @@
 // programs of many (model/service/shared_unit.h). Where there is no such unit: that process's user, if it is not root and no other service
 // has it. What was found last holds while nobody listens, so that a program which restarts is known before it listens again.
 //
+// A service without an address may listen on ::1 alone. Any other process can hold that port next to an IPv4 application, so
+// a listener there counts only if it matches the written rule. Without a rule, it counts if nothing has listened on
+// 127.0.0.1, or if it has the user and unit of what did and was not already there at that time.
+//
 // Of two rules the narrower decides: a deeper cgroup, then a written user, then a written rule before a default.
 //
 // Thread: the one that may block; see HostView.
@@ -35,6 +39,8 @@ struct ServiceProcess {
   std::vector<net::Address> listens;  // the main port first
   std::vector<model::UpstreamSocket> sockets{};
   bool infer = true;  // without a rule, derive one from the listening process
+  std::vector<std::uint16_t> ipv6_ports{};  // on which it may listen at ::1 in place of 127.0.0.1
+  bool ipv6_needs_rule = false;             // only a written rule can vouch for a listener there
 
   friend bool operator==(const ServiceProcess&, const ServiceProcess&) = default;
 };
@@ -67,9 +73,19 @@ class RuleFinder {
     std::optional<uid_t> uid;
     std::string unit;
     std::string place;  // a unit that stands for nobody; empty: none
+
+    friend bool operator==(const Listener&, const Listener&) = default;
+  };
+  struct LoopbackHistory {
+    std::optional<Listener> ipv4;                       // the last one seen on 127.0.0.1
+    std::map<std::uint16_t, std::uint64_t> bystanders;  // by port: the inode that listened on ::1 next to it
+    std::map<std::uint16_t, bool> accepted;             // by port: the verdict on the last listener on ::1
   };
   struct Round;
 
+  static Listener listener_of(Round& round, const net::SocketFacts& socket);
+  void find_ipv6_by_rule(Round& round, const ServiceProcess& service, const proxy::ProcessRule& rule);
+  void find_ipv6_by_history(Round& round, const ServiceProcess& service);
   void look_at_listener(Round& round, const ServiceProcess& service);
   void find_written(Round& round, const ServiceProcess& service);
   void find_default(Round& round, const ServiceProcess& service);
@@ -81,6 +97,7 @@ class RuleFinder {
 
   std::unique_ptr<HostView> host_;
   std::map<std::string, Listener> listeners_;  // by instance id: the last one seen
+  std::map<std::string, LoopbackHistory> loopback_;  // by instance id
   std::map<std::string, std::string> units_;   // path of the cgroup by unit, as it was seen last
 };
 

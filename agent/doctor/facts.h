@@ -86,6 +86,7 @@ struct ServiceFact {
   std::string id{};
   net::Address where;
   bool listens = false;  // looked at
+  bool unverified = false;  // the proxy does not accept a listener here as the service
 };
 
 // A service's own port, as other hosts see it.

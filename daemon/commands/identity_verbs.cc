@@ -56,6 +56,7 @@ Status bind_identity(const model::Config& config, const std::string& node_id) {
   MESH_TRY_STATUS(write_file_atomic(model::consul_rules_path(config.data_dir), ""));
   MESH_TRY_STATUS(write_file_atomic(model::all_formats_path(config.data_dir), ""));
   MESH_TRY_STATUS(write_file_atomic(model::remote_diagnostics_path(config.data_dir), ""));
+  MESH_TRY_STATUS(write_file_atomic(model::ipv6_loopback_path(config.data_dir), ""));
   return agent::write_binding(agent::NodeFiles(config.data_dir),
                               agent::bind_to(agent::this_machine(config.advertise), node_id));
 }

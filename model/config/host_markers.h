@@ -1,5 +1,5 @@
 // Empty files that joining creates in the data directory. Each enables behavior that an upgrade from
-// release 0.1.0 must not enable automatically. Pure; any thread.
+// an earlier release must not enable automatically. Pure; any thread.
 #pragma once
 
 #include <string>
@@ -19,6 +19,11 @@ namespace mesh::model {
 // http_config.remote_diagnostics defaults to true.
 [[nodiscard]] inline std::string remote_diagnostics_path(const std::string& data_dir) {
   return data_dir + "/remote-diagnostics";
+}
+
+// A listener on ::1 can be a service's application without a `process` rule that vouches for it.
+[[nodiscard]] inline std::string ipv6_loopback_path(const std::string& data_dir) {
+  return data_dir + "/ipv6-loopback";
 }
 
 }  // namespace mesh::model

@@ -30,6 +30,8 @@ Result<IpAddress> own_address() {
   return error(Code::NotFound, "there is no default route");
 }
 
+IpAddress ipv6_loopback() { return IpAddress::parse("::1").value(); }
+
 // The way to an address of its own begins there.
 bool is_own_address(const IpAddress& ip) {
   if (ip.is_loopback() || ip.is_any()) return true;

@@ -9,6 +9,8 @@ namespace mesh::net {
 // The source address of the default route, IPv4 before IPv6. NotFound: there is no default route.
 [[nodiscard]] Result<IpAddress> own_address();
 
+[[nodiscard]] IpAddress ipv6_loopback();  // ::1
+
 // One of this host's addresses.
 [[nodiscard]] bool is_own_address(const IpAddress& ip);
 

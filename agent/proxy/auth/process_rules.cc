@@ -26,8 +26,8 @@ Below CgroupMemory::is_below(std::uint64_t cgroup, const std::string& folder) co
   return answer;
 }
 
-ProcessRules::ProcessRules(std::vector<ProcessRule> rules, std::vector<std::string> guarded, std::vector<std::uint64_t> seen)
-    : rules_(std::move(rules)), guarded_(guarded.begin(), guarded.end()) {
+ProcessRules::ProcessRules(std::vector<ProcessRule> rules, std::vector<std::string> guarded, std::vector<std::uint64_t> seen, InstancePorts on_ipv6_loopback)
+    : rules_(std::move(rules)), guarded_(guarded.begin(), guarded.end()), on_ipv6_loopback_(std::move(on_ipv6_loopback)) {
   for (std::uint32_t i = 0; i < rules_.size(); ++i) {
     const ProcessRule& rule = rules_[i];
     guarded_.insert(rule.service);

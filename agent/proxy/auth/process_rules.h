@@ -17,9 +17,11 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
+#include <utility>
 #include <vector>
 
 namespace mesh::proxy {
@@ -71,13 +73,15 @@ class CgroupMemory final : public CgroupNow {
 };
 inline constexpr std::size_t kCgroupMemoryMax = 4096;
 
+using InstancePorts = std::set<std::pair<std::string, std::uint16_t>>;  // instance ID and port
+
 class ProcessRules {
  public:
   ProcessRules() = default;
   // A rule without user and folder matches nothing. guarded: services besides those of the rules. seen: all cgroups of the
   // host at the last look; needed if a rule names a folder.
   explicit ProcessRules(std::vector<ProcessRule> rules, std::vector<std::string> guarded = {},
-                        std::vector<std::uint64_t> seen = {});
+                        std::vector<std::uint64_t> seen = {}, InstancePorts on_ipv6_loopback = {});
 
   // Null service: no rule matches. rival: set when the process is ambiguous. unsure: it may be this service as well, which
   // cannot be told before the next look.
@@ -91,10 +95,12 @@ class ProcessRules {
   [[nodiscard]] std::string near_miss(const CallerFacts& facts, const CgroupNow& now) const;
   [[nodiscard]] bool guards(const std::string& service) const { return guarded_.contains(service); }
   [[nodiscard]] const std::vector<ProcessRule>& rules() const { return rules_; }
+  // Whether a listener on ::1 counts as the instance's application while 127.0.0.1 refuses the port.
+  [[nodiscard]] bool accepts_ipv6_loopback(const std::string& instance, std::uint16_t port) const { return on_ipv6_loopback_.contains({instance, port}); }
 
   // Do both give the same answers? What else was seen at the look counts only where young cgroups cannot be walked to.
   friend bool operator==(const ProcessRules& a, const ProcessRules& b) {
-    return a.rules_ == b.rules_ && a.guarded_ == b.guarded_ && (!a.too_many_ || a.seen_ == b.seen_);
+    return a.rules_ == b.rules_ && a.guarded_ == b.guarded_ && a.on_ipv6_loopback_ == b.on_ipv6_loopback_ && (!a.too_many_ || a.seen_ == b.seen_);
   }
 
  private:
@@ -105,6 +111,7 @@ class ProcessRules {
 
   std::vector<ProcessRule> rules_;
   std::unordered_set<std::string> guarded_;
+  InstancePorts on_ipv6_loopback_;
   std::unordered_map<std::uint64_t, std::vector<std::uint32_t>> by_cgroup_;  // rules that hold for it
   std::unordered_map<uid_t, std::vector<std::uint32_t>> by_uid_;             // rules that name the user alone
   std::vector<std::uint32_t> with_folder_;

@@ -82,6 +82,7 @@ void ApplicationCheck::on_connected(Result<std::unique_ptr<net::ByteStream>> res
   if (!result.ok()) return fail(dial_reason(result.error()), result.error().message);
   stream_ = std::move(*result);
   stream_->set_observer(this);
+  report_.address = stream_->remote().to_string();
   const std::string caller =
       options_.source.empty() ? model::node_source(worker_.snapshot()->node_name) : options_.source;
   const Bytes header = caller_header(instance_.proxy_protocol, stream_->local(), stream_->remote(), caller);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/worker_context.h"
+#include "net/host/own_address.h"
 
 namespace mesh::proxy {
 
@@ -14,6 +15,8 @@ ProgramDial::ProgramDial(WorkerContext& worker, const LocalInstance& instance, c
   for (auto ip = instance.more_addresses.rbegin(); ip != instance.more_addresses.rend(); ++ip) left_.emplace_back(*ip, where.address().port);
   left_.push_back(where);
   if (left_.size() > 1) next_.emplace(worker.loop(), [this] { try_next(); });
+  if (where.address().ip == net::IpAddress::loopback() && worker.snapshot()->processes->accepts_ipv6_loopback(instance.id, where.address().port))
+    ipv6_port_ = where.address().port;
   try_next();
 }
 
@@ -32,6 +35,12 @@ void ProgramDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   if (!result.ok() && under_way_ != 0) return;
   if (next_) next_->stop();
   attempts_.clear();
+  if (!result.ok() && ipv6_port_ && result.error().code == Code::Unavailable) {
+    ipv4_failure_ = std::move(result).error();
+    left_.emplace_back(net::ipv6_loopback(), *std::exchange(ipv6_port_, std::nullopt));
+    return try_next();
+  }
+  if (!result.ok() && ipv4_failure_ && result.error().code != Code::Timeout) return finish(std::move(*ipv4_failure_));
   if (!result.ok()) return finish(std::move(result).error());
   if (!tls_) return finish(std::unique_ptr<net::ByteStream>(std::move(*result)));
   if (tls_->roots == nullptr)

@@ -2,6 +2,8 @@
 // a machine without an agent (docs/reference/service-definitions.md, "External services"), which may have several: they are tried as
 // RFC 8305 has it, one more every kNextAddressAfter until one answers, and the first that does is taken.
 //
+// If 127.0.0.1 refuses the connection, ::1 is tried, provided that ProcessRules accepts the listener there.
+//
 // Where the service says so (`tls`) it is called by TLS, with certificate, name and dates checked.
 //
 // Worker loop only. on_done is called once, never from inside the constructor, and may destroy the object. Destroying cancels.
@@ -47,6 +49,8 @@ class ProgramDial {
   std::size_t under_way_ = 0;
   std::vector<std::unique_ptr<net::StreamConnect>> attempts_;
   std::optional<net::Timer> next_;  // where there are several addresses
+  std::optional<std::uint16_t> ipv6_port_;  // set until ::1 has been tried
+  std::optional<Error> ipv4_failure_;
   std::optional<OutsideServer> tls_;
   std::unique_ptr<net::TlsHandshake> handshake_;
 };
