@@ -42,13 +42,16 @@ void Engine::subscribe() {
   // The subscription races with the scan, so it starts in the past.
   request.target = fmt::format("/events?since={}&filters={}",
                                to_millis(wall_now().time_since_epoch()) / 1000 - 1, escaped(kEventFilter));
-  events_ =
-      client_.send(std::move(request),
-                   {.to = net::UnixPath{socket_path_},
-                    .deadline = loop_.now() + kResubscribeInterval,
-                    .keep_alive = false,
-                    .on_body = [this](ByteView data) { on_events(data); }},
-                   [this](const Result<net::HttpResponse>&) { subscribe_timer_.start_after(seconds(1)); });
+  events_ = client_.send(std::move(request),
+                         {.to = net::UnixPath{socket_path_},
+                          .deadline = loop_.now() + kResubscribeInterval,
+                          .keep_alive = false,
+                          .on_body = [this](ByteView data) { on_events(data); }},
+                         [this](const Result<net::HttpResponse>& end) {
+                           // A pause after the routine timeout could miss a container's creation.
+                           const bool routine = !end.ok() && end.error().code == Code::Timeout;
+                           subscribe_timer_.start_after(routine ? Duration{} : seconds(1));
+                         });
   event_tail_.clear();
   current_.clear();
   unlabelled_.forget_all();
