@@ -22,12 +22,20 @@ shift 3; exec setsid --fork --wait "$@"
 """
 
 
+CHUNKED = "Transfer-Encoding: chunked\r\n"
 # The rest of a 200 response, and words of the check's output.
 UNTIDY = {
     "a short body": ("Content-Length: 40\r\n\r\nsynced", "closed the connection"),
     "a long body": ("Content-Length: 2\r\n\r\nsynced", "Output: sy"),
-    "a malformed chunk": ("Transfer-Encoding: chunked\r\n\r\nsynced\r\n", "broken body"),
-    "no last chunk": ("Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n", "broken body"),
+    "a malformed chunk": (CHUNKED + "\r\nsynced\r\n", "broken body"),
+    "equal lengths": ("Content-Length: 2\r\nContent-Length: 2\r\n\r\nok", "Output: ok"),
+    "conflicting lengths": ("Content-Length: 2\r\nContent-Length: 3\r\n\r\nok", "Output: ok"),
+    "no number": ("Content-Length: $size\r\n\r\nok", "Output: ok"),
+    "a space before a colon": ("X-Frame-Options : DENY\r\nContent-Length: 2\r\n\r\nok", "Output: ok"),
+    "a space after a chunk size": (CHUNKED + "\r\n2 \r\nok\r\n0\r\n\r\n", "Output: ok"),
+    "chunked twice": (2 * CHUNKED + "\r\n2\r\nok\r\n0\r\n\r\n", "ok"),
+    "chunked with a length": (CHUNKED + "Content-Length: 2\r\n\r\n2\r\nok\r\n0\r\n\r\n", "ok"),
+    "no last chunk": (CHUNKED + "\r\n2\r\nok\r\n", "broken body"),
 }
 
 
