@@ -272,22 +272,24 @@ def end(hosts):
     return f"{len(running)} daemons end with status 0"
 
 
-def run_steps(name, count, make, independent=False):
+def run_steps(name, count, *makers, independent=False):
     """The main program of a test: makes `count` hosts, then test = make(network, programs), and runs test.steps() and end() until
     one fails, which shows the logs of test.hosts. Ends the process. With `independent`, only a failure of the first step stops the rest.
+    Each further maker gets new hosts.
     """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # nothing stays behind
     steps = Steps()
-    try:
-        with Network(name, count) as network:
-            test = make(network, Programs(sys.argv[1]))
-            for step in test.steps():
-                steps.daemons = [host.daemon for host in test.hosts if host.daemon]
-                if not steps.step(step.__name__.replace("_", " "), step) and not (independent and steps.passed):
-                    break
-            else:
-                steps.step("end", lambda: end(test.hosts))
-    except Failed as failure:
-        print(f"FAIL  {failure}")
-        steps.failed += 1
+    for make in makers:
+        try:
+            with Network(name, count) as network:
+                test = make(network, Programs(sys.argv[1]))
+                for number, step in enumerate(test.steps()):
+                    steps.daemons = [host.daemon for host in test.hosts if host.daemon]
+                    if not steps.step(step.__name__.replace("_", " "), step) and not (independent and number):
+                        break
+                else:
+                    steps.step("end", lambda: end(test.hosts))
+        except Failed as failure:
+            print(f"FAIL  {failure}")
+            steps.failed += 1
     steps.finish()

@@ -1,13 +1,18 @@
-"""Fills a mesh with every kind of data that release 0.1 stores, reads it back, and compares two readings."""
+"""Fills a mesh with every kind of data that release 0.1 stores, reads it back, and compares two readings.
+
+dataset_0_2.py adds the data of the next release.
+"""
 
 import base64
 import json
+import re
 from pathlib import Path
 
 from echo_clients import eventually
 from harness import expect, run
 
 POLICY = Path(__file__).with_name("policy.yaml")
+INACTIVE_RULES = Path(__file__).with_name("policy-0.1.yaml")
 CONFIG_KINDS = ("proxy-defaults", "service-defaults", "service-resolver", "service-splitter",
                 "service-router", "service-intentions", "jwt-provider", "ingress-gateway", "api-gateway",
                 "http-route", "tcp-route")
@@ -20,6 +25,14 @@ RESTORED_PATHS = (
 ALL_PATHS = (*RESTORED_PATHS, "/v1/session/list", "/v1/mesh/grants", "/v1/mesh/acl", "/v1/connect/ca/roots",
              "/v1/operator/autopilot/configuration", "/v1/mesh/history?kind=intention",
              "/v1/catalog/services", "/v1/catalog/service/registered")
+# Fields that describe the running cluster rather than its stored data.
+VOLATILE_FIELDS = {"/v1/peerings": ("State", "Error", "StaleSince", "Reachable", "RoundTripMillis",
+                                    "StreamStatus", "PeerServerAddresses", "ModifyIndex"),
+                   "/v1/catalog/service/remote?peer=west": ("ModifyIndex",)}
+
+
+def release_of(programs):
+    return re.search(r"\d+\.\d+\.\d+", run([programs.meshctl, "version"])[1])[0]
 
 
 def put(host, path, body=None):
@@ -36,7 +49,6 @@ def fill(server, agent):
         "Check": {"CheckID": "up", "Name": "up", "Status": "warning", "ServiceID": "mainframe"}})
     fill_kv(server)
     server.ctl("apply", "-f", str(POLICY))
-    server.ctl("intentions", "allow", "node/*", "vault", "--for", "24h", "--why", "ignored by release 0.1")
     server.ctl("config", "key", "partners", "acme")
     query = {"Name": "nearest", "Service": {"Service": "mainframe", "Tags": ["a"]}}
     expect(server.http.call("POST", "/v1/query", query)[0] == 200, "cannot create a prepared query")
@@ -47,6 +59,12 @@ def fill(server, agent):
     eventually("the agent's service is in the catalog",
                lambda: server.http.json("/v1/catalog/service/registered"))
     return {"acl_token": fill_acl(server), "join_token": server.ctl("token", "join", "--uses", "9").strip()}
+
+
+def add_inactive_rules(server):
+    """Only release 0.1 can store rules that never match."""
+    server.ctl("apply", "-f", str(INACTIVE_RULES))
+    server.ctl("intentions", "allow", "node/*", "vault", "--for", "24h", "--why", "ignored by release 0.1")
 
 
 def fill_kv(server):
@@ -70,10 +88,12 @@ def fill_acl(server):
     return put(server, "/v1/acl/token", {"Description": "reader", "Roles": [{"Name": "readers"}]})["SecretID"]
 
 
-def read(server, paths=ALL_PATHS):
+def read(server, paths):
     server.http.json("/v1/catalog/nodes?consistent")  # waits until this host has every write
     data = {path: server.http.json(path) for path in paths}
     expect(all(data.values()), f"no data at {[path for path in data if not data[path]]}")
+    for path in VOLATILE_FIELDS.keys() & data.keys():
+        data[path] = [{key: row[key] for key in row.keys() - VOLATILE_FIELDS[path]} for row in data[path]]
     data["gossip keys"] = sorted(server.http.json("/v1/operator/keyring")[0]["Keys"])
     return data
 
@@ -90,7 +110,7 @@ def differences(old, new, where=""):
         yield f"{where}: {old!r} became {new!r}"
 
 
-def expect_unchanged(server, expected, secrets, paths=ALL_PATHS):
+def expect_unchanged(server, expected, secrets, paths):
     actual = read(server, paths)
     found = list(differences({path: expected[path] for path in actual}, actual))
     expect(not found, f"data on {server.name} changed:\n" + "\n".join(found[:10]))

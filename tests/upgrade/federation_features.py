@@ -1,4 +1,4 @@
-"""Steps of rolling_upgrade.py that peer the cluster while released agents are members."""
+"""Steps of from_0_1.py that peer the cluster while released agents are members."""
 
 import re
 from concurrent.futures import ThreadPoolExecutor

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Opens the data that a release wrote. The daemons' clocks are set to the time at which it was written.
+"""Opens the data that each release wrote, with the daemons' clocks set to the time at which it was written.
 
-    fixtures_test.py BUILD-FOLDER [RELEASE]
+    fixtures_test.py BUILD-FOLDER [RELEASE...]
 """
 
 import json
 import os
+import shlex
 import signal
 import sys
 import time
@@ -14,37 +15,49 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e"))
 import dataset  # noqa: E402
+import dataset_0_2  # noqa: E402
 from echo_clients import connects, eventually  # noqa: E402
 from harness import expect, run  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
+from sites import await_active, peering_state  # noqa: E402
 
-FIXTURES = HERE / "fixtures" / (sys.argv[2] if len(sys.argv) > 2 else "0.1.0")
-EXPECTED = json.loads((FIXTURES / "expected.json").read_text())
 YEAR = 365 * 24 * 3600
 
 
 class ReleasedData:
+    """Subclasses supply `release`, its command `level`, the `dataset` module, `join_secret` and steps()."""
+
     def __init__(self, network, programs):
-        self.server, self.agent, self.newcomer = self.hosts = [MeshHost(h, programs) for h in network.hosts]
-        for name, host in (("server", self.server), ("agent", self.agent)):
-            run(["tar", "-xf", str(FIXTURES / f"{name}.tar.xz"), "-C", host.host.folder])
+        print(f"== release {self.release}", flush=True)
+        self.fixtures = HERE / "fixtures" / self.release
+        self.expected = json.loads((self.fixtures / "expected.json").read_text())
+        self.secrets = self.expected["secrets"]
+        self.meshctl, programs.meshctl = programs.meshctl, os.path.join(network.folder, "meshctl")
+        self.hosts = [MeshHost(host, programs) for host in network.hosts]
+        self.server, self.agent, self.newcomer, self.west, self.spare = self.hosts
+        self.unpack("server", self.server)
+        self.unpack("agent", self.agent)
         self.clock = os.path.join(network.folder, "late_clock.so")
         run(["gcc", "-shared", "-fPIC", "-o", self.clock, str(HERE.parent / "e2e" / "late_clock.c")], 60)
-        self.set_clock(EXPECTED["time"] + 60)
+        self.set_clock(self.expected["time"] + 60)
 
-    def steps(self):
-        return [self.agent_files, self.server_data, self.inactive_rule, self.snapshot, self.join_token,
-                self.a_year_later]
+    def unpack(self, name, host):
+        run(["tar", "-xf", str(self.fixtures / f"{name}.tar.xz"), "-C", host.host.folder])
 
     def set_clock(self, now):
+        """Applies to daemons that start later, and to meshctl through a wrapper script."""
         sanitizer = f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0".lstrip(":")
-        self.variables = {"LD_PRELOAD": self.clock, "MESH_CLOCK_AHEAD": str(now - int(time.time())),
-                          "ASAN_OPTIONS": sanitizer}
+        variables = {"LD_PRELOAD": self.clock, "MESH_CLOCK_AHEAD": str(now - int(time.time())),
+                     "ASAN_OPTIONS": sanitizer}
         for host in self.hosts:
-            host.environment = {**os.environ, **self.variables}
+            host.environment = {**os.environ, **variables}
+        command = shlex.join(["env", *(f"{name}={value}" for name, value in variables.items()), self.meshctl])
+        wrapper = Path(self.server.programs.meshctl)
+        wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        wrapper.chmod(0o755)
 
-    def expect_unchanged(self, paths=dataset.ALL_PATHS):
-        return dataset.expect_unchanged(self.server, EXPECTED["data"], EXPECTED["secrets"], paths)
+    def expect_unchanged(self, paths):
+        return dataset.expect_unchanged(self.server, self.expected["data"], self.secrets, paths)
 
     def expect_traffic(self):
         eventually("a connection over mutual TLS", lambda: connects(self.server, "registered", 9000))
@@ -52,19 +65,54 @@ class ReleasedData:
     def agent_files(self):
         self.agent.start_steer()
         self.agent.start_daemon("agent")
-        eventually("the mesh address", lambda: self.agent.dig("registered.mesh") == EXPECTED["mesh_address"])
+        address = self.expected["mesh_address"]
+        eventually("the mesh address", lambda: self.agent.dig("registered.mesh") == address)
         services = self.agent.http.json("/v1/agent/services")
-        expect(not list(dataset.differences(EXPECTED["agent_services"], services)), services)
+        expect(not list(dataset.differences(self.expected["agent_services"], services)), services)
         return "with no server, the agent has its services and its cached catalog"
 
     def server_data(self):
         self.server.start_steer()
         self.server.start_daemon("server")
-        eventually("a new level", lambda: self.server.ctl_json("cluster", "status")["CommandLevel"] > 2)
+        eventually("a new command level",
+                   lambda: self.server.ctl_json("cluster", "status")["CommandLevel"] > self.level)
         self.agent.host.start(["python3", "-c", ECHO, "127.0.0.1", "9000"], "registered")
         self.agent.http.put("/v1/agent/check/pass/service:registered")
         self.expect_traffic()
-        return self.expect_unchanged()
+        return self.expect_unchanged(self.dataset.ALL_PATHS)
+
+    def snapshot(self):
+        self.server.ctl("kv", "delete", "data/binary")
+        self.server.ctl("config", "delete", "service-router", "shop")
+        self.server.ctl("snapshot", "restore", str(self.fixtures / "state.snapshot"))
+        return self.expect_unchanged(self.dataset.RESTORED_PATHS)
+
+    def join_token(self):
+        host = self.newcomer
+        host.join(self.secrets[self.join_secret])
+        host.start_daemon("agent")
+        eventually("the new member", lambda: self.server.members().get(host.name) == 1)
+        host.daemon.stop(signal.SIGTERM, 40)
+        return "a host joins with the release's token"
+
+    def a_year_later(self):
+        running = [host for host in self.hosts if host.daemon and host.daemon.process.poll() is None]
+        for host in running:
+            host.kill()
+        self.set_clock(self.expected["time"] + YEAR)
+        for host in running:
+            host.start_daemon(host.verb)
+        self.agent.http.put("/v1/agent/check/pass/service:registered")
+        self.expect_traffic()
+        return "expired certificates are replaced; " + self.expect_unchanged(self.dataset.RESTORED_PATHS)
+
+
+class Release01(ReleasedData):
+    release, level, dataset, join_secret = "0.1.0", 2, dataset, "join_token"
+
+    def steps(self):
+        return [self.agent_files, self.server_data, self.inactive_rule, self.snapshot, self.join_token,
+                self.a_year_later]
 
     def inactive_rule(self):
         def expect_inactive(after):
@@ -75,7 +123,7 @@ class ReleasedData:
         entry["Sources"].append({"Name": "backup", "Action": "allow"})
         self.server.http.put("/v1/config", entry)
         expect_inactive("adding a rule to its entry")
-        self.server.ctl("apply", "-f", str(dataset.POLICY))
+        self.server.ctl("apply", "-f", str(dataset.INACTIVE_RULES))
         expect_inactive("applying its file again")
         self.server.ctl("intentions", "delete", "node/*", "vault")
         deletion = self.server.http.json("/v1/mesh/history?kind=intention")["Entries"][-1]["Index"]
@@ -85,32 +133,67 @@ class ReleasedData:
         expect(dataset.allows_every_host(self.server), "the rule cannot be activated")
         return "only an explicit command activates allow node/*"
 
-    def snapshot(self):
-        self.server.ctl("kv", "delete", "data/binary")
-        self.server.ctl("config", "delete", "service-router", "shop")
-        self.server.ctl("snapshot", "restore", str(FIXTURES / "state.snapshot"))
-        return self.expect_unchanged(dataset.RESTORED_PATHS)
 
-    def join_token(self):
-        host = self.newcomer
-        token = Path(host.host.path("token"))
-        token.write_text(EXPECTED["secrets"]["join_token"])
-        host.host.run(["env", *(f"{name}={value}" for name, value in self.variables.items()),
-                       host.programs.meshctl, "join", "--no-start", "--token-file", str(token), *host.place])
-        host.start_daemon("agent")
-        eventually("the new member", lambda: self.server.members().get(host.name) == 1)
-        host.daemon.stop(signal.SIGTERM, 40)
-        return "a host joins with the release's token"
+class Release02(ReleasedData):
+    release, level, dataset, join_secret = "0.2.0", 3, dataset_0_2, "ephemeral_token"
 
-    def a_year_later(self):
-        for host in (self.server, self.agent):
+    def __init__(self, network, programs):
+        super().__init__(network, programs)
+        self.unpack("peer", self.west)
+        self.agent.add_service_file("gateway", dataset_0_2.GATEWAY)
+
+    def steps(self):
+        return [self.agent_files, self.journal_and_gateway_key, self.server_data, self.peering,
+                self.peering_token, self.snapshot, self.join_token, self.a_year_later, self.backup]
+
+    def journal_and_gateway_key(self):
+        expect(self.agent.dig("journaled.service.mesh") == ["10.77.0.202"], self.agent.daemon.complaints())
+        eventually("the gateway", lambda: dataset_0_2.serves_certificate(self.agent, self.secrets))
+        return "with no server, the agent has the journal's changes and serves the inline certificate"
+
+    def expect_peering(self):
+        await_active(self.server, self.west)
+        dataset_0_2.expect_in_effect(self.server, self.agent, self.secrets)
+        eventually("west calls east", lambda: connects(self.west, "registered.east", 9000))
+
+    def peering(self):
+        dataset_0_2.start_remote_service(self.west)
+        self.west.start_steer()
+        self.west.start_daemon("server")
+        self.expect_peering()
+        return "both clusters resume the peering and call each other"
+
+    def peering_token(self):
+        south = self.spare
+        south.be_first()
+        token = Path(south.host.path("peering-token"))
+        token.write_text(self.secrets["peering_token"])
+        south.ctl("peer", "join", "east", "--token-file", str(token), timeout=60)
+        eventually("the new peering", lambda: peering_state(self.server, "south") == "ACTIVE")
+        south.daemon.stop(signal.SIGTERM, 40)
+        return "a new cluster peers with the release's token"
+
+    def backup(self):
+        """The agent returns to its fixture too, because the backup is a year older than its certificate."""
+        for host in (self.server, self.agent, self.west):
             host.kill()
-        self.set_clock(EXPECTED["time"] + YEAR)
-        self.server.start_daemon("server")
+            run(["find", host.host.path("data"), "-mindepth", "1", "-delete"])
+        self.unpack("agent", self.agent)
+        self.set_clock(self.expected["time"] + 3600)
+        passphrase = Path(self.server.host.path("passphrase"))
+        passphrase.write_text(self.secrets["passphrase"])
+        self.server.host.run([self.server.programs.meshctl, "backup", "restore", "--yes", "--no-start",
+                              str(self.fixtures / "mesh.backup"), "--passphrase-file", str(passphrase),
+                              *self.server.place], timeout=120)
         self.agent.start_daemon("agent")
+        self.server.start_daemon("server")
         self.agent.http.put("/v1/agent/check/pass/service:registered")
         self.expect_traffic()
-        return "expired certificates are replaced; " + self.expect_unchanged(dataset.RESTORED_PATHS)
+        return "the agent follows a restored server; " + self.expect_unchanged(dataset_0_2.RESTORED_PATHS)
 
 
-run_steps("fixture", 3, ReleasedData)
+RELEASES = {test.release: test for test in (Release01, Release02)}
+selected = sys.argv[2:] or sorted(folder.name for folder in (HERE / "fixtures").iterdir())
+if unknown := set(selected) - RELEASES.keys():
+    sys.exit(f"no test for {', '.join(unknown)}; the releases are {', '.join(RELEASES)}")
+run_steps("fixture", 5, *(RELEASES[release] for release in selected))

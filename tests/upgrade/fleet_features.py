@@ -1,4 +1,4 @@
-"""Steps of rolling_upgrade.py that use the new operational features while released agents are members."""
+"""Steps of from_0_1.py that use the new operational features while released agents are members."""
 
 import json
 import shutil
@@ -8,7 +8,6 @@ from pathlib import Path
 
 from echo_clients import connects, eventually
 from harness import expect, wait_until
-from manager import Adopted, become_subreaper
 from mesh import ECHO
 from security_features import ECHO_PORT, join_error
 
@@ -88,13 +87,8 @@ class FleetFeatures:
         return "reloaded node metadata reaches released agents"
 
     def graceful_replacement(self):
-        become_subreaper()
-        daemon = self.upgraded.daemon
-        previous = daemon.process
-        pid = self.upgraded.ctl_json("restart")["Main"]["PID"]
-        expect(pid != previous.pid, "the main process is unchanged")
-        daemon.process = Adopted(pid, previous.stdout)
-        expect(previous.wait(60) == 0, daemon.log_tail())
+        previous = self.mesh.replace_gracefully(self.upgraded)
+        expect(previous.wait(60) == 0, self.upgraded.daemon.log_tail())
         return "an upgraded backend is replaced while a released agent calls it"
 
     def diagnosis(self):

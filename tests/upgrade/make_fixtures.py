@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes the fixtures of a release, with that release's programs. See README.md.
 
-    make_fixtures.py RELEASED-BUILD-FOLDER OUTPUT-FOLDER
+    make_fixtures.py RELEASED-BUILD-FOLDER...
 """
 
 import json
@@ -11,10 +11,15 @@ import tarfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "e2e"))
+HERE = Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "e2e"))
 import dataset  # noqa: E402
+import dataset_0_2  # noqa: E402
 from echo_clients import eventually  # noqa: E402
-from mesh import MeshHost, run_steps  # noqa: E402
+from harness import expect  # noqa: E402
+from mesh import MeshHost, Programs, run_steps  # noqa: E402
+
+PASSPHRASE = "fixture passphrase"
 
 
 def without_logs(entry):
@@ -23,9 +28,13 @@ def without_logs(entry):
 
 
 class Fixtures:
+    """Subclasses supply `paths`, fill_data() and stop()."""
+
     def __init__(self, network, programs):
-        self.server, self.agent, self.removed = self.hosts = [MeshHost(h, programs) for h in network.hosts]
-        self.output = Path(sys.argv[2]).resolve()
+        self.hosts = [MeshHost(host, programs) for host in network.hosts]
+        self.server, self.agent, self.removed, self.west = self.hosts
+        self.archived = {"server": self.server, "agent": self.agent}
+        self.output = HERE / "fixtures" / dataset.release_of(programs)
 
     def steps(self):
         return [self.fill, self.save]
@@ -38,7 +47,7 @@ class Fixtures:
         eventually("three nodes", lambda: len(self.server.http.json("/v1/catalog/nodes")) == 3)
         self.removed.kill()
         self.server.ctl("cluster", "remove", self.removed.name)
-        self.secrets = dataset.fill(self.server, self.agent)
+        self.secrets = self.fill_data()
         self.server.ctl("intentions", "allow", f"node/{self.server.name}", "registered")
         eventually("a service certificate", Path(self.agent.host.path("data/certs/registered.pem")).exists)
         self.server.ctl("rollout", "--wait")
@@ -49,19 +58,74 @@ class Fixtures:
         self.output.mkdir(parents=True, exist_ok=True)
         expected = {"secrets": self.secrets, "agent_services": self.agent.http.json("/v1/agent/services"),
                     "mesh_address": eventually("a mesh address", lambda: self.agent.dig("registered.mesh"))}
-        self.server.daemon.stop(signal.SIGTERM, 40)
-        self.agent.daemon.stop(signal.SIGTERM, 40)
+        self.stop()
         self.server.start_daemon("server")
         self.server.ctl("kv", "put", "data/only-in-the-log", "replayed")
         self.server.ctl("intentions", "allow", "node/*", "replayed")
-        expected |= {"data": dataset.read(self.server), "time": int(time.time())}
-        self.server.ctl("snapshot", "save", str(self.output / "state.snapshot"))
+        expected |= {"data": dataset.read(self.server, self.paths), "time": int(time.time())}
+        self.save_state()
         self.server.kill()
-        for name, host in (("server", self.server), ("agent", self.agent)):
+        for name, host in self.archived.items():
             with tarfile.open(self.output / f"{name}.tar.xz", "w:xz") as archive:
                 archive.add(host.host.path("data"), "data", filter=without_logs)
         (self.output / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
         return str(self.output)
 
+    def save_state(self):
+        self.server.ctl("snapshot", "save", str(self.output / "state.snapshot"))
 
-run_steps("fixture", 3, Fixtures)
+
+class Fixtures01(Fixtures):
+    paths = dataset.ALL_PATHS
+
+    def fill_data(self):
+        dataset.add_inactive_rules(self.server)
+        return dataset.fill(self.server, self.agent)
+
+    def stop(self):
+        self.server.daemon.stop(signal.SIGTERM, 40)
+        self.agent.daemon.stop(signal.SIGTERM, 40)
+
+
+class Fixtures02(Fixtures):
+    paths = dataset_0_2.ALL_PATHS
+
+    def fill_data(self):
+        self.archived["peer"] = self.west
+        return dataset_0_2.fill(self.server, self.agent, self.west) | {"passphrase": PASSPHRASE}
+
+    def is_cached(self, file, text):
+        path = Path(self.agent.host.path("data", "cache", file))
+        return path.exists() and text.encode() in path.read_bytes()
+
+    def stop(self):
+        """The agent is killed, because a clean stop would merge its journal into the base file."""
+        dataset_0_2.expect_in_effect(self.server, self.agent, self.secrets)
+        self.server.http.put("/v1/catalog/register", {
+            "Node": "external", "SkipNodeUpdate": True,
+            "Service": {"Service": "journaled", "Port": 80, "Address": "10.77.0.202"}})
+        eventually("the agent subscribes", lambda: self.agent.dig("journaled.service.mesh"))
+        eventually("the journal has the instance", lambda: self.is_cached("catalog.journal", "10.77.0.202"))
+        self.server.daemon.stop(signal.SIGTERM, 40)
+        self.agent.kill()
+        self.west.daemon.stop(signal.SIGTERM, 40)
+        expect(not self.is_cached("catalog", "10.77.0.202"), "the base file has the instance too")
+
+    def save_state(self):
+        super().save_state()
+        passphrase = Path(self.server.host.path("passphrase"))
+        passphrase.write_text(PASSPHRASE)
+        words = ["backup", "save", str(self.output / "mesh.backup"), "--passphrase-file", str(passphrase)]
+        self.server.host.run([self.server.programs.meshctl, *words, *self.server.place], timeout=120)
+
+
+def writer_for(build):
+    programs = Programs(build)
+    release = dataset.release_of(programs)
+    writers = {"0.1.0": Fixtures01, "0.2.0": Fixtures02}
+    if release not in writers:
+        sys.exit(f"{build} has version {release}; use a build of {' or '.join(writers)}")
+    return lambda network, _: writers[release](network, programs)
+
+
+run_steps("fixture", 4, *map(writer_for, sys.argv[1:]))

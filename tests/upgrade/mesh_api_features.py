@@ -1,4 +1,4 @@
-"""Steps of rolling_upgrade.py that use the mesh-wide API in a mixed cluster."""
+"""Steps of from_0_1.py that use the mesh-wide API in a mixed cluster."""
 
 from echo_clients import connects, eventually, rejected
 from harness import expect

@@ -32,7 +32,3 @@
       permissions:
         - {action: deny, http: {path_prefix: /internal/}}
         - {action: allow, http: {methods: [GET]}, jwt: {providers: [{name: sso}]}}
-# Release 0.1 stores these two and never matches them.
-- kind: service-intentions
-  name: vault
-  sources: [{name: "node/*", action: allow}, {name: "web-*", action: allow}]

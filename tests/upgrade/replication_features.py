@@ -1,4 +1,4 @@
-"""Steps of rolling_upgrade.py for the replication setting. The later steps run with subscriptions on."""
+"""Steps of from_0_1.py for the replication setting. The later steps run with subscriptions on."""
 
 import re
 from pathlib import Path

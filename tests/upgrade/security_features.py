@@ -1,4 +1,4 @@
-"""Steps of rolling_upgrade.py that use the security rules added since the release."""
+"""Steps of from_0_1.py that use the security rules added since release 0.1."""
 
 import signal
 
