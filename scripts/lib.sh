@@ -179,23 +179,33 @@ build() {
   return 1
 }
 
-released_commit=3111cf2a7fa22c7c59c247f8af7e9e5151782be5
+# The released versions, oldest first, and their commits.
+releases=(0.1.0 0.2.0)
+declare -gA release_commits=(
+  [0.1.0]=3111cf2a7fa22c7c59c247f8af7e9e5151782be5
+  [0.2.0]=ad0b0ea160abb214cee75bb3f17d6c4623e01d45
+)
 
-# build_previous REF TARGET...: builds programs of another commit with its own scripts; prints their build folder.
-build_previous() {
-  local ref=$1 commit tree=build/previous
-  shift
+# build_commit FOLDER REF TARGET...: builds programs of another commit in FOLDER, with its own scripts and without
+# the web UI. Prints their build folder.
+build_commit() {
+  local tree=$1 ref=$2 commit options=
+  shift 2
   packages previous >&2
   commit=$(git rev-parse --verify --quiet "$ref^{commit}") || die "$ref is not in this repository; fetch its full history"
-  if [ "$(cat $tree/commit 2>/dev/null)" != "$commit" ]; then
-    rm -rf $tree && mkdir -p $tree/source
-    git archive "$commit" | tar -x -C $tree/source || die "cannot unpack $ref"
-    printf '%s' "$commit" >$tree/commit
+  if [ "$(cat "$tree/commit" 2>/dev/null)" != "$commit" ]; then
+    rm -rf "$tree" && mkdir -p "$tree/source"
+    git archive "$commit" | tar -x -C "$tree/source" || die "cannot unpack $ref"
+    printf '%s' "$commit" >"$tree/commit"
   fi
-  bash -c '. "$0" && release build/release && build build/release "$@"' $tree/source/scripts/lib.sh "$@" >&2 ||
+  if grep -q "^option('ui'" "$tree/source/meson_options.txt"; then options=-Dui=disabled; fi
+  bash -c '. "$0" && release build/release $1 && build build/release "${@:2}"' "$tree/source/scripts/lib.sh" "$options" "$@" >&2 ||
     die "$ref does not build"
-  echo $tree/source/build/release
+  echo "$tree/source/build/release"
 }
+
+# build_release VERSION TARGET...: the same for one of the releases.
+build_release() { build_commit "build/releases/$1" "${release_commits[$1]}" "${@:2}"; }
 
 fuzz_options=(-Dfuzz=true -Db_lundef=false)
 
