@@ -1,6 +1,7 @@
 #include "net/http/header_case.h"
 
 #include <algorithm>
+#include <bitset>
 
 #include "base/text/short_text.h"
 
@@ -16,14 +17,21 @@ bool has_capitals(std::string_view name) {
   return any_word(name, [](TextWord word) { return word.upper(); });
 }
 
-// A comma-separated list of the names that contain capitals.
+// A comma-separated list of the names that contain capitals. A name in lower case is listed only if the same
+// name follows with capitals.
 class CapitalizedNames {
  public:
   explicit CapitalizedNames(const HttpHeaders& headers) {
-    for (const auto& [name, value] : headers.fields()) {
-      if (!has_capitals(name) || std::ssize(name) >= std::end(names_) - end_) continue;
-      if (end_ != names_) *end_++ = ',';
-      end_ = copy_text(end_, name);
+    const auto fields = headers.fields();
+    std::uint64_t lower_case_sizes = 0;  // a filter that avoids most searches
+    for (const HttpHeaders::Field& field : fields) {
+      const std::uint64_t size_bit = std::uint64_t{1} << (field.first.size() % 64);
+      if (!has_capitals(field.first)) {
+        lower_case_sizes |= size_bit;
+        continue;
+      }
+      if ((lower_case_sizes & size_bit) != 0) append_lower_case({fields.data(), &field}, field.first);
+      append(field.first);
     }
   }
   [[nodiscard]] std::string_view text() const {
@@ -31,9 +39,27 @@ class CapitalizedNames {
   }
 
  private:
+  void append(std::string_view name) {
+    if (std::ssize(name) >= std::end(names_) - end_) return;
+    if (end_ != names_) *end_++ = ',';
+    end_ = copy_text(end_, name);
+  }
+  void append_lower_case(std::span<const HttpHeaders::Field> earlier, std::string_view name) {
+    for (auto field = earlier.rbegin(); field != earlier.rend(); ++field) {
+      if (!equals_ignore_case(field->first, name)) continue;
+      if (has_capitals(field->first)) return;
+      append(field->first);
+    }
+  }
+
   char names_[kHeaderCaseBytesMax];
   char* end_ = names_;
 };
+
+// An empty field shields an application's own.
+void add_unless_empty(HttpHeaders& headers, std::string_view names) {
+  if (!names.empty() || headers.get(kResponseCaseHeader)) headers.add(kResponseCaseHeader, names);
+}
 
 std::optional<std::string_view> take_last_field(HttpHeaders& headers, std::string_view field) {
   if (!headers.may_have(field)) return std::nullopt;
@@ -48,16 +74,17 @@ std::optional<std::string_view> take_last_field(HttpHeaders& headers, std::strin
 
 void respell_names(HttpHeaders& headers, std::string_view names) {
   names = names.substr(0, kHeaderCaseBytesMax);
-  const auto fields = headers.fields();
-  auto first = fields.begin();  // the fields before it are done
+  std::bitset<2 * kHeaderCaseNamesMax> done;  // routes and agents add fields
+  const auto fields = headers.fields().first(std::min(headers.fields().size(), done.size()));
+  std::size_t first = 0;  // the fields before it are done
   for (std::size_t count = 0; !names.empty() && count < kHeaderCaseNamesMax; ++count) {
     const std::string_view name = take_member(names);
-    const auto target = std::ranges::find_if(first, fields.end(), [name](const auto& one) {
-      return equals_ignore_case(one.first, name) && !has_capitals(one.first);
-    });
-    if (target == fields.end()) continue;
-    headers.respell(static_cast<std::size_t>(target - fields.begin()), name);
-    if (target == first) ++first;
+    std::size_t at = first;
+    while (at < fields.size() && (done[at] || !equals_ignore_case(fields[at].first, name))) ++at;
+    if (at == fields.size()) continue;
+    headers.respell(at, name);
+    done[at] = true;
+    if (at == first) ++first;
   }
 }
 
@@ -76,9 +103,15 @@ void record_response_form(HttpResponse& response) {
     if (response.reason) value.append(kReasonMember).append(trim_spaces(*response.reason));
     return response.headers.add(kResponseCaseHeader, value);
   }
-  // An empty field shields an application's own.
-  if (!names.text().empty() || response.headers.get(kResponseCaseHeader))
-    response.headers.add(kResponseCaseHeader, names.text());
+  add_unless_empty(response.headers, names.text());
+}
+
+void record_trailer_case(HttpHeaders& trailers) {
+  add_unless_empty(trailers, CapitalizedNames(trailers).text());
+}
+
+void restore_trailer_case(HttpHeaders& trailers) {
+  if (const auto names = take_last_field(trailers, kResponseCaseHeader)) respell_names(trailers, *names);
 }
 
 bool restore_header_case(HttpRequest& request) {

@@ -148,16 +148,15 @@ RecycledVector<Http2Header> http2_answer_head(const HttpResponse& head, std::str
 
 // ---- from HTTP/2: nghttp2 has checked the grammar and that the pseudo-headers are there ----
 
-namespace {
-
-// RFC 9113 section 8.2.3: HTTP/1.1 has one.
 void join_cookies(HttpHeaders& headers) {
   if (headers.count("cookie") < 2) return;
   std::string all;
   for (const auto& [name, value] : headers.fields())
-    if (name == "cookie") all.append(all.empty() ? "" : "; ").append(value);
+    if (name == "cookie" && !value.empty()) all.append(all.empty() ? "" : "; ").append(value);
   headers.set("cookie", all);
 }
+
+namespace {
 
 // RFC 9113 section 8.3.1: :authority is the host; a Host beside it says the same.
 bool use_authority(HttpHeaders& headers, std::string_view authority, std::string_view default_port) {
@@ -201,7 +200,6 @@ Result<HttpRequest> request_from(Http2Headers headers) {
   if (!valid_own_target(request) && !(escape_utf8_target(request.target) && valid_own_target(request))) return error(Code::Invalid, "malformed path");
   if (!use_authority(request.headers, authority, default_port)) return error(Code::Invalid, ":authority is malformed or differs from Host");
   drop_connection_headers(request.headers);
-  join_cookies(request.headers);
   return request;
 }
 

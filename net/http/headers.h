@@ -44,5 +44,7 @@ void drop_from_trailers(HttpHeaders& trailers, std::span<const std::string> name
 // authority, or a Host that differs from it.
 [[nodiscard]] Result<HttpRequest> request_from(Http2Headers headers);
 [[nodiscard]] HttpResponse answer_from(Http2Headers headers);
+// HTTP/2 clients may split the Cookie header, whereas HTTP/1.1 has one (RFC 9113 section 8.2.3).
+void join_cookies(HttpHeaders& headers);
 
 }  // namespace mesh::net

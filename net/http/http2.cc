@@ -68,7 +68,10 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     count_bytes(data);
     return stream_->send(std::move(data));
   }
-  void end(HttpHeaders trailers) override { stream_->end_with(std::move(trailers)); }
+  void end(HttpHeaders trailers) override {
+    if (!trailers.fields().empty() && stream_->has_agent_extensions()) record_trailer_case(trailers);
+    stream_->end_with(std::move(trailers));
+  }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
   bool half_close() override { return stream_->half_close(); }
   // Other clients might discard the response if the stream ended with an error.
@@ -119,6 +122,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
       return;
     }
     trailers_ = std::move(headers.fields);
+    if (stream_->has_agent_extensions()) restore_trailer_case(trailers_);
     drop_from_trailers(trailers_);
   }
   // This may be destroyed meanwhile.
@@ -178,6 +182,7 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
   void on_request(std::unique_ptr<Http2Stream> stream, Http2Headers head, bool ended) override {
     const bool bodiless = head.get(":method") == "HEAD";
     auto request = request_from(std::move(head));
+    if (request.ok() && !header_case_) join_cookies(request->headers);  // the caller's agent has done so if its client speaks HTTP/2
     const bool upgrade = request.ok() && !request->upgrade.empty();
     const bool header_case = header_case_ && request.ok() && restore_header_case(*request);
     auto made = std::make_unique<Stream>(std::move(stream), upgrade, header_case);

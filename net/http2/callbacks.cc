@@ -124,7 +124,7 @@ int on_half_close(Http2Core& core, std::int32_t id) {
 int on_settings(Http2Core& core, const nghttp2_settings& settings) {
   core.has_settings = true;
   for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv))
-    if (entry.settings_id == kHalfCloseSetting) core.peer_takes_half_close = core.options.half_close && entry.value == 1;
+    if (entry.settings_id == kAgentExtensionsSetting) core.peer_has_extensions = core.options.agent_extensions && entry.value == 1;
   if (core.observer != nullptr) core.observer->on_settings();
   return go_on(core);
 }
@@ -297,7 +297,7 @@ void submit_settings(nghttp2_session* session, const Http2Core& core) {
   if (client) entries.push_back({NGHTTP2_SETTINGS_ENABLE_PUSH, 0});
   else entries.push_back({NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, core.options.streams_max});
   if (!client && core.options.extended_connect) entries.push_back({NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL, 1});
-  if (!client && core.options.half_close) entries.push_back({kHalfCloseSetting, 1});
+  if (core.options.agent_extensions) entries.push_back({kAgentExtensionsSetting, 1});
   nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, entries.data(), entries.size());
   nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
                                         static_cast<std::int32_t>(core.options.connection_window_bytes));
@@ -322,7 +322,7 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   // This is nghttp2's default. The call keeps the program from running with a library that has no such limit.
   constexpr std::size_t kContinuationFrames = 8;
   nghttp2_option_set_max_continuations(raw, kContinuationFrames);
-  if (core.options.half_close && core.role == Http2Session::Role::Server) nghttp2_option_set_user_recv_extension_type(raw, kHalfCloseFrame);
+  if (core.options.agent_extensions && core.role == Http2Session::Role::Server) nghttp2_option_set_user_recv_extension_type(raw, kHalfCloseFrame);
   const auto callbacks = make_callbacks();
   nghttp2_mem memory{nullptr, [](std::size_t bytes, void*) { return allocate_block(bytes); },
                      [](void* block, void*) { free_block(block); },

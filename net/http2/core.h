@@ -16,9 +16,9 @@ struct nghttp2_session;
 
 namespace mesh::net {
 
-// The extension between agents for Http2Options::half_close (docs/internals/formats/http.md).
+// For Http2Options::agent_extensions (docs/internals/formats/http.md).
 inline constexpr std::uint8_t kHalfCloseFrame = 0xf6;
-inline constexpr std::int32_t kHalfCloseSetting = 0xf6d0;
+inline constexpr std::int32_t kAgentExtensionsSetting = 0xf6d0;
 
 // One stream. Shared by the core (until the stream is closed) and the user's handle.
 struct Http2StreamState : Recycled {
@@ -161,7 +161,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   bool draining = false;             // by us
   bool going_away = false;           // the peer
   bool has_settings = false;         // of the peer
-  bool peer_takes_half_close = false;
+  bool peer_has_extensions = false;
   std::optional<Error> failure;      // why nghttp2 is ending the session
   std::string peer_reason;           // of its GOAWAY
   double tokens;                     // for frames that carry nothing

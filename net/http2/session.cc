@@ -504,9 +504,11 @@ void Http2Stream::reset(Http2Error code) {
 
 void Http2Stream::set_decline_code(Http2Error code) { state_->decline_code = code; }
 
+bool Http2Stream::has_agent_extensions() const { return state_->core != nullptr && state_->core->peer_has_extensions; }
+
 bool Http2Stream::half_close() {
+  if (!has_agent_extensions()) return false;
   Http2Core* core = state_->core;
-  if (core == nullptr || !core->peer_takes_half_close) return false;
   if (!state_->local_ended) return true;  // it must not overtake the body; the caller repeats it
   nghttp2_submit_extension(core->nghttp2, kHalfCloseFrame, NGHTTP2_FLAG_NONE, state_->id, nullptr);
   core->schedule_flush();

@@ -87,7 +87,7 @@ class Http2StreamObserver {
   virtual void on_both_ended() {}
   // The queue has fallen to the low mark after send() had said false.
   virtual void on_writable() {}
-  // With Http2Options::half_close: the client has called half_close().
+  // With Http2Options::agent_extensions: the client has called half_close().
   virtual void on_half_close() {}
   // The stream broke before both halves were complete: reset by the peer with this code, refused, or the connection is
   // gone (code Cancel). Nothing follows.
@@ -123,6 +123,8 @@ class Http2Stream : public Recycled {
   void reset(Http2Error code);
   // Server: declines the rest of the request with this code instead of NoError, once the handle is destroyed.
   void set_decline_code(Http2Error code);
+  // Both sides have set Http2Options::agent_extensions.
+  [[nodiscard]] bool has_agent_extensions() const;
   // Client: reports that the request's sender has closed its side of its connection. False: the peer cannot be told.
   bool half_close();
   // So many bytes of on_data are dealt with: the peer may send as many more.
@@ -169,7 +171,7 @@ struct Http2Options {
   std::uint32_t resets_per_second = 100;
   bool extended_connect = false;                           // server: clients may ask for other protocols (RFC 8441)
   bool header_case = false;                                // the peer is an agent: see net/http/header_case.h
-  bool half_close = false;                                 // the peer is an agent: see Http2Stream::half_close()
+  bool agent_extensions = false;                           // the peer is an agent: offer half-closes and the case of trailers
   bool wan = false;                                        // for a slow path with deep buffers; both ends must set it
   Duration keepalive_interval = seconds(2);                // nothing received for so long: a ping
   Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is dead

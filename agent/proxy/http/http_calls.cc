@@ -20,6 +20,12 @@ bool names_http(std::string_view upgrade) {
   return folded.find("h2") != std::string::npos || folded.find("http") != std::string::npos || folded.find("tls") != std::string::npos;
 }
 
+// The key of a peer's service is not a valid host name.
+std::string default_host(const std::string& service) {
+  const model::ServiceKey key = model::ServiceKey::parse(service);
+  return key.is_local() ? service : key.name + '.' + key.peer;
+}
+
 }  // namespace
 
 HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, OnEnd on_end)
@@ -37,7 +43,7 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   options.http2.idle_time_max = options.http1.idle_time_max;
   if (from_.direction == Direction::Outbound) options.http2.keepalive_interval = kNoPings;
   else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
-  options.http2.header_case = options.http2.half_close = from_.direction == Direction::Inbound;
+  options.http2.header_case = options.http2.agent_extensions = from_.direction == Direction::Inbound;
   if (model::is_peer_key(from_.source)) configure_for_wan(options.http2);
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
@@ -87,7 +93,7 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
   ++totals_.requests;
   if (from_.direction == Direction::Outbound) {
     if (auto last = net::count_forward(head)) return stream->answer(std::move(*last), true);
-    if (head.headers.get("host").value_or("").empty()) head.headers.set("host", from_.destination);  // HTTP/1.0; programs want one
+    if (head.headers.get("host").value_or("").empty()) head.headers.set("host", default_host(from_.destination));  // HTTP/1.0; programs want one
   }
   if (!head.upgrade.empty() && names_http(head.upgrade)) head.upgrade.clear();
   add(std::move(stream), std::move(head), ends).start();

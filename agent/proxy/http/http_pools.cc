@@ -56,7 +56,7 @@ net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_
 net::HttpPoolOptions agent_options(const HttpPools::AgentCall& call) {
   net::HttpPoolOptions options;
   options.version = call.version;
-  options.http2.header_case = options.http2.half_close = true;
+  options.http2.header_case = options.http2.agent_extensions = true;
   options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   // Between sites, retransmissions can take this long, so only the slower keepalive applies.
   if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
