@@ -138,6 +138,7 @@ struct Ingress {
   std::vector<IngressCertificate> certificates;            // TLS ends here, with the first that fits; none: it is passed on as it is
   std::vector<net::IpNetwork> trusted_proxies{};           // clients that may say whose requests they pass on
   bool by_entry = false;                                   // of a gateway: it yields to every address that the host itself has named
+  model::DirectionalTls tls{};                             // of a gateway: allowed versions and cipher suites
 };
 
 // An explicit listener of a local service: for one of its upstreams, or for clients from outside.

@@ -146,6 +146,7 @@ std::optional<ServiceBind> bind_of(const std::string& gateway, const model::Ingr
   auto ingress = ingress_of(declared);
   if (!ip.ok() || !ingress) return std::nullopt;
   ingress->by_entry = true;
+  ingress->tls = port.tls;
   for (const auto& [host, name] : port.certificates) ingress->certificates.push_back({host, gateway_identity(gateway, declared, name, input)});
   return ServiceBind{net::Endpoint(*ip, port.port), gateway, Route{port.leads_to, {}, port.chain ? model::Protocol::Http : model::Protocol::Tcp},
                      std::make_shared<const proxy::Ingress>(std::move(*ingress))};

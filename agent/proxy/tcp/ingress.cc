@@ -1,6 +1,7 @@
 #include "agent/proxy/tcp/ingress.h"
 
 #include <algorithm>
+#include <span>
 
 #include "agent/proxy/worker_context.h"
 #include "model/identity/spiffe.h"
@@ -31,7 +32,18 @@ bool leads_to_http_alone(const ProxySnapshot& snapshot, const ServiceBind& bind)
 std::shared_ptr<const net::TlsIdentity> certificate_for(const Ingress& ingress, std::string_view server_name) {
   if (model::parse_sni(server_name).ok()) return nullptr;
   const auto found = std::ranges::find_if(ingress.certificates, [&](const IngressCertificate& one) { return model::host_matches(one.host, server_name); });
-  return found == ingress.certificates.end() ? nullptr : found->identity;
+  if (found == ingress.certificates.end()) return nullptr;
+  // A gateway listener can have several: prefer one for this name, then a wildcard, then the first readable one.
+  const auto first_with = [&](std::string_view name) -> std::shared_ptr<const net::TlsIdentity> {
+    for (const IngressCertificate& one : std::span(found, ingress.certificates.end()))
+      if (one.identity != nullptr && model::same_name(one.host, found->host) && (name.empty() || one.identity->has_name(name))) return one.identity;
+    return nullptr;
+  };
+  const std::string_view name = model::host_name(server_name);
+  if (auto exact = first_with(name)) return exact;
+  if (const std::size_t dot = name.find('.'); dot != name.npos)
+    if (auto wildcard = first_with(fmt::format("*{}", name.substr(dot)))) return wildcard;
+  return first_with({});
 }
 
 ReasonCode reason_of(const Error& handshake) {
@@ -104,6 +116,10 @@ void IngressGreeting::end_tls() {
   net::TlsServerOptions options;
   options.clients = net::TlsWorld::Outside;
   options.select = [bind = bind_](std::string_view name) { return service_for(bind, name) == nullptr ? nullptr : certificate_for(*bind.ingress, name); };
+  const model::DirectionalTls& allowed = bind_.ingress->tls;
+  if (allowed.min_version == model::EntryTlsVersion::V13) options.min_version = net::TlsVersion::Tls13;
+  if (allowed.max_version == model::EntryTlsVersion::V12) options.max_version = net::TlsVersion::Tls12;
+  options.cipher_suites = allowed.cipher_suites;
   if (leads_to_http_alone(*worker_.snapshot(), bind_)) options.alpn = {"h2", "http/1.1", "http/1.0"};
   options.deadline = worker_.loop().now() + worker_.limits().preface_time;
   handshake_ = std::make_unique<net::TlsHandshake>(worker_.outside_pool(), std::move(client_), std::move(options),
