@@ -53,6 +53,14 @@ class TlsHandshake::Operation final : StreamObserver {
     server_options_ = std::make_unique<TlsServerOptions>(std::move(options));
     stream_->resume_reading();
   }
+  void hold() { held_ = true; }
+  void resume(decltype(TlsServerOptions::select) select) {
+    CHECK(held_);
+    held_ = false;
+    server_options_->select = std::move(select);
+    stream_->resume_reading();
+    enter_server(read_client_hello(early_));
+  }
   [[nodiscard]] bool begun() const { return begun_; }
 
  private:
@@ -66,6 +74,7 @@ class TlsHandshake::Operation final : StreamObserver {
   void on_failed(const Error& failure) override;
   void on_timer();
   void read_hello(ByteView data);
+  void enter_server(const Result<ClientHello>& hello);
   void submit(Bytes in);
   void stepped(Answer answer, Bytes out);
   void needs_bytes();
@@ -93,6 +102,7 @@ class TlsHandshake::Operation final : StreamObserver {
   std::string origin_;  // of a client
   bool stepping_ = false;  // a step waits or is under way
   bool begun_ = false;
+  bool held_ = false;
   std::size_t bytes_in_ = 0;
   Bytes early_;                   // the front of a hello; then what came during the first step or the wait for it, for the second
   std::optional<Error> refusal_;  // told to the peer by an alert; waiting for it to go
@@ -140,6 +150,11 @@ void TlsHandshake::Operation::read_hello(ByteView data) {
     if (!label.ok()) return fail(label.error());
     origin_ += *label;
   }
+  if (held_) return stream_->pause_reading();
+  enter_server(hello);
+}
+
+void TlsHandshake::Operation::enter_server(const Result<ClientHello>& hello) {
   // By the certificate that would be shown: names that are not served, and other spellings, would make any number of parties.
   const auto shown = hello.ok() ? server_options_->select(hello->server_name) : nullptr;
   party_ = fmt::format("{} {}", origin_, static_cast<const void*>(shown.get()));
@@ -268,5 +283,7 @@ TlsHandshake::TlsHandshake(HandshakePool& pool, std::unique_ptr<Stream> stream, 
 
 TlsHandshake::~TlsHandshake() = default;
 bool TlsHandshake::begun() const { return operation_->begun(); }
+void TlsHandshake::hold() { operation_->hold(); }
+void TlsHandshake::resume(decltype(TlsServerOptions::select) select) { operation_->resume(std::move(select)); }
 
 }  // namespace mesh::net

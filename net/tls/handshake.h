@@ -154,6 +154,10 @@ class TlsHandshake {
 
   // Its first step is over and it goes on. False with Overloaded means that our own side could never begin it.
   [[nodiscard]] bool begun() const;
+  // Only from inside TlsServerOptions::on_hello: the handshake then waits for resume() or its deadline.
+  void hold();
+  // Continues with a new `select`. REQUIRES that the handshake is held, and that on_done has not been called.
+  void resume(decltype(TlsServerOptions::select) select);
 
  private:
   class Operation;

@@ -16,13 +16,19 @@ using model::ReasonCode;
 
 namespace {
 
-// Runs on any thread: holds the snapshot of the time of the accept.
-std::shared_ptr<const net::TlsIdentity> select_identity(const ProxySnapshot& snapshot, std::string_view server_name) {
+Result<std::string> called_service(const ProxySnapshot& snapshot, std::string_view server_name) {
   const auto remote = remote_call(server_name, snapshot);
-  const auto service = remote ? Result<std::string>(remote->service) : service_of(server_name, {snapshot.trust_domain, snapshot.datacenter});
-  if (!service.ok()) return nullptr;
-  const auto found = snapshot.identities->services.find(*service);
-  return found == snapshot.identities->services.end() ? nullptr : found->second;
+  return remote ? Result<std::string>(remote->service) : service_of(server_name, {snapshot.trust_domain, snapshot.datacenter});
+}
+
+// The result runs on any thread.
+auto identity_selector(ProxySnapshotPtr snapshot) {
+  return [snapshot = std::move(snapshot)](std::string_view server_name) -> std::shared_ptr<const net::TlsIdentity> {
+    const auto service = called_service(*snapshot, server_name);
+    if (!service.ok()) return nullptr;
+    const auto found = snapshot->identities->services.find(*service);
+    return found == snapshot->identities->services.end() ? nullptr : found->second;
+  };
 }
 
 net::ClientTrust select_site_trust(const ProxySnapshot& snapshot, std::string_view server_name) {
@@ -55,17 +61,19 @@ void InboundConnection::start() {
     return refuse({ReasonCode::NoIdentity, "this node has no certificates yet", {}});
   net::TlsServerOptions options;
   if (snapshot->incoming_tls13) options.min_version = net::TlsVersion::Tls13;
-  options.select = [snapshot](std::string_view server_name) { return select_identity(*snapshot, server_name); };
+  options.select = identity_selector(snapshot);
   options.trust = trust_ = snapshot->identities->trust;
   options.grace = snapshot->identities->grace;
   options.alpn = {std::string(kMeshTcpPooledAlpn), std::string(kMeshTcpAlpn), std::string(kMeshHttpAlpn), std::string(kMeshUpgradeAlpn)};
   options.verify = [snapshot](const net::CertificateInfo& certificate) {
     return check_caller(certificate.uris, {snapshot->trust_domain, snapshot->datacenter});
   };
-  if (!snapshot->sites->by_alias.empty()) {
-    options.on_hello = [this](std::string_view server_name) { return count_by_site(server_name); };
+  options.on_hello = [this, snapshot](std::string_view server_name) {
+    await_certificate(*snapshot, server_name);
+    return snapshot->sites->by_alias.empty() ? Result<std::string>(std::string()) : count_by_site(server_name);
+  };
+  if (!snapshot->sites->by_alias.empty())
     options.select_trust = [snapshot](std::string_view server_name) { return select_site_trust(*snapshot, server_name); };
-  }
   options.deadline = worker_.loop().now() + worker_.limits().handshake_time;
   handshake_ = std::make_unique<net::TlsHandshake>(
       worker_.pool(), std::move(accepted_), std::move(options),
@@ -89,7 +97,22 @@ Result<std::string> InboundConnection::count_by_site(std::string_view server_nam
   return label;
 }
 
+// Callers see a new service in the catalog before its certificate arrives here.
+void InboundConnection::await_certificate(const ProxySnapshot& at_accept, std::string_view server_name) {
+  const auto service = called_service(at_accept, server_name);
+  if (!service.ok() || at_accept.identities->services.contains(*service)) return;
+  const bool arrived = worker_.snapshot()->identities->services.contains(*service);
+  if (!arrived && !worker_.loader().expects_certificate(*service, worker_.loop().now())) return;
+  handshake_->hold();
+  const auto resume = [this](const std::optional<EndReport>&) {
+    certificate_wait_.reset();
+    handshake_->resume(identity_selector(worker_.snapshot()));
+  };
+  certificate_wait_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{*service}, resume, ServiceWait::For::Certificate);
+}
+
 void InboundConnection::secured(Result<std::unique_ptr<net::TlsStream>> result) {
+  certificate_wait_.reset();
   handshake_.reset();
   if (!result.ok()) {
     const ReasonCode reason = handshake_reason(result.error());
@@ -248,6 +271,7 @@ void InboundConnection::no_longer_pending() {
 
 void InboundConnection::release() {
   no_longer_pending();
+  certificate_wait_.reset();
   handshake_.reset();
   connect_.reset();
   probe_.reset();

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "agent/proxy/connection.h"
+#include "agent/proxy/service_loader.h"
 #include "agent/proxy/tcp/preface.h"
 #include "agent/proxy/probe/responder.h"
 #include "agent/proxy/tcp/program_dial.h"
@@ -32,6 +33,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
 
  private:
   [[nodiscard]] Result<std::string> count_by_site(std::string_view server_name);
+  void await_certificate(const ProxySnapshot& at_accept, std::string_view server_name);
   void secured(Result<std::unique_ptr<net::TlsStream>> result);
   void read_peer();
   void start_pooled();
@@ -53,6 +55,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::unique_ptr<PooledConnection> pooled_;  // until start()
   std::shared_ptr<const net::TrustBundle> trust_;  // of the time of the accept
   std::unique_ptr<net::TlsHandshake> handshake_;
+  std::unique_ptr<ServiceWait> certificate_wait_;  // pauses the handshake
   std::unique_ptr<net::TlsStream> stream_;
   std::unique_ptr<net::Timer> timer_;
   std::unique_ptr<ProgramDial> connect_;

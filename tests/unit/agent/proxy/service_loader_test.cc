@@ -197,6 +197,20 @@ TEST_CASE("the number of waiters is limited") {
   EXPECT_EQ(failure, "the instances of db are not loaded: too many clients are waiting");
 }
 
+TEST_CASE("only the first calls of a local service wait for its certificate") {
+  ProxySnapshot parts;
+  parts.instances = std::make_shared<const LocalInstances>(
+      LocalInstances{{"web-1", {.id = "web-1", .service = "web", .dial = {}, .main_port = {}}}});
+  const ProxySnapshotPtr snapshot = std::make_shared<const ProxySnapshot>(parts);
+  ServiceLoader loader(snapshot);
+  const MonoTime start{};
+  EXPECT(!loader.expects_certificate("db", start));
+  EXPECT(loader.expects_certificate("web", start));
+  loader.on_snapshot();
+  EXPECT(loader.expects_certificate("web", start + kCertificateWaitMax / 2));
+  EXPECT(!loader.expects_certificate("web", start + kCertificateWaitMax));
+}
+
 TEST_CASE("a new connection to an HTTP port that does not load gets a 503, and recovers") {
   StandbySite site;
   Unloaded db(site.two.a, "db", milliseconds(5));
