@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "agent/proxy/explain.h"
+#include "agent/proxy/explain_instance.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/host_config.h"
@@ -40,6 +41,13 @@ bool has_capture_list() {
   return std::filesystem::file_size(steer::kDefaultListPath, failure) != 0 && !failure;
 }
 
+std::vector<std::string> mesh_domains(const std::string& domain, const model::Config& config) {
+  std::vector<std::string> domains{domain};
+  domains.insert(domains.end(), config.dns.alt_domains.begin(), config.dns.alt_domains.end());
+  for (std::string& name : domains) name = model::fold_name(name.substr(0, name.find_last_not_of('.') + 1));
+  return domains;
+}
+
 void tune_workers(std::span<net::Loop* const> loops, const model::Config& config) {
   Status batching;
   for (net::Loop* loop : loops) {
@@ -57,6 +65,7 @@ MeshPart::MeshPart(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& me
 Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWorker& disk, Rng rng) {
   datacenter_ = options.node.record.datacenter;
   trust_domain_ = agent::trust_domain_of(options.node.record);
+  domains_ = mesh_domains(options.config.domain, options.config);
   on_identities_ = std::move(options.on_identities);
 
   MESH_TRY(bind, net::IpAddress::parse(options.config.bind).context("bind"));
@@ -154,8 +163,9 @@ Result<model::ProcessIdentity> MeshPart::identify(const proxy::CallerFacts& fact
   return identity;
 }
 
-void MeshPart::load_service(const std::string& service, UniqueFunction<void()> done) {
+void MeshPart::load_service(const std::string& destination, UniqueFunction<void()> done) {
   if (published_ == nullptr) return done();
+  const std::string service = proxy::explained_service(*published_, destination);
   std::set<std::string> services{service};
   if (const auto chain = find_chain(*published_, service)) chain->collect_services(services);
   std::erase_if(services, [this](const std::string& name) { return is_loaded(*published_, name); });
@@ -236,7 +246,8 @@ void MeshPart::publish() {
                             .dev = dev_ ? &*dev_ : nullptr,
                             .containers = container_listeners_,
                             .demand = view_->demand,
-                            .offline = !view_->connected});
+                            .offline = !view_->connected,
+                            .domains = domains_});
   publish_timer_.start_at(agent::PublishSchedule::rebuild_time(loop_.now(), now, next->rules->until()));
   if (next == published_) return;
   published_ = next;
@@ -247,6 +258,7 @@ void MeshPart::publish() {
 
 void MeshPart::reload(const model::Config& config) {
   registered_->configure(config.services);
+  domains_ = mesh_domains(domains_.front(), config);
   configure_traces(config);
   publish();
 }

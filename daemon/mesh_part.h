@@ -93,7 +93,7 @@ class MeshPart {
   // What the data plane knows; null: nothing yet.
   [[nodiscard]] const proxy::ProxySnapshotPtr& snapshot() const { return published_; }
   // Calls `done` once snapshot() has the service and its route targets, or loading them has timed out.
-  void load_service(const std::string& service, UniqueFunction<void()> done);
+  void load_service(const std::string& destination, UniqueFunction<void()> done);
   // Who such a process is when it calls. Unavailable: nothing is known yet. REQUIRES open().
   [[nodiscard]] Result<model::ProcessIdentity> identify(const proxy::CallerFacts& facts) const;
   // How local programs reach mesh addresses. REQUIRES open().
@@ -151,6 +151,7 @@ class MeshPart {
   std::unique_ptr<agent::TraceExporter> traces_;
   std::optional<agent::DevListeners> dev_;
   agent::ProxyFeed feed_;
+  std::vector<std::string> domains_;  // of mesh names
   std::shared_ptr<const std::vector<proxy::ServiceBind>> container_listeners_;
   net::Timer expiry_timer_{loop_, [this] { expire_series(); }};
   net::Timer publish_timer_;  // until a grant is over, or changes have waited long enough

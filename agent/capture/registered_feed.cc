@@ -5,6 +5,9 @@
 #include <tuple>
 #include <utility>
 
+#include "agent/proxy/balancing/instance_route.h"
+#include "model/routing/route_chain.h"
+
 namespace mesh::agent {
 
 namespace {
@@ -66,6 +69,7 @@ bool RegisteredFeed::update(const model::Catalog& catalog) {
     stale_ = true;
   }
   update_names(catalog);
+  update_settings(catalog);
   update_claims(catalog);
   previous_ = catalog;
   if (!std::exchange(stale_, false)) return false;
@@ -77,6 +81,7 @@ bool RegisteredFeed::update(const model::Catalog& catalog) {
 
 void RegisteredFeed::Target::resolve(const model::Catalog& catalog, const std::string& service) {
   name.reset();
+  direct = model::is_dialed_directly(catalog, service);
   const model::Name* row = catalog.mesh_name(service);
   if (row == nullptr) return;
   const auto ip = net::IpAddress::parse(row->address);
@@ -95,6 +100,15 @@ void RegisteredFeed::update_names(const model::Catalog& catalog) {
       it->second.resolve(catalog, service);
       stale_ = true;
     }
+  }
+}
+
+void RegisteredFeed::update_settings(const model::Catalog& catalog) {
+  const auto is_same = [&](model::TableId table) { return catalog.table_hash(table) == previous_.table_hash(table); };
+  if (is_same(model::kTableConfig) && is_same(model::kTableExtendedConfig)) return;
+  for (auto& [key, target] : targets_) {
+    const bool direct = model::is_dialed_directly(catalog, key.first);
+    stale_ = std::exchange(target.direct, direct) != direct || stale_;
   }
 }
 
@@ -136,7 +150,9 @@ proxy::RegisteredAddresses RegisteredFeed::settle() const {
     if (settled.size() == kRegisteredMax) break;
     const auto& [key, target] = *claim.target;
     if (target.name == nullptr || (!settled.empty() && settled.back().address == claim.address)) continue;
-    if (const std::uint16_t port = mesh_port_of(*target.name, key.second, claim.address.port); port != 0)
+    if (target.direct)
+      settled.push_back({claim.address, proxy::direct_capture_address(target.mesh, claim.address)});
+    else if (const std::uint16_t port = mesh_port_of(*target.name, key.second, claim.address.port); port != 0)
       settled.push_back({claim.address, {target.mesh, port}});
   }
   return settled;

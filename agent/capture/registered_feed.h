@@ -4,6 +4,8 @@
 // An instance's address is the declared one, else its node's. Left out: loopback, host names, services without a mesh address,
 // ports without a mesh port, and what is beyond kRegisteredMax. If two services claim one address, that on the node whose
 // address it is has it, else the first by name: whoever registers somebody else's address does not get their callers.
+//
+// An address leads to its service's mesh address, or with DialedDirectly to proxy::direct_capture_address().
 #pragma once
 
 #include <cstdint>
@@ -29,6 +31,7 @@ class RegisteredFeed {
   struct Target {
     std::shared_ptr<const model::Name> name;  // null without a mesh address
     net::IpAddress mesh;
+    bool direct = false;  // DialedDirectly
     std::size_t claims = 0;
 
     void resolve(const model::Catalog& catalog, const std::string& service);
@@ -43,6 +46,7 @@ class RegisteredFeed {
   };
 
   void update_names(const model::Catalog& catalog);
+  void update_settings(const model::Catalog& catalog);
   void update_claims(const model::Catalog& catalog);
   void append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out);
   [[nodiscard]] proxy::RegisteredAddresses settle() const;

@@ -178,6 +178,7 @@ void CatalogZone::names_of(std::string_view address, std::vector<std::string>& o
       out.push_back(key.is_local() ? key.name : key.name + '.' + key.peer);
       return;
     }
+    if (add_instance_name(*value, out)) return;
   }
   const bool large = catalog_.node_count() + catalog_.instance_count() > kScannedRowsMax;
   if (large && sources_.addresses != nullptr && !catalog_.is_partial()) return add_indexed_names(address, out);

@@ -51,6 +51,8 @@ class CatalogZone final : public Zone {
   std::optional<Duration> instances(const Asked& asked, std::vector<Instance>& out) const override;
   [[nodiscard]] std::optional<Node> node(std::string_view name) const override;
   [[nodiscard]] std::optional<std::string_view> mesh_address(std::string_view service) const override;
+  [[nodiscard]] std::optional<std::string> instance_address(std::string_view peer, std::string_view service,
+                                                            std::string_view selector) const override;
   void names_of(std::string_view address, std::vector<std::string>& out) const override;
   void use_node(std::string_view name) const override;
   [[nodiscard]] Miss take_miss() const override;
@@ -74,6 +76,9 @@ class CatalogZone final : public Zone {
   // Subscribes to a service that exists, without waiting for it.
   void prefetch(const model::Site& site, const model::Rights& rights, std::string_view service) const;
   [[nodiscard]] Names reverse_names(const model::Catalog& rows) const;
+  [[nodiscard]] std::vector<model::InstanceView> addressable_instances(const std::string& service) const;
+  // Returns false if the address is not in the block of a service.
+  bool add_instance_name(std::uint32_t address, std::vector<std::string>& out) const;
   void add_indexed_names(std::string_view address, std::vector<std::string>& out) const;
   // Both record a miss, after which the rows are incomplete.
   void require(const model::Topic& topic) const;

@@ -91,9 +91,10 @@ void locate_kind(std::string_view kind, Labels parts, Location& out) {
   } else if (same_text(kind, "node")) {
     out.place = Place::Node;
     out.name = join(parts);
-  } else if (same_text(kind, "virtual") && parts.size() == 1) {
+  } else if (same_text(kind, "virtual")) {
     out.place = Place::Mesh;
-    out.name = parts[0];
+    out.name = parts.back();
+    out.instance = join(parts.first(parts.size() - 1));
   } else if (same_text(kind, "addr") && parts.size() == 1) {
     out.address = hex_address(parts[0]);
     out.place = out.address.empty() ? Place::Nowhere : Place::Address;

@@ -2,6 +2,7 @@
 //
 //   NAME                          mesh address of a service        (NAME.virtual[.DC] is the same)
 //   NAME.PEER                     mesh address of an imported service
+//   INSTANCE.NAME.virtual[.DC]    mesh address of one instance; INSTANCE is ID.NODE, NODE or ID
 //   NAME.service[.DC]             instances of a service
 //   TAG.NAME.service[.DC]         those with a tag (a tag may have dots)
 //   _NAME._TAG.service[.DC]       the same by RFC 2782; _tcp and _udp mean every tag; ".service" may be left out
@@ -43,6 +44,7 @@ struct Location {
   Place place = Place::Outside;
   const Name* domain = nullptr;  // the one of `settings` that holds the name; null for Outside and Reverse
   std::string name;              // Service, Node, Mesh: as asked
+  std::string instance;          // Mesh: empty for the service itself
   std::string tag;               // Service: empty for all
   Listing listing = Listing::Service;
   std::string port;              // Service: its name; empty for the main one

@@ -63,6 +63,14 @@ std::optional<Name> under_domain(const Lookup& lookup, Name name, std::string_vi
   return name;
 }
 
+Found resolve_instance(Lookup& lookup) {
+  const Location& at = lookup.location;
+  const auto address = lookup.zone.instance_address(at.peer, at.name, at.instance);
+  if (!address) return Found::NoName;
+  std::string_view host = *address;
+  return add_hosts(lookup, {&host, 1}, ttl_seconds(lookup.settings.ttl_of(at.name)));
+}
+
 }  // namespace
 
 Found resolve(Lookup& lookup) {
@@ -120,6 +128,7 @@ Found resolve_node(Lookup& lookup) {
 
 Found resolve_mesh(Lookup& lookup) {
   const Location& at = lookup.location;
+  if (!at.instance.empty()) return resolve_instance(lookup);
   const auto address = at.peer.empty() ? lookup.zone.mesh_address(at.name) : lookup.zone.peer_mesh_address(at.peer, at.name);
   if (!address) {
     if (!at.peer.empty()) return Found::NoName;

@@ -63,6 +63,12 @@ class Zone {
   [[nodiscard]] virtual std::optional<Node> node(std::string_view name) const = 0;
   // IP text; it exists as long as the service does, healthy or not.
   [[nodiscard]] virtual std::optional<std::string_view> mesh_address(std::string_view service) const = 0;
+  // The mesh address of the instance that `selector` names (model::selects_instance). An empty string if the name
+  // exists but has no address, such as a node with several instances.
+  [[nodiscard]] virtual std::optional<std::string> instance_address(std::string_view /*peer*/, std::string_view /*service*/,
+                                                                    std::string_view /*selector*/) const {
+    return std::nullopt;
+  }
   // Appends the names that an address stands for, each relative to the domain ("a.node.dc1", "web.service", "web").
   // `address` is in the usual text form (RFC 5952 for IPv6).
   virtual void names_of(std::string_view address, std::vector<std::string>& out) const = 0;

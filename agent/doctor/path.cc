@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "agent/proxy/explain.h"
+#include "agent/proxy/explain_instance.h"
 #include "agent/proxy/probe/application_check.h"
 
 namespace mesh::agent::doctor {
@@ -149,8 +150,11 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
         fmt::format("run the command on a host of {}, or use the source {}", question.source, own_node)));
     return plan;
   }
-  for (const model::RouteTarget& route : route_targets(snapshot, question))
-    add_probe_targets(snapshot, question.source, route, plan.targets);
+  const auto instance = proxy::about_instance(snapshot, question);
+  if (instance && instance->finding.level == model::FindingLevel::Error) return plan;
+  const proxy::ProxySnapshot& probed = instance ? instance->snapshot : snapshot;
+  for (const model::RouteTarget& route : route_targets(probed, instance ? instance->question : question))
+    add_probe_targets(probed, question.source, route, plan.targets);
   std::set<std::tuple<std::string, std::string, std::string>> seen;  // subsets may overlap
   std::erase_if(plan.targets, [&seen](const proxy::ProbeTarget& target) {
     return !seen.emplace(target.node, target.endpoint.instance_id, target.port).second;

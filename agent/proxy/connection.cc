@@ -262,6 +262,7 @@ void Connection::fill_state(ConnectionState& state) const {
   state.source = source_;
   state.destination = destination_;
   state.instance = instance_;
+  state.pinned = pinned_;
   state.peer = peer_;
   state.from_elsewhere = from_elsewhere();
   state.age = worker_.loop().now() - accepted_at_;
@@ -271,6 +272,7 @@ void Connection::fill_state(ConnectionState& state) const {
 void Connection::take_state(const ConnectionState& before) {
   source_ = before.source;
   instance_ = before.instance;
+  pinned_ = before.pinned;
   peer_ = before.peer;
   accepted_at_ -= before.age;
   if (before.request) request_ = std::make_unique<const AllowedRequest>(*before.request);

@@ -108,6 +108,7 @@ class Connection : private Rounds::Visited {
   WorkerContext& worker_;
   std::string source_;       // proven name; empty: not known yet
   std::string destination_;  // service called; empty: not known yet
+  model::InstanceHash pinned_ = model::kAnyInstance;  // outbound: the instance that the client addressed
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
   InstanceUse use_;              // outbound, while bytes flow

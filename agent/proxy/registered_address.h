@@ -9,7 +9,7 @@ namespace mesh::proxy {
 
 struct RegisteredAddress {
   net::Address address;  // where an instance can be dialled past the mesh
-  net::Address mesh;     // where its service is dialled in the mesh
+  net::Address mesh;     // where its service is dialled in the mesh; with DialedDirectly, the instance
 
   friend auto operator<=>(const RegisteredAddress&, const RegisteredAddress&) = default;
 };

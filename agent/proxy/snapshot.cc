@@ -39,10 +39,10 @@ const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh)
   return snapshot.routes->find(mesh);
 }
 
-const Route* find_redirected_route(const ProxySnapshot& snapshot, const net::Address& dialled) {
+net::Address redirected_address(const ProxySnapshot& snapshot, const net::Address& dialled) {
   const RegisteredAddresses& all = *snapshot.registered;
   const auto found = std::lower_bound(all.begin(), all.end(), RegisteredAddress{dialled, {}});
-  return find_route(snapshot, found != all.end() && found->address == dialled ? found->mesh : dialled);
+  return found != all.end() && found->address == dialled ? found->mesh : dialled;
 }
 
 // In a partial catalog the endpoint table is by far the smaller one.

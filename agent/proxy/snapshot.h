@@ -34,6 +34,7 @@
 #include "model/ids.h"
 #include "model/names.h"
 #include "model/routing/route_chain.h"
+#include "model/service/instance_name.h"
 #include "model/service/service.h"
 #include "net/address.h"
 #include "net/ip_network.h"
@@ -67,9 +68,17 @@ struct MeshEndpoint {
   bool own_zone = true;  // in the zone of this node; without zones all are
   bool by_panic = false;  // its checks fail; it is used since those of most others do
   model::Timeouts timeouts{};
+  std::uint16_t port = 0;  // as registered; not set in the list of main ports
 
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
   friend bool operator==(const MeshEndpoint&, const MeshEndpoint&) = default;
+};
+// A registered address of a service with DialedDirectly.
+struct DirectAddress {
+  net::Address registered;
+  model::InstanceHash instance = model::kAnyInstance;
+  std::string port;    // its name
+  int preference = 0;  // among instances with the same address, the highest is used
 };
 struct ServiceEndpoints {
   std::string service;
@@ -80,6 +89,7 @@ struct ServiceEndpoints {
   std::set<std::string, std::less<>> http_ports{};  // by name: every instance in use says that HTTP is spoken there
   std::set<std::string, std::less<>> grpc_ports{};  // of these: every instance says gRPC
   std::shared_ptr<const model::ServiceHttp> http{};  // what is declared, retry_on filled in; null: nothing
+  std::vector<DirectAddress> direct{};  // empty without DialedDirectly
 };
 // By service, and by model::RouteTarget::text() of its subsets.
 using EndpointTable = PersistentMap<std::string, std::shared_ptr<const ServiceEndpoints>>;
@@ -106,6 +116,14 @@ struct OutsideServer {
   friend bool operator==(const OutsideServer&, const OutsideServer&) = default;
 };
 
+// The host name of a service on another machine, which replaces its mesh name in the Host header.
+struct ExternalHost {
+  std::string name;
+  std::vector<std::string> mesh_domains;  // folded
+
+  friend bool operator==(const ExternalHost&, const ExternalHost&) = default;
+};
+
 struct LocalInstance {
   std::string id;
   std::string service;
@@ -121,6 +139,7 @@ struct LocalInstance {
   bool is_told_caller = false;      // in a header of each request (forwarded.h)
   std::string host_header{};        // replaces the request's Host, unless empty
   model::MeshHttp mesh_http{};      // from the mesh entry
+  std::optional<ExternalHost> external{};
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -222,8 +241,8 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 
 // What an accepted connection to `mesh` leads to; null: nothing.
 [[nodiscard]] const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh);
-// The same for a connection that nftables redirected: a captured program has dialled a registered address.
-[[nodiscard]] const Route* find_redirected_route(const ProxySnapshot& snapshot, const net::Address& dialled);
+// The mesh address of a connection that nftables redirected: `dialled` itself, unless a captured program dialled a registered address.
+[[nodiscard]] net::Address redirected_address(const ProxySnapshot& snapshot, const net::Address& dialled);
 // False if the service exists but its endpoints are unknown.
 [[nodiscard]] bool is_loaded(const ProxySnapshot& snapshot, const std::string& service);
 // Whether HTTP is spoken where the route leads to. Meaningful only for a loaded service.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <list>
 
+#include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy_config/site_feed.h"
 #include "model/peering/exports.h"
 #include "model/routing/subset_instances.h"
@@ -89,12 +90,29 @@ std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::Insta
   return http;
 }
 
+std::vector<proxy::DirectAddress> direct_addresses(const std::vector<model::InstanceView>& instances,
+                                                   const model::Node& own) {
+  std::vector<proxy::DirectAddress> addresses;
+  for (const model::InstanceView& view : instances) {
+    const auto endpoint = endpoint_of(view, own, false);
+    const std::string& declared = view.instance->address;
+    const auto ip = net::IpAddress::parse(declared.empty() ? view.node->address : declared);
+    if (!endpoint || !ip.ok()) continue;
+    // An instance on the host that has the address precedes those that forward to it.
+    const bool on_that_host = declared.empty() || declared == view.node->address;
+    const int preference = (on_that_host ? 4 : 0) + (endpoint->usable() ? 2 : 0) + (endpoint->local ? 1 : 0);
+    for (const model::ServicePort& port : view.instance->ports)
+      addresses.push_back({{*ip, port.port}, proxy::hash_of(*endpoint), port.name, preference});
+  }
+  return addresses;
+}
+
 // instances: those of the service, or of a subset of it.
-std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
-                                                     const std::vector<model::InstanceView>& instances,
-                                                     std::shared_ptr<const model::ServiceHttp> http,
-                                                     model::Protocol by_default, bool in_panic,
-                                                     const model::Node& own) {
+std::shared_ptr<ServiceEndpoints> endpoints_of(const std::string& service,
+                                               const std::vector<model::InstanceView>& instances,
+                                               std::shared_ptr<const model::ServiceHttp> http,
+                                               model::Protocol by_default, bool in_panic,
+                                               const model::Node& own) {
   auto made = std::make_shared<ServiceEndpoints>();
   made->service = service;
   made->http = std::move(http);
@@ -113,7 +131,8 @@ std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
     made->ports[{}].push_back(*endpoint);  // no name: each instance's main port
     usable += endpoint->usable() ? 1 : 0;
     here += endpoint->local && endpoint->usable() ? 1 : 0;
-    for (const model::ServicePort& port : view.instance->ports) made->ports[port.name].push_back(*endpoint);
+    for (const model::ServicePort& port : view.instance->ports)
+      made->ports[port.name].emplace_back(*endpoint).port = port.port;
     auto& by_port = endpoint->usable() ? spoken : spoken_by_others;
     by_port[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), by_default));
     for (const model::ServicePort& port : view.instance->ports)
@@ -294,9 +313,11 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     const auto routed =
         gateways.empty() ? std::vector<model::InstanceView>() : through_gateways(selected, gateways, storage);
     const auto& targets = gateways.empty() ? selected : routed;
-    endpoints_.set(model::RouteTarget{key.name, subset, key.peer}.text(),
-                   endpoints_of(service, targets, http, protocol,
-                                held && is_panic(catalog, targets, resolver, subset), own_));
+    const bool in_panic = held && is_panic(catalog, targets, resolver, subset);
+    auto made = endpoints_of(service, targets, http, protocol, in_panic, own_);
+    if (subset.empty() && model::is_dialed_directly(catalog, service))
+      made->direct = direct_addresses(targets, own_);
+    endpoints_.set(model::RouteTarget{key.name, subset, key.peer}.text(), std::move(made));
   };
   add(instances.all(), {});
   if (resolver == nullptr) return;

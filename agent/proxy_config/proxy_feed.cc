@@ -42,6 +42,18 @@ const TlsFileContent* content_of(const std::optional<TlsFileNames>& names, const
   return known == input.files->end() ? nullptr : &known->second;
 }
 
+// Empty if the application runs on this host, or is known only by its IP address.
+std::optional<proxy::ExternalHost> external_host(const model::ServiceInstance& row, const ProxyFeedInput& input) {
+  const model::Node& node = input.local.node();
+  const auto ip = dial_ip(row.address);
+  if (ip ? ip->is_loopback() : model::same_name(row.address, node.name)) return std::nullopt;
+  const auto own_ip = net::IpAddress::parse(node.address);
+  if (own_ip.ok() && !own_ip->is_loopback() && std::ranges::count(addresses_of(row.address, input.names.get()), *own_ip) != 0) return std::nullopt;
+  const bool has_tls_name = !row.tls->name.empty() && !net::IpAddress::parse(row.tls->name).ok();
+  if (ip && !has_tls_name) return std::nullopt;
+  return proxy::ExternalHost{has_tls_name ? row.tls->name : row.address, input.domains};
+}
+
 LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input) {
   const model::ServiceInstance row = service.dialled();
   LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
@@ -53,6 +65,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, row.name);
   instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
+  if (!service.link && !service.container) instance.external = external_host(row, input);
   instance.is_told_caller = row.http->client_cert_header;
   if (const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {})) instance.mesh_http = settings->http;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
@@ -350,12 +363,13 @@ void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& 
 
 void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
   if (last_ != nullptr && local_revision_ == input.local.revision() && names_ == input.names && files_ == input.files &&
-      accounts_ == input.accounts && (gateways_.empty() || identities_ == input.identities))
+      accounts_ == input.accounts && domains_ == input.domains && (gateways_.empty() || identities_ == input.identities))
     return;
   local_revision_ = input.local.revision();
   names_ = input.names;
   files_ = input.files;
   accounts_ = input.accounts;
+  domains_ = input.domains;
   identities_ = input.identities;
   proxy::LocalInstances instances;
   std::vector<ServiceBind> binds;

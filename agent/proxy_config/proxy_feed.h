@@ -69,6 +69,7 @@ struct ProxyFeedInput {
   std::shared_ptr<const std::vector<proxy::ServiceBind>> containers{};
   std::shared_ptr<CatalogDemand> demand{};
   bool offline = false;  // no server is connected
+  std::vector<std::string> domains{};  // of mesh names; folded
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a
@@ -98,6 +99,7 @@ class ProxyFeed {
   std::shared_ptr<CatalogDemand> demand_;
   std::shared_ptr<const NamedAddresses> names_;  // likewise
   std::shared_ptr<const OutsideTls> files_;      // likewise
+  std::vector<std::string> domains_;             // likewise
   Accounts accounts_;                            // likewise
   std::shared_ptr<const proxy::Identities> identities_;  // likewise
   std::map<std::string, std::vector<model::GatewayPort>> gateways_;  // the local services that are, by folded name

@@ -9,6 +9,7 @@ namespace mesh::proxy {
 bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   chosen_ = {};
   needs_load_ = false;
+  pinned_ = asked.pinned != model::kAnyInstance;
   const std::size_t count = std::max<std::size_t>(asked.targets.size(), 1);
   for (bool used_up = failed() - tried_before_ >= selector.attempts_max(); at_ < count; ++at_, tried_before_ = tried_.size(), used_up = false) {
     more_ = at_ + 1 < count;
@@ -22,7 +23,8 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
     }
     for (const Affinity& earlier : asked.affinities)
       if (earlier.among == candidates_ && tried_.empty() && !has_chosen()) chosen_ = candidates_->choose_again(earlier.id);
-    if (candidates_ != nullptr && !has_chosen()) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
+    if (candidates_ != nullptr && pinned_) chosen_ = candidates_->choose_pinned(asked.pinned, tried_);
+    else if (candidates_ != nullptr && !has_chosen()) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
     if (has_chosen()) return true;
     needs_load_ = !is_loaded(selector.snapshot(), service(asked.service));
     if (reached_ || needs_load_) return false;
@@ -66,12 +68,13 @@ Attempts Attempts::beside() const {
 
 bool Attempts::is_last(std::size_t attempts_max) const {
   const std::size_t here = failed() - tried_before_ + 1;
-  return !more_ && (here >= attempts_max || here >= candidates_->usable());
+  return !more_ && (pinned_ || here >= attempts_max || here >= candidates_->usable());
 }
 
 EndReport Attempts::nobody() const {
   if (needs_load_) return {model::ReasonCode::ServiceNotLoaded, "the service's instances are not loaded", {}};
   const std::string_view why = unknown_site_            ? "no such peer"
+                               : pinned_                ? "the instance that was dialed is no longer registered"
                                : candidates_ == nullptr ? "no instance is registered with this port"
                                                         : "no instance is healthy";
   return {model::ReasonCode::NoHealthyInstance, target_ == nullptr ? std::string(why) : fmt::format("{}: {}", target_->text(), why), {}};

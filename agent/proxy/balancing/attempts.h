@@ -31,6 +31,7 @@ struct Asked {
   const std::string* caller = nullptr;    // with upstream
   const model::UpstreamSettings* upstream = nullptr;  // what it says of the service; null: nothing
   std::span<const Affinity> affinities{};
+  model::InstanceHash pinned = model::kAnyInstance;    // only this instance may be chosen; REQUIRES no targets
 };
 
 class Attempts {
@@ -86,6 +87,7 @@ class Attempts {
   bool reached_ = false;                       // an instance of this one
   bool needs_load_ = false;
   bool unknown_site_ = false;
+  bool pinned_ = false;
 };
 
 }  // namespace mesh::proxy

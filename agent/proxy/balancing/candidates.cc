@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/balancing/outliers.h"
 #include "base/hash.h"
 
@@ -152,7 +153,7 @@ std::vector<std::shared_ptr<InstanceState>> Candidates::states_for(const Endpoin
       for (std::size_t old = n; old < states_.size(); ++old) moved.emplace((*list_)[old].instance_id, old);
     const auto [from, to] = moved.equal_range(endpoint.instance_id);
     const auto found = std::find_if(from, to, [&](const auto& entry) { return same_instance((*list_)[entry.second], endpoint); });
-    states[n] = found != to ? states_[found->second] : std::make_shared<InstanceState>(InstanceState{.id = next_id_++, .name_hash = xxh3_64(endpoint.instance_id, xxh3_64(endpoint.node_id.text()))});
+    states[n] = found != to ? states_[found->second] : std::make_shared<InstanceState>(InstanceState{.id = next_id_++, .name_hash = hash_of(endpoint)});
   }
   return states;
 }
@@ -225,6 +226,12 @@ Candidate Candidates::choose(std::span<const std::uint32_t> tried, MonoTime now,
 Candidate Candidates::choose_again(std::uint32_t id) {
   for (std::uint32_t at = 0; at < states_.size(); ++at)
     if (states_[at]->id == id && states_[at]->usable) return give(at);
+  return {};
+}
+
+Candidate Candidates::choose_pinned(model::InstanceHash instance, std::span<const std::uint32_t> tried) {
+  for (std::uint32_t at = 0; tried.empty() && at < states_.size(); ++at)
+    if (states_[at]->name_hash == instance) return give(at);
   return {};
 }
 

@@ -88,6 +88,8 @@ class Candidates {
   [[nodiscard]] Candidate choose(std::span<const std::uint32_t> tried, MonoTime now, Rng& rng, std::optional<std::uint64_t> sticky = std::nullopt);
   // The instance with this id, if it is still healthy.
   [[nodiscard]] Candidate choose_again(std::uint32_t id);
+  // The given instance, whatever its health, weight and ejection. None if it is not listed or was tried.
+  [[nodiscard]] Candidate choose_pinned(model::InstanceHash instance, std::span<const std::uint32_t> tried);
 
   // How an attempt went, and how long the instance took for it. True: it is ejected for that; it comes back from an ejection.
   bool failed(const InstanceUse& use, Duration took, MonoTime now);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/tcp/caller_header.h"
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
@@ -45,12 +46,13 @@ void OutboundConnection::call(const std::string& caller) {
     auto done = [this, caller](std::optional<EndReport> failure) {
       loading_.reset();
       snapshot_ = worker_.snapshot();
-      if (failure) return call_unloaded(caller, std::move(*failure));
+      if (failure) return instance_address_ ? refuse(std::move(*failure)) : call_unloaded(caller, std::move(*failure));
       call(caller);
     };
     loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_}, std::move(done));
     return;
   }
+  if (auto why_not = pin_instance()) return refuse(std::move(*why_not));
   Status place = admit(caller, destination_);
   if (place.ok() && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
     snapshot_.reset();
@@ -65,9 +67,18 @@ void OutboundConnection::call(const std::string& caller) {
     return refuse({ReasonCode::Overloaded, place.error().message, {}});
   }
   pending_ = true;
-  tries_->chain = find_chain(*snapshot_, destination_);
+  if (pinned_ == model::kAnyInstance) tries_->chain = find_chain(*snapshot_, destination_);
   tries_->deadline = worker_.loop().now() + worker_.limits().setup_time;
   next_attempt();
+}
+
+std::optional<EndReport> OutboundConnection::pin_instance() {
+  if (!instance_address_) return std::nullopt;
+  auto route = find_instance_route(*snapshot_, destination_, *instance_address_);
+  if (!route) return EndReport{ReasonCode::NoRoute, fmt::format("no instance of {} has the address {}", destination_, instance_address_->to_string()), {}};
+  pinned_ = route->instance;
+  port_ = std::move(route->port);
+  return std::nullopt;
 }
 
 // An HTTP client stays connected, so that each of its requests gets a response with the reason.
@@ -82,14 +93,23 @@ void OutboundConnection::call_unloaded(const std::string& caller, EndReport fail
   serve_http(port_, std::move(client_), std::move(early_));
 }
 
-void OutboundConnection::await_service(const std::string& service, UniqueFunction<void()> then) {
+void OutboundConnection::await_service(const std::string& service, UniqueFunction<void()> then, ServiceWait::For what) {
   auto done = [this, next = std::move(then)](std::optional<EndReport> failure) mutable {
     loading_.reset();
     if (failure) return refuse(std::move(*failure));
     snapshot_ = worker_.snapshot();
     next();
   };
-  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{service}, std::move(done));
+  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{service}, std::move(done), what);
+}
+
+// The wait does not count towards the time for attempts.
+void OutboundConnection::await_certificate() {
+  const auto resume = [this, left = tries_->deadline - worker_.loop().now()] {
+    tries_->deadline = worker_.loop().now() + left;
+    next_attempt();
+  };
+  await_service(source_, resume, ServiceWait::For::Certificate);
 }
 
 // Of those that the caller's service-defaults let it have open.
@@ -146,6 +166,7 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
   Admission::Identity identity = worker_.admission().identify_process(caller_, destination_, bind_.get());
   source_ = std::move(identity.source);
   if (identity.rejection) return std::move(identity.rejection);
+  if (instance_address_) return std::nullopt;
   if (route == nullptr)
     return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", dialled.to_string()), {}, dialled.to_string()};
   port_ = route->port;
@@ -154,13 +175,20 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
 }
 
 // Where sk_lookup steers, the socket's own address is the mesh address; where nftables redirects, the kernel remembers it.
-const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) const {
+const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) {
   if (dialled.is_unix()) return nullptr;
-  if (const Route* route = find_route(*snapshot_, dialled.address()); route != nullptr) return route;
-  const auto before = net::original_destination(client_->descriptor());
-  if (!before) return nullptr;
-  dialled = *before;
-  return find_redirected_route(*snapshot_, *before);
+  net::Address mesh = dialled.address();
+  if (const Route* route = find_route(*snapshot_, mesh); route != nullptr) return route;
+  if (const auto before = net::original_destination(client_->descriptor())) {
+    dialled = *before;
+    mesh = redirected_address(*snapshot_, *before);
+    if (const Route* route = find_route(*snapshot_, mesh); route != nullptr) return route;
+  }
+  if (const std::string* service = find_block_service(*snapshot_, mesh.ip)) {
+    destination_ = *service;
+    instance_address_ = mesh;
+  }
+  return nullptr;
 }
 
 // ---- attempts ----
@@ -181,7 +209,7 @@ void OutboundConnection::next_attempt() {
 }
 
 Asked OutboundConnection::asked() const {
-  return {party_.service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get()};
+  return {party_.service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get(), {}, pinned_};
 }
 
 void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
@@ -211,6 +239,7 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
   // The time of one attempt leaves room for others; the last one may use up what there is.
   target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
   target.party = party_.name();
+  if (target.identity == nullptr && worker_.loader().expects_certificate(source_, worker_.loop().now())) return await_certificate();
   if (target.identity == nullptr || target.trust == nullptr)
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
   Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};

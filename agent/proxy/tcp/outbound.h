@@ -3,7 +3,7 @@
 //
 // Steps: who calls (kernel; from outside: the service that lets it in) -> where to (route; ingress.h) -> which instances (candidates) -> one after the other until one connects,
 // bounded in number and time -> relay. An instance of this node is authorized here and dialled directly; another one is
-// asked for at its host. What policy denies is not tried elsewhere. When all fail the program's connection is reset.
+// asked for at its host. A connection to an instance's own address tries no other. What policy denies is not tried elsewhere. When all fail the program's connection is reset.
 #pragma once
 
 #include <memory>
@@ -45,13 +45,16 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
 
   void let_in();
   void greet();
-  void await_service(const std::string& service, UniqueFunction<void()> then);
+  void await_service(const std::string& service, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
+  void await_certificate();
+  [[nodiscard]] std::optional<EndReport> pin_instance();
   void greeted(IngressGreeting::Outcome outcome);
   void call_unloaded(const std::string& caller, EndReport failure);
   void call(const std::string& caller);
   std::optional<EndReport> find_way(const net::Stream& client);
-  // dialled: the stream's own address; becomes what it was before a redirect.
-  const Route* find_mesh_route(net::Endpoint& dialled) const;
+  // dialled: the stream's own address; becomes what it was before a redirect. For the address of an instance, this
+  // sets destination_ and instance_address_ instead of returning a route.
+  const Route* find_mesh_route(net::Endpoint& dialled);
   void next_attempt();
   void try_local(const MeshEndpoint& endpoint);
   void try_remote(const MeshEndpoint& endpoint, bool is_last);
@@ -83,6 +86,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   // Of the time of the call; let go of when bytes flow.
   ProxySnapshotPtr snapshot_;
   std::string port_;
+  std::optional<net::Address> instance_address_;  // the mesh address, if it belongs to one instance
   model::Protocol declared_protocol_ = model::Protocol::Tcp;  // of the route
   std::unique_ptr<ServiceWait> loading_;
   std::unique_ptr<Tries> tries_;  // null: none is made here, as for HTTP, or bytes flow

@@ -1,0 +1,67 @@
+// The part of CatalogZone that serves the mesh names of instances.
+#include <algorithm>
+
+#include "agent/dns/catalog_zone.h"
+#include "model/names.h"
+#include "model/service/instance_name.h"
+
+namespace mesh::dns {
+namespace {
+
+model::InstanceHash hash_of(const model::InstanceView& view) {
+  return model::instance_hash(view.node->id.text(), view.instance->id);
+}
+
+std::vector<model::InstanceHash> hashes_of(const std::vector<model::InstanceView>& views) {
+  std::vector<model::InstanceHash> keys(views.size());
+  std::ranges::transform(views, keys.begin(), hash_of);
+  return keys;
+}
+
+}  // namespace
+
+std::vector<model::InstanceView> CatalogZone::addressable_instances(const std::string& service) const {
+  require(model::Topic::service(service));
+  if (miss_ != Miss::None) return {};
+  std::vector<model::InstanceView> views = catalog_.instances_of(service);
+  std::erase_if(views, [](const model::InstanceView& view) {
+    return view.instance->owner != model::Owner::Agent || view.instance->ports.empty();
+  });
+  return views;
+}
+
+std::optional<std::string> CatalogZone::instance_address(std::string_view peer, std::string_view service,
+                                                         std::string_view selector) const {
+  const auto site = model::find_site(catalog_, peer);
+  const model::Name* name =
+      site ? catalog_.mesh_name(site->key(model::plain_service_name(service))) : nullptr;
+  if (name == nullptr) return std::nullopt;
+  std::vector<model::InstanceView> views = addressable_instances(site->key(model::fold_name(service)));
+  const std::vector<model::InstanceHash> keys = hashes_of(views);
+  std::erase_if(views, [selector](const model::InstanceView& view) {
+    return !model::selects_instance(selector, view.instance->id, view.node->name);
+  });
+  if (views.empty()) return std::nullopt;
+  const auto block = model::InstanceBlock::of_service(model::mesh_address_value(name->address).value_or(0));
+  const auto address = block && views.size() == 1 ? block->address_of(hash_of(views[0]), keys) : std::nullopt;
+  return address ? model::mesh_address_text(*address) : std::string();
+}
+
+bool CatalogZone::add_instance_name(std::uint32_t address, std::vector<std::string>& out) const {
+  const auto block = model::InstanceBlock::containing(address);
+  const model::Name* name = block ? catalog_.mesh_name_at(block->service_address()) : nullptr;
+  if (!block || name == nullptr) return false;
+  const std::vector<model::InstanceView> views = addressable_instances(name->service);
+  const auto owner =
+      std::ranges::find(views, block->owner_of(address, hashes_of(views)).value_or(0), hash_of);
+  const auto service = model::ServiceKey::parse(name->service);
+  const auto site = model::find_site(catalog_, service.peer);
+  // Unlike a forward query, this one would let a client enumerate nodes and instances.
+  if (owner != views.end() && site &&
+      site->may_read(rights_at(*site), model::AclResource::Service, service.name) &&
+      site->may_read(rights_at(*site), model::AclResource::Node, owner->node->name))
+    out.push_back(model::instance_name(owner->instance->id, owner->node->name, service));
+  return true;
+}
+
+}  // namespace mesh::dns

@@ -1,0 +1,81 @@
+#include "agent/proxy/balancing/instance_route.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "base/hash.h"
+#include "net/mesh_range.h"
+
+namespace mesh::proxy {
+namespace {
+
+// Below the first address that the servers assign.
+constexpr net::Address kUnroutedAddress{net::IpAddress::v4(net::kMeshNetwork + 1), 1};
+
+std::optional<model::InstanceBlock> block_containing(const net::IpAddress& ip) {
+  return ip.is_v4() ? model::InstanceBlock::containing(ip.v4_value()) : std::nullopt;
+}
+
+// Several instances have the same registered address if several hosts forward to one external machine.
+std::optional<InstanceRoute> captured_route(const ServiceEndpoints& service, const net::IpAddress& service_ip,
+                                            const net::Address& dialed) {
+  const DirectAddress* best = nullptr;
+  for (const DirectAddress& direct : service.direct) {
+    if (direct_capture_address(service_ip, direct.registered) != dialed) continue;
+    if (best != nullptr && best->registered != direct.registered) return std::nullopt;  // a hash collision
+    if (best == nullptr || direct.preference > best->preference) best = &direct;
+  }
+  if (best == nullptr) return std::nullopt;
+  return InstanceRoute{best->instance, best->port};
+}
+
+// Clustered applications advertise the port that they listen on, so it precedes the service's mesh ports.
+std::optional<InstanceRoute> named_route(const ServiceEndpoints& service, const model::InstanceBlock& block,
+                                         const net::Address& dialed, const Route* by_mesh_port) {
+  const auto main_ports = service.ports.find("");
+  if (main_ports == service.ports.end()) return std::nullopt;
+  std::vector<model::InstanceHash> keys(main_ports->second.size());
+  std::ranges::transform(main_ports->second, keys.begin(), hash_of);
+  const auto owner = block.owner_of(dialed.ip.v4_value(), keys);
+  if (!owner) return std::nullopt;
+  std::optional<InstanceRoute> route;
+  for (const auto& [port, endpoints] : service.ports) {
+    const auto endpoint = std::ranges::find(endpoints, *owner, hash_of);
+    if (port.empty() || endpoint == endpoints.end()) continue;
+    if (endpoint->port == dialed.port) return InstanceRoute{*owner, port};
+    if (by_mesh_port != nullptr && by_mesh_port->port == port) route = InstanceRoute{*owner, port};
+  }
+  return route;
+}
+
+}  // namespace
+
+net::Address direct_capture_address(const net::IpAddress& service, const net::Address& registered) {
+  const auto block = model::InstanceBlock::of_service(service.v4_value());
+  if (!block) return kUnroutedAddress;
+  const std::uint64_t hash = xxh3_64(registered.to_string());
+  return {net::IpAddress::v4(block->address_at(hash)),
+          static_cast<std::uint16_t>(1 + ((hash >> 32) % 65535))};
+}
+
+const std::string* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip) {
+  const auto block = block_containing(ip);
+  if (!block) return nullptr;
+  const net::Address first{net::IpAddress::v4(block->service_address()), 0};
+  const auto found = snapshot.routes->lower_bound(first);
+  if (found == snapshot.routes->end()) return nullptr;
+  const auto& [address, route] = *found;
+  return address.ip == first.ip ? &route.service : nullptr;
+}
+
+std::optional<InstanceRoute> find_instance_route(const ProxySnapshot& snapshot, const std::string& service,
+                                                 const net::Address& dialed) {
+  const auto block = block_containing(dialed.ip);
+  const auto endpoints = find_endpoints(snapshot, service);
+  if (!block || endpoints == nullptr) return std::nullopt;
+  const net::IpAddress service_ip = net::IpAddress::v4(block->service_address());
+  if (auto route = captured_route(*endpoints, service_ip, dialed)) return route;
+  return named_route(*endpoints, *block, dialed, find_route(snapshot, {service_ip, dialed.port}));
+}
+
+}  // namespace mesh::proxy

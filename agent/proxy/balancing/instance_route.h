@@ -1,0 +1,37 @@
+// Connections that are addressed to one instance instead of its service: to an instance's mesh address, or by
+// capture to a service with DialedDirectly. Both arrive at an address in the service's model::InstanceBlock.
+// Pure; any thread.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "agent/proxy/snapshot.h"
+#include "model/service/instance_name.h"
+
+namespace mesh::proxy {
+
+struct InstanceRoute {
+  model::InstanceHash instance = model::kAnyInstance;
+  std::string port;  // its name
+};
+
+// Where capture sends connections for a registered address of a service with DialedDirectly. The result is
+// the only information that reaches the proxy, so both its address and its port are hashes of `registered`.
+// For a service without a block, it is a mesh address that has no route.
+[[nodiscard]] net::Address direct_capture_address(const net::IpAddress& service,
+                                                  const net::Address& registered);
+
+// The service whose block contains the address, or null. The service need not be loaded.
+[[nodiscard]] const std::string* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip);
+
+// `service` is the result of find_block_service(). Empty if no loaded instance has the address and port.
+[[nodiscard]] std::optional<InstanceRoute> find_instance_route(const ProxySnapshot& snapshot,
+                                                               const std::string& service,
+                                                               const net::Address& dialed);
+
+[[nodiscard]] inline model::InstanceHash hash_of(const MeshEndpoint& endpoint) {
+  return model::instance_hash(endpoint.node_id.text(), endpoint.instance_id);
+}
+
+}  // namespace mesh::proxy

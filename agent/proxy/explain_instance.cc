@@ -1,0 +1,149 @@
+#include "agent/proxy/explain_instance.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "agent/proxy/balancing/instance_route.h"
+#include "agent/proxy/explain.h"
+
+namespace mesh::proxy {
+namespace {
+
+constexpr std::size_t kSuggestedNamesMax = 5;
+
+struct ParsedInstanceName {
+  std::string selector;
+  model::ServiceKey service;
+};
+
+std::optional<ParsedInstanceName> parse_instance_name(const ProxySnapshot& snapshot, std::string_view text) {
+  constexpr std::string_view kKind = ".virtual.";
+  const std::string name = std::string(text.substr(0, text.find(':'))) + '.';
+  const std::size_t kind = name.rfind(kKind);
+  const std::size_t dot =
+      kind == std::string::npos || kind == 0 ? std::string::npos : name.rfind('.', kind - 1);
+  if (dot == std::string::npos) return std::nullopt;
+  const std::size_t site = kind + kKind.size();
+  model::ServiceKey service{name.substr(site, name.find('.', site) - site),
+                            name.substr(dot + 1, kind - dot - 1)};
+  if (snapshot.sites->of_key(service.text()) == nullptr) service.peer.clear();
+  return ParsedInstanceName{name.substr(0, dot), std::move(service)};
+}
+
+std::string plain_host_name(const ProxySnapshot& snapshot, const std::string& service,
+                            const MeshEndpoint& endpoint) {
+  const std::string name = host_name(snapshot, service, endpoint.node_id.text());
+  return name.substr(name.rfind('/') + 1);
+}
+
+std::optional<model::InstanceBlock> block_of(const ProxySnapshot& snapshot, const std::string& service) {
+  for (const auto& [address, route] : *snapshot.routes)
+    if (route.service == service) return model::InstanceBlock::of_service(address.ip.v4_value());
+  return std::nullopt;
+}
+
+std::string suggest_names(const ProxySnapshot& snapshot, const model::ServiceKey& service,
+                          const std::vector<MeshEndpoint>& endpoints) {
+  std::vector<std::string> names;
+  for (const MeshEndpoint& endpoint : endpoints) {
+    if (names.size() == kSuggestedNamesMax) break;
+    const std::string node = plain_host_name(snapshot, service.text(), endpoint);
+    names.push_back(model::instance_name(endpoint.instance_id, node, service));
+  }
+  return fmt::format("use the name of one instance, such as {}", fmt::join(names, ", "));
+}
+
+// Health and weight do not apply to a connection that is addressed to the instance.
+void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::InstanceHash instance) {
+  for (auto& [port, endpoints] : service.ports) {
+    std::erase_if(endpoints, [instance](const MeshEndpoint& each) { return hash_of(each) != instance; });
+    for (MeshEndpoint& endpoint : endpoints) {
+      endpoint.healthy = true;
+      endpoint.by_panic = false;
+      endpoint.weight = 1;
+    }
+  }
+  std::erase_if(service.ports, [](const auto& port) { return port.second.empty(); });
+  auto chains = std::make_shared<ChainTable>(*snapshot.chains);
+  chains->erase(service.service);
+  snapshot.chains = std::move(chains);
+  auto table = std::make_shared<EndpointTable>(*snapshot.endpoints);
+  const std::string key = service.service;
+  table->set(key, std::make_shared<const ServiceEndpoints>(std::move(service)));
+  snapshot.endpoints = std::move(table);
+}
+
+}  // namespace
+
+std::string explained_service(const ProxySnapshot& snapshot, const std::string& destination) {
+  const auto name = parse_instance_name(snapshot, destination);
+  return name ? name->service.text() : destination;
+}
+
+std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
+                                               const model::ExplainQuestion& question) {
+  const auto name = parse_instance_name(snapshot, question.destination);
+  if (!name) return std::nullopt;
+  const std::string service = name->service.text();
+  InstanceQuestion out{snapshot, question, {}};
+  out.question.destination = service;
+  out.finding.check = "address";
+  out.finding.where = question.destination;
+  const auto report = [&out](model::FindingLevel level, std::string what, std::string fix = {}) {
+    out.finding.level = level;
+    out.finding.what = std::move(what);
+    out.finding.fix = std::move(fix);
+    return std::move(out);
+  };
+  const auto endpoints = find_endpoints(snapshot, service);
+  if (endpoints == nullptr || endpoints->ports.empty())  // the service's own explanation gives the cause
+    return report(model::FindingLevel::Ok, "is an instance name of " + service);
+
+  const std::vector<MeshEndpoint>& all = endpoints->ports.at("");
+  std::vector<MeshEndpoint> matches;
+  std::ranges::copy_if(all, std::back_inserter(matches), [&](const MeshEndpoint& each) {
+    return model::selects_instance(name->selector, each.instance_id,
+                                   plain_host_name(snapshot, service, each));
+  });
+  if (matches.size() != 1)
+    return report(model::FindingLevel::Error,
+                  fmt::format("matches {} instances of {}, so it does not resolve", matches.size(), service),
+                  suggest_names(snapshot, name->service, matches.empty() ? all : matches));
+
+  std::vector<model::InstanceHash> keys(all.size());
+  std::ranges::transform(all, keys.begin(), hash_of);
+  const auto block = block_of(snapshot, service);
+  const auto address = block ? block->address_of(hash_of(matches.front()), keys) : std::nullopt;
+  if (!address)
+    return report(model::FindingLevel::Error, "has no address, so it does not resolve",
+                  block ? "change the instance's ID, or split the service" : "remove unused services");
+  out.unusable = !matches.front().usable() || matches.front().by_panic;
+  keep_only(out.snapshot, *endpoints, hash_of(matches.front()));
+  return report(model::FindingLevel::Ok,
+                fmt::format("is {}, which reaches only this instance; routes and failover do not apply",
+                            net::IpAddress::v4(*address).to_string()));
+}
+
+model::Diagnosis explain_instance(const InstanceQuestion& instance) {
+  model::Diagnosis out;
+  out.node = instance.snapshot.node_name;
+  if (instance.finding.level != model::FindingLevel::Error)
+    out = explain(instance.snapshot, instance.question);
+  std::erase_if(out.findings, [](const model::Finding& step) {
+    return step.check == "address" && step.level == model::FindingLevel::Ok;
+  });
+  for (model::Finding& step : out.findings) {
+    if (step.check != "instances" || !instance.unusable) continue;
+    step.level = model::FindingLevel::Warning;
+    step.what = "is unhealthy or has weight 0, but accepts connections to its own name";
+  }
+  const auto after_caller = std::ranges::find_if(out.findings, [](const model::Finding& step) {
+    return step.check != "caller" && step.check != "certificate";
+  });
+  out.findings.insert(after_caller, instance.finding);
+  return out;
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,31 @@
+// Explains calls to the mesh name of one instance, by reducing them to calls to its service. Pure; any
+// thread.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "agent/proxy/snapshot.h"
+#include "model/telemetry/connection.h"
+#include "model/telemetry/finding.h"
+
+namespace mesh::proxy {
+
+// The key of the service in SELECTOR.SERVICE.virtual[.PEER][.DOMAIN][:PORT]. Other text is returned
+// unchanged.
+[[nodiscard]] std::string explained_service(const ProxySnapshot& snapshot, const std::string& destination);
+
+struct InstanceQuestion {
+  ProxySnapshot snapshot;           // the service has only this instance, and no routes
+  model::ExplainQuestion question;  // with the service as its destination
+  model::Finding finding;           // about the name; after an error, nothing else needs explaining
+  bool unusable = false;            // its health or weight would exclude it from load balancing
+};
+
+// Empty if the destination is not an instance name.
+[[nodiscard]] std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
+                                                             const model::ExplainQuestion& question);
+[[nodiscard]] model::Diagnosis explain_instance(const InstanceQuestion& instance);
+
+}  // namespace mesh::proxy

@@ -1,0 +1,112 @@
+#include "model/service/instance_name.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/hash.h"
+#include "model/names.h"
+
+namespace mesh::model {
+namespace {
+
+// Consecutive services whose blocks have the same size. Services get the lowest free address, so most sites
+// use only the first tier. Changing this table or a hash below changes addresses that applications store.
+struct BlockTier {
+  std::uint32_t first_service;
+  std::uint32_t services;
+  std::uint32_t first_address;
+  std::uint32_t block_size;
+};
+
+constexpr std::array<BlockTier, 4> kBlockTiers{{
+    {0x7f800000, 512, 0x7f900000, 2048},  // 127.144.0.0/12
+    {0x7f800200, 4096, 0x7fb00000, 256},  // 127.176.0.0/12
+    {0x7f801200, 16384, 0x7f880000, 32},  // 127.136.0.0/13
+    {0x7fa00000, 2048, 0x7fa80000, 256},  // 127.168.0.0/13, for imported services
+}};
+
+constexpr std::uint64_t kCandidateAddresses = 16;  // per instance
+
+std::string id_label(std::string_view instance_id) {
+  std::string label = fold_name(instance_id);
+  const auto is_other = [](char c) { return (c < 'a' || c > 'z') && (c < '0' || c > '9'); };
+  std::ranges::replace_if(label, is_other, '-');
+  return label;
+}
+
+}  // namespace
+
+InstanceHash instance_hash(std::string_view node_id, std::string_view instance_id) {
+  return xxh3_64(instance_id, xxh3_64(node_id));
+}
+
+std::string instance_name(std::string_view instance_id, std::string_view node, const ServiceKey& service) {
+  std::string label = id_label(instance_id);
+  std::string name = is_dns_label(label) ? std::move(label) + '.' : std::string();
+  name += fold_name(node) + '.' + service.name + ".virtual";
+  return service.is_local() ? name : name + '.' + service.peer;
+}
+
+bool selects_instance(std::string_view selector, std::string_view instance_id, std::string_view node) {
+  if (same_name(selector, node)) return true;
+  const std::size_t dot = selector.find('.');
+  if (dot != std::string_view::npos && !same_name(selector.substr(dot + 1), node)) return false;
+  return id_label(selector.substr(0, dot)) == id_label(instance_id);
+}
+
+std::optional<InstanceBlock> InstanceBlock::of_service(std::uint32_t service_address) {
+  for (const BlockTier& tier : kBlockTiers) {
+    const std::uint32_t index = service_address - tier.first_service;
+    if (index >= tier.services) continue;
+    InstanceBlock block;
+    block.service_address_ = service_address;
+    block.first_ = tier.first_address + (index * tier.block_size);
+    block.size_ = tier.block_size;
+    return block;
+  }
+  return std::nullopt;
+}
+
+std::optional<InstanceBlock> InstanceBlock::containing(std::uint32_t address) {
+  for (const BlockTier& tier : kBlockTiers) {
+    const std::uint32_t index = (address - tier.first_address) / tier.block_size;
+    if (index < tier.services) return of_service(tier.first_service + index);
+  }
+  return std::nullopt;
+}
+
+std::uint32_t InstanceBlock::candidate(InstanceHash instance, std::uint64_t rank) const {
+  return address_at(xxh3_64({}, instance + rank));
+}
+
+std::optional<std::uint32_t> InstanceBlock::address_of(InstanceHash instance,
+                                                       std::span<const InstanceHash> instances) const {
+  for (std::uint64_t rank = 0; rank < kCandidateAddresses; ++rank) {
+    const std::uint32_t address = candidate(instance, rank);
+    if (first_claimant(address, instances) == instance) return address;
+  }
+  return std::nullopt;
+}
+
+std::optional<InstanceHash> InstanceBlock::owner_of(std::uint32_t address,
+                                                    std::span<const InstanceHash> instances) const {
+  // An unused candidate must not be accepted: it may be the address of an instance that has just left.
+  const auto claimant = first_claimant(address, instances);
+  return claimant && address_of(*claimant, instances) == address ? claimant : std::nullopt;
+}
+
+std::optional<InstanceHash> InstanceBlock::first_claimant(std::uint32_t address,
+                                                          std::span<const InstanceHash> instances) const {
+  for (std::uint64_t rank = 0; rank < kCandidateAddresses; ++rank) {
+    std::optional<InstanceHash> owner;
+    for (const InstanceHash instance : instances) {
+      if (candidate(instance, rank) != address) continue;
+      if (owner) return std::nullopt;
+      owner = instance;
+    }
+    if (owner) return owner;
+  }
+  return std::nullopt;
+}
+
+}  // namespace mesh::model

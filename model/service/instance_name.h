@@ -1,0 +1,62 @@
+// The mesh name and address of a single instance. Neither is stored: every agent derives the same result from
+// the service's mesh address and its instances. See docs/internals/formats/state.md. Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "model/peering/service_key.h"
+
+namespace mesh::model {
+
+// Identifies an instance among those of its service.
+using InstanceHash = std::uint64_t;
+inline constexpr InstanceHash kAnyInstance = 0;
+
+[[nodiscard]] InstanceHash instance_hash(std::string_view node_id, std::string_view instance_id);
+
+// "ID.NODE.SERVICE.virtual", followed by ".PEER" for an imported service. The domain is not included.
+[[nodiscard]] std::string instance_name(std::string_view instance_id, std::string_view node,
+                                        const ServiceKey& service);
+
+// Whether the labels in front of SERVICE.virtual are the instance's ID.NODE, NODE or ID. Characters of the ID
+// that cannot appear in a host name are written as hyphens.
+[[nodiscard]] bool selects_instance(std::string_view selector, std::string_view instance_id,
+                                    std::string_view node);
+
+// The range of mesh addresses that belongs to the instances of one service. An address therefore never leads
+// to another service, and an agent with a partial catalog knows which service to load. Addresses are in host
+// byte order.
+class InstanceBlock {
+ public:
+  // Empty if the service's address is beyond those that have a block.
+  [[nodiscard]] static std::optional<InstanceBlock> of_service(std::uint32_t service_address);
+  [[nodiscard]] static std::optional<InstanceBlock> containing(std::uint32_t address);
+
+  [[nodiscard]] std::uint32_t service_address() const { return service_address_; }
+  [[nodiscard]] std::uint32_t address_at(std::uint64_t hash) const {
+    return first_ + static_cast<std::uint32_t>(hash % size_);
+  }
+
+  // Each instance has a fixed sequence of candidate addresses. It gets the first one that no other instance
+  // lists as early, so the order of `instances` does not matter. Empty if there is none.
+  [[nodiscard]] std::optional<std::uint32_t> address_of(InstanceHash instance,
+                                                        std::span<const InstanceHash> instances) const;
+  [[nodiscard]] std::optional<InstanceHash> owner_of(std::uint32_t address,
+                                                     std::span<const InstanceHash> instances) const;
+
+ private:
+  InstanceBlock() = default;
+  [[nodiscard]] std::uint32_t candidate(InstanceHash instance, std::uint64_t rank) const;
+  [[nodiscard]] std::optional<InstanceHash> first_claimant(std::uint32_t address,
+                                                           std::span<const InstanceHash> instances) const;
+
+  std::uint32_t service_address_ = 0;
+  std::uint32_t first_ = 0;
+  std::uint32_t size_ = 1;
+};
+
+}  // namespace mesh::model
