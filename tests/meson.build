@@ -69,13 +69,17 @@ e2e_tests = {
   'enforcement': {},
   'exposure': {},
   'exposure_nftables': {'script': 'exposure', 'args': [build_root, 'nftables']},
+  'external_host': {'needs': needs_bpf + ['[http]']},
   'federation': {'needs': needs_bpf + ['[http]'], 'priority': 1, 'full': true},
+  'first_call': {},
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
   'gateway_settings': {},
   'consul_entries': {},
   'http': {'needs': needs_bpf + ['[http]']},
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
+  'instances': {},
+  'instances_nftables': {'script': 'instances', 'args': [build_root, 'nftables'], 'full': true},
   'intention_default': {},
   'mesh_api': {},
   'partial_reads': {'full': true},
@@ -113,6 +117,10 @@ foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'memb
                  'steering', 'tokens']
   e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs_bpf + ['[http]', '[programs]'],
     'full': group not in ['applications', 'files', 'firewall', 'policy']}}
+endforeach
+foreach recipe : ['cluster', 'cluster-names', 'sentinel']
+  e2e_tests += {'redis_' + recipe.underscorify(): {'script': 'redis', 'args': [build_root, recipe], 'needs': needs_bpf + ['[programs]'],
+    'full': true}}
 endforeach
 foreach name, spec : e2e_tests
   script = files('e2e' / spec.get('script', name) + '_test.py')
