@@ -160,7 +160,7 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
   if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_}, std::move(client), std::move(early), worker_.share_of(party_),
+      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_, pinned_}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) { finish(std::move(report)); }, [this](HttpCalls::Switched switched) {
         worker_.loop().destroy_later(std::move(http_));
         worker_.rounds().leave(*this);

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "agent/proxy/explain_instance.h"
 #include "base/text/time_text.h"
 #include "model/routing/route_text.h"
 #include "model/routing/routed_path.h"
@@ -57,6 +58,8 @@ class Explanation {
     caller();
     if (!site(destination_) || !address() || !loaded(destination_)) return std::move(out_);
     protocol();
+    if (const auto known = find_endpoints(snapshot_, destination_); known != nullptr && !known->direct.empty())
+      add(FindingLevel::Ok, "capture", destination_, "captured connections go to the instance that was dialed, without routes or failover (DialedDirectly)");
     const std::vector<model::RouteTarget> targets = routes();
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;
@@ -412,6 +415,7 @@ class Explanation {
 }  // namespace
 
 model::Diagnosis explain(const ProxySnapshot& snapshot, const model::ExplainQuestion& question) {
+  if (const auto instance = about_instance(snapshot, question)) return explain_instance(*instance);
   return Explanation(snapshot, question).take();
 }
 

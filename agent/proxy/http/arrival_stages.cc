@@ -93,7 +93,7 @@ Step TraceStage::operator()(StageContext& context) {
 
 Step RouteStage::operator()(StageContext& context) {
   const auto found = find_chain(*context.worker.snapshot(), context.from.destination);
-  if (found == nullptr) return Step::Continue;
+  if (found == nullptr || context.from.pinned != model::kAnyInstance) return Step::Continue;
   ProxiedRequest& request = context.request;
   const model::HttpFacts facts = request.facts(context.from.source);
   const model::RouteChain& chain = found->site_for(facts);

@@ -1,6 +1,7 @@
 // The stages that run for each attempt: choose an instance, authorize the request and forward it.
 #include <algorithm>
 
+#include "agent/proxy/external_host.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/slow_answer.h"
@@ -51,6 +52,8 @@ net::HttpRequest head_for_application(const StageContext& context) {
   drop_payload_headers(*snapshot.tokens, head.headers);
   if (const TokenUse* tokens = context.call.stages().policy.token_use()) tokens->change(head);
   if (!context.instance->host_header.empty()) head.headers.set("host", context.instance->host_header);
+  if (context.instance->external)
+    use_external_host(*context.instance, context.port, context.from.source, head.headers);
   if (context.instance->is_told_caller && !context.instance->mesh_http.sanitize_client_cert) {
     const RemoteSite* site = snapshot.sites->of_key(context.from.source);
     tell_caller({snapshot.trust_domain, snapshot.datacenter}, context.from.source, context.service(),
@@ -92,6 +95,7 @@ Step select_instance(StageContext& context) {
   const HttpOrigin& from = context.from;
   const RouteStage& route = context.call.stages().route;
   Asked asked{from.destination, from.port, {}, route.hash(), &from.source, context.connection.upstream()};
+  asked.pinned = from.pinned;
   if (route.way() != nullptr) asked.targets = route.way()->targets;
   if (const BoundLogin* login = context.connection.login()) asked.affinities = login->affinities();
   if (!context.instances.next(context.worker.selector(), asked, context.attempt.began))

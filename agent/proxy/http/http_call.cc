@@ -193,7 +193,7 @@ void HttpCall::start() {
   });
 }
 
-void HttpCall::await_service(const std::string& name, UniqueFunction<void()> then) {
+void HttpCall::await_service(const std::string& name, UniqueFunction<void()> then, ServiceWait::For what) {
   auto wrapper = std::make_unique<HeldRequest>(std::move(client_), client_side_);
   auto done = [this, held = wrapper.get(), next = std::move(then)](const std::optional<EndReport>& failure) mutable {
     loading_.reset();
@@ -203,7 +203,7 @@ void HttpCall::await_service(const std::string& name, UniqueFunction<void()> the
     if (finished_ && client_) held->discard();
   };
   client_ = std::move(wrapper);
-  loading_ = std::make_unique<ServiceWait>(calls_.worker_.loop(), calls_.worker_.loader(), std::set{name}, std::move(done));
+  loading_ = std::make_unique<ServiceWait>(calls_.worker_.loop(), calls_.worker_.loader(), std::set{name}, std::move(done), what);
 }
 
 void HttpCall::routed(StageContext& context, Duration waited) {
@@ -256,11 +256,13 @@ void HttpCall::opened(Step step, StageContext& context) {
     return wake_at(kNever);
   }
   if (auto& why_not = context.response; step == Step::Respond) {
-    if (instances_.needs_load()) {
+    const bool uncertified = why_not->reason == ReasonCode::NoIdentity && calls_.worker_.loader().expects_certificate(calls_.from_.source, calls_.worker_.loop().now());
+    if (instances_.needs_load() || uncertified) {
       --tries_;
       hedge_.reset();
       wake_at(kNever);
-      return await_service(service(), [this] { attempt(tries_ == 0); });
+      const auto what = uncertified ? ServiceWait::For::Certificate : ServiceWait::For::Instances;
+      return await_service(uncertified ? calls_.from_.source : service(), [this] { attempt(tries_ == 0); }, what);
     }
     if (!instances_.has_chosen() && instances_.failed() != 0) {
       --tries_;  // nobody was asked

@@ -21,6 +21,7 @@
 #include "agent/proxy/http/going_away.h"
 #include "agent/proxy/http/message_limit.h"
 #include "agent/proxy/http/stages.h"
+#include "agent/proxy/service_loader.h"
 #include "base/recycling.h"
 #include "net/http/stream.h"
 #include "net/loop/timer.h"
@@ -29,7 +30,6 @@ namespace mesh::proxy {
 
 class HttpCalls;
 class HttpHedge;
-class ServiceWait;
 
 inline constexpr std::size_t kReplayBytesMax = 64 * 1024;
 inline constexpr int kSwitchingStatus = 101;  // from here on another protocol is spoken
@@ -135,7 +135,7 @@ class HttpCall : public Recycled {
   [[nodiscard]] StageContext stage_context();
   [[nodiscard]] model::Decision reauthorize();
   void routed(StageContext& context, Duration waited);
-  void await_service(const std::string& name, UniqueFunction<void()> then);
+  void await_service(const std::string& name, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
   void begin();
   void attempt(bool may_await_keys = false);
   [[nodiscard]] Step open(StageContext& context);

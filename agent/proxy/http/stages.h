@@ -31,6 +31,7 @@ struct HttpOrigin {
   std::optional<EndReport> refusal{};          // rejects every request
   std::string caller{};                        // Party::caller, for limits; empty: the source
   std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
+  model::InstanceHash pinned{};                 // outbound: set if the client addressed one instance
 };
 
 struct ProxiedRequest {
