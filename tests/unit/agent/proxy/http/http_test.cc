@@ -246,13 +246,12 @@ TEST_CASE("a program that breaks off is asked again elsewhere for what does no h
   EXPECT_EQ(site.retries("yes"), before + 1);
 }
 
-TEST_CASE("a program that informs without end gets no more from whom it answers") {
+TEST_CASE("the response arrives after any number of informational ones") {
   HttpSite site;
   site.server.on_head = [](net::HttpRecord& one) {
     for (int n = 0; n < 40; ++n) one.stream->answer({.status = 103, .headers = {}, .body = {}}, false);
   };
-  const std::string said = site.get("/");
-  EXPECT(said.starts_with("502 PROTOCOL_ERROR: too many informational"));
+  EXPECT_EQ(site.get("/"), "200 GET / ");
 }
 
 TEST_CASE("a gRPC call is judged by its own status, when it failed at once") {
@@ -291,14 +290,15 @@ TEST_CASE("permissions decide by method and path, whose form cannot be disguised
   site.two.b.rules({rule}, model::IntentionAction::Deny);
   site.two.b.publish();
   EXPECT_EQ(site.get("/public/a"), "200 GET /public/a ");
-  EXPECT_EQ(site.get("/public//%61?q=/../"), "200 GET /public/a?q=/../ ");
+  EXPECT_EQ(site.get("/public//%61?q=/../"), "200 GET /public//%61?q=/../ ");
+  EXPECT_EQ(site.get("/%70ublic//a"), "200 GET /public/a ");
   for (const char* target : {"/", "/public/../secret", "/public/%2e%2e/secret", "/public/..%2fsecret", "/PUBLIC/a"}) {
     CAPTURE(target);
     EXPECT(site.get(target).starts_with("403 DENIED_BY_DEFAULT: "));
   }
   EXPECT(site.answer(net::http_request("POST", "/public/a"), "x").starts_with("403 "));
   EXPECT_EQ(site.get("/public/b"), "200 GET /public/b ");
-  EXPECT_EQ(site.server.requests.size(), 3u);
+  EXPECT_EQ(site.server.requests.size(), 4u);
   EXPECT_EQ(site.two.b.metric("meshd_proxy_http_failures_total", {"source=\"web\"", "destination=\"db\"", "DENIED_BY_DEFAULT"}), 6);
 }
 
@@ -496,7 +496,7 @@ TEST_CASE("a connection between two requests goes on in the next process") {
 TEST_CASE("the longest head that a client may send passes between hosts; a host or a length that no program takes blames no instance") {
   Site site;
   net::HttpRequest head = net::http_request("GET", "/" + std::string(16'000, 'p'));
-  for (int n = 0; n < 200; ++n) head.headers.add(fmt::format("x-{}", n), std::string(220, 'v'));
+  for (int n = 0; n < 200; ++n) head.headers.add(fmt::format("x-{}", n), std::string(470, 'v'));
   EXPECT_EQ(site.answer(std::move(head)).substr(0, 4), "200 ");
   for (const auto& [name, value] : {std::pair<std::string, std::string>("Host", std::string(300, 'h')), {"Host", "a,for=10.0.0.1"}, {"Content-Length", "9223372036854775808"}}) {
     site.connect();

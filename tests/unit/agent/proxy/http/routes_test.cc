@@ -516,10 +516,11 @@ TEST_CASE("no way of writing a path or a header gets past a route; an encoded sl
   router.routes[2].match.http.path_prefix = "/";
   router.routes[2].destination.request_headers.remove = {"x-admin"};
   configure(site.two.a, {router});
-  for (const char* path : {"/admin/s", "/admin;x/s", "/admin/s%2f"}) EXPECT_EQ(site.get(path), "403 no");
-  for (const char* path : {"/admin%2fs", "/x/..%2fadmin/s", "/admin/;", "/%61dmin/s%2f", "/old/a%2fb"}) EXPECT_EQ(site.get(path).substr(0, 13), "400 NO_ROUTE:");
+  for (const char* path : {"/admin/s", "/admin;x/s", "/admin/s%2f", "/admin/;"}) EXPECT_EQ(site.get(path), "403 no");
+  for (const char* path : {"/admin%2fs", "/x/..%2fadmin/s", "/%61dmin/s%2f", "/old/..%2fa"}) EXPECT_EQ(site.get(path).substr(0, 13), "400 NO_ROUTE:");
   EXPECT(site.server.requests.empty());
   EXPECT_EQ(site.get("/old;x/a"), "200 GET /new/a ");
+  EXPECT_EQ(site.get("/old/a%2fb"), "200 GET /new/a%2fb ");
   EXPECT_EQ(site.answer(net::http_request("GET", "/projects/a%2Fb", {{"X_Admin", "1"}, {"x.admin", "1"}})), "200 GET /projects/a%2Fb ");
   for (const auto& field : site.server.requests.back()->request.headers.fields()) EXPECT_FALSE(field.first.ends_with("dmin"));
 }
