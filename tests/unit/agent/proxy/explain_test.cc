@@ -80,7 +80,9 @@ TEST_CASE("an intention with permissions is told, and what it says of one reques
   EXPECT_EQ(policy("", ""), "ok web -> db: intention rule-1 is evaluated for each request");
   EXPECT_EQ(policy("GET", "/public//a"), "ok web -> db GET /public/a: allowed by intention rule-1#1");
   EXPECT_EQ(policy("GET", "/a"), "error web -> db GET /a: denied by intention rule-1 (DENIED_BY_DEFAULT)");
-  EXPECT_EQ(policy("GET", "/a%2fb"), "error web -> db: /a%2fb is rejected: an encoded slash, backslash or NUL in the path");
+  EXPECT_EQ(policy("GET", "/public/a%2fb"), "ok web -> db GET /public/a%2fb: allowed by intention rule-1#1");
+  EXPECT_EQ(policy("GET", "/public/..%2fb"),
+            "error web -> db GET /public/..%2fb: /public/..%2fb is rejected: an application could read it as a path that intention rule-1 does not allow");
 }
 
 TEST_CASE("times and retries that a service declares are told") {

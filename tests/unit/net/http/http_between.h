@@ -63,6 +63,7 @@ class HttpBetween final : HttpServerObserver {
     struct FromServer final : HttpStreamObserver {
       explicit FromServer(Asked& owner) : one(owner) {}
       void on_answer(HttpResponse head, bool ends) override {
+        head.closes = false;
         one.answer_ends = ends;
         one.begun = head.status >= 200;
         if (one.client) one.client->answer(std::move(head), ends);

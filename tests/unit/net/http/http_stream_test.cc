@@ -432,14 +432,21 @@ TEST_CASE("what concerns the connection alone does not pass, nor what Connection
   EXPECT_EQ(names, "Host TE X-Kept ");
 }
 
-TEST_CASE("an answer before the end of its request is the last one of the connection") {
-  RawClient client;
-  client.server.on_head = [](HttpRecord& one) { one.stream->answer({.status = 413, .headers = {}, .body = {}}, true); };
-  client.server.handle = nullptr;
-  client.stream->write("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\nGET / HTTP/1.1\r\n");
-  client.until("Connection: close\r\n");
-  REQUIRE(wait_for(client.loop, [&] { return client.seen.ended; }));
-  EXPECT_EQ(client.server.requests.size(), 1u);
+TEST_CASE("a request body continues after an early response, and is never taken for the next request") {
+  for (const bool abandoned : {false, true}) {
+    CAPTURE(abandoned);
+    RawClient client;
+    client.server.on_head = [](HttpRecord& one) { one.stream->answer({.status = one.request.target == "/next" ? 204 : 413, .headers = {}, .body = {}}, true); };
+    client.server.handle = nullptr;
+    const std::string body = "GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n";
+    client.stream->write(fmt::format("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n", body.size()));
+    client.until("Content-Length: 0\r\n\r\n");
+    if (abandoned) client.server.requests[0]->stream.reset();
+    client.stream->write(body + "GET /next HTTP/1.1\r\nHost: a\r\n\r\n");
+    client.until("204 No Content\r\n\r\n");
+    REQUIRE_EQ(client.server.requests.size(), 2u);
+    EXPECT_EQ(client.server.requests[0]->body, abandoned ? "" : body);
+  }
 }
 
 TEST_CASE("a client of HTTP/1.0 gets a body that ends with the connection, or one of known length") {

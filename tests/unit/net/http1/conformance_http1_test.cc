@@ -65,7 +65,7 @@ const std::vector<Row> kRequests = {
     {"9112 7.4 TE says that it is of the connection", kGet + "TE: trailers\r\n\r\n", kGet + "TE: trailers\r\nConnection: TE\r\n\r\n"},
     {"9112 9.6 nothing is taken behind a request with close", kGet + "Connection: close\r\n\r\n" + kGet + "\r\n", kGet + "\r\n"},
     {"9110 5.3 fields of one name keep their order", kGet + "X: 1\r\nY: 2\r\nX: 3\r\n\r\n", kGet + "X: 1\r\nY: 2\r\nX: 3\r\n\r\n"},
-    {"9110 5.4 fields that are too long get 431", kGet + "X: " + std::string(60'000, 'x') + "\r\n\r\n", "431"},
+    {"9110 5.4 fields that are too long get 431", kGet + "X: " + std::string(66'000, 'x') + "\r\n\r\n", "431"},
     {"9110 5.5 a control byte in a value is refused", kGet + "X: a\x01" "b\r\n\r\n", "400"},
     {"9110 7.6.1 what Connection names does not pass", kGet + "Connection: X-Hop, close\r\nX-Hop: 1\r\nX: 1\r\n\r\n", kGet + "X: 1\r\n\r\n"},
     {"9110 7.6.1 nor in trailers", kPost + kChunked + "Connection: X-Hop\r\n\r\n0\r\nX-Hop: 1\r\nX: 1\r\n\r\n", kPost + kChunked + "\r\n0\r\nX: 1\r\n\r\n"},
@@ -73,7 +73,7 @@ const std::vector<Row> kRequests = {
     {"9110 7.6.1 what addresses and frames the message cannot be named", kPost + "Connection: Host, Content-Length\r\nContent-Length: 1\r\n\r\na", kPost + "Content-Length: 1\r\n\r\na"},
     {"9110 7.8 an upgrade is asked for anew", kGet + "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n", kGet + "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n"},
     {"9110 7.8 not by HTTP/1.0", "GET / HTTP/1.0\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n", kGet + "\r\n"},
-    {"9110 7.8 nor with a body", kPost + "Connection: Upgrade\r\nUpgrade: websocket\r\nContent-Length: 1\r\n\r\na", kPost + "Content-Length: 1\r\n\r\na"},
+    {"9110 7.8 also with a body", kPost + "Connection: Upgrade\r\nUpgrade: websocket\r\nContent-Length: 1\r\n\r\na", kPost + "Content-Length: 1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\na"},
     {"9110 9.3.2 a HEAD is passed on as one", line("HEAD / HTTP/1.1"), line("HEAD / HTTP/1.1")},
     {"9110 10.1.1 an expectation is the next server's affair", kPost + "Expect: 100-continue\r\nContent-Length: 1\r\n\r\na", kPost + "Expect: 100-continue\r\nContent-Length: 1\r\n\r\na"},
 };
@@ -107,9 +107,10 @@ struct Answer {
 
 const std::vector<Answer> kAnswers = {
     {"9112 2.3 the version of an answer is our own", kGet + "\r\n", "HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\na", kOk + "Content-Length: 1\r\n\r\na"},
-    {"9112 4 a reason is not needed", kGet + "\r\n", "HTTP/1.1 200\r\nContent-Length: 0\r\n\r\n", kOk + "Content-Length: 0\r\n\r\n"},
-    {"9112 5.1 whitespace before the colon breaks an answer", kGet + "\r\n", kOk + "X : 1\r\nContent-Length: 0\r\n\r\n", "502"},
-    {"9112 5.2 so does a folded line", kGet + "\r\n", kOk + "X: 1\r\n 2\r\nContent-Length: 0\r\n\r\n", "502"},
+    {"9112 4 a reason is not needed", kGet + "\r\n", "HTTP/1.1 200\r\nContent-Length: 0\r\n\r\n", "HTTP/1.1 200 \r\nContent-Length: 0\r\n\r\n"},
+    {"9112 4 a reason is forwarded", kGet + "\r\n", "HTTP/1.1 400 File exists\r\nContent-Length: 0\r\n\r\n", "HTTP/1.1 400 File exists\r\nContent-Length: 0\r\n\r\n"},
+    {"9112 5.1 whitespace before the colon is removed", kGet + "\r\n", kOk + "X : 1\r\nContent-Length: 0\r\n\r\n", kOk + "X: 1\r\nContent-Length: 0\r\n\r\n"},
+    {"9112 5.2 a folded line is joined", kGet + "\r\n", kOk + "X: 1\r\n 2\r\nContent-Length: 0\r\n\r\n", kOk + "X: 1 2\r\nContent-Length: 0\r\n\r\n"},
     {"9112 6.1 none in chunks to HTTP/1.0", "GET / HTTP/1.0\r\nHost: a\r\n\r\n", kOk + kChunked + "\r\n1\r\na\r\n0\r\n\r\n", kOk + "Connection: close\r\n\r\na"},
     {"9112 6.1 chunks of HTTP/1.0 are faulty", kGet + "\r\n", "HTTP/1.0 200 OK\r\n" + kChunked + "\r\n0\r\n\r\n", "502"},
     {"9112 6.3 an answer to HEAD ends with its head", "HEAD / HTTP/1.1\r\nHost: a\r\n\r\n", kOk + "Content-Length: 5\r\n\r\n", kOk + "Content-Length: 5\r\n\r\n"},

@@ -28,6 +28,17 @@ TEST_CASE("what a trusted proxy says of its client is kept, with the proxy behin
                               "forwarded: for=1.1.1.1, for=\"[fd00::1]\";proto=http;host=\"db.mesh\"\nx-forwarded-host: db.mesh\n");
 }
 
+TEST_CASE("the convention that a trusted proxy does not use is not added") {
+  const auto forwarded = [](std::string_view name, std::string_view value) {
+    net::HttpHeaders headers;
+    headers.add(name, value);
+    forward({.is_proxy = true}, *net::IpAddress::parse("10.0.0.1"), headers);
+    return text_of(headers);
+  };
+  EXPECT_EQ(forwarded("x-forwarded-proto", "https"), "x-forwarded-proto: https\nx-forwarded-for: 10.0.0.1\nx-forwarded-host: \n");
+  EXPECT_EQ(forwarded("forwarded", "proto=https"), "forwarded: proto=https, for=10.0.0.1;proto=http;host=\"\"\n");
+}
+
 TEST_CASE("a connection that a server name has chosen is for that host alone") {
   const Outsider client{.only_host = "shop.example.com"};
   for (const char* host : {"shop.example.com", "SHOP.example.com.:8443"}) EXPECT_FALSE(is_misdirected(client, host));

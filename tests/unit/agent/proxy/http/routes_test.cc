@@ -425,8 +425,9 @@ TEST_CASE("a route answers by itself, with another place or a text") {
     return fmt::format("{} {}", one->answer.status, one->answer.headers.get("location").value_or("nowhere"));
   };
   EXPECT_EQ(sent_to("/old//a/../b?q=1"), "301 /new/b?q=1");
-  EXPECT_EQ(sent_to("//evil.example/old"), "302 https://db.mesh/evil.example/old");
-  EXPECT_EQ(sent_to("//evil.example/%2f"), "400 nowhere");
+  EXPECT_EQ(sent_to("//evil.example/old"), "302 https://db.mesh//evil.example/old");
+  EXPECT_EQ(sent_to("//evil.example/old/%2f"), "400 nowhere");
+  EXPECT_EQ(sent_to("/old/a%2Fb"), "301 /new/a%2Fb");
   EXPECT_EQ(sent_to("/secure?q=1"), "302 https://db.mesh/secure?q=1");
   EXPECT_EQ(sent_to("/secure", "[::1]:80"), "302 https://[::1]/secure");
   EXPECT_EQ(sent_to("/away?q=1"), "302 //example.com:8443/x?q=1");

@@ -140,7 +140,8 @@ TEST_CASE("no way of writing a path gets around its limit") {
   declared.routes[1].path_prefix = "/login/";
   declared.routes[1].requests_per_second = 1;
   limit(site.two.b, "db", 1000, 1000, declared);
-  EXPECT_EQ(site.get("/login/;").substr(0, 13), "400 NO_ROUTE:");
+  EXPECT_EQ(site.get("/x/..;/login/").substr(0, 13), "400 NO_ROUTE:");
+  EXPECT_EQ(site.get("/static/;a%2Fb"), "200 GET /static/;a%2Fb ");
   EXPECT_EQ(site.get("/login/x/../../y"), "200 GET /y ");
   for (const char* path : {"/login;x/", "/login%2fa"}) {
     bool limited = false;
