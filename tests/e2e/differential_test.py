@@ -24,7 +24,7 @@ def parse_options():
     parser.add_argument("--cases", type=int, default=300, help="number of cases (default: %(default)s)")
     parser.add_argument("--case", type=int, action="append", help="print and replay only this case")
     parser.add_argument("--peer", action="store_true", help="also call from a peered site")
-    parser.add_argument("--clients", type=int, default=8, help="concurrent clients (default: %(default)s)")
+    parser.add_argument("--clients", type=int, default=16, help="concurrent clients (default: %(default)s)")
     parser.add_argument("--patience", type=float, default=60, help="seconds per wait (default: %(default)s)")
     parser.add_argument("--examples", type=int, default=2, help="cases to print per kind of difference")
     return parser.parse_args()
@@ -52,9 +52,8 @@ class Differential:
     def play(self, number):
         """Returns the case and its differences as (exchange, kind, details)."""
         case = generate(self.options.seed, number, self.entrances)
-        has_retries = case.policy == "retried"
-        direct = self.stage.play(case, self.lab.addresses["direct", case.service], client_retries=has_retries)
-        meshed = self.stage.play(case, self.lab.addresses[case.entrance, case.service], client_retries=False)
+        direct = self.stage.play(case, self.lab.addresses["direct", case.service], is_direct=True)
+        meshed = self.stage.play(case, self.lab.addresses[case.entrance, case.service], is_direct=False)
         return case, list(compare_sessions(case, direct, meshed))
 
     def report(self, case, differences):

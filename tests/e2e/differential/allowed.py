@@ -1,7 +1,8 @@
 """The differences that docs/services.md lists under "What the proxy changes", and no others.
 
 There is one function for each item of that list. It edits a message as it arrived directly and as it arrived
-through the mesh, so that the difference disappears.
+through the mesh, so that the difference disappears. Two differences have no function, because cases.py
+does not provoke them: ambiguous paths, and a half-close towards an HTTP/2 application.
 """
 
 import re
@@ -22,6 +23,8 @@ def connection_headers(case, direct, meshed):
 
 def framing(case, direct, meshed):
     lengths = direct.values("content-length")
+    if lengths and meshed.version != "2":
+        direct.trailers = []
     if meshed.values("content-length") in (lengths, lengths or [str(len(meshed.body))]):
         for message in (direct, meshed):
             message.drop("content-length", "transfer-encoding")
@@ -68,7 +71,7 @@ def ingress(case, direct, meshed):
 
 def configuration(case, direct, meshed):
     """Retries need no allowance, because the direct client retries by itself."""
-    if case.policy != "routed" or case.entrance == "peer" or not direct.method:
+    if case.policy != "routed" or not direct.method:
         return
     if direct.target.startswith(OLD_PREFIX):
         direct.target = NEW_PREFIX + direct.target.removeprefix(OLD_PREFIX)

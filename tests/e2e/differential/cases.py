@@ -122,12 +122,12 @@ def add_header(rng, message, name, value):
     message.headers.insert(rng.randint(0, len(message.headers)), (content.respell(rng, name), value))
 
 
-def add_body(rng, message, body, may_stream, may_have_trailers):
+def add_body(rng, message, body, may_stream, version):
     message.body = body
     message.streamed = may_stream and rng.random() < 0.5
     if not message.streamed:
         add_header(rng, message, "Content-Length", str(len(body)))
-    elif may_have_trailers and rng.random() < 0.4:
+    if (version == "2" or version == "1.1" and message.streamed) and rng.random() < 0.3:
         message.trailers = content.trailers(rng)
 
 
@@ -153,7 +153,8 @@ def request(rng, case, needs):
     if "upload" in needs or rng.random() < body_chance:
         body = content.body(rng, 4096 if "upgrade" in needs else 1 << 20)
         may_stream = case.client_version != "1.0" and "upgrade" not in needs
-        add_body(rng, message, body if "upload" in needs or rng.random() < 0.9 else b"", may_stream, True)
+        add_body(rng, message, body if "upload" in needs or rng.random() < 0.9 else b"", may_stream,
+                 message.version)
     if "expect" in needs:
         add_header(rng, message, "Expect", rng.choice(["100-continue", "100-Continue"]))
     if "upgrade" in needs:
@@ -187,7 +188,7 @@ def response(rng, case, needs, asked):
     elif not is_bodiless(asked.method, message.status):
         body = content.body(rng, 300 if "brief" in needs else 1 << 20)
         add_body(rng, message, body if "download" in needs or rng.random() < 0.9 else b"",
-                 not (is_old and "delimited" in needs), version != "1.0")
+                 not (is_old and "delimited" in needs), case.application_version)
     elif message.status != 204 and rng.random() < 0.6:
         add_header(rng, message, "Content-Length", "12345")
     if not (is_old and message.streamed):

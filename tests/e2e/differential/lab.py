@@ -89,10 +89,11 @@ class Lab:
         return [{"kind": "service-intentions", "name": name,
                  "sources": [{"name": caller, **rule(name)} for caller in callers]} for name in names]
 
-    def apply(self, entries):
-        path = Path(self.near.host.path("entries.yaml"))
+    def apply(self, entries, server=None):
+        server = server or self.near
+        path = Path(server.host.path("entries.yaml"))
         path.write_text(json.dumps(entries))
-        self.near.ctl("apply", "-f", str(path), "--wait", timeout=180)
+        server.ctl("apply", "-f", str(path), "--wait", timeout=180)
 
     def resolve(self, host, name):
         found = wait_until(f"{name} resolves", lambda: [ip for ip in host.dig(name) if ip[0].isdigit()], 60)
@@ -123,6 +124,12 @@ class Lab:
         exports = [{"name": name, "consumers": [{"peer": "west"}]} for name in names]
         self.apply([{"kind": "exported-services", "name": "default", "services": exports},
                     *self.intentions(names, [f"node/{self.near.name}", "edge", "peer/west/node/*"])])
+        # Routes apply in the caller's site, so a local name with the same routes redirects to the peer.
+        routed = [entry["name"] for entry in self.entries if "routes" in entry and entry["name"] in names]
+        redirects = [{"kind": "service-resolver", "name": name, "redirect": {"service": name, "peer": "east"}}
+                     for name in routed]
+        self.apply(redirects + [entry for entry in self.entries if entry["name"] in routed], west)
         for name in names:
-            self.addresses["peer", name] = self.resolve(west, f"{name}.east.mesh")
+            domain = "mesh" if name in routed else "east.mesh"
+            self.addresses["peer", name] = self.resolve(west, f"{name}.{domain}")
             self.await_instances(self.addresses["peer", name], name)

@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import threading
+import time
 
 from .cases import RETRY_STATUS
 from .endpoints import in_background, note_login, read_body, read_final_head, send_message
@@ -10,6 +11,7 @@ from .message import Broken, Message
 from .timings import READ, SEND, TIMINGS
 
 CASE_HEADER = "X-Case"
+PAUSE_SECONDS = 1.3
 UNAVAILABLE = Message(status=RETRY_STATUS, headers=[("Content-Length", "0")])
 
 
@@ -48,13 +50,17 @@ class Party:
         if step not in self.other.done or self.other.failure:
             raise Broken("the other end did not get there")
 
+    def pause(self):
+        if not self.run.is_direct:
+            time.sleep(PAUSE_SECONDS)
+
     def send_head(self):
         message, exchange = self.message, self.run.exchange
         if self.seen is not None and self.seen.version != "1.0":
             for interim in message.interim:
                 self.stream.send_head(interim)
         self.stream.chunk_format = exchange.chunk_format
-        ends = not (message.body or message.streamed or exchange.empty_data_frame)
+        ends = not (message.body or message.streamed or message.trailers or exchange.empty_data_frame)
         self.stream.send_head(message, ends, exchange.split)
 
     def send_continue(self):
@@ -119,8 +125,8 @@ class Party:
 class Run:
     """One exchange on one way to the application."""
 
-    def __init__(self, exchange, key, patience):
-        self.exchange, self.patience = exchange, patience
+    def __init__(self, exchange, key, patience, is_direct):
+        self.exchange, self.patience, self.is_direct = exchange, patience, is_direct
         self.timing = TIMINGS[exchange.timing]
         self.changed = threading.Condition()
         request = dataclasses.replace(exchange.request,
@@ -164,16 +170,17 @@ class Stage:
         self.strays.append(f"{service} received {stream.received}")
         stream.abort()
 
-    def play(self, case, address, client_retries):
+    def play(self, case, address, is_direct):
         """Returns a finished Run for each exchange that was played."""
         keys = [f"{case.number}.{index}" for index in range(len(case.exchanges))]
-        runs = [Run(exchange, key, address.patience) for exchange, key in zip(case.exchanges, keys)]
+        runs = [Run(exchange, key, address.patience, is_direct) for exchange,
+                key in zip(case.exchanges, keys)]
         self.runs.update(zip(keys, runs))
         with contextlib.ExitStack() as stack:
             def connect():
                 return stack.enter_context(contextlib.closing(address.connect(case.client_version)))
             if case.mode != "parallel":
-                runs = play_in_sequence(runs, connect, client_retries)
+                runs = play_in_sequence(runs, connect)
             else:
                 runs = (play_multiplexed if case.client_version == "2" else play_pipelined)(runs, connect())
         for key in keys:
@@ -181,11 +188,11 @@ class Stage:
         return runs
 
 
-def play_in_sequence(runs, connect, client_retries):
+def play_in_sequence(runs, connect):
     """Stops after a failure. Like any client, it reconnects if a response has ended the connection."""
     connection = connect()
     for count, run in enumerate(runs, 1):
-        if run.exchange.fails_first and client_retries:
+        if run.exchange.fails_first and run.is_direct:
             first = Party(run, run.client.message, UNAVAILABLE)
             first.stream = connection.open()
             first.play(f"{SEND} {READ}")

@@ -1,6 +1,7 @@
 """The order in which a client and an application act. The steps are the methods of play.Party.
 
-"after:STEP" waits until the other party has finished that step. No step depends on the clock.
+"after:STEP" waits until the other party has finished that step. "pause" lets the proxy's short timers expire,
+but no result depends on its length.
 """
 
 import dataclasses
@@ -19,7 +20,10 @@ class Timing:
 
 
 TIMINGS = {
-    "plain": Timing(f"{SEND} {READ}", f"read_rest {SEND}", weight=20),
+    "plain": Timing(f"{SEND} {READ}", f"read_rest {SEND}", weight=30),
+    "idle connection": Timing(f"pause {SEND} {READ}", f"read_rest {SEND}", weight=2),
+    "stalled bodies": Timing(f"send_head send_part pause send_rest {READ}",
+                             "read_rest send_head send_part pause send_rest", "upload download"),
     "slow upload": Timing(f"send_head after:read_head send_part after:read_part send_rest {READ}",
                           f"read_part read_rest {SEND}", "upload"),
     "slow download": Timing(f"{SEND} read_head read_part read_rest",
@@ -37,12 +41,14 @@ TIMINGS = {
     "upload after the response": Timing(f"send_head send_part {READ} send_rest",
                                         f"read_part {SEND} read_rest",
                                         "upload delimited"),
+    "client closes after its upload": Timing(f"{SEND} {READ} abort", f"{SEND} pause read_rest",
+                                             "upload brief delimited http1-client", is_last=True),
     "early response and close": Timing(f"send_head send_part {READ}", f"read_part {SEND} stop_reading",
                                        "upload close", is_last=True),
     "close during the upload": Timing(f"send_head try_sending {READ}", f"{SEND} stop_reading",
                                       "upload brief close delimited", is_last=True),
-    "half-close": Timing(f"{SEND} half_close {READ}", f"read_rest after:half_close {SEND}", "http1-client",
-                         is_last=True),
+    "half-close": Timing(f"{SEND} half_close {READ}", f"read_rest after:half_close {SEND}",
+                         "http1-client http1-application", is_last=True),
     "response after a half-close": Timing(f"{SEND} half_close {READ}", f"read_rest await_close {SEND}",
                                           "http1-client http1-application", is_last=True),
     "client leaves its upload": Timing("send_head send_part after:read_part abort", "read_part read_broken",
