@@ -203,7 +203,7 @@ std::shared_ptr<const RouteDestination> acts_of(const std::shared_ptr<const Serv
   return to.fault != RouteFault{} || to.request_mirror != RequestMirror{} || answers_itself(to) ? std::shared_ptr<const RouteDestination>(route, &to) : nullptr;
 }
 
-std::vector<RouteChain::Share> shares_of(const Walk& walk, const std::string& service, std::vector<Walk::Part> parts, const std::shared_ptr<const ServiceRoute>& route, const std::shared_ptr<const ServiceHttp>& http,
+std::vector<RouteChain::Share> shares_of(const Walk& walk, std::vector<Walk::Part> parts, const std::shared_ptr<const ServiceRoute>& route, const std::shared_ptr<const ServiceHttp>& http,
                                          const std::shared_ptr<const RouteWay>& mirror) {
   const RouteDestination& to = route->destination;
   std::vector<RouteChain::Share> out;
@@ -367,7 +367,7 @@ Result<std::vector<RouteChain::Share>> RouteChain::shares(const Catalog& catalog
   if (!mirrored_to.empty()) mirror = std::make_shared<const RouteWay>(RouteWay{std::move(mirrored_to), "mirror of " + told});
   std::vector<Walk::Part> parts;
   MESH_TRY_STATUS(walk.route(service, to, {.told = told}, parts));
-  return shares_of(walk, service, std::move(parts), route, http_of(walk, to.service.empty() ? service : fold_name(to.service), to), mirror);
+  return shares_of(walk, std::move(parts), route, http_of(walk, to.service.empty() ? service : fold_name(to.service), to), mirror);
 }
 
 std::optional<RouteChain::Rule> RouteChain::Rule::of(std::shared_ptr<const ServiceRoute> route) {
