@@ -11,7 +11,8 @@ from harness import PYTHON, Failed, run
 from hosts import NETNS_ETC, Network
 
 MONGO, APP, STRANGER = 4401, 4402, 4403  # users
-PORT = 27017
+PORT = 27017  # in the mesh
+OWN_PORT = 27018  # on PORT, mongod would take every loopback address for itself
 
 # Arguments: a URL and an expression, whose value is printed.
 EVALUATE = """
@@ -38,8 +39,9 @@ class Mongodb(Family):
         configure(self.client, {"name": "app", "port": 9000, "process": {"user": str(APP)}})
         self.client.be_first("deny")
         for host in self.members.values():
-            configure(host, {"name": "mongo", "port": PORT, "process": {"user": str(MONGO)},
-                             "exposure": "mesh", "check": {"tcp": f"127.0.0.1:{PORT}", "interval": "1s"}})
+            configure(host, {"name": "mongo", "ports": [{"port": OWN_PORT, "mesh_port": PORT}],
+                             "process": {"user": str(MONGO)}, "exposure": "mesh",
+                             "check": {"tcp": f"127.0.0.1:{OWN_PORT}", "interval": "1s"}})
             host.enter(self.client)
         for source in ("app", "mongo"):
             self.client.ctl("intentions", "allow", source, "mongo")
@@ -60,8 +62,9 @@ class Mongodb(Family):
         data = host.path("mongo")
         os.makedirs(data, exist_ok=True)
         os.chown(data, MONGO, MONGO)
-        command = [find("mongod"), "--replSet", "rs0", "--bind_ip_all", "--nounixsocket", "--dbpath", data,
-                   "--logpath", f"{data}/log", "--logappend", "--wiredTigerCacheSizeGB", "0.25"]
+        command = [find("mongod"), "--replSet", "rs0", "--port", str(OWN_PORT), "--bind_ip_all",
+                   "--nounixsocket", "--dbpath", data, "--logpath", f"{data}/log", "--logappend",
+                   "--wiredTigerCacheSizeGB", "0.25"]
         self.servers[name] = host.start(command, "mongod", user=MONGO)
         becomes(f"{name} responds", lambda: self.on_member(name, "client.admin.command('ping')['ok']"), 1)
 
@@ -102,7 +105,7 @@ class Mongodb(Family):
 
     def ports_are_closed(self):
         for host in self.members.values():
-            expect_closed(self.client, host, PORT)
+            expect_closed(self.client, host, OWN_PORT)
         name, host = next(iter(self.members.items()))
         raises(Failed, self.on_member, name, "client.admin.command('ping')['ok']", STRANGER)
         has(host.daemon.log_text(), "DENIED_BY_DEFAULT")

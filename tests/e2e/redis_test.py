@@ -63,6 +63,11 @@ class Base(CapturingMesh):
         command = ["timeout", "60", "redis-cli", "-h", address, "-p", str(port), *words]
         return self.client.host.run(command, 70, check=False, user=user)[1].strip()
 
+    def stop_redis(self):
+        """Otherwise each agent would wait for the open connections to drain."""
+        for server in self.servers():
+            server.process.stop(signal.SIGKILL)
+
     def expect_no_bypass(self, name, *ports):
         for host in self.members:
             for port in ports:
@@ -81,7 +86,10 @@ class Cluster(Base):
 
     def steps(self):
         return [self.mesh, self.create, self.ports_are_closed, self.redirects, self.failover, self.redirects,
-                self.recovery]
+                self.recovery, self.stop_redis]
+
+    def servers(self):
+        return self.nodes
 
     def name(self, node):
         return instance_name("cache", node.host, f"cache-{node.port}")
@@ -209,7 +217,11 @@ class Sentinel(Base):
         self.first = next(iter(self.nodes))
 
     def steps(self):
-        return [self.mesh, self.replication, self.ports_are_closed, self.failover, self.recovery]
+        return [self.mesh, self.replication, self.ports_are_closed, self.failover, self.recovery,
+                self.stop_redis]
+
+    def servers(self):
+        return [*self.nodes.values(), *self.sentinels]
 
     def mesh(self):
         for host in self.members:
