@@ -47,7 +47,8 @@ def router(**destination):
 
 class GatewaySettings:
     def __init__(self, network, programs):
-        self.server, self.agent = (MeshHost(host, programs) for host in network.hosts)
+        self.hosts = [MeshHost(host, programs) for host in network.hosts]
+        self.server, self.agent = self.hosts
         self.programs = programs
         self.path = self.server.host.path
 
