@@ -44,8 +44,9 @@ class Ipv6Loopback:
         self.a, self.b = self.hosts = [LifecycleHost(host, programs) for host in network.hosts]
 
     def listen(self, service, uid, address="::1"):
-        command = [PYTHON, "-c", APPLICATION, f"uid {uid}", address, str(PORTS[service])]
-        program = self.b.host.start(command, f"{service}-{uid}", user=str(uid))
+        user = ["env", "--chdir=/", "setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups"]
+        command = [*user, PYTHON, "-c", APPLICATION, f"uid {uid}", address, str(PORTS[service])]
+        program = self.b.host.start(command, f"{service}-{uid}")
         program.read_ready_line()
         return program
 
