@@ -389,7 +389,8 @@ class Namespaces(Base):
         engine = self.cleanup.enter_context(socket.socket(socket.AF_UNIX))
         engine.bind(self.agent.host.path("engine.sock"))
         engine.listen()
-        self.agent.daemon.stop(signal.SIGTERM, 30)
+        self.agent.daemon.stop(signal.SIGKILL)
+        self.manager.drop()
         self.helper.stop(signal.SIGTERM)
         helper_socket = Path(self.agent.host.path("run", "netns.sock"))
         helper_socket.unlink()
@@ -491,9 +492,6 @@ class Labelled(Base):
             expect("REFUSED" in lookup(sealed, OUTSIDE_NAME, "127.128.0.53"), "DNS leads out of the network")
         self.engine("rm", "--force", "sealed")
 
-    def sealed_options(self):
-        return ["--network=none"]
-
     def unlabelled_call(self):
         """The engine's resolver asks the host, so mesh names resolve to the container's own loopback."""
         cache = self.engine.inside("cache")
@@ -562,11 +560,17 @@ class OnPodman(Labelled):
     def make_engine(self):
         return Podman(self.agent.host)
 
+    def sealed_options(self):
+        self.engine("network", "create", "--internal", "--disable-dns", "sealed")
+        return ["--network=sealed", "--dns=127.128.0.53"]
+
     def host_network(self):
         self.engine.start("host", {"service": "job-host", "port": 81}, "httpd -f -p 81",
                           options=["--network=host", "--dns=127.128.0.53"])
         self.server.ctl("intentions", "allow", "job-host", "db")
         eventually("it calls db", lambda: fetch(self.engine.inside("host"), "db.mesh"))
+        with self.host_resolver("127.0.0.53"):
+            eventually("it resolves other names", lambda: resolves(self.engine.inside("host")))
         eventually("another host calls it", lambda: fetch(self.remote, "job-host.mesh:81"))
         expect(not fetch(self.local, "db.mesh"), "the host has the container's identity")
 
@@ -587,11 +591,14 @@ class OnDocker(Labelled):
     health_interval = "1s"
 
     def steps(self):
-        return [self.start_engine, self.start_containers, *self.traffic_steps(), *self.engine_steps(),
-                self.helper_stopped, self.unknown_engine]
+        return [self.start_engine, self.start_containers, self.separate_identities, self.start_name_servers,
+                self.outside_names, *self.engine_steps(), self.helper_stopped, self.unknown_engine]
 
     def make_engine(self):
         return Docker(self.agent.host, "bookworm")
+
+    def sealed_options(self):
+        return ["--network=none"]
 
 
 class OnContainerdStore(OnDocker):
