@@ -48,6 +48,11 @@ std::vector<std::string> mesh_domains(const std::string& domain, const model::Co
   return domains;
 }
 
+void limit_inference(agent::CallerWatch& callers, const MeshPart::Options& options) {
+  if (options.dev) callers.disable_inference();
+  else if (!infers_ipv6_listeners(options.config)) callers.require_rule_for_ipv6();
+}
+
 void tune_workers(std::span<net::Loop* const> loops, const model::Config& config) {
   Status batching;
   for (net::Loop* loop : loops) {
@@ -80,7 +85,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   proxy_options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(options.config.ports.mesh));
   MESH_TRY(host, agent::KernelHostView::open());
   callers_ = std::make_unique<agent::CallerWatch>(loop_, std::move(host), metrics_, [this] { publish(); });
-  if (!options.dev && !infers_ipv6_listeners(options.config)) callers_->require_rule_for_ipv6();
+  limit_inference(*callers_, options);
   names_ = std::make_unique<agent::OutsideNames>(loop_, metrics_, [this] { publish(); });
   gateway_keys_ = std::make_unique<agent::GatewayKeys>(loop_, servers, disk, options.config.data_dir, [this] { update_when_due(); });
   tls_files_ = std::make_unique<agent::TlsFiles>(loop_, disk, metrics_, [this] {
@@ -97,7 +102,6 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   proxy_->take_over(std::move(options.handed));
   if (options.dev) {
     dev_.emplace(geteuid() == 0);
-    callers_->disable_inference();
   } else {
     steer(options);
     registered_ = std::make_unique<RegisteredWriter>(loop_, disk, metrics_, options.config.run_dir);
