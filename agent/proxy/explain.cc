@@ -59,7 +59,7 @@ class Explanation {
     if (!site(destination_) || !address() || !loaded(destination_)) return std::move(out_);
     protocol();
     if (const auto known = find_endpoints(snapshot_, destination_); known != nullptr && !known->direct.empty())
-      add(FindingLevel::Ok, "capture", destination_, "captured connections go to the instance that was dialed, without routes or failover (DialedDirectly)");
+      add(FindingLevel::Ok, "capture", destination_, "captured connections go to the instance that was dialed, without splits or failover (DialedDirectly)");
     const std::vector<model::RouteTarget> targets = routes();
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;

@@ -55,6 +55,14 @@ std::string suggest_names(const ProxySnapshot& snapshot, const model::ServiceKey
   return fmt::format("use the name of one instance, such as {}", fmt::join(names, ", "));
 }
 
+std::shared_ptr<const model::RouteChain> pinned_chain(const model::RouteChain& chain,
+                                                      const std::string& service) {
+  std::vector<model::RouteChain::Rule> rules = chain.rules();
+  for (model::RouteChain::Rule& rule : rules)
+    if (auto way = pinned_way(rule, service)) rule.shares = {{model::RouteChain::kDraws, std::move(way)}};
+  return std::make_shared<const model::RouteChain>(std::move(rules));
+}
+
 // Health and weight do not apply to a connection that is addressed to the instance.
 void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::InstanceHash instance) {
   for (auto& [port, endpoints] : service.ports) {
@@ -68,6 +76,9 @@ void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::Instanc
   std::erase_if(service.ports, [](const auto& port) { return port.second.empty(); });
   auto chains = std::make_shared<ChainTable>(*snapshot.chains);
   chains->erase(service.service);
+  if (const auto chain = find_chain(snapshot, service.service);
+      chain != nullptr && !service.http_ports.empty())
+    chains->emplace(service.service, pinned_chain(*chain, service.service));
   snapshot.chains = std::move(chains);
   auto table = std::make_shared<EndpointTable>(*snapshot.endpoints);
   const std::string key = service.service;
@@ -119,10 +130,11 @@ std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
   if (!address)
     return report(model::FindingLevel::Error, "has no address, so it does not resolve",
                   block ? "change the instance's ID, or split the service" : "remove unused services");
-  out.unusable = !matches.front().usable() || matches.front().by_panic;
+  if (const MeshEndpoint& one = matches.front(); !one.usable() || one.by_panic)
+    out.unusable = fmt::format("{} on {}", one.instance_id, host_name(snapshot, service, one.node_id.text()));
   keep_only(out.snapshot, *endpoints, hash_of(matches.front()));
   return report(model::FindingLevel::Ok,
-                fmt::format("is {}, which reaches only this instance; routes and failover do not apply",
+                fmt::format("is {}, which reaches only this instance, without splits or failover",
                             net::IpAddress::v4(*address).to_string()));
 }
 
@@ -135,7 +147,7 @@ model::Diagnosis explain_instance(const InstanceQuestion& instance) {
     return step.check == "address" && step.level == model::FindingLevel::Ok;
   });
   for (model::Finding& step : out.findings) {
-    if (step.check != "instances" || !instance.unusable) continue;
+    if (step.check != "instances" || step.where != instance.unusable) continue;
     step.level = model::FindingLevel::Warning;
     step.what = "is unhealthy or has weight 0, but accepts connections to its own name";
   }

@@ -17,10 +17,10 @@ namespace mesh::proxy {
 [[nodiscard]] std::string explained_service(const ProxySnapshot& snapshot, const std::string& destination);
 
 struct InstanceQuestion {
-  ProxySnapshot snapshot;           // the service has only this instance, and no routes
+  ProxySnapshot snapshot;           // the service has only this instance, and pinned routes
   model::ExplainQuestion question;  // with the service as its destination
   model::Finding finding;           // about the name; after an error, nothing else needs explaining
-  bool unusable = false;            // its health or weight would exclude it from load balancing
+  std::string unusable{};           // "ID on HOST", if its health or weight excludes it from load balancing
 };
 
 // Empty if the destination is not an instance name.

@@ -87,8 +87,8 @@ class Test(CapturingMesh):
                   self.unhealthy_member, self.no_failover]
         if self.steering == "nftables":
             return common
-        return [*common, self.routes_do_not_apply, self.explain, self.restart_and_replacement,
-                self.from_a_container, self.from_a_peer, self.deregistration]
+        return [*common, self.subsets_do_not_apply, self.routes_apply, self.explain,
+                self.restart_and_replacement, self.from_a_container, self.from_a_peer, self.deregistration]
 
     def call(self, address, port, host=None, inside=None):
         command = [PYTHON, "-c", CLIENT, address, str(port), str(REPEATS)]
@@ -178,11 +178,30 @@ class Test(CapturingMesh):
         member.start()
         self.await_own_responses(member, member.name)
 
-    def routes_do_not_apply(self):
+    def subsets_do_not_apply(self):
         self.apply(kind="service-resolver", name="store", default_subset="two",
                    subsets={"two": {"filter": 'Service.ID == "two:b"'}})
         self.await_own_responses(self.members[2], "store.mesh")
         self.expect_own_responses(self.members[1])
+
+    def routes_apply(self):
+        routes = {"/admin": {"direct_response": {"status": 403, "body": "blocked"}},
+                  "/subset": {"service_subset": "two"}, "/other": {"service": "other"}}
+        other = {"Name": "other", "Port": 7010, "Protocol": "http"}
+        self.backend.http.put("/v1/agent/service/register", other)
+        self.server.ctl("intentions", "allow", "app", "other")
+        self.apply(kind="service-router", name="store",
+                   routes=[{"match": {"http": {"path_prefix": path}}, "destination": destination}
+                           for path, destination in routes.items()])
+        for address in (self.members[1].name, self.backend.host.address):
+            for path, expected in (("/admin", "blocked"), ("/subset", "one"), ("/other", "two:b")):
+                url = f"http://{address}:7000{path}"
+                eventually(f"{url} returns {expected}",
+                           lambda: self.client.curl(url, check=False, user=CALLER)[1] == expected)
+        text = self.client.ctl("explain", "app", self.members[1].name, "GET", "/other")
+        expect("app -> other" in text and "app -> store" not in text, text)
+        self.apply(kind="service-router", name="store", routes=[])
+        self.backend.http.put("/v1/agent/service/deregister/other")
 
     def explain(self):
         def explained(name, *options):

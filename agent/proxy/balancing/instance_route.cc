@@ -78,4 +78,19 @@ std::optional<InstanceRoute> find_instance_route(const ProxySnapshot& snapshot, 
   return named_route(*endpoints, *block, dialed, find_route(snapshot, {service_ip, dialed.port}));
 }
 
+std::shared_ptr<const model::RouteWay> pinned_way(const model::RouteChain::Rule& rule,
+                                                  const std::string& service) {
+  const model::RouteDestination& to = rule.route->destination;
+  if (!to.service.empty() && !model::same_name(to.service, service)) return nullptr;
+  auto way = std::make_shared<model::RouteWay>(*rule.shares.front().way);
+  way->targets = {model::RouteTarget{service}};
+  way->told = way->told.starts_with("route ") ? way->told.substr(0, way->told.find(',')) : std::string();
+  way->canaries.clear();
+  way->sticky_by.clear();
+  // The other header changes belong to a share of a splitter.
+  std::erase_if(way->request_headers, [&to](const auto& one) { return one.get() != &to.request_headers; });
+  std::erase_if(way->response_headers, [&to](const auto& one) { return one.get() != &to.response_headers; });
+  return way;
+}
+
 }  // namespace mesh::proxy

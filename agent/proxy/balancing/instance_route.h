@@ -3,6 +3,7 @@
 // Pure; any thread.
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -29,6 +30,12 @@ struct InstanceRoute {
 [[nodiscard]] std::optional<InstanceRoute> find_instance_route(const ProxySnapshot& snapshot,
                                                                const std::string& service,
                                                                const net::Address& dialed);
+
+// The way of an HTTP request that is addressed to an instance of `service` and matches `rule`. The rule still
+// applies, because operators use routes to block paths and remove headers, but splits, subsets, redirects and
+// failover do not. Null if the rule sends the request to another service, where the instance has no meaning.
+[[nodiscard]] std::shared_ptr<const model::RouteWay> pinned_way(const model::RouteChain::Rule& rule,
+                                                                const std::string& service);
 
 [[nodiscard]] inline model::InstanceHash hash_of(const MeshEndpoint& endpoint) {
   return model::instance_hash(endpoint.node_id.text(), endpoint.instance_id);

@@ -1,4 +1,5 @@
 // The stages that run once, when a request arrives. ActionStage is in route_actions.cc.
+#include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
@@ -93,7 +94,7 @@ Step TraceStage::operator()(StageContext& context) {
 
 Step RouteStage::operator()(StageContext& context) {
   const auto found = find_chain(*context.worker.snapshot(), context.from.destination);
-  if (found == nullptr || context.from.pinned != model::kAnyInstance) return Step::Continue;
+  if (found == nullptr) return Step::Continue;
   ProxiedRequest& request = context.request;
   const model::HttpFacts facts = request.facts(context.from.source);
   const model::RouteChain& chain = found->site_for(facts);
@@ -102,6 +103,8 @@ Step RouteStage::operator()(StageContext& context) {
   auto draw = sticky_.number ? (*sticky_.number >> 32) % kDraws : context.worker.rng().below(kDraws);
   if (BoundLogin* login = context.connection.login()) draw = login->keep_draw(draw);
   auto way = chain.way(facts, static_cast<std::uint32_t>(draw));
+  if (context.from.pinned != model::kAnyInstance)
+    if (auto pinned = pinned_way(chain.rule_for(facts), context.from.destination)) way = std::move(pinned);
   const auto path = model::routed_path(chain, *way, facts);
   if (!path.ok() && path.error().code == Code::Invalid) return context.reject_path("routes");
   way_ = std::move(way);

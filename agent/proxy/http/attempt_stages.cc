@@ -95,8 +95,13 @@ Step select_instance(StageContext& context) {
   const HttpOrigin& from = context.from;
   const RouteStage& route = context.call.stages().route;
   Asked asked{from.destination, from.port, {}, route.hash(), &from.source, context.connection.upstream()};
-  asked.pinned = from.pinned;
   if (route.way() != nullptr) asked.targets = route.way()->targets;
+  // A route may have sent the request to another service; see pinned_way().
+  const auto is_own = [&from](const model::RouteTarget& to) { return to.text() == from.destination; };
+  if (from.pinned != model::kAnyInstance && std::ranges::all_of(asked.targets, is_own)) {
+    asked.pinned = from.pinned;
+    asked.targets = {};
+  }
   if (const BoundLogin* login = context.connection.login()) asked.affinities = login->affinities();
   if (!context.instances.next(context.worker.selector(), asked, context.attempt.began))
     return context.respond(context.instances.nobody());
