@@ -69,7 +69,7 @@ void Worker::move_settled() {
     // This does not affect sockets that were just handed over.
     connection->cut({model::ReasonCode::Draining, "the agent was replaced", {}});
   }
-  const bool last = connections_.empty();
+  const bool last = connections_.empty() && (expired || http().close_idle());
   if (last || !batch.empty()) on_movable_(std::move(batch), last);
   if (!last)
     retire_timer_.start_after(kRetireScanInterval +

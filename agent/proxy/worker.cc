@@ -292,9 +292,11 @@ void Worker::stop_listening() {
 
 void Worker::check_drained() {
   if (!on_drained_ || (phase_ == Phase::Closed ? connections_.size() : from_elsewhere_) != 0) return;
+  const MonoTime deadline = drain_timer_.deadline();  // kNever once it has passed
   drain_timer_.stop();
   UniqueFunction<void()> fn = std::move(on_drained_);
-  fn();
+  if (phase_ == Phase::Closed && deadline != kNever) http().drain(deadline, std::move(fn));
+  else fn();
 }
 
 // ---- from process to process ----

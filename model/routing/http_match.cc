@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 
 #include "base/ascii.h"
 #include "model/routing/header_changes.h"
@@ -14,8 +15,13 @@ namespace {
 
 // Of pchar (RFC 3986 section 3.3) all but ';', which separates parameters.
 bool may_stand(char c) {
-  constexpr std::string_view kMarks = "-._~!$&'()*+,=:@";
-  return is_letter(c) || is_digit(c) || kMarks.find(c) != kMarks.npos;
+  static constexpr auto kTable = [] {
+    constexpr std::string_view kMarks = "-._~!$&'()*+,=:@";
+    std::array<bool, 256> table{};
+    for (char one = 1; one < 127; ++one) table[static_cast<std::size_t>(one)] = is_letter(one) || is_digit(one) || kMarks.find(one) != kMarks.npos;
+    return table;
+  }();
+  return kTable[static_cast<unsigned char>(c)];
 }
 
 // The byte that the escape at this position stands for.

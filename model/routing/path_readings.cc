@@ -62,6 +62,12 @@ std::string skip_host(std::string_view path) {
   return slash == std::string_view::npos ? "/" : std::string(path.substr(slash));
 }
 
+// Dot segments must not cancel a delimiter at which a second parser would stop.
+std::string stop_before_dots(std::string_view path, std::string_view delimiter) {
+  const std::size_t at = path.find(delimiter);
+  return std::string(path.find("..", at) == std::string_view::npos ? path : path.substr(0, at));
+}
+
 // A step is skipped unless the path contains its trigger. Each result begins with a slash.
 struct ReadingStep {
   std::string_view trigger;
@@ -74,6 +80,9 @@ constexpr ReadingStep kReadingSteps[] = {
     {"%3", [](std::string_view path) { return decode_one(path, "%3b", ';'); }},
     {"%25", [](std::string_view path) { return decode_one(path, "%25", '%'); }},
     {"%00", [](std::string_view path) { return std::string(path.substr(0, path.find("%00"))); }},
+    {"%3F", [](std::string_view path) { return stop_before_dots(path, "%3F"); }},
+    {"%23", [](std::string_view path) { return stop_before_dots(path, "%23"); }},
+    {";", [](std::string_view path) { return stop_before_dots(path, ";"); }},
     {"\\", backslashes_as_slashes},
     {";", without_parameters},
     {"//", merge_slashes},

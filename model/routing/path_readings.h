@@ -14,15 +14,16 @@
 
 namespace mesh::model {
 
-inline constexpr std::size_t kPathReadingsMax = 256;
-inline constexpr std::size_t kPathReadingsBytesMax = std::size_t{256} * 1024;  // of all readings together
+inline constexpr std::size_t kPathReadingsMax = 128;
+inline constexpr std::size_t kPathReadingsBytesMax = std::size_t{64} * 1024;  // of all readings together
 
 // The path itself, and the result of any sequence of these steps:
 //
 // - decoding some or all escapes, once or repeatedly
 // - treating backslashes as slashes, and merging slashes
 // - resolving dot segments and removing parameters
-// - stopping at a NUL, and taking a leading //NAME for a host name
+// - stopping at a NUL, or at a '?', '#' or ';' that dot segments follow
+// - taking a leading //NAME for a host name
 //
 // Readings stay percent-encoded, because rules are. Returns nothing if they exceed the limits above or if the
 // path has a %uXXXX escape.

@@ -26,6 +26,7 @@ constexpr std::size_t kOwnedBodyBytes = 64 * 1024;      // from here a body is k
 constexpr int kRequestsPerTurn = 64;                    // of one connection, then others have their turn
 // A client that half-closes after its request gets a quick response without the server noticing.
 constexpr Duration kHalfCloseInterval = milliseconds(700);
+constexpr Duration kPipelinedSilenceMax = seconds(10);
 
 struct ServerCore final : Http1Core {
   enum class State : std::uint8_t { Waiting, Head, Body, Received, Upgraded, Lingering, Over };
@@ -405,7 +406,9 @@ void ServerCore::check_half_closed() {
   const bool moved = std::exchange(written_before, written) != written || stream->queued_bytes() != 0;
   silence = moved ? Duration{} : silence + kHalfCloseInterval;
   enter(state);
-  if (!moved && backlog.empty() && user != nullptr) user->on_half_close(silence);
+  // The close follows any pipelined requests, but a client that has left must not hold this one for long.
+  const bool is_last = backlog.find_first_not_of("\r\n") == Bytes::npos;
+  if (!moved && (is_last || silence >= kPipelinedSilenceMax) && user != nullptr) user->on_half_close(silence);
 }
 
 // A client that has ended its half may wait for the answer, or be gone: it takes the next bytes to know.

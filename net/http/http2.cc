@@ -53,6 +53,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   void set_observer(HttpStreamObserver* observer) override { observer_ = observer; }
 
   void answer(HttpResponse head, bool ends) override {
+    closes_ = head.closes;
     if (upgrade_) answer_connect(head);
     if (header_case_) record_response_form(head);
     const std::string status = std::to_string(head.status);
@@ -74,9 +75,9 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
   bool half_close() override { return stream_->half_close(); }
-  // Other clients might discard the response if the stream ended with an error.
+  // A server that announced its close has declined the upload. A client might discard its response after an error.
   void fail_upload() override {
-    if (header_case_) stream_->set_decline_code(Http2Error::Cancel);
+    if (header_case_ || !closes_) stream_->set_decline_code(Http2Error::Cancel);
   }
 
  private:
@@ -164,6 +165,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   std::uint64_t bytes_ = 0;  // of both bodies
   HttpHeaders trailers_;
   bool may_repeat_ = false;  // no answer has begun, and asking twice does no harm
+  bool closes_ = false;
   bool header_case_;
   std::unique_ptr<Upgrade> upgrade_;  // null: none
   std::unique_ptr<Http2Stream> stream_;

@@ -24,8 +24,10 @@ Step check_ingress(StageContext& context) {
   return context.respond(answered_with({.status = 421}, ReasonCode::NoRoute, std::move(text)));
 }
 
-// Joining cookies or forwarding headers can exceed the limit that the parser enforces.
+// Escaping a path, or joining cookies or forwarding headers, can exceed the limit that the parser enforces.
 Step check_header_sizes(StageContext& context) {
+  if (context.request.head.target.size() > net::kHttpFieldBytesMax)
+    return context.respond(answered_with({.status = 414}, ReasonCode::NoRoute, "the path is too long"));
   const auto too_long = [](const auto& field) { return field.second.size() > net::kHttpFieldBytesMax; };
   if (std::ranges::none_of(context.request.head.headers.fields(), too_long)) return Step::Continue;
   return context.respond(answered_with({.status = 431}, ReasonCode::NoRoute, "a header is too long"));

@@ -544,6 +544,7 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
 
 // With the limits of a connection, not of a request.
 void HttpCall::stay_for_upgrade() {
+  request_ended_ = false;  // the end of a body is not that of the other protocol
   succeeded();
   if (net::is_websocket(request_.head)) going_away_ = std::make_unique<GoingAway>();
   if (calls_.ending_) go_away();
@@ -620,7 +621,10 @@ void HttpCall::ServerSide::on_writable() {
 
 void HttpCall::server_reset(net::HttpReset reset) {
   if (answer_complete_) {
-    if (!reset.orderly && status_ < 300) client_->fail_upload();  // the client believes that it is succeeding
+    const bool lost = !reset.orderly && status_ < 300;  // the client believes that its upload is succeeding
+    // Such a client may send its next request instead of the body.
+    const bool withheld = sent_ == 0 && client_->has_own_connection() && request_.head.headers.get("expect");
+    if (lost || withheld) client_->fail_upload();
     return finish({ReasonCode::Connected, {}, {}});
   }
   if (half_closed_) return client_left("the client has closed the connection");

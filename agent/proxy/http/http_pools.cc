@@ -17,6 +17,7 @@ using model::ReasonCode;
 namespace {
 
 constexpr Duration kForgetEvery = seconds(30);
+constexpr Duration kDrainPollInterval = milliseconds(20);
 
 // So that handshake_reason() gives the reason back.
 Error error_of(const DialFailure& failure) {
@@ -207,6 +208,32 @@ std::optional<Peer> HttpPools::Agent::peer() const {
   Peer newest = peers.back();
   if (peers.size() > 1) newest.serial.clear();  // the connection may use any of them
   return newest;
+}
+
+bool HttpPools::close_idle() {
+  bool empty = true;
+  const auto retire = [&empty](const std::unique_ptr<net::HttpClientPool>& pool) {
+    if (pool == nullptr) return;
+    pool->retire();
+    empty = empty && pool->empty();
+  };
+  for (const auto& [key, program] : programs_) retire(program.pool);
+  for (const auto& [call, agent] : agents_) {
+    retire(agent.pool);
+    std::ranges::for_each(agent.draining, retire);
+  }
+  for (const auto& agent : dedicated_) retire(agent->pool);
+  std::ranges::for_each(former_, retire);
+  return empty;
+}
+
+void HttpPools::drain(MonoTime deadline, UniqueFunction<void()> then) {
+  if (close_idle()) return then();
+  drain_timer_.emplace(worker_.loop(), [this, deadline, done = std::move(then)]() mutable {
+    if (worker_.loop().now() < deadline && !close_idle()) return drain_timer_->start_after(kDrainPollInterval);
+    std::exchange(done, nullptr)();
+  });
+  drain_timer_->start_after({});
 }
 
 void HttpPools::update_routes() {

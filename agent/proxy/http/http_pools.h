@@ -92,6 +92,12 @@ class HttpPools {
   [[nodiscard]] std::shared_ptr<Agent> dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, bool sequential, const std::function<void()>& on_closed);
   [[nodiscard]] std::shared_ptr<Agent> dedicated_agent(const AgentKey& key, const std::function<void()>& on_closed);
 
+  // For a worker without clients: closes idle connections and returns whether none is left. The end of an upload can still be
+  // queued after its client has had the response and left.
+  [[nodiscard]] bool close_idle();
+  // Calls `then` once close_idle() is true, which may be now, or at the deadline.
+  void drain(MonoTime deadline, UniqueFunction<void()> then);
+
   // Moves new requests to the current route to each site. Requests in flight keep their connections.
   void update_routes();
   // Ends connections to agents whose certificate does not count any more (peer.h).
@@ -130,6 +136,7 @@ class HttpPools {
   std::vector<std::shared_ptr<Agent>> dedicated_;
   std::map<std::pair<std::uint16_t, bool>, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port and single use
   net::Timer timer_;
+  std::optional<net::Timer> drain_timer_;
   net::HttpDate date_;
 };
 

@@ -151,12 +151,15 @@ TEST_CASE("no spelling of a path reaches a resource that a path rule denies") {
 
 TEST_CASE("a path is forwarded as sent if all its readings are allowed") {
   using enum IntentionAction;
-  const IntentionRules rules = permitting({permission(Deny, "/admin"), permission(Allow, "/")});
+  const IntentionRules rules =
+      permitting({permission(Deny, "/admin"), permission(Deny, "", "/key"), permission(Allow, "/")});
   for (const std::string path :
        {"/projects/team%2Fapp", "/queues/%2F/jobs", "/fetch/https%3A%2F%2Fexample.org", "/fetch/https://a/b",
         "/tags/red%2Cblue%3Dx", "/a/./%7ejo", "/shop/;jsessionid=A1", "/users/CORP%5Cjo", "/50%off"})
     EXPECT(forwarded(rules, path) == path);
   EXPECT(forwarded(rules, "/admin/../x") == "/x");
+  for (const std::string delimiter : {"%3f", "%23", ";"})
+    EXPECT(forwarded(rules, "/x/../key" + delimiter + "/../y") == "/y");
   EXPECT(forwarded(rules, "//x/admin") == "/x/admin");
   for (const std::string path :
        {"/x%2F..%2Fadmin", "/x/..;/admin", "/%2561dmin", "/%u0061dmin", "/x/../admin"})
