@@ -1,8 +1,8 @@
 """The differences that docs/services.md lists under "What the proxy changes", and no others.
 
-There is one function for each item of that list. It edits a message as it arrived directly and as it arrived
-through the mesh, so that the difference disappears. Two differences have no function, because cases.py
-does not provoke them: ambiguous paths, and a half-close towards an HTTP/2 application.
+Each function is one item of that list. It edits a message as it arrived directly and as it arrived through
+the mesh, so that the difference disappears. The last three items have no function: cases.py does not provoke
+those changes, and addresses and delays are not compared.
 """
 
 import re
@@ -13,19 +13,20 @@ FORWARDING = re.compile(r"forwarded|x-forwarded-.*|x-real-ip")
 
 
 def connection_headers(case, direct, meshed):
-    is_upgrade = direct.method or direct.status == 101
-    direct.drop("proxy-connection", *(name for name in direct.tokens("connection") if name != "upgrade"))
-    for message in (direct, meshed):
-        upgrade = [("upgrade", value) for value in message.values("upgrade") if is_upgrade]
+    is_upgrade = direct.status == 101 or direct.method and direct.get("upgrade") not in ("", "h2c")
+    upgrades = [direct.values("upgrade") if is_upgrade else [], meshed.values("upgrade")]
+    direct.drop("proxy-connection", *(name for name in direct.tokens("connection") if name != "te"))
+    direct.headers = [field for field in direct.headers if field[0].lower() != "te" or field[1] == "trailers"]
+    for message, values in zip((direct, meshed), upgrades):
         message.drop("connection", "keep-alive", "upgrade")
-        message.headers += upgrade
+        message.headers += [("upgrade", value) for value in values]
 
 
 def framing(case, direct, meshed):
-    lengths = direct.values("content-length")
+    lengths, arrived = ([int(text) for text in one.values("content-length")] for one in (direct, meshed))
     if lengths and meshed.version != "2":
         direct.trailers = []
-    if meshed.values("content-length") in (lengths, lengths or [str(len(meshed.body))]):
+    if arrived in (lengths, lengths or [len(meshed.body)]):
         for message in (direct, meshed):
             message.drop("content-length", "transfer-encoding")
 
@@ -34,8 +35,9 @@ def host(case, direct, meshed):
     if not direct.method:
         return
     expected = direct.values("host")
-    if absolute := re.fullmatch(r"http://([^/]+)(.*)", direct.target):
-        expected, direct.target = [absolute[1]], absolute[2]
+    if absolute := re.fullmatch(r"(?i)https?://([^/?]+)/?(.*)", direct.target):
+        is_for_server = direct.method == "OPTIONS" and direct.target.endswith("//" + absolute[1])
+        expected, direct.target = [absolute[1]], "*" if is_for_server else "/" + absolute[2]
     if meshed.values("host") == expected or not expected:
         direct.drop("host")
         meshed.drop("host")

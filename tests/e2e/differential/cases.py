@@ -4,6 +4,7 @@ import dataclasses
 import random
 
 from . import content
+from .http1 import Style
 from .lab import PLACES, Service
 from .message import Message, is_bodiless
 from .timings import TIMINGS
@@ -31,8 +32,7 @@ class Exchange:
     timing: str
     request: Message
     response: Message
-    chunk_format: str
-    split: int  # where HTTP/1 headers are divided between two writes
+    style: Style
     empty_data_frame: bool  # ends an HTTP/2 message without a body
     tunnel: bytes  # sent after an upgrade
     fails_first: bool = False  # the first attempt gets RETRY_STATUS
@@ -74,8 +74,9 @@ def generate(seed, number, entrances):
         case.exchanges.append(exchange(rng, case, is_last=index == count - 1))
     if case.mode == "login":
         request = rng.choice(case.exchanges[:2]).request
-        request.drop("authorization")
-        request.headers.append(("Authorization", f"{rng.choice(['NTLM', 'Negotiate'])} user{number}"))
+        request.drop("authorization", "proxy-authorization")
+        add_header(rng, request, rng.choice(["Authorization"] * 3 + ["Proxy-Authorization"]),
+                   f"{content.respell(rng, rng.choice(['NTLM', 'Negotiate']))} user{number}")
     return case
 
 
@@ -100,8 +101,8 @@ def exchange(rng, case, is_last):
     if not is_last and case.mode != "sequential":
         needs.add("delimited")
     asked = request(rng, case, needs)
-    made = Exchange(name, asked, response(rng, case, needs, asked), rng.choice(content.CHUNK_FORMATS),
-                    rng.choice([0, 0, 1, 3, 20, -1, -3]), rng.random() < 0.2, content.body(rng, 100_000))
+    made = Exchange(name, asked, response(rng, case, needs, asked), content.style(rng),
+                    rng.random() < 0.2, content.body(rng, 100_000))
     made.empty_data_frame &= made.response.status != 304  # h2 would compare it with Content-Length
     repeatable = asked.method in ("GET", "HEAD", "PUT", "DELETE") and len(asked.body) <= 65536
     if case.policy == "retried" and case.mode == "sequential" and name == "plain" and repeatable:
@@ -114,8 +115,10 @@ def target(rng, case, method, host):
         return "*"
     is_old = rng.random() < 0.15
     path = OLD_PREFIX + "a" + content.path(rng, dots=False) if is_old else content.path(rng)
-    is_absolute = case.client_version != "2" and rng.random() < 0.1
-    return (f"http://{host}" if is_absolute else "") + path + content.query(rng)
+    if case.client_version != "2" and rng.random() < 0.1:
+        origin = rng.choice([f"http://{host}", f"HTTP://{host}", "https://other.test"])
+        path = origin + ("" if path == "/" else path)
+    return path + content.query(rng)
 
 
 def add_header(rng, message, name, value):
@@ -126,7 +129,8 @@ def add_body(rng, message, body, may_stream, version):
     message.body = body
     message.streamed = may_stream and rng.random() < 0.5
     if not message.streamed:
-        add_header(rng, message, "Content-Length", str(len(body)))
+        add_header(rng, message, "Content-Length",
+                   "00" * (version != "2" and rng.random() < 0.1) + str(len(body)))
     if (version == "2" or version == "1.1" and message.streamed) and rng.random() < 0.3:
         message.trailers = content.trailers(rng)
 
@@ -151,7 +155,7 @@ def request(rng, case, needs):
         add_header(rng, message, "Host", host)
     body_chance = 0.8 if method in content.BODY_METHODS else 0 if method == "TRACE" else 0.1
     if "upload" in needs or rng.random() < body_chance:
-        body = content.body(rng, 4096 if "upgrade" in needs else 1 << 20)
+        body = content.body(rng, 4096 if "upgrade" in needs else content.BODY_BYTES_MAX)
         may_stream = case.client_version != "1.0" and "upgrade" not in needs
         add_body(rng, message, body if "upload" in needs or rng.random() < 0.9 else b"", may_stream,
                  message.version)
@@ -160,6 +164,8 @@ def request(rng, case, needs):
     if "upgrade" in needs:
         add_header(rng, message, "Connection", rng.choice(["Upgrade", "keep-alive, upgrade"]))
         add_header(rng, message, "Upgrade", rng.choice(["tcp", "SPDY/3.1", "raw, other/2"]))
+    elif case.client_version == "1.1" and rng.random() < 0.08:
+        message.headers += rng.choice(content.REQUEST_HOP_HEADERS)
     add_connection_headers(rng, message, needs - {"close"}, case.client_version == "1.0")
     return message
 
@@ -186,11 +192,13 @@ def response(rng, case, needs, asked):
     if message.status == 205:
         add_header(rng, message, "Content-Length", "0")
     elif not is_bodiless(asked.method, message.status):
-        body = content.body(rng, 300 if "brief" in needs else 1 << 20)
+        body = content.body(rng, 300 if "brief" in needs else content.BODY_BYTES_MAX)
         add_body(rng, message, body if "download" in needs or rng.random() < 0.9 else b"",
                  not (is_old and "delimited" in needs), case.application_version)
     elif message.status != 204 and rng.random() < 0.6:
         add_header(rng, message, "Content-Length", "12345")
+    elif message.status != 204 and not is_old and rng.random() < 0.5:
+        add_header(rng, message, "Transfer-Encoding", "chunked")
     if not (is_old and message.streamed):
         add_connection_headers(rng, message, needs, is_old)
     return message

@@ -2,16 +2,17 @@
 
 import string
 
+from .http1 import Style
+
 HEADER_BYTES_MAX = 60 * 1024 - 1024  # leaves room for the first line and the headers that a case needs
 METHODS = ["GET"] * 6 + ["POST"] * 3 + ["PUT", "PATCH", "DELETE", "HEAD", "HEAD", "OPTIONS", "TRACE",
-                                        "PROPFIND", "M-SEARCH", "QUERY", "PRINT", "VERSION-CONTROL", "X_1.~",
-                                        "purge"]
+                                        "PROPFIND", "M-SEARCH", "QUERY", "PRINT", "VERSION-CONTROL", "X_1.~"]
 BODY_METHODS = ["POST", "POST", "PUT", "PATCH", "REPORT"]
 STATUSES = [200] * 8 + [201, 202, 204, 204, 205, 206, 207, 226, 299, 301, 302, 304, 304, 308, 400, 401, 403,
                         404, 407, 408, 413, 418, 421, 426, 429, 431, 451, 499, 500, 501, 502, 503, 504, 505,
                         599]
 REASONS = ["OK", "OK", "", "File already exists", "ok", "Tr\xe8s bien", "a\tb  c", "200 OK",
-           "No: (way) \"x\"", "long " * 40 + "phrase"]
+           "No: (way) \"x\"", "long " * 150 + "phrase"]
 HOSTS = ["app.test", "app.test", "App.Test", "app.test:80", "app.test:8080", "app.test.", "192.0.2.1:81",
          "[2001:db8::1]:8443", "my_app", "xn--bcher-kva.test"]
 SEGMENTS = ["a", "Items", "v1.2", "a%2Fb", "%2f", "red%2Cblue%3Dx", "%7ejo", "~jo", "%41", "a%20b", "a+b",
@@ -45,8 +46,19 @@ RESPONSE_HEADERS = SHARED_HEADERS + [
     ("Grpc-Status", "0")]
 HOP_HEADERS = [[("Connection", "X-Hop"), ("X-Hop", "1")], [("Keep-Alive", "timeout=5, max=100")],
                [("Proxy-Connection", "keep-alive")], [("connection", "Keep-Alive")]]
-BODY_SIZES = [2, 2, 17, 300, 300, 4096, 16384, 65535, 65536, 65537, 300_000]
+REQUEST_HOP_HEADERS = [
+    [("Connection", "Upgrade, HTTP2-Settings"), ("Upgrade", "h2c"), ("HTTP2-Settings", "AAMAAABk")],
+    [("Connection", "TE"), ("TE", "deflate;q=0.5")], [("Connection", "")]]
+BODY_BYTES_MAX = 1_500_000
+BODY_SIZES = [2, 2, 17, 300, 300, 4096, 16384, 65535, 65536, 65537, 300_000] * 5 + [BODY_BYTES_MAX]
 CHUNK_FORMATS = ["{:x}", "{:x}", "{:X}", "000{:x}", "{:x};name", "{:x};a=b;c=\"d e\""]
+# No trailing tab: request framing is strict, and rejects one after Content-Length or Transfer-Encoding.
+FIELD_FORMATS = ["{}: {}"] * 4 + ["{}:{}", "{}:\t {}  "]
+
+
+def style(rng):
+    return Style(rng.choice(FIELD_FORMATS), rng.choice(CHUNK_FORMATS), respell(rng, "chunked"),
+                 rng.choice([0, 0, 1, 3, 20, -1, -3]))
 
 
 def path(rng, dots=True):
@@ -70,9 +82,9 @@ def custom_fields(rng, count):
 
 def headers(rng, known, large):
     fields = [(respell(rng, name), value) for name, value in rng.sample(known, rng.choice([0, 1, 3, 6]))]
-    fields += custom_fields(rng, rng.choice([0, 0, 1, 3, 8, 80]))
+    fields += custom_fields(rng, rng.choice([0, 0, 1, 3, 8] * 3 + [80, 200]))
     if large:
-        room = HEADER_BYTES_MAX - sum(len(name) + len(value) + 4 for name, value in fields)
+        room = HEADER_BYTES_MAX - sum(len(name) + len(value) + 8 for name, value in fields)
         size, count = rng.choice([9000, 33000, room]), rng.choice([1, 1, 14])
         name = rng.choice(["X-Large", "Cookie" if known is REQUEST_HEADERS else "Set-Cookie"])
         fields += [(name, "v=" + rng.randbytes(size // count // 2 - 10).hex()) for _ in range(count)]

@@ -87,7 +87,8 @@ def serve_connection(sock, handler):
 
 def note_login(stream):
     """Like NTLM, logs in the connection instead of the request. Returns the connection's user."""
-    scheme, _, user = stream.received.get("authorization").partition(" ")
+    credentials = stream.received.get("authorization") or stream.received.get("proxy-authorization")
+    scheme, _, user = credentials.partition(" ")
     if scheme.lower() in ("ntlm", "negotiate"):
         stream.connection.login = user
     return stream.connection.login

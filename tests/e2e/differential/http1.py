@@ -1,6 +1,7 @@
 """HTTP/1.0 and HTTP/1.1 for either end of a connection. Headers are sent and reported as written."""
 
 import contextlib
+import dataclasses
 import re
 import socket
 
@@ -9,8 +10,17 @@ from .message import Broken, Message, is_bodiless
 CHUNKED, UNTIL_CLOSE = "chunked", "until close"
 
 
-def encode_fields(fields):
-    return "".join(f"{name}: {value}\r\n" for name, value in fields) + "\r\n"
+@dataclasses.dataclass(frozen=True)
+class Style:
+    """Ways to write a message that do not change its meaning."""
+
+    field: str = "{}: {}"
+    chunk_size: str = "{:x}"
+    coding: str = "chunked"
+    split: int = 0  # where the headers are divided between two writes
+
+    def encode(self, fields):
+        return "".join(self.field.format(*field) + "\r\n" for field in fields) + "\r\n"
 
 
 class Connection:
@@ -47,15 +57,15 @@ class Stream:
         self.received = None
         self.method = None
         self.sends_chunks = self.ends_by_closing = False
-        self.chunk_format = "{:x}"
+        self.style = Style()
         self.framing = None
         self.left = 0  # of the body or the current chunk
 
     def write(self, data):
         self.connection.sock.sendall(data.encode("latin-1") if isinstance(data, str) else data)
 
-    def send_head(self, message, ends=False, split=0):
-        """With `split`, that many bytes are written separately. HTTP/1 has no use for `ends`."""
+    def send_head(self, message, ends=False):
+        """HTTP/1 has no use for `ends`."""
         headers = list(message.headers)
         if message.method:
             self.method = message.method
@@ -66,20 +76,20 @@ class Stream:
         self.sends_chunks = message.streamed and message.version == "1.1" and not to_old_client
         self.ends_by_closing = message.streamed and not self.sends_chunks
         if self.sends_chunks:
-            headers.append(("Transfer-Encoding", "chunked"))
-        text = f"{line}\r\n{encode_fields(headers)}"
-        for piece in filter(None, (text[:split], text[split:])):
+            headers.append(("Transfer-Encoding", self.style.coding))
+        text = f"{line}\r\n{self.style.encode(headers)}"
+        for piece in filter(None, (text[:self.style.split], text[self.style.split:])):
             self.write(piece)
 
     def send_data(self, data):
         if data and self.sends_chunks:
-            self.write(f"{self.chunk_format.format(len(data))}\r\n".encode() + data + b"\r\n")
+            self.write(f"{self.style.chunk_size.format(len(data))}\r\n".encode() + data + b"\r\n")
         elif data:
             self.write(data)
 
     def send_end(self, trailers=()):
         if self.sends_chunks:
-            self.write("0\r\n" + encode_fields(trailers))
+            self.write("0\r\n" + self.style.encode(trailers))
         elif self.ends_by_closing:
             self.half_close()
 

@@ -119,8 +119,8 @@ class Stream:
         self.failure = self.failure or cause
         self.events.put(None)
 
-    def send_head(self, message, ends=False, split=0):
-        """With `ends`, the HEADERS frame ends the stream. HTTP/2 has no use for `split`."""
+    def send_head(self, message, ends=False):
+        """With `ends`, the HEADERS frame ends the stream."""
         pseudo = [(":status", str(message.status))]
         if message.method:
             pseudo = [(":method", message.method), (":scheme", "http"), (":authority", message.get("host")),

@@ -41,7 +41,7 @@ class Message:
         return "keep-alive" in tokens if self.version == "1.0" else "close" not in tokens
 
     def __str__(self):
-        line = f"{self.method} {brief(self.target)}" if self.method else f"{self.status} {self.reason!r}"
+        line = f"{self.method} {brief(self.target)}" if self.method else f"{self.status} {brief(self.reason)}"
         parts = [*map(str, self.interim), f"{line} {brief(self.headers)}"]
         if self.body or self.streamed:
             parts.append(f"{len(self.body)} bytes{' streamed' * self.streamed}")

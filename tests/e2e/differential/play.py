@@ -56,12 +56,12 @@ class Party:
 
     def send_head(self):
         message, exchange = self.message, self.run.exchange
+        self.stream.style = exchange.style
         if self.seen is not None and self.seen.version != "1.0":
             for interim in message.interim:
                 self.stream.send_head(interim)
-        self.stream.chunk_format = exchange.chunk_format
         ends = not (message.body or message.streamed or message.trailers or exchange.empty_data_frame)
-        self.stream.send_head(message, ends, exchange.split)
+        self.stream.send_head(message, ends)
 
     def send_continue(self):
         self.stream.send_head(Message(status=100, reason="Continue"))
