@@ -72,12 +72,15 @@ std::size_t nist_curve_bits(const mbedtls_pk_context& key) {
 
 Result<std::unique_ptr<PkKey>> parse_any_private_key(ByteView pem) {
   auto key = std::make_unique<PkKey>();
-  Bytes text = normalize_pem(pem);  // mbedTLS wants the zero behind it to be counted
-  const int code = compat::with_rng(mbedtls_pk_parse_key, key->get(), mbedtls_bytes(text), text.size() + 1, nullptr, std::size_t{0});
+  Bytes text = normalize_pem(pem);
+  // mbedTLS wants the zero behind PEM to be counted, and nothing behind DER.
+  const std::size_t size = text.size() + (text.find("-----BEGIN ") == Bytes::npos ? 0 : 1);
+  const int code = compat::with_rng(mbedtls_pk_parse_key, key->get(), mbedtls_bytes(text), size, nullptr, std::size_t{0});
   wipe(text);
   if (code == 0) return key;
   if (const std::string_view cause = key_format_error(pem); !cause.empty()) return error(Code::Invalid, "{}", cause);
-  return mbedtls_error(Code::Invalid, "read a private key, which must be an RSA or ECDSA key in PEM", code);
+  if (pem.empty()) return error(Code::Invalid, "the private key is empty");
+  return mbedtls_error(Code::Invalid, "read a private key", code);
 }
 
 Result<std::unique_ptr<PkKey>> parse_private_key(ByteView pem) {

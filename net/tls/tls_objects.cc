@@ -88,7 +88,7 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world) {
   const Bytes text = normalize_pem(pem);  // mbedTLS wants the zero behind it to be counted
   const int code = mbedtls_x509_crt_parse(into.get(), mbedtls_bytes(text), text.size() + 1);
   if (code < 0) {
-    const std::string_view cause = certificate_format_error(pem);
+    const std::string_view cause = pem.empty() ? "the certificate is empty" : certificate_format_error(pem);
     return cause.empty() ? mbedtls_error(Code::Invalid, "read certificates in PEM", code) : error(Code::Invalid, "{}", cause);
   }
   if (code > 0 && mesh) return error(Code::Invalid, "cannot parse {} of the PEM certificates", code);

@@ -264,6 +264,11 @@ class GatewaySettings:
             self.openssl(*remedy, "-out", fixed, *(["-passin", "pass:secret"] if "pass" in command else []))
             results = self.use_files(*((certificate, fixed) if role == "key" else (fixed, key)))
             expect(all(status == 0 and "warning" not in out for status, out in results), results)
+        self.openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=rsa", "-outform", "DER",
+                     "-out", self.path("rsa.der"), "-keyout", self.path("rsa.key"))
+        self.openssl("pkey", "-in", self.path("rsa.key"), "-outform", "DER", "-out", odd)
+        results = self.use_files(self.path("rsa.der"), odd)
+        expect(all(status == 0 and "warning" not in out for status, out in results), results)
         expect(all(status != 0 and "swapped" in out for status, out in self.use_files(key, certificate)),
                "swapped files are accepted")
         results = self.use_files(certificate, self.path("wild.key"))
