@@ -52,7 +52,7 @@ std::string suggest_names(const ProxySnapshot& snapshot, const model::ServiceKey
     const std::string node = plain_host_name(snapshot, service.text(), endpoint);
     names.push_back(model::instance_name(endpoint.instance_id, node, service));
   }
-  return fmt::format("use the name of one instance, such as {}", fmt::join(names, ", "));
+  return fmt::format("use the name of one instance, followed by the domain: {}", fmt::join(names, ", "));
 }
 
 std::shared_ptr<const model::RouteChain> pinned_chain(const model::RouteChain& chain,

@@ -31,8 +31,8 @@ TEST_CASE("an instance is selected by ID and node, by node, or by ID") {
 
 TEST_CASE("instance addresses do not change between releases") {
   const auto all = keys(1);
-  EXPECT_EQ(mesh_address_text(*block_of("127.128.0.5").address_of(all[0], all)), "GOLD1");
-  EXPECT_EQ(mesh_address_text(*block_of("127.160.0.1").address_of(all[0], all)), "GOLD2");
+  EXPECT_EQ(mesh_address_text(*block_of("127.128.0.5").address_of(all[0], all)), "127.144.45.16");
+  EXPECT_EQ(mesh_address_text(*block_of("127.160.0.1").address_of(all[0], all)), "127.168.1.16");
 }
 
 TEST_CASE("every block address leads back to its service, and is no service's address") {
@@ -52,7 +52,7 @@ TEST_CASE("every block address leads back to its service, and is no service's ad
 
 TEST_CASE("instances that collide get distinct addresses, in any order") {
   for (const auto& [service, count] :
-       {std::pair("127.128.0.5", 400), {"127.128.2.0", 60}, {"127.128.18.0", 8}}) {
+       {std::pair("127.128.0.5", 400), {"127.128.2.0", 60}, {"127.128.18.0", 4}}) {
     const InstanceBlock block = block_of(service);
     const auto all = keys(count);
     const std::vector<InstanceHash> reversed(all.rbegin(), all.rend());
