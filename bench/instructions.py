@@ -1,0 +1,91 @@
+#!/usr/bin/env python3
+"""Instructions per proxied HTTP request, compared with another build: instructions.py BUILD BASELINE_BUILD.
+
+Callgrind counts them in the proxy threads of both agents, so the result does not depend on the machine's load.
+"""
+
+import glob
+import os
+import re
+import sys
+
+from harness import expect, wait_until
+from hosts import Network
+from mesh import MeshHost, Programs
+from peers import Nginx
+from table import print_table
+
+REQUESTS = 2000
+SERVICES = """services:
+  - {name: plain, port: 8080, protocol: http}
+  - {name: ruled, port: 8080, protocol: http}
+  - {name: multiplexed, ports: [{name: main, port: 8081, mesh_port: 80, protocol: http2}]}
+"""
+RULES = [
+    {"Kind": "service-router", "Name": "ruled",
+     "Routes": [{"Match": {"HTTP": {"PathPrefix": "/slow/"}}, "Destination": {"RequestTimeout": "1m"}}]},
+    {"Kind": "service-intentions", "Name": "ruled",
+     "Sources": [{"Name": "node/*", "Permissions": [{"Action": "allow", "HTTP": {"PathPrefix": "/small"}}]}]},
+]
+WORKLOADS = {"HTTP/1.1": ("plain", "--h1"), "HTTP/1.1 with a route and a permission": ("ruled", "--h1"),
+             "HTTP/2": ("multiplexed",)}
+
+
+def start_counted(host: MeshHost, server: MeshHost) -> None:
+    host.add_service_file("threads", "limits: {proxy_threads: 1, io_uring: false}\n")
+    host.enter(server)
+    host.daemon.stop()
+    host.start_daemon("agent", through=["valgrind", "--tool=callgrind", "--separate-threads=yes", "--quiet",
+                                        "--callgrind-out-file=" + host.host.path("counts")])
+
+
+def busiest_thread(host: MeshHost) -> int:
+    """Its instructions since the previous call."""
+    host.host.run(["callgrind_control", "--dump", str(host.daemon.pid)], timeout=120)
+    counts = []
+    for path in glob.glob(host.host.path("counts.*")):
+        with open(path) as dump:
+            counts += re.findall(r"^(?:summary|totals): (\d+)", dump.read(), re.MULTILINE)
+        os.remove(path)
+    return max(map(int, counts))
+
+
+def count(build: str) -> dict[str, float]:
+    with Network("count", 3) as network:
+        server, source, destination = (MeshHost(host, Programs(build)) for host in network.hosts)
+        server.be_first(default="allow")
+        destination.add_service_file("services", SERVICES)
+        Nginx(destination.host, 8080, {"small": 1024})
+        Nginx(destination.host, "8081 http2", {"small": 1024}, "nginx-http2")
+        agents = (source, destination)
+        for agent in agents:
+            start_counted(agent, server)
+        for entry in RULES:
+            wait_until("the rule is stored", lambda: server.http.call("PUT", "/v1/config", entry)[0] == 200, 60)
+        wait_until("the permission applies", lambda: "DENIED" in source.curl("http://ruled.mesh/", check=False)[1], 120)
+
+        def send(requests: int, service: str, *options: str) -> None:
+            url = f"http://{source.dig(service + '.mesh')[0]}/small"
+            out = source.host.run(["h2load", f"--requests={requests}", *options, url], timeout=600)[1]
+            expect(f"{requests} 2xx" in out, out)
+
+        result = {}
+        for name, workload in WORKLOADS.items():
+            send(200, *workload)  # opens the pooled connections
+            for agent in agents:
+                busiest_thread(agent)
+            send(REQUESTS, *workload)
+            result[name] = sum(map(busiest_thread, agents)) / REQUESTS
+        return result
+
+
+def main(build: str, baseline_build: str) -> None:
+    current, baseline = count(build), count(baseline_build)
+    print_table(f"Instructions per request in both agents, over {REQUESTS} sequential requests",
+                ["Workload", "This build", "Baseline", "Ratio"],
+                [[name, f"{current[name]:,.0f}", f"{baseline[name]:,.0f}", f"{current[name] / baseline[name]:.3f}"]
+                 for name in current])
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
