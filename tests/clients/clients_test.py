@@ -48,6 +48,15 @@ FAMILIES = {
     "vault": "vault_pair.Vault",
     "nomad": "nomad_job.Nomad",
     "nomad-identity": "nomad_identity.NomadIdentity",
+    "webdav": "apache_applications.Webdav",
+    "subversion": "apache_applications.Subversion",
+    "git": "apache_applications.Git",
+    "ntlm": "apache_applications.Ntlm",
+    "rabbitmq": "server_applications.Rabbitmq",
+    "registry": "server_applications.Registry",
+    "cups": "server_applications.Cups",
+    "tomcat": "server_applications.Tomcat",
+    "icecast": "server_applications.Icecast",
 }
 # The shell is the first process there: it reaps orphans, and its end ends all others.
 APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]
