@@ -13,8 +13,7 @@ AddressWatch::AddressWatch(net::Loop& loop, const model::Config& configured, con
       on_change_(std::move(on_change)),
       timer_(loop, [this] { poll(); }) {
   if (const auto ip = net::IpAddress::parse(configured.advertise); ip.ok() && !ip->is_any()) {
-    if (net::is_assigned(*ip)) advertised_ = *ip;
-    if (*ip != current_) awaited_ = *ip;
+    (net::is_assigned(*ip) ? advertised_ : awaited_) = *ip;
   }
   // A new bind address is no use while other hosts are still sent to the old one.
   if (!fixed_ && advertised_ != current_) timer_.start_after(kAddressPollInterval);

@@ -1,6 +1,9 @@
 #include "daemon/host_config.h"
 
 #include <fts.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netinet/in.h>
 #include <pwd.h>
 #include <unistd.h>
 
@@ -13,17 +16,31 @@
 #include "model/names.h"
 #include "net/address.h"
 #include "net/host/own_address.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::daemon {
 namespace {
 
 constexpr const char* kUser = "meshd";
 
+// A host behind NAT may have its public address there, although packets arrive at another one.
+bool is_on_loopback_interface(const net::IpAddress& ip) {
+  ifaddrs* list = nullptr;
+  if (getifaddrs(&list) != 0) return true;
+  const socklen_t size = ip.is_v4() ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+  bool found = false;
+  for (const ifaddrs* entry = list; entry != nullptr && !found; entry = entry->ifa_next)
+    found = (entry->ifa_flags & IFF_LOOPBACK) != 0 && entry->ifa_addr != nullptr && entry->ifa_addr->sa_family == (ip.is_v4() ? AF_INET : AF_INET6) &&
+            net::from_socket_name(entry->ifa_addr, size).address().ip == ip;
+  freeifaddrs(list);
+  return found;
+}
+
 }  // namespace
 
 bool binds_advertised_address(const model::Config& config) {
   const auto ip = net::IpAddress::parse(config.advertise);
-  return config.bind.empty() && ip.ok() && !ip->is_any() && net::is_assigned(*ip);
+  return config.bind.empty() && ip.ok() && !ip->is_any() && net::is_assigned(*ip) && (ip->is_loopback() || !is_on_loopback_interface(*ip));
 }
 
 Status complete(model::Config& config) {
