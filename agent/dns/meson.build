@@ -1,7 +1,7 @@
 agent_dns_lib = static_library('agent_dns',
   'container_recursion.cc',
   'reverse_index.cc',
-  'catalog_zone_instances.cc', 'reverse_index.cc',
+  'catalog_zone_instances.cc',
   'alias.cc', 'answer.cc', 'catalog_zone.cc', 'catalog_zone_peers.cc', 'forwarder.cc', 'locate.cc', 'message.cc', 'name.cc', 'relay.cc', 'reply_cache.cc', 'resolve.cc',
   'resolve_service.cc', 'server.cc', 'server_lookups.cc', 'settings.cc', 'tcp_session.cc', 'writer.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, model, net])

@@ -11,6 +11,7 @@
 #include "model/names.h"
 #include "model/peering/exports.h"
 #include "model/service/selectors.h"
+#include "net/host/own_address.h"
 
 namespace mesh::agent {
 
@@ -49,6 +50,7 @@ std::optional<proxy::ExternalHost> external_host(const model::ServiceInstance& r
   if (ip ? ip->is_loopback() : model::same_name(row.address, node.name)) return std::nullopt;
   const auto own_ip = net::IpAddress::parse(node.address);
   if (own_ip.ok() && !own_ip->is_loopback() && std::ranges::count(addresses_of(row.address, input.names.get()), *own_ip) != 0) return std::nullopt;
+  if (std::ranges::any_of(addresses_of(row.address, input.names.get()), net::is_own_address)) return std::nullopt;
   const bool has_tls_name = !row.tls->name.empty() && !net::IpAddress::parse(row.tls->name).ok();
   if (ip && !has_tls_name) return std::nullopt;
   return proxy::ExternalHost{has_tls_name ? row.tls->name : row.address, input.domains};

@@ -75,7 +75,7 @@ void OutboundConnection::call(const std::string& caller) {
 std::optional<EndReport> OutboundConnection::pin_instance() {
   if (!instance_address_) return std::nullopt;
   auto route = find_instance_route(*snapshot_, destination_, *instance_address_);
-  if (!route) return EndReport{ReasonCode::NoRoute, fmt::format("no instance of {} has the address {}", destination_, instance_address_->to_string()), {}};
+  if (!route) return EndReport{ReasonCode::NoRoute, fmt::format("no instance of {} in the mesh has the address that was dialed", destination_), {}};
   pinned_ = route->instance;
   port_ = std::move(route->port);
   return std::nullopt;
