@@ -70,7 +70,8 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     return stream_->send(std::move(data));
   }
   void end(HttpHeaders trailers) override {
-    if (!trailers.fields().empty() && stream_->has_agent_extensions()) record_trailer_case(trailers);
+    // A client need not wait for the peer's settings, because every release drops the field from a request's trailers.
+    if (!trailers.fields().empty() && (session_mark_ ? header_case_ : stream_->has_agent_extensions())) record_trailer_case(trailers);
     stream_->end_with(std::move(trailers));
   }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }

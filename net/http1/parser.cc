@@ -457,7 +457,9 @@ bool Http1Parser::feed_chunks(ByteView input, std::size_t& used) {
       bool withheld = false;
       engine_->in_size_line = true;
       while (size < piece.size() && !withheld && (size == 0 || piece[size - 1] != '\n')) {
-        engine_->line = next_in_size_line(engine_->line, piece[size]);
+        // BWS within an extension (RFC 9112 section 7.1.1).
+        const bool space = kind_ == Kind::Response && engine_->line >= SizeLine::Start && engine_->line != SizeLine::Escaped && piece[size] == ' ';
+        if (!space) engine_->line = next_in_size_line(engine_->line, piece[size]);
         withheld = engine_->line > SizeLine::AfterCr;
         ++(withheld ? used : size);
       }
