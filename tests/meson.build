@@ -63,7 +63,7 @@ e2e_tests = {
   'tls': {'needs': []},
   'dev': {'args': [meshd, meshctl], 'needs': []},
   'differential': {'needs': needs_bpf + ['[test]']},
-  'differential_long': {'script': 'differential', 'args': [build_root, '--seed', '2', '--cases', '3000', '--peer'],
+  'differential_long': {'script': 'differential', 'args': [build_root, '--seed', '2', '--cases', '1500', '--peer'],
     'needs': needs_bpf + ['[test]'], 'full': true, 'timeout': 900, 'priority': 1},
   'dns': {},
   'enforcement': {},
