@@ -25,7 +25,8 @@ std::shared_ptr<Forwarder> ContainerRecursion::for_host_client(const net::Addres
   return host_clients_;
 }
 
-// A resolver is recognized by the cgroup of its listening socket. Its user may have changed since it opened that.
+// A resolver is recognized by the cgroup of its listening socket. Its user may have changed since it opened
+// that.
 bool ContainerRecursion::may_be_host_resolver(const net::Address& client, bool over_tcp) {
   return std::ranges::any_of(options_.host_resolvers, [&](const net::Address& resolver) {
     if (!resolver.ip.is_loopback()) return false;
@@ -37,8 +38,8 @@ bool ContainerRecursion::may_be_host_resolver(const net::Address& client, bool o
     const net::SocketOwner::Ends ends{client, {net::kMeshDnsAddress, net::kDnsPort}};
     const auto sender = over_tcp ? sockets_->client_of(ends) : sockets_->sender_of(ends);
     if (!sender.ok()) return true;
-    const auto server = sockets_->listener_at(resolver);
-    return server.ok() && server->cgroup_id == sender->cgroup_id;
+    const auto server = sockets_->sender_of({resolver, {resolver.ip, 1}});
+    return server.ok() ? server->cgroup_id == sender->cgroup_id : server.error().code != Code::NotFound;
   });
 }
 

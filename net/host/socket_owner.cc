@@ -111,6 +111,7 @@ struct SocketOwner::Question {
     put_ip(out.body.id.idiag_dst, far.ip);
     if (udp) {  // this lookup takes the ends of an incoming datagram
       out.body.sdiag_protocol = IPPROTO_UDP;
+      out.body.id.idiag_if = 1;  // lo, or a socket that is bound to it would be missed
       std::swap(out.body.id.idiag_sport, out.body.id.idiag_dport);
       std::swap(out.body.id.idiag_src, out.body.id.idiag_dst);
     }

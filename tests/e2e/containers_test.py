@@ -46,6 +46,19 @@ OUTSIDE_NAME, OUTSIDE_ADDRESS = "api.example.test", "192.0.2.7"
 DNSMASQ = ["dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--no-resolv",
            "--no-hosts", "--bind-interfaces", "--cache-size=0", "--log-facility=-"]
 
+# As after `meshctl dns enable`. Arguments: its /usr, the link's index and the link's name server.
+RESOLVED = """set -e
+echo systemd-resolve:x:991:991::/:/bin/false >>/etc/passwd
+echo systemd-resolve:x:991: >>/etc/group
+echo 0123456789abcdef0123456789abcdef >/etc/machine-id
+mkdir -p /etc/systemd /run/systemd/netif/links
+printf '%s\\n' '[Resolve]' DNS=127.128.0.53 Domains=~mesh FallbackDNS= LLMNR=no MulticastDNS=no \\
+  >/etc/systemd/resolved.conf
+printf '%s\\n' ADMIN_STATE=configured OPER_STATE=routable DNS=$2 >/run/systemd/netif/links/$1
+mount --bind "$0" /usr
+exec /usr/lib/systemd/systemd-resolved
+"""
+
 
 def eventually(what, probe):
     return wait_until(what, probe, 60, 0.1)
@@ -130,9 +143,12 @@ class Base:
         self.cleanup.callback(eventually, "the stub's cgroup is removed",
                               lambda: run(["rmdir", cgroup], check=False)[0] == 0)
         self.as_stub = [*in_cgroup(cgroup), "nsenter", f"--net=/run/netns/{self.agent.host.namespace}"]
-        self.spawn([*self.as_stub, *DNSMASQ, "--listen-address=127.0.0.53", "--strict-order",
-                    "--server=/mesh/127.128.0.53", f"--server={site}", "--server=127.128.0.53"])
+        self.spawn([*self.as_stub, *self.stub_command(site)], log="stub")
         eventually("the stub resolves", lambda: resolves(self.local, "127.0.0.53"))
+
+    def stub_command(self, site):
+        return [*DNSMASQ, "--listen-address=127.0.0.53", "--strict-order", "--server=/mesh/127.128.0.53",
+                f"--server={site}", "--server=127.128.0.53"]
 
     @contextlib.contextmanager
     def host_resolver(self, address):
@@ -603,9 +619,13 @@ class OnDocker(Labelled):
 
 class OnContainerdStore(OnDocker):
     def steps(self):
-        return [self.start_engine, self.start_containers, self.start_name_servers, self.first_call,
-                self.engine_health, self.sibling_names, self.internal_network, self.unlabelled_call,
-                self.rebuilt_image, self.unseen_image]
+        return [self.start_engine, self.start_containers, self.start_name_servers, self.outside_names,
+                self.first_call, self.engine_health, self.sibling_names, self.internal_network,
+                self.unlabelled_call, self.rebuilt_image, self.unseen_image]
+
+    def stub_command(self, site):
+        link = run([*self.local, "cat", "/sys/class/net/eth0/ifindex"])[1].strip()
+        return [*self.engine.enter, "unshare", "--mount", "sh", "-c", RESOLVED, self.engine.usr, link, site]
 
     def make_engine(self):
         return Docker(self.agent.host, "testing")
