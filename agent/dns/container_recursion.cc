@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "net/host/own_address.h"
 #include "net/host/resolv_conf.h"
 #include "net/mesh_range.h"
 
@@ -29,7 +30,7 @@ std::shared_ptr<Forwarder> ContainerRecursion::for_host_client(const net::Addres
 // that.
 bool ContainerRecursion::may_be_host_resolver(const net::Address& client, bool over_tcp) {
   return std::ranges::any_of(options_.host_resolvers, [&](const net::Address& resolver) {
-    if (!resolver.ip.is_loopback()) return false;
+    if (!net::is_own_address(resolver.ip)) return false;
     if (!sockets_) {
       auto opened = net::SocketOwner::open();
       if (!opened.ok()) return true;
