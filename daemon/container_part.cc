@@ -47,6 +47,7 @@ void ContainerPart::reload(const model::Config& config) {
   enabled_ = !declared_.empty() || !config.container_engines.empty();
   api_.set_containers_enabled(enabled_);
   has_engines_ = !config.container_engines.empty();
+  if (helper_ == nullptr && !enabled_ && !in_use_.empty()) expiry_timer_.start_after(kNetnsHelperAbsenceMax);
   if (helper_ == nullptr) return connect();
   if (const Status sent = helper_->send({}); !sent.ok()) disconnect(sent.error());
 }
@@ -64,13 +65,13 @@ void ContainerPart::connect() {
 
 void ContainerPart::disconnect(const Error& reason) {
   if (helper_failure_.empty() && enabled_) LOG_WARN("meshd-netns is unavailable", {"error", reason});
+  if (helper_failure_.empty() && (!reported_.containers.empty() || !in_use_.empty()))
+    expiry_timer_.start_after(kNetnsHelperAbsenceMax);
   helper_failure_ = reason.message;
   helper_.reset();
   received_.clear();
   reported_.engines.clear();
   reconnect_timer_.start_after(milliseconds(250));
-  if ((!reported_.containers.empty() || !in_use_.empty()) && expiry_timer_.deadline() == kNever)
-    expiry_timer_.start_after(kNetnsHelperAbsenceMax);
 }
 
 void ContainerPart::on_readable() {

@@ -1,8 +1,8 @@
 // Chooses where a container's queries for other domains go. `--dns 127.128.0.53` replaces a container's name
 // servers, so the agent must forward to the ones that the container would otherwise have used.
 //
-// Those may include a resolver on the host's loopback, such as systemd-resolved, that queries the agent in
-// turn. Its own queries are never forwarded, so there is no loop. Loop thread.
+// Those may include a resolver on this host, such as systemd-resolved, that queries the agent in turn.
+// Its own queries are refused, which prevents a loop, unless another cgroup created its socket. Loop thread.
 #pragma once
 
 #include <memory>

@@ -144,12 +144,15 @@ Result<const Attachment*> Helper::attach(Container& container, Attachments& prev
 
 void Helper::guard_all(const std::vector<Outsider>& outsiders, agent::containers::State& state) {
   Guards previous = std::exchange(guards_, {});
+  std::set<std::string> exempt;  // the containers of a pod share a path
+  for (const Outsider& outsider : outsiders)
+    if (outsider.exempt) exempt.insert(outsider.netns);
   for (const Outsider& outsider : outsiders) {
     const auto target = Namespace::open(outsider.netns);
     if (!target.ok()) continue;
     const ino_t inode = target->inode;
     (void)take_early(inode);
-    if (outsider.exempt || inode == context_.host.inode || attachments_.contains(inode) ||
+    if (exempt.contains(outsider.netns) || inode == context_.host.inode || attachments_.contains(inode) ||
         guards_.contains(inode))
       continue;
     if (guards_.size() >= agent::containers::kContainersMax) {

@@ -53,6 +53,15 @@ pid_t newest_pid() {
   return pid;
 }
 
+// The newest processes, by proc_inode_of().
+std::multimap<ino_t, pid_t> recent_processes() {
+  std::multimap<ino_t, pid_t> processes;
+  const pid_t last_pid = newest_pid();
+  for (pid_t pid = last_pid; pid > std::max(0, last_pid - kRecentPids); --pid)
+    if (const ino_t inode = proc_inode_of(std::to_string(pid)); inode != 0) processes.emplace(inode, pid);
+  return processes;
+}
+
 }  // namespace
 
 // The table is always readable, and signals a change with EPOLLPRI, which the loop cannot wait for directly.
@@ -90,17 +99,19 @@ void StartWatcher::poll() {
   const MonoTime now = context_.loop.now();
   std::erase_if(starts_, [&](const auto& entry) { return entry.second.deadline <= now; });
   MonoTime next = kNever;
+  std::multimap<ino_t, pid_t> processes;
   for (auto& [inode, start] : starts_) {
-    if (start.attachment == nullptr) try_attach(mounted_[inode], start);
+    if (start.attachment == nullptr && processes.empty()) processes = recent_processes();
+    if (start.attachment == nullptr) try_attach(mounted_[inode], start, processes);
     next = std::min(next, start.attachment == nullptr ? now + kStartPollInterval : start.deadline);
   }
   timer_.start_at(next);
 }
 
-void StartWatcher::try_attach(const std::string& path, Start& start) {
-  const pid_t last_pid = newest_pid();
-  for (pid_t pid = last_pid; pid > std::max(0, last_pid - kRecentPids); --pid) {
-    if (proc_inode_of(std::to_string(pid)) != start.proc_inode) continue;
+void StartWatcher::try_attach(const std::string& path, Start& start,
+                              const std::multimap<ino_t, pid_t>& processes) {
+  for (const auto& [proc_inode, pid] : processes) {
+    if (proc_inode != start.proc_inode) continue;
     const auto cgroups = read_file(fmt::format("/proc/{}/cgroup", pid), kProcFileBytesMax);
     const model::ServiceDefinition* service = cgroups.ok() ? identify_(*cgroups) : nullptr;
     if (service == nullptr) continue;

@@ -41,7 +41,7 @@ class StartWatcher {
   void on_mounts_changed();
   void begin(const std::string& path);
   void poll();
-  void try_attach(const std::string& path, Start& start);
+  void try_attach(const std::string& path, Start& start, const std::multimap<ino_t, pid_t>& processes);
 
   Attachment::Context& context_;
   Identify identify_;
