@@ -62,8 +62,11 @@ def style(rng):
 
 
 def path(rng, dots=True):
-    segments = SEGMENTS + DOT_SEGMENTS * dots
-    return "/" + "/".join(rng.choices(segments, k=rng.choice([0, 1, 1, 2, 3, 6])))
+    """At most two segments are unusual, because the proxy limits the number of readings of a path."""
+    segments = rng.choices(SEGMENTS + DOT_SEGMENTS * dots, k=rng.choice([0, 1, 2, 2, 2]))
+    segments += ["a", "b", "c"][:rng.randint(0, 3)]
+    rng.shuffle(segments)
+    return "/" + "/".join(segments)
 
 
 def query(rng):

@@ -42,7 +42,7 @@ TIMINGS = {
                                         f"read_part {SEND} read_rest",
                                         "upload delimited"),
     "client closes after its upload": Timing(f"{SEND} {READ} abort", f"{SEND} pause read_rest",
-                                             "upload brief delimited http1-client", is_last=True),
+                                             "upload brief delimited http1-client", 3, is_last=True),
     "early response and close": Timing(f"send_head send_part {READ}", f"read_part {SEND} stop_reading",
                                        "upload close", is_last=True),
     "close during the upload": Timing(f"send_head try_sending {READ}", f"{SEND} stop_reading",
