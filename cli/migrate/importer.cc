@@ -114,7 +114,8 @@ Status Importer::compare(const ConsulData& data) {
   if (!mesh_keys_) MESH_TRY_STATUS(read_mesh_keys());
   if (planned_keys_ != data.keys) keys_ = plan_keys(*data.keys, *mesh_keys_);
   planned_keys_ = data.keys;
-  plan_ = plan_migration(data, catalog_, wall_now());
+  const auto rollout = mesh_.get_json("/v1/mesh/rollout");
+  plan_ = plan_migration(data, catalog_, wall_now(), rollout.ok() && rollout->find("Outdated") != nullptr);
   auto& findings = plan_.wanted.findings;
   findings.insert(findings.end(), keys_.findings.begin(), keys_.findings.end());
   if (!catalog_.cluster()->migration && !mesh_keys_->empty())

@@ -10,6 +10,7 @@
 #include "cli/migrate/mirror.h"
 #include "model/names.h"
 #include "model/routing/route_chain.h"
+#include "model/rpc/entry_level.h"
 
 namespace mesh::cli {
 namespace {
@@ -222,6 +223,21 @@ void report_connect_groups(const ConsulData& data, Converted& out) {
   }
 }
 
+// The leader would drop them too, so the copy would never equal its source.
+void omit_optional_settings(const model::Catalog& mesh, Converted& wanted) {
+  const auto in_use = [](const model::ConfigEntry* entry) { return model::has_optional_settings(*entry); };
+  if (std::ranges::any_of(mesh.config_entries(), in_use)) return;
+  for (auto& [name, item] : wanted.items) {
+    if (!item.entry || !model::has_optional_settings(*item.entry)) continue;
+    model::Command put = model::make_command(model::ConfigPutCommand{.entry = std::move(*item.entry)});
+    if (model::enables_direct_dialing(put))
+      wanted.report(MigrationSeverity::Note, name,
+                    "DialedDirectly is not copied until every host is upgraded and the command level is 4");
+    model::drop_optional_settings(put);
+    item.entry = std::move(put.config_put->entry);
+  }
+}
+
 }  // namespace
 
 std::uint64_t key_row_hash(const model::KvEntry& entry) {
@@ -256,10 +272,13 @@ KeyPlan plan_keys(const KeyMap& consul, const KeyHashes& mesh) {
   return plan;
 }
 
-MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh, WallTime now) {
+MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh, WallTime now,
+                             bool has_older_hosts) {
   MigrationPlan plan;
   Converted& wanted = plan.wanted;
   convert_rules(data, now, wanted);
+  if (has_older_hosts || mesh.cluster()->level < model::kEntrySettingsLevel)
+    omit_optional_settings(mesh, wanted);
   convert_nodes(data, mesh, wanted);
   check_tokens_present(data, wanted);
   check_default_policies(data, mesh, wanted);

@@ -25,6 +25,7 @@ struct MigrationPlan {
   std::vector<model::MigrationItem> changes;
 };
 
-[[nodiscard]] MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh, WallTime now);
+[[nodiscard]] MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh, WallTime now,
+                                           bool has_older_hosts);
 
 }  // namespace mesh::cli

@@ -16,6 +16,8 @@ def pack(value):
         return struct.pack(">BI", 0xdf, len(value)) + b"".join(pack(k) + pack(v) for k, v in value.items())
     if isinstance(value, list):
         return struct.pack(">BI", 0xdd, len(value)) + b"".join(map(pack, value))
+    if isinstance(value, bool):
+        return b"\xc3" if value else b"\xc2"
     if isinstance(value, int):
         return struct.pack(">BQ", 0xcf, value)
     raw = value.encode() if isinstance(value, str) else value

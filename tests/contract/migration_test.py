@@ -282,3 +282,10 @@ with Suite() as suite:
         put("a secret that is not a UUID can be written back", f"acl/token/{uuid(102)}", {"SecretID": "app"}),
         put("", "session/create", {}),
     ])
+    DIRECT = snapshot([entry({"Kind": "service-defaults", "Name": "cache",
+                              "TransparentProxy": {"DialedDirectly": True}})])
+    pinned = Host(suite, "pinned", 3, autopilot={"command_level_max": 3}).be_first("allow")
+    suite.run(pinned.socket, [
+        migrate("below level 4, DialedDirectly gets a note", "import", DIRECT, Text("is not copied until")),
+        migrate("and is not a difference", "verify", DIRECT, Text("No differences")),
+    ])
