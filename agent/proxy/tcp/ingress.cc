@@ -101,6 +101,8 @@ std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
   const bool ends_tls = !ingress.certificates.empty();
   if (ends_tls && std::ranges::none_of(ingress.certificates, [](const IngressCertificate& one) { return one.identity != nullptr; }))
     return EndReport{ReasonCode::NoIdentity, fmt::format("ingress {} has no readable certificate and key; see the agent's log and, for a gateway, the host's certificates setting", bind_.at.to_string()), {}};
+  if (ends_tls && ingress.tls.max_version == model::EntryTlsVersion::V12 && net::minimum_tls_version() == net::TlsVersion::Tls13)
+    return EndReport{ReasonCode::HandshakeFailed, fmt::format("listener {} allows at most TLS 1.2, but this host's tls.min_version is 1.3; change one of them", bind_.at.to_string()), {}};
   if (!ends_tls && ingress.names.empty()) return Guest{bind_.to.service};
   std::string host = net::host_network(from);
   Places& pending = worker_.ingress_pending();
