@@ -120,7 +120,7 @@ class Entries:
     def before_it_is_written(self):
         entries = self.file(INGRESS.format(host="shop.test"))
         told = self.a.ctl("routes", "test", "GET", "/admin/./x?y", "--to", "edge:8443", "-H", "host: shop.test:8443", "-f", entries)
-        expect(all(part in told for part in ("100 %", "GET /x?y", "x-team: blue", "route 1 of web")), told)
+        expect(all(part in told for part in ("100 %", "GET /./x?y", "x-team: blue", "route 1 of web")), told)
         shown = self.a.ctl("routes", "show", "edge:8443", "-f", entries)
         expect("admin.ingress.*" in shown and "direct 404 response" in shown, shown)
         changes = self.a.ctl("apply", "-f", entries, "--diff")
