@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Instructions per proxied HTTP request, compared with another build: instructions.py BUILD BASELINE_BUILD.
 
-Callgrind counts them in the proxy threads of both agents, so the result does not depend on the machine's load.
+Callgrind counts them in both agents' proxy threads, so the machine's load does not matter.
 """
 
 import glob
 import os
 import re
 import sys
+from typing import Any
 
 from harness import expect, wait_until
 from hosts import Network
@@ -31,7 +32,7 @@ WORKLOADS = {"HTTP/1.1": ("plain", "--h1"), "HTTP/1.1 with a route and a permiss
              "HTTP/2": ("multiplexed",)}
 
 
-def start_counted(host: MeshHost, server: MeshHost) -> None:
+def start_counted(host: Any, server: Any) -> None:
     host.add_service_file("threads", "limits: {proxy_threads: 1, io_uring: false}\n")
     host.enter(server)
     host.daemon.stop()
@@ -39,7 +40,7 @@ def start_counted(host: MeshHost, server: MeshHost) -> None:
                                         "--callgrind-out-file=" + host.host.path("counts")])
 
 
-def busiest_thread(host: MeshHost) -> int:
+def busiest_thread(host: Any) -> int:
     """Its instructions since the previous call."""
     host.host.run(["callgrind_control", "--dump", str(host.daemon.pid)], timeout=120)
     counts = []
@@ -61,8 +62,8 @@ def count(build: str) -> dict[str, float]:
         for agent in agents:
             start_counted(agent, server)
         for entry in RULES:
-            wait_until("the rule is stored", lambda: server.http.call("PUT", "/v1/config", entry)[0] == 200, 60)
-        wait_until("the permission applies", lambda: "DENIED" in source.curl("http://ruled.mesh/", check=False)[1], 120)
+            wait_until("a stored rule", lambda: server.http.call("PUT", "/v1/config", entry)[0] == 200, 60)
+        wait_until("a denial", lambda: "DENIED" in source.curl("http://ruled.mesh/", check=False)[1], 120)
 
         def send(requests: int, service: str, *options: str) -> None:
             url = f"http://{source.dig(service + '.mesh')[0]}/small"
@@ -83,8 +84,8 @@ def main(build: str, baseline_build: str) -> None:
     current, baseline = count(build), count(baseline_build)
     print_table(f"Instructions per request in both agents, over {REQUESTS} sequential requests",
                 ["Workload", "This build", "Baseline", "Ratio"],
-                [[name, f"{current[name]:,.0f}", f"{baseline[name]:,.0f}", f"{current[name] / baseline[name]:.3f}"]
-                 for name in current])
+                [[name, f"{ours:,.0f}", f"{baseline[name]:,.0f}", f"{ours / baseline[name]:.3f}"]
+                 for name, ours in current.items()])
 
 
 if __name__ == "__main__":

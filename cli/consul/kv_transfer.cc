@@ -94,10 +94,11 @@ Result<std::vector<ExportedKey>> read_export(const std::string& path, std::strin
   if (!prefix.empty() && !prefix.ends_with('/')) prefix += '/';
   MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, ByteCount{kKvExportBytesMax}));
   if (text.starts_with("\x1f\x8b"))
-    return error(Code::Invalid,
-                 "{} is compressed with gzip; decompress it first, or use 'meshctl migrate' if it is a Consul "
-                 "snapshot",
-                 path);
+    return error(
+        Code::Invalid,
+        "{} is compressed with gzip; decompress it first, or use 'meshctl migrate' if it is a Consul "
+        "snapshot",
+        path);
   text = decode_text(text);
   const auto parsed = parse_json(text, kKvExportLimits).context("{}", path);
   if (!parsed.ok()) return with_export_hint(parsed.error(), text);

@@ -11,12 +11,12 @@
 #include "cli/output.h"
 #include "model/acl/login.h"
 #include "model/config/unsupported_fields.h"
-#include "model/routing/normalize_entry.h"
 #include "model/names.h"
 #include "model/policy/authorize.h"
 #include "model/policy/intention_check.h"
 #include "model/policy/rule_source.h"
 #include "model/policy/service_intentions.h"
+#include "model/routing/normalize_entry.h"
 #include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
 

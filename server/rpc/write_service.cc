@@ -146,14 +146,13 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
     policy = take_policy_change(parts_.state(), request.caller, parts_.node_id, wall_now(), command);
   // An agent waits for the index of its write; one that changed nothing brings no delta.
   const bool watched = command.kind != model::CommandKind::Kv;
-  parts_.propose(std::move(command),
-                 [this, watched, policy, warning = std::move(warning),
-                  reply = std::move(reply)](Result<Bytes> result) mutable {
-                   if (policy) log_policy_change(*policy, result);
-                   if (result.ok() && !warning.empty()) add_warning(*result, std::move(warning));
-                   reply.finish(std::move(result));
-                   if (watched) watches_.announce(parts_.state().catalog().index());
-                 });
+  parts_.propose(std::move(command), [this, watched, policy, warning = std::move(warning),
+                                      reply = std::move(reply)](Result<Bytes> result) mutable {
+    if (policy) log_policy_change(*policy, result);
+    if (result.ok() && !warning.empty()) add_warning(*result, std::move(warning));
+    reply.finish(std::move(result));
+    if (watched) watches_.announce(parts_.state().catalog().index());
+  });
 }
 
 // A leader that is to go hands over first: the call is repeated at the next one.

@@ -108,9 +108,10 @@ std::string drop_settings_for_older_hosts(const State& state, model::Command& co
     // If an older host joined after such a setting was stored, dropping more of them would not help it.
     const auto in_use = [](const model::ConfigEntry* entry) { return model::has_optional_settings(*entry); };
     if (agents.ok() || std::ranges::any_of(state.catalog().config_entries(), in_use)) return {};
-    warning = fmt::format("DialedDirectly has no effect yet and was not stored, because {}, then write the "
-                          "entry again",
-                          agents.error().message);
+    warning = fmt::format(
+        "DialedDirectly has no effect yet and was not stored, because {}, then write the "
+        "entry again",
+        agents.error().message);
   }
   if (!model::enables_direct_dialing(command)) warning.clear();
   model::drop_optional_settings(command);

@@ -116,7 +116,7 @@ class AddressChanges:
         self.agent.host.run(["ip", "addr", "add", "192.0.2.65/32", "dev", "lo"])
         restart("192.0.2.65")
         listeners = self.agent.host.run(["ss", "-Hltn", "sport = :8303"])[1]
-        expect("10.77.0." in listeners and "192.0.2.65" not in listeners, f"a NAT address on lo is bound: {listeners}")
+        expect("10.77.0." in listeners and "192.0.2.65" not in listeners, listeners)
         restart("10.77.0.65")
         reached_at("10.77.0.65")
         return "instead of the default route's, even if it appears after the start"

@@ -31,7 +31,7 @@ struct HttpOrigin {
   std::optional<EndReport> refusal{};          // rejects every request
   std::string caller{};                        // Party::caller, for limits; empty: the source
   std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
-  model::InstanceHash pinned{};                 // outbound: set if the client addressed one instance
+  model::InstanceHash pinned{};                // outbound: set if the client addressed one instance
 };
 
 struct ProxiedRequest {
@@ -119,7 +119,9 @@ class RouteStage {
   void preset(std::shared_ptr<const model::RouteWay> route) { way_ = std::move(route); }
   void on_response(net::HttpHeaders& headers);
   [[nodiscard]] const model::RouteWay* way() const { return way_.get(); }  // null without routes
-  [[nodiscard]] const model::HeaderVariables* variables() const { return variables_.get(); }  // null if unused
+  [[nodiscard]] const model::HeaderVariables* variables() const {
+    return variables_.get();
+  }  // null if unused
   [[nodiscard]] std::optional<std::uint64_t> hash() const { return sticky_.number; }
 
  private:
