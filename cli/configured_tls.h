@@ -16,7 +16,7 @@ struct TlsPaths {
   std::string certificate;  // empty: the system's roots
   std::string key;          // empty: `certificate` lists trusted roots
 
-  friend auto operator<=>(const TlsPaths&, const TlsPaths&) = default;
+  friend auto operator<=>(const TlsPaths&, const TlsPaths&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 [[nodiscard]] std::set<TlsPaths> configured_tls_paths(const model::Config& config);

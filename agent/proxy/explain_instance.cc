@@ -130,6 +130,13 @@ std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
   if (!address)
     return report(model::FindingLevel::Error, "has no address, so it does not resolve",
                   block ? "change the instance's ID, or split the service" : "remove unused services");
+  if (const std::size_t colon = question.destination.find(':'); colon != std::string::npos) {
+    const auto dialed =
+        net::Address::parse(net::IpAddress::v4(*address).to_string() + question.destination.substr(colon));
+    if (!dialed.ok() || !find_instance_route(snapshot, service, *dialed))
+      return report(model::FindingLevel::Error, "has no such port (NO_ROUTE)",
+                    "add the port to the service's definition");
+  }
   if (const MeshEndpoint& one = matches.front(); !one.usable() || one.by_panic)
     out.unusable = fmt::format("{} on {}", one.instance_id, host_name(snapshot, service, one.node_id.text()));
   keep_only(out.snapshot, *endpoints, hash_of(matches.front()));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "model/routing/path_readings.h"
 
 namespace mesh::model {
@@ -20,9 +21,12 @@ bool takes_one_route(const RouteChain& chain, HttpFacts request) {
 
 // Replaces the prefix and keeps the rest byte for byte, unless that could leave the new prefix.
 std::optional<std::string> replace_prefix(const RouteWay& way, std::string_view path) {
-  if (!path.starts_with('/') || !same_name(path.substr(0, way.prefix.size()), way.prefix))
-    return std::nullopt;
-  path.remove_prefix(way.prefix.size());
+  for (const char c : way.prefix) {
+    // Routes ignore the parameters within their prefix.
+    if (c == '/' && path.starts_with(';')) path.remove_prefix(std::min(path.find('/'), path.size()));
+    if (path.empty() || to_lower(path.front()) != to_lower(c)) return std::nullopt;
+    path.remove_prefix(1);
+  }
   if (way.prefix_rewrite.ends_with('/') && !way.prefix.ends_with('/') && path.starts_with('/'))
     path.remove_prefix(1);
   std::string result = way.prefix_rewrite + std::string(path);
@@ -43,7 +47,7 @@ Result<std::optional<std::string>> routed_path(const RouteChain& chain, const Ro
     if (way.prefix_rewrite.empty()) return std::optional<std::string>();
     if (auto rewritten = replace_prefix(way, sent)) return rewritten;
   }
-  MESH_TRY(normal, normal_path(sent));
+  MESH_TRY(normal, normal_path(sent).context("applications could read this path in different ways"));
   auto rewritten = way.rewritten(normal);
   if (!rewritten.ok()) return Error(Code::NotFound, rewritten.error().message);
   return std::optional(std::move(*rewritten));

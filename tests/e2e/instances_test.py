@@ -213,6 +213,8 @@ class Test(CapturingMesh):
         self.members[1].set_health("passing")
         text = explained(instance_name("store", self.backend))
         expect("matches 2 instances" in text and self.members[2].name.removesuffix(".mesh") in text, text)
+        text = explained(self.members[1].name + ":9999")
+        expect("has no such port" in text, text)
         expect("DialedDirectly" in explained("store"), explained("store"))
 
     def restart_and_replacement(self):

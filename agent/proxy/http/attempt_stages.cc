@@ -328,6 +328,8 @@ model::Decision PolicyStage::decide(StageContext& context, bool recheck) {
     auto text = fmt::format("{} may not {} {} on {}", source, facts.method, request.shown_path(), service);
     if (decision.path == model::Decision::Path::Ambiguous)
       text += ", because an application could read this path as one that is not allowed";
+    else if (decision.by_request && request.best_path().find(';') != std::string_view::npos)
+      text += " with these path parameters";
     context.respond({decision.reason, std::move(text), decision.rule});
   }
   return decision;

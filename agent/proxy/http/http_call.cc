@@ -138,7 +138,7 @@ void ProxiedRequest::use_normal_path() {
 }
 
 Step StageContext::reject_path(std::string_view feature) {
-  return respond(answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("invalid path for {}: {}", feature, request.path_fault())));
+  return respond(answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("invalid path for {}, because applications could read it in different ways: {}", feature, request.path_fault())));
 }
 
 HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest&& request, bool ends)

@@ -138,8 +138,9 @@ TEST_CASE("no spelling of a path reaches a resource that a path rule denies") {
     const auto outside_admin = forwarded(deny_list, sent);
     const auto inside_public = forwarded(allow_list, sent);
     if (outside_admin) ++(*outside_admin == sent ? unchanged : normalized);
-    for (const auto& [name, decode] : kDecoders) {
-      INFO(sent, " as read by ", name);
+    for (const auto& decoder : kDecoders) {
+      const auto& decode = decoder.second;
+      INFO(sent, " as read by ", decoder.first);
       if (outside_admin) REQUIRE_FALSE(decode(*outside_admin).starts_with("/admin/"));
       if (outside_admin) REQUIRE(decode(*outside_admin) != "/key");
       if (inside_public) REQUIRE(decode(*inside_public).starts_with("/public/"));
@@ -196,6 +197,7 @@ TEST_CASE("a route changes no more of a path than it must") {
   EXPECT_EQ(routed("", "", "/a/.//%7ejo\\%2F%u1234"), "/a/.//%7ejo\\%2F%u1234");
   EXPECT_EQ(routed("/mq/", "/", "/fetch/https://a/b%2C"), "/fetch/https://a/b%2C");
   EXPECT_EQ(routed("/mq/", "/", "/mq/a%2Fb//c%2C"), "/a%2Fb//c%2C");
+  EXPECT_EQ(routed("/mq/", "/", "/mq;x/a//b;k=2"), "/a//b;k=2");
   EXPECT_EQ(routed("/mq", "/", "/mq/a%2Fb"), "/a%2Fb");
   EXPECT_EQ(routed("/mq/", "/", "/mq//example.org"), "/example.org");
   EXPECT_EQ(routed("/mq/", "/v1/", "/%6Dq/a"), "/v1/a");

@@ -64,8 +64,7 @@ TEST_CASE("a header value is level 4 wherever it stands if release 0.2 rejected 
         "{kind: service-splitter, name: a, splits: [{weight: 100, request_headers: {set: {x: '@'}}}]}",
         "{kind: ingress-gateway, name: a, listeners: [{services: [{request_headers: {set: {x: '@'}}}]}]}",
         "{kind: http-route, name: a, rules: [{filters: {headers: [{set: {x: '@'}}]}}]}",
-        "{kind: http-route, name: a, rules: [{services: [{response_filters: {headers: [{set: {x: "
-        "'@'}}]}}]}]}"}) {
+        "{kind: http-route, rules: [{services: [{response_filters: {headers: [{set: {x: '@'}}]}}]}]}"}) {
     CAPTURE(place);
     const auto level = [place](const std::string& value) {
       return put(std::string(place).replace(place.find('@'), 1, value)).level;
