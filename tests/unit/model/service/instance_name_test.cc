@@ -43,7 +43,7 @@ TEST_CASE("every block address leads back to its service, and is no service's ad
     ++services;
     REQUIRE(!InstanceBlock::containing(address));
     for (const std::uint64_t hash : {std::uint64_t{0}, ~std::uint64_t{0}}) {
-      REQUIRE(block->address_at(hash) >> 22 == address >> 22);
+      REQUIRE_EQ(block->address_at(hash) >> 22, address >> 22);
       REQUIRE(InstanceBlock::containing(block->address_at(hash))->service_address() == address);
     }
   }
