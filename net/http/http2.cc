@@ -119,6 +119,8 @@ class Stream final : public HttpStream, public Http2StreamObserver {
       HttpResponse answer = answer_from(std::move(headers));
       if (answer.status < 100) return break_off(error(Code::Corrupt, "invalid status code {}", answer.status));
       if (header_case_) restore_response_form(answer);
+      drops_uploads_ = header_case_ && !stream_->has_agent_extensions();
+      answer.closes = answer.closes || drops_uploads_;
       if (upgrade_) connect_answered(answer);
       if (observer_ != nullptr) observer_->on_answer(std::move(answer), ends);
       return;
@@ -158,7 +160,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
   void on_reset(Http2Error code, const Error& why) override {
     const auto again = code == Http2Error::RefusedStream || may_repeat_ ? HttpReset::Again::Here : HttpReset::Again::No;
-    if (observer_ != nullptr) observer_->on_reset({why, again, code == Http2Error::NoError});
+    if (observer_ != nullptr) observer_->on_reset({why, again, code == Http2Error::NoError && !drops_uploads_});
   }
 
   HttpStreamObserver* observer_ = nullptr;
@@ -167,6 +169,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   HttpHeaders trailers_;
   bool may_repeat_ = false;  // no answer has begun, and asking twice does no harm
   bool closes_ = false;
+  bool drops_uploads_ = false;  // the server is an agent of 0.2.0 or earlier, which stops reading when it has responded
   bool header_case_;
   std::unique_ptr<Upgrade> upgrade_;  // null: none
   std::unique_ptr<Http2Stream> stream_;
