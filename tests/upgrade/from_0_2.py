@@ -44,7 +44,8 @@ class From02(MixedMesh):
                 self.entries.new_entries_with_released_agents, self.compare_data,
                 *HttpFeatures(self).steps(), self.released_host_joins_and_restarts_offline,
                 self.agents_can_still_roll_back, self.released_process_follows_policy_while_draining,
-                self.other_hosts, self.entries.new_entries_work, self.compare_data, self.stop_load,
+                # A new field makes draining gateways of the release close the connection to the peer.
+                self.other_hosts, self.stop_load, self.entries.new_entries_work, self.compare_data,
                 self.restore_with_released_agents]
 
     @staticmethod

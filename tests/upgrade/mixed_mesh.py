@@ -105,6 +105,8 @@ class MixedMesh(Servers):
             host.enter(self.server)
         self.agent.enter(self.server)
         self.voters(3)
+        # A key rotation waits only for the hosts in the catalog, and fails if another appears meanwhile.
+        eventually("six nodes", lambda: len(self.server.http.json("/v1/catalog/nodes")) == 6)
         self.secrets = self.fill()
         services = ("web", "opaque", "grpc", "echo", "mover", *map(http_features.name, self.backends))
         for host in (self.server, self.agent):
