@@ -101,7 +101,7 @@ class HttpBetween final : HttpServerObserver {
     one.raw->gone = &one.server_gone;
     one.asking = ask_by_http1(std::move(made), {}, one);
     one.request_ends = ends;
-    one.request_over = !head.upgrade.empty();  // on_end does not follow
+    one.request_over = !head.upgrade.empty() && ends;  // on_end does not follow
     one.client = std::move(stream);
     one.client->set_observer(&one.from_client);
     one.server = one.asking->request(std::move(head), ends, one.from_server);

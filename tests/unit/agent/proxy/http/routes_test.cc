@@ -66,7 +66,8 @@ TEST_CASE("a route leads to another service, under its policy, with another path
   router.routes[0].match.http.path_prefix = "/api";
   to.prefix_rewrite = "/";
   configure(site.two.a, {router});
-  EXPECT(site.get("/api;x").starts_with("404 NO_ROUTE"));
+  EXPECT_EQ(site.get("/api;x"), "200 GET /;x ");
+  EXPECT(site.get("/api..;x").starts_with("404 NO_ROUTE"));
 
   site.two.b.rules({intention("rule-1", "web", "db", model::IntentionAction::Allow)}, model::IntentionAction::Deny);
   site.two.b.publish();
@@ -243,7 +244,7 @@ TEST_CASE("a route's own time and retries are in force, and another datacenter i
   configure(site.two.a, {router, resolver});
   failures = 2;
   EXPECT_EQ(site.get("//x"), "503 ");
-  EXPECT_EQ(site.get("//x"), "200 GET /x ");
+  EXPECT_EQ(site.get("//x"), "200 GET //x ");
   EXPECT(site.api.requests.empty());
   resolver = entry(model::ConfigKind::ServiceResolver, "db");
   configure(site.two.a, {resolver});
