@@ -79,7 +79,7 @@ def scripts(suite, path):
     return [
         story("without the unit a script is critical, and says what to do", script("a", "true", Interval="1s"), comes_to("a", "critical", Text("meshd-check.socket"))),
         does("the unit listens", serve_checks, suite, path),
-        *[script(name, text, Interval="3s") for name, text in (("b", 'echo "by $RUN_BY"; exit 1'), ("c", "echo so far; sleep 600"), ("d", "yes | head -c 100000; exit 2"))],
+        *[script(name, text, Interval="3s", Timeout="3s") for name, text in (("b", 'echo "by $RUN_BY"; exit 1'), ("c", "echo so far; sleep 600"), ("d", "yes | head -c 100000; exit 2"))],
         story("it runs the script", comes_to("b", "warning", "by the unit\n")),
         story("and ends one that hangs", comes_to("c", "critical", Text("timed out", "so far"))),
         story("output is cut", comes_to("d", "critical", Text(r"^[y\n]{2000,4096}$"))),
