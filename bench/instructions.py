@@ -26,7 +26,7 @@ RULES = [
     {"Kind": "service-router", "Name": "ruled",
      "Routes": [{"Match": {"HTTP": {"PathPrefix": "/slow/"}}, "Destination": {"RequestTimeout": "1m"}}]},
     {"Kind": "service-intentions", "Name": "ruled",
-     "Sources": [{"Name": "node/*", "Permissions": [{"Action": "allow", "HTTP": {"PathPrefix": "/small"}}]}]},
+     "Sources": [{"Name": "node/*", "Permissions": [{"Action": "deny", "HTTP": {"PathExact": "/"}}]}]},
 ]
 WORKLOADS = {"HTTP/1.1": ("plain", "--h1"), "HTTP/1.1 with a route and a permission": ("ruled", "--h1"),
              "HTTP/2": ("multiplexed",)}
@@ -63,7 +63,7 @@ def count(build: str) -> dict[str, float]:
             start_counted(agent, server)
         for entry in RULES:
             wait_until("a stored rule", lambda: server.http.call("PUT", "/v1/config", entry)[0] == 200, 60)
-        wait_until("a denial", lambda: "DENIED" in source.curl("http://ruled.mesh/", check=False)[1], 120)
+        wait_until("a denial", lambda: "DENIED" in source.curl("http://ruled.mesh/", check=False)[1], 60)
 
         def send(requests: int, service: str, *options: str) -> None:
             url = f"http://{source.dig(service + '.mesh')[0]}/small"
