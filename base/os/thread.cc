@@ -4,6 +4,7 @@
 #include <signal.h>
 
 #include <cstring>
+#include <memory>
 #include <utility>
 
 namespace mesh {
@@ -28,25 +29,47 @@ class AllSignalsBlocked {
 
 constexpr std::size_t kNameBytesMax = 15;  // pthread_setname_np(3)
 
+struct ThreadStart {
+  std::string name;
+  UniqueFunction<void()> body;
+};
+
+void* run_thread(void* argument) {
+  const std::unique_ptr<ThreadStart> start(static_cast<ThreadStart*>(argument));
+  pthread_setname_np(pthread_self(), start->name.c_str());
+  start->body();
+  return nullptr;
+}
+
 }  // namespace
 
-Thread::Thread(const std::string& name, UniqueFunction<void()> body) {
+Result<Thread> Thread::start(const std::string& name, UniqueFunction<void()> body) {
   CHECK(body, "thread {} without a body", name);
+  auto start = std::make_unique<ThreadStart>(ThreadStart{name.substr(0, kNameBytesMax), std::move(body)});
   const AllSignalsBlocked blocked;
-  thread_ = std::thread([name = name.substr(0, kNameBytesMax), body = std::move(body)]() mutable {
-    pthread_setname_np(pthread_self(), name.c_str());
-    body();
-  });
+  pthread_t id{};
+  if (const int rc = pthread_create(&id, nullptr, run_thread, start.get()); rc != 0)
+    return error(Code::Overloaded, "cannot start thread {}: {}; raise the task limit (TasksMax in the systemd unit, or ulimit -u)", name,
+                 std::strerror(rc));
+  (void)start.release();  // the new thread owns it
+  Thread thread;
+  thread.thread_ = id;
+  return thread;
 }
+
+Thread::Thread(const std::string& name, UniqueFunction<void()> body) : Thread(start(name, std::move(body)).value()) {}
 
 Thread& Thread::operator=(Thread&& other) noexcept {
   join();
-  thread_ = std::move(other.thread_);
+  thread_ = std::exchange(other.thread_, std::nullopt);
   return *this;
 }
 
 void Thread::join() {
-  if (thread_.joinable()) thread_.join();
+  if (!thread_) return;
+  const int rc = pthread_join(*thread_, nullptr);
+  CHECK(rc == 0, "pthread_join: {}", std::strerror(rc));
+  thread_.reset();
 }
 
 }  // namespace mesh
