@@ -22,8 +22,9 @@ std::vector<std::string> link_addresses(const model::Catalog& catalog, const mod
                                         std::string_view node_id) {
   if (!peering.is_trusted()) return {};
   const model::MeshGateway* own = catalog.mesh_gateway(node_id);
-  const bool standby = own != nullptr && std::ranges::count(catalog.relay_gateways(), own) == 0;
-  if (standby && catalog.peer_reachable(peering.name)) return {};
+  const bool standby = own != nullptr && !own->dedicated;
+  if (standby && std::ranges::any_of(catalog.linked_gateways(peering.name), &model::MeshGateway::dedicated))
+    return {};
   std::vector<std::string> addresses = peering.settings.remote_addresses;
   addresses.insert(addresses.end(), peering.remote->gateways.begin(), peering.remote->gateways.end());
   addresses.resize(std::min(addresses.size(), kLinkAddressesMax));

@@ -10,12 +10,11 @@ namespace mesh::federation {
 // The rows are stale while the cluster has no leader, so every gateway remains a candidate.
 TunnelRoute route_to(const model::Catalog& catalog, const model::Peering& peering) {
   TunnelRoute route{.peer = peering.name, .peering_id = peering.id, .key = peering.tunnel_key};
-  const auto relays = catalog.relay_gateways();
+  const auto linked = catalog.linked_gateways(peering.name);
   enum Rank { Linked, Live, Failed };
   const auto rank_of = [&](const model::MeshGateway* gateway) {
     if (gateway->failed) return Failed;
-    const bool has_link = std::ranges::count(gateway->linked_peers, peering.name) != 0;
-    return has_link && std::ranges::count(relays, gateway) != 0 ? Linked : Live;
+    return std::ranges::count(linked, gateway) != 0 ? Linked : Live;
   };
   for (const Rank rank : {Linked, Live, Failed}) {
     for (const model::MeshGateway* gateway : catalog.mesh_gateways()) {

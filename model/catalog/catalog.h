@@ -247,7 +247,9 @@ class Catalog {
   [[nodiscard]] std::vector<const MeshGateway*> mesh_gateways() const;  // in order of node ID
   // The dedicated gateways if there are any, otherwise all. Includes failed ones.
   [[nodiscard]] std::vector<const MeshGateway*> relay_gateways() const;
-  // Whether the peer is trusted and a relay gateway that has not failed has a link to it.
+  // The live gateways that carry a trusted peer's traffic: the dedicated ones with a link, or else the servers with one.
+  [[nodiscard]] std::vector<const MeshGateway*> linked_gateways(std::string_view alias) const;
+  // Whether there is such a gateway. All failover decisions and link reports use this.
   [[nodiscard]] bool peer_reachable(std::string_view alias) const;
   // A peer's nodes, instances, checks and configuration entries, under their own names; null unless the peer is trusted.
   // The indexes of its queries are local. It is partial if this catalog is, and then no node counts as loaded.

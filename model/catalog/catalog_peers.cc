@@ -11,6 +11,12 @@ const Catalog& empty_import() {
   return empty;
 }
 
+std::vector<const MeshGateway*> prefer_dedicated(std::vector<const MeshGateway*> gateways) {
+  if (std::ranges::any_of(gateways, &MeshGateway::dedicated))
+    std::erase_if(gateways, [](const MeshGateway* gateway) { return !gateway->dedicated; });
+  return gateways;
+}
+
 }  // namespace
 
 // --- queries
@@ -36,20 +42,19 @@ std::vector<const MeshGateway*> Catalog::mesh_gateways() const {
   return out;
 }
 
-std::vector<const MeshGateway*> Catalog::relay_gateways() const {
+std::vector<const MeshGateway*> Catalog::relay_gateways() const { return prefer_dedicated(mesh_gateways()); }
+
+std::vector<const MeshGateway*> Catalog::linked_gateways(std::string_view alias) const {
+  const Peering* peer = peering(alias);
+  if (peer == nullptr || !peer->is_trusted()) return {};
   std::vector<const MeshGateway*> out = mesh_gateways();
-  if (std::ranges::any_of(out, &MeshGateway::dedicated))
-    std::erase_if(out, [](const MeshGateway* gateway) { return !gateway->dedicated; });
-  return out;
+  std::erase_if(out, [&](const MeshGateway* gateway) {
+    return gateway->failed || std::ranges::count(gateway->linked_peers, peer->name) == 0;
+  });
+  return prefer_dedicated(std::move(out));
 }
 
-bool Catalog::peer_reachable(std::string_view alias) const {
-  const Peering* peer = peering(alias);
-  if (peer == nullptr || !peer->is_trusted()) return false;
-  return std::ranges::any_of(relay_gateways(), [&](const MeshGateway* gateway) {
-    return !gateway->failed && std::ranges::count(gateway->linked_peers, peer->name) != 0;
-  });
-}
+bool Catalog::peer_reachable(std::string_view alias) const { return !linked_gateways(alias).empty(); }
 
 const Catalog* Catalog::imported(std::string_view alias) const {
   const Peering* peer = peering(alias);

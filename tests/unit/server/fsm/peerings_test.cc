@@ -269,7 +269,7 @@ TEST_CASE("a peer that churns service names reuses its own oldest address") {
   EXPECT_EQ(tx.catalog().mesh_name("peer/west/s1")->address, "127.160.0.2");
 }
 
-TEST_CASE("reachability follows the health of the gateways that relay") {
+TEST_CASE("reachability follows the health of the gateways that have a link") {
   Peered at;
   Transaction tx(at.state(), {at.index + 1, at.time, {}});
   const auto run = [&](const auto& body) {
@@ -288,7 +288,13 @@ TEST_CASE("reachability follows the health of the gateways that relay") {
   EXPECT(run(put));
   EXPECT_FALSE(run(model::NodeHealthCommand{{{.node_id = first, .status = model::CheckStatus::Critical}}}));
   EXPECT(run(model::NodeHealthCommand{{{.node_id = first, .status = model::CheckStatus::Passing}}}));
-  EXPECT_FALSE(run(model::MeshGatewayPutCommand{.gateway = {.node_id = second, .dedicated = true}}));
+  model::MeshGatewayPutCommand dedicated{.gateway = {.node_id = second, .dedicated = true}};
+  EXPECT(run(dedicated));
+  EXPECT_FALSE(tx.catalog().linked_gateways("west").at(0)->dedicated);
+  dedicated.gateway.linked_peers = {"west"};
+  EXPECT(run(dedicated));
+  EXPECT_EQ(tx.catalog().linked_gateways("west").size(), 1);
+  EXPECT(tx.catalog().linked_gateways("west").at(0)->dedicated);
   EXPECT(run(model::MemberRevokeCommand{.node_id = second}));
   EXPECT_FALSE(run(model::PeeringDeleteCommand{"west", at.id}));
   EXPECT(tx.catalog().mesh_gateways().empty());
