@@ -29,10 +29,7 @@ Result<net::Endpoint> GatewayListener::listen(net::Loop& loop, const net::Endpoi
   return socket_->local();
 }
 
-void GatewayListener::stop_accepting() {
-  if (socket_ != nullptr) socket_->take_waiting();
-  socket_.reset();
-}
+void GatewayListener::stop_accepting() { socket_.reset(); }
 
 void GatewayListener::on_accept(std::unique_ptr<net::Stream> stream) {
   const auto position = pending_.emplace(pending_.end(), *this, std::move(stream));

@@ -11,8 +11,6 @@ void Worker::update_container_listeners() {
     container_listeners_.insert(previous.extract(bind.socket));
     container_listeners_[bind.socket].what = bind;
   }
-  for (const auto& [socket, removed] : previous)
-    if (removed.listener != nullptr) removed.listener->take_waiting();
   open_container_listeners();
 }
 

@@ -54,7 +54,7 @@ void Proxy::adopt(std::vector<HandedConnection> connections) {
 }
 
 void Worker::retire(OnMovable on_movable) {
-  leave_listeners();
+  stop_listening();
   on_movable_ = std::move(on_movable);
   hold_all(kNever);
   move_settled();

@@ -301,23 +301,13 @@ void Worker::check_drained() {
 
 // ---- from process to process ----
 
-void Worker::leave_listeners() {
-  for (net::StreamListener* listener : {outbound_.get(), outbound_ipv6_.get(), inbound_.get()})
-    if (listener != nullptr) listener->take_waiting();
-  for (const auto& [where, bind] : binds_)
-    if (bind.listener != nullptr) bind.listener->take_waiting();
-  for (const auto& [socket, bind] : container_listeners_)
-    if (bind.listener != nullptr) bind.listener->take_waiting();
-  stop_listening();
-}
-
 void Worker::hold_all(MonoTime deadline) {
   for (Connection* connection : open_connections()) connection->hold(deadline);
   hand_over_by_ = deadline;
 }
 
 void Worker::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<HandedConnection>)> done) {
-  leave_listeners();
+  stop_listening();
   hold_all(deadline);
   on_handed_over_ = std::move(done);
   try_to_hand_over();

@@ -65,7 +65,6 @@ class Worker final : public WorkerContext {
   [[nodiscard]] bool full(Direction direction, const net::Endpoint& from);
   void stop_listening();
   void try_to_hand_over();
-  void leave_listeners();
   void move_settled();
   void recheck_adopted(Connection& connection) const;
   [[nodiscard]] bool is_hosts_own(const net::Address& wanted) const;

@@ -7,6 +7,8 @@
 #include <memory>
 #include <utility>
 
+#include "base/os/resources.h"
+
 namespace mesh {
 namespace {
 
@@ -57,7 +59,11 @@ Result<Thread> Thread::start(const std::string& name, UniqueFunction<void()> bod
   return thread;
 }
 
-Thread::Thread(const std::string& name, UniqueFunction<void()> body) : Thread(start(name, std::move(body)).value()) {}
+Thread::Thread(const std::string& name, UniqueFunction<void()> body) {
+  Result<Thread> started = start(name, std::move(body));
+  if (!started.ok()) fail_startup(started.error());
+  *this = std::move(*started);
+}
 
 Thread& Thread::operator=(Thread&& other) noexcept {
   join();

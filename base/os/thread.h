@@ -22,7 +22,7 @@ class Thread {
   // Runs body at once. The kernel keeps the first 15 bytes of the name.
   // Overloaded: the process is at its task or memory limit. The body is then destroyed without running.
   static Result<Thread> start(const std::string& name, UniqueFunction<void()> body);
-  // For tests: like start(), but aborts on failure.
+  // Only while a process starts: like start(), but a failure ends the process with status 1.
   Thread(const std::string& name, UniqueFunction<void()> body);
   Thread(Thread&& other) noexcept : thread_(std::exchange(other.thread_, std::nullopt)) {}
   Thread& operator=(Thread&& other) noexcept;

@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <cerrno>
 #include <charconv>
 #include <cstdint>
 #include <cstring>
@@ -9,6 +10,8 @@
 #include <fstream>
 #include <string_view>
 #include <vector>
+
+#include "base/os/resources.h"
 
 namespace mesh::net {
 
@@ -69,52 +72,64 @@ bool in_the_way(const Address& held, const Address& wanted) {
   return held.port == wanted.port && (held.ip == wanted.ip || held.ip.is_any() || wanted.ip.is_any());
 }
 
-std::optional<SocketLine> find_socket(PortProtocol protocol, const Address& where) {
+Result<std::optional<SocketLine>> find_socket(PortProtocol protocol, const Address& where) {
   const bool tcp = protocol == PortProtocol::Tcp;
   for (const char* table : {tcp ? "/proc/self/net/tcp" : "/proc/self/net/udp", tcp ? "/proc/self/net/tcp6" : "/proc/self/net/udp6"}) {
     std::ifstream in(table);
+    if (!in && is_resource_shortage(errno)) return io_error(table, errno);
     std::string line;
     for (std::size_t n = 0; n < kSocketLinesMax && std::getline(in, line); ++n) {
       SocketLine socket;
       if (!parse_line(line, socket) || (tcp && socket.state != kTcpListen)) continue;
-      if (in_the_way(socket.local, where)) return socket;
+      if (in_the_way(socket.local, where)) return std::optional(socket);
     }
   }
-  return std::nullopt;
+  return std::optional<SocketLine>();
 }
 
-bool holds(const std::filesystem::path& process, const std::string& link) {
+Result<bool> holds(const std::filesystem::path& process, const std::string& link) {
   std::error_code failure;
   for (std::filesystem::directory_iterator fd(process / "fd", failure), end; !failure && fd != end;
        fd.increment(failure)) {
     std::error_code unreadable;
     if (std::filesystem::read_symlink(fd->path(), unreadable) == link) return true;
   }
+  if (is_resource_shortage(failure.value())) return io_error(process.native(), failure.value());
   return false;
 }
 
-std::optional<std::string> find_process(std::uint64_t inode) {
-  const std::string link = fmt::format("socket:[{}]", inode);
+Result<PortHolder> find_process(const SocketLine& socket) {
+  const std::string link = fmt::format("socket:[{}]", socket.inode);
   std::error_code failure;
   for (std::filesystem::directory_iterator entry("/proc", failure), end; !failure && entry != end;
        entry.increment(failure)) {
     const std::string pid = entry->path().filename().string();
-    if (pid.find_first_not_of("0123456789") != pid.npos || !holds(entry->path(), link)) continue;
+    int number = 0;
+    if (!parse_number(pid, number, 10)) continue;
+    MESH_TRY(held, holds(entry->path(), link));
+    if (!held) continue;
     std::ifstream in(entry->path() / "comm");
     std::string name;
     std::getline(in, name);
-    return fmt::format("{} (pid {})", name.empty() ? "a process" : name, pid);
+    return PortHolder{fmt::format("{} (pid {})", name.empty() ? "a process" : name, pid), number};
   }
-  return std::nullopt;
+  if (is_resource_shortage(failure.value())) return io_error("/proc", failure.value());
+  return PortHolder{fmt::format("a process of uid {}", socket.uid)};
 }
 
 }  // namespace
 
+Result<std::optional<PortHolder>> find_port_holder(PortProtocol protocol, const Address& where) {
+  MESH_TRY(socket, find_socket(protocol, where));
+  if (!socket) return std::optional<PortHolder>();
+  MESH_TRY(holder, find_process(*socket));
+  return std::optional(std::move(holder));
+}
+
 std::optional<std::string> port_owner(PortProtocol protocol, const Address& where) {
-  const auto socket = find_socket(protocol, where);
-  if (!socket) return std::nullopt;
-  if (auto process = find_process(socket->inode)) return process;
-  return fmt::format("a process of uid {}", socket->uid);
+  const auto holder = find_port_holder(protocol, where);
+  if (!holder.ok() || !*holder) return std::nullopt;
+  return (*holder)->description;
 }
 
 }  // namespace mesh::net

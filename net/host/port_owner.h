@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "base/result.h"
 #include "net/address.h"
 
 namespace mesh::net {
@@ -13,5 +14,12 @@ enum class PortProtocol { Tcp, Udp };
 // "nginx (pid 812)" for the process whose listening (TCP) or bound (UDP) socket conflicts with `where`; "a process of
 // uid 33" when its descriptors may not be read; nothing if no such socket is seen in this network namespace.
 [[nodiscard]] std::optional<std::string> port_owner(PortProtocol protocol, const Address& where);
+
+struct PortHolder {
+  std::string description;  // as from port_owner()
+  int pid = 0;              // 0: unknown
+};
+// Like port_owner(), but fails if this process lacks the resources to find out.
+[[nodiscard]] Result<std::optional<PortHolder>> find_port_holder(PortProtocol protocol, const Address& where);
 
 }  // namespace mesh::net

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/os/fd.h"
 #include "base/mailbox.h"
+#include "base/os/resources.h"
 #include "net/loop/send_batch.h"
 #include "net/loop/timer.h"
 
@@ -38,11 +39,9 @@ void wake(int event_fd) {
 // waits, so that only a waiting one costs its senders a system call.
 class Mailslot {
  public:
-  Mailslot() : event_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)), box_(1, [this] {
+  explicit Mailslot(UniqueFd event) : event_(std::move(event)), box_(1, [this] {
     if (waiting_.exchange(false)) wake(event_.get());
-  }) {
-    CHECK(event_.get() >= 0, "cannot make an eventfd: out of file descriptors?");
-  }
+  }) {}
   // What is posted is bounded by its senders (an answer, a change), not by this box.
   bool post(UniqueFunction<void()> fn) { return box_.push_answer(std::move(fn)); }
   bool take(std::vector<UniqueFunction<void()>>& out) {
@@ -79,15 +78,36 @@ struct Loop::Handles {
   uv_idle_t busy;  // active while there is something to do: the loop then does not block
 };
 
-Loop::Loop(std::string name)
-    : name_(std::move(name)),
-      handles_(std::make_unique<Handles>()),
-      slot_(std::make_shared<Mailslot>()),
-      ref_(slot_),
-      read_buffer_(std::make_unique_for_overwrite<char[]>(kReadBufferBytes)) {
+int init_uv_loop(uv_loop_s& loop) {
+  const int code = uv_loop_init(&loop);
+  if (code != 0 && uv_backend_fd(&loop) > STDERR_FILENO) ::close(uv_backend_fd(&loop));
+  return code;
+}
+
+Result<std::unique_ptr<Loop>> Loop::create(std::string name) {
+  std::unique_ptr<Loop> loop(new Loop(std::move(name), Unopened{}));
+  MESH_TRY_STATUS(loop->open());
+  return loop;
+}
+
+Loop::Loop(std::string name) : Loop(std::move(name), Unopened{}) {
+  if (const Status opened = open(); !opened.ok()) fail_startup(opened.error());
+}
+
+Loop::Loop(std::string name, Unopened)
+    : name_(std::move(name)), read_buffer_(std::make_unique_for_overwrite<char[]>(kReadBufferBytes)) {}
+
+Status Loop::open() {
   std::signal(SIGPIPE, SIG_IGN);  // libuv writes without MSG_NOSIGNAL
+  auto handles = std::make_unique<Handles>();
+  UniqueFd event(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+  if (const int cause = event ? -init_uv_loop(handles->loop) : errno; cause != 0)
+    return error(Code::Overloaded, "{}; raise the descriptor limit (LimitNOFILE in the systemd unit, or ulimit -n)",
+                 io_error("cannot create event loop " + name_, cause).message);
+  handles_ = std::move(handles);
+  slot_ = std::make_shared<Mailslot>(std::move(event));
+  ref_ = LoopRef(slot_);
   Handles& h = *handles_;
-  CHECK(uv_loop_init(&h.loop) == 0, "cannot make an event loop: out of file descriptors?");
   h.loop.data = this;
   uv_poll_init(&h.loop, &h.posted, slot_->descriptor());
   uv_poll_start(&h.posted, UV_READABLE,
@@ -100,9 +120,11 @@ Loop::Loop(std::string name)
     static_cast<Loop*>(c->loop->data)->finish_turn();
   });
   uv_idle_init(&h.loop, &h.busy);
+  return {};
 }
 
 Loop::~Loop() {
+  if (handles_ == nullptr) return;  // create() failed
   slot_->close();
   // Destroying a function may destroy objects that defer more.
   std::vector<UniqueFunction<void()>> dropped;

@@ -41,9 +41,15 @@ class LoopRef {
   std::shared_ptr<Mailslot> slot_;
 };
 
+// For net/ only: uv_loop_init(), which in libuv 1.44 leaks a descriptor when it fails.
+[[nodiscard]] int init_uv_loop(uv_loop_s& loop);
+
 class Loop {
  public:
   // The name appears in logs and metrics. The process ignores SIGPIPE from here on.
+  // Overloaded: no file descriptors are free.
+  static Result<std::unique_ptr<Loop>> create(std::string name);
+  // Only while a process starts: like create(), but a failure ends the process with status 1.
   explicit Loop(std::string name);
   // On the loop's thread, or with no thread running it. Posted functions that have not run are destroyed, not called.
   // REQUIRES every object that belongs to this loop is destroyed first (CHECK).
@@ -102,7 +108,10 @@ class Loop {
 
  private:
   struct Handles;
+  struct Unopened {};
 
+  Loop(std::string name, Unopened);
+  [[nodiscard]] Status open();
   void run_posted();
   void run_deferred();
   void finish_turn();

@@ -98,7 +98,7 @@ void StreamConnect::Operation::connected(int status) {
   if (block == nullptr) return;
   if (status != 0)
     return finish(socket_error("connect", -status).context("while connecting to {}", to.to_string()));
-  if (!to.is_unix()) Stream::Block::set_usual_options(block->uv.tcp);
+  if (!to.is_unix()) Stream::Block::set_usual_options(block->descriptor());
   finish(Stream::Block::finish(loop, std::exchange(block, nullptr)));
 }
 

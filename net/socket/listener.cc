@@ -2,8 +2,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cstring>
+#include <cerrno>
 
+#include "base/monitor.h"
+#include "base/telemetry/log.h"
+#include "net/loop/readable.h"
+#include "net/loop/timer.h"
 #include "net/socket/kept_sockets.h"
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
@@ -11,17 +15,42 @@
 
 namespace mesh::net {
 
-struct StreamListener::Block {
-  union {
-    uv_handle_t handle;
-    uv_stream_t stream;
-    uv_tcp_t tcp;
-    uv_pipe_t pipe;
-  } uv;
-  StreamListener* owner;
-};
-
 namespace {
+
+constexpr Duration kAcceptRetryInterval = milliseconds(100);
+
+int accept_on(int listener) { return ::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC); }
+
+// One descriptor is held back, so that a process at its limit can still close new connections. Their
+// callers then try another host instead of waiting.
+class SpareDescriptor {
+ public:
+  static SpareDescriptor& instance() {
+    static SpareDescriptor spare;
+    return spare;
+  }
+
+  void refill() { spare_.change(reserve); }
+
+  // False if the spare was not enough: another thread took it, or the limit was lowered below it.
+  bool shed(int listener) {
+    return spare_.change([listener](UniqueFd& spare) {
+      spare.reset();
+      int count = 0;
+      while (count < StreamListener::kAcceptsPerTurn && UniqueFd(accept_on(listener))) ++count;
+      const bool served = count > 0 || errno == EAGAIN;
+      reserve(spare);
+      return served && static_cast<bool>(spare);
+    });
+  }
+
+ private:
+  static void reserve(UniqueFd& spare) {
+    if (!spare) spare = UniqueFd(::open("/", O_PATH | O_CLOEXEC));
+  }
+
+  Monitor<UniqueFd> spare_;
+};
 
 std::uint64_t inode_of(const std::string& path) {
   struct stat status {};
@@ -66,7 +95,7 @@ Result<std::unique_ptr<StreamListener>> StreamListener::listen(Loop& loop, const
   }
   std::unique_ptr<StreamListener> listener(new StreamListener(loop, std::move(on_accept)));
   if (where.is_unix()) listener->unix_inode_ = inode_of(where.unix_path());
-  const int failure = listener->open(fd->release(), options);
+  const int failure = listener->open(std::move(*fd), options);
   if (failure == 0) return listener;
   Error why = failure == EADDRINUSE ? address_in_use(where, PortProtocol::Tcp) : socket_error("listen", failure);
   return std::move(why).context("while listening on {}", where.to_string());
@@ -77,99 +106,85 @@ Result<std::unique_ptr<StreamListener>> StreamListener::share(Loop& loop, int so
   if (duplicate < 0) return socket_error("dup", errno);
   std::unique_ptr<StreamListener> listener(new StreamListener(loop, std::move(on_accept)));
   listener->shared_ = true;
-  if (const int failure = listener->open(duplicate, {}); failure != 0) return socket_error("listen", failure);
+  if (const int failure = listener->open(UniqueFd(duplicate), {}); failure != 0) return socket_error("listen", failure);
   return listener;
 }
 
-// 0 or an errno value. Takes the descriptor.
-int StreamListener::open(int descriptor, const ListenOptions& options) {
-  UniqueFd fd(descriptor);
-  local_ = local_endpoint(descriptor);
-  block_ = new Block;
-  std::memset(&block_->uv, 0, sizeof block_->uv);
-  block_->owner = this;
-  int code = 0;
-  if (local_.is_unix()) {
-    uv_pipe_init(loop_.raw(), &block_->uv.pipe, 0);
-    code = uv_pipe_open(&block_->uv.pipe, descriptor);
-  } else {
-    uv_tcp_init(loop_.raw(), &block_->uv.tcp);
-    code = uv_tcp_open(&block_->uv.tcp, descriptor);
-    if (code == 0) Stream::Block::set_usual_options(block_->uv.tcp);
-  }
-  block_->uv.handle.data = block_;
-  if (code != 0) return -code;
-  (void)fd.release();
-  backlog_ = options.backlog;
+// 0 or an errno value.
+int StreamListener::open(UniqueFd socket, const ListenOptions& options) {
+  local_ = local_endpoint(socket.get());
+  socket_ = std::move(socket);
+  if (!local_.is_unix()) Stream::Block::set_usual_options(descriptor());
+  if (::listen(descriptor(), options.backlog) != 0) return errno;
   paused_ = options.paused;
-  if (paused_) return ::listen(descriptor, backlog_) == 0 ? 0 : errno;
-  return start();
-}
-
-int StreamListener::start() {
-  started_ = true;
-  return -uv_listen(&block_->uv.stream, backlog_, [](uv_stream_t* stream, int status) {
-    if (StreamListener* owner = static_cast<Block*>(stream->data)->owner; owner != nullptr)
-      owner->on_connection(status);
-  });
+  watch();
+  return 0;
 }
 
 StreamListener::~StreamListener() {
   *self_ = nullptr;
-  if (block_ == nullptr) return;
-  if (!shared_ && !leaves_bound_sockets()) {
-    if (unix_inode_ != 0 && inode_of(local_.unix_path()) == unix_inode_) ::unlink(local_.unix_path().c_str());
-    (void)::shutdown(descriptor(), SHUT_RDWR);  // the service manager may have a copy, in which callers would wait
-    count_bound_change();
-  }
-  block_->owner = nullptr;
-  uv_close(&block_->uv.handle, [](uv_handle_t* handle) { delete static_cast<Block*>(handle->data); });
+  watcher_.reset();
+  if (shared_ || leaves_bound_sockets()) return;
+  if (unix_inode_ != 0 && inode_of(local_.unix_path()) == unix_inode_) ::unlink(local_.unix_path().c_str());
+  (void)::shutdown(descriptor(), SHUT_RDWR);  // the service manager may have a copy, in which callers would wait
+  count_bound_change();
 }
 
-int StreamListener::descriptor() const {
-  uv_os_fd_t fd = -1;
-  return uv_fileno(&block_->uv.handle, &fd) == 0 ? fd : -1;
-}
+int StreamListener::descriptor() const { return socket_.get(); }
 
-void StreamListener::pause() { paused_ = true; }
+void StreamListener::pause() {
+  paused_ = true;
+  watcher_.reset();
+}
 
 void StreamListener::resume() {
-  if (!paused_) return;
   paused_ = false;
-  if (!started_) return (void)start();  // it listens already: this cannot fail
-  if (waiting_) accept_later();
+  watch();
 }
 
-void StreamListener::take_waiting() {
-  if (waiting_ && !paused_) accept_one();
+// Not uv_listen(): once libuv has lost its own spare descriptor, it retries accept() without ever returning
+// to the loop, which then cannot close the connections that hold the descriptors.
+void StreamListener::watch() {
+  if (paused_ || watcher_ != nullptr) return;
+  SpareDescriptor::instance().refill();
+  auto watcher = Readable::watch(loop_, descriptor(), [this] { accept_pending(); });
+  if (!watcher.ok()) return back_off();
+  watcher_ = std::move(*watcher);
 }
 
-void StreamListener::accept_later() {
-  loop_.defer([self = self_] {
-    StreamListener* listener = *self;
-    if (listener != nullptr && listener->waiting_ && !listener->paused_) listener->accept_one();
-  });
+void StreamListener::back_off() {
+  watcher_.reset();
+  if (retry_ == nullptr) retry_ = std::make_unique<Timer>(loop_, [this] { watch(); });
+  retry_->start_after(kAcceptRetryInterval);
 }
 
-// libuv accepts one connection and waits until it is taken with uv_accept; not taking it is the pause.
-void StreamListener::on_connection(int status) {
-  if (status < 0) return;  // a connection that died in the queue
-  waiting_ = true;
-  if (paused_) return;
-  if (std::exchange(turn_, loop_.turn()) != loop_.turn()) accepted_in_turn_ = 0;
-  if (++accepted_in_turn_ > kAcceptsPerTurn) return accept_later();
-  accept_one();
+void StreamListener::accept_pending() {
+  const auto self = self_;
+  for (int count = 0; count < kAcceptsPerTurn && *self != nullptr && !paused_; ++count) {
+    if (UniqueFd connection(accept_on(descriptor())); connection) {
+      deliver(std::move(connection));
+      continue;
+    }
+    const int cause = errno;
+    if (cause == EAGAIN) return;
+    if (cause == ECONNABORTED || cause == EINTR) continue;
+    if (cause != EMFILE && cause != ENFILE) return back_off();
+    LOG_WARN("cannot accept connections: too many open files", {"address", local_.to_string()}, {"try", "raise LimitNOFILE"});
+    if (!SpareDescriptor::instance().shed(descriptor())) back_off();
+    return;
+  }
 }
 
-void StreamListener::accept_one() {
-  waiting_ = false;
+void StreamListener::deliver(UniqueFd connection) {
   Stream::Block* block = Stream::Block::make(loop_, local_.is_unix());
-  if (uv_accept(&block_->uv.stream, &block->uv.stream) != 0) return block->close();
+  const int code = local_.is_unix() ? uv_pipe_open(&block->uv.pipe, connection.get()) : uv_tcp_open(&block->uv.tcp, connection.get());
+  if (code != 0) return block->close();
+  (void)connection.release();
   // The callback may destroy the listener.
-  Block* const own = block_;
+  const auto self = self_;
   OnAccept fn = std::move(on_accept_);
   fn(Stream::Block::finish(loop_, block));
-  if (own->owner != nullptr) own->owner->on_accept_ = std::move(fn);
+  if (*self != nullptr) on_accept_ = std::move(fn);
 }
 
 }  // namespace mesh::net

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstring>
 
+#include "base/os/resources.h"
 #include "net/socket/kept_sockets.h"
 
 namespace mesh::net {
@@ -86,7 +87,7 @@ Code code_of(int errno_value) {
     case EADDRINUSE:
       return Code::Conflict;
     default:
-      return Code::Io;
+      return is_resource_shortage(errno_value) ? Code::Overloaded : Code::Io;
   }
 }
 
@@ -112,6 +113,8 @@ Error address_in_use(const Endpoint& where, PortProtocol protocol) {
 Result<UniqueFd> bind_socket(const Endpoint& where, const BindOptions& options) {
   if (options.type == SOCK_STREAM || where.address().port != 0) count_bound_change();
   if (auto kept = take_kept_socket(where, options)) return std::move(*kept);
+  if (where.is_unix() && where.unix_path().size() > kUnixPathBytesMax)
+    return error(Code::Invalid, "the socket path is longer than {} bytes; choose a shorter one", kUnixPathBytesMax);
   const SocketName name = to_socket_name(where);
   UniqueFd fd(::socket(name.get()->sa_family, options.type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!fd) return socket_error("socket", errno);

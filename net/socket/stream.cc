@@ -1,4 +1,6 @@
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <array>
@@ -15,7 +17,8 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kPiecesMax = 64;  // per system call
-constexpr unsigned kKeepAliveSeconds = 60;
+constexpr int kKeepAliveSeconds = 60;
+constexpr int kKeepAliveProbes = 10;
 constexpr std::size_t kCoalesceBytes = 4096;  // small pieces join the last waiting chunk
 
 std::vector<gid_t> peer_groups(int descriptor) {
@@ -74,9 +77,13 @@ int Stream::Block::descriptor() const {
   return uv_fileno(&uv.handle, &fd) == 0 ? fd : -1;
 }
 
-void Stream::Block::set_usual_options(uv_tcp_t& tcp) {
-  uv_tcp_nodelay(&tcp, 1);
-  uv_tcp_keepalive(&tcp, 1, kKeepAliveSeconds);
+void Stream::Block::set_usual_options(int tcp_socket) {
+  const auto set = [tcp_socket](int level, int option, int value) { (void)setsockopt(tcp_socket, level, option, &value, sizeof value); };
+  set(IPPROTO_TCP, TCP_NODELAY, 1);
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+  set(IPPROTO_TCP, TCP_KEEPIDLE, kKeepAliveSeconds);
+  set(IPPROTO_TCP, TCP_KEEPINTVL, 1);
+  set(IPPROTO_TCP, TCP_KEEPCNT, kKeepAliveProbes);
 }
 
 std::unique_ptr<Stream> Stream::Block::finish(Loop& loop, Block* block) { return std::unique_ptr<Stream>(new Stream(loop, block)); }

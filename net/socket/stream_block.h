@@ -37,7 +37,7 @@ struct Stream::Block {
   void close();  // the block deletes itself when libuv is done
   [[nodiscard]] int descriptor() const;
   // No delay, keep-alive probes. What a listener accepts inherits them.
-  static void set_usual_options(uv_tcp_t& tcp);
+  static void set_usual_options(int tcp_socket);
   // REQUIRES connected.
   static std::unique_ptr<Stream> finish(Loop& loop, Block* block);
 };

@@ -22,6 +22,7 @@
 
 #include "base/bytes.h"
 #include "base/function.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
@@ -152,6 +153,10 @@ struct ListenOptions {
   bool paused = false;        // until resume(); not one connection is taken from the kernel's queue
 };
 
+class Readable;
+class Timer;
+
+// At the descriptor limit, new connections are closed immediately. The listener recovers automatically.
 class StreamListener {
  public:
   static constexpr int kAcceptsPerTurn = 32;  // then what else the loop has to do has its turn
@@ -175,31 +180,25 @@ class StreamListener {
   // While paused, connections wait in the kernel's queue.
   void pause();
   void resume();
-  // Accepts what the listener holds already, unless it is paused: its end would close that. It may be destroyed meanwhile.
-  void take_waiting();
 
  private:
-  struct Block;
   StreamListener(Loop& loop, OnAccept on_accept);
-  int open(int descriptor, const ListenOptions& options);
-  int start();
-  void on_connection(int status);
-  void accept_later();
-  void accept_one();
+  int open(UniqueFd socket, const ListenOptions& options);
+  void watch();
+  void back_off();
+  void accept_pending();
+  void deliver(UniqueFd connection);
 
   Loop& loop_;
   OnAccept on_accept_;
-  Block* block_ = nullptr;
+  UniqueFd socket_;
+  std::unique_ptr<Readable> watcher_;      // null while paused or backing off
+  std::unique_ptr<Timer> retry_;           // created by the first failure
   std::shared_ptr<StreamListener*> self_;  // null inside once the listener is gone
   Endpoint local_;
   std::uint64_t unix_inode_ = 0;
-  int backlog_ = 0;
   bool shared_ = false;
-  bool started_ = false;
   bool paused_ = false;
-  bool waiting_ = false;  // libuv holds one accepted connection
-  std::uint64_t turn_ = 0;    // of the loop, and how many were accepted in it
-  int accepted_in_turn_ = 0;
 };
 
 struct ConnectOptions {

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::net {
 
@@ -31,14 +32,30 @@ typename Map::mapped_type take(Map& map, const typename Map::key_type& key) {
 }  // namespace
 
 HandshakePool::Core::Core(const HandshakePoolOptions& options)
-    : state_(HandshakeScheduleOptions{options.threads, options.begun_max, options.sessions_max, options.waiting_max}) {
+    : threads_wanted_(options.threads),
+      thread_name_(options.thread_name),
+      state_(HandshakeScheduleOptions{options.threads, options.begun_max, options.sessions_max, options.waiting_max}) {
   CHECK(options.threads > 0);
-  for (std::size_t n = 0; n < options.threads; ++n) threads_.emplace_back(options.thread_name, [this] { serve(); });
+  state_.change([this](State& state) { start_threads(state); });
+}
+
+void HandshakePool::Core::start_threads(State& state) {
+  while (state.threads.size() < threads_wanted_) {
+    Result<Thread> thread = Thread::start(thread_name_, [this] { serve(); });
+    if (!thread.ok()) {
+      LOG_WARN("TLS handshakes lack a thread", {"error", thread.error()});
+      return;
+    }
+    state.threads.push_back(std::move(*thread));
+  }
 }
 
 void HandshakePool::Core::end() {
-  state_.change([](State& state) { state.ended = true; });
-  for (Thread& thread : threads_) thread.join();
+  std::vector<Thread> threads = state_.change([](State& state) {
+    state.ended = true;
+    return std::exchange(state.threads, {});
+  });
+  for (Thread& thread : threads) thread.join();
   const auto open = state_.change([](State& state) { return std::exchange(state.handshakes, {}); });
   for (const auto& [id, handshake] : open) handshake->on_answer(Answer::Ended, {});
 }
@@ -50,7 +67,13 @@ HandshakePool::Core::Id HandshakePool::Core::begin(const HandshakeSchedule::Entr
   std::shared_ptr<PooledHandshake> refused;
   const Id id = state_.change([&](State& state) -> Id {
     if (state.ended) return 0;
+    start_threads(state);
     const auto entered = state.schedule.enter(entry, mono_now());
+    if (state.threads.empty()) {
+      state.schedule.leave(entered.id);
+      refused = std::move(handshake);
+      return entered.id;
+    }
     if (entered.refused) refused = take(state.handshakes, *entered.refused);
     state.handshakes.emplace(entered.id, std::move(handshake));
     return entered.id;
@@ -88,7 +111,7 @@ void HandshakePool::Core::expire(Id id) {
 
 void HandshakePool::Core::stand_in() {
   const Work work = state_.change([this](State& state) {
-    const bool at_once = state.steps_wanted() == 1 && state.steps_running < threads_.size();
+    const bool at_once = state.steps_wanted() == 1 && state.steps_running < state.threads.size();
     return at_once ? pick(state, mono_now()) : Work{};
   }, Wake::Nobody);
   carry_out(work, HandshakeEffort::Light);

@@ -10,6 +10,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <unordered_map>
 #include <variant>
 #include <vector>
@@ -73,6 +74,7 @@ class HandshakePool::Core {
 
     HandshakeSchedule schedule;
     std::unordered_map<Id, std::shared_ptr<PooledHandshake>> handshakes;  // those that the schedule knows
+    std::vector<Thread> threads;  // fewer than threads_wanted_ while the process is at its task limit
     std::size_t steps_running = 0;
     std::uint64_t full_total = 0;
     std::uint64_t resumed_total = 0;
@@ -88,14 +90,16 @@ class HandshakePool::Core {
 
   using Wake = Monitor<State>::Wake;
 
+  void start_threads(State& state);
   void stand_in();
   void serve();
   static Work pick(State& state, MonoTime now);
   void carry_out(const Work& work, HandshakeEffort effort);
   void run(Id id, PooledHandshake& handshake, HandshakeEffort effort);
 
+  const std::size_t threads_wanted_;
+  const std::string thread_name_;
   Monitor<State> state_;
-  std::vector<Thread> threads_;
 };
 
 }  // namespace mesh::net
