@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <initializer_list>
 #include <iterator>
 #include <utility>
 
@@ -47,6 +48,11 @@ class PersistentMap {
     typename Entries::Iterator at_;
   };
   using const_iterator = Iterator;
+
+  PersistentMap() = default;
+  PersistentMap(std::initializer_list<value_type> pairs) {
+    for (const value_type& pair : pairs) set(pair.first, pair.second);
+  }
 
   [[nodiscard]] std::size_t size() const { return entries_.size(); }
   [[nodiscard]] bool empty() const { return entries_.empty(); }

@@ -201,9 +201,8 @@ std::vector<const Name*> Catalog::mesh_names() const {
 }
 
 std::optional<std::uint32_t> Catalog::lowest_free_address(std::uint32_t first, std::uint32_t last) const {
-  std::uint32_t free = first;
-  for (auto it = by_address_.lower_bound(first); it != by_address_.end() && it->first == free; ++it) ++free;
-  return free <= last ? std::optional(free) : std::nullopt;
+  const std::uint64_t free = taken_addresses_.lowest_free(first);
+  return free <= last ? std::optional(static_cast<std::uint32_t>(free)) : std::nullopt;
 }
 
 const Intention* Catalog::intention(std::string_view id) const { return intentions_.find(id); }
@@ -211,10 +210,24 @@ const Intention* Catalog::intention(std::string_view id) const { return intentio
 std::vector<const Intention*> Catalog::intentions() const { return rows_of(intentions_); }
 
 const Intention* Catalog::intention_between(std::string_view source, std::string_view destination) const {
-  for (const Intention* each : intentions()) {
-    if (same_name(each->source, source) && same_name(each->destination, destination)) return each;
+  const std::vector<const Intention*> found = intentions_between(source, destination);
+  return found.empty() ? nullptr : found.front();
+}
+
+std::vector<const Intention*> Catalog::intentions_between(std::string_view source, std::string_view destination) const {
+  std::vector<const Intention*> out;
+  by_destination_.each_in({{destination}, {source}}, [&out](const Intention& row) { out.push_back(&row); });
+  return out;
+}
+
+std::vector<const Intention*> Catalog::intentions_to(std::string_view destination, std::string_view source_prefix) const {
+  std::vector<const Intention*> out;
+  for (auto it = by_destination_.lower_bound({{destination}, {source_prefix}}); it != by_destination_.end(); ++it) {
+    const std::string_view source = it->row->source;
+    if (!same_name(it->row->destination, destination) || !same_name(source.substr(0, source_prefix.size()), source_prefix)) break;
+    out.push_back(it->row.get());
   }
-  return nullptr;
+  return out;
 }
 
 IntentionAction Catalog::default_action() const {
@@ -371,9 +384,10 @@ AclObjectPtr Catalog::acl_object(AclKind kind, std::string_view id) const {
 }
 
 AclObjectPtr Catalog::acl_named(AclKind kind, std::string_view name) const {
-  for (AclObjectPtr& one : acl_objects(kind))
-    if (same_name(one->name, name)) return std::move(one);
-  return nullptr;
+  for (const AclObjectPtr& built_in : built_in_acl())
+    if (built_in->kind == kind && same_name(built_in->name, name) && acl_.find(acl_key(kind, built_in->id)) == nullptr) return built_in;
+  const auto found = acl_by_name_.lower_bound({kind, {name}});
+  return found != acl_by_name_.end() && found->row->kind == kind && same_name(found->row->name, name) ? found->row : nullptr;
 }
 
 std::vector<AclObjectPtr> Catalog::acl_objects(AclKind kind) const {

@@ -52,6 +52,7 @@
 #include "model/service/prepared_query.h"
 #include "model/cluster/removal.h"
 #include "model/identity/revocation.h"
+#include "model/catalog/address_runs.h"
 #include "model/catalog/row_index.h"
 #include "model/catalog/row_table.h"
 #include "model/cluster/server.h"
@@ -191,18 +192,27 @@ class Catalog {
   // Every row, those in quarantine too: for the state machine.
   [[nodiscard]] const RowTable<Name>& name_rows() const { return names_; }
   [[nodiscard]] bool address_taken(std::uint32_t address) const { return by_address_.contains(address); }
-  // The lowest address in [first, last] that no row has. Linear in the number of names.
+  // The lowest address in [first, last] that no row has.
   [[nodiscard]] std::optional<std::uint32_t> lowest_free_address(std::uint32_t first, std::uint32_t last) const;
 
   [[nodiscard]] const Intention* intention(std::string_view id) const;
-  // The one for this very pair, in any case; linear. Null: there is none.
+  // The one for this very pair, in any case. Null: there is none.
   [[nodiscard]] const Intention* intention_between(std::string_view source, std::string_view destination) const;
+  // All for this pair, in order of ID. The state machine stores at most one.
+  [[nodiscard]] std::vector<const Intention*> intentions_between(std::string_view source, std::string_view destination) const;
+  // Those with exactly this destination whose source has the prefix, in order of source.
+  [[nodiscard]] std::vector<const Intention*> intentions_to(std::string_view destination, std::string_view source_prefix = {}) const;
   [[nodiscard]] std::vector<const Intention*> intentions() const;  // in order of id
   [[nodiscard]] std::vector<const Grant*> grants() const;  // in order of id, those that are over too
   [[nodiscard]] const ConfigEntry* config_entry(ConfigKind kind, std::string_view name) const;
   [[nodiscard]] std::shared_ptr<const ConfigEntry> share_config_entry(ConfigKind kind, std::string_view name) const;
   // In order of kind and name; None: of every kind.
   [[nodiscard]] std::vector<const ConfigEntry*> config_entries(ConfigKind kind = ConfigKind::None) const;
+  [[nodiscard]] const RowTable<ConfigEntry>& config_rows(TableId table) const {  // see config_table()
+    return table == kTableConfig ? config_ : extended_config_;
+  }
+  [[nodiscard]] std::size_t config_count() const { return config_.size() + extended_config_.size(); }
+  [[nodiscard]] std::size_t config_bytes() const { return config_bytes_; }  // of all entries, encoded
   [[nodiscard]] const RowTable<PreparedQuery>& queries() const { return queries_; }  // by id
   [[nodiscard]] std::vector<const CaRoot*> roots() const;
   [[nodiscard]] const Cluster* cluster() const { return cluster_.find({}); }  // null before cluster init
@@ -212,7 +222,7 @@ class Catalog {
   // --- access control; with what is built in
 
   [[nodiscard]] AclObjectPtr acl_object(AclKind kind, std::string_view id) const;
-  [[nodiscard]] AclObjectPtr acl_named(AclKind kind, std::string_view name) const;  // linear
+  [[nodiscard]] AclObjectPtr acl_named(AclKind kind, std::string_view name) const;
   [[nodiscard]] std::vector<AclObjectPtr> acl_objects(AclKind kind) const;
   // By the SHA-256 of its secret; also one that has expired.
   [[nodiscard]] const AclObject* token_with(ByteView secret_hash) const;
@@ -388,9 +398,7 @@ class Catalog {
     visit(&Catalog::imported_names_, kTableImportedNames);
   }
   void join_checks(InstanceView& view) const;
-  [[nodiscard]] const RowTable<ConfigEntry>& config_rows(ConfigKind kind) const {
-    return config_table(kind) == kTableConfig ? config_ : extended_config_;
-  }
+  [[nodiscard]] const RowTable<ConfigEntry>& config_rows(ConfigKind kind) const { return config_rows(config_table(kind)); }
 
   RowTable<Node> nodes_;
   RowTable<ServiceInstance> instances_;
@@ -426,9 +434,13 @@ class Catalog {
   RowIndex<ServiceInstance, InstanceOrder> by_service_;
   RowIndex<Check, CheckOrder> by_instance_;
   PersistentMap<std::uint32_t, std::shared_ptr<const Name>> by_address_;
+  AddressRuns taken_addresses_;  // the keys of by_address_
+  RowIndex<Intention, IntentionOrder> by_destination_;
+  RowIndex<AclObject, AclNameOrder> acl_by_name_;
   PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;
   PersistentMap<Bytes, std::shared_ptr<const ServiceInstance>> server_instances_;  // by server key
   std::size_t acl_bytes_ = 0;
+  std::size_t config_bytes_ = 0;
   std::size_t import_bytes_ = 0;
 
   std::uint64_t index_ = 0;

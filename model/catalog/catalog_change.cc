@@ -282,13 +282,20 @@ void Catalog::on_change(const RowTable<Name>::Change& change, std::uint64_t inde
   if (change.before) {
     const std::uint32_t address = *mesh_address_value(change.before->address);
     const auto* owner = by_address_.find(address);
-    if (owner != nullptr && *owner == change.before) by_address_.erase(address);
+    if (owner != nullptr && *owner == change.before) {
+      by_address_.erase(address);
+      taken_addresses_.erase(address);
+    }
   }
-  if (change.after) by_address_.set(*mesh_address_value(change.after->address), change.after);
+  if (!change.after) return;
+  const std::uint32_t address = *mesh_address_value(change.after->address);
+  by_address_.set(address, change.after);
+  taken_addresses_.insert(address);
 }
 
-void Catalog::on_change(const RowTable<Intention>::Change&, std::uint64_t index) {
+void Catalog::on_change(const RowTable<Intention>::Change& change, std::uint64_t index) {
   intentions_index_ = index;
+  by_destination_.replace(change.before, change.after);
 }
 
 void Catalog::on_change(const RowTable<CaRoot>::Change&, std::uint64_t index) { roots_index_ = index; }
@@ -305,12 +312,18 @@ void Catalog::on_change(const RowTable<Removal>::Change&, std::uint64_t index) {
 void Catalog::on_change(const RowTable<Revocation>::Change&, std::uint64_t index) { revocations_index_ = index; }
 
 void Catalog::on_change(const RowTable<Grant>::Change&, std::uint64_t index) { grants_index_ = index; }
-void Catalog::on_change(const RowTable<ConfigEntry>::Change&, std::uint64_t index) { config_index_ = index; }
+
+void Catalog::on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index) {
+  config_index_ = index;
+  if (change.before) config_bytes_ -= encode(*change.before).size();
+  if (change.after) config_bytes_ += encode(*change.after).size();
+}
 
 void Catalog::on_change(const RowTable<PreparedQuery>::Change&, std::uint64_t index) { queries_index_ = index; }
 
 void Catalog::on_change(const RowTable<AclObject>::Change& change, std::uint64_t index) {
   acl_index_ = index;
+  acl_by_name_.replace(change.before, change.after);
   if (change.before) {
     acl_bytes_ -= encode(*change.before).size();
     const AclObjectPtr* owner = by_secret_hash_.find(change.before->secret_hash);

@@ -10,6 +10,8 @@
 
 #include "base/ascii.h"
 #include "base/persistent_set.h"
+#include "model/acl/acl.h"
+#include "model/policy/intention.h"
 #include "model/service/service.h"
 
 namespace mesh::model {
@@ -86,6 +88,26 @@ struct CheckOrder {
   static CheckOrder of(const Check& row) { return {row.node_id, {row.service_id}, {row.check_id}}; }
   // NOLINTNEXTLINE(modernize-use-nullptr)
   friend std::weak_ordering operator<=>(const CheckOrder&, const CheckOrder&) = default;
+};
+
+struct IntentionOrder {
+  FoldedView destination;
+  FoldedView source;
+  std::string_view id{};
+
+  static IntentionOrder of(const Intention& row) { return {{row.destination}, {row.source}, row.id}; }
+  // NOLINTNEXTLINE(modernize-use-nullptr)
+  friend std::weak_ordering operator<=>(const IntentionOrder&, const IntentionOrder&) = default;
+};
+
+struct AclNameOrder {
+  AclKind kind;
+  FoldedView name;
+  FoldedView id{};
+
+  static AclNameOrder of(const AclObject& row) { return {row.kind, {row.name}, {row.id}}; }
+  // NOLINTNEXTLINE(modernize-use-nullptr)
+  friend std::weak_ordering operator<=>(const AclNameOrder&, const AclNameOrder&) = default;
 };
 
 }  // namespace mesh::model

@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/schema/message_json.h"
 #include "model/names.h"
-#include "model/routing/route_chain.h"
+#include "model/routing/chain_checker.h"
 
 namespace mesh::model {
 namespace {
@@ -92,11 +92,12 @@ Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<mo
   // Mostly that of the kinds: subsets come before who sends to them.
   std::stable_sort(wanted.begin(), wanted.end(), [](const model::ConfigEntry& a, const model::ConfigEntry& b) { return a.kind < b.kind; });
   std::vector<EntryChange> out;
+  model::ChainChecker chains;
   while (!wanted.empty()) {
     const auto next = std::find_if(wanted.begin(), wanted.end(), [&](const model::ConfigEntry& entry) {
       model::Catalog tried = now;
       put(tried, entry);
-      return model::check_chains(tried).ok();
+      return chains.check(tried).ok();
     });
     if (next == wanted.end())
       return error(Code::Invalid, "{} and the other entries cannot be written in any valid order; apply the "

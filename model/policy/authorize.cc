@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "base/text/jwt.h"
 #include "model/catalog/catalog.h"
@@ -16,9 +17,34 @@ namespace mesh::model {
 namespace {
 
 void make_key(std::string& key, std::string_view source, std::string_view destination) {
-  key.assign(fold_name(source));
+  key.assign(fold_name(destination));
   key += '\0';
-  key += fold_name(destination);
+  key += fold_name(source);
+}
+
+// Returns the first result of find(key) that is not null, in order of precedence.
+template <class Find>
+auto match_by_precedence(std::string_view source, std::string_view destination, Find find) {
+  std::string key;
+  const auto find_pair = [&](std::string_view from, std::string_view to) {
+    make_key(key, from, to);
+    return find(key);
+  };
+  auto rule = find_pair(source, destination);
+  if (rule != nullptr) return rule;
+  const std::string any = wildcard_for(source);
+  rule = find_pair(any, destination);
+  if (rule == nullptr) rule = find_pair(source, kAnyService);
+  if (rule == nullptr) rule = find_pair(any, kAnyService);
+  return rule;
+}
+
+bool is_group_rule(const Intention* intention) { return !RuleSource::parse(intention->source).sameness_group.empty(); }
+
+std::vector<const Grant*> grants_in_force(const Catalog& catalog, WallTime now) {
+  std::vector<const Grant*> grants = catalog.grants();
+  std::erase_if(grants, [now](const Grant* grant) { return !is_in_force(*grant, now); });
+  return grants;
 }
 
 std::optional<TokenFault> token_fault(const JwtAccepted& accepted, TokenFacts* tokens) {
@@ -53,43 +79,95 @@ std::string wildcard_for(std::string_view source) {
 IntentionRules::IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
                                const std::vector<const Grant*>& grants, const Catalog* sites)
     : default_action_(default_action) {
-  std::string key;
-  std::vector<const Intention*> group_rules;
-  rules_.reserve(intentions.size());
-  for (const Intention* intention : intentions) {
-    if (is_inactive(*intention)) continue;
-    if (!RuleSource::parse(intention->source).sameness_group.empty()) {
-      group_rules.push_back(intention);
-      continue;
-    }
-    make_key(key, intention->source, intention->destination);
-    const SharedRule rule = compile(*intention);
-    // The state machine keeps the pair unique; should it ever not be, the one that denies counts.
-    const auto [at, fresh] = rules_.try_emplace(key, rule);
-    if (!fresh && rule->action == IntentionAction::Deny) at->second = rule;
-  }
-  for (const Grant* grant : grants) {
-    if (is_inactive(*grant)) continue;
-    make_key(key, grant->source, grant->destination);
-    grants_.try_emplace(key, std::make_shared<const Rule>(Rule{.id = grant->id}));
-    until_ = std::min(until_, grant->until);
-  }
-  if (sites != nullptr) add_sites(*sites, std::move(group_rules));
+  add_rules(intentions);
+  set_grants(grants);
+  if (sites == nullptr) return;
+  set_exports(*sites);
+  add_group_rules(*sites, intentions);
 }
 
-// A rule that names a site overrides a group's rule for the same pair. Among groups, the strictest wins.
-void IntentionRules::add_sites(const Catalog& sites, std::vector<const Intention*> group_rules) {
-  for (const Peering* peering : sites.peerings()) exports_.emplace(peering->name, ExportPolicy::of(sites, *peering));
-  std::sort(group_rules.begin(), group_rules.end(), decides_before);
+IntentionRules IntentionRules::updated(const Catalog& catalog, const Catalog& older, WallTime now) const {
+  const std::vector<Bytes> entries = catalog.keys_changed_since(older, kTableExtendedConfig);
+  const auto has_changed = [&entries](ConfigKind kind) {
+    return std::ranges::any_of(entries, [prefix = config_key(kind, {})](const Bytes& key) { return key.starts_with(prefix); });
+  };
+  IntentionRules next = *this;
+  next.default_action_ = catalog.default_action();
+  next.set_grants(grants_in_force(catalog, now));
+  next.update_intentions(catalog, older);
+  const bool groups_changed = has_changed(ConfigKind::SamenessGroup);
+  if (groups_changed) {
+    next.group_rules_.clear();
+    next.add_group_rules(catalog, catalog.intentions());
+  }
+  if (groups_changed || has_changed(ConfigKind::ExportedServices) || catalog.table_hash(kTablePeerings) != older.table_hash(kTablePeerings))
+    next.set_exports(catalog);
+  return next;
+}
+
+void IntentionRules::update_intentions(const Catalog& catalog, const Catalog& older) {
   std::string key;
-  for (const Intention* intention : group_rules) {
+  std::set<std::string> group_destinations;
+  for (const Bytes& id : catalog.keys_changed_since(older, kTableIntentions)) {
+    for (const Intention* changed : {older.intention(id), catalog.intention(id)}) {
+      if (changed == nullptr) continue;
+      if (is_group_rule(changed)) group_destinations.insert(fold_name(changed->destination));
+      make_key(key, changed->source, changed->destination);
+      rules_.erase(key);
+      add_rules(catalog.intentions_between(changed->source, changed->destination));
+    }
+  }
+  // Groups overlap, so the rules of all groups for one destination are expanded together.
+  for (const std::string& destination : group_destinations) {
+    make_key(key, {}, destination);
+    const Table before = group_rules_;
+    for (auto it = before.lower_bound(key); it != before.end() && it->first.starts_with(key); ++it) group_rules_.erase(it->first);
+    add_group_rules(catalog, catalog.intentions_to(destination, kSamenessGroupPrefix));
+  }
+}
+
+void IntentionRules::add_rules(const std::vector<const Intention*>& intentions) {
+  std::string key;
+  for (const Intention* intention : intentions) {
+    if (is_inactive(*intention) || is_group_rule(intention)) continue;
+    make_key(key, intention->source, intention->destination);
+    SharedRule rule = compile(*intention);
+    // The state machine keeps the pair unique; should it ever not be, the one that denies counts.
+    if (rule->action == IntentionAction::Deny || !rules_.contains(key)) rules_.set(key, std::move(rule));
+  }
+}
+
+// Among groups, the strictest rule wins.
+void IntentionRules::add_group_rules(const Catalog& sites, std::vector<const Intention*> intentions) {
+  std::erase_if(intentions, [](const Intention* intention) { return !is_group_rule(intention); });
+  std::stable_sort(intentions.begin(), intentions.end(), decides_before);
+  std::string key;
+  for (const Intention* intention : intentions) {
     const RuleSource source = RuleSource::parse(intention->source);
     const SharedRule rule = compile(*intention);
     for (std::string& peer : sameness_members(sites, source.sameness_group)) {
       make_key(key, ServiceKey{std::move(peer), std::string(source.name)}.text(), intention->destination);
-      rules_.try_emplace(key, rule);
+      if (!group_rules_.contains(key)) group_rules_.set(key, rule);
     }
   }
+}
+
+void IntentionRules::set_grants(const std::vector<const Grant*>& grants) {
+  grants_.clear();
+  until_ = WallTime::max();
+  std::string key;
+  for (const Grant* grant : grants) {
+    if (is_inactive(*grant)) continue;
+    make_key(key, grant->source, grant->destination);
+    if (!grants_.contains(key)) grants_.set(key, std::make_shared<const Rule>(Rule{.id = grant->id}));
+    until_ = std::min(until_, grant->until);
+  }
+}
+
+void IntentionRules::set_exports(const Catalog& sites) {
+  Exports exports;
+  for (const Peering* peering : sites.peerings()) exports.emplace(peering->name, ExportPolicy::of(sites, *peering));
+  exports_ = std::make_shared<const Exports>(std::move(exports));
 }
 
 IntentionRules::SharedRule IntentionRules::compile(const Intention& intention) {
@@ -103,20 +181,28 @@ IntentionRules::SharedRule IntentionRules::compile(const Intention& intention) {
   return std::make_shared<const Rule>(Rule{intention.id, action, std::move(out), intention.jwt, by_path});
 }
 
-const IntentionRules::Rule* IntentionRules::match(const Table& table, std::string_view source, std::string_view destination) {
-  if (table.empty()) return nullptr;
-  std::string key;
-  const auto find = [&](std::string_view from, std::string_view to) {
-    make_key(key, from, to);
-    const auto found = table.find(key);
-    return found == table.end() ? nullptr : found->second.get();
-  };
-  if (const Rule* exact = find(source, destination)) return exact;
-  const std::string any = wildcard_for(source);
-  const Rule* rule = find(any, destination);
-  if (rule == nullptr) rule = find(source, kAnyService);
-  if (rule == nullptr) rule = find(any, kAnyService);
-  return rule;
+// A rule that names a site overrides a group's rule for the same pair.
+const IntentionRules::Rule* IntentionRules::find_rule(const std::string& key) const {
+  const SharedRule* found = rules_.find(key);
+  if (found == nullptr) found = group_rules_.find(key);
+  return found == nullptr ? nullptr : found->get();
+}
+
+const IntentionRules::Rule* IntentionRules::match_rule(std::string_view source, std::string_view destination) const {
+  if (size() == 0) return nullptr;
+  return match_by_precedence(source, destination, [this](const std::string& key) { return find_rule(key); });
+}
+
+const IntentionRules::Rule* IntentionRules::match_grant(std::string_view source, std::string_view destination) const {
+  if (grants_.empty()) return nullptr;
+  const SharedRule* found = match_by_precedence(source, destination, [this](const std::string& key) { return grants_.find(key); });
+  return found == nullptr ? nullptr : found->get();
+}
+
+const ExportPolicy* IntentionRules::exports_for(std::string_view peer) const {
+  if (exports_ == nullptr) return nullptr;
+  const auto found = exports_->find(peer);
+  return found == exports_->end() ? nullptr : &found->second;
 }
 
 // Of a node that no rule names. What lets services in says nothing about it.
@@ -124,9 +210,9 @@ const IntentionRules::Rule* IntentionRules::audit_of_nodes(std::string_view dest
   std::string key;
   for (const std::string_view to : {destination, kAnyService}) {
     make_key(key, kAnyService, to);
-    const auto found = rules_.find(key);
-    if (found == rules_.end() || found->second->action == IntentionAction::Allow) continue;
-    return found->second->action == IntentionAction::Audit ? found->second.get() : nullptr;
+    const Rule* rule = find_rule(key);
+    if (rule == nullptr || rule->action == IntentionAction::Allow) continue;
+    return rule->action == IntentionAction::Audit ? rule : nullptr;
   }
   return nullptr;
 }
@@ -194,8 +280,8 @@ Decision IntentionRules::by_permissions(const Rule& rule, const HttpFacts& reque
 
 Decision IntentionRules::decide(std::string_view source, std::string_view destination, const HttpFacts* request) const {
   if (is_peer_key(source)) return decide_remote(source, destination, request);
-  if (const Rule* grant = match(grants_, source, destination)) return {true, ReasonCode::Connected, grant->id, true};
-  if (const Rule* rule = match(rules_, source, destination)) return by_rule(*rule, request, default_action_);
+  if (const Rule* grant = match_grant(source, destination)) return {true, ReasonCode::Connected, grant->id, true};
+  if (const Rule* rule = match_rule(source, destination)) return by_rule(*rule, request, default_action_);
   if (default_action_ == IntentionAction::Allow) return {true, ReasonCode::Connected, {}};
   const Rule* audit = is_node_source(source) ? audit_of_nodes(destination) : nullptr;
   if (audit != nullptr) return {true, ReasonCode::DeniedByDefault, audit->id};
@@ -204,8 +290,8 @@ Decision IntentionRules::decide(std::string_view source, std::string_view destin
 
 bool IntentionRules::exports_to(std::string_view source, std::string_view destination) const {
   if (!is_peer_key(source)) return true;
-  const auto policy = exports_.find(RuleSource::parse(source).peer);
-  return policy != exports_.end() && policy->second.exports(destination);
+  const ExportPolicy* policy = exports_for(RuleSource::parse(source).peer);
+  return policy != nullptr && policy->exports(destination);
 }
 
 Decision IntentionRules::decide_remote(std::string_view source, std::string_view destination,
@@ -214,19 +300,23 @@ Decision IntentionRules::decide_remote(std::string_view source, std::string_view
   const bool is_node = is_node_source(caller.name);
   // The peer chooses the name, so it must not be able to pass for another site's caller.
   if (!is_node && !name_fault(caller.name).empty() && caller.name != kAnyService) return {};
-  const auto policy = exports_.find(caller.peer);
-  if (policy == exports_.end() || !policy->second.exports(destination)) return {};
-  const bool like_local = policy->second.is_sibling() && !is_node;
-  if (const Rule* grant = match(grants_, source, destination)) return {true, ReasonCode::Connected, grant->id, true};
-  if (const Rule* rule = match(rules_, source, destination))
+  const ExportPolicy* policy = exports_for(caller.peer);
+  if (policy == nullptr || !policy->exports(destination)) return {};
+  const bool like_local = policy->is_sibling() && !is_node;
+  if (const Rule* grant = match_grant(source, destination)) return {true, ReasonCode::Connected, grant->id, true};
+  if (const Rule* rule = match_rule(source, destination))
     return by_rule(*rule, request, like_local ? default_action_ : IntentionAction::Deny);
   return like_local ? decide(caller.name, destination, request) : Decision{};
 }
 
 IntentionRules rules_at(const Catalog& catalog, WallTime now) {
-  std::vector<const Grant*> grants = catalog.grants();
-  std::erase_if(grants, [now](const Grant* grant) { return !is_in_force(*grant, now); });
-  return {catalog.intentions(), catalog.default_action(), grants, &catalog};
+  return {catalog.intentions(), catalog.default_action(), grants_in_force(catalog, now), &catalog};
+}
+
+IntentionRules rules_for(const Catalog& catalog, std::string_view destination, WallTime now) {
+  std::vector<const Intention*> intentions = catalog.intentions_to(kAnyService);
+  if (destination != kAnyService) std::ranges::copy(catalog.intentions_to(destination), std::back_inserter(intentions));
+  return {intentions, catalog.default_action(), grants_in_force(catalog, now), &catalog};
 }
 
 }  // namespace mesh::model

@@ -20,8 +20,8 @@
 // sameness groups decide first. If none matches, a sibling's service is treated like the local service of
 // that name, and any other caller is denied.
 //
-// Immutable once built; any thread. Cost of a decision: at most four hash look-ups in a table of the rules, of grants as many
-// more while there are any.
+// Immutable once built; any thread. Cost of a decision: at most four look-ups in a tree of the rules, and as many for
+// grants and for the rules of sameness groups while there are any.
 #pragma once
 
 #include <cstddef>
@@ -30,9 +30,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <vector>
 
+#include "base/persistent_map.h"
 #include "base/text/json.h"
 #include "base/result.h"
 #include "base/time.h"
@@ -91,13 +91,16 @@ class IntentionRules {
   IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
                  const std::vector<const Grant*>& grants = {}, const Catalog* sites = nullptr);
 
+  // The same as rules_at(catalog, now), but compiles only what changed. REQUIRES that these are the rules of `older`.
+  [[nodiscard]] IntentionRules updated(const Catalog& catalog, const Catalog& older, WallTime now) const;
+
   // For a whole connection, or for one request on it. source and destination: a name, not "*".
   [[nodiscard]] Decision decide(std::string_view source, std::string_view destination, const HttpFacts* request = nullptr) const;
 
   // False if the source belongs to a peer that is not trusted, or to which the destination is not exported.
   [[nodiscard]] bool exports_to(std::string_view source, std::string_view destination) const;
 
-  [[nodiscard]] std::size_t size() const { return rules_.size(); }
+  [[nodiscard]] std::size_t size() const { return rules_.size() + group_rules_.size(); }
   [[nodiscard]] IntentionAction default_action() const { return default_action_; }
   // From then on, by the servers' clock, a grant is over and other rules hold.
   [[nodiscard]] WallTime until() const { return until_; }
@@ -116,8 +119,12 @@ class IntentionRules {
     bool by_path = false;
   };
   using SharedRule = std::shared_ptr<const Rule>;  // the members of a sameness group share one
-  using Table = std::unordered_map<std::string, SharedRule>;  // by folded source, NUL, folded destination
-  [[nodiscard]] static const Rule* match(const Table& table, std::string_view source, std::string_view destination);
+  using Table = PersistentMap<std::string, SharedRule>;  // by folded destination, NUL, folded source
+  using Exports = std::map<std::string, ExportPolicy, NameLess>;  // by peer
+  [[nodiscard]] const Rule* find_rule(const std::string& key) const;
+  [[nodiscard]] const Rule* match_rule(std::string_view source, std::string_view destination) const;
+  [[nodiscard]] const Rule* match_grant(std::string_view source, std::string_view destination) const;
+  [[nodiscard]] const ExportPolicy* exports_for(std::string_view peer) const;
   [[nodiscard]] const Rule* audit_of_nodes(std::string_view destination) const;
   [[nodiscard]] static SharedRule compile(const Intention& intention);
   [[nodiscard]] static Decision by_rule(const Rule& rule, const HttpFacts* request, IntentionAction fallback);
@@ -125,16 +132,23 @@ class IntentionRules {
   [[nodiscard]] static std::optional<Decision> deny_reading(const Rule& rule, HttpFacts request, std::string_view path, IntentionAction fallback);
   [[nodiscard]] Decision decide_remote(std::string_view source, std::string_view destination,
                                        const HttpFacts* request) const;
-  void add_sites(const Catalog& sites, std::vector<const Intention*> group_rules);
+  void add_rules(const std::vector<const Intention*>& intentions);
+  void add_group_rules(const Catalog& sites, std::vector<const Intention*> intentions);
+  void set_grants(const std::vector<const Grant*>& grants);
+  void set_exports(const Catalog& sites);
+  void update_intentions(const Catalog& catalog, const Catalog& older);
 
   Table rules_;
+  Table group_rules_;  // one for each member of the intention's sameness group
   Table grants_;
-  std::map<std::string, ExportPolicy, NameLess> exports_;  // by peer
+  std::shared_ptr<const Exports> exports_;  // may be null
   IntentionAction default_action_ = IntentionAction::Deny;
   WallTime until_ = WallTime::max();
 };
 
 // Those of the catalog at this time by the servers' clock.
 [[nodiscard]] IntentionRules rules_at(const Catalog& catalog, WallTime now);
+// Only those that can decide a call to this destination.
+[[nodiscard]] IntentionRules rules_for(const Catalog& catalog, std::string_view destination, WallTime now);
 
 }  // namespace mesh::model

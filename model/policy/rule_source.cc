@@ -4,11 +4,6 @@
 #include "model/peering/service_key.h"
 
 namespace mesh::model {
-namespace {
-
-constexpr std::string_view kSamenessGroupPrefix = "sameness-group/";
-
-}  // namespace
 
 RuleSource RuleSource::parse(std::string_view source) {
   const bool is_group = source.starts_with(kSamenessGroupPrefix);

@@ -11,6 +11,8 @@
 
 namespace mesh::model {
 
+inline constexpr std::string_view kSamenessGroupPrefix = "sameness-group/";
+
 // Borrows its text.
 struct RuleSource {
   std::string_view name{};  // a service, "node/NAME" or a wildcard

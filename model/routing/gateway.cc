@@ -238,6 +238,20 @@ std::vector<GatewayPort> gateway_ports(const Catalog& catalog, std::string_view 
   return {};
 }
 
+std::set<std::string> gateway_backends(const Catalog& catalog, std::string_view gateway) {
+  std::set<std::string> names{fold_name(gateway)};  // a backend without a name stands for the gateway
+  if (const ConfigEntry* entry = catalog.config_entry(ConfigKind::IngressGateway, gateway))
+    for (const GatewayListener& listener : entry->listeners)
+      for (const IngressService& service : listener.services) names.insert(fold_name(service.name));
+  const auto is_gateway = [gateway](const EntryReference& parent) { return same_name(parent.name, gateway); };
+  for (const ConfigEntry* route : catalog.config_entries(ConfigKind::HttpRoute)) {
+    if (std::none_of(route->parents.begin(), route->parents.end(), is_gateway)) continue;
+    for (const GatewayRule& rule : route->rules)
+      for (const GatewayBackend& backend : rule.services) names.insert(fold_name(backend.name));
+  }
+  return names;
+}
+
 std::vector<std::string> gateway_host_names(const Catalog& catalog, std::string_view service) {
   const ConfigEntry* const gateway = catalog.config_entry(ConfigKind::IngressGateway, service);
   const Cluster* const cluster = catalog.cluster();
@@ -249,13 +263,13 @@ std::vector<std::string> gateway_host_names(const Catalog& catalog, std::string_
   return {names.begin(), names.end()};
 }
 
-Status check_gateways(const Catalog& catalog) {
+Status check_gateways(const Catalog& catalog, const std::vector<const ConfigEntry*>& http_routes) {
   for (const ConfigEntry* gateway : catalog.config_entries(ConfigKind::ApiGateway))
     if (catalog.config_entry(ConfigKind::IngressGateway, gateway->name) != nullptr) return error(Code::Invalid, "{} is either an api-gateway or an ingress-gateway", gateway->name);
   TakenListeners taken;
-  for (const ConfigKind kind : {ConfigKind::HttpRoute, ConfigKind::TcpRoute})
-    for (const ConfigEntry* route : catalog.config_entries(kind))
-      for (const EntryReference& parent : route->parents) MESH_TRY_STATUS(check_parent(catalog, *route, parent, taken).context("the {} {}", enum_text(kind), route->name));
+  for (const auto& routes : {http_routes, catalog.config_entries(ConfigKind::TcpRoute)})
+    for (const ConfigEntry* route : routes)
+      for (const EntryReference& parent : route->parents) MESH_TRY_STATUS(check_parent(catalog, *route, parent, taken).context("the {} {}", enum_text(route->kind), route->name));
   return {};
 }
 

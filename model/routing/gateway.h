@@ -6,6 +6,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -30,12 +31,15 @@ struct GatewayPort {
 
 // Without those that lead nowhere and speak no HTTP. None: there is no such gateway.
 [[nodiscard]] std::vector<GatewayPort> gateway_ports(const Catalog& catalog, std::string_view gateway);
+// The folded names of the services whose entries gateway_ports() reads directly.
+[[nodiscard]] std::set<std::string> gateway_backends(const Catalog& catalog, std::string_view gateway);
 
 // What the mesh's authority writes into the certificate of this service, since it is an ingress-gateway with TLS; sorted. Never a name under the trust domain.
 [[nodiscard]] std::vector<std::string> gateway_host_names(const Catalog& catalog, std::string_view service);
 
 // Part of check_chains(). Error Invalid: a route has no listener, two gateways have one name, two tcp-routes one listener.
-[[nodiscard]] Status check_gateways(const Catalog& catalog);
+// Of the http-routes, only the given ones are checked.
+[[nodiscard]] Status check_gateways(const Catalog& catalog, const std::vector<const ConfigEntry*>& http_routes);
 // In how many sites the rules of an http-route stand, at most. REQUIRES that check.
 [[nodiscard]] std::size_t sites_of(const Catalog& catalog, const ConfigEntry& route);
 

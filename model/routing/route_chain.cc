@@ -14,13 +14,13 @@ namespace {
 
 constexpr std::size_t kStepsMax = 16;           // from a service to the last one that it leads to
 constexpr std::size_t kSharesMax = 1024;        // of one route
-constexpr std::size_t kSharesOfAllMax = 16384;  // of all entries
 
 // Walks through the entries from one service on. Regular expressions are for others.
 class Walk {
  public:
-  explicit Walk(const Catalog& catalog)
-      : catalog_(catalog), datacenter_(catalog.cluster() == nullptr ? std::string() : catalog.cluster()->datacenter) {}
+  // If `trace` is not null, it receives what the walk reads and whether it reaches a peer.
+  explicit Walk(const Catalog& catalog, EntryCheck* trace = nullptr)
+      : catalog_(catalog), trace_(trace), datacenter_(catalog.cluster() == nullptr ? std::string() : catalog.cluster()->datacenter) {}
 
   // A part of the requests, and the changes to them on the way.
   struct Part {
@@ -32,7 +32,14 @@ class Walk {
     std::vector<CanaryPart> canaries{};
   };
 
-  [[nodiscard]] std::shared_ptr<const ConfigEntry> entry(ConfigKind kind, const std::string& service) const { return catalog_.share_config_entry(kind, service); }
+  [[nodiscard]] std::shared_ptr<const ConfigEntry> entry(ConfigKind kind, const std::string& service) const {
+    note_read(kind, service);
+    return catalog_.share_config_entry(kind, service);
+  }
+
+  void note_read(ConfigKind kind, std::string_view name) const {
+    if (trace_ != nullptr) trace_->reads.insert(config_key(kind, name));
+  }
 
   // The instances that stand for this target, and those that stand in for them.
   Result<std::vector<RouteTarget>> resolve(RouteTarget target) const {
@@ -98,6 +105,7 @@ class Walk {
   Status add_target(RouteTarget start, std::vector<RouteTarget>& out, std::size_t steps = 0) const {
     if (steps > kStepsMax) return error(Code::Invalid, "the redirects of {} lead in a circle", start.text());
     MESH_TRY(target, follow(std::move(start)));
+    if (trace_ != nullptr && !target.datacenter.empty()) trace_->leads_to_peer = true;
     const auto add = [&out](const RouteTarget& one) {
       if (std::find(out.begin(), out.end(), one) == out.end()) out.push_back(one);
     };
@@ -119,6 +127,7 @@ class Walk {
   Result<std::vector<ServiceTarget>> member_targets(const std::string& group, const std::string& service,
                                                     const std::string& subset) const {
     std::vector<ServiceTarget> out;
+    note_read(ConfigKind::SamenessGroup, group);
     for (std::string& peer : sameness_members(catalog_, group)) out.push_back({service, subset, {}, std::move(peer)});
     if (out.empty()) return error(Code::Invalid, "there is no sameness-group {}", group);
     return out;
@@ -178,6 +187,7 @@ class Walk {
   }
 
   const Catalog& catalog_;
+  EntryCheck* const trace_;
   const std::string datacenter_;
   const ConfigEntry* const default_group_ = default_failover_group(catalog_);
 };
@@ -253,6 +263,7 @@ Result<std::size_t> http_route_shares(const Catalog& catalog, const Walk& walk, 
     for (const GatewayBackend& backend : entry.rules[i].services) MESH_TRY_STATUS(walk.split(fold_name(backend.name), {}, parts).context("the http-route {}", entry.name));
     shares += parts.size() * std::max<std::size_t>(entry.rules[i].matches.size(), 1);
   }
+  for (const EntryReference& parent : entry.parents) walk.note_read(ConfigKind::ApiGateway, parent.name);
   return shares == 0 ? 0 : shares * sites_of(catalog, entry);
 }
 
@@ -271,6 +282,34 @@ Result<std::size_t> ingress_gateway_shares(const Walk& walk, const ConfigEntry& 
     }
   }
   return shares;
+}
+
+// Checks the chains that start at one entry, and returns their number of shares.
+Result<std::size_t> checked_shares(const Catalog& catalog, const Walk& walk, const ConfigEntry& entry) {
+  const std::string service = fold_name(entry.name);
+  if (entry.default_for_failover && &entry != default_failover_group(catalog))
+    return error(Code::Invalid, "the sameness groups {} and {} both set DefaultForFailover; only one can",
+                 default_failover_group(catalog)->name, entry.name);
+  if (entry.kind == ConfigKind::ServiceResolver) {
+    const auto targets = walk.resolve(RouteTarget{service});
+    if (!targets.ok()) return Error(targets.error()).context("the resolver of {}", entry.name);
+    for (const auto& [subset, unused] : entry.subsets) {
+      const auto some = walk.resolve(RouteTarget{service, subset});
+      if (!some.ok()) return Error(some.error()).context("the subset {} of {}", subset, entry.name);
+    }
+  }
+  if (entry.kind == ConfigKind::ServiceDefaults) MESH_TRY_STATUS(check_authorizer(walk, entry));
+  std::vector<Walk::Part> parts;
+  if (entry.kind == ConfigKind::ServiceSplitter) MESH_TRY_STATUS(walk.split(service, {}, parts).context("the splitter of {}", entry.name));
+  std::size_t shares = parts.size();
+  for (std::size_t i = 0; i < entry.routes.size(); ++i) {
+    parts.clear();
+    MESH_TRY_STATUS(walk.route(service, entry.routes[i].destination, {}, parts).context("route {} of {}", i + 1, entry.name));
+    if (const auto mirror = walk.mirror(service, entry.routes[i].destination); !mirror.ok()) return Error(mirror.error()).context("the mirror of route {} of {}", i + 1, entry.name);
+    shares += parts.size();
+  }
+  MESH_TRY(of_gateways, entry.kind == ConfigKind::HttpRoute ? http_route_shares(catalog, walk, entry) : ingress_gateway_shares(walk, entry));
+  return shares + of_gateways;
 }
 
 }  // namespace
@@ -407,38 +446,22 @@ std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::u
 }
 
 Status check_chains(const Catalog& catalog) {
-  MESH_TRY_STATUS(check_gateways(catalog));
+  MESH_TRY_STATUS(check_gateways(catalog, catalog.config_entries(ConfigKind::HttpRoute)));
   const Walk walk(catalog);
-  std::vector<Walk::Part> parts;
   std::size_t shares = 0;
   for (const ConfigEntry* entry : catalog.config_entries()) {
-    const std::string service = fold_name(entry->name);
-    parts.clear();
-    if (entry->default_for_failover && entry != default_failover_group(catalog))
-      return error(Code::Invalid, "the sameness groups {} and {} both set DefaultForFailover; only one can",
-                   default_failover_group(catalog)->name, entry->name);
-    if (entry->kind == ConfigKind::ServiceResolver) {
-      const auto targets = walk.resolve(RouteTarget{service});
-      if (!targets.ok()) return Error(targets.error()).context("the resolver of {}", entry->name);
-      for (const auto& [subset, unused] : entry->subsets) {
-        const auto some = walk.resolve(RouteTarget{service, subset});
-        if (!some.ok()) return Error(some.error()).context("the subset {} of {}", subset, entry->name);
-      }
-    }
-    if (entry->kind == ConfigKind::ServiceDefaults) MESH_TRY_STATUS(check_authorizer(walk, *entry));
-    if (entry->kind == ConfigKind::ServiceSplitter) MESH_TRY_STATUS(walk.split(service, {}, parts).context("the splitter of {}", entry->name));
-    shares += parts.size();
-    for (std::size_t i = 0; i < entry->routes.size(); ++i) {
-      parts.clear();
-      MESH_TRY_STATUS(walk.route(service, entry->routes[i].destination, {}, parts).context("route {} of {}", i + 1, entry->name));
-      if (const auto mirror = walk.mirror(service, entry->routes[i].destination); !mirror.ok()) return Error(mirror.error()).context("the mirror of route {} of {}", i + 1, entry->name);
-      shares += parts.size();
-    }
-    MESH_TRY(of_gateways, entry->kind == ConfigKind::HttpRoute ? http_route_shares(catalog, walk, *entry) : ingress_gateway_shares(walk, *entry));
-    shares += of_gateways;
+    MESH_TRY(of_entry, checked_shares(catalog, walk, *entry));
+    shares += of_entry;
     if (shares > kSharesOfAllMax) return error(Code::Invalid, "all routes and splitters together make over {} shares", kSharesOfAllMax);
   }
   return {};
+}
+
+Result<EntryCheck> check_entry_chains(const Catalog& catalog, const ConfigEntry& entry) {
+  EntryCheck result;
+  MESH_TRY(shares, checked_shares(catalog, Walk(catalog, &result), entry));
+  result.shares = shares;
+  return result;
 }
 
 Protocol default_protocol(const Catalog& catalog, std::string_view service) {

@@ -151,6 +151,16 @@ class RouteChain {
 // server: no regular expression is looked at.
 [[nodiscard]] Status check_chains(const Catalog& catalog);
 
+inline constexpr std::size_t kSharesOfAllMax = 16384;  // of all entries
+struct EntryCheck {
+  std::size_t shares = 0;
+  bool leads_to_peer = false;
+  std::set<Bytes> reads{};  // config_key() of every entry that was looked up, whether or not it exists
+};
+// The part of check_chains() for one entry. Besides `reads`, it depends on the datacenter's name and on
+// default_failover_group(). REQUIRES that check_gateways() passes.
+[[nodiscard]] Result<EntryCheck> check_entry_chains(const Catalog& catalog, const ConfigEntry& entry);
+
 // What a service speaks where its definition does not say: by its service-defaults, else by proxy-defaults, else Tcp.
 [[nodiscard]] Protocol default_protocol(const Catalog& catalog, std::string_view service);
 

@@ -1,0 +1,43 @@
+// check_chains() at a cost that follows the change. It remembers which entries each entry's check read, and
+// repeats only the checks that a change can affect. The result never depends on what it has seen before, so
+// the state machine may use it. Copies are O(1) and independent.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "model/catalog/config_watch.h"
+#include "model/routing/route_chain.h"
+
+namespace mesh::model {
+
+class ChainChecker {
+ public:
+  // Returns what check_chains() would. A failure costs a full check, and leaves this object unchanged.
+  [[nodiscard]] Status check(const Catalog& catalog);
+
+  // The folded names of the entries that lead to a peer, in the last catalog that passed.
+  [[nodiscard]] std::set<std::string> routed_to_peers() const;
+
+ private:
+  [[nodiscard]] bool update(const Catalog& catalog);
+  [[nodiscard]] std::set<Bytes> affected_entries(const Catalog& catalog);
+  void forget(const Bytes& key);
+  void remember(const Bytes& key, EntryCheck result);
+
+  // Every check depends on these two.
+  std::string datacenter_;
+  std::shared_ptr<const ConfigEntry> default_group_;
+
+  ConfigWatch watch_;
+  PersistentMap<Bytes, EntryCheck> results_;              // by config_key()
+  PersistentMap<std::pair<Bytes, Bytes>, bool> readers_;  // a key, and an entry whose check read it
+  PersistentMap<Bytes, bool> remote_;                     // the entries that lead to a peer
+  std::size_t shares_ = 0;
+};
+
+}  // namespace mesh::model
