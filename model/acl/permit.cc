@@ -101,6 +101,7 @@ class Permit {
   Status operator()(const MemberRevokeCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
   Status operator()(const AutopilotPutCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
   Status operator()(const ReplicationPutCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
+  Status operator()(const TimeResetCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
   Status operator()(const AclPutCommand& body) { return body.bootstrap ? check_bootstrap(catalog_) : manage(); }
 
   // Whoever has logged in may log out.

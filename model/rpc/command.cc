@@ -48,6 +48,7 @@ MESH_MESSAGE_TABLE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(AclModeCommand, MESH_ACL_MODE_FIELDS)
 MESH_MESSAGE_TABLE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
 MESH_MESSAGE_TABLE(ReplicationPutCommand, MESH_REPLICATION_PUT_FIELDS)
+MESH_MESSAGE_TABLE(TimeResetCommand, MESH_TIME_RESET_FIELDS)
 MESH_ENUM_TABLE(TxnVerb, MESH_TXN_VERB_VALUES)
 MESH_MESSAGE_TABLE(TxnRow, MESH_TXN_ROW_FIELDS)
 MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
@@ -151,6 +152,8 @@ std::uint32_t level_of(const Command& command) {
     }
     case CommandKind::Migrate:
       return kMigrationLevel;
+    case CommandKind::TimeReset:
+      return kTimeResetLevel;
     case CommandKind::Reap:
       return kReapLevel;
     case CommandKind::JoinTokenPut:

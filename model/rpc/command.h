@@ -84,6 +84,7 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(82, Reap, "reap") \
   E(90, Migrate, "migrate") \
   E(91, ReplicationPut, "replication-put") \
+  E(92, TimeReset, "time-reset") \
   E(100, PeeringPut, "peering-put") \
   E(101, PeeringEstablish, "peering-establish") \
   E(102, PeeringUpdate, "peering-update") \
@@ -526,6 +527,16 @@ struct ReplicationPutCommand {
   MESH_MESSAGE(ReplicationPutCommand, MESH_REPLICATION_PUT_FIELDS)
 };
 
+// Lowers command time, after removing the tokens and grants that have expired. Not applied unless command time
+// is later than `to`. A provisional reset only makes lifetimes count from `to`; the highest time stays on record.
+inline constexpr std::uint32_t kTimeResetLevel = 4;
+#define MESH_TIME_RESET_FIELDS(F)                 \
+  F(1, WallTime, to, "To", "set by the leader") \
+  F(2, bool, provisional, "Provisional", "the servers' clocks have not been confirmed")
+struct TimeResetCommand {
+  MESH_MESSAGE(TimeResetCommand, MESH_TIME_RESET_FIELDS)
+};
+
 #define MESH_COMMAND_FIELDS(F)                                                                              \
   F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
   F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
@@ -572,6 +583,7 @@ struct ReplicationPutCommand {
   F(82, std::optional<ReapCommand>, reap, "Reap", "body") \
   F(90, std::optional<MigrateCommand>, migrate, "Migrate", "body") \
   F(91, std::optional<ReplicationPutCommand>, replication_put, "ReplicationPut", "body") \
+  F(92, std::optional<TimeResetCommand>, time_reset, "TimeReset", "body") \
   F(100, std::optional<PeeringPutCommand>, peering_put, "PeeringPut", "body") \
   F(101, std::optional<PeeringEstablishCommand>, peering_establish, "PeeringEstablish", "body") \
   F(102, std::optional<PeeringUpdateCommand>, peering_update, "PeeringUpdate", "body") \
@@ -607,6 +619,7 @@ void set_owner(RegisterCommand& body, Owner owner);
   B(Reap, reap)                         \
   B(Migrate, migrate)                   \
   B(ReplicationPut, replication_put)    \
+  B(TimeReset, time_reset)              \
   B(PeeringPut, peering_put)            \
   B(PeeringEstablish, peering_establish) \
   B(PeeringUpdate, peering_update)      \

@@ -128,7 +128,8 @@ MESH_ENUM(ServerRole, std::uint8_t, MESH_SERVER_ROLE_VALUES)
   F(5, ServerRole, role, "Role", "none: it is about to be added")                                 \
   F(6, std::optional<Duration>, last_contact, "LastContact", "since the leader heard of it; absent: not known") \
   F(7, std::uint64_t, lag, "Lag", "entries of the leader's log that it is not known to have")     \
-  F(8, std::string, trouble, "Trouble", "why it should not lead, or what of it is being mended; empty: nothing that the leader knows of")
+  F(8, std::string, trouble, "Trouble", "why it should not lead, or what of it is being mended; empty: nothing that the leader knows of") \
+  F(9, std::optional<Duration>, clock_ahead, "ClockAhead", "of the servers' agreed time; absent: close to it, or not known", kOmitEmpty)
 struct ServerStatus {
   MESH_MESSAGE(ServerStatus, MESH_SERVER_STATUS_FIELDS)
 };
@@ -142,11 +143,15 @@ struct ServerStatus {
   F(6, std::uint64_t, applied_index, "AppliedIndex", "")                                          \
   F(7, ListOf<ServerStatus>, servers, "Servers", "in order of id; contact and lag only from the leader") \
   F(8, std::string, state_hash, "StateHash", "hex; equal on servers that applied the same")       \
-  F(9, WallTime, time, "Time", "of the clock of the server that answers")                         \
+  F(9, WallTime, time, "Time", "that the servers agree on; before 0.3.0, this server's clock")    \
   F(10, bool, removed, "Removed", "the node that asks was taken out of the cluster, for good; nothing else is told") \
   F(11, std::uint64_t, kv_bytes, "KVBytes", "what the keys take in memory")                       \
   F(12, std::uint64_t, kv_bytes_max, "KVBytesMax", "from which on this server, if it leads, refuses new ones") \
-  F(13, std::optional<Autopilot>, autopilot, "Autopilot", "in force, if this server leads; absent: an older release")
+  F(13, std::optional<Autopilot>, autopilot, "Autopilot", "in force, if this server leads; absent: an older release") \
+  F(14, std::optional<WallTime>, clock, "Clock", "this server's own; absent: an older release")   \
+  F(15, WallTime, cluster_time, "ClusterTime", "the highest command time; 0: an older release")
+// A server's clock, or the cluster's time, that differs from the servers' agreed time by more is wrong.
+inline constexpr Duration kClockErrorMin = seconds(30);
 struct StatusResponse {
   MESH_MESSAGE(StatusResponse, MESH_STATUS_RESPONSE_FIELDS)
 };

@@ -38,6 +38,11 @@ template <class Change>
 // From command level 2 on they are tokens of the catalog like others, with the policy global-management.
 void move_management_tokens(Transaction& tx);
 
+// Stores the command's time.
+void advance_time(Transaction& tx);
+// Whether command time has recently leapt so far that a wrong clock is the likely cause.
+[[nodiscard]] bool is_time_doubtful(const Transaction& tx);
+
 // Roots that were replaced and whose last leaf has run out by command time.
 void drop_ended_roots(Transaction& tx);
 // Removes the revocations of certificates that no agent would accept any more.

@@ -50,13 +50,23 @@ void put_leaf(Transaction& tx, model::Leaf leaf) {
   tx.upsert(model::kTableLeaves, std::move(key), std::move(leaf), existing.get());
 }
 
+// A certificate that was issued under a wrong clock can outlast the usual period.
+WallTime removal_end(const Transaction& tx, const model::Member& member) {
+  WallTime end = *member.revoked_at + kRemovalKept;
+  if (level_in_force(tx.state()) < model::kTimeResetLevel) return end;
+  const auto& leaves = tx.state().leaves().rows();
+  for (auto it = leaves.lower_bound(model::leaf_key(end, {})); it != leaves.end(); ++it)
+    if (it->second.value->node_id == member.node_id) end = it->second.value->not_after + (kRemovalKept - kLeafLife);
+  return end;
+}
+
 // Agents end what the node still has open, and let nothing in by its certificates.
 void put_removal(Transaction& tx, const model::Member& member) {
   std::vector<Bytes> over;
   for (const model::Removal* old : tx.catalog().removals())
     if (old->until <= tx.time() && over.size() < kRemovalsPrunedMax) over.emplace_back(old->node_id.text());
   for (Bytes& key : over) tx.erase(model::kTableRemovals, std::move(key));
-  const WallTime until = *member.revoked_at + kRemovalKept;
+  const WallTime until = removal_end(tx, member);
   if (until <= tx.time() || tx.catalog().removal(member.node_id.text()) != nullptr) return;
   model::Removal row;
   row.node_id = member.node_id;

@@ -28,6 +28,7 @@ Result<model::Leaf> revocable_leaf(const State& state, const std::string& serial
 }  // namespace
 
 void drop_expired_revocations(Transaction& tx) {
+  if (is_time_doubtful(tx)) return;  // the certificates may really be valid
   std::vector<Bytes> expired;
   tx.catalog().revocations().each({}, [&](const Bytes& serial, const model::Revocation& row) {
     // An agent with tls.grace may accept a certificate for this long after its expiry.

@@ -30,7 +30,7 @@ Result<Applied> apply(Transaction& tx, const model::RootReplaceCommand& body) {
   const model::CaRoot before = *signing;
   model::CaRoot retiring = before;
   retiring.active = false;
-  retiring.trusted_until = tx.time() + kRootKept;
+  retiring.trusted_until = tx.highest_time() + kRootKept;
   tx.upsert(model::kTableRoots, before.id, std::move(retiring), &before);
   tx.erase(model::kTableSealedKeys, before.id);
   tx.upsert(model::kTableRoots, body.root.id, body.root, static_cast<const model::CaRoot*>(nullptr));

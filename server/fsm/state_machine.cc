@@ -28,13 +28,6 @@ model::CommandResult result_of(const Result<Applied>& applied, std::uint64_t ind
   return result;
 }
 
-void put_clock(Transaction& tx) {
-  if (tx.state().time() == tx.time()) return;
-  Clock clock;
-  clock.time = tx.time();
-  tx.put(model::kTableClock, {}, encode(clock));
-}
-
 void remember(Transaction& tx, const model::Command& command, const model::CommandResult& result) {
   if (command.request_id.empty()) return;
   RequestRecord record;
@@ -69,7 +62,7 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   state_ = State();
   const model::CommandResult result = result_of(applied, index.value());
   end_broken_sessions(tx);
-  put_clock(tx);
+  advance_time(tx);
   drop_stale_restore(tx);
   remember(tx, *command, result);
 

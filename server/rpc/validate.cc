@@ -333,6 +333,7 @@ Status validate_body(const model::QueryPutCommand& body) { return model::check_q
 Status validate_body(const model::QueryDeleteCommand& body) { return check_id("the ID", body.id); }
 Status validate_body(const model::AclModeCommand&) { return {}; }
 Status validate_body(const model::LevelRaiseCommand&) { return {}; }
+Status validate_body(const model::TimeResetCommand&) { return {}; }
 Status validate_body(const model::RootRevokeCommand&) { return {}; }
 Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "recovery runs offline; use 'meshctl cluster recover'"); }
 

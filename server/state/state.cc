@@ -146,7 +146,12 @@ void State::loaded_at(std::uint64_t index) {
 
 WallTime State::time() const {
   const Clock* clock = clock_.find({});
-  return clock == nullptr ? WallTime() : clock->time;
+  return clock == nullptr ? WallTime() : clock->lowered.value_or(clock->time);
+}
+
+Clock State::clock() const {
+  const Clock* row = clock_.find({});
+  return row == nullptr ? Clock() : *row;
 }
 
 }  // namespace mesh::server

@@ -27,7 +27,10 @@
 namespace mesh::server {
 
 // Command time so far.
-#define MESH_CLOCK_FIELDS(F) F(1, WallTime, time, "Time", "never goes back")
+#define MESH_CLOCK_FIELDS(F)                                                                         \
+  F(1, WallTime, time, "Time", "the highest so far; only a final TimeReset lowers it")               \
+  F(2, std::optional<WallTime>, lowered, "Lowered", "command time after a provisional TimeReset")    \
+  F(3, std::optional<WallTime>, jumped_at, "JumpedAt", "command time after its last very large step")
 struct Clock {
   MESH_MESSAGE(Clock, MESH_CLOCK_FIELDS)
 };
@@ -68,7 +71,8 @@ class State {
   [[nodiscard]] const KvTable& kv() const { return kv_; }
   [[nodiscard]] const SessionTable& sessions() const { return sessions_; }
   [[nodiscard]] const model::RowTable<model::LockDelay>& lock_delays() const { return lock_delays_; }  // by key
-  [[nodiscard]] WallTime time() const;
+  [[nodiscard]] WallTime time() const;  // command time
+  [[nodiscard]] Clock clock() const;
 
   [[nodiscard]] const RequestTable& requests() const { return requests_; }
   [[nodiscard]] const HistoryTable& history() const { return history_; }

@@ -2,6 +2,7 @@
 // new version with the change set that leads to it; dropping the transaction leaves no trace. Raft loop.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <utility>
@@ -32,6 +33,9 @@ class Transaction {
   [[nodiscard]] std::uint64_t index() const { return changes_.index; }
   [[nodiscard]] const std::vector<model::RowChange>& changes() const { return changes_.rows; }  // until the next write
   [[nodiscard]] WallTime time() const { return origin_.time; }
+  // Later than time() only between a provisional and a final TimeReset.
+  [[nodiscard]] WallTime highest_time() const { return std::max(time(), state_.clock().time); }
+  void set_time(WallTime time) { origin_.time = time; }
   [[nodiscard]] ByteView entropy() const { return origin_.random; }
 
   // The next UUID drawn from the command's random bytes.
