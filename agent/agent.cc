@@ -61,7 +61,7 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
       metrics_(options.metrics),
       waiter_timer_(loop, [this] { refresh(); }),
       status_timer_(loop, [this] { ask_status(); }) {
-  if (!options_.data_dir.empty()) disk_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "agent-disk");
+  if (!options_.data_dir.empty()) disk_ = std::make_unique<net::WorkQueue>(loop_.ref(), net::WorkerPool::blocking());
   publish();
 }
 

@@ -31,7 +31,7 @@
 #include "agent/rpc/server_client.h"
 #include "agent/view.h"
 #include "base/rng.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -102,8 +102,6 @@ class Agent {
   // One was heard: if it is meant for this node, the next views have it.
   void hear_event(const gossip::UserEvent& event);
   [[nodiscard]] ServerClient& servers() { return servers_; }
-  // For others on the agent loop that write small files; null without a data directory. They must go before the agent.
-  [[nodiscard]] net::BlockingWorker* disk() { return disk_.get(); }
 
  private:
   struct Waiter {
@@ -145,7 +143,7 @@ class Agent {
   CheckRunner checks_;
   ExternalChecks external_;
   RolloutReports rollout_;
-  std::unique_ptr<net::BlockingWorker> disk_;  // with store_ and cache_, from start(): only with a data directory
+  std::unique_ptr<net::WorkQueue> disk_;  // with store_ and cache_, from start(): only with a data directory
   std::unique_ptr<LocalStore> store_;
   std::unique_ptr<CatalogCache> cache_;
   AgentMetrics metrics_;

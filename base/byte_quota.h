@@ -11,8 +11,8 @@ class ByteQuota {
   explicit ByteQuota(std::size_t capacity) : budget_(std::make_shared<FairBudget>(capacity)) {}
 
   // A client that has room may exceed its share with one more buffer.
-  [[nodiscard]] bool has_room(const std::string& client) {
-    return shares_.find_or_create(client, budget_)->has_room(0);
+  [[nodiscard]] bool has_room(const std::string& client, std::size_t extra = 0) {
+    return shares_.find_or_create(client, budget_)->has_room(extra);
   }
 
   // Charges the client until the last copy of the result is destroyed.

@@ -93,8 +93,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
 }
 
 Status AgentPart::open_gossip() {
-  CHECK(agent_->disk() != nullptr, "a member without a data directory");
-  MESH_TRY(opened, GossipPart::open(loop_, *agent_->disk(), metrics_,
+  MESH_TRY(opened, GossipPart::open(loop_, metrics_,
                                     {.config = options_.config,
                                      .node = options_.membership->node,
                                      .clones = *options_.membership->clones,
@@ -104,7 +103,7 @@ Status AgentPart::open_gossip() {
                                      .on_servers = [this](const std::vector<std::string>& servers) { servers_seen(servers); }}));
   gossip_ = std::move(opened);
   const Membership& member = *options_.membership;
-  gossip_keys_ = std::make_unique<GossipKeys>(loop_, *channel_, *agent_->disk(), rng_.fork(),
+  gossip_keys_ = std::make_unique<GossipKeys>(loop_, *channel_, rng_.fork(),
                                               GossipKeys::Options{.files = member.files,
                                                                   .node_id = options_.agent.node.id,
                                                                   .keys = member.node.gossip_keys,
@@ -147,7 +146,7 @@ Status AgentPart::open_mesh() {
                                .dns = dns_,
                                .on_dns_answers = [this](UniqueFd raw) { api_.answer_steered_through(std::move(raw)); },
                                .on_peer_connection = options_.on_peer_connection},
-                              *channel_, *agent_->disk(), rng_.fork()));
+                              *channel_, rng_.fork()));
   mesh_->set_container_listeners(containers_->listeners());
   mesh_->update(agent_->view());
   return {};
@@ -168,7 +167,7 @@ Status AgentPart::open_dev_proxy(net::HandshakePool& pool,
                                 .on_dns_answers = {},
                                 .dev = true,
                                 .on_peer_connection = options_.on_peer_connection},
-                               *channel_, *agent_->disk(), rng_.fork()));
+                               *channel_, rng_.fork()));
   mesh_ = std::move(opened);
   mesh_->update(agent_->view());
   return {};

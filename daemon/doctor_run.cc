@@ -85,11 +85,6 @@ doctor::Findings check_first_hop(const agent::DoctorFacts& all) {
 Doctor::Doctor(net::Loop& loop, UniqueFunction<DoctorInput()> gather)
     : loop_(loop), gather_(std::move(gather)), run_timer_(loop, [this] { run_checks(); }) {}
 
-net::BlockingWorker& Doctor::worker() {
-  if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "doctor");
-  return *worker_;
-}
-
 void Doctor::examine(agent::ExamineDone done) {
   if (waiting_.size() >= kDoctorWaitersMax)
     return done(
@@ -141,9 +136,9 @@ void Doctor::run_checks() {
                               report->set(Traffic, traffic->findings(results, interface));
                             });
   }
-  worker().run([input = std::move(input),
-                interface]() mutable { return run_host_checks(std::move(input), interface); },
-               [report](doctor::Findings findings) { report->set(Host, std::move(findings)); });
+  worker_.run([input = std::move(input),
+               interface]() mutable { return run_host_checks(std::move(input), interface); },
+              [report](doctor::Findings findings) { report->set(Host, std::move(findings)); });
 }
 
 void Doctor::probe(const model::ExplainQuestion& question, agent::ExamineDone done) {
@@ -162,8 +157,8 @@ void Doctor::probe(const model::ExplainQuestion& question, agent::ExamineDone do
       });
   doctor::PathPlan plan = doctor::plan_path(*input.snapshot, question);
   report->set(Explanation, std::move(plan.findings));
-  worker().run([facts = std::move(input.facts)] { return check_first_hop(facts); },
-               [report](doctor::Findings findings) { report->set(FirstHop, std::move(findings)); });
+  worker_.run([facts = std::move(input.facts)] { return check_first_hop(facts); },
+              [report](doctor::Findings findings) { report->set(FirstHop, std::move(findings)); });
   input.data_plane->probe(std::move(plan.targets), loop_.ref(),
                           [report, interface = doctor::interface_with(input.network.bind)](
                               const std::vector<proxy::ProbeResult>& results) {

@@ -14,8 +14,8 @@
 #include "agent/http_api/call.h"
 #include "agent/proxy/proxy.h"
 #include "daemon/doctor_files.h"
-#include "net/loop/blocking_worker.h"
 #include "net/loop/timer.h"
+#include "net/loop/work_queue.h"
 
 namespace mesh::daemon {
 
@@ -45,7 +45,6 @@ class Doctor {
 
  private:
   void run_checks();
-  net::BlockingWorker& worker();
 
   net::Loop& loop_;
   UniqueFunction<DoctorInput()> gather_;
@@ -53,7 +52,7 @@ class Doctor {
   std::size_t probes_ = 0;
   MonoTime next_run_{};
   net::Timer run_timer_;
-  std::unique_ptr<net::BlockingWorker> worker_;
+  net::WorkQueue worker_{loop_.ref(), net::WorkerPool::blocking()};
 };
 
 }  // namespace mesh::daemon

@@ -8,8 +8,8 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "model/config/config.h"
-#include "net/loop/blocking_worker.h"
 #include "net/loop/timer.h"
+#include "net/loop/work_queue.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {
@@ -38,7 +38,7 @@ class HttpsFiles {
   std::uint64_t generation_ = 0;  // identifies a poll that a reload has overtaken
   std::string logged_error_;
   net::Timer timer_;
-  net::BlockingWorker disk_;
+  net::WorkQueue disk_;
 };
 
 }  // namespace mesh::daemon

@@ -67,7 +67,7 @@ void tune_workers(std::span<net::Loop* const> loops, const model::Config& config
 MeshPart::MeshPart(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics)
     : loop_(loop), pool_(pool), metrics_(metrics), publish_timer_(loop, [this] { publish(); }), egress_(metrics) {}
 
-Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWorker& disk, Rng rng) {
+Status MeshPart::open(Options options, net::RpcChannel& servers, Rng rng) {
   datacenter_ = options.node.record.datacenter;
   trust_domain_ = agent::trust_domain_of(options.node.record);
   domains_ = mesh_domains(options.config.domain, options.config);
@@ -87,12 +87,12 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   callers_ = std::make_unique<agent::CallerWatch>(loop_, std::move(host), metrics_, [this] { publish(); });
   limit_inference(*callers_, options);
   names_ = std::make_unique<agent::OutsideNames>(loop_, metrics_, [this] { publish(); });
-  gateway_keys_ = std::make_unique<agent::GatewayKeys>(loop_, servers, disk, options.config.data_dir, [this] { update_when_due(); });
-  tls_files_ = std::make_unique<agent::TlsFiles>(loop_, disk, metrics_, [this] {
+  gateway_keys_ = std::make_unique<agent::GatewayKeys>(loop_, servers, options.config.data_dir, [this] { update_when_due(); });
+  tls_files_ = std::make_unique<agent::TlsFiles>(loop_, metrics_, [this] {
     refresh_token_keys();
     publish();
   });
-  token_keys_ = std::make_unique<agent::TokenKeys>(loop_, pool_, disk, metrics_, rng.fork(), [this] { publish(); });
+  token_keys_ = std::make_unique<agent::TokenKeys>(loop_, pool_, metrics_, rng.fork(), [this] { publish(); });
   traces_ = std::make_unique<agent::TraceExporter>(loop_, pool_, metrics_, options.config.node, rng.fork());
   configure_traces(options.config);
   proxy_ = std::make_unique<proxy::Proxy>(loops, proxy_options, pool_, *proof_, metrics_);
@@ -104,15 +104,15 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
     dev_.emplace(geteuid() == 0);
   } else {
     steer(options);
-    registered_ = std::make_unique<RegisteredWriter>(loop_, disk, metrics_, options.config.run_dir);
+    registered_ = std::make_unique<RegisteredWriter>(loop_, metrics_, options.config.run_dir);
     registered_->configure(options.config.services);
     registered_->set_has_rules(has_capture_list());
   }
   canaries_ = std::make_unique<agent::CanaryReports>(loop_, servers, [this] { return proxy_->take_canary_report(); });
-  burst_memory_ = std::make_unique<BurstMemory>(loop_, disk, [this] { return proxy_->open_connections(); },
+  burst_memory_ = std::make_unique<BurstMemory>(loop_, [this] { return proxy_->open_connections(); },
                                                 metrics_.gauge({"meshd_proxy_idle_memory_bytes", "Resident memory when this host last had no connection to carry; 0: it always had one"}));
   flows_ = std::make_unique<agent::FlowHistory>(agent::FlowHistory::Parts{
-      loop_, servers, disk, metrics_, options.config.data_dir, [this](const agent::FlowHistory::OnTaken& take) { proxy_->take_flows(loop_.ref(), take); }});
+      loop_, servers, metrics_, options.config.data_dir, [this](const agent::FlowHistory::OnTaken& take) { proxy_->take_flows(loop_.ref(), take); }});
   traffic_ = std::make_unique<agent::TrafficReports>(loop_, servers, metrics_);
   if (allows_remote_diagnostics(options.config)) traffic_->start();
   rates_ = std::make_unique<agent::RateReports>(loop_, servers, proxy_->cluster_rates(), metrics_);
@@ -120,7 +120,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
                                                  std::move(options.on_peer_connection), rng.fork());
   const bool server = options.node.record.kind == model::JoinKind::Server;
   keeper_ = std::make_unique<agent::CertificateKeeper>(
-      loop_, servers, disk, metrics_, std::move(rng),
+      loop_, servers, metrics_, std::move(rng),
       agent::CertificateKeeper::Options{.files = std::move(options.files),
                                         .node = std::move(options.node),
                                         .on_change =

@@ -71,7 +71,7 @@ class MeshPart {
   MeshPart& operator=(const MeshPart&) = delete;
 
   // Binds the listeners and starts the workers. Errors: Proxy::start's.
-  Status open(Options options, net::RpcChannel& servers, net::BlockingWorker& disk, Rng rng);
+  Status open(Options options, net::RpcChannel& servers, Rng rng);
   void update(const agent::AgentViewPtr& view);
   void set_container_listeners(std::shared_ptr<const std::vector<proxy::ServiceBind>> listeners);
   // The configuration was read again. REQUIRES open().

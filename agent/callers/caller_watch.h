@@ -14,7 +14,7 @@
 #include "agent/state/local_state.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/timer.h"
 
 namespace mesh::agent {
@@ -65,7 +65,7 @@ class CallerWatch {
   bool looking_ = false;
   bool again_ = false;
   net::Timer timer_;
-  net::BlockingWorker worker_;  // last: its end waits for the look under way
+  net::WorkQueue worker_;  // last: its end waits for the look under way
 };
 
 }  // namespace mesh::agent

@@ -7,8 +7,8 @@
 
 namespace mesh::daemon {
 
-RegisteredWriter::RegisteredWriter(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, const std::string& run_folder)
-    : disk_(disk),
+RegisteredWriter::RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, const std::string& run_folder)
+    : disk_(loop.ref(), net::WorkerPool::blocking()),
       path_(fmt::format("{}/{}", run_folder, agent::kRegisteredFile)),
       addresses_(metrics.gauge({.name = "meshd_registered_addresses", .help = "Service addresses that transparent capture redirects into the mesh."})),
       timer_(loop, [this] { write(); }) {}
@@ -46,7 +46,7 @@ void RegisteredWriter::write() {
                                                    .addresses_known = addresses_known_, .mesh_destinations_only = mesh_destinations_only_})] {
     return write_file_atomic(path, text, {.mode = 0644});
   };
-  disk_.run(std::move(job), [](const Status& written) {
+  disk_.run_latest(path_, std::move(job), [](const Status& written) {
     if (!written.ok()) LOG_WARN("cannot update meshd-steer; capture and exposure rules keep their previous addresses", {"cause", written.error()});
   });
 }

@@ -8,7 +8,7 @@
 #include "agent/view.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -18,7 +18,7 @@ inline constexpr Duration kRegisteredRest = milliseconds(200);  // between a cha
 
 class RegisteredWriter {
  public:
-  RegisteredWriter(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, const std::string& run_folder);
+  RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, const std::string& run_folder);
 
   // Guarded ports are written immediately, even before there is a catalog.
   void configure(const std::vector<model::ServiceDefinition>& services);
@@ -32,7 +32,7 @@ class RegisteredWriter {
   [[nodiscard]] bool tracks_addresses(const agent::AgentView& view) const;
   void write();
 
-  net::BlockingWorker& disk_;
+  net::WorkQueue disk_;
   std::string path_;
   Gauge addresses_;
   agent::RegisteredFeed feed_;

@@ -43,7 +43,7 @@ std::optional<std::vector<Bytes>> ReverseIndex::find(const std::string& address)
 }
 
 void ReverseIndex::build() {
-  builder_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "dns-index");
+  builder_ = std::make_unique<net::WorkQueue>(loop_.ref(), net::WorkerPool::cpu());
   builder_->run(
       [indexed = catalog_] {
         Entries entries;

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "model/catalog/catalog.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 
 namespace mesh::dns {
 
@@ -30,7 +30,7 @@ class ReverseIndex {
   UniqueFunction<void()> on_ready_;
   model::Catalog catalog_;
   std::optional<Entries> entries_;
-  std::unique_ptr<net::BlockingWorker> builder_;  // null unless a build is running
+  std::unique_ptr<net::WorkQueue> builder_;  // null unless a build is running
 };
 
 }  // namespace mesh::dns

@@ -75,10 +75,6 @@ std::optional<AbsenceCause> destination_cause(const RegistrationFacts& facts, co
 std::optional<AbsenceCause> certificate_cause(const RegistrationFacts& facts, const std::string& service) {
   if (!model::is_mesh_name(service) || instances_here(facts.view, service).empty()) return std::nullopt;
   const auto held = std::ranges::find(facts.certificates, service, &CertificateFact::service);
-  if (held == facts.certificates.end() && facts.certificates.size() > kServiceIdentitiesMax)
-    return AbsenceCause{fmt::format("this host has reached the limit of {} services with a certificate",
-                                    kServiceIdentitiesMax),
-                        "move some services to another host"};
   if (held == facts.certificates.end() || held->not_after || held->failure.empty()) return std::nullopt;
   return AbsenceCause{"the certificate request failed: " + held->failure, "run 'meshctl doctor'"};
 }

@@ -284,8 +284,9 @@ void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request
   };
   const auto wait = request.min_index != 0 ? std::optional(request.wait) : std::nullopt;
   run_server_read(std::move(call), wait, start, [then = std::move(then), render](std::unique_ptr<Call> done, Bytes&& encoded) mutable {
-    if (KvRenderer& renderer = done->parts().mesh->kv; render != nullptr && renderer.accepts(encoded.size()))
-      return renderer.add(std::move(done), std::move(encoded), render, std::move(then));
+    KvRenderer& renderer = done->parts().mesh->kv;
+    if (auto ticket = render == nullptr ? std::nullopt : renderer.reserve(*done, encoded.size()))
+      return renderer.add(std::move(*ticket), std::move(done), std::move(encoded), render, std::move(then));
     auto result = decode<model::KvReadResponse>(encoded);
     result.ok() ? then(std::move(done), std::move(result).value()) : done->fail(result.error());
   });

@@ -9,7 +9,7 @@ agent_http_api_lib = static_library('agent_http_api',
   'v1/migration.cc',
   'mesh/config_yaml.cc', 'mesh/overview.cc', 'mesh/parts.cc', 'mesh/policy_preview.cc', 'mesh/preview.cc', 'mesh/relay.cc',
   'mesh/relay_target.cc', 'mesh/rights.cc', 'mesh/ui.cc', 'mesh/ui_sessions.cc',
-  'remote/sibling_responses.cc', 'remote/sibling_worker.cc', 'remote/siblings.cc',
+  'remote/sibling_responses.cc', 'remote/siblings.cc',
   'remote/read_forwarder.cc', 'remote/read_server.cc', 'kv_renderer.cc', 'render_queue.cc', 'responder.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
   dependencies: [agent, base, gossip, model, net])

@@ -33,64 +33,51 @@ Error too_many_unread_responses(std::string_view client) {
 void RenderQueue::add(const Route& route, const Target& target, AgentViewPtr view, Waiter waiter) {
   std::string key = read_key(route, target);
   if (running_ && running_view_ == view && running_.key() == key)
-    return running_.mapped().waiters.push_back(std::move(waiter));
-  auto job = queued_.find(key);
-  if (job == queued_.end()) {
-    FairQuota::Slot slot = quota_.acquire(waiter.client);
-    if (slot == nullptr) return waiter.done(too_many_unread_responses(waiter.client));
-    job = queued_.emplace(std::move(key), Job{&route, target, std::move(slot)}).first;
-    by_client_[waiter.client].push_back(job);
+    return running_.mapped().push_back(std::move(waiter));
+  if (const auto read = queued_.find(key); read != queued_.end()) {
+    newest_view_ = std::move(view);
+    return read->second.push_back(std::move(waiter));
   }
-  job->second.waiters.push_back(std::move(waiter));
+  auto ticket = queue_.reserve(waiter.client);
+  if (!ticket.ok()) return waiter.done(too_many_unread_responses(waiter.client));
   newest_view_ = std::move(view);
-  start_next();
+  const auto read = queued_.try_emplace(std::move(key)).first;
+  read->second.push_back(std::move(waiter));
+  using Output = std::pair<Result<Rendered>, Bytes>;
+  queue_.submit(
+      std::move(*ticket),
+      [this, &route, target]() -> Output {
+        Reading reading(*running_view_, target, 0);
+        if (const Status status = route.read(reading); !status.ok()) return {status.error(), Bytes()};
+        return {reading.outcome(), reading.take_response_body()};
+      },
+      [this](Output output) { finish(std::move(output.first), std::move(output.second)); },
+      [this, read] { return start(read); });
 }
 
-RenderQueue::Jobs::node_type RenderQueue::take_next() {
-  auto client = by_client_.upper_bound(last_client_);
-  if (client == by_client_.end()) client = by_client_.begin();
-  last_client_ = client->first;
-  Jobs::node_type job = queued_.extract(client->second.front());
-  client->second.pop_front();
-  if (client->second.empty()) by_client_.erase(client);
-  return job;
-}
-
-void RenderQueue::start_next() {
-  while (!running_ && !queued_.empty()) {
-    running_ = take_next();
-    Job& job = running_.mapped();
-    for (Waiter& waiter : std::exchange(job.waiters, {})) {
-      if (!waiter.is_waiting()) continue;
-      if (bodies_.has_room(waiter.client))
-        job.waiters.push_back(std::move(waiter));
-      else
-        waiter.done(too_many_unread_responses(waiter.client));
-    }
-    if (job.waiters.empty()) {
-      running_ = {};
-      continue;
-    }
-    if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "api-render");
-    running_view_ = newest_view_;
-    using Output = std::pair<Result<Rendered>, Bytes>;
-    worker_->run(
-        [route = job.route, target = job.target, view = running_view_]() -> Output {
-          Reading reading(*view, target, 0);
-          if (const Status status = route->read(reading); !status.ok()) return {status.error(), Bytes()};
-          return {reading.outcome(), reading.take_response_body()};
-        },
-        [this](Output output) { finish(std::move(output.first), std::move(output.second)); });
-  }
+// Returns false if nobody is left to receive the response.
+bool RenderQueue::start(Waiters::iterator read) {
+  Waiters::node_type next = queued_.extract(read);
+  AgentViewPtr view = newest_view_;
   if (queued_.empty()) newest_view_ = nullptr;
+  for (Waiter& waiter : std::exchange(next.mapped(), {})) {
+    if (!waiter.is_waiting()) continue;
+    if (bodies_.has_room(waiter.client))
+      next.mapped().push_back(std::move(waiter));
+    else
+      waiter.done(too_many_unread_responses(waiter.client));
+  }
+  if (next.mapped().empty()) return false;
+  running_ = std::move(next);
+  running_view_ = std::move(view);
+  return true;
 }
 
 void RenderQueue::finish(Result<Rendered> rendered, Bytes body) {
   running_view_ = nullptr;
-  std::vector<Waiter> waiters = std::move(std::exchange(running_, {}).mapped().waiters);
+  std::vector<Waiter> waiters = std::move(std::exchange(running_, {}).mapped());
   if (rendered.ok()) rendered->body = bodies_.hold(waiters.front().client, std::move(body));
   for (Waiter& waiter : waiters) waiter.done(rendered);
-  start_next();
 }
 
 }  // namespace mesh::agent

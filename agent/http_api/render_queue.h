@@ -1,13 +1,13 @@
-// Renders large responses on a thread that starts on first use, so that DNS does not wait for them. Clients
-// are served round-robin, and equal reads that are queued together share one body. API loop only.
+// Renders large responses on the CPU pool, so that DNS does not wait for them. Equal reads that are queued
+// together share one body. API loop only.
 #pragma once
 
-#include <deque>
+#include <map>
 
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "base/byte_quota.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 
 namespace mesh::agent {
 
@@ -25,33 +25,24 @@ class RenderQueue {
     UniqueFunction<void(const Result<Rendered>&)> done;  // may be called before add() returns
   };
 
-  RenderQueue(net::Loop& loop, ByteQuota& bodies) : loop_(loop), bodies_(bodies) {}
+  RenderQueue(net::Loop& loop, ByteQuota& bodies)
+      : bodies_(bodies), queue_(loop.ref(), net::WorkerPool::cpu(), {.capacity = kRenderJobsMax}) {}
 
   // The response comes from this view or a later one.
   void add(const Route& route, const Target& target, AgentViewPtr view, Waiter waiter);
 
  private:
-  struct Job {
-    const Route* route = nullptr;
-    Target target;
-    FairQuota::Slot slot;
-    std::vector<Waiter> waiters{};
-  };
-  using Jobs = std::map<std::string, Job>;  // by read_key()
+  using Waiters = std::map<std::string, std::vector<Waiter>>;  // by read_key()
 
-  [[nodiscard]] Jobs::node_type take_next();
-  void start_next();
+  [[nodiscard]] bool start(Waiters::iterator read);
   void finish(Result<Rendered> rendered, Bytes body);
 
-  net::Loop& loop_;
   ByteQuota& bodies_;
-  FairQuota quota_{kRenderJobsMax};
-  Jobs queued_;
-  std::map<std::string, std::deque<Jobs::iterator>> by_client_;
-  std::string last_client_;
-  Jobs::node_type running_;
-  AgentViewPtr running_view_, newest_view_;
-  std::unique_ptr<net::BlockingWorker> worker_;
+  Waiters queued_;
+  Waiters::node_type running_;
+  AgentViewPtr running_view_;  // constant while a job runs, which reads it
+  AgentViewPtr newest_view_;
+  net::WorkQueue queue_;
 };
 
 }  // namespace mesh::agent

@@ -7,11 +7,10 @@
 #include "agent/identity/service_file.h"
 #include "agent/proxy/auth/peer.h"
 #include "base/clock.h"
-#include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "model/routing/gateway.h"
 #include "model/names.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/crypto/crypto.h"
 #include "net/loop/loop.h"
 #include "net/tls/certificate.h"
@@ -35,7 +34,7 @@ struct MadeRequest {
   Bytes csr;
 };
 
-// On the disk thread. An empty key: a new one.
+// An empty key: a new one.
 Result<MadeRequest> make_request(std::string key_pem) {
   if (key_pem.empty()) key_pem = net::make_key_pem();
   MESH_TRY(csr, net::make_csr(key_pem));
@@ -52,19 +51,20 @@ class CertificateKeeper::Order {
   void start() {
     if (subject_ == kNode && keeper_.needs_join()) return renew_expired();
     const std::string key = subject_ == kNode ? keeper_.options_.node.key_pem : std::string();
-    keeper_.disk_.run([key] { return make_request(key); },
-                      [this, alive = std::weak_ptr(alive_)](Result<MadeRequest> made) {
-                        if (!alive.expired()) sign(std::move(made));
-                      });
+    keeper_.cpu_.run([key] { return make_request(key); },
+                     [this, alive = std::weak_ptr(alive_)](Result<MadeRequest> made) {
+                       if (!alive.expired()) sign(std::move(made));
+                     });
   }
 
   // Nothing is called from here on, also not what is posted already.
   void cancel() { alive_.reset(); }
 
  private:
-  // The channel cannot be used with it: over the Join call, which knows the node by its key. Seldom, so that it may hold
-  // the disk thread up for the time of that call.
+  // The channel cannot be used with it: over the Join call, which knows the node by its key. It rewrites the node's files,
+  // so it takes its turn among the keeper's other writes.
   void renew_expired() {
+    keeper_.writer_.forget(keeper_.file_of(subject_).path);
     keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files, more = keeper_.server_candidates_] { return renew(files, more); },
                       [this, alive = std::weak_ptr(alive_)](Loaded renewed) {
                         if (!alive.expired()) finish(std::move(renewed).context("{}", kUselessWords));
@@ -87,16 +87,18 @@ class CertificateKeeper::Order {
   void keep(Result<model::SignResponse> response) {
     if (!response.ok()) return finish(std::move(response).error());
     response_ = std::move(response).value();
-    const NodeFiles& files = keeper_.options_.files;
-    const IdentityFile file{.path = subject_ == kNode ? files.certificate_path() : files.service_path(subject_),
-                            .uri = keeper_.uri_of(subject_),
-                            .with_key = subject_ != kNode};
     NewIdentity made{.chain_pem = response_.certificate, .key_pem = std::move(key_pem_), .root_pems = {}};
     for (const model::CaRoot& root : response_.roots) made.root_pems.push_back(root.certificate);
-    keeper_.disk_.run([file, made = std::move(made)] { return write_identity(file, made); },
-                      [this, alive = std::weak_ptr(alive_)](Loaded kept) {
-                        if (!alive.expired()) finish(std::move(kept));
-                      });
+    keeper_.cpu_.run([file = keeper_.file_of(subject_), made = std::move(made)] { return check_identity(file, made); },
+                     [this, alive = std::weak_ptr(alive_)](Result<CheckedIdentity> checked) {
+                       if (!alive.expired()) save(std::move(checked));
+                     });
+  }
+
+  void save(Result<CheckedIdentity> checked) {
+    if (!checked.ok()) return finish(std::move(checked).error());
+    keeper_.writer_.save(keeper_.file_of(subject_).path, std::move(checked->text));
+    finish(std::move(checked->identity));
   }
 
   // The keeper takes this order out of its list.
@@ -109,11 +111,12 @@ class CertificateKeeper::Order {
   std::shared_ptr<char> alive_ = std::make_shared<char>();
 };
 
-CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, net::BlockingWorker& disk,
-                                     MetricRegistry& metrics, Rng rng, Options options)
+CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, MetricRegistry& metrics, Rng rng, Options options)
     : loop_(loop),
       channel_(channel),
-      disk_(disk),
+      cpu_(loop.ref(), net::WorkerPool::cpu(), {.window = kAsksMax}),
+      disk_(loop.ref(), net::WorkerPool::blocking()),
+      writer_(loop, disk_),
       options_(std::move(options)),
       servers_(loop, channel, rng.fork()),
       plan_(rng.fork()),
@@ -180,6 +183,11 @@ std::string CertificateKeeper::uri_of(const std::string& subject) const {
   return id.uri();
 }
 
+IdentityFile CertificateKeeper::file_of(const std::string& subject) const {
+  const NodeFiles& files = options_.files;
+  return {.path = subject == kNode ? files.certificate_path() : files.service_path(subject), .uri = uri_of(subject), .with_key = subject != kNode};
+}
+
 // --- what is wanted
 
 void CertificateKeeper::update(const AgentView& view) {
@@ -220,33 +228,43 @@ void CertificateKeeper::take_services(const AgentView& view) {
   }
   for (const std::string& service : gone) drop(service);
   for (const std::string& service : wanted) add(service);
-  if (first) drop_stray_files(std::move(wanted));
+  if (first) load(std::move(wanted));
 }
 
 void CertificateKeeper::add(const std::string& service) {
-  if (entries_.contains(service)) return;
-  if (entries_.size() > kServiceIdentitiesMax) {
-    if (!std::exchange(too_many_told_, true))
-      LOG_WARN("too many services on this node: some get no certificate and cannot use the mesh",
-               {"most", kServiceIdentitiesMax}, {"first_without", service});
-    return;
-  }
+  if (!entries_.try_emplace(service).second) return;
   config_index_.reset();  // it may be a gateway
-  Entry& entry = entries_[service];
-  entry.mark = next_mark_++;
-  const IdentityFile file{.path = options_.files.service_path(service), .uri = uri_of(service), .with_key = true};
-  ++loading_;
-  disk_.run([file, trust = trust_, wall = wall_now(), grace = grace_] { return read_identity(file, *trust, wall, grace); },
-            [this, service, mark = entry.mark, alive = std::weak_ptr(alive_)](Loaded loaded) {
-              if (alive.expired()) return;
-              on_loaded(service, mark, std::move(loaded));
-              if (--loading_ == 0) changed();
+  unplaced_.insert(service);
+}
+
+// Also removes the files of services that went while the agent was not running, so a service that is added later has none.
+void CertificateKeeper::load(std::set<std::string> services) {
+  std::map<std::string, IdentityFile> files;
+  for (const std::string& service : services) {
+    files[service] = file_of(service);
+    writer_.adopt(files[service].path);
+    entries_[service].loading = true;
+  }
+  unplaced_.clear();
+  loading_ = !services.empty();
+  auto read_all = [files = std::move(files), trust = trust_, wall = wall_now(), grace = grace_] {
+    std::map<std::string, Loaded> read;
+    for (const auto& [service, file] : files) read.emplace(service, read_identity(file, *trust, wall, grace));
+    return read;
+  };
+  disk_.run(std::move(read_all), [this](std::map<std::string, Loaded> read) {
+    for (auto& [service, loaded] : read) on_loaded(service, std::move(loaded));
+    if (std::exchange(loading_, false)) changed();
+  });
+  disk_.run([folder = options_.files.service_folder(), keep = std::move(services)] { return remove_other_identities(folder, keep); },
+            [](const Status& status) {
+              if (!status.ok()) LOG_WARN("old certificates could not be removed", {"why", status.error()});
             });
 }
 
-void CertificateKeeper::on_loaded(const std::string& service, std::uint64_t mark, Loaded loaded) {
+void CertificateKeeper::on_loaded(const std::string& service, Loaded loaded) {
   const auto found = entries_.find(service);
-  if (found == entries_.end() || found->second.mark != mark) return;  // gone meanwhile
+  if (found == entries_.end() || !std::exchange(found->second.loading, false)) return;  // gone meanwhile
   if (loaded.ok()) return hold(service, std::move(loaded).value());
   if (loaded.error().code != Code::NotFound)
     LOG_WARN("stored certificate is unusable; requesting a new one", {"service", service}, {"why", loaded.error()});
@@ -265,16 +283,8 @@ void CertificateKeeper::drop(const std::string& service) {
   }
   issued_at_.remove({service});
   expires_at_.remove({service});
-  disk_.run([path = options_.files.service_path(service)] { return remove_tree(path); }, [](const Status&) {});
+  writer_.remove(options_.files.service_path(service));
   if (published) changed();
-}
-
-// Files of services that went while the agent was not running.
-void CertificateKeeper::drop_stray_files(std::set<std::string> keep) {
-  disk_.run([folder = options_.files.service_folder(), keep = std::move(keep)] { return remove_other_identities(folder, keep); },
-            [](const Status& status) {
-              if (!status.ok()) LOG_WARN("old certificates could not be removed", {"why", status.error()});
-            });
 }
 
 // Servers sign what the catalog shows on this node.
@@ -344,7 +354,7 @@ void CertificateKeeper::take_roots(const AgentView& view) {
   note.index = view.catalog.index();
   replace_root(view);
   note_replaced_roots(view);
-  disk_.run([files = options_.files, roots = std::move(roots), note] { return files.write_roots(roots, note); },
+  disk_.run_latest("roots", [files = options_.files, roots = std::move(roots), note] { return files.write_roots(roots, note); },
             [](const Status& status) {
               if (!status.ok()) LOG_WARN("cannot save the trusted CA roots", {"why", status.error()});
             });
@@ -398,7 +408,8 @@ void CertificateKeeper::take_server_rows(const AgentView& view) {
 void CertificateKeeper::on_timer() {
   look_after_refusal();
   for (const std::string& subject : plan_.take_due(now())) order(subject);
-  const bool due = std::exchange(publish_due_, false);
+  const bool due = loop_.now() >= publish_time();
+  if (due) publish_due_ = false;
   arm();
   if (!due) return;
   publish();
@@ -407,9 +418,15 @@ void CertificateKeeper::on_timer() {
 
 // What was changed is published from the timer: never from inside update(), and once for what changes together.
 void CertificateKeeper::arm() {
-  MonoTime next = publish_due_ ? loop_.now() : plan_.next_deadline(now());
+  MonoTime next = std::min(publish_time(), plan_.next_deadline(now()));
   if (!connected_) next = std::min(next, loop_.now() + kLookWhileAway);
   timer_.start_at(next);
+}
+
+// Publishing copies every identity, so a long run of new certificates is published in groups.
+MonoTime CertificateKeeper::publish_time() const {
+  if (!publish_due_) return kNever;
+  return orders_.size() < kAsksMax - 1 ? MonoTime{} : published_at_ + kIdentitiesPublishPause;
 }
 
 void CertificateKeeper::order(const std::string& subject) {
@@ -447,7 +464,7 @@ void CertificateKeeper::take_servers(const std::vector<std::string>& servers) {
   NodeRecord& record = options_.node.record;
   if (servers.empty() || servers == record.servers) return;
   record.servers = servers;
-  disk_.run([files = options_.files, record] { return files.write_record(record); },
+  disk_.run_latest("record", [files = options_.files, record] { return files.write_record(record); },
             [](const Status& status) {
               if (!status.ok()) LOG_WARN("cannot save the server addresses", {"why", status.error()});
             });
@@ -497,6 +514,7 @@ void CertificateKeeper::publish() {
     else next->services[subject] = entry.identity;
   }
   published_ = std::move(next);
+  published_at_ = loop_.now();
 }
 
 }  // namespace mesh::agent

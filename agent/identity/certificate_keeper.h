@@ -1,8 +1,10 @@
 // Keeps this node's certificate and one for each service that runs here: asks the servers for them, renews them in time
 // (renewal.h), keeps them on disk (node_files.h), follows the trusted roots, and publishes all of it as one immutable value.
 //
-//   service appears -> its file is read -> no certificate there, and the catalog shows the service here: make a key and a
-//   request (disk thread) -> Sign (server) -> checked and written (disk thread) -> published
+//   the catalog shows a service here -> make a key and a request (CPU pool) -> Sign (server) -> checked (CPU pool)
+//   -> published, and saved in the background
+//
+// The files of the services that exist at the start are read first.
 //
 // A node's certificate that has expired, or that no server takes any more (its root was revoked while this host was away), is replaced by the
 // Join call, which knows the node by its key.
@@ -16,10 +18,10 @@
 // servers have the same to do at a time, however many there are.
 //
 // Thread: the agent loop; on_change is called from the loop, never from inside a call to the keeper, and may not destroy
-// it. Ownership: loop, channel, disk and registry must outlive it; destroying it cancels everything but files being
-// written.
+// it. Ownership: loop, channel and registry must outlive it; destroying it waits for unsaved files and cancels
+// everything else.
 //
-// Limits: kServiceIdentitiesMax services; more get none (one warning). RenewalPlan bounds what is asked for at a time.
+// Limits: RenewalPlan bounds what is asked for at a time.
 #pragma once
 
 #include <cstddef>
@@ -33,6 +35,7 @@
 #include <vector>
 
 #include "agent/doctor/facts.h"
+#include "agent/identity/identity_writer.h"
 #include "agent/identity/node_files.h"
 #include "agent/identity/renewal.h"
 #include "agent/proxy/snapshot.h"
@@ -45,13 +48,12 @@
 #include "net/loop/timer.h"
 
 namespace mesh::net {
-class BlockingWorker;
 class Loop;
 }  // namespace mesh::net
 
 namespace mesh::agent {
 
-inline constexpr std::size_t kServiceIdentitiesMax = 1024;
+inline constexpr Duration kIdentitiesPublishPause = milliseconds(250);  // while many certificates arrive
 inline constexpr Duration kSignTimeout = seconds(10);
 inline constexpr Duration kRootChangePerNode = milliseconds(100);  // so long for each node all renew when their root is replaced
 inline constexpr Duration kRenewalOverdue = hours(48);  // a node's certificate gets so old only while no server signs
@@ -72,7 +74,7 @@ class CertificateKeeper {
     UniqueFunction<void(IdentitiesPtr)> on_change;
     // The servers have told other addresses than before (they are in node.json already).
     UniqueFunction<void(const std::vector<std::string>&)> on_servers;
-    // On the disk thread, when the node's certificate has expired and the channel is of no use.
+    // On the blocking pool, when the node's certificate has expired and the channel is of no use.
     std::function<Loaded(const NodeFiles&, const std::vector<std::string>&)> renew = renew_by_join;
     // The channel leads to a server in this process, which asks for no certificate: it is tried first also with an expired
     // one, and `renew` in turn with it. Were there no other server, nobody could serve a Join call.
@@ -81,7 +83,7 @@ class CertificateKeeper {
     Duration grace{};
   };
 
-  CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, net::BlockingWorker& disk, MetricRegistry& metrics, Rng rng,
+  CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, MetricRegistry& metrics, Rng rng,
                     Options options);
   ~CertificateKeeper();
   CertificateKeeper(const CertificateKeeper&) = delete;
@@ -93,7 +95,7 @@ class CertificateKeeper {
   // Never null; before the first update with the node's certificate and the roots of the disk.
   [[nodiscard]] const IdentitiesPtr& identities() const { return published_; }
   // Certificates of services are still being read from the disk, or about to be told: on_change follows.
-  [[nodiscard]] bool loading() const { return loading_ != 0 || publish_due_; }
+  [[nodiscard]] bool loading() const { return loading_ || publish_due_; }
   // Server addresses from gossip and discovery, for renewing an expired certificate after the servers have moved.
   void set_server_candidates(std::vector<std::string> servers) { server_candidates_ = std::move(servers); }
   // Of the node, then of each service, with what hinders its renewal.
@@ -106,7 +108,7 @@ class CertificateKeeper {
  private:
   class Order;
   struct Entry {
-    std::uint64_t mark = 0;  // of the job under way for it; answers with another mark are late
+    bool loading = false;  // its file is being read
     std::shared_ptr<const net::TlsIdentity> identity{};
     std::string failure{};  // of the last request, if that failed
     std::optional<std::vector<std::string>> hosts{};  // of its gateway, which its certificate is to name; none: not known yet
@@ -123,8 +125,8 @@ class CertificateKeeper {
   void take_server_rows(const AgentView& view);
   void add(const std::string& service);
   void drop(const std::string& service);
-  void on_loaded(const std::string& service, std::uint64_t mark, Loaded loaded);
-  void drop_stray_files(std::set<std::string> keep);
+  void load(std::set<std::string> services);
+  void on_loaded(const std::string& service, Loaded loaded);
 
   void on_timer();
   void on_grace_timer();
@@ -140,6 +142,8 @@ class CertificateKeeper {
   void changed();
   void arm();
   void publish();
+  [[nodiscard]] MonoTime publish_time() const;
+  [[nodiscard]] IdentityFile file_of(const std::string& subject) const;
   [[nodiscard]] TwoClocks now() const;
   [[nodiscard]] net::Grace grace_by_node_leaf() const;
   [[nodiscard]] bool node_is_useless() const;
@@ -148,7 +152,9 @@ class CertificateKeeper {
 
   net::Loop& loop_;
   net::RpcChannel& channel_;
-  net::BlockingWorker& disk_;
+  net::WorkQueue cpu_;
+  net::WorkQueue disk_;  // all access to the node's files, in order
+  IdentityWriter writer_;
   Options options_;
   ServerClient servers_;
   RenewalPlan plan_;
@@ -164,17 +170,15 @@ class CertificateKeeper {
   bool connected_ = true;                 // as the last view said
   IdentitiesPtr published_;
   bool publish_due_ = false;
-  std::size_t loading_ = 0;
-  std::uint64_t next_mark_ = 1;
+  MonoTime published_at_{};
+  bool loading_ = false;
   std::uint64_t local_revision_;  // of the services that were taken; the others likewise
   std::uint64_t roots_index_ = 0;
   std::uint64_t revocations_index_ = 0;
   model::RowTable<model::Revocation> revocations_;
   std::uint64_t servers_index_ = 0;
   std::optional<std::uint64_t> config_index_;
-  bool too_many_told_ = false;
   bool own_server_next_ = true;  // see Options::own_server
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
   Counter requests_;
   Counter failures_;
   GaugeFamily issued_at_;

@@ -20,15 +20,17 @@ Status check_name(const net::TlsIdentity& identity, const std::string& uri) {
 
 }  // namespace
 
-Result<std::shared_ptr<const net::TlsIdentity>> write_identity(const IdentityFile& file, const NewIdentity& made) {
+Result<CheckedIdentity> check_identity(const IdentityFile& file, const NewIdentity& made) {
   MESH_TRY(identity, net::TlsIdentity::from_pem(made.chain_pem, made.key_pem).context("while reading the server's response"));
   MESH_TRY_STATUS(check_name(*identity, file.uri));
   MESH_TRY(roots, net::TrustBundle::from_pem(made.root_pems).context("while reading the server's roots"));
   MESH_TRY(leaf, roots->verify(made.chain_pem, identity->leaf().not_before + kValidForSure));
-  MESH_TRY_STATUS(make_dirs(file.path.substr(0, file.path.rfind('/'))));
-  MESH_TRY_STATUS(write_file_atomic(file.path, file.with_key ? made.key_pem + made.chain_pem : made.chain_pem,
-                                    {.mode = static_cast<mode_t>(file.with_key ? 0600 : 0640)}));
-  return identity;
+  return CheckedIdentity{identity, {file.with_key ? made.key_pem + made.chain_pem : made.chain_pem, file.with_key}};
+}
+
+Status write_identity(const std::string& path, const IdentityText& text) {
+  MESH_TRY_STATUS(make_dirs(path.substr(0, path.rfind('/'))));
+  return write_file_atomic(path, text.pem, {.mode = static_cast<mode_t>(text.has_key ? 0600 : 0640)});
 }
 
 Result<std::shared_ptr<const net::TlsIdentity>> read_identity(const IdentityFile& file, const net::TrustBundle& trust,

@@ -25,10 +25,20 @@ struct NewIdentity {
   std::vector<std::string> root_pems;  // that the chain must lead to
 };
 
-// Checks that the chain fits the key, carries the name and leads to a root, then replaces the file. The clock of this host
-// is not asked. Errors: those of net/tls/certificate.h, Precondition (another name), Io.
-[[nodiscard]] Result<std::shared_ptr<const net::TlsIdentity>> write_identity(const IdentityFile& file,
-                                                                             const NewIdentity& made);
+struct IdentityText {
+  std::string pem;
+  bool has_key = true;
+};
+
+struct CheckedIdentity {
+  std::shared_ptr<const net::TlsIdentity> identity;
+  IdentityText text;  // for the file
+};
+
+// Checks that the chain fits the key, carries the name and leads to a root. It uses neither the disk nor this host's
+// clock. Errors: those of net/tls/certificate.h, Precondition (another name).
+[[nodiscard]] Result<CheckedIdentity> check_identity(const IdentityFile& file, const NewIdentity& made);
+[[nodiscard]] Status write_identity(const std::string& path, const IdentityText& text);
 // REQUIRES with_key. NotFound; Precondition: of another name, readable by others; Unauthenticated: expired at `now` beyond
 // grace, or of an authority that is not trusted; Corrupt.
 [[nodiscard]] Result<std::shared_ptr<const net::TlsIdentity>> read_identity(const IdentityFile& file,

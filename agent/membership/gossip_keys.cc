@@ -9,8 +9,8 @@
 
 namespace mesh::daemon {
 
-GossipKeys::GossipKeys(net::Loop& loop, net::RpcChannel& servers, net::BlockingWorker& disk, Rng rng, Options options)
-    : loop_(loop), disk_(disk), rng_(rng.fork()), options_(std::move(options)), servers_(loop, servers, rng_.fork()),
+GossipKeys::GossipKeys(net::Loop& loop, net::RpcChannel& servers, Rng rng, Options options)
+    : loop_(loop), disk_(loop.ref(), net::WorkerPool::blocking()), rng_(rng.fork()), options_(std::move(options)), servers_(loop, servers, rng_.fork()),
       timer_(loop, [this] { ask(); }) {}
 
 void GossipKeys::update(const agent::AgentView& view) {

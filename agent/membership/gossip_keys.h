@@ -12,7 +12,7 @@
 #include "agent/view.h"
 #include "base/function.h"
 #include "base/rng.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/timer.h"
 
 namespace mesh::daemon {
@@ -29,7 +29,7 @@ class GossipKeys {
     Bytes keys;                              // of the disk
     UniqueFunction<void(ByteView)> on_keys;  // others, on the agent loop; may not destroy this object
   };
-  GossipKeys(net::Loop& loop, net::RpcChannel& servers, net::BlockingWorker& disk, Rng rng, Options options);
+  GossipKeys(net::Loop& loop, net::RpcChannel& servers, Rng rng, Options options);
   GossipKeys(const GossipKeys&) = delete;
   GossipKeys& operator=(const GossipKeys&) = delete;
 
@@ -43,7 +43,7 @@ class GossipKeys {
   void done(Duration until_next);
 
   net::Loop& loop_;
-  net::BlockingWorker& disk_;
+  net::WorkQueue disk_;
   Rng rng_;
   Options options_;
   agent::ServerClient servers_;

@@ -68,9 +68,9 @@ void log_event(const gossip::MemberEvent& event) {
 
 }  // namespace
 
-GossipPart::GossipPart(net::Loop& loop, net::BlockingWorker& disk, Options options)
+GossipPart::GossipPart(net::Loop& loop, Options options)
     : loop_(loop),
-      disk_(disk),
+      disk_(loop.ref(), net::WorkerPool::blocking()),
       clones_(options.clones),
       path_(options.config.data_dir + "/cache/peers"),
       cluster_id_(options.node.record.cluster_id),
@@ -92,13 +92,13 @@ GossipPart::~GossipPart() {
                                 [](const Status&) {});
 }
 
-Result<std::unique_ptr<GossipPart>> GossipPart::open(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics,
+Result<std::unique_ptr<GossipPart>> GossipPart::open(net::Loop& loop, MetricRegistry& metrics,
                                                      Options options) {
   if (options.config.ports.gossip == model::kPortOff)
     return error(Code::Invalid, "ports.gossip is off, but failure detection requires gossip: set a port (8301)");
   const model::Config& config = options.config;
   const agent::NodeIdentity& node = options.node;
-  std::unique_ptr<GossipPart> part(new GossipPart(loop, disk, std::move(options)));
+  std::unique_ptr<GossipPart> part(new GossipPart(loop, std::move(options)));
   MESH_TRY_STATUS(part->start(config, node, metrics));
   return part;
 }

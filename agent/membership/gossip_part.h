@@ -21,7 +21,7 @@
 #include "agent/membership/member_search.h"
 #include "gossip/driver.h"
 #include "model/config/config.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -51,7 +51,7 @@ class GossipPart final : private gossip::DriverObserver {
 
   // Binds the port. Errors: Conflict (in use; names the owner), Invalid (ports.gossip is off, an address), of the files.
   // disk: for cache/peers; it outlives this object.
-  static Result<std::unique_ptr<GossipPart>> open(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics,
+  static Result<std::unique_ptr<GossipPart>> open(net::Loop& loop, MetricRegistry& metrics,
                                                   Options options);
   // Keeps on disk what helps the next start.
   ~GossipPart() override;
@@ -81,7 +81,7 @@ class GossipPart final : private gossip::DriverObserver {
   [[nodiscard]] const gossip::Driver& driver() const { return *driver_; }
 
  private:
-  GossipPart(net::Loop& loop, net::BlockingWorker& disk, Options options);
+  GossipPart(net::Loop& loop, Options options);
   Status start(const model::Config& config, const agent::NodeIdentity& node, MetricRegistry& metrics);
   void load_peers();
   void on_member(const gossip::MemberEvent& event) override;
@@ -97,7 +97,7 @@ class GossipPart final : private gossip::DriverObserver {
   void save_peers();
 
   net::Loop& loop_;
-  net::BlockingWorker& disk_;
+  net::WorkQueue disk_;
   CloneObserver& clones_;
   std::string path_;
   std::string cluster_id_;

@@ -8,7 +8,7 @@ namespace mesh::agent {
 
 const ClientTls::Credentials& ClientTls::credentials() {
   if (disk_ == nullptr) {
-    disk_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "client-tls");
+    disk_ = std::make_unique<net::WorkQueue>(loop_.ref(), net::WorkerPool::blocking());
     store(read({}));
   } else if (loop_.now() >= reread_at_) {
     reread_at_ = kNever;

@@ -39,7 +39,7 @@ class ClientTls {
   const SystemRoots system_roots_;
   Credentials credentials_;
   MonoTime reread_at_ = kNever;
-  std::unique_ptr<net::BlockingWorker> disk_;  // last, because its jobs use the constants above
+  std::unique_ptr<net::WorkQueue> disk_;  // last, because its jobs use the constants above
 };
 
 }  // namespace mesh::agent

@@ -19,11 +19,11 @@ constexpr std::size_t kKeyFailuresBeforeWarning = 5;  // a new gateway is not in
 
 }  // namespace
 
-GatewayKeys::GatewayKeys(net::Loop& loop, net::RpcChannel& servers, net::BlockingWorker& disk,
-                         const std::string& data_dir, UniqueFunction<void()> on_change)
+GatewayKeys::GatewayKeys(net::Loop& loop, net::RpcChannel& servers, const std::string& data_dir,
+                         UniqueFunction<void()> on_change)
     : loop_(loop),
       servers_(servers),
-      disk_(disk),
+      disk_(loop.ref(), net::WorkerPool::blocking()),
       folder_(data_dir + "/cache/gateway-keys"),
       on_change_(std::move(on_change)),
       timer_(loop, [this] { fetch_next(); }) {
@@ -70,9 +70,7 @@ void GatewayKeys::store(const Result<Bytes>& response) {
     return status;
   };
   net::wipe(pair->private_key);
-  disk_.run(std::move(write), [this, alive = std::weak_ptr(alive_)](const Status& status) {
-    if (!alive.expired()) finish(status);
-  });
+  disk_.run(std::move(write), [this](const Status& status) { finish(status); });
 }
 
 void GatewayKeys::finish(const Status& status) {

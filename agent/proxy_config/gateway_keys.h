@@ -8,8 +8,8 @@
 #include <string>
 
 #include "agent/proxy_config/gateway_view.h"
-#include "net/loop/blocking_worker.h"
 #include "net/loop/timer.h"
+#include "net/loop/work_queue.h"
 #include "net/rpc/rpc.h"
 
 namespace mesh::agent {
@@ -17,8 +17,8 @@ namespace mesh::agent {
 class GatewayKeys {
  public:
   // Lists the stored keys (blocks). on_change follows a fetch; it is never called from update().
-  GatewayKeys(net::Loop& loop, net::RpcChannel& servers, net::BlockingWorker& disk,
-              const std::string& data_dir, UniqueFunction<void()> on_change);
+  GatewayKeys(net::Loop& loop, net::RpcChannel& servers, const std::string& data_dir,
+              UniqueFunction<void()> on_change);
   GatewayKeys(const GatewayKeys&) = delete;
   GatewayKeys& operator=(const GatewayKeys&) = delete;
 
@@ -36,7 +36,7 @@ class GatewayKeys {
 
   net::Loop& loop_;
   net::RpcChannel& servers_;
-  net::BlockingWorker& disk_;
+  net::WorkQueue disk_;
   std::string folder_;
   UniqueFunction<void()> on_change_;
   model::NodeId node_id_;
@@ -48,7 +48,6 @@ class GatewayKeys {
   GatewayKeyFiles files_;
   std::unique_ptr<net::RpcCall> call_;
   net::Timer timer_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
 };
 
 }  // namespace mesh::agent

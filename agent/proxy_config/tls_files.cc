@@ -86,8 +86,8 @@ Result<Bytes> TlsFiles::read_roots(const std::string& path) {
   return all;
 }
 
-TlsFiles::TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, UniqueFunction<void()> on_change)
-    : disk_(disk),
+TlsFiles::TlsFiles(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change)
+    : disk_(loop.ref(), net::WorkerPool::blocking()),
       on_change_(std::move(on_change)),
       unusable_(metrics.gauge({.name = "meshd_proxy_tls_files_unusable",
                                .help = "Configured certificates, keys and CA files that are unusable or expired."})),
@@ -120,9 +120,7 @@ void TlsFiles::look() {
     look.go();
     return std::move(look);
   },
-            [this, alive = std::weak_ptr(alive_)](Look look) {
-              if (!alive.expired()) looked(std::move(look));
-            });
+            [this](Look look) { looked(std::move(look)); });
 }
 
 void TlsFiles::looked(Look look) {

@@ -16,7 +16,7 @@
 #include "base/bytes.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/timer.h"
 
 namespace mesh::agent {
@@ -27,7 +27,7 @@ inline constexpr Duration kTlsFileExpiryWarning = hours(14 * 24);
 class TlsFiles {
  public:
   // on_change: after contents() has changed; never from inside update(). disk outlives this.
-  TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, UniqueFunction<void()> on_change);
+  TlsFiles(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change);
   TlsFiles(const TlsFiles&) = delete;
   TlsFiles& operator=(const TlsFiles&) = delete;
 
@@ -49,7 +49,7 @@ class TlsFiles {
   void looked(Look look);
   void note_ends();
 
-  net::BlockingWorker& disk_;
+  net::WorkQueue disk_;
   UniqueFunction<void()> on_change_;
   Gauge unusable_;
   GaugeFamily expires_at_;
@@ -63,7 +63,6 @@ class TlsFiles {
   bool looking_ = false;
   bool looked_ = false;
   net::Timer again_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
 };
 
 }  // namespace mesh::agent

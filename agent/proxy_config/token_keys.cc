@@ -70,10 +70,10 @@ std::set<std::string> wanted_providers(const model::Catalog& catalog, const Loca
   return out;
 }
 
-TokenKeys::TokenKeys(net::Loop& loop, net::HandshakePool& pool, net::BlockingWorker& disk, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change)
+TokenKeys::TokenKeys(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change)
     : loop_(loop),
       pool_(pool),
-      disk_(disk),
+      disk_(loop.ref(), net::WorkerPool::blocking()),
       rng_(std::move(rng)),
       on_change_(std::move(on_change)),
       fetches_(metrics.counters({.name = "meshd_token_key_fetches_total",
@@ -204,10 +204,8 @@ void TokenKeys::begin(const std::string& name, Source& source) {
   const std::uint64_t number = source.busy = ++tries_;
   const model::RemoteKeySet* remote = remote_of(*source.declared);
   if (remote == nullptr) {
-    disk_.run([path = local_of(*source.declared)->filename] { return read_file(path, ByteCount(kJwksBytesMax)); },
-              [this, name, number, alive = std::weak_ptr(alive_)](Result<Bytes> text) {
-                if (!alive.expired()) got(name, number, std::move(text));
-              });
+    disk_.run_latest(name, [path = local_of(*source.declared)->filename] { return read_file(path, ByteCount(kJwksBytesMax)); },
+                     [this, name, number](Result<Bytes> text) { got(name, number, std::move(text)); });
     return;
   }
   auto url = net::HttpUrl::parse(remote->uri, net::HttpUrl::Schemes::HttpAndHttps);

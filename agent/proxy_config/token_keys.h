@@ -20,7 +20,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "model/catalog/catalog.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/http/document_fetch.h"
 #include "net/loop/timer.h"
 
@@ -42,7 +42,7 @@ class TokenKeys {
   };
 
   // on_change: after providers() has changed or first_look() is over; never from inside update(). disk and pool outlive this.
-  TokenKeys(net::Loop& loop, net::HandshakePool& pool, net::BlockingWorker& disk, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change);
+  TokenKeys(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change);
   TokenKeys(const TokenKeys&) = delete;
   TokenKeys& operator=(const TokenKeys&) = delete;
 
@@ -90,7 +90,7 @@ class TokenKeys {
 
   net::Loop& loop_;
   net::HandshakePool& pool_;
-  net::BlockingWorker& disk_;
+  net::WorkQueue disk_;
   Rng rng_;
   UniqueFunction<void()> on_change_;
   CounterFamily fetches_;

@@ -14,7 +14,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/telemetry/flow.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
@@ -32,7 +32,6 @@ class FlowHistory {
   struct Parts {
     net::Loop& loop;
     net::RpcChannel& servers;
-    net::BlockingWorker& disk;
     MetricRegistry& metrics;
     std::string data_dir;
     std::function<void(const OnTaken&)> take;  // Proxy::take_flows
@@ -54,6 +53,7 @@ class FlowHistory {
   void write();
 
   Parts parts_;
+  net::WorkQueue disk_{parts_.loop.ref(), net::WorkerPool::blocking()};
   std::string path_;
   Counter left_out_;
   Counter writes_;

@@ -3,12 +3,12 @@
 #include <algorithm>
 
 #include "base/telemetry/log.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
 
-CatalogCache::CatalogCache(net::Loop& loop, net::BlockingWorker& disk, Options options)
+CatalogCache::CatalogCache(net::Loop& loop, net::WorkQueue& disk, Options options)
     : loop_(loop),
       disk_(disk),
       options_(std::move(options)),

@@ -19,7 +19,7 @@
 #include "net/loop/timer.h"
 
 namespace mesh::net {
-class BlockingWorker;
+class WorkQueue;
 class Loop;
 }  // namespace mesh::net
 
@@ -39,7 +39,7 @@ class CatalogCache {
     std::uint64_t failures_total = 0;
   };
 
-  CatalogCache(net::Loop& loop, net::BlockingWorker& disk, Options options);
+  CatalogCache(net::Loop& loop, net::WorkQueue& disk, Options options);
   // Does not write: call flush() before.
   ~CatalogCache() = default;
   CatalogCache(const CatalogCache&) = delete;
@@ -62,7 +62,7 @@ class CatalogCache {
   [[nodiscard]] bool stale() const { return newest_ && newest_->catalog.hash() != written_hash_; }
 
   net::Loop& loop_;
-  net::BlockingWorker& disk_;
+  net::WorkQueue& disk_;
   Options options_;
   std::shared_ptr<CatalogFiles> files_;  // shared with the disk thread, which may outlive this object
   std::optional<CachedCatalog> newest_;

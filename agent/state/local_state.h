@@ -27,7 +27,7 @@
 
 namespace mesh::agent {
 
-inline constexpr std::size_t kLocalServicesMax = 4096;
+inline constexpr std::size_t kLocalServicesMax = 8192;
 inline constexpr std::size_t kLocalChecksMax = 16384;
 inline constexpr std::size_t kLocalRowBytesMax = std::size_t{256} << 10;  // one service or check, encoded
 

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
@@ -155,7 +155,7 @@ std::vector<std::string> restore_local(const StoredLocal& stored, WallTime now, 
   return Restorer(stored, now - stored.saved_at, local).run();
 }
 
-LocalStore::LocalStore(net::Loop& loop, net::BlockingWorker& disk, const std::string& data_dir,
+LocalStore::LocalStore(net::Loop& loop, net::WorkQueue& disk, const std::string& data_dir,
                        UniqueFunction<void()> on_saved)
     : disk_(disk),
       path_(data_dir + "/services/local"),

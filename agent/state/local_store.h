@@ -23,7 +23,7 @@
 #include "net/loop/timer.h"
 
 namespace mesh::net {
-class BlockingWorker;
+class WorkQueue;
 class Loop;
 }  // namespace mesh::net
 
@@ -69,7 +69,7 @@ class LocalStore {
   };
 
   // on_saved: on the loop, after each write, also one that failed (then logged): saved_revision() has moved.
-  LocalStore(net::Loop& loop, net::BlockingWorker& disk, const std::string& data_dir, UniqueFunction<void()> on_saved);
+  LocalStore(net::Loop& loop, net::WorkQueue& disk, const std::string& data_dir, UniqueFunction<void()> on_saved);
   // Does not write: call flush() before.
   ~LocalStore() = default;
   LocalStore(const LocalStore&) = delete;
@@ -93,7 +93,7 @@ class LocalStore {
   void write();
   void written(std::uint64_t revision, Status status);
 
-  net::BlockingWorker& disk_;
+  net::WorkQueue& disk_;
   std::string path_;
   UniqueFunction<void()> on_saved_;
   std::optional<LocalState> waiting_;  // newer than what is on disk or on its way there

@@ -19,8 +19,8 @@ bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   return true;
 }
 
-BurstMemory::BurstMemory(net::Loop& loop, net::BlockingWorker& disk, UniqueFunction<std::size_t()> open, Gauge idle)
-    : disk_(disk), open_(std::move(open)), idle_(idle), timer_(loop, [this] { look(); }) {
+BurstMemory::BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, Gauge idle)
+    : trims_(loop.ref(), net::WorkerPool::cpu()), open_(std::move(open)), idle_(idle), timer_(loop, [this] { look(); }) {
   timer_.start_after(kBurstLook);
 }
 
@@ -29,7 +29,7 @@ void BurstMemory::look() {
   const std::size_t open = open_();
   const Resident memory = resident();
   if (open == 0) idle_.set(static_cast<double>(memory.bytes));
-  if (end_.is_over(open, memory.anonymous_bytes)) disk_.run([] { return malloc_trim(0); }, [](int) {});
+  if (end_.is_over(open, memory.anonymous_bytes)) trims_.run_latest("trim", [] { return malloc_trim(0); }, [](int) {});
 }
 
 }  // namespace mesh::daemon

@@ -10,7 +10,7 @@
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -36,12 +36,12 @@ class BurstEnd {
 class BurstMemory {
  public:
   // open: how many connections are. idle: is told what the process takes while there are none.
-  BurstMemory(net::Loop& loop, net::BlockingWorker& disk, UniqueFunction<std::size_t()> open, Gauge idle);
+  BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, Gauge idle);
 
  private:
   void look();
 
-  net::BlockingWorker& disk_;
+  net::WorkQueue trims_;
   UniqueFunction<std::size_t()> open_;
   Gauge idle_;
   BurstEnd end_;

@@ -32,9 +32,8 @@ DrainPolicy::DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy
       last_(std::move(last)),
       catalog_(last_.view->catalog),
       identities_(last_.snapshot->identities),
-      disk_(loop.ref(), "drain-disk"),
-      tls_files_(loop, disk_, metrics_, [this] { update_token_keys(); }),
-      token_keys_(loop, pool, disk_, metrics_, random_rng(), [this] { publish(); }),
+      tls_files_(loop, metrics_, [this] { update_token_keys(); }),
+      token_keys_(loop, pool, metrics_, random_rng(), [this] { publish(); }),
       traces_(loop, pool, metrics_, last_.snapshot->node_name, random_rng()) {
   (void)traces_.configure(traces);  // an invalid address was logged when it was configured
   update_token_keys();

@@ -44,7 +44,6 @@ class DrainPolicy {
   model::Catalog catalog_;
   std::shared_ptr<const proxy::Identities> identities_;
   MetricRegistry metrics_;  // not exported
-  net::BlockingWorker disk_;
   agent::TlsFiles tls_files_;
   agent::TokenKeys token_keys_;
   agent::TraceExporter traces_;

@@ -8,10 +8,10 @@
 #include <string_view>
 
 #include "base/monitor.h"
-#include "base/os/thread.h"
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
 #include "net/loop/timer.h"
+#include "net/loop/worker_pool.h"
 
 namespace mesh::net {
 
@@ -20,6 +20,7 @@ namespace {
 constexpr std::size_t kAddressesMax = 64;
 constexpr std::size_t kHostBytesMax = 255;
 constexpr std::size_t kLookupThreadsMax = 160;  // enough for every peer and every local loop
+static_assert(kLookupThreadsMax < kBlockingThreadsMax);
 constexpr std::size_t kGroupLookupThreads = 2;
 constexpr std::size_t kGroupLookupsMax = 4096;
 
@@ -51,17 +52,10 @@ Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status,
   return addresses;
 }
 
-// A lookup cannot be interrupted, and a loop cannot close while it has a request in libuv's pool. These
-// threads belong to the process instead. They start on demand, and each group can occupy only a few.
-class LookupThreads {
+// A lookup cannot be interrupted, and a loop cannot close while it has a request in libuv's pool. Lookups
+// run on the process's blocking pool instead, where each group can occupy only a few threads.
+class LookupThreads : public std::enable_shared_from_this<LookupThreads> {
  public:
-  ~LookupThreads() {
-    const std::vector<Thread> to_join = queue_.change([](Queue& queue) {
-      queue.closed = true;
-      return std::move(queue.threads);
-    });
-  }
-
   using Group = std::pair<const Loop*, std::string>;  // may outlive the loop
   struct Job {
     std::weak_ptr<void> owner;
@@ -70,16 +64,19 @@ class LookupThreads {
 
   // Returns false if too many lookups of this group are waiting.
   [[nodiscard]] bool add(const Group& group, Job job) {
-    return queue_.change([&](Queue& queue) {
+    bool needs_thread = false;
+    const bool added = queue_.change([&](Queue& queue) {
       std::deque<Job>& jobs = queue.groups[group].waiting;
       if (jobs.size() == kGroupLookupsMax)
         std::erase_if(jobs, [](const Job& old) { return old.owner.expired(); });
       if (jobs.size() == kGroupLookupsMax) return false;
       jobs.push_back(std::move(job));
-      if (queue.threads.size() < threads_needed(queue))
-        queue.threads.emplace_back("resolver", [this] { serve(); });
+      needs_thread = queue.threads < threads_needed(queue);
+      if (needs_thread) ++queue.threads;
       return true;
     });
+    if (needs_thread) WorkerPool::blocking().start([self = shared_from_this()] { self->serve(); });
+    return added;
   }
 
  private:
@@ -89,8 +86,7 @@ class LookupThreads {
   };
   struct Queue {
     std::map<Group, GroupJobs> groups;
-    std::vector<Thread> threads;
-    bool closed = false;
+    std::size_t threads = 0;
   };
 
   static std::size_t threads_needed(const Queue& queue) {
@@ -104,17 +100,16 @@ class LookupThreads {
     for (;;) {
       Job job;
       std::optional<Group> served;
-      queue_.wait([&](Queue& queue, MonoTime) -> std::optional<MonoTime> {
-        if (queue.closed) return std::nullopt;
+      queue_.change([&](Queue& queue) {
         for (auto& [group, jobs] : queue.groups) {
           if (jobs.waiting.empty() || jobs.running == kGroupLookupThreads) continue;
           job = std::move(jobs.waiting.front());
           jobs.waiting.pop_front();
           ++jobs.running;
           served = group;
-          return std::nullopt;
+          return;
         }
-        return kNever;
+        --queue.threads;
       });
       if (!served) return;
       if (!job.owner.expired()) job.run();
@@ -177,14 +172,14 @@ void Resolve::Operation::start(const std::shared_ptr<Operation>& operation, std:
     return answer_later(std::vector<IpAddress>{IpAddress::parse("::1").value(), IpAddress::loopback()});
   if (operation->host.empty() || operation->host.size() > kHostBytesMax)
     return answer_later(error(Code::NotFound, "a host name must be 1 to {} bytes long", kHostBytesMax));
-  static LookupThreads threads;
+  static const auto threads = std::make_shared<LookupThreads>();
   auto job = [weak = std::weak_ptr(operation), back = operation->loop.ref(), name = operation->host,
               run = std::move(lookup)]() mutable {
     back.post([weak, result = run(name)]() mutable {
       if (auto alive = weak.lock()) alive->finish(std::move(result));
     });
   };
-  if (!threads.add({&operation->loop, std::move(group)}, {operation, std::move(job)}))
+  if (!threads->add({&operation->loop, std::move(group)}, {operation, std::move(job)}))
     answer_later(error(Code::Unavailable, "while resolving {}: too many lookups are waiting", operation->host));
 }
 

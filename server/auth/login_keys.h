@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "model/acl/acl.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/http/document_fetch.h"
 #include "net/crypto/key_set.h"
 
@@ -28,7 +28,7 @@ struct LoginFetching {
   explicit LoginFetching(net::Loop& loop);
 
   net::HandshakePool pool;
-  net::BlockingWorker disk;
+  net::WorkQueue disk;
 };
 
 class LoginKeys {

@@ -16,7 +16,7 @@ SnapshotDuty::SnapshotDuty(Parts parts, Options options)
     bytes_ = parts_.metrics->gauge({"meshd_snapshot_bytes", "Size of this server's last automatic snapshot"});
     failures_ = parts_.metrics->counter({"meshd_snapshot_failures_total", "Automatic snapshots that failed on this server"});
   }
-  worker_ = std::make_unique<net::BlockingWorker>(parts_.loop.ref(), "snapshots");
+  worker_ = std::make_unique<net::WorkQueue>(parts_.loop.ref(), net::WorkerPool::blocking());
   timer_.start_after(std::min(options_.first, options_.interval));
 }
 

@@ -10,7 +10,7 @@
 
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 #include "server/consensus/raft_host.h"
@@ -51,7 +51,7 @@ class SnapshotDuty {
   Counter failures_;
   std::shared_ptr<char> alive_ = std::make_shared<char>();
   net::Timer timer_;
-  std::unique_ptr<net::BlockingWorker> worker_;
+  std::unique_ptr<net::WorkQueue> worker_;
 };
 
 }  // namespace mesh::server

@@ -94,28 +94,37 @@ class Ca::Workshop {
 };
 
 Ca::Ca(net::LoopRef loop, std::optional<CaKey> key)
-    : key_(std::move(key)), workshop_(std::make_unique<Workshop>(key_)), worker_(std::move(loop), "ca") {}
+    : key_(std::move(key)),
+      workshop_(std::make_unique<Workshop>(key_)),
+      queue_(std::move(loop), net::WorkerPool::cpu(), {.what = "CA requests", .capacity = kCaJobsMax, .window = 8}) {}
 
 Ca::~Ca() = default;
 
+template <class T, class Job>
+void Ca::submit(const char* client, Job job, Done<T> done) {
+  auto ticket = queue_.reserve(client);
+  if (!ticket.ok()) return done(std::move(ticket).error());
+  queue_.submit(std::move(*ticket), std::move(job), std::move(done));
+}
+
 void Ca::read_csr(Bytes der, Done<net::CsrInfo> done) {
-  worker_.run([der = std::move(der)] { return net::read_csr(der); }, std::move(done));
+  submit("members", [der = std::move(der)] { return net::read_csr(der); }, std::move(done));
 }
 
 void Ca::sign(Order order, Done<std::string> done) {
-  worker_.run([this, order = std::move(order)] { return workshop_->sign(order); }, std::move(done));
+  submit("members", [this, order = std::move(order)] { return workshop_->sign(order); }, std::move(done));
 }
 
 void Ca::rehearse(Replacement wanted, Done<std::string> done) {
-  worker_.run([this, wanted = std::move(wanted)] { return workshop_->rehearse(wanted); }, std::move(done));
+  submit("operators", [this, wanted = std::move(wanted)] { return workshop_->rehearse(wanted); }, std::move(done));
 }
 
 void Ca::make_request(Done<Request> done) {
-  worker_.run([this] { return workshop_->make_request(); }, std::move(done));
+  submit("operators", [this] { return workshop_->make_request(); }, std::move(done));
 }
 
 void Ca::make_root(Replacement wanted, Done<model::RootReplaceCommand> done) {
-  worker_.run([this, wanted = std::move(wanted)] { return workshop_->make_root(wanted); }, std::move(done));
+  submit("operators", [this, wanted = std::move(wanted)] { return workshop_->make_root(wanted); }, std::move(done));
 }
 
 }  // namespace mesh::server

@@ -1,11 +1,11 @@
-// Ca: the certificate authority as the leader uses it: reads certificate requests and signs leaves on a thread of its own
-// (net::BlockingWorker), since either costs milliseconds of arithmetic and the raft loop has heartbeats to send. The
-// root's key is opened from its sealed form on that thread, at its first use, and stays in memory there.
+// Ca: the certificate authority as the leader uses it: reads certificate requests and signs leaves on the CPU pool,
+// since either costs milliseconds of arithmetic and the raft loop has heartbeats to send. The
+// root's key is opened from its sealed form at its first use, and stays in memory.
 //
 // It signs what it is told: who may have what is decided before (server/state/members.h) and recorded before (LeafIssued).
 //
 // Thread: the raft loop. Completions fire once, later; destroying the Ca waits for the job in progress and drops the
-// others. Limit: whoever calls bounds what is under way (IdentityService::kIssuingMax, below BlockingWorker::kJobsMax).
+// others. With too many jobs waiting, the completion fires at once with Overloaded.
 #pragma once
 
 #include <memory>
@@ -15,12 +15,14 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "model/rpc/command.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/tls/certificate.h"
 #include "server/ca/ca_key.h"
 #include "server/ca/leaf_plan.h"
 
 namespace mesh::server {
+
+inline constexpr std::size_t kCaJobsMax = 1024;
 
 class Ca {
  public:
@@ -75,9 +77,12 @@ class Ca {
  private:
   class Workshop;
 
+  template <class T, class Job>
+  void submit(const char* client, Job job, Done<T> done);
+
   std::optional<CaKey> key_;
-  std::unique_ptr<Workshop> workshop_;  // used by the worker's thread only
-  net::BlockingWorker worker_;          // its thread ends before the workshop
+  std::unique_ptr<Workshop> workshop_;  // used only by jobs
+  net::WorkQueue queue_;                // destroyed before the workshop
 };
 
 }  // namespace mesh::server

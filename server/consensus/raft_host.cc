@@ -108,8 +108,9 @@ RaftHost::RaftHost(Parts parts, const RaftHostOptions& options, RaftStores store
       part_timer_(parts.loop, [this] { fail(*parting_); }) {
   core_ = std::make_unique<raft::Core>(options.core, options.self, std::move(recovered), Rng(options.seed),
                                        parts.loop.now());
-  log_worker_ = std::make_unique<net::BlockingWorker>(parts.loop.ref(), "raft-log");
-  tables_worker_ = std::make_unique<net::BlockingWorker>(parts.loop.ref(), "raft-tables");
+  const net::WorkQueueOptions pipelined{.window = std::numeric_limits<std::size_t>::max()};
+  log_worker_ = std::make_unique<net::WorkQueue>(parts.loop.ref(), log_thread_, pipelined);
+  tables_worker_ = std::make_unique<net::WorkQueue>(parts.loop.ref(), tables_thread_, pipelined);
   snapshots_ = std::make_unique<SnapshotTransfer>(SnapshotTransfer::Parts{
       parts.loop, *tables_worker_, *stores_.tables, parts.machine, [this](raft::Event event) { step(std::move(event)); },
       [this](const raft::LogBase& base) { on_installed(base); }, [this](const Error& error) { on_tables_damaged(error); }});

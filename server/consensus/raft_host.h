@@ -46,7 +46,7 @@
 #include "raft/core.h"
 #include "raft/state_machine.h"
 #include "raft/storage.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "server/consensus/disk_speed.h"
 #include "server/consensus/host_metrics.h"
 #include "server/consensus/raft_transport.h"
@@ -270,8 +270,10 @@ class RaftHost {
   net::Timer flush_timer_;
   net::Timer space_timer_;
   net::Timer part_timer_;
-  std::unique_ptr<net::BlockingWorker> log_worker_;  // their threads end before anything that they use
-  std::unique_ptr<net::BlockingWorker> tables_worker_;
+  net::WorkerPool log_thread_{"raft-log", 1};
+  net::WorkerPool tables_thread_{"raft-tables", 1};
+  std::unique_ptr<net::WorkQueue> log_worker_;  // their jobs end before anything that they use
+  std::unique_ptr<net::WorkQueue> tables_worker_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
   std::unique_ptr<Scrub> scrub_;
 };

@@ -10,7 +10,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 #include "raft/storage.h"
@@ -24,7 +24,7 @@ class Scrub {
 
   struct Parts {
     net::Loop& loop;
-    net::BlockingWorker& worker;
+    net::WorkQueue& worker;
     raft::TableStore& tables;
     std::function<void(const Error&)> damaged;  // a row failed its checksum; the scrub rests until begin()
     Duration every;                             // from the end of one pass to the next

@@ -21,7 +21,7 @@
 #include "raft/event.h"
 #include "raft/state_machine.h"
 #include "raft/storage.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -39,7 +39,7 @@ class SnapshotTransfer {
 
   struct Parts {
     net::Loop& loop;
-    net::BlockingWorker& worker;
+    net::WorkQueue& worker;
     raft::TableStore& tables;
     raft::StateMachine& machine;
     std::function<void(raft::Event)> event;               // to the core

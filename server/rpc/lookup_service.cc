@@ -3,7 +3,10 @@
 namespace mesh::server {
 
 LookupService::LookupService(ServiceParts parts)
-    : parts_(std::move(parts)), idle_(parts_.loop, [this] { drop_index(); }) {}
+    : parts_(std::move(parts)),
+      queue_(parts_.loop.ref(), net::WorkerPool::cpu(),
+             {.what = "DNS lookups", .capacity = kLookupsPendingMax, .window = 64}),
+      idle_(parts_.loop, [this] { drop_index(); }) {}
 
 void LookupService::serve(RpcService& rpc) {
   const DecodeLimits limits{.size_max = 1024};
@@ -17,17 +20,17 @@ void LookupService::look_up(Request<model::LookupRequest>& request, net::RpcRepl
   if (std::max(parts_.host.core().applied().value(), parts_.state().catalog().index()) <
       request.message.index)
     return reply.finish(error(Code::Unavailable, "the server is behind this agent"));
-  FairQuota::Slot slot = reply.room() ? quota_.acquire(request.caller.node_id) : nullptr;
-  if (slot == nullptr) return reply.finish(error(Code::Overloaded, "too many DNS lookups; retry later"));
-  if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(parts_.loop.ref(), "lookups");
+  if (!reply.room()) return reply.finish(error(Code::Overloaded, "too many DNS lookups; retry later"));
+  auto ticket = queue_.reserve(request.caller.node_id);
+  if (!ticket.ok()) return reply.finish(ticket.error());
   idle_.start_after(kLookupIndexIdleMax);
-  const auto pending = replies_.emplace(std::move(slot), std::move(reply));
-  worker_->run(
+  queue_.submit(
+      std::move(*ticket),
       [this, catalog = parts_.state().catalog(), query = std::move(request.message)]() mutable {
         index_.update(std::move(catalog));
         return encode(index_.find(query));
       },
-      [this, pending](Bytes rows) { replies_.extract(pending).mapped().finish(std::move(rows)); });
+      [reply = std::move(reply)](Bytes rows) mutable { reply.finish(std::move(rows)); });
 }
 
 void LookupService::drop_index() {
@@ -35,7 +38,7 @@ void LookupService::drop_index() {
     index_ = {};
     return true;
   };
-  worker_->run(drop, [](bool) {});
+  queue_.run_latest("drop", drop, [](bool) {});
 }
 
 }  // namespace mesh::server

@@ -1,10 +1,9 @@
 // Serves the DNS lookups that an agent with a partial catalog cannot answer from its subscriptions.
 //
-// Thread: the raft loop. The index is built on first use, on a separate thread.
+// Thread: the raft loop. The index is built on first use, on the CPU pool.
 #pragma once
 
-#include "base/fair_quota.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "server/rpc/lookup_index.h"
 #include "server/rpc/service_parts.h"
 
@@ -24,10 +23,8 @@ class LookupService final : public Service {
   void drop_index();
 
   ServiceParts parts_;
-  FairQuota quota_{kLookupsPendingMax};
-  std::multimap<FairQuota::Slot, net::RpcReply> replies_;
-  LookupIndex index_;  // used only by the worker
-  std::unique_ptr<net::BlockingWorker> worker_;
+  LookupIndex index_;  // used only by jobs
+  net::WorkQueue queue_;
   net::Timer idle_;
 };
 

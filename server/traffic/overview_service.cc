@@ -53,20 +53,11 @@ void OverviewService::on_role() {
   queued_pairs_ = 0;
 }
 
-net::BlockingWorker& OverviewService::worker() {
-  if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(parts_.loop.ref(), "overview");
-  return *worker_;
-}
-
-// The reply stays here, because a dropped continuation may be destroyed on the worker's thread.
 void OverviewService::compute(const Caller& caller, UniqueFunction<Bytes()> job, net::RpcReply reply) {
-  FairQuota::Slot slot = reads_.acquire(caller.node_id);
-  if (slot == nullptr)
-    return reply.finish(error(Code::Overloaded, "too many summary and traffic queries; retry later"));
-  const auto pending = replies_.emplace(std::move(slot), std::move(reply));
-  worker().run(std::move(job), [this, pending](Bytes response) {
-    replies_.extract(pending).mapped().finish(std::move(response));
-  });
+  auto ticket = queue_.reserve(caller.node_id);
+  if (!ticket.ok()) return reply.finish(ticket.error());
+  queue_.submit(std::move(*ticket), std::move(job),
+                [reply = std::move(reply)](Bytes response) mutable { reply.finish(std::move(response)); });
 }
 
 void OverviewService::summary(Request<model::SummaryRequest>& request, net::RpcReply reply) {
@@ -119,7 +110,7 @@ void OverviewService::flush() {
     for (auto& [member, counts] : batch) table->add(member, std::move(counts), time);
     return true;
   };
-  worker().run(std::move(job), [this](bool) {
+  queue_.run(std::move(job), [this](bool) {
     flushing_ = false;
     flush();
   });

@@ -1,12 +1,11 @@
 // Serves the mesh-wide health summary and the traffic history. The leader keeps the history in memory.
 //
-// Thread: the raft loop. The work, and the traffic table, are on a thread that starts on first use.
+// Thread: the raft loop. The work, and the traffic table, are on the CPU pool.
 #pragma once
 
-#include "base/fair_quota.h"
 #include "model/catalog/health_summary.h"
 #include "model/telemetry/traffic_history.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
 #include "server/traffic/fair_traffic_table.h"
 
@@ -28,7 +27,6 @@ class OverviewService final : public Service {
   [[nodiscard]] Result<model::TrafficReportResponse> report(Request<model::TrafficReport>& request);
   void compute(const Caller& caller, UniqueFunction<Bytes()> job, net::RpcReply reply);
   void flush();
-  [[nodiscard]] net::BlockingWorker& worker();
   // The wall clock at the election plus monotonic time, so that it never steps.
   [[nodiscard]] WallTime now() const { return elected_wall_ + (parts_.loop.now() - elected_); }
 
@@ -40,9 +38,9 @@ class OverviewService final : public Service {
   std::map<std::string, model::TrafficReport> queued_;  // by member
   std::size_t queued_pairs_ = 0;
   bool flushing_ = false;
-  FairQuota reads_{kOverviewReadsMax};
-  std::multimap<FairQuota::Slot, net::RpcReply> replies_;  // a client's slots compare equal
-  std::unique_ptr<net::BlockingWorker> worker_;
+  net::WorkQueue queue_{parts_.loop.ref(),
+                        net::WorkerPool::cpu(),
+                        {.what = "summary and traffic queries", .capacity = kOverviewReadsMax}};
 };
 
 }  // namespace mesh::server

@@ -1,17 +1,6 @@
 #include "agent/http_api/mesh/parts.h"
 
 namespace mesh::agent {
-namespace {
-
-FairQuota::Slot acquire_or_reject(FairQuota& quota, Call& call) {
-  FairQuota::Slot slot = quota.acquire(call.caller().client);
-  if (slot == nullptr)
-    call.fail(
-        error(Code::Overloaded, "too many mesh-wide queries from {}; retry later", call.caller().client));
-  return slot;
-}
-
-}  // namespace
 
 void ApiJobs::run(std::unique_ptr<Call> call, Job job) {
   auto render = [write = std::move(job), pretty = call->target().flag("pretty")]() mutable -> Result<Bytes> {
@@ -26,36 +15,30 @@ void ApiJobs::run(std::unique_ptr<Call> call, Job job) {
 
 void ApiJobs::run(std::unique_ptr<Call> call, const char* content_type,
                   UniqueFunction<Result<Bytes>()> render) {
-  FairQuota::Slot slot = acquire_or_reject(quota_, *call);
-  if (slot == nullptr) return;
-  if (worker_ == nullptr)
-    worker_ = std::make_unique<net::BlockingWorker>(call->parts().loop.ref(), "api-jobs");
-  queue_.push_back({std::move(call), std::move(slot), content_type, std::move(render)});
-  if (queue_.size() == 1) start_next();
-}
-
-// One job at a time, so that each sees the memory that the previous responses hold.
-void ApiJobs::start_next() {
-  for (; !queue_.empty(); queue_.pop_front()) {
-    Call& call = *queue_.front().call;
-    if (bodies_.has_room(call.caller().client)) break;
-    call.fail(too_many_unread_responses(call.caller().client));
-  }
-  if (queue_.empty()) return;
-  worker_->run(std::move(queue_.front().render), [this](Result<Bytes> body) {
-    Call& call = *queue_.front().call;
+  auto ticket = queue_.reserve(call->caller().client);
+  if (!ticket.ok()) return call->fail(ticket.error());
+  auto has_room = [this, &waiting = *call] {
+    const std::string& client = waiting.caller().client;
+    if (bodies_.has_room(client)) return true;
+    waiting.fail(too_many_unread_responses(client));
+    return false;
+  };
+  auto send = [this, call = std::move(call), content_type](Result<Bytes> body) {
+    if (!body.ok()) return call->fail(body.error());
     net::HttpResponse headers;
-    headers.headers.add("Content-Type", queue_.front().content_type);
-    if (body.ok())
-      call.send(std::move(headers), bodies_.hold(call.caller().client, std::move(*body)));
-    else
-      call.fail(body.error());
-    queue_.pop_front();
-    start_next();
-  });
+    headers.headers.add("Content-Type", content_type);
+    call->send(std::move(headers), bodies_.hold(call->caller().client, std::move(*body)));
+  };
+  queue_.submit(std::move(*ticket), std::move(render), std::move(send), has_room);
 }
 
-FairQuota::Slot admit_query(Call& call) { return acquire_or_reject(call.parts().mesh->query_quota, call); }
+FairQuota::Slot admit_query(Call& call) {
+  const std::string& client = call.caller().client;
+  FairQuota::Slot slot = call.parts().mesh->query_quota.acquire(client);
+  if (slot == nullptr)
+    call.fail(error(Code::Overloaded, "too many mesh-wide queries from {}; retry later", client));
+  return slot;
+}
 
 model::Rights server_side_rights(Call& call) { return rights_of(call.view(), server_side_bearer(call)); }
 

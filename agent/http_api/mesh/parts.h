@@ -6,7 +6,7 @@
 #include "agent/http_api/mesh/ui_sessions.h"
 #include "agent/http_api/render_queue.h"
 #include "model/acl/viewer.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 
 namespace mesh::agent {
 
@@ -14,40 +14,32 @@ inline constexpr std::size_t kApiJobsMax = 64;
 inline constexpr std::size_t kRelayedRequestsMax = 64;
 inline constexpr std::size_t kLargeResponsesBytesMax = std::size_t{256} << 20;
 
-// Renders expensive responses on a thread that starts on first use, so that they do not delay DNS.
+// Renders expensive responses on the CPU pool, so that they do not delay DNS.
 class ApiJobs {
  public:
   using Job = UniqueFunction<Status(JsonWriter&)>;  // must own what it uses
 
-  explicit ApiJobs(ByteQuota& bodies) : bodies_(bodies) {}
+  ApiJobs(net::Loop& loop, ByteQuota& bodies)
+      : bodies_(bodies),
+        queue_(loop.ref(), net::WorkerPool::cpu(), {.what = "mesh-wide queries", .capacity = kApiJobsMax}) {}
 
   // Ends the call with the job's output or error, or with Overloaded.
   void run(std::unique_ptr<Call> call, Job job);
   void run(std::unique_ptr<Call> call, const char* content_type, UniqueFunction<Result<Bytes>()> render);
 
  private:
-  struct Queued {
-    std::unique_ptr<Call> call;
-    FairQuota::Slot slot;
-    const char* content_type;
-    UniqueFunction<Result<Bytes>()> render;
-  };
-
-  void start_next();
-
   ByteQuota& bodies_;
-  FairQuota quota_{kApiJobsMax};
-  std::deque<Queued> queue_;  // the first one is running
-  std::unique_ptr<net::BlockingWorker> worker_;
+  net::WorkQueue queue_;
 };
 
 struct MeshParts {
-  explicit MeshParts(net::Loop& loop) : listings(loop, bodies), services(loop, bodies), relays(loop) {}
+  explicit MeshParts(net::Loop& loop)
+      : jobs(loop, bodies), kv(loop, bodies), listings(loop, bodies), services(loop, bodies), relays(loop) {}
 
   UiSessions sessions;
   ByteQuota bodies{kLargeResponsesBytesMax};  // rendered off the loop and not yet sent
-  ApiJobs jobs{bodies};
-  KvRenderer kv{bodies};
+  ApiJobs jobs;
+  KvRenderer kv;
   RenderQueue listings, services;
   Transfers relays;
   FairQuota relay_quota{kRelayedRequestsMax};

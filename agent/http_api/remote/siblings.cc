@@ -132,12 +132,21 @@ void finish_with_policy(SiblingPolicyJob& job, std::unique_ptr<Call> call) {
   call->send(std::move(response), bodies.hold(client, std::move(*job.body)));
 }
 
-void run_with_policy(SiblingWorker& worker, const Route& route, std::unique_ptr<Call> call, Bytes encoded) {
+// `done` runs inside this call if the response is small or the sibling has too much queued.
+void process_sibling_response(net::WorkQueue& queue, const std::string& alias, std::size_t size,
+                              UniqueFunction<Status()> job, UniqueFunction<void(Status)> done) {
+  if (size <= kInlineSiblingBytesMax) return done(job());
+  auto ticket = queue.reserve(alias, size);
+  if (!ticket.ok()) return done(ticket.error());
+  queue.submit(std::move(*ticket), std::move(job), std::move(done));
+}
+
+void run_with_policy(net::WorkQueue& queue, const Route& route, std::unique_ptr<Call> call, Bytes encoded) {
   const std::string alias = call->target().sibling;
   const auto job = std::make_shared<SiblingPolicyJob>(
       SiblingPolicyJob{route, call->target(), sibling_view(call->view(), alias, {}), std::move(encoded)});
-  worker.run(
-      alias, job->encoded.size(), [job] { return job->run(); },
+  process_sibling_response(
+      queue, alias, job->encoded.size(), [job] { return job->run(); },
       [job, waiting = std::move(call)](const Status& status) mutable {
         status.ok() ? finish_with_policy(*job, std::move(waiting)) : waiting->fail(status.error());
       });
@@ -153,9 +162,9 @@ struct Siblings::Client final : net::RpcChannel {
     std::unique_ptr<net::RpcCall> inner;
   };
 
-  Client(ApiParts& parts, SiblingWorker& shared, std::string name)
+  Client(ApiParts& parts, net::WorkQueue& shared, std::string name)
       : own(parts.servers.channel()),
-        worker(shared),
+        queue(shared),
         alias(std::move(name)),
         servers(parts.loop, *this, Rng(std::hash<Bytes>()(net::random_bytes(16)))) {}
 
@@ -174,8 +183,8 @@ struct Siblings::Client final : net::RpcChannel {
 
   void validate(net::RpcMethod method, Bytes encoded, const std::weak_ptr<OnReply>& on_reply) {
     const auto response = std::make_shared<Bytes>(std::move(encoded));
-    worker.run(
-        alias, response->size(),
+    process_sibling_response(
+        queue, alias, response->size(),
         [method, response] { return check_sibling_response(method.path, *response); },
         [response, on_reply](const Status& valid) {
           if (const auto done = on_reply.lock())
@@ -190,14 +199,14 @@ struct Siblings::Client final : net::RpcChannel {
   }
 
   net::RpcChannel& own;
-  SiblingWorker& worker;
+  net::WorkQueue& queue;
   std::string alias;
   ServerClient servers;
 };
 
 void Siblings::redirect(Call& call, const std::string& alias) {
   std::shared_ptr<Client>& client = clients_[alias];
-  if (client == nullptr) client = std::make_shared<Client>(call.parts(), worker_, alias);
+  if (client == nullptr) client = std::make_shared<Client>(call.parts(), queue_, alias);
   call.use_sibling(client->servers, sibling_view(call.view(), alias, {}), model::kSiblingRequestTimeMax);
 }
 
@@ -225,7 +234,7 @@ void Siblings::serve(const Route& route, std::unique_ptr<Call> call) {
                             std::move(done));
       },
       [this, &route](std::unique_ptr<Call> done, Bytes&& encoded) {
-        run_with_policy(worker_, route, std::move(done), std::move(encoded));
+        run_with_policy(queue_, route, std::move(done), std::move(encoded));
       });
 }
 

@@ -157,29 +157,6 @@ TEST_CASE("a partial catalog waits for each site's topic before failing over") {
   EXPECT_EQ(text_at(*read->response, "Datacenter"), "west");
 }
 
-TEST_CASE("large responses of siblings are processed off the loop, within a quota per sibling") {
-  net::Loop loop("test");
-  REQUIRE(loop.run_until([] { return true; }, seconds(20)));  // binds the loop to this thread
-  SiblingWorker worker(loop);
-  std::vector<std::string> outcomes;
-  const auto run = [&](const std::string& alias, std::size_t size) {
-    worker.run(
-        alias, size, [&loop] { return loop.on_thread() ? error(Code::Invalid, "inline") : Status(); },
-        [&outcomes, alias](const Status& status) {
-          outcomes.push_back(status.ok() ? alias : status.error().message);
-        });
-  };
-  run("west", kQueuedSiblingBytesMax / 2 + 1);
-  run("west", kInlineSiblingBytesMax);
-  run("west", kInlineSiblingBytesMax + 1);
-  run("north", kInlineSiblingBytesMax + 1);
-  REQUIRE(loop.run_until([&] { return outcomes.size() == 4; }, seconds(20)));
-  EXPECT_EQ(outcomes[0], "inline");
-  EXPECT(outcomes[1].starts_with("too many large responses"));
-  EXPECT_EQ(outcomes[2], "west");
-  EXPECT_EQ(outcomes[3], "north");
-}
-
 TEST_CASE("an imported instance with many checks is rendered off the API loop") {
   Peered mesh;
   const auto read =

@@ -3,7 +3,6 @@
 #include <atomic>
 
 #include "base/os/file.h"
-#include "net/loop/blocking_worker.h"
 #include "tests/unit/agent/rpc/fake_channel.h"
 #include "tests/unit/agent/identity/authority.h"
 #include "tests/unit/net/net_fixture.h"
@@ -16,7 +15,6 @@ struct Rig {
   Authority authority;
   net::Loop loop{"test"};
   MetricRegistry metrics;
-  net::BlockingWorker disk{loop.ref(), "test-disk"};
   FakeChannel channel;
   NodeFiles files = joined_node(folder.path(), authority);
   std::unique_ptr<CertificateKeeper> keeper;
@@ -38,7 +36,7 @@ struct Rig {
     auto read = files.read();
     REQUIRE(read.ok());
     keeper = std::make_unique<CertificateKeeper>(
-        loop, channel, disk, metrics, Rng(1),
+        loop, channel, metrics, Rng(1),
         CertificateKeeper::Options{.files = files,
                                    .node = std::move(*read),
                                    .on_change =
@@ -168,23 +166,21 @@ TEST_CASE("a service that goes loses its certificate, also on disk, and one that
   EXPECT(!read_file(rig.files.service_path("db"), ByteCount{1 << 20}).ok());
 }
 
-TEST_CASE("a service that goes in the very turn in which its certificate is on the disk") {
+TEST_CASE("a service gets its certificate while the file cannot be written, and the file follows") {
   Rig rig;
+  rig.keeper->update(rig.view(true));
+  const std::string blocked = rig.files.service_path("web") + ".tmp";
   rig.add_service("db");
-  const auto call = ordered(rig, 1);
-  std::atomic<bool> go{false}, done{false};
-  const auto wait_for_it = [](const std::atomic<bool>& flag) { flag.wait(false); };
-  rig.disk.run([&] { return wait_for_it(go), true; }, [](bool) {});
-  rig.sign(*call);
-  net::settle(rig.loop);
-  rig.disk.run([&] { return done = true, done.notify_one(), true; }, [](bool) {});
-  REQUIRE(rig.local.remove_service("db").ok());
-  rig.loop.post([&rig] { rig.keeper->update(rig.view(true)); });
-  go = true;
-  go.notify_one();
-  wait_for_it(done);  // so the answer of the disk stands behind the update
-  net::settle(rig.loop, 20);
-  EXPECT_FALSE(rig.has("db"));
+  rig.sign(*ordered(rig, 1));
+  const auto saved = [&rig](const char* service) { return read_file(rig.files.service_path(service), ByteCount{1 << 20}).ok(); };
+  REQUIRE(net::wait_for(rig.loop, [&] { return saved("db"); }));
+  REQUIRE(make_dirs(blocked).ok());
+  rig.add_service("web");
+  rig.sign(*ordered(rig, 2));
+  REQUIRE(net::wait_for(rig.loop, [&] { return rig.has("web"); }));
+  EXPECT_FALSE(saved("web"));
+  REQUIRE(remove_tree(blocked).ok());
+  EXPECT(net::wait_for(rig.loop, [&] { return saved("web"); }));
 }
 
 TEST_CASE("files of services that went while the agent was away are removed at the start") {

@@ -175,29 +175,29 @@ struct ServiceFileRig : Rig {
 
 TEST_CASE("a service's file holds key and chain, private, and is read back") {
   ServiceFileRig rig;
-  const auto written = write_identity(rig.file, rig.made(rig.file.uri));
-  REQUIRE(written.ok());
+  const auto written = check_identity(rig.file, rig.made(rig.file.uri));
+  REQUIRE(write_identity(rig.file.path, written->text).ok());
   EXPECT(check_private(rig.file.path).ok());
   const auto again = read_identity(rig.file, *rig.trust, wall_now());
   REQUIRE(again.ok());
-  EXPECT((*again)->leaf() == (*written)->leaf());
+  EXPECT((*again)->leaf() == written->identity->leaf());
 }
 
-TEST_CASE("a certificate of another name, key or authority is not written") {
+TEST_CASE("a certificate of another name, key or authority is rejected") {
   ServiceFileRig rig;
-  EXPECT(!write_identity(rig.file, rig.made(service_uri(node_record(), "db"))).ok());
+  EXPECT(!check_identity(rig.file, rig.made(service_uri(node_record(), "db"))).ok());
   NewIdentity other_key = rig.made(rig.file.uri);
   other_key.key_pem = net::make_key_pem();
-  EXPECT(!write_identity(rig.file, other_key).ok());
+  EXPECT(!check_identity(rig.file, other_key).ok());
   NewIdentity other_root = rig.made(rig.file.uri);
   other_root.root_pems = {Authority().root().certificate};
-  EXPECT(!write_identity(rig.file, other_root).ok());
-  EXPECT_EQ(outcome_of(read_identity(rig.file, *rig.trust, wall_now())), Code::NotFound);
+  EXPECT(!check_identity(rig.file, other_root).ok());
 }
 
 TEST_CASE("a service's file that is expired, readable by others, of an authority that is gone, or damaged is not used") {
   ServiceFileRig rig;
-  REQUIRE(write_identity(rig.file, rig.made(rig.file.uri)).ok());
+  EXPECT_EQ(outcome_of(read_identity(rig.file, *rig.trust, wall_now())), Code::NotFound);
+  REQUIRE(write_identity(rig.file.path, check_identity(rig.file, rig.made(rig.file.uri))->text).ok());
   EXPECT(!read_identity(rig.file, *rig.trust, wall_now() + hours(8 * 24)).ok());
   EXPECT(!read_identity(rig.file, **net::TrustBundle::from_pem({Authority().root().certificate}), wall_now()).ok());
   REQUIRE(chmod(rig.file.path.c_str(), 0644) == 0);

@@ -13,12 +13,11 @@ namespace mesh::daemon::gossip_part_test {
 constexpr Duration kLongEnough = seconds(30);
 constexpr const char* kCluster = "c0000000-0000-4000-8000-000000000000";
 
-// One host: its folder, its disk thread, its part in gossip.
+// One host: its folder, its part in gossip.
 struct Host {
   net::Loop& loop;
   TempDir folder = TempDir::make().value();
   MetricRegistry metrics;
-  std::unique_ptr<net::BlockingWorker> disk = std::make_unique<net::BlockingWorker>(loop.ref(), "disk");
   model::Config config;
   agent::NodeIdentity node;
   agent::MembersPtr members;
@@ -37,13 +36,9 @@ struct Host {
     config.bind = config.advertise = "127.0.0." + std::to_string(number);
     config.ports.gossip = port;
   }
-  ~Host() {
-    part.reset();
-    disk.reset();
-  }
   Status open() {
     if (!clones) clones = std::make_unique<CloneGuard>(loop, config, node, [](const Error& why) { FAIL(why.message); });
-    auto opened = GossipPart::open(loop, *disk, metrics,
+    auto opened = GossipPart::open(loop, metrics,
                                    {.config = config,
                                     .node = node,
                                     .clones = *clones,
@@ -122,12 +117,10 @@ TEST_CASE("who was there is kept on disk and asked at the next start, without an
   REQUIRE(two.open().ok());
   two.part->join();
   REQUIRE(two.sees("host-26:1 host-25:1 "));
-  two.part.reset();
-  two.disk.reset();  // waits for the write
+  two.part.reset();  // waits for the write
   const auto file = read_file(two.folder.file("cache/peers"), ByteCount{kGossipPeersBytesMax});
   REQUIRE(file.ok());
   EXPECT(*parse_gossip_peers(*file, kCluster) == std::vector<net::Address>{one.address()});
-  two.disk = std::make_unique<net::BlockingWorker>(loop.ref(), "disk");
   two.config.join.clear();
   two.members = nullptr;
   REQUIRE(two.open().ok());

@@ -42,13 +42,12 @@ struct World {
   }
 
   net::Loop loop{"test"};
-  net::BlockingWorker disk{loop.ref(), "disk"};
   MetricRegistry metrics;
   TempDir files;
   LocalState local{model::Node{}};
   model::ServiceDefinition edge;
   int changes = 0;
-  TlsFiles tls{loop, disk, metrics, [this] { ++changes; }};
+  TlsFiles tls{loop, metrics, [this] { ++changes; }};
 };
 
 TEST_CASE("files for TLS are read with the services and again later; what cannot be used leaves the one before") {

@@ -63,7 +63,6 @@ struct World {
 
   net::Loop loop{"test"};
   net::HandshakePool pool{{.threads = 1}};
-  net::BlockingWorker disk{loop.ref(), "disk"};
   MetricRegistry metrics;
   LocalState local{model::Node{}};
   model::Catalog catalog;
@@ -73,7 +72,7 @@ struct World {
   std::string answer{kKeys};
   int status = 200;
   int changes = 0;
-  TokenKeys keys{loop, pool, disk, metrics, Rng(1), [this] { ++changes; }};
+  TokenKeys keys{loop, pool, metrics, Rng(1), [this] { ++changes; }};
 };
 
 TEST_CASE("keys that stand in the entry are there at once, those of a file when it is") {

@@ -24,13 +24,12 @@ struct Fixture {
   FakeChannel servers;
   MetricRegistry metrics;
   TempDir dir = TempDir::make().value();
-  net::BlockingWorker disk{loop.ref(), "disk"};
   std::vector<model::Flow> seen;  // what the data plane has for the next look
   std::unique_ptr<FlowHistory> history;
 
   Fixture() { begin(); }
   void begin() {
-    history = std::make_unique<FlowHistory>(FlowHistory::Parts{loop, servers, disk, metrics, dir.path(),
+    history = std::make_unique<FlowHistory>(FlowHistory::Parts{loop, servers, metrics, dir.path(),
                                                                [this](const FlowHistory::OnTaken& take) { take({std::exchange(seen, {}), 0}); }, milliseconds(1)});
   }
   bool until(auto condition) { return net::wait_for(loop, condition); }
@@ -74,17 +73,11 @@ TEST_CASE("the history outlives the agent; a damaged file begins it anew") {
   Fixture f;
   f.seen = {flow("/a")};
   REQUIRE(f.until([&] { return f.history->table().size() == 1; }));
-  const auto written = [&] {
-    bool done = false;
-    f.history.reset();
-    f.disk.run([] { return true; }, [&](bool) { done = true; });
-    REQUIRE(f.until([&] { return done; }));
-  };
-  written();
+  f.history.reset();
   f.begin();
   REQUIRE_EQ(f.history->table().size(), 1u);
   EXPECT_EQ(f.history->table().rows()[0].path, "/a");
-  written();
+  f.history.reset();
   REQUIRE(write_file_atomic(f.dir.file("cache/flows"), "meshflow no").ok());
   f.begin();
   EXPECT_EQ(f.history->table().size(), 0u);

@@ -3,7 +3,7 @@
 #include "agent/state/record_file.h"
 #include "base/clock.h"
 #include "base/os/file.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "tests/unit/agent/state/catalog_rows.h"
 #include "tests/unit/net/net_fixture.h"
 
@@ -67,7 +67,7 @@ TEST_CASE("the catalog of another cluster, or one whose rows are not those of th
 struct CacheRig {
   TempDir folder = std::move(TempDir::make()).value();
   net::Loop loop{"test"};
-  std::unique_ptr<net::BlockingWorker> disk = std::make_unique<net::BlockingWorker>(loop.ref(), "test-disk");
+  std::unique_ptr<net::WorkQueue> disk = std::make_unique<net::WorkQueue>(loop.ref(), net::WorkerPool::blocking());
 
   std::unique_ptr<CatalogCache> open(std::string cluster_id = std::string(kCluster), Duration interval = milliseconds(1)) {
     return std::make_unique<CatalogCache>(
@@ -104,7 +104,7 @@ TEST_CASE("at the end the newest version and its age are written") {
   cache->flush();
   cache.reset();
   rig.disk.reset();  // waits
-  rig.disk = std::make_unique<net::BlockingWorker>(rig.loop.ref(), "test-disk");
+  rig.disk = std::make_unique<net::WorkQueue>(rig.loop.ref(), net::WorkerPool::blocking());
   const auto loaded = rig.open()->load();
   REQUIRE(loaded.has_value());
   EXPECT_EQ(loaded->catalog.index(), 6);

@@ -2,7 +2,7 @@
 
 #include "agent/state/record_file.h"
 #include "base/os/file.h"
-#include "net/loop/blocking_worker.h"
+#include "net/loop/work_queue.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::local_store_test {
@@ -172,7 +172,7 @@ TEST_CASE("the file of another node is refused, and what can no longer be regist
 struct StoreRig {
   TempDir folder = std::move(TempDir::make()).value();
   net::Loop loop{"test"};
-  std::unique_ptr<net::BlockingWorker> disk = std::make_unique<net::BlockingWorker>(loop.ref(), "test-disk");
+  std::unique_ptr<net::WorkQueue> disk = std::make_unique<net::WorkQueue>(loop.ref(), net::WorkerPool::blocking());
   std::unique_ptr<LocalStore> store;
   int saved = 0;
 
@@ -182,7 +182,7 @@ struct StoreRig {
     store->flush(local);
     store.reset();
     disk.reset();
-    disk = std::make_unique<net::BlockingWorker>(loop.ref(), "test-disk");
+    disk = std::make_unique<net::WorkQueue>(loop.ref(), net::WorkerPool::blocking());
   }
 };
 

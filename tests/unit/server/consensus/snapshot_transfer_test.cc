@@ -159,7 +159,7 @@ class Side {
   SnapshotTransfer transfer{{loop, worker, tables, commands.machine,
                              [this](raft::Event event) { events.push_back(std::move(event)); },
                              [this](const raft::LogBase& base) { installed.push_back(base); }, [](const Error&) {}}};
-  net::BlockingWorker worker{loop.ref(), "disk"};
+  net::WorkQueue worker{loop.ref(), net::WorkerPool::blocking()};
 };
 
 constexpr raft::SnapshotId kFirst{11};
