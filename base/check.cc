@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "base/check_message.h"
 #include "base/clock.h"
 
 namespace mesh {
@@ -14,6 +15,7 @@ constexpr std::uint64_t kReportsPerSecondMax = 10;
 std::atomic<std::uint64_t> faults_total{0};
 std::atomic<std::int64_t> report_second{0};
 std::atomic<std::uint64_t> reports_in_second{0};
+thread_local const char* fatal_message = "";
 
 void print_to_stderr(const CheckSite& site, std::string_view message) {
   std::fprintf(stderr, "contained: %s:%d: %s: %.*s\n", site.file, site.line, site.condition,
@@ -35,8 +37,10 @@ namespace check_detail {
 
 void fail(const CheckSite& site, fmt::string_view format, fmt::format_args args) {
   const std::string message = fmt::vformat(format, args);
-  std::fprintf(stderr, "fatal: %s:%d: CHECK(%s) failed%s%s\n", site.file, site.line, site.condition,
-               message.empty() ? "" : ": ", message.c_str());
+  const std::string text =
+      fmt::format("{}:{}: CHECK({}) failed{}{}", site.file, site.line, site.condition, message.empty() ? "" : ": ", message);
+  fatal_message = text.c_str();
+  std::fprintf(stderr, "fatal: %s\n", fatal_message);
   std::fflush(stderr);
   std::abort();
 }
@@ -49,6 +53,7 @@ void contained(const CheckSite& site, fmt::string_view format, fmt::format_args 
 }  // namespace check_detail
 
 std::uint64_t contained_faults_total() { return faults_total.load(std::memory_order_relaxed); }
+const char* failed_check_message() { return fatal_message; }
 void set_contain_sink(ContainSink sink) { contain_sink.store(sink, std::memory_order_release); }
 
 }  // namespace mesh

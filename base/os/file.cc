@@ -165,8 +165,10 @@ Result<FileLock> FileLock::acquire(const std::string& path) {
     if (errno != EWOULDBLOCK) return failed("lock", path, errno);
     return error(Code::Conflict, "{} is locked by process {}", path, lock_holder(fd.get()));
   }
-  if (::ftruncate(fd.get(), 0) != 0) return failed("truncate", path, errno);
-  MESH_TRY_STATUS(write_all(fd.get(), fmt::format("{}\n", ::getpid()), path));
+  // The PID is only informative, so a full disk is no error. Overwriting it keeps the file's block allocated.
+  const std::string pid = fmt::format("{}\n", ::getpid());
+  const bool written = write_all(fd.get(), pid, path).ok();
+  [[maybe_unused]] const int truncated = ::ftruncate(fd.get(), written ? static_cast<off_t>(pid.size()) : 0);
   return FileLock(std::move(fd));
 }
 

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/os/resources.h"
+#include "base/os/signal_stack.h"
 
 namespace mesh {
 namespace {
@@ -18,6 +19,8 @@ class AllSignalsBlocked {
   AllSignalsBlocked() {
     sigset_t all;
     sigfillset(&all);
+    // A blocked fault would kill the process without running the crash handler.
+    for (const int fault : {SIGSEGV, SIGBUS, SIGFPE, SIGILL}) sigdelset(&all, fault);
     const int rc = pthread_sigmask(SIG_SETMASK, &all, &before_);
     CHECK(rc == 0, "pthread_sigmask: {}", std::strerror(rc));
   }
@@ -39,6 +42,7 @@ struct ThreadStart {
 void* run_thread(void* argument) {
   const std::unique_ptr<ThreadStart> start(static_cast<ThreadStart*>(argument));
   pthread_setname_np(pthread_self(), start->name.c_str());
+  const SignalStack signal_stack;
   start->body();
   return nullptr;
 }

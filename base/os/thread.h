@@ -1,7 +1,7 @@
 // Thread: a named thread that is joined when its owner is destroyed. The only user of pthread_create in the product, so that
 // every thread has a name in top and gdb, and none is detached.
 //
-// The new thread blocks all signals: signals are the business of the thread that runs the main loop. The owner keeps the
+// The new thread blocks all signals except faults: signals are the business of the thread that runs the main loop. The owner keeps the
 // object; start, join and destruction happen on one thread. What body uses must outlive the object.
 #pragma once
 

@@ -46,7 +46,8 @@ struct DaemonProcesses {
   F(4, DaemonProcesses, processes, "Processes", "Done, Policy")                              \
   F(5, Duration, drain_timeout, "DrainTimeout", "Serving: the successor's setting")          \
   F(6, std::uint64_t, policy_version, "PolicyVersion", "Poll, Policy: 0 means none")        \
-  F(7, ListOf<std::string>, services, "Services", "Poll: services in use, to be loaded")
+  F(7, ListOf<std::string>, services, "Services", "Poll: services in use, to be loaded") \
+  F(8, bool, reads_policy_log, "ReadsPolicyLog", "Prepared: false in release 0.2.0")
 struct RestartMessage {
   MESH_MESSAGE(RestartMessage, MESH_RESTART_MESSAGE_FIELDS)
 };
