@@ -86,6 +86,8 @@ e2e_tests = {
   'ipv6': {'needs': needs_bpf + ['[http]']},
   'ipv6_loopback': {},
   'join': {},
+  'many_services': {'args': [build_root, '600']},
+  'many_services_4096': {'script': 'many_services', 'args': [build_root, '4096'], 'full': true, 'timeout': 1200, 'priority': 1},
   'members': {},
   'mesh': {},
   'monitoring': {'args': [], 'needs': ['[monitoring]']},

@@ -24,6 +24,7 @@ constexpr std::size_t kReplacedRootsMax = 8;  // remembered, for connections tha
 constexpr std::string_view kUselessWords =
     "no server accepts or renews this host's certificate (if this persists, run 'meshctl leave --force' "
     "here and join again with a new token)";
+constexpr std::size_t kCertificateSeriesMax = 2 * kLocalServicesMax + 1;  // own services, a gateway's, and the node
 constexpr Duration kLookWhileAway = seconds(5);  // whether servers refuse us
 constexpr Duration kClockOff = minutes(10);  // this host's may be so far behind the servers'
 
@@ -127,10 +128,10 @@ CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, 
                                  .help = "Failed certificate signing requests. They are retried."})),
       issued_at_(metrics.gauges({.name = "meshd_certificate_valid_from_seconds",
                                  .help = "Unix time at which the certificate becomes valid. The service label is empty for the node certificate.",
-                                 .labels = {"service"}})),
+                                 .labels = {"service"}, .series_max = kCertificateSeriesMax})),
       expires_at_(metrics.gauges({.name = "meshd_certificate_expires_seconds",
                                   .help = "Unix time at which the certificate expires. The service label is empty for the node certificate.",
-                                  .labels = {"service"}})),
+                                  .labels = {"service"}, .series_max = kCertificateSeriesMax})),
       authority_expires_at_(metrics.gauge({"meshd_ca_expires_seconds", "Unix time at which the mesh CA certificate expires."})),
       timer_(loop, [this] { on_timer(); }),
       grace_timer_(loop, [this] { on_grace_timer(); }) {
