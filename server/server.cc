@@ -124,6 +124,7 @@ Server::Server(net::Loop& loop, const ServerOptions& options, ServerIdentity ide
 void Server::make_services(const ServerOptions& options) {
   metrics_ = options.metrics;
   calls_.emplace(LeaderCalls::Parts{loop_, *host_, transport_, metrics_, options.hold_max});
+  clock_.emplace(ClusterClock::Parts{loop_, *host_, machine_, transport_});
   dispatch_.emplace(rpc_, machine_, *host_, *calls_);
   transport_.serve(rpc_);
   machine_.set_observer(this);
@@ -156,7 +157,7 @@ void Server::make_services(const ServerOptions& options) {
 }
 
 ServiceParts Server::service_parts() {
-  return {loop_, *host_, machine_, *ca_, transport_, *calls_, identity_.node_id, metrics_};
+  return {loop_, *host_, machine_, *ca_, transport_, *calls_, *clock_, identity_.node_id, metrics_};
 }
 
 Service& Server::install(std::unique_ptr<Service> service) {
@@ -244,6 +245,7 @@ void Server::drain() {
 // command comes to nothing.
 void Server::on_role(const raft::RoleChange& change) {
   if (calls_) calls_->on_role();
+  if (clock_) clock_->on_role();
   for (const auto& service : services_) service->on_role();
   if (change.role == raft::Role::Leader && init_) init_cluster();
 }

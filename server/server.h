@@ -159,6 +159,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   MetricRegistry* metrics_ = nullptr;
   std::optional<LeaderCalls> calls_;
   std::optional<RpcService> dispatch_;
+  std::optional<ClusterClock> clock_;
   std::vector<std::unique_ptr<Service>> services_;
   ClusterService* cluster_ = nullptr;  // in services_
   HealthDuty* health_ = nullptr;       // in services_

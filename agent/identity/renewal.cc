@@ -4,6 +4,13 @@
 
 namespace mesh::agent {
 
+namespace {
+
+bool is_premature(Validity validity, TwoClocks now) { return std::max(now.wall, now.wall - now.ahead) < validity.not_before; }
+bool is_expired(Validity validity, TwoClocks now) { return std::min(now.wall, now.wall - now.ahead) >= validity.not_after; }
+
+}  // namespace
+
 void RenewalPlan::want(const std::string& subject) { entries_.try_emplace(subject); }
 
 void RenewalPlan::drop(std::string_view subject) {
@@ -14,9 +21,18 @@ void RenewalPlan::on_certificate(TwoClocks now, const std::string& subject, Vali
   const Duration share = std::max(Duration{}, validity.not_after - validity.not_before) / kRenewalShare;
   Entry& entry = entries_[subject];
   const bool asked = entry.asking;
+  const Duration backoff = std::min(entry.backoff, kRenewalIntervalMin);
   entry = Entry{};
+  entry.validity = validity;
   entry.renew_at = validity.not_before + rng_.between(share * 4 / 5, share);
-  entry.retry_at = asked ? now.mono + kRenewalIntervalMin : now.mono;
+  entry.retry_at = entry.rest_until = now.mono;
+  if (!asked) return;
+  if (is_premature(validity, now)) {  // the signer's clock is still wrong
+    entry.retry_at += backoff;
+    entry.backoff = 2 * backoff;
+  } else {
+    (is_expired(validity, now) ? entry.retry_at : entry.rest_until) += kRenewalIntervalMin;
+  }
 }
 
 void RenewalPlan::renew_within(TwoClocks now, std::string_view subject, Duration spread) {
@@ -28,7 +44,7 @@ void RenewalPlan::renew_within(TwoClocks now, std::string_view subject, Duration
 void RenewalPlan::renew_now(TwoClocks now, std::string_view subject) {
   renew_within(now, subject, {});
   const auto found = entries_.find(subject);
-  if (found != entries_.end() && found->second.backoff == kRenewalBackoffMin) found->second.retry_at = now.mono;
+  if (found != entries_.end() && found->second.backoff == kRenewalBackoffMin) found->second.retry_at = found->second.rest_until = now.mono;
 }
 
 void RenewalPlan::on_failed(TwoClocks now, std::string_view subject) {
@@ -44,11 +60,16 @@ std::size_t RenewalPlan::asking() const {
   return static_cast<std::size_t>(std::count_if(entries_.begin(), entries_.end(), [](const auto& e) { return e.second.asking; }));
 }
 
+Duration RenewalPlan::time_until_due(const Entry& entry, TwoClocks now) {
+  const Duration retry = entry.retry_at - now.mono;
+  if (!entry.renew_at || is_premature(entry.validity, now) || is_expired(entry.validity, now)) return retry;
+  return std::max({retry, entry.rest_until - now.mono, *entry.renew_at - now.wall});
+}
+
 std::vector<std::string> RenewalPlan::take_due(TwoClocks now) {
   std::vector<std::pair<std::optional<WallTime>, std::string>> due;  // what has no certificate comes first
   for (const auto& [subject, entry] : entries_) {
-    const bool worn = !entry.renew_at || now.wall >= *entry.renew_at;
-    if (!entry.asking && worn && now.mono >= entry.retry_at) due.emplace_back(entry.renew_at, subject);
+    if (!entry.asking && time_until_due(entry, now) <= Duration{}) due.emplace_back(entry.renew_at, subject);
   }
   std::sort(due.begin(), due.end());
   due.resize(std::min(due.size(), kAsksMax - std::min(kAsksMax, asking())));
@@ -65,9 +86,7 @@ MonoTime RenewalPlan::next_deadline(TwoClocks now) const {
   MonoTime next = kNever;
   for (const auto& [subject, entry] : entries_) {
     if (entry.asking) continue;
-    Duration wait = entry.retry_at - now.mono;
-    if (entry.renew_at) wait = std::max(wait, *entry.renew_at - now.wall);
-    next = std::min(next, now.mono + std::clamp(wait, Duration{}, kRenewalLookInterval));
+    next = std::min(next, now.mono + std::clamp(time_until_due(entry, now), Duration{}, kRenewalLookInterval));
   }
   return next;
 }

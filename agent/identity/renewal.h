@@ -5,6 +5,9 @@
 // kAsksMax at a time. Renewals go by the wall clock, as certificates do, back-off by the monotonic one; as the wall clock
 // may jump, next_deadline() is never further away than kRenewalLookInterval.
 //
+// A certificate that is not valid yet was issued under a wrong clock, and is renewed immediately. If the servers consider it
+// valid, this host's clock is the wrong one, and a new certificate would not help.
+//
 // Subject: a service's name, or "" for the node.
 #pragma once
 
@@ -31,6 +34,7 @@ inline constexpr Duration kRenewalBackoffMax = minutes(5);
 struct TwoClocks {
   MonoTime mono{};
   WallTime wall{};
+  Duration ahead{};  // of `wall` compared with the servers' time; zero if unknown
 };
 
 struct Validity {
@@ -66,9 +70,14 @@ class RenewalPlan {
   struct Entry {
     bool asking = false;
     std::optional<WallTime> renew_at{};  // none: no certificate
+    Validity validity{};
     MonoTime retry_at{};                 // after a failure
+    MonoTime rest_until{};               // after a success, unless the certificate turns out to be invalid
     Duration backoff = kRenewalBackoffMin;
   };
+
+  // Zero or negative if the entry is due.
+  [[nodiscard]] static Duration time_until_due(const Entry& entry, TwoClocks now);
 
   // Certificates first that are not there, then in order of their age.
   std::map<std::string, Entry, std::less<>> entries_;

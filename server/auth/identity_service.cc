@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/uuid.h"
 #include "model/identity/join_ticket.h"
@@ -233,7 +232,7 @@ void IdentityService::join_token_create(const Request<model::JoinTokenCreateRequ
     put.token.kind = message.kind;
     put.token.services = message.services.empty() ? std::vector<std::string>{"*"} : message.services;
     put.token.uses_left = std::max(message.uses, std::uint32_t{1});
-    put.token.expires_at = wall_now() + (message.life == Duration::zero() ? model::kJoinTokenLifeDefault : message.life);
+    put.token.expires_at = parts_.clock.now() + (message.life == Duration::zero() ? model::kJoinTokenLifeDefault : message.life);
     put.token.description = message.description;
     put.token.ephemeral = message.ephemeral;
     MESH_TRY_STATUS(check_level(state(), model::make_command(put)));

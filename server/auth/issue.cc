@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/routing/gateway.h"
 #include "net/crypto/crypto.h"
@@ -37,8 +36,9 @@ Result<model::Command> IdentityService::Issue::make_command(const net::CsrInfo& 
   MESH_TRY_STATUS(service_.check_can_sign());
   const State& state = service_.state();
   const model::CaRoot& root = *active_root(state.catalog().roots());
+  const WallTime now = service_.parts_.clock.now();
   Ca::Order& order = order_.emplace();
-  order.plan = plan_leaf(*state.catalog().cluster(), root, wanted_.subject, net::random_bytes(kSerialBytes), wall_now());
+  order.plan = plan_leaf(*state.catalog().cluster(), root, wanted_.subject, net::random_bytes(kSerialBytes), now);
   std::ranges::move(model::gateway_host_names(state.catalog(), wanted_.subject.service), std::back_inserter(order.plan.dns_names));
   model::Command command;
   if (wanted_.token_id.empty()) {
@@ -60,7 +60,7 @@ Result<model::Command> IdentityService::Issue::make_command(const net::CsrInfo& 
     body.leaf = order.plan.row;
     body.server_address = wanted_.server_address;
     body.command_level = wanted_.command_level;
-    MESH_TRY_STATUS(check_admit(state, body, std::max(state.time(), wall_now())));
+    MESH_TRY_STATUS(check_admit(state, body, std::max(state.time(), now)));
     command = model::make_command(std::move(body));
   }
   // Intentions name nodes: one that could rename itself would choose its rights.

@@ -1,6 +1,5 @@
 #include "server/auth/login_service.h"
 
-#include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
 #include "server/rpc/validate.h"
@@ -48,7 +47,7 @@ Status LoginService::read(Login& login) {
   if (login.method == nullptr) return error(Code::Unauthenticated, "there is no such auth method");
   MESH_TRY(token, parse_jwt(login.asked.bearer));
   login.token = std::move(token);
-  MESH_TRY_STATUS(model::check_claims(login.method->method->config, login.token, wall_now()));
+  MESH_TRY_STATUS(model::check_claims(login.method->method->config, login.token, parts_.clock.now()));
   return count();
 }
 

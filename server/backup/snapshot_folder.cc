@@ -54,8 +54,10 @@ Result<std::uint64_t> write_state(const SnapshotFolder& folder, storage::File& f
   return bytes;
 }
 
-Status remove_oldest(storage::PosixDisk& disk, const SnapshotFolder& folder) {
+// `latest` was just written. Names that sort after it were dated by another clock setting, and are older.
+Status remove_oldest(storage::PosixDisk& disk, const SnapshotFolder& folder, const std::string& latest) {
   MESH_TRY(names, kept_states(folder.path));
+  std::rotate(names.begin(), std::ranges::upper_bound(names, latest), names.end());
   const std::size_t keep = std::max<std::size_t>(folder.keep, 1);
   for (std::size_t i = 0; i + keep < names.size(); ++i) MESH_TRY_STATUS(disk.remove(folder.path + "/" + names[i]));
   return {};
@@ -94,7 +96,7 @@ Result<KeptState> keep_state(const SnapshotFolder& folder, const State& state, W
   }
   kept.bytes = *bytes;
   MESH_TRY_STATUS(disk.rename(partial, kept.path));
-  MESH_TRY_STATUS(remove_oldest(disk, folder));
+  MESH_TRY_STATUS(remove_oldest(disk, folder, name_of(now)));
   MESH_TRY_STATUS(disk.sync_dir(folder.path));
   return kept;
 }

@@ -15,8 +15,11 @@ namespace mesh::server {
 
 namespace {
 
+constexpr WallTime kRootStartMin{seconds(946'684'800)};  // 2000-01-01: the signer accepts no earlier date
+
+// A root cannot be renewed automatically, so it must be valid even if the clock was far ahead at its creation.
 net::Validity root_validity(WallTime now) {
-  return {std::chrono::floor<seconds>(now - kBackdated), std::chrono::floor<seconds>(now + kRootLife)};
+  return {std::chrono::floor<seconds>(std::max(now - kRootLife, kRootStartMin)), std::chrono::floor<seconds>(now + kRootLife)};
 }
 
 Result<NewRoot> with_row(net::Signer::Root root, const std::string& cluster_id) {
@@ -38,6 +41,8 @@ Result<NewRoot> with_row(net::Signer::Root root, const std::string& cluster_id) 
 Status check_given_dates(const net::CertificateInfo& given, WallTime now) {
   if (given.not_before > now + kBackdated)
     return error(Code::Precondition, "the certificate is not valid before {}: wait, or check the clocks", format_time(given.not_before));
+  if (given.not_after <= now)
+    return error(Code::Precondition, "the certificate expired on {}: have a new one issued", format_time(given.not_after));
   if (given.not_after >= now + kGivenLifeMin) return {};
   return error(Code::Precondition, "the certificate expires on {}, in less than {} days; obtain one with a longer lifetime",
                format_time(given.not_after), kGivenLifeMin / hours(24));

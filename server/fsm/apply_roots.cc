@@ -6,9 +6,6 @@ namespace mesh::server {
 
 namespace {
 
-// Behind the last leaf of a root: a leaf's life, and a day for the leader's clock.
-constexpr Duration kRootKept = kLeafLife + hours(24);
-
 // Join tokens name the root that signed when they were made: whoever has the revoked one's key could pass for a server to hosts that use them.
 void drop_older_tokens(Transaction& tx, const model::CaRoot& signing) {
   std::vector<Bytes> older;

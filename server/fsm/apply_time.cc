@@ -7,6 +7,7 @@
 #include "model/rpc/protocol.h"
 #include "server/fsm/apply.h"
 #include "server/state/levels.h"
+#include "server/state/members.h"
 
 namespace mesh::server {
 
@@ -77,12 +78,24 @@ void redate_credentials(Transaction& tx, WallTime from, WallTime to) {
   }
 }
 
-// A downtime that starts in the future would delay reaping.
-void redate_downtimes(Transaction& tx, WallTime to) {
+// A period that starts in the future would delay reaping, failover or the retirement of a root.
+void redate_periods(Transaction& tx, WallTime to) {
   const State before = tx.state();
   before.members().each({}, [&](const Bytes&, const model::Member& member) {
     if (member.down_since.value_or(to) > to) set_down_since(tx, member.node_id, to);
   });
+  for (const model::Peering* peering : before.catalog().peerings()) {
+    if (peering->status.stale_since.value_or(to) <= to) continue;
+    model::Peering next = *peering;
+    next.status.stale_since = to;
+    tx.upsert(model::kTablePeerings, peering->name, std::move(next), peering);
+  }
+  for (const model::CaRoot* root : before.catalog().roots()) {
+    if (root->trusted_until.value_or(to) <= to + kRootKept) continue;
+    model::CaRoot next = *root;
+    next.trusted_until = to + kRootKept;
+    tx.upsert(model::kTableRoots, root->id, std::move(next), root);
+  }
 }
 
 // History keys are ordered by time. An entry from the future gets the time of its successor, which keeps
@@ -137,7 +150,7 @@ Result<Applied> apply(Transaction& tx, const model::TimeResetCommand& body) {
     clock.lowered = body.to;
   } else {
     redate_credentials(tx, highest, body.to);
-    redate_downtimes(tx, body.to);
+    redate_periods(tx, body.to);
     redate_history(tx, model::HistoryPart::Policy, body.to);
     redate_history(tx, model::HistoryPart::Catalog, body.to);
     clock.time = body.to;

@@ -45,7 +45,11 @@ Result<model::StatusResponse> ClusterService::status(const Request<model::Status
   response.state_hash = fmt::format("{:016x}", state.hash());
   response.kv_bytes = state.kv().bytes();
   response.kv_bytes_max = kv_bytes_max_;
-  response.time = wall_now();
+  response.time = parts_.clock.now();
+  response.clock = wall_now();
+  response.cluster_time = state.clock().time;
+  for (model::ServerStatus& server : response.servers)
+    server.clock_ahead = parts_.clock.error_of(raft::ServerId(server.server_id));
   return response;
 }
 

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "base/clock.h"
 #include "base/telemetry/log.h"
 
 namespace mesh::server {
@@ -40,7 +39,8 @@ void ReapDuty::on_timer() {
   timer_.start_after(kReapInterval);
   if (!parts_.host.serves()) return;
   const bool was_paused = plan_.paused();
-  std::vector<model::NodeId> agents = plan_.decide(parts_.loop.now(), wall_now(), parts_.state(), health_);
+  std::vector<model::NodeId> agents =
+      plan_.decide(parts_.loop.now(), parts_.clock.now(), parts_.state(), health_);
   paused_.set(plan_.paused() ? 1 : 0);
   if (plan_.paused() && !was_paused) LOG_WARN("reaping is paused because most hosts are unreachable");
   if (in_flight_ || plan_.paused()) return;

@@ -15,6 +15,9 @@ namespace {
 
 using Kind = net::RpcPeer::Kind;
 
+// A clock that is behind must not revive an expired token.
+WallTime token_time(const State& state) { return std::max(wall_now(), state.time()); }
+
 // What every caller has to be before anything else is asked.
 Status check_standing(const Caller& caller) {
   if (caller.kind == Kind::Joining) return not_joined();
@@ -98,7 +101,7 @@ Error not_joined() { return error(Code::Denied, "this host has not joined the cl
 std::optional<model::TokenCheckResponse> find_token(const State& state, std::string_view secret) {
   const Bytes hash = net::sha256(secret);
   const model::AclObject* token = state.catalog().token_with(hash);
-  if (token != nullptr && !token->has_expired(wall_now())) return {{.accessor_id = token->id, .index = token->modify_index}};
+  if (token != nullptr && !token->has_expired(token_time(state))) return {{.accessor_id = token->id, .index = token->modify_index}};
   std::optional<model::TokenCheckResponse> found;
   state.management_tokens().each({}, [&](const Bytes&, const model::ManagementToken& old) {
     if (net::equal_constant_time(old.secret_hash, hash)) found = {.accessor_id = old.id, .management = true};
@@ -112,7 +115,7 @@ Result<model::Rights> rights_of(const State& state, std::string_view secret) {
   const auto found = anonymous ? std::nullopt : find_token(state, secret);
   if (found && found->management) return model::Rights();
   if (!found && !anonymous && state.catalog().acl_mode() == model::AclMode::Deny) return model::acl_not_found();
-  return model::Rights(state.catalog(), found ? std::string_view(found->accessor_id) : model::kAnonymousAccessor, wall_now());
+  return model::Rights(state.catalog(), found ? std::string_view(found->accessor_id) : model::kAnonymousAccessor, token_time(state));
 }
 
 Result<Caller> sibling_caller(const State& state, std::string_view peering_id, std::string_view token) {

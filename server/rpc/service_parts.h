@@ -7,6 +7,7 @@
 
 #include "base/telemetry/metrics.h"
 #include "server/ca/ca.h"
+#include "server/clock/cluster_clock.h"
 #include "server/rpc_service.h"
 
 namespace mesh::server {
@@ -18,12 +19,14 @@ struct ServiceParts {
   Ca& ca;
   RpcTransport& transport;
   LeaderCalls& calls;
+  ClusterClock& clock;
   std::string node_id;      // of this server
   MetricRegistry* metrics;  // may be null
 
   [[nodiscard]] const State& state() const { return machine.state(); }
-  // Adds the leader's time and random bytes to a validated command and proposes it.
-  void propose(model::Command command, RaftHost::OnResult on_result) const;
+  void propose(model::Command command, RaftHost::OnResult on_result) const {
+    clock.propose(std::move(command), std::move(on_result));
+  }
 };
 
 class Service {

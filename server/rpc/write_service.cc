@@ -14,7 +14,6 @@ namespace mesh::server {
 
 namespace {
 
-using CommandTimeStep = milliseconds;                // the row of command time is written once in it at most
 constexpr Duration kAnswerTime = milliseconds(100);  // for an answer to come before its deadline
 
 // The state machine applies it once, however often it comes.
@@ -64,7 +63,7 @@ void prepare_acl(const State& state, model::AclObject& object) {
   // CreateTime distinguishes a binding rule from one that release 0.1 stored (model/acl/login.cc).
   if (const auto stored = state.catalog().acl_object(object.kind, object.id))
     object.created_at = stored->created_at;
-  if (object.created_at == WallTime()) object.created_at = std::chrono::floor<CommandTimeStep>(wall_now());
+  if (object.created_at == WallTime()) object.created_at = std::chrono::floor<milliseconds>(wall_now());
 }
 
 // Release 0.1 would drop ServiceProxy::json from its rows, so the catalog omits it in a mixed cluster.
@@ -92,13 +91,6 @@ void add_warning(Bytes& encoded, std::string warning) {
 }
 
 }  // namespace
-
-void ServiceParts::propose(model::Command command, RaftHost::OnResult on_result) const {
-  command.level = model::level_of(command);  // not as an agent of another release has it
-  command.time = std::chrono::floor<CommandTimeStep>(wall_now());
-  command.random = net::random_bytes(model::kCommandRandomBytes);  // session and query IDs act as secrets
-  host.propose(model::encode_command(command), std::move(on_result));
-}
 
 void WriteService::serve(RpcService& rpc) {
   rpc.add<model::ApplyRequest>(
@@ -143,7 +135,7 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
     return revoke(std::move(command), request.deadline, std::move(reply));
   std::optional<PolicyChange> policy;
   if (!command.kv)
-    policy = take_policy_change(parts_.state(), request.caller, parts_.node_id, wall_now(), command);
+    policy = take_policy_change(parts_.state(), request.caller, parts_.node_id, parts_.clock.now(), command);
   // An agent waits for the index of its write; one that changed nothing brings no delta.
   const bool watched = command.kind != model::CommandKind::Kv;
   parts_.propose(std::move(command), [this, watched, policy, warning = std::move(warning),

@@ -17,6 +17,8 @@ inline constexpr std::size_t kServersMax = 16;
 static_assert(kServersMax < raft::kServersMax);
 
 inline constexpr Duration kLeafLife = hours(7 * 24);
+// How long a replaced root stays trusted: a leaf's lifetime, and a day for clock skew.
+inline constexpr Duration kRootKept = kLeafLife + hours(24);
 
 // What a wrong token is answered with, whichever part was wrong.
 [[nodiscard]] Error bad_join_token();
