@@ -325,13 +325,13 @@
       "Lists the mesh's traffic flows of the last 30 days, by method and path")                                        \
   ACT(OperatorRead, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                         \
       "Lists nodes that have not applied the latest intentions, entries and policies")                                 \
-  ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind change limit undoable",            \
+  ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind name change limit undoable",       \
       "Lists recent changes, 100 by default ([change history](../observability.md#change-history))")                   \
   ACT(OperatorRead, Get, "/v1/mesh/history/state", history_state, "at service node kind",                              \
       "Returns the state at a past time")                                                                              \
   ACT(OperatorRead, Get, "/v1/mesh/history/diff", history_diff, "from to service node kind",                           \
       "Lists the rows that differ between two times")                                                                  \
-  ACT(OperatorRead, Post, "/v1/mesh/history/rollback", history_rollback, "change undo reason cas",                     \
+  ACT(OperatorRead, Post, "/v1/mesh/history/rollback", history_rollback, "change kind name undo reason cas",           \
       "Restores an intention, entry, policy or role to its state after a change; requires write access to it")         \
   ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header node",                  \
       "Explains step by step how the proxy would route and authorize a connection or request")                         \

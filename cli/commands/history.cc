@@ -40,7 +40,7 @@ std::vector<std::string> entry_differences(const JsonValue& entry) {
 
 // What is first asked of such a row; empty: nothing.
 std::string gist_of(const JsonValue& row) {
-  for (const std::string_view name : {"Status", "Action", "Port", "Address"})
+  for (const std::string_view name : {"Status", "Action", "Mode", "Port", "Address"})
     if (const std::string text = cell(row, name); !text.empty() && text != "0") return name == "Port" ? "port " + text : text;
   return {};
 }
@@ -119,7 +119,10 @@ template <bool undo>
 Status roll_back(Invocation& run) {
   if (run.flag("why").empty()) return error(Code::Invalid, "--why TEXT is required; the reason is recorded in the history");
   MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Post, fmt::format("/v1/mesh/history/rollback?change={}&undo={}&reason={}", url_escape(run.argument(0)), undo, url_escape(run.flag("why")))));
+  std::string path = fmt::format("/v1/mesh/history/rollback?change={}&undo={}&reason={}", url_escape(run.argument(0)), undo, url_escape(run.flag("why")));
+  for (const std::string_view flag : {"kind", "name"})
+    if (run.has(flag)) path += fmt::format("&{}={}", flag, url_escape(run.flag(flag)));
+  MESH_TRY(answer, client->call(net::HttpMethod::Post, path));
   MESH_TRY(written, parse_json(answer.body));
   MESH_TRY(history, read_history(run, "?change=" + cell(written, "Index")));
   const std::string text = changes_text(history);
@@ -130,7 +133,7 @@ Status roll_back(Invocation& run) {
 std::vector<Flag> history_flags(std::vector<Flag> more) {
   more.insert(more.begin(), {{.name = "service", .value = "NAME", .help = "filter by service"},
                              {.name = "node", .value = "NAME", .help = "filter by node, including its services and checks"},
-                             {.name = "kind", .value = "KIND", .help = "filter by kind: service, check, intention, service-router, policy, member, ..."}});
+                             {.name = "kind", .value = "KIND", .help = "filter by kind: service, check, intention, service-router, policy, member, peering, peer-link, ..."}});
   return more;
 }
 
@@ -138,10 +141,12 @@ std::vector<Flag> history_flags(std::vector<Flag> more) {
 
 std::vector<Command> history_commands() {
   const Argument change{.name = "CHANGE", .help = "change number from 'meshctl history'"};
-  const Flag why{.name = "why", .value = "TEXT", .help = "reason to record in the history (required)"};
+  const std::vector<Flag> rollback_flags{{.name = "why", .value = "TEXT", .help = "reason to record in the history (required)"},
+                                         {.name = "kind", .value = "KIND", .help = "kind of the object, if the change modified several"},
+                                         {.name = "name", .value = "NAME", .help = "name of the object, if the change modified several"}};
   constexpr std::string_view kTime = "timestamp (2024-05-01T12:00:00Z) or time ago (1h30m)";
   return {{.path = "history",
-           .summary = "List changes to services, health, policy, ACLs and members",
+           .summary = "List changes to services, health, policy, ACLs, members and peers",
            .flags = history_flags({{.name = "since", .value = "TIME", .help = kTime}, {.name = "limit", .value = "N", .help = "show the last N changes (default: 100)"}}),
            .examples = {{"meshctl history --service web --since 2h", "list recent changes to web and their authors"}},
            .run = list_history},
@@ -160,14 +165,16 @@ std::vector<Command> history_commands() {
            .run = show_history_diff},
           {.path = "history undo",
            .summary = "Revert a change to an intention, config entry, policy or role",
+           .details = "Later changes are never discarded. If the object was changed again, the command\n"
+                      "fails and lists those changes. Changes to unrelated exports do not conflict.",
            .arguments = {change},
-           .flags = {why},
-           .examples = {{"meshctl history undo 4711 --why 'broke checkout'", "restore the version before change 4711; the undo is itself a change"}},
+           .flags = rollback_flags,
+           .examples = {{"meshctl history undo 4711 --why 'broke checkout'", "revert change 4711; the undo is itself a change"}},
            .run = roll_back<true>},
           {.path = "history rollback",
            .summary = "Restore the version of an object that a change produced",
            .arguments = {change},
-           .flags = {why},
+           .flags = rollback_flags,
            .examples = {{"meshctl history rollback 4690 --why 'last good one'", "discard all later changes to that intention, entry, policy or role"}},
            .run = roll_back<false>}};
 }

@@ -4,6 +4,7 @@
 #include "model/acl/attribution.h"
 #include "model/cluster/member.h"
 #include "model/acl/permit.h"
+#include "model/peering/history_records.h"
 
 namespace mesh::model {
 
@@ -28,6 +29,19 @@ HistorySubject row_subject(const Check& row) {
   if (row.service_id.empty()) return {"check", row.check_id, {}, AclResource::Node};
   return {"check", row.check_id, {row.service_name}, AclResource::Service};
 }
+HistorySubject row_subject(const PeeringRecord& row) { return {"peering", row.name, {}, AclResource::Peering}; }
+HistorySubject row_subject(const PeerLinkRecord& row) { return {"peer-link", row.name, {}, AclResource::Peering}; }
+HistorySubject row_subject(const ImportedInstanceRecord& row) {
+  return {"imported-service", ServiceKey{row.peer, row.id}.text(), {ServiceKey{row.peer, row.service}.text(), row.service},
+          AclResource::Service, row.sibling ? row.peer : std::string()};
+}
+
+// The peering may be gone, so rules for single names do not count as they do in Site::read_need().
+bool shows_import(const Rights& rights, const HistorySubject& subject) {
+  const Rights scoped = subject.sibling.empty() ? rights : rights.in_datacenter(subject.sibling);
+  return scoped.allows({AclResource::Service, AclAccess::Read, {}, Need::Of::All}) &&
+         scoped.allows({AclResource::Node, AclAccess::Read, {}, Need::Of::All});
+}
 
 template <Message T, class Visitor>
 Status visit_decoded(ByteView bytes, const Visitor& visit) {
@@ -49,6 +63,9 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
     case kTableAcl.value(): return visit_decoded<AclObject>(bytes, visit);
     case kTableCluster.value(): return visit_decoded<Cluster>(bytes, visit);
     case kTableMembers.value(): return visit_decoded<Member>(bytes, visit);
+    case kPeeringRecordTable.value(): return visit_decoded<PeeringRecord>(bytes, visit);
+    case kPeerLinkRecordTable.value(): return visit_decoded<PeerLinkRecord>(bytes, visit);
+    case kImportedInstanceRecordTable.value(): return visit_decoded<ImportedInstanceRecord>(bytes, visit);
     default: return error(Code::Corrupt, "the history contains a row from table {}, which this release does not support", table.value());
   }
 }
@@ -80,6 +97,7 @@ Result<HistorySubject> subject_of(const HistoryEntry& entry) {
 }
 
 bool shows(Rights& rights, const HistoryEntry& entry, const HistorySubject& subject) {
+  if (entry.table_id == kImportedInstanceRecordTable) return shows_import(rights, subject);
   if (!entry.node.empty() && !rights.shows(to_read(AclResource::Node, entry.node))) return false;
   if (subject.resource == AclResource::Node) return true;
   if (subject.resource == AclResource::Acl) return rights.shows(by_rule(to_read(AclResource::Acl)));

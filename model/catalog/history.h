@@ -1,7 +1,7 @@
 // History: what each command changed of the catalog, of health, of policy and of membership, with who asked for it (docs/observability.md). A
 // table of the servers, written by the state machine in the command's own step. Plain values and pure functions; any thread.
 //
-// It has two parts with a limit each, so that instances that come and go do not push out what people did.
+// Each part has its own limit, so that instances that come and go, or a flapping link, do not push out what people did.
 #pragma once
 
 #include <optional>
@@ -17,11 +17,14 @@ namespace mesh::model {
 inline constexpr std::string_view kHistoryPath = "/mesh.Server/History";  // HistoryRequest -> HistoryResponse
 
 inline constexpr Duration kHistoryKept = hours(30 * 24);
-inline constexpr std::size_t kHistoryBytesMax = std::size_t{8} << 20;  // of each part, as memory
+inline constexpr std::size_t kHistoryBytesMax = std::size_t{8} << 20;  // of Policy and of Catalog, as memory
+inline constexpr std::size_t kPeerHistoryBytesMax = std::size_t{2} << 20;  // of Links and of Imports
 
-#define MESH_HISTORY_PART_VALUES(E) E(0, Policy, "policy") E(1, Catalog, "catalog")
+// Servers below kPeerHistoryLevel reject a request for Links or Imports.
+#define MESH_HISTORY_PART_VALUES(E) E(0, Policy, "policy") E(1, Catalog, "catalog") E(2, Links, "links") E(3, Imports, "imports")
 MESH_ENUM(HistoryPart, std::uint8_t, MESH_HISTORY_PART_VALUES)
-// None: changes of this table are not kept.
+inline constexpr std::size_t kHistoryParts = 4;
+// None: the rows of this table are not stored. Peers have summaries instead (model/peering/history_records.h).
 [[nodiscard]] std::optional<HistoryPart> history_part(TableId table);
 
 // One row that a command changed. Without a table it is the start of its part: nothing is known of the time before.
@@ -62,6 +65,7 @@ struct HistorySubject {
   std::string name;
   std::vector<std::string> services{};  // that it concerns
   AclResource resource = AclResource::Operator;  // that has to be readable: of the first service, if it has names
+  std::string sibling{};                         // of an instance that is imported from one
 };
 // Corrupt: its rows do not decode.
 [[nodiscard]] Result<HistorySubject> subject_of(const HistoryEntry& entry);

@@ -2,10 +2,13 @@
 
 #include "base/clock.h"
 #include "base/text/time_text.h"
+#include "model/names.h"
 #include "model/peering/peer_messages.h"
 #include "model/peering/site_validation.h"
 #include "net/crypto/crypto.h"
 #include "server/peering/site.h"
+#include "server/rpc/policy_change.h"
+#include "server/rpc/validate.h"
 #include "server/rpc/watch_hub.h"
 #include "server/state/levels.h"
 
@@ -90,14 +93,14 @@ void PeeringAdmin::generate_token(Write& request, net::RpcReply reply) {
   PendingToken pending{{}, body->name, {}, std::move(reply)};
   pending.token.secret = net::random_bytes(model::kPeeringSecretBytes);
   body->token_hash = net::sha256(pending.token.secret);
-  parts_.propose(model::make_command(std::move(*body)),
-                 [this, token = std::move(pending)](const Result<Bytes>& result) mutable {
-                   if (const Status stored = status_of(result); !stored.ok())
-                     return token.reply.finish(stored.error());
-                   token.since = parts_.loop.now();
-                   tokens_.push_back(std::move(token));
-                   finish_tokens();
-                 });
+  model::Command command = model::make_command(std::move(*body));
+  command.by = author_of(request);
+  parts_.propose(std::move(command), [this, token = std::move(pending)](const Result<Bytes>& result) mutable {
+    if (const Status stored = status_of(result); !stored.ok()) return token.reply.finish(stored.error());
+    token.since = parts_.loop.now();
+    tokens_.push_back(std::move(token));
+    finish_tokens();
+  });
 }
 
 void PeeringAdmin::finish_tokens() {
@@ -155,10 +158,11 @@ void PeeringAdmin::establish(Write& request, net::RpcReply reply) {
     request.message.settings =
         model::merge_peering_settings(existing->settings, body->settings, body->kept_settings);
   call_thread(kPeeringJoinPath, encode(request.message), request.deadline,
-              [this, put = std::move(*body), done = std::move(reply)](const Result<Bytes>& response) mutable {
+              [this, put = std::move(*body), author = author_of(request),
+               done = std::move(reply)](const Result<Bytes>& response) mutable {
                 if (!response.ok()) return done.finish(response.error());
                 put.remote = decode<model::KeyedPeerSite>(*response).value();  // encoded by PeerJoin
-                write(model::make_command(std::move(put)), std::move(done));
+                write(model::make_command(std::move(put)), std::move(author), std::move(done));
               });
 }
 
@@ -166,7 +170,7 @@ void PeeringAdmin::update(Write& request, net::RpcReply reply) {
   auto body = prepare_put(request.message);
   if (!body.ok()) return reply.finish(body.error());
   if (body->id.empty()) return reply.finish(error(Code::NotFound, "peering {} does not exist", body->name));
-  write(model::make_command(std::move(*body)), std::move(reply));
+  write(model::make_command(std::move(*body)), author_of(request), std::move(reply));
 }
 
 void PeeringAdmin::remove(Write& request, net::RpcReply reply) {
@@ -177,8 +181,10 @@ void PeeringAdmin::remove(Write& request, net::RpcReply reply) {
         return peers_.call(peering->name, {model::kPeerGoodbyePath}, {}, parts_.loop.now() + kGoodbyeTimeout,
                            std::move(on_reply));
       },
-      [this, body = model::PeeringDeleteCommand{peering->name, peering->id}, done = std::move(reply)](
-          const Result<Bytes>&) mutable { write(model::make_command(body), std::move(done)); });
+      [this, body = model::PeeringDeleteCommand{peering->name, peering->id}, author = author_of(request),
+       done = std::move(reply)](const Result<Bytes>&) mutable {
+        write(model::make_command(body), std::move(author), std::move(done));
+      });
 }
 
 void PeeringAdmin::status(Read& request, net::RpcReply reply) {
@@ -198,7 +204,14 @@ void PeeringAdmin::barrier(Read& request, net::RpcReply reply) {
               });
 }
 
-void PeeringAdmin::write(model::Command command, net::RpcReply reply) {
+std::string PeeringAdmin::author_of(const Write& request) const {
+  const std::string& user = request.message.by;
+  const bool valid = model::text_fault(user, kDescriptionBytesMax).empty();
+  return change_author(parts_.state(), request.caller, parts_.node_id, valid ? user : std::string());
+}
+
+void PeeringAdmin::write(model::Command command, std::string author, net::RpcReply reply) {
+  command.by = std::move(author);
   parts_.propose(std::move(command), [this, done = std::move(reply)](const Result<Bytes>& result) mutable {
     if (const Status stored = status_of(result); !stored.ok()) return done.finish(stored.error());
     done.finish(encode(written()));

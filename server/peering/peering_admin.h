@@ -39,7 +39,8 @@ class PeeringAdmin final : public Service {
 
   [[nodiscard]] const model::Catalog& catalog() const { return parts_.state().catalog(); }
   [[nodiscard]] Result<model::PeeringPutCommand> prepare_put(const model::PeeringWriteRequest& request) const;
-  void write(model::Command command, net::RpcReply reply);
+  [[nodiscard]] std::string author_of(const Write& request) const;
+  void write(model::Command command, std::string author, net::RpcReply reply);
   [[nodiscard]] model::PeeringWriteResponse written();
   // `start` begins a call with the completion that it is given.
   void await(UniqueFunction<std::unique_ptr<net::RpcCall>(net::RpcChannel::OnReply)> start,

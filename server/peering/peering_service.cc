@@ -136,7 +136,9 @@ void PeeringService::establish(const net::RpcRequest& request, net::RpcReply rep
   if (!use.ok()) return reply.finish(use.error());
   Bytes site = encode(local_site(catalog(), peering->settings));
   if (*use == model::PeeringTokenUse::Repeated) return reply.finish(std::move(site));
-  commit(model::make_command(std::move(*body)), std::move(reply), std::move(site));
+  model::Command command = model::make_command(std::move(*body));
+  command.by = "peer " + peering->name;
+  commit(std::move(command), std::move(reply), std::move(site));
 }
 
 void PeeringService::goodbye(const net::RpcRequest& request, net::RpcReply reply) {
@@ -146,8 +148,10 @@ void PeeringService::goodbye(const net::RpcRequest& request, net::RpcReply reply
   status.state = model::PeeringState::Terminated;
   status.stale_since = std::chrono::floor<milliseconds>(wall_now());
   status.error = "the peer deleted the peering";
-  commit(model::make_command(model::PeeringUpdateCommand{peering->name, peering->id, std::nullopt, status}),
-         std::move(reply));
+  model::Command command =
+      model::make_command(model::PeeringUpdateCommand{peering->name, peering->id, std::nullopt, status});
+  command.by = "peer " + peering->name;
+  commit(std::move(command), std::move(reply));
 }
 
 // Raft's errors become Unavailable, so that a full log is not mistaken for an exceeded quota.

@@ -11,18 +11,6 @@ namespace {
 
 constexpr std::uint32_t kAuthorLevel = 2;  // from which on rows tell who made them
 
-// "uid 0 (ann) on host-a, with token ops". The first part is the word of that host's agent.
-std::string name_of(const State& state, const Caller& caller, const std::string& own_node, const std::string& user) {
-  if (caller.peering != nullptr) return fmt::format("peer {}: {}", caller.peering->name, user);
-  const std::string& node_id = caller.node_id.empty() ? own_node : caller.node_id;
-  const model::Member* member = state.member(node_id);
-  const model::Node* node = state.catalog().node(node_id);
-  std::string out = fmt::format("{} on {}", user.empty() ? "somebody" : user, member != nullptr ? member->name : node != nullptr ? node->name : "this server");
-  const model::AclObject* used = caller.rights.token();
-  if (used != nullptr && used->id != model::kAnonymousAccessor) out += model::token_attribution(*used);
-  return out;
-}
-
 std::string action_of(const model::Intention& intention) {
   const std::string action(enum_text(intention.audit ? model::IntentionAction::Audit : intention.action));
   return intention.permissions.empty() || intention.audit ? action : "by request";
@@ -44,6 +32,17 @@ PolicyChange change_of(model::ConfigKind kind, std::string_view action, const st
 
 }  // namespace
 
+std::string change_author(const State& state, const Caller& caller, const std::string& own_node, const std::string& user) {
+  if (caller.peering != nullptr) return fmt::format("peer {}: {}", caller.peering->name, user);
+  const std::string& node_id = caller.node_id.empty() ? own_node : caller.node_id;
+  const model::Member* member = state.member(node_id);
+  const model::Node* node = state.catalog().node(node_id);
+  std::string out = fmt::format("{} on {}", user.empty() ? "somebody" : user, member != nullptr ? member->name : node != nullptr ? node->name : "this server");
+  const model::AclObject* used = caller.rights.token();
+  if (used != nullptr && used->id != model::kAnonymousAccessor) out += model::token_attribution(*used);
+  return out;
+}
+
 Status prepare_rule(const State& state, model::Command& command) {
   if (command.grant_put) {
     command.grant_put->grant.all_nodes = command.grant_put->grant.source == model::kAnyNode;
@@ -58,7 +57,7 @@ Status prepare_rule(const State& state, model::Command& command) {
 
 std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller, const std::string& own_node,
                                                WallTime now, model::Command& command) {
-  const auto who = [&](const std::string& user) { return name_of(state, caller, own_node, user); };
+  const auto who = [&](const std::string& user) { return change_author(state, caller, own_node, user); };
   PolicyChange change;
   if (command.intention_upsert) {
     model::IntentionUpsertCommand& body = *command.intention_upsert;

@@ -24,6 +24,9 @@ struct PolicyChange {
   Duration life{};         // likewise
 };
 
+// "uid 0 (ann) on host-a, with token ops". The first part is the word of that host's agent.
+[[nodiscard]] std::string change_author(const State& state, const Caller& caller, const std::string& own_node, const std::string& user);
+
 // Checks an authorized intention or grant against the stored rules and settles what node/* means in it.
 // Errors: those of model::prepare_write and check_level.
 [[nodiscard]] Status prepare_rule(const State& state, model::Command& command);

@@ -1,5 +1,7 @@
 #include "server/state/history_table.h"
 
+#include "model/peering/history_records.h"
+#include "server/state/peer_history.h"
 #include "server/state/transaction.h"
 
 namespace mesh::server {
@@ -22,6 +24,9 @@ std::optional<Bytes> row_in(const State& state, model::TableId table, ByteView k
 
 // Tokens of logins come and go as instances do.
 HistoryPart part_of(const HistoryEntry& entry) {
+  if (entry.table_id == model::kPeeringRecordTable) return HistoryPart::Policy;
+  if (entry.table_id == model::kPeerLinkRecordTable) return HistoryPart::Links;
+  if (entry.table_id == model::kImportedInstanceRecordTable) return HistoryPart::Imports;
   if (entry.table_id != model::kTableAcl) return *model::history_part(entry.table_id);
   const auto object = decode<model::AclObject>(entry.after ? *entry.after : *entry.before);
   return object.ok() && object->kind == model::AclKind::Token && !object->auth_method.empty() ? HistoryPart::Catalog : HistoryPart::Policy;
@@ -58,12 +63,13 @@ void put_history_start(Transaction& tx, HistoryPart part, WallTime time) { tx.pu
 void drop_old_history(Transaction& tx, HistoryPart part) {
   const HistoryTable before = tx.state().history();  // keeps alive what the loop looks at
   const Bytes start = model::history_key(part);
-  const bool full = before.bytes(part) > model::kHistoryBytesMax;
+  const std::size_t bytes_max = part < HistoryPart::Links ? model::kHistoryBytesMax : model::kPeerHistoryBytesMax;
+  const bool full = before.bytes(part) > bytes_max;
   std::size_t dropped = 0;
   WallTime last{};
   before.rows().each(start, [&](const Bytes& key, const HistoryEntry& entry) {
     if (key == start) return true;
-    const bool too_many = tx.state().history().bytes(part) > model::kHistoryBytesMax;
+    const bool too_many = tx.state().history().bytes(part) > bytes_max;
     const bool may_go = dropped < kHistoryDropMin && ((full && entry.index != tx.index()) || tx.time() - entry.time > model::kHistoryKept);
     if (!too_many && !may_go) return false;
     ++dropped;
@@ -115,14 +121,24 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
                        model::node_of_row(row.value ? tx.catalog() : before.catalog(), row.table_id, row.key)};
     if (entry.before != entry.after) entries.push_back(std::move(entry));
   }
-  if (entries.empty()) return;
   const bool too_many = entries.size() > kHistoryCommandRowsMax;
+  if (tx.catalog().cluster()->level >= model::kPeerHistoryLevel) {
+    for (HistoryEntry& entry : peer_history(before.catalog(), tx.catalog(), tx.changes())) {
+      entry.index = tx.index();
+      entry.time = tx.time();
+      entry.by = by;
+      entries.push_back(std::move(entry));
+    }
+  }
+  if (entries.empty()) return;
   for (std::uint32_t i = 0; i < entries.size() && !too_many; ++i)
-    tx.put(model::kTableHistory, model::history_key(part_of(entries[i]), tx.time(), tx.index(), i), encode(entries[i]));
+    tx.put(model::kTableHistory, model::history_key(part_of(entries[i]), tx.highest_time(), tx.index(), i), encode(entries[i]));
   for (const HistoryPart part : {HistoryPart::Policy, HistoryPart::Catalog}) {
     if (too_many || tx.state().history().rows().find(model::history_key(part)) == nullptr) put_history_start(tx, part, tx.time());
     drop_old_history(tx, part);
   }
+  for (const HistoryPart part : {HistoryPart::Links, HistoryPart::Imports})
+    if (tx.state().history().bytes(part) != 0) drop_old_history(tx, part);
 }
 
 }  // namespace mesh::server

@@ -25,7 +25,7 @@ class HistoryTable {
 
  private:
   model::RowTable<model::HistoryEntry> rows_;
-  std::array<std::size_t, 2> bytes_{};
+  std::array<std::size_t, model::kHistoryParts> bytes_{};
   std::uint64_t hash_ = 0;
 };
 
@@ -33,7 +33,7 @@ inline constexpr std::size_t kHistoryPageBytes = 256 * 1024;
 inline constexpr std::size_t kHistoryCommandRowsMax = 4096;  // a command that changes more, as a restore may, is the new start
 
 // Adds what the transaction has changed of `before`, but for the output of checks, and drops what is beyond the limits. Nothing below
-// command level 2.
+// command level 2, and nothing about peers below level 4.
 void record_history(Transaction& tx, const State& before, const std::string& by);
 
 }  // namespace mesh::server

@@ -2,8 +2,9 @@
 """What changed and who did it, how things were at a time, and the way back."""
 
 import datetime
+from concurrent.futures import ThreadPoolExecutor
 
-from cases import Case, Suite, ctl, delete, get, post, put, soon, story, wait_until
+from cases import Case, Suite, ctl, delete, expect, get, post, put, soon, story, wait_until
 from patterns import All, AnyOrder, Has, Keep, Not, Text
 
 RULE = "connect/intentions/exact?source=web&destination=db"
@@ -79,9 +80,9 @@ TIMES = [
 
 WAY_BACK = [
     story("undo brings back what was before", back("denied"), get("", RULE, {"Action": "allow"}), last("intention", By=Text("by mistake", "@denied"))),
-    story("rollback what was after", back("denied", undo=False), get("", RULE, {"Action": "deny"})),
     story("undoing the making deletes", back("allowed"), get("", RULE, status=404), last("intention", After=None, Index=Keep("deleted"))),
-    story("undoing that makes it again", back("deleted"), get("", RULE, {"Action": "deny"})),
+    story("undoing that makes it again", back("deleted"), get("", RULE, {"Action": "allow"})),
+    story("rollback what was after", back("denied", undo=False), get("", RULE, {"Action": "deny"})),
     story("meshctl undoes", ctl("", "history undo @grpc --why broken"), get("", "config/service-defaults/db", {"Protocol": "http"})),
     story("meshctl rolls back", ctl("", "history rollback @grpc --why mended"), get("", "config/service-defaults/db", {"Protocol": "grpc"})),
     story("an entry that was deleted comes back", put("", "config", {"Kind": "service-router", "Name": "db", "Routes": [{"Match": {"HTTP": {"PathPrefix": "/a"}}}]}),
@@ -92,6 +93,66 @@ WAY_BACK = [
     post("a change has to be there", f"{HISTORY}/rollback?change=999999&reason=x", status=404),
 ]
 
+
+def changed(kind, kept, path, body):
+    return story("", put("", path, body), last(kind, Index=Keep(kept)))
+
+
+def keeps_later_changes(kind, path, read_path, versions):
+    """Writes three versions of an object. The second can be undone only after the third."""
+    writes = [changed(kind, kept, path, body) for kept, body in zip(("first", "second", "third"), versions)]
+    return story(f"undo does not discard a later change to a {kind}", *writes,
+                 ctl("", "history undo @second --why mistake", Text("was changed again: change @third at .* by "), status=1),
+                 back("first", status=409, want=Text("change @third .* change @second ")), get("", read_path, versions[2]),
+                 back("third"), back("second"), get("", read_path, versions[0]),
+                 ctl("", "history undo @second --why again", Text("nothing to change")))
+
+
+def entry_versions(kind, name, *fields):
+    return keeps_later_changes(kind, "config", f"config/{kind}/{name}", [{"Kind": kind, "Name": name, **one} for one in fields])
+
+
+def routes(*prefixes):
+    return {"Routes": [{"Match": {"HTTP": {"PathPrefix": prefix}}} for prefix in prefixes]}
+
+
+def sources(**actions):
+    return {"Kind": "service-intentions", "Name": "vault", "Sources": [{"Name": name, "Action": action} for name, action in actions.items()]}
+
+
+def undo_races_with_a_write(agent):
+    """Whichever of the two comes first, the write must survive."""
+    path = "connect/intentions/exact?source=web&destination=race"
+    with ThreadPoolExecutor(2) as pool:
+        for _ in range(20):
+            put("", path, {"Action": "allow", "Description": "old"})(agent)
+            changed("intention", "raced", path, {"Action": "allow", "Description": "new"})(agent)
+            undo = pool.submit(agent.http.call, "POST", f"/v1/{HISTORY}/rollback?change={agent.kept['raced']}&undo&reason=race")
+            get("", "status/leader")(agent)
+            put("", path, {"Action": "deny"})(agent)
+            expect(undo.result()[0] in (200, 409), undo.result())
+            get("", path + "&consistent", {"Action": "deny"})(agent)
+
+
+SHOP = "connect/intentions/exact?source=web&destination=shop"
+LATER_CHANGES = [
+    keeps_later_changes("intention", SHOP, SHOP, [{"Action": "allow", "Description": "a"}, {"Action": "allow", "Description": "b"}, {"Action": "deny"}]),
+    entry_versions("service-defaults", "shop", {"Protocol": "http"}, {"Protocol": "http2"}, {"Protocol": "http2", "Meta": {"team": "a"}}),
+    entry_versions("service-router", "shop", routes("/a"), routes("/a", "/b"), routes("/a", "/b", "/c")),
+    story("a deny that was lifted and repeated stays", changed("intention", "first", SHOP, {"Action": "deny"}), put("", SHOP, {"Action": "allow"}),
+          put("", SHOP, {"Action": "deny"}), back("first", status=409), get("", SHOP, {"Action": "deny"})),
+    story("undoing a deletion does not replace a newer rule", put("", SHOP, {"Action": "allow"}), delete("", SHOP), last("intention", Index=Keep("first")),
+          put("", SHOP, {"Action": "deny"}), back("first", status=409), get("", SHOP, {"Action": "deny"})),
+    story("the sources of an entry are independent", put("", "config", sources(a="allow", b="allow")),
+          changed("intention", "first", "config", sources(a="deny", b="allow")), put("", "config", sources(a="deny", b="deny")), back("first"),
+          get("", "config/service-intentions/vault", {"Sources": AnyOrder({"Name": "a", "Action": "allow"}, {"Name": "b", "Action": "deny"})})),
+    undo_races_with_a_write,
+    story("a restore is undone one object at a time", ctl("", "snapshot save @folder/state"), put("", "config", sources(a="deny", b="allow")),
+          ctl("", "snapshot restore @folder/state"), last("intention", Index=Keep("first")),
+          back("first", status=409, want=Text("modified 2 objects")), ctl("", "history undo @first --kind intention --name 'a -> vault' --why lost"),
+          get("", "config/service-intentions/vault", {"Sources": AnyOrder({"Name": "a", "Action": "deny"}, {"Name": "b", "Action": "deny"})})),
+]
+
 READS = 'operator = "read" service_prefix "" { policy = "read" } acl = "read"'
 RIGHTS = [
     put("the mesh gets a token", "acl/bootstrap", None, {"SecretID": Keep("root"), "AccessorID": Keep("root_id")}),
@@ -100,6 +161,12 @@ RIGHTS = [
     put("a token is made", "acl/token", {"Roles": [{"Name": "reader"}]}, {"SecretID": Keep("reader"), "ModifyIndex": Keep("token")}, token="@root"),
     get("who asked is in it", f"{HISTORY}?kind=policy", {"Entries": [{"Name": "reads", "By": Text("@root_id")}]}, token="@root"),
     get("without acl:read none of this is", HISTORY, {"Entries": All(Has({"Kind": "intention"}), *[Not(Has({"Kind": kind})) for kind in ("policy", "role", "token")])}),
+    story("undo does not delete a policy that is in use", get("", f"{HISTORY}?kind=policy", {"Entries": [{"Index": Keep("first")}]}, token="@root"),
+          back("first", status=409, want=Text("role reader now uses policy reads"), token="@root")),
+    story("undo does not discard a later change to a policy", put("", "acl/policy", {"Name": "keys", "Rules": 'key "a" { policy = "write" }'}, {"ID": Keep("keys")}, token="@root"),
+          put("", "acl/policy/@keys", {"Name": "keys", "Rules": 'key "b" { policy = "write" }'}, {"ModifyIndex": Keep("first")}, token="@root"),
+          put("", "acl/policy/@keys", {"Name": "keys", "Rules": 'key "b" { policy = "read" }'}, token="@root"), back("first", status=409, token="@root"),
+          get("", "acl/policy/@keys", {"Rules": Text("read")}, token="@root")),
     *[story(f"a {kind} that was deleted comes back, also for who had it", delete("", f"acl/{kind}/@{kind}", token="@root"),
             get("", "acl/roles", status=403, token="@reader"),
             get("", f"{HISTORY}?kind={kind}&limit=1", {"Entries": [{"Index": Keep("gone")}]}, token="@root"), back("gone", token="@root"),
@@ -109,4 +176,4 @@ RIGHTS = [
 ]
 
 with Suite() as suite:
-    suite.run(suite.dev(), [*CHANGES, *TIMES, *WAY_BACK, *RIGHTS])
+    suite.run(suite.dev(), [*CHANGES, *TIMES, *WAY_BACK, *LATER_CHANGES, *RIGHTS])

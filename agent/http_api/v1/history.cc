@@ -11,8 +11,11 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/text/time_text.h"
+#include "model/acl/permit.h"
 #include "model/names.h"
+#include "model/peering/history_records.h"
 #include "model/plan/config_entries.h"
+#include "model/plan/undo.h"
 
 namespace mesh::agent {
 namespace {
@@ -24,7 +27,7 @@ constexpr std::size_t kHistoryShownUsual = 100;  // the last entries
 
 struct History {
   std::vector<HistoryEntry> entries{};  // oldest first
-  WallTime start{};                     // no change behind it is missing
+  WallTime start{};                     // no change behind it is missing, except of links and imports
   std::shared_ptr<char> place{};        // counts toward kHistoryReadsMax
 };
 
@@ -46,13 +49,22 @@ struct HistoryRead {
     });
   }
 
+  static model::HistoryPart last_part(const Call& call) {
+    if (call.target().flag("undoable")) return model::HistoryPart::Policy;
+    const model::Cluster* cluster = call.view().catalog.cluster();
+    return cluster != nullptr && cluster->level >= model::kPeerHistoryLevel ? model::HistoryPart::Imports : model::HistoryPart::Catalog;
+  }
+
   static void on_page(HistoryRead read, model::HistoryPart part, model::HistoryResponse page) {
     History& all = read.history;
     std::move(page.entries.begin(), page.entries.end(), std::back_inserter(all.entries));
-    all.start = std::max(all.start, page.start);
+    if (part < model::HistoryPart::Links) all.start = std::max(all.start, page.start);  // a peer must not shorten the history
     if (!page.next.empty()) return ask(std::move(read), {part, std::move(page.next)});
-    const Bytes from = model::history_key(model::HistoryPart::Catalog, read.since, 0, 0);
-    if (part == model::HistoryPart::Policy && !read.call->target().flag("undoable")) return ask(std::move(read), {model::HistoryPart::Catalog, from});
+    if (part < last_part(*read.call)) {
+      const auto next = static_cast<model::HistoryPart>(static_cast<int>(part) + 1);
+      const Bytes from = model::history_key(next, read.since, 0, 0);
+      return ask(std::move(read), {next, from});
+    }
     std::stable_sort(all.entries.begin(), all.entries.end(), [](const HistoryEntry& a, const HistoryEntry& b) { return a.index < b.index; });
     all.place = std::move(read.place);
     read.done(std::move(read.call), std::move(all));
@@ -90,7 +102,7 @@ std::optional<model::HistorySubject> subject_wanted(const Target& target, model:
     return wanted.empty() || std::any_of(own.begin(), own.end(), [wanted](const std::string& one) { return model::same_name(one, wanted); });
   };
   const bool wanted = fits("service", subject->services) && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
-                      fits("change", {std::to_string(entry.index)});
+                      fits("name", {subject->name}) && fits("change", {std::to_string(entry.index)});
   return wanted && shows(rights, entry, *subject) ? std::optional(*subject) : std::nullopt;
 }
 
@@ -188,8 +200,12 @@ Status select_state_at(const model::Catalog& catalog, History& history, WallTime
     for (model::RowChange& row : catalog.next_rows(cursor, kBodyBytesMax))
       if (model::history_part(row.table_id))
         rows->try_emplace({row.table_id, row.key}, HistoryEntry{.table_id = row.table_id, .before = std::move(row.value), .node = model::node_of_row(catalog, row.table_id, row.key)});
+  for (const model::PeeringRecord& peering : model::peering_records(catalog))
+    rows->try_emplace({model::kPeeringRecordTable, peering.name}, HistoryEntry{.table_id = model::kPeeringRecordTable, .before = encode(peering)});
+  // The history alone does not give the complete state of these.
+  constexpr std::array kIncomplete{model::kTableMembers, model::kPeerLinkRecordTable, model::kImportedInstanceRecordTable};
   for (auto& [place, row] : *rows)
-    if (row.before && row.table_id != model::kTableMembers) history.entries.push_back({.table_id = row.table_id, .after = std::move(row.before), .node = std::move(row.node)});
+    if (row.before && std::ranges::count(kIncomplete, row.table_id) == 0) history.entries.push_back({.table_id = row.table_id, .after = std::move(row.before), .node = std::move(row.node)});
   return {};
 }
 
@@ -222,19 +238,59 @@ Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryE
   return model::make_command(model::AclPutCommand{.object = *object, .replace = catalog.acl_object(object->kind, object->id) != nullptr, .cas = cas});
 }
 
-void roll_back(std::unique_ptr<Call> call, const History& history, std::uint64_t index, const std::string& why) {
-  const auto entry = std::find_if(history.entries.rbegin(), history.entries.rend(), [index](const HistoryEntry& one) { return one.index == index; });
-  if (entry == history.entries.rend() || !subject_wanted(call->target(), call->rights(), *entry)) return call->fail(error(Code::NotFound, "the history has no change {}", index));
-  const bool undo = call->target().flag("undo");
-  const std::string by = fmt::format("{}, {} {} for \"{}\",", user_of(*call), undo ? "undoing" : "going back to", index, why);
+// One command can change several objects: a restore, a migration, the deletion of an auth method.
+Result<const HistoryEntry*> change_to_roll_back(Call& call, const History& history, std::uint64_t index) {
+  const HistoryEntry* found = nullptr;
+  std::size_t undoable = 0;
+  for (const HistoryEntry& entry : history.entries) {
+    const auto subject = entry.index == index ? subject_wanted(call.target(), call.rights(), entry) : std::nullopt;
+    const bool can_undo = subject && is_undoable(entry, subject->kind);
+    if (can_undo || (subject && found == nullptr)) found = &entry;
+    undoable += can_undo ? 1 : 0;
+  }
+  if (found == nullptr) return error(Code::NotFound, "the history has no change {}", index);
+  if (undoable <= 1) return found;
+  return error(Code::Conflict, "change {0} modified {1} objects; select one by its kind and name ('meshctl history show {0}' lists them)", index, undoable);
+}
+
+// None: there is nothing to change.
+Result<std::optional<model::Command>> undo_of(Call& call, const model::Catalog& catalog, const History& history, const HistoryEntry& entry,
+                                              const std::string& by, std::optional<std::uint64_t> cas) {
+  MESH_TRY(current, model::current_version(catalog, entry));
+  MESH_TRY(plan, model::plan_undo(catalog, history.entries, entry, call.rights()));
+  if (plan.before == plan.after) return std::optional<model::Command>();
+  MESH_TRY(command, rollback_of(catalog, plan, true, by, current.modify_index));
+  // Servers of release 0.1 cannot compare the index of an intention or ACL object.
+  const bool compares = command.config_put || command.config_delete || (catalog.cluster() != nullptr && catalog.cluster()->level >= command.level);
+  if (cas || compares) return std::optional(std::move(command));
+  MESH_TRY(unconditional, rollback_of(catalog, plan, true, by, std::nullopt));
+  return std::optional(std::move(unconditional));
+}
+
+void reply_rolled_back(Call& call, std::uint64_t index) { call.reply_json(fmt::format(R"({{"Index":{}}})", index)); }
+
+void roll_back(std::unique_ptr<Call> call, const model::Catalog& catalog, const History& history, std::uint64_t index, const std::string& why) {
+  const auto entry = change_to_roll_back(*call, history, index);
   const auto cas = call->target().number("cas");
-  if (!cas.ok()) return call->fail(cas.error());
-  auto command = rollback_of(call->view().catalog, *entry, undo, by, *cas);
+  if (!entry.ok() || !cas.ok()) return call->fail(entry.ok() ? cas.error() : entry.error());
+  const bool undo = call->target().flag("undo");
+  const std::string by = undo ? model::undo_author(user_of(*call), index, why) : fmt::format("{}, going back to {} for \"{}\",", user_of(*call), index, why);
+  auto command = rollback_of(catalog, **entry, undo, by, *cas);
   if (!command.ok()) return call->fail(command.error());
+  if (undo) {
+    if (const Status may = model::permit(call->rights(), catalog, *command); !may.ok()) return call->fail(may.error());
+    const auto current = model::current_version(catalog, **entry);
+    if (current.ok() && cas->value_or(current->modify_index) != current->modify_index) return call->reply_bool(false);
+    auto planned = undo_of(*call, catalog, history, **entry, by, *cas);
+    if (!planned.ok()) return call->fail(planned.error());
+    if (!*planned) return reply_rolled_back(*call, 0);
+    command = std::move(**planned);
+  }
   command->by = by;
-  apply_and_show(std::move(call), std::move(*command), [](Call& done, const AgentView&, const model::CommandResult& result) {
-    if (!result.applied) return done.reply_bool(false);
-    done.reply_json(fmt::format(R"({{"Index":{}}})", result.index));
+  apply_and_show(std::move(call), std::move(*command), [index, conditional = cas->has_value()](Call& done, const AgentView&, const model::CommandResult& result) {
+    if (result.applied) return reply_rolled_back(done, result.index);
+    if (conditional) return done.reply_bool(false);
+    done.fail(error(Code::Conflict, "change {} was not undone, because its object was changed at the same time; retry", index));
   });
 }
 
@@ -276,7 +332,12 @@ void handlers::history_rollback(std::unique_ptr<Call> call) {
   const std::string why(call->target().query.get("reason").value_or(""));
   if (!index.ok()) return call->fail(index.error());
   if (!*index || why.empty() || why.size() > kWhyBytesMax) return call->fail(error(Code::Invalid, "change, and a reason of at most {} bytes, are required", kWhyBytesMax));
-  HistoryRead::begin(std::move(call), {}, [index = **index, why](std::unique_ptr<Call> goes_on, const History& history) { roll_back(std::move(goes_on), history, index, why); });
+  if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
+  with_fresh_view(std::move(call), [index = **index, why](std::unique_ptr<Call> fresh, AgentViewPtr view) {
+    HistoryRead::begin(std::move(fresh), {}, [index, why, view](std::unique_ptr<Call> goes_on, const History& history) {
+      roll_back(std::move(goes_on), view->catalog, history, index, why);
+    });
+  });
 }
 
 }  // namespace mesh::agent

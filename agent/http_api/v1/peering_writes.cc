@@ -79,6 +79,7 @@ void finish_peering_write(std::unique_ptr<Call> call, std::string_view method, c
 void send_peering_write(std::unique_ptr<Call> call, std::string_view method,
                         model::PeeringWriteRequest request) {
   request.token = call->caller().token;
+  request.by = user_of(*call);
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline =
       call->deadline(method == model::kPeeringEstablishPath ? model::kPeeringEstablishTimeout : kWriteTime);

@@ -1,59 +1,34 @@
 import { useState } from "preact/hooks";
-import { compareAndSet, json, url, type Params } from "../api/client";
+import { request, url, type Params } from "../api/client";
 import { useHistory } from "../api/reads";
-import type { History, HistoryEntry } from "../api/types";
+import type { HistoryEntry } from "../api/types";
 import { Field, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
-import { Card, Empty, Loaded, Notice } from "../components/layout";
+import { Card, Empty, Loaded } from "../components/layout";
 import { Ago, Diff, Status } from "../components/text";
-import { plural, sameName } from "../format";
 import { href } from "../router";
 
 const PAGE_SIZE = 100;
 const nameOf = (entry: HistoryEntry) =>
   (entry.Kind === "token" && (entry.After ?? entry.Before)?.Description) || entry.Name.replace("->", "→");
 const verbOf = (entry: HistoryEntry) => (!entry.Before ? "created" : entry.After ? "changed" : "deleted");
+const hasHealth = ({ Kind }: HistoryEntry) => Kind === "check" || Kind === "imported-service";
 
 /** Abbreviates accessor IDs. */
 const author = (by: string) => by.replace(/\b([0-9a-f]{8})-[0-9a-f-]{27}/g, "$1");
 
-/** A policy or role keeps its ID when it is renamed, and a recreated intention keeps its name. */
-function isSameObject(a: HistoryEntry, b: HistoryEntry): boolean {
-  const id = (a.After ?? a.Before)?.ID;
-  if (id && id === (b.After ?? b.Before)?.ID) return true;
-  return a.Kind !== "policy" && a.Kind !== "role" && sameName(a.Name, b.Name);
-}
-
 function UndoDialog({ entry }: { entry: HistoryEntry }) {
   const [reason, setReason] = useState("");
-  const filter = { kind: entry.Kind, since: entry.Time, limit: 1000 };
-  const laterIn = (history?: History) =>
-    (history?.Entries ?? []).filter(
-      (each) => isSameObject(entry, each) && (each.Index ?? 0) > (entry.Index ?? 0),
-    );
-  const later = laterIn(useHistory(filter).data);
+  // The agent rejects an undo that would discard later changes, and lists them.
   async function undo() {
-    const seen = later.at(-1) ?? entry;
-    const latest = laterIn(await json<History>(url("mesh/history", filter))).at(-1) ?? entry;
-    const params = { change: entry.Index, undo: true, reason, cas: seen.After?.ModifyIndex ?? 0 };
-    if (
-      latest.Index !== seen.Index ||
-      !(await compareAndSet("mesh/history/rollback", params, { method: "POST" }))
-    )
-      throw new Error(`This ${entry.Kind} has changed again. Review the warning before you undo.`);
+    const params = { change: entry.Index, kind: entry.Kind, name: entry.Name, undo: true, reason };
+    await request(url("mesh/history/rollback", params), { method: "POST" });
   }
   const reversed =
     entry.Lines?.map((line) => line.replace(/^[+-]/, (sign) => (sign === "+" ? "-" : "+"))) ?? [];
   return (
     <FormDialog title={`Undo change ${entry.Index ?? ""}`} submit="Undo change" action={undo}>
-      <Notice tone="warn">
-        {later.length > 0 &&
-          `This also discards ${plural(later.length, "later change")} to ${nameOf(entry)}.`}
-      </Notice>
-      <Card
-        title={nameOf(entry)}
-        note={`This ${entry.Kind} will be ${entry.Before ? "restored" : "deleted"}`}
-      >
+      <Card title={nameOf(entry)} note="Only this change will be reverted">
         <Diff lines={reversed} />
       </Card>
       <Field
@@ -79,7 +54,7 @@ function Item({ entry, expanded }: { entry: HistoryEntry; expanded: boolean }) {
         <button class="disclosure" aria-expanded={open} onClick={() => setOpen(!open)}>
           <span class="subject">
             <strong>{nameOf(entry)}</strong> <span class="tag">{entry.Kind}</span>{" "}
-            {entry.Kind === "check" && entry.After?.Status && <Status state={entry.After.Status} />}
+            {hasHealth(entry) && entry.After?.Status && <Status state={entry.After.Status} />}
           </span>
           <span class="note" title={entry.By}>
             {entry.Time ? verbOf(entry) : entry.Node}

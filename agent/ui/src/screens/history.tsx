@@ -24,6 +24,10 @@ const KINDS = [
   "policy",
   "role",
   "cluster",
+  "exported-services",
+  "peering",
+  "peer-link",
+  "imported-service",
 ];
 const timeField = (label: string, required = false) => ({
   label,

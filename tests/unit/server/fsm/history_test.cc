@@ -1,6 +1,8 @@
 #include "model/catalog/history.h"
 
-#include "tests/unit/server/command_maker.h"
+#include "model/peering/history_records.h"
+#include "server/state/peer_history.h"
+#include "tests/unit/server/peering_maker.h"
 
 namespace mesh::server::history_test {
 
@@ -87,6 +89,66 @@ TEST_CASE("the output of a check is no change, its status is; below level 2 noth
   old.run(first_init());
   old.run(body);
   EXPECT_EQ(old.state().history().rows().size(), 0);
+}
+
+struct WithPeer : Applier {
+  std::string id;
+
+  explicit WithPeer(std::uint32_t level) {
+    model::InitCommand init = first_init();
+    init.level = level;
+    run(init);
+    id = run(join_site("west", 1)).id;
+  }
+  void set_state(model::PeeringState state, std::uint32_t rtt_ms = 0) {
+    time += seconds(1);
+    const model::PeeringStatus status{.state = state, .error = std::string(500, 'e'), .rtt_ms = rtt_ms};
+    REQUIRE(run(model::PeeringUpdateCommand{"west", id, {}, status}).applied);
+  }
+  void import_from(const Applier& site) {
+    REQUIRE(run(model::PeerImportCommand{"west", id, missing_rows(*catalog().imported("west"), site.catalog())}).applied);
+  }
+};
+
+TEST_CASE("a flapping link stays in its bound and pushes out no other change") {
+  WithPeer a(model::kPeerHistoryLevel);
+  const auto policy = a.state().history().page({HistoryPart::Policy}), catalog = a.state().history().page({HistoryPart::Catalog});
+  EXPECT_EQ(model::subject_of(policy.entries.back()).value().kind, "peering");
+  EXPECT(policy.entries.back().after->find(a.catalog().peering("west")->tunnel_key) == Bytes::npos);
+  for (int i = 0; i < 2500; ++i) a.set_state(i % 2 == 0 ? model::PeeringState::Failing : model::PeeringState::Active);
+  EXPECT(a.state().history().bytes(HistoryPart::Links) <= model::kPeerHistoryBytesMax);
+  const auto links = entries_of(a.state(), HistoryPart::Links);
+  EXPECT(links.size() < 2500);
+  EXPECT_EQ(links.back().index, a.index);
+  a.set_state(model::PeeringState::Active, 50);
+  EXPECT(entries_of(a.state(), HistoryPart::Links) == links);
+  EXPECT(a.state().history().page({HistoryPart::Policy}) == policy);
+  EXPECT(a.state().history().page({HistoryPart::Catalog}) == catalog);
+}
+
+TEST_CASE("the failure of an imported node records a limited number of its instances") {
+  WithPeer a(model::kPeerHistoryLevel);
+  Applier site;
+  site.run(first_init());
+  model::RegisterCommand body = registration("n");
+  body.checks = {{.check_id = "c", .status = model::CheckStatus::Passing}};
+  site.run(body);
+  for (std::size_t i = 0; i <= kHistoryImportedInstancesMax; ++i) site.run(registration("n", fmt::format("s{}", i)));
+  a.import_from(site);
+  site.run(model::CheckUpdateCommand{"n", "c", model::CheckStatus::Critical, ""});
+  a.import_from(site);
+  const auto entries = entries_of(a.state(), HistoryPart::Imports);
+  REQUIRE(entries.size() == 2 * kHistoryImportedInstancesMax);
+  EXPECT_EQ(entries.back().node, "peer/west/n");
+  EXPECT(decode<model::ImportedInstanceRecord>(*entries.back().before).value().status == model::CheckStatus::Passing);
+  EXPECT(decode<model::ImportedInstanceRecord>(*entries.back().after).value().status == model::CheckStatus::Critical);
+}
+
+TEST_CASE("below level 4 the history has nothing about peers") {
+  WithPeer a(model::kPeerHistoryLevel - 1);
+  a.set_state(model::PeeringState::Failing);
+  for (const HistoryPart part : {HistoryPart::Policy, HistoryPart::Catalog, HistoryPart::Links})
+    for (const model::HistoryEntry& entry : entries_of(a.state(), part)) EXPECT(entry.table_id < model::kTablePeerings);
 }
 
 }  // namespace mesh::server::history_test
