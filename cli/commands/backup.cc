@@ -21,9 +21,9 @@ Result<JsonValue> run_backup_verb(Invocation& run, std::string_view verb,
 std::string backup_summary(const JsonValue& report) {
   return fmt::format(
       "backup       {}\ncreated      {}\ncluster      {}\ndatacenter   {}\n"
-      "servers      {}\nagents       {}\n",
+      "servers      {}\nagents       {}\n{}",
       cell(report, "File"), cell(report, "CreatedAt"), cell(report, "ClusterID"), cell(report, "Datacenter"),
-      cell(report, "Servers"), cell(report, "Agents"));
+      cell(report, "Servers"), cell(report, "Agents"), peering_lines(report, "peer         "));
 }
 
 Status save_backup(Invocation& run) {
@@ -45,7 +45,8 @@ Status confirm_backup_restore(const Invocation& run) {
     return error(Code::Invalid, "cannot prompt while the passphrase is on standard input; add --yes");
   return confirm(run,
                  "This host will replace all servers of the cluster, and all changes made since the backup "
-                 "will be lost. Continue?");
+                 "will be lost. Peers that were deleted since then regain access; 'meshctl backup inspect' "
+                 "lists the peers. Continue?");
 }
 
 Status restore_backup(Invocation& run) {
@@ -60,6 +61,9 @@ Status restore_backup(Invocation& run) {
     text +=
         "The agents in the backup reconnect automatically. Hosts that joined later must join again.\n"
         "Repeat any host removals and token or certificate revocations made since then.\n";
+  if (const std::string peers = peering_lines(report, "  "); !peers.empty())
+    text += "These peerings are restored, with their settings and exports of that time:\n" + peers +
+            "Repeat any 'meshctl peer delete', 'peer update' or 'peer unexport' made since then.\n";
   text += "Add servers with 'meshctl token join --server'.\n";
   // The report is printed even if the unit fails, because the management token cannot be shown again.
   const Result<std::string> unit = start_server_unit(run);

@@ -143,7 +143,7 @@ std::string text_of_plan(const JsonValue& plan) {
   if (lost != nullptr) {
     for (const JsonValue& server : lost->items()) out += fmt::format("drop server   {} at {}\n", cell(server, "Name"), cell(server, "Address"));
   }
-  return out;
+  return out + peering_lines(plan, "keep peer     ");
 }
 
 Result<JsonValue> recover_offline(Invocation& run) {
@@ -240,6 +240,21 @@ Result<JsonValue> run_host_verb(Invocation& run, std::string_view verb,
   std::vector<std::string> words = daemon_words(run, verb, flags);
   words.insert(words.end(), more.begin(), more.end());
   return ask_daemon(run, words);
+}
+
+std::string peering_lines(const JsonValue& report, std::string_view label) {
+  const JsonValue* peerings = report.find("Peerings");
+  if (peerings == nullptr) return {};
+  std::string text;
+  for (const JsonValue& peering : peerings->items()) {
+    const std::string role = cell(peering, "Role"), cluster = cell(peering, "PeerID"), expiry = cell(peering, "TokenExpiresAt");
+    text += fmt::format("{}{}: {}, {}", label, cell(peering, "Name"), cell(peering, "Mode"), cell(peering, "State"));
+    if (!role.empty()) text += ", role " + role;
+    if (!cluster.empty()) text += ", cluster " + cluster;
+    if (!expiry.empty()) text += ", unused token valid until " + expiry;
+    text += '\n';
+  }
+  return text;
 }
 
 Result<std::string> start_server_unit(Invocation& run) { return bring_up(run, kServerUnit); }

@@ -19,6 +19,9 @@ namespace mesh::cli {
                                               std::initializer_list<std::string_view> flags,
                                               const std::vector<std::string>& more);
 
+// One line for each of the report's `Peerings`, after `label`.
+[[nodiscard]] std::string peering_lines(const JsonValue& report, std::string_view label);
+
 // Starts the server and waits until it is ready. Returns a line that reports this, or how to start it.
 [[nodiscard]] Result<std::string> start_server_unit(Invocation& run);
 

@@ -18,6 +18,7 @@
 #include "daemon/commands/first_server_files.h"
 #include "daemon/commands/membership.h"
 #include "daemon/host_config.h"
+#include "model/peering/history_records.h"
 #include "net/loop/loop.h"
 #include "net/socket/tcp.h"
 #include "server/backup/backup_restore.h"
@@ -25,17 +26,18 @@
 
 namespace mesh::daemon {
 
-#define MESH_BACKUP_REPORT_FIELDS(F)                                          \
-  F(1, std::string, file, "File", "")                                         \
-  F(2, WallTime, created_at, "CreatedAt", "")                                 \
-  F(3, std::string, cluster_id, "ClusterID", "")                              \
-  F(4, std::string, datacenter, "Datacenter", "")                             \
-  F(5, std::uint64_t, index, "Index", "Raft index of the snapshot")           \
-  F(6, std::uint64_t, servers, "Servers", "")                                 \
-  F(7, std::uint64_t, agents, "Agents", "")                                   \
-  F(8, std::string, node, "Node", "name of the restored server", kOmitEmpty)  \
-  F(9, std::string, address, "Address", "of the restored server", kOmitEmpty) \
-  F(10, std::string, management_token, "ManagementToken", "of a new cluster", kOmitEmpty)
+#define MESH_BACKUP_REPORT_FIELDS(F)                                                      \
+  F(1, std::string, file, "File", "")                                                     \
+  F(2, WallTime, created_at, "CreatedAt", "")                                             \
+  F(3, std::string, cluster_id, "ClusterID", "")                                          \
+  F(4, std::string, datacenter, "Datacenter", "")                                         \
+  F(5, std::uint64_t, index, "Index", "Raft index of the snapshot")                       \
+  F(6, std::uint64_t, servers, "Servers", "")                                             \
+  F(7, std::uint64_t, agents, "Agents", "")                                               \
+  F(8, std::string, node, "Node", "name of the restored server", kOmitEmpty)              \
+  F(9, std::string, address, "Address", "of the restored server", kOmitEmpty)             \
+  F(10, std::string, management_token, "ManagementToken", "of a new cluster", kOmitEmpty) \
+  F(11, ListOf<model::PeeringRecord>, peerings, "Peerings", "")
 struct BackupReport {
   MESH_MESSAGE(BackupReport, MESH_BACKUP_REPORT_FIELDS)
 };
@@ -60,6 +62,7 @@ BackupReport report_of(const std::string& file, const VerifiedBackup& backup) {
   report.datacenter = state.catalog().cluster()->datacenter;
   report.index = state.catalog().index();
   report.servers = state.servers().size();
+  report.peerings = model::peering_records(state.catalog());
   state.members().each({}, [&](const Bytes&, const model::Member& member) {
     if (!member.revoked_at && member.kind == model::JoinKind::Agent) ++report.agents;
   });

@@ -103,6 +103,7 @@ Status Recoverer::Parts::make_plan() {
   plan.last_term = last.term.value();
   plan.last_time = machine.state().time();
   plan.damaged = damaged;
+  plan.peerings = model::peering_records(machine.state().catalog());
   for (const model::Server* server : machine.state().catalog().servers()) {
     if (server->server_id == identity.server_id) plan.server = server->name;
     else plan.lost.push_back(*server);

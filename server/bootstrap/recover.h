@@ -19,6 +19,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "model/cluster/server.h"
+#include "model/peering/history_records.h"
 
 namespace mesh::server {
 
@@ -33,7 +34,8 @@ namespace mesh::server {
   F(8, bool, damaged, "Damaged", "its log has lost entries")                                                 \
   F(9, std::string, snapshot, "Snapshot", "the saved state that counts instead of its own; empty: none", kOmitEmpty) \
   F(10, ListOf<model::Server>, lost, "Lost", "the other servers: removed from the mesh")                     \
-  F(11, std::string, trail, "Trail", "file that says what was done; empty: nothing yet", kOmitEmpty)
+  F(11, std::string, trail, "Trail", "file that says what was done; empty: nothing yet", kOmitEmpty)        \
+  F(12, ListOf<model::PeeringRecord>, peerings, "Peerings", "in the state that is recovered")
 struct Recovery {
   MESH_MESSAGE(Recovery, MESH_RECOVERY_FIELDS)
 };
