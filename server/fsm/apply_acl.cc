@@ -46,8 +46,8 @@ Status keep_of_token(const model::AclObject& existing, model::AclObject& token) 
 }
 
 void drop_expired_tokens(Transaction& tx) {
-  for (const model::AclObjectPtr& token : tx.catalog().acl_objects(model::AclKind::Token))
-    if (token->has_expired(tx.time())) tx.erase(model::kTableAcl, model::acl_key(token->kind, token->id));
+  for (Bytes& key : tx.state().expiries().keys_until(model::kTableAcl, tx.time()))
+    if (tx.catalog().acl_rows().find(key)->kind == model::AclKind::Token) tx.erase(model::kTableAcl, std::move(key));
 }
 
 void erase_of_method(Transaction& tx, std::string_view name) {

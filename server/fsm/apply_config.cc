@@ -1,5 +1,4 @@
 // Configuration entries: where requests to a service go.
-#include "model/routing/route_chain.h"
 #include "server/fsm/apply.h"
 #include "server/state/agent_levels.h"
 
@@ -21,16 +20,15 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   if (existing != nullptr && !by_canary) keep_canary_status(*existing, next);
   if (existing != nullptr && next == *existing) return done;
   if (body.cas && body.index != next.modify_index) return Applied{false, done.id};
-  if (existing == nullptr && before.config_entries().size() >= model::kConfigEntriesMax)
+  if (existing == nullptr && before.config_count() >= model::kConfigEntriesMax)
     return error(Code::Overloaded, "there are {} configuration entries: delete some", model::kConfigEntriesMax);
   if (model::has_jwks_cluster(next)) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kJwksClusterLevel, "JWKSCluster or UseSNI"));
   if (!by_canary) MESH_TRY_STATUS(check_entry_rule(tx.state(), next));
-  std::size_t bytes = encode(next).size();
-  for (const model::ConfigEntry* entry : before.config_entries()) bytes += entry == existing ? 0 : encode(*entry).size();
+  const std::size_t bytes = before.config_bytes() + encode(next).size() - (existing == nullptr ? 0 : encode(*existing).size());
   if (bytes > model::kConfigBytesMax && !by_canary) return error(Code::Overloaded, "the configuration entries have over {} MiB together: delete some", model::kConfigBytesMax >> 20);
   next.updated_by = body.entry.updated_by;
   tx.upsert(model::config_table(next.kind), model::config_key(next.kind, next.name), next, existing);
-  MESH_TRY_STATUS(model::check_chains(tx.catalog()));
+  MESH_TRY_STATUS(tx.check_chains());
   if (is_group || has_peer_fields(next)) MESH_TRY_STATUS(check_peer_rules(tx.state()));
   update_mesh_name(tx, next.name);
   update_names_routed_to_peers(tx);
@@ -44,10 +42,10 @@ Result<Applied> apply(Transaction& tx, const model::ConfigDeleteCommand& body) {
   if (existing == nullptr) return done;
   if (body.cas && body.index != existing->modify_index) return Applied{false, done.id};
   tx.erase(model::config_table(body.kind), model::config_key(body.kind, body.name));
+  if (const Status left = tx.check_chains(); !left.ok()) return error(Code::Conflict, "{} is still needed: {}", done.id, left.error().message);
   update_mesh_name(tx, body.name);
   update_names_routed_to_peers(tx);
-  const Status left = model::check_chains(tx.catalog());
-  return left.ok() ? Result<Applied>(done) : error(Code::Conflict, "{} is still needed: {}", done.id, left.error().message);
+  return done;
 }
 
 }  // namespace mesh::server

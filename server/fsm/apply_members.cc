@@ -33,6 +33,12 @@ void clear_extended_fields(Transaction& tx) {
   }
 }
 
+void erase_expired(Transaction& tx, model::TableId table, WallTime time, std::size_t count_max) {
+  std::vector<Bytes> keys = tx.state().expiries().keys_until(table, time);
+  keys.resize(std::min(keys.size(), count_max));
+  for (Bytes& key : keys) tx.erase(table, std::move(key));
+}
+
 void prune_leaves(Transaction& tx) {
   for (std::size_t i = 0; i < kLeavesPrunedMax; ++i) {
     const Bytes* key = tx.state().oldest_leaf_key();
@@ -62,10 +68,7 @@ WallTime removal_end(const Transaction& tx, const model::Member& member) {
 
 // Agents end what the node still has open, and let nothing in by its certificates.
 void put_removal(Transaction& tx, const model::Member& member) {
-  std::vector<Bytes> over;
-  for (const model::Removal* old : tx.catalog().removals())
-    if (old->until <= tx.time() && over.size() < kRemovalsPrunedMax) over.emplace_back(old->node_id.text());
-  for (Bytes& key : over) tx.erase(model::kTableRemovals, std::move(key));
+  erase_expired(tx, model::kTableRemovals, tx.time(), kRemovalsPrunedMax);
   const WallTime until = removal_end(tx, member);
   if (until <= tx.time() || tx.catalog().removal(member.node_id.text()) != nullptr) return;
   model::Removal row;
@@ -87,14 +90,6 @@ void put_token(Transaction& tx, model::JoinToken token) {
   const std::shared_ptr<const model::JoinToken> existing = tx.state().share_join_token(token.id);
   Bytes key = token.id;
   tx.upsert(model::kTableJoinTokens, std::move(key), std::move(token), existing.get());
-}
-
-void prune_tokens(Transaction& tx) {
-  std::vector<Bytes> over;
-  tx.state().join_tokens().each({}, [&](const Bytes& id, const model::JoinToken& token) {
-    if (token.expires_at + kTokenShown <= tx.time() && over.size() < kTokensPrunedMax) over.push_back(id);
-  });
-  for (Bytes& id : over) tx.erase(model::kTableJoinTokens, std::move(id));
 }
 
 std::shared_ptr<const model::Server> share_server(Transaction& tx, const model::NodeId& node_id) {
@@ -154,7 +149,7 @@ void revoke(Transaction& tx, model::Member member) {
 }  // namespace
 
 Result<Applied> apply(Transaction& tx, const model::JoinTokenPutCommand& body) {
-  if (level_in_force(tx.state()) >= 2) prune_tokens(tx);
+  if (level_in_force(tx.state()) >= 2) erase_expired(tx, model::kTableJoinTokens, tx.time() - kTokenShown, kTokensPrunedMax);
   model::JoinToken token = body.token;
   const model::JoinToken* existing = tx.state().join_token(token.id);
   token.created_at = existing != nullptr ? existing->created_at : tx.time();

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "model/names.h"
+#include "model/peering/exports.h"
 #include "model/routing/route_chain.h"
 #include "server/fsm/apply.h"
 
@@ -38,10 +39,7 @@ namespace {
 
 // Quarantine ends here, when a new name looks for an address.
 void drop_expired(Transaction& tx) {
-  const model::Catalog before = tx.catalog();
-  before.name_rows().each({}, [&](const Bytes& key, const model::Name& name) {
-    if (name.released_at && *name.released_at + kQuarantine <= tx.time()) tx.erase(model::kTableNames, key);
-  });
+  for (Bytes& key : tx.state().expiries().keys_until(model::kTableNames, tx.time() - kQuarantine)) tx.erase(model::kTableNames, std::move(key));
 }
 
 std::optional<std::uint32_t> allocate(Transaction& tx) {
@@ -106,6 +104,18 @@ void add_imported_ports(const model::Catalog& catalog, model::Name& name) {
   }
 }
 
+// A superset of the routed services whose mesh name update_mesh_name() could change.
+std::set<std::string> possibly_routed_to_peers(Transaction& tx) {
+  std::set<std::string> services;
+  if (model::default_failover_group(tx.catalog()) != nullptr || !tx.check_chains().ok()) {
+    for (const model::ConfigEntry* entry : tx.catalog().config_entries()) services.insert(model::fold_name(entry->name));
+    return services;
+  }
+  services = tx.chains().routed_to_peers();
+  for (Bytes& released : tx.state().expiries().keys_until(model::kTableNames, WallTime::max())) services.insert(std::move(released));
+  return services;
+}
+
 }  // namespace
 
 bool fits_mesh_name(const model::Catalog& catalog, const model::ServiceInstance& instance) {
@@ -140,11 +150,8 @@ void update_mesh_name(Transaction& tx, std::string_view service) {
 void update_names_routed_to_peers(Transaction& tx) {
   const model::Catalog before = tx.catalog();
   if (before.imported_name_rows().size() == 0) return;
-  std::set<std::string> services;
-  for (const model::ConfigEntry* entry : before.config_entries())
-    if (!before.has_service(entry->name)) services.insert(model::fold_name(entry->name));
-  for (const std::string& service : services)
-    if (is_routed(before, service)) update_mesh_name(tx, service);
+  for (const std::string& service : possibly_routed_to_peers(tx))
+    if (!before.has_service(service) && is_routed(before, service)) update_mesh_name(tx, service);
 }
 
 }  // namespace mesh::server

@@ -29,12 +29,10 @@ Result<model::Leaf> revocable_leaf(const State& state, const std::string& serial
 
 void drop_expired_revocations(Transaction& tx) {
   if (is_time_doubtful(tx)) return;  // the certificates may really be valid
-  std::vector<Bytes> expired;
-  tx.catalog().revocations().each({}, [&](const Bytes& serial, const model::Revocation& row) {
-    // An agent with tls.grace may accept a certificate for this long after its expiry.
-    if (row.not_after + model::kTlsGraceMax < tx.time()) expired.push_back(serial);
-  });
-  for (Bytes& serial : expired) tx.erase(model::kTableRevocations, std::move(serial));
+  // An agent with tls.grace may accept a certificate for this long after its expiry.
+  const WallTime limit = tx.time() - model::kTlsGraceMax;
+  for (Bytes& serial : tx.state().expiries().keys_until(model::kTableRevocations, limit))
+    if (tx.catalog().revocations().find(serial)->not_after < limit) tx.erase(model::kTableRevocations, std::move(serial));
 }
 
 Result<Applied> apply(Transaction& tx, const model::CertificateRevokeCommand& body) {

@@ -32,29 +32,41 @@ void Projection::update(const model::Catalog& catalog, const model::Peering& pee
                                    model::kTablePeerings, model::kTableMeshGateways};
   if (std::ranges::any_of(kSiteTables, changed)) site_ = local_site(catalog, peering.settings);
 
-  bool all = changed(model::kTableExtendedConfig);
-  if (all || changed(model::kTablePeerings)) {
-    const auto policy = model::ExportPolicy::of(catalog, peering);
-    all = std::exchange(policy_, policy) != policy || all;
-  }
+  const std::vector<model::ConfigChange> entries = config_.update(catalog);
+  const auto has_changed = [&entries](model::ConfigKind kind) {
+    return std::ranges::count(entries, kind, &model::ConfigChange::kind) != 0;
+  };
   const auto terminating = terminating_gateway_hosts(catalog);
-  all = std::exchange(terminating_, terminating) != terminating || all;
+  bool all = std::exchange(terminating_, terminating) != terminating ||
+             has_changed(model::ConfigKind::TerminatingGateway);
+  std::set<std::string> services;
+  if (has_changed(model::ConfigKind::ExportedServices) || has_changed(model::ConfigKind::SamenessGroup) ||
+      changed(model::kTablePeerings)) {
+    const model::ExportPolicy before = std::exchange(policy_, model::ExportPolicy::of(catalog, peering));
+    all = all || before.exports_all_services() != policy_.exports_all_services() ||
+          before.is_sibling() != policy_.is_sibling();
+    std::ranges::set_symmetric_difference(before.listed_services(), policy_.listed_services(),
+                                          std::inserter(services, services.end()), model::NameLess());
+  }
 
-  std::set<std::string> nodes = changed_nodes(older);
+  std::set<std::string> nodes = changed_nodes(older, MESH_MUTANT(PeerUnexportIgnored) ? std::set<std::string>() : services);
   if (all && !MESH_MUTANT(PeerUnexportIgnored))
     catalog.each_key(model::kTableNodes, [&](const Bytes& id) { nodes.insert(id); });
   for (const std::string& id : nodes) project_node(id);
 
-  std::set<std::string> services;
-  if (changed(model::kTableInstances)) services = catalog.services_changed_since(older);
-  if (all || changed(model::kTableConfig))
+  if (changed(model::kTableInstances)) services.merge(catalog.services_changed_since(older));
+  for (const model::ConfigChange& entry : entries) services.insert(entry.name);
+  if (all || has_changed(model::ConfigKind::ProxyDefaults))
     for (const model::ServiceSummary& service : catalog.services())
       services.insert(model::fold_name(service.name));
   for (const std::string& service : services) project_config(service);
 }
 
-std::set<std::string> Projection::changed_nodes(const model::Catalog& older) const {
+std::set<std::string> Projection::changed_nodes(const model::Catalog& older,
+                                                const std::set<std::string>& changed_exports) const {
   std::set<std::string> nodes;
+  for (const std::string& service : changed_exports)
+    for (const model::InstanceView& view : catalog_.instances_of(service)) nodes.insert(view.node->id.text());
   for (const model::TableId table : {model::kTableNodes, model::kTableInstances, model::kTableChecks})
     for (const Bytes& key : catalog_.keys_changed_since(older, table)) nodes.emplace(model::node_of_key(key));
   if (!nodes.empty())

@@ -40,9 +40,40 @@ Result<typename model::RowTable<T>::Row> read_row(const model::RowChange& row) {
   return error(Code::Corrupt, "a row of {} does not belong to its key", T::table().name);
 }
 
+template <class T, class Time>
+std::optional<WallTime> time_of_row(const T* row, Time T::*time) {
+  if (row == nullptr) return std::nullopt;
+  return row->*time;
+}
+
+std::optional<WallTime> expiry_of(const State& state, const model::RowChange& row) {
+  const model::Catalog& catalog = state.catalog();
+  switch (row.table_id.value()) {
+    case model::kTableNames.value():
+      return time_of_row(catalog.name_rows().find(row.key), &model::Name::released_at);
+    case model::kTableAcl.value():
+      return time_of_row(catalog.acl_rows().find(row.key), &model::AclObject::expires_at);
+    case model::kTableRemovals.value():
+      return time_of_row(catalog.removal(row.key), &model::Removal::until);
+    case model::kTableRevocations.value():
+      return time_of_row(catalog.revocations().find(row.key), &model::Revocation::not_after);
+    case model::kTableJoinTokens.value():
+      return time_of_row(state.join_token(row.key), &model::JoinToken::expires_at);
+    default:
+      return std::nullopt;
+  }
+}
+
 }  // namespace
 
 Status State::change(const model::RowChange& row, std::uint64_t index) {
+  const std::optional<WallTime> expiry = expiry_of(*this, row);
+  MESH_TRY_STATUS(change_table(row, index));
+  expiries_.replace(row, expiry, expiry_of(*this, row));
+  return {};
+}
+
+Status State::change_table(const model::RowChange& row, std::uint64_t index) {
   if (model::is_catalog_table(row.table_id)) return change_catalog(row, index);
   switch (row.table_id.value()) {
     case model::kTableKv.value():
@@ -97,6 +128,8 @@ Status State::change_member(const model::RowChange& row) {
   const auto change = members_.put(row.key, std::move(prepared));
   if (change.same) return {};
   own_hash_ += change.hash_added;
+  count_agent(change.before.get(), -1);
+  count_agent(change.after.get(), 1);
   if (change.before && !change.before->revoked_at) {
     const std::string name = model::fold_name(change.before->name);
     const model::NodeId* holder = member_names_.find(name);
@@ -106,6 +139,19 @@ Status State::change_member(const model::RowChange& row) {
     member_names_.set(model::fold_name(change.after->name), change.after->node_id);
   }
   return {};
+}
+
+void State::count_agent(const model::Member* member, int step) {
+  if (member == nullptr || member->revoked_at || member->kind == model::JoinKind::Server) return;
+  const int* before = agents_by_level_.find(member->agent_level);
+  const int count = (before == nullptr ? 0 : *before) + step;
+  if (count == 0) agents_by_level_.erase(member->agent_level);
+  else agents_by_level_.set(member->agent_level, count);
+}
+
+std::optional<std::uint32_t> State::lowest_agent_level() const {
+  if (agents_by_level_.empty()) return std::nullopt;
+  return agents_by_level_.begin()->first;
 }
 
 const model::NodeId* State::member_named(std::string_view name) const {

@@ -19,6 +19,8 @@
 #include "model/cluster/member.h"
 #include "model/catalog/row_table.h"
 #include "model/identity/token.h"
+#include "model/routing/chain_checker.h"
+#include "server/state/expiry_index.h"
 #include "server/state/history_table.h"
 #include "server/state/kv_table.h"
 #include "server/state/request_table.h"
@@ -107,6 +109,13 @@ class State {
   [[nodiscard]] const model::RowTable<RestoreChunk>& restore_chunks() const { return restore_; }
   [[nodiscard]] const model::RowTable<StagedImport>& staged_imports() const { return staged_imports_; }
 
+  // Mesh names by released_at, ACL and join tokens by expires_at, removals by until, revocations by not_after.
+  [[nodiscard]] const ExpiryIndex& expiries() const { return expiries_; }
+  // The lowest level that a member of kind Agent has reported. Revoked members do not count.
+  [[nodiscard]] std::optional<std::uint32_t> lowest_agent_level() const;
+  // A cache, which is not replicated and affects no result.
+  [[nodiscard]] model::ChainChecker& chain_checker() { return chain_checker_; }
+
   // The next rows of all tables, in table and key order, at least one and about bytes_max of values, until cursor.done.
   [[nodiscard]] std::vector<model::RowChange> next_rows(model::RowCursor& cursor, std::size_t bytes_max) const;
 
@@ -116,6 +125,8 @@ class State {
  private:
   template <class T>
   Status change_in(model::RowTable<T>& table, const model::RowChange& row);
+  Status change_table(const model::RowChange& row, std::uint64_t index);
+  void count_agent(const model::Member* member, int step);
   Status change_catalog(const model::RowChange& row, std::uint64_t index);
   Status change_member(const model::RowChange& row);
 
@@ -134,6 +145,9 @@ class State {
   model::RowTable<model::Leaf> leaves_;
   model::RowTable<RestoreChunk> restore_;
   model::RowTable<StagedImport> staged_imports_;
+  ExpiryIndex expiries_;
+  PersistentMap<std::uint32_t, int> agents_by_level_;
+  model::ChainChecker chain_checker_;
   std::uint64_t own_hash_ = 0;  // of the tables declared here
 };
 

@@ -38,6 +38,10 @@ class Transaction {
   void set_time(WallTime time) { origin_.time = time; }
   [[nodiscard]] ByteView entropy() const { return origin_.random; }
 
+  // See ChainChecker::check(). Afterwards chains() describes the present entries, if they are valid.
+  [[nodiscard]] Status check_chains() { return state_.chain_checker().check(catalog()); }
+  [[nodiscard]] const model::ChainChecker& chains() { return state_.chain_checker(); }
+
   // The next UUID drawn from the command's random bytes.
   [[nodiscard]] Uuid next_uuid();
 

@@ -61,20 +61,29 @@ void CanaryDuty::on_role() {
 }
 
 void CanaryDuty::on_changes(const model::ChangeSet& changes) {
-  const bool entries = std::any_of(changes.rows.begin(), changes.rows.end(), [](const model::RowChange& row) { return row.table_id == model::kTableConfig; });
-  if (entries) find_canaries();
+  if (!leads_) return;
+  for (const model::RowChange& row : changes.rows)
+    if (row.table_id == model::kTableConfig && row.key.starts_with(model::config_key(model::ConfigKind::ServiceSplitter, {})))
+      follow(model::config_key_name(row.key));
 }
 
 void CanaryDuty::find_canaries() {
-  std::map<std::string, Step> before = std::exchange(steps_, {});
-  if (!leads_) return timer_.stop();
-  for (const model::ConfigEntry* splitter : parts_.state().catalog().config_entries(model::ConfigKind::ServiceSplitter)) {
-    if (!moves(*splitter)) continue;
-    const std::string service = model::fold_name(splitter->name);
-    Step& step = steps_[service];
-    const auto known = before.find(service);
-    if (known != before.end() && known->second.counts.index == splitter->modify_index) step = std::move(known->second);
-    else step = {.began = parts_.loop.now(), .step_before = known == before.end() ? 0 : known->second.counts.index, .counts = {.index = splitter->modify_index}};
+  if (!leads_) {
+    steps_.clear();
+    return timer_.stop();
+  }
+  const model::Catalog& catalog = parts_.state().catalog();
+  std::erase_if(steps_, [&](const auto& step) { return catalog.config_entry(model::ConfigKind::ServiceSplitter, step.first) == nullptr; });
+  if (steps_.empty()) timer_.stop();
+  for (const model::ConfigEntry* splitter : catalog.config_entries(model::ConfigKind::ServiceSplitter)) follow(model::fold_name(splitter->name));
+}
+
+void CanaryDuty::follow(const std::string& service) {
+  const model::ConfigEntry* splitter = parts_.state().catalog().config_entry(model::ConfigKind::ServiceSplitter, service);
+  if (splitter == nullptr || !moves(*splitter)) {
+    steps_.erase(service);
+  } else if (Step& step = steps_[service]; step.counts.index != splitter->modify_index) {
+    step = {.began = parts_.loop.now(), .step_before = step.counts.index, .counts = {.index = splitter->modify_index}};
   }
   if (steps_.empty()) timer_.stop();
   else if (timer_.deadline() == kNever) timer_.start_after(Duration{});

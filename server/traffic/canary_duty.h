@@ -44,6 +44,7 @@ class CanaryDuty final : public Service {
 
   [[nodiscard]] Status take(const Request<model::CanaryReport>& request);
   void find_canaries();
+  void follow(const std::string& service);
   void look();
   void consider(const std::string& service, Step& step);
   void retry_later(const std::string& service);

@@ -1,0 +1,44 @@
+// Orders the rows that expire by their time, so that pruning a table need not scan it. Copies are versions,
+// with the costs and thread rules of PersistentMap.
+#pragma once
+
+#include <algorithm>
+#include <optional>
+#include <tuple>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/persistent_map.h"
+#include "base/time.h"
+#include "model/catalog/tables.h"
+
+namespace mesh::server {
+
+class ExpiryIndex {
+ public:
+  // A row without a time, or one that does not exist, is not listed.
+  void replace(const model::RowChange& row, std::optional<WallTime> before, std::optional<WallTime> after) {
+    if (before == after) return;
+    if (before) rows_.erase(Key(row.table_id, *before, row.key));
+    if (after) rows_.set(Key(row.table_id, *after, row.key), true);
+  }
+
+  // The sorted keys of the table's rows whose time is not after `time`.
+  [[nodiscard]] std::vector<Bytes> keys_until(model::TableId table, WallTime time) const {
+    std::vector<Bytes> keys;
+    for (auto it = rows_.lower_bound(Key(table, WallTime::min(), Bytes())); it != rows_.end(); ++it) {
+      const auto& [row_table, row_time, key] = it->first;
+      if (row_table != table || row_time > time) break;
+      keys.push_back(key);
+    }
+    std::ranges::sort(keys);
+    return keys;
+  }
+
+ private:
+  using Key = std::tuple<model::TableId, WallTime, Bytes>;
+
+  PersistentMap<Key, bool> rows_;
+};
+
+}  // namespace mesh::server
