@@ -45,7 +45,14 @@ bool affects_gateways(const AgentView& view, const model::Catalog& older) {
   const auto differs = [&](model::TableId table) {
     return catalog.table_hash(table) != older.table_hash(table);
   };
-  if (differs(model::kTableConfig) || differs(model::kTableExtendedConfig)) return true;
+  for (const model::TableId table : {model::kTableConfig, model::kTableExtendedConfig}) {
+    for (const Bytes& key : catalog.keys_changed_since(older, table)) {
+      const model::ConfigKind kind = model::config_key_kind(key);
+      if (kind == model::ConfigKind::TerminatingGateway || kind == model::ConfigKind::ApiGateway ||
+          kind == model::ConfigKind::InlineCertificate)
+        return true;
+    }
+  }
   if (!differs(model::kTableNodes) && !differs(model::kTableInstances) && !differs(model::kTableNames))
     return false;
   if (catalog.config_entries(model::ConfigKind::TerminatingGateway).empty()) return false;

@@ -1,6 +1,5 @@
 #include "agent/reports/canary_reports.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "base/telemetry/log.h"
@@ -12,11 +11,13 @@ CanaryReports::CanaryReports(net::Loop& loop, net::RpcChannel& servers, std::fun
     : loop_(loop), servers_(servers), take_(std::move(take)), timer_(loop, [this] { report(); }) {}
 
 void CanaryReports::update(const model::Catalog& catalog) {
-  if (std::exchange(seen_, catalog.config_index()) == catalog.config_index()) return;
-  const auto splitters = catalog.config_entries(model::ConfigKind::ServiceSplitter);
-  const bool any = std::any_of(splitters.begin(), splitters.end(),
-                               [](const model::ConfigEntry* one) { return one->canary_status && one->canary_status->state == model::CanaryState::Running; });
-  if (!any) timer_.stop();
+  for (model::ConfigChange& change : config_.update(catalog)) {
+    if (change.kind != model::ConfigKind::ServiceSplitter) continue;
+    running_.erase(change.name);
+    if (change.entry != nullptr && change.entry->canary_status && change.entry->canary_status->state == model::CanaryState::Running)
+      running_.insert(std::move(change.name));
+  }
+  if (running_.empty()) timer_.stop();
   else if (timer_.deadline() == kNever) timer_.start_after(kCanaryReportEvery);
 }
 

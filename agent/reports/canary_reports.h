@@ -6,10 +6,12 @@
 
 #include <functional>
 #include <memory>
+#include <set>
+#include <string>
 
 #include "base/time.h"
 #include "model/routing/canary.h"
-#include "model/catalog/catalog.h"
+#include "model/catalog/config_watch.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
@@ -34,7 +36,8 @@ class CanaryReports {
   net::Loop& loop_;
   net::RpcChannel& servers_;
   std::function<model::CanaryReport()> take_;
-  std::uint64_t seen_ = 0;  // Catalog::config_index
+  model::ConfigWatch config_;
+  std::set<std::string> running_;  // the services with a running canary
   std::unique_ptr<net::RpcCall> call_;
   net::Timer timer_;
 };

@@ -1,6 +1,5 @@
 #include "agent/reports/rate_reports.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "base/telemetry/log.h"
@@ -20,11 +19,12 @@ RateReports::RateReports(net::Loop& loop, net::RpcChannel& servers, proxy::Clust
       timer_(loop, [this] { report(); }) {}
 
 void RateReports::update(const model::Catalog& catalog) {
-  if (std::exchange(seen_, catalog.config_index()) == catalog.config_index()) return;
-  const auto defaults = catalog.config_entries(model::ConfigKind::ServiceDefaults);
-  const bool any = std::any_of(defaults.begin(), defaults.end(),
-                               [](const model::ConfigEntry* one) { return one->rate_limits.cluster_level != model::RateLimitLevel{}; });
-  if (!any) timer_.stop();
+  for (model::ConfigChange& change : config_.update(catalog)) {
+    if (change.kind != model::ConfigKind::ServiceDefaults) continue;
+    limited_.erase(change.name);
+    if (change.entry != nullptr && change.entry->rate_limits.cluster_level != model::RateLimitLevel{}) limited_.insert(std::move(change.name));
+  }
+  if (limited_.empty()) timer_.stop();
   else if (timer_.deadline() == kNever) timer_.start_after(model::kRateReportEvery);
 }
 

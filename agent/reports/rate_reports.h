@@ -5,10 +5,12 @@
 #pragma once
 
 #include <memory>
+#include <set>
+#include <string>
 
 #include "agent/proxy/limits/cluster_rates.h"
 #include "base/telemetry/metrics.h"
-#include "model/catalog/catalog.h"
+#include "model/catalog/config_watch.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
@@ -32,7 +34,8 @@ class RateReports {
   net::RpcChannel& servers_;
   proxy::ClusterRates& rates_;
   Counter unanswered_;
-  std::uint64_t seen_ = 0;  // Catalog::config_index
+  model::ConfigWatch config_;
+  std::set<std::string> limited_;  // the services with a cluster-wide limit
   std::unique_ptr<net::RpcCall> call_;
   net::Timer timer_;
 };

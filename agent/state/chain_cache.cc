@@ -1,14 +1,26 @@
 #include "agent/state/chain_cache.h"
 
-#include <array>
+#include <algorithm>
 
 #include "model/names.h"
+#include "model/policy/rule_source.h"
+#include "model/routing/gateway.h"
 
 namespace mesh::agent {
 namespace {
 
-constexpr std::array kChainKinds{model::ConfigKind::ServiceRouter, model::ConfigKind::ServiceSplitter,
-                                 model::ConfigKind::ServiceResolver};
+// Differs from the name of every service.
+std::string group_reference(const std::string& group) {
+  return group.empty() ? group : std::string(model::kSamenessGroupPrefix) + group;
+}
+
+// Every chain depends on the datacenter's name and on the default sameness group.
+bool affects_all_chains(const model::Catalog& catalog, const model::Catalog& older) {
+  const auto datacenter = [](const model::Catalog& of) {
+    return of.cluster() == nullptr ? std::string_view() : of.cluster()->datacenter;
+  };
+  return datacenter(catalog) != datacenter(older) || model::default_failover_differs(catalog, older);
+}
 
 // Must cover every reference that RouteChain::compile() follows.
 std::set<std::string> referenced_services(const model::Catalog& catalog, const std::string& service) {
@@ -25,8 +37,10 @@ std::set<std::string> referenced_services(const model::Catalog& catalog, const s
     }
     for (const model::ServiceSplit& split : entry->splits) add(split.service);
     add(entry->redirect.service);
+    add(group_reference(entry->redirect.sameness_group));
     for (const auto& [subset, failover] : entry->failover) {
       add(failover.service);
+      add(group_reference(failover.sameness_group));
       for (const model::ServiceTarget& target : failover.targets) add(target.service);
     }
   }
@@ -35,38 +49,45 @@ std::set<std::string> referenced_services(const model::Catalog& catalog, const s
 
 }  // namespace
 
-void ChainCache::update(const model::Catalog& catalog) {
-  if (catalog.table_hash(model::kTableCluster) != catalog_.table_hash(model::kTableCluster)) chains_.clear();
-  constexpr model::ConfigKind kGroup = model::ConfigKind::SamenessGroup;  // any chain may depend on one
-  for (const Bytes& key : catalog.keys_changed_since(catalog_, model::config_table(kGroup)))
-    if (key.starts_with(model::config_key(kGroup, {}))) chains_.clear();
-  std::vector<std::string> changed;
-  for (const model::ConfigKind kind : kChainKinds) {
-    const std::string prefix = model::config_key(kind, {});
-    for (const Bytes& key : catalog.keys_changed_since(catalog_, model::config_table(kind)))
-      if (key.starts_with(prefix)) changed.push_back(key.substr(prefix.size()));
-  }
-  for (const std::string& service : changed) {
-    for (const std::string& target : referenced_services(catalog_, service))
-      references_.erase({target, service});
-    for (const std::string& target : referenced_services(catalog, service))
-      references_.emplace(target, service);
-  }
-  catalog_ = catalog;
-  invalidate(std::move(changed));
+bool ChainCache::Stale::affects_gateway(const std::set<std::string>& backends) const {
+  const auto is_backend = [&backends](const std::string& service) { return backends.contains(service); };
+  return all || gateways || std::ranges::any_of(services, is_backend);
 }
 
-void ChainCache::invalidate(std::vector<std::string> services) {
-  std::set<std::string> visited;
-  while (!services.empty()) {
-    const std::string service = std::move(services.back());
-    services.pop_back();
-    if (!visited.insert(service).second) continue;
-    chains_.erase(service);
-    for (auto it = references_.lower_bound({service, {}}); it != references_.end() && it->first == service;
-         ++it)
-      services.push_back(it->second);
+ChainCache::Stale ChainCache::update(const model::Catalog& catalog) {
+  Stale stale;
+  stale.all = affects_all_chains(catalog, catalog_);
+  std::vector<std::string> targets;  // what other chains may lead through; they never use a router
+  for (const model::TableId table : {model::kTableConfig, model::kTableExtendedConfig}) {
+    for (const Bytes& key : catalog.keys_changed_since(catalog_, table)) {
+      const model::ConfigKind kind = model::config_key_kind(key);
+      const std::string name = model::config_key_name(key);
+      stale.gateways = stale.gateways || model::defines_gateway_ports(kind);
+      if (kind == model::ConfigKind::SamenessGroup) targets.push_back(group_reference(name));
+      if (std::ranges::count(kChainKinds, kind) == 0) continue;
+      for (const std::string& target : referenced_services(catalog_, name)) references_.erase({target, name});
+      for (const std::string& target : referenced_services(catalog, name)) references_.emplace(target, name);
+      stale.services.insert(name);
+      if (kind != model::ConfigKind::ServiceRouter) targets.push_back(name);
+    }
   }
+  catalog_ = catalog;
+  stale.services.merge(with_dependents(std::move(targets)));
+  if (stale.all) chains_.clear();
+  for (const std::string& service : stale.services) chains_.erase(service);
+  return stale;
+}
+
+std::set<std::string> ChainCache::with_dependents(std::vector<std::string> targets) const {
+  std::set<std::string> visited;
+  while (!targets.empty()) {
+    const std::string target = std::move(targets.back());
+    targets.pop_back();
+    if (!visited.insert(target).second) continue;
+    for (auto it = references_.lower_bound({target, {}}); it != references_.end() && it->first == target; ++it)
+      targets.push_back(it->second);
+  }
+  return visited;
 }
 
 std::shared_ptr<const model::RouteChain> ChainCache::find(const std::string& service) {

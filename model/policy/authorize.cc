@@ -96,10 +96,8 @@ IntentionRules IntentionRules::updated(const Catalog& catalog, const Catalog& ol
   next.set_grants(grants_in_force(catalog, now));
   next.update_intentions(catalog, older);
   const bool groups_changed = has_changed(ConfigKind::SamenessGroup);
-  if (groups_changed) {
-    next.group_rules_.clear();
-    next.add_group_rules(catalog, catalog.intentions());
-  }
+  if (groups_changed)
+    for (const auto& [destination, unused] : group_destinations_) next.update_group_rules(catalog, destination);
   if (groups_changed || has_changed(ConfigKind::ExportedServices) || catalog.table_hash(kTablePeerings) != older.table_hash(kTablePeerings))
     next.set_exports(catalog);
   return next;
@@ -117,13 +115,17 @@ void IntentionRules::update_intentions(const Catalog& catalog, const Catalog& ol
       add_rules(catalog.intentions_between(changed->source, changed->destination));
     }
   }
-  // Groups overlap, so the rules of all groups for one destination are expanded together.
-  for (const std::string& destination : group_destinations) {
-    make_key(key, {}, destination);
-    const Table before = group_rules_;
-    for (auto it = before.lower_bound(key); it != before.end() && it->first.starts_with(key); ++it) group_rules_.erase(it->first);
-    add_group_rules(catalog, catalog.intentions_to(destination, kSamenessGroupPrefix));
-  }
+  for (const std::string& destination : group_destinations) update_group_rules(catalog, destination);
+}
+
+// Groups overlap, so the rules of all groups for one destination are expanded together.
+void IntentionRules::update_group_rules(const Catalog& catalog, const std::string& destination) {
+  std::string prefix;
+  make_key(prefix, {}, destination);
+  const Table before = group_rules_;
+  for (auto it = before.lower_bound(prefix); it != before.end() && it->first.starts_with(prefix); ++it) group_rules_.erase(it->first);
+  group_destinations_.erase(destination);
+  add_group_rules(catalog, catalog.intentions_to(destination, kSamenessGroupPrefix));
 }
 
 void IntentionRules::add_rules(const std::vector<const Intention*>& intentions) {
@@ -145,6 +147,7 @@ void IntentionRules::add_group_rules(const Catalog& sites, std::vector<const Int
   for (const Intention* intention : intentions) {
     const RuleSource source = RuleSource::parse(intention->source);
     const SharedRule rule = compile(*intention);
+    group_destinations_.set(fold_name(intention->destination), true);
     for (std::string& peer : sameness_members(sites, source.sameness_group)) {
       make_key(key, ServiceKey{std::move(peer), std::string(source.name)}.text(), intention->destination);
       if (!group_rules_.contains(key)) group_rules_.set(key, rule);

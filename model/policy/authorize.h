@@ -137,9 +137,11 @@ class IntentionRules {
   void set_grants(const std::vector<const Grant*>& grants);
   void set_exports(const Catalog& sites);
   void update_intentions(const Catalog& catalog, const Catalog& older);
+  void update_group_rules(const Catalog& catalog, const std::string& destination);
 
   Table rules_;
   Table group_rules_;  // one for each member of the intention's sameness group
+  PersistentMap<std::string, bool> group_destinations_;  // folded; of the intentions that name a group
   Table grants_;
   std::shared_ptr<const Exports> exports_;  // may be null
   IntentionAction default_action_ = IntentionAction::Deny;

@@ -4,14 +4,6 @@
 #include "model/routing/gateway.h"
 
 namespace mesh::model {
-namespace {
-
-bool affects_gateway_check(ConfigKind kind) {
-  return kind == ConfigKind::IngressGateway || kind == ConfigKind::ApiGateway ||
-         kind == ConfigKind::HttpRoute || kind == ConfigKind::TcpRoute;
-}
-
-}  // namespace
 
 // Which of several faults is reported depends on the order of all entries, so the full check supplies the
 // text.
@@ -35,7 +27,7 @@ bool ChainChecker::update(const Catalog& catalog) {
   for (const Bytes& key : affected_entries(catalog)) {
     forget(key);
     const ConfigKind kind = config_key_kind(key);
-    gateways_affected = gateways_affected || affects_gateway_check(kind);
+    gateways_affected = gateways_affected || defines_gateway_ports(kind);
     const ConfigEntry* entry = catalog.config_entry(kind, config_key_name(key));
     if (entry != nullptr) entries.push_back(entry);
     if (entry != nullptr && kind == ConfigKind::HttpRoute) http_routes.push_back(entry);

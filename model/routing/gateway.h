@@ -29,6 +29,10 @@ struct GatewayPort {
   DirectionalTls tls{};                       // allowed versions and cipher suites
 };
 
+[[nodiscard]] constexpr bool defines_gateway_ports(ConfigKind kind) {
+  return kind == ConfigKind::IngressGateway || kind == ConfigKind::ApiGateway || kind == ConfigKind::HttpRoute || kind == ConfigKind::TcpRoute;
+}
+
 // Without those that lead nowhere and speak no HTTP. None: there is no such gateway.
 [[nodiscard]] std::vector<GatewayPort> gateway_ports(const Catalog& catalog, std::string_view gateway);
 // The folded names of the services whose entries gateway_ports() reads directly.

@@ -464,6 +464,13 @@ Result<EntryCheck> check_entry_chains(const Catalog& catalog, const ConfigEntry&
   return result;
 }
 
+bool default_failover_differs(const Catalog& catalog, const Catalog& older) {
+  if (catalog.table_hash(kTableExtendedConfig) == older.table_hash(kTableExtendedConfig)) return false;
+  const ConfigEntry* now = default_failover_group(catalog);
+  const ConfigEntry* before = default_failover_group(older);
+  return now == nullptr || before == nullptr ? now != before : *now != *before;
+}
+
 Protocol default_protocol(const Catalog& catalog, std::string_view service) {
   if (is_peer_key(service)) {
     const ServiceKey key = ServiceKey::parse(service);

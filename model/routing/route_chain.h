@@ -161,6 +161,9 @@ struct EntryCheck {
 // default_failover_group(). REQUIRES that check_gateways() passes.
 [[nodiscard]] Result<EntryCheck> check_entry_chains(const Catalog& catalog, const ConfigEntry& entry);
 
+// Whether default_failover_group() differs between two versions.
+[[nodiscard]] bool default_failover_differs(const Catalog& catalog, const Catalog& older);
+
 // What a service speaks where its definition does not say: by its service-defaults, else by proxy-defaults, else Tcp.
 [[nodiscard]] Protocol default_protocol(const Catalog& catalog, std::string_view service);
 

@@ -112,7 +112,7 @@ void handlers::connect_authorize(std::unique_ptr<Call> call) {
   if (!source.ok() && source.error().code != Code::Denied) return call->fail(source.error());
   if (source.ok()) {
     const model::Decision decision =
-        model::rules_at(call->view().catalog, call->view().made_at).decide(*source, body->target);
+        model::rules_for(call->view().catalog, body->target, call->view().made_at).decide(*source, body->target);
     answer.authorized = decision.allowed;
     answer.reason = decision.rule.empty() ? "no intention matches, so the default action applies"
                                           : fmt::format("Matched intention: {}", decision.rule);

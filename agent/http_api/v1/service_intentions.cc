@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <tuple>
 #include <vector>
 
 #include "agent/http_api/v1/shapes.h"
@@ -26,9 +27,9 @@ std::map<std::string, Rules, model::NameLess> rules_by_destination(const model::
 }
 
 Rules rules_to(const model::Catalog& catalog, const std::string& destination) {
-  const auto all = rules_by_destination(catalog);
-  const auto found = all.find(destination);
-  return found == all.end() ? Rules() : found->second;
+  Rules rules = catalog.intentions_to(destination);
+  std::ranges::sort(rules, [](const auto* a, const auto* b) { return std::tie(b->precedence, a->id) < std::tie(a->precedence, b->id); });
+  return rules;
 }
 
 // The rule for everybody ends before its exceptions.
