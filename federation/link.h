@@ -12,7 +12,8 @@ namespace mesh::federation {
 
 inline constexpr Duration kLinkSetupTimeout = seconds(5);  // for the header, and again for the handshake
 inline constexpr Duration kLinkPingInterval = seconds(1);
-inline constexpr Duration kLinkPingTimeout = seconds(8);
+// A silent link closes before its peering becomes FAILING, which takes at least 8 s.
+inline constexpr Duration kLinkPingTimeout = seconds(7);
 inline constexpr std::uint32_t kLinkStreamsMax = 4096;
 
 struct LinkCredentials {

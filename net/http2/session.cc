@@ -77,7 +77,9 @@ void Http2Core::on_data(ByteView data) {
   if (over || linger_deadline != kNever) return;
   const auto keep = shared_from_this();
   last_received = loop.turn_began();
-  ping_deadline = asked_at = kNever;
+  asked_at = kNever;
+  // The timer is set for this ping's deadline, which may be much later than the next ping is due.
+  if (std::exchange(ping_deadline, kNever) != kNever) arm_timer();
   options.received_bytes.add(data.size());
   if (options.adaptive_window_bytes_max != 0) recent_input.add(data.size(), last_received);
   ++depth;

@@ -486,6 +486,18 @@ TEST_CASE("http2: a ping and a window for each small message, as gRPC sends them
   EXPECT_FALSE(peer.server.closed.has_value());
 }
 
+TEST_CASE("http2: after a ping is acknowledged, the next one follows the interval, not the timeout") {
+  Http2Options options;
+  options.keepalive_interval = milliseconds(10);
+  options.keepalive_time_max = hours(1);
+  RawPeer peer(options);
+  const auto pings = [&] { return std::ranges::count(http2_frames::frames_in(peer.output), http2_frames::kPing, &http2_frames::Frame::type); };
+  for (int count = 1; count <= 3; ++count) {
+    REQUIRE(wait_for(peer.loop, [&] { return pings() >= count; }));
+    peer.feed(frame(http2_frames::kPing, 1, 0, Bytes(8, '\0')));
+  }
+}
+
 TEST_CASE("http2: tiny and large pieces of a body leave in order") {
   SendQueue queue;
   Bytes all, output;
