@@ -13,7 +13,10 @@ namespace mesh::federation {
 // Sends nothing before the challenge, so a wrong address in a peer's list receives no data.
 class GatewayDial::Attempt final : net::StreamObserver {
  public:
-  Attempt(GatewayDial& dial, const std::string& address) : dial_(dial), address_(address) {}
+  Attempt(GatewayDial& dial, std::size_t position)
+      : dial_(dial),
+        address_(dial.target_.addresses[position]),
+        preferred_(position < dial.target_.preferred || dial.target_.preferred == 0) {}
 
   void start() {
     if (const auto literal = net::Address::parse(address_); literal.ok()) return connect(*literal);
@@ -41,6 +44,7 @@ class GatewayDial::Attempt final : net::StreamObserver {
   void on_data(ByteView data) override {
     if (challenge_.size() == kTunnelChallengeBytes) {
       const auto status = static_cast<TunnelStatus>(data.front());
+      if (preferred_) dial_.status_ = status;
       if (data.size() == 1) return on_status(status);
       if (status == TunnelStatus::NoLink)
         return fail(
@@ -72,11 +76,12 @@ class GatewayDial::Attempt final : net::StreamObserver {
 
   void fail(std::string_view what, Code code = Code::Unavailable) {
     stream_.reset();
-    dial_.on_attempt_failed(error(code, "mesh gateway {} {}", address_, what));
+    dial_.on_attempt_failed(error(code, "mesh gateway {} {}", address_, what), preferred_);
   }
 
   GatewayDial& dial_;
   const std::string& address_;
+  bool preferred_;
   std::optional<net::Reach> reach_;
   std::optional<net::StreamConnect> connect_;
   std::unique_ptr<net::Stream> stream_;
@@ -113,12 +118,13 @@ void GatewayDial::advance() {
 
 void GatewayDial::start_attempt() {
   timer_.start_at(std::min(deadline_, loop_.now() + kGatewayDialStagger));
-  attempts_.push_back(std::make_unique<Attempt>(*this, target_.addresses[attempts_.size()]));
+  attempts_.push_back(std::make_unique<Attempt>(*this, attempts_.size()));
   attempts_.back()->start();
 }
 
-void GatewayDial::on_attempt_failed(Error why) {
-  if (!error_ || why.code == Code::Unauthenticated) error_ = std::move(why);
+// A standby gateway is expected to fail, so its error would hide the cause.
+void GatewayDial::on_attempt_failed(Error why, bool preferred) {
+  if (preferred && (!error_ || why.code == Code::Unauthenticated)) error_ = std::move(why);
   ++failures_;
   timer_.start_after({});
 }

@@ -29,11 +29,14 @@ class GatewayDial {
   GatewayDial(net::Loop& loop, Target target, MonoTime deadline, OnDone on_done);
   ~GatewayDial();
 
+  // The latest response of a preferred gateway, or of any gateway if none is preferred.
+  [[nodiscard]] std::optional<TunnelStatus> status() const { return status_; }
+
  private:
   class Attempt;
   void advance();
   void start_attempt();
-  void on_attempt_failed(Error why);
+  void on_attempt_failed(Error why, bool preferred);
   void finish(Result<std::unique_ptr<net::Stream>> result);
 
   net::Loop& loop_;
@@ -43,6 +46,7 @@ class GatewayDial {
   std::vector<std::unique_ptr<Attempt>> attempts_;
   std::size_t failures_ = 0;
   std::optional<Error> error_;
+  std::optional<TunnelStatus> status_;
   net::Timer timer_;
 };
 

@@ -107,6 +107,11 @@ class MeshGateway::Impl {
     if (header.kind == HeaderKind::DeliverEstablish)
       return deliver(from, {.peering_id = header.id, .establish = true});
     if (peer.links == nullptr) return from.reject(TunnelStatus::NoLink);
+    if (header.kind == HeaderKind::Diagnose) {
+      const TunnelStatus cause = peer.links->diagnose(header.node_id);
+      from.release()->write_owned(encode_tunnel_status(cause));
+      return;
+    }
     if (header.kind != HeaderKind::DeliverControl)
       return peer.links->open_tunnel(from.release(), header.node_id);
     // A delivered descriptor waits in the queues of two other threads, even after its tunnel has closed.

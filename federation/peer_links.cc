@@ -186,6 +186,14 @@ void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string nod
   }
 }
 
+TunnelStatus PeerLinks::diagnose(std::string_view node_id) {
+  if (const TunnelStatus cause = data_.recent_rejection(node_id); cause != TunnelStatus::Ok) return cause;
+  const Link* link = best_link(true);
+  const bool responsive =
+      link != nullptr && context_.loop.now() - link->session().last_received() < kLinkWait;
+  return responsive ? TunnelStatus::Ok : TunnelStatus::NoLink;
+}
+
 TunnelSet::Admit PeerLinks::admit_outbound(std::string node_id) const {
   return [this, node = std::move(node_id)](std::string_view server_name) {
     const auto sni = model::parse_peer_sni(server_name);

@@ -42,6 +42,8 @@ class PeerLinks final : Link::Owner {
   void accept_link(HeaderKind kind, std::unique_ptr<net::TlsStream> stream);
   // Responds to an authenticated local host. `node_id` is empty for a control tunnel.
   void open_tunnel(std::unique_ptr<net::Stream> socket, std::string node_id);
+  // Why a data tunnel to this node has just failed, or Ok if this gateway knows no cause.
+  [[nodiscard]] TunnelStatus diagnose(std::string_view node_id);
   void retire();
 
   [[nodiscard]] const LinkCredentials& credentials() const { return credentials_; }

@@ -6,6 +6,14 @@
 #include "model/catalog/catalog.h"
 
 namespace mesh::federation {
+namespace {
+
+HeaderKind tunnel_header_kind(TunnelKind kind) {
+  if (kind == TunnelKind::Diagnose) return HeaderKind::Diagnose;
+  return kind == TunnelKind::Data ? HeaderKind::Data : HeaderKind::Control;
+}
+
+}  // namespace
 
 // The rows are stale while the cluster has no leader, so every gateway remains a candidate.
 TunnelRoute route_to(const model::Catalog& catalog, const model::Peering& peering) {
@@ -31,9 +39,7 @@ TunnelRoute route_to(const model::Catalog& catalog, const model::Peering& peerin
 TunnelDial::TunnelDial(net::Loop& loop, const TunnelRoute& route, TunnelKind kind, std::string_view node_id,
                        MonoTime deadline, OnDone on_done) {
   GatewayDial::Target target{.preferred = std::min(route.linked, route.gateways.size()), .key = route.key};
-  target.header = {.kind = kind == TunnelKind::Data ? HeaderKind::Data : HeaderKind::Control,
-                   .id = route.peering_id,
-                   .node_id = std::string(node_id)};
+  target.header = {.kind = tunnel_header_kind(kind), .id = route.peering_id, .node_id = std::string(node_id)};
   for (const net::Address& address : route.gateways) target.addresses.push_back(address.to_string());
   dial_ = std::make_unique<GatewayDial>(
       loop, std::move(target), deadline,
@@ -52,5 +58,7 @@ TunnelDial::TunnelDial(net::Loop& loop, const Establish& target, MonoTime deadli
           deadline, std::move(on_done))) {}
 
 TunnelDial::~TunnelDial() = default;
+
+std::optional<TunnelStatus> TunnelDial::status() const { return dial_->status(); }
 
 }  // namespace mesh::federation

@@ -2,12 +2,14 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/bytes.h"
 #include "base/function.h"
 #include "base/result.h"
+#include "federation/tunnel_header.h"
 #include "net/socket/tcp.h"
 
 namespace mesh::model {
@@ -18,8 +20,9 @@ struct Peering;
 namespace mesh::federation {
 
 enum class TunnelKind : std::uint8_t {
-  Data,     // to the mesh port of a node
-  Control,  // to any live server
+  Data,      // to the mesh port of a node
+  Control,   // to any live server
+  Diagnose,  // no tunnel: status() reports why a data tunnel to the node has just failed
 };
 
 // How this cluster's hosts reach one peer.
@@ -59,6 +62,9 @@ class TunnelDial {
   ~TunnelDial();
   TunnelDial(const TunnelDial&) = delete;
   TunnelDial& operator=(const TunnelDial&) = delete;
+
+  // No value if none of the gateways that should carry the tunnel has responded.
+  [[nodiscard]] std::optional<TunnelStatus> status() const;
 
  private:
   std::unique_ptr<class GatewayDial> dial_;

@@ -26,6 +26,12 @@ TunnelStatusName tunnel_status_name(TunnelStatus status) {
       return {"not_ready", "is not ready"};
     case TunnelStatus::Malformed:
       return {"malformed", "did not understand the request"};
+    case TunnelStatus::NodeUnreachable:
+      return {"node_unreachable", "reports that the peer's gateway cannot reach the host"};
+    case TunnelStatus::NodeDenied:
+      return {"node_denied", "reports that the peer's gateway denies access to the host"};
+    case TunnelStatus::PeerOverloaded:
+      return {"peer_overloaded", "reports that the peer's gateway is overloaded"};
   }
   return {"unknown", "rejected the connection"};
 }
@@ -55,7 +61,7 @@ Result<std::optional<TunnelHeader>> parse_tunnel_header(ByteView bytes) {
   using Parsed = std::optional<TunnelHeader>;
   if (bytes.empty()) return Parsed();
   TunnelHeader header{.kind = static_cast<HeaderKind>(bytes.front())};
-  if (header.kind < HeaderKind::ControlLink || header.kind > HeaderKind::DeliverEstablish)
+  if (header.kind < HeaderKind::ControlLink || header.kind > HeaderKind::Diagnose)
     return error(Code::Corrupt, "unknown tunnel header kind {}", static_cast<unsigned>(header.kind));
   bytes.remove_prefix(1);
   for (std::string* field : {&header.id, &header.node_id, &header.mac}) {
@@ -67,8 +73,9 @@ Result<std::optional<TunnelHeader>> parse_tunnel_header(ByteView bytes) {
     bytes.remove_prefix(1 + size);
   }
   if (!bytes.empty()) return error(Code::Corrupt, "the client sent data before the gateway's response");
+  const bool names_node = header.kind == HeaderKind::Data || header.kind == HeaderKind::Diagnose;
   if (header.id.empty() || !is_tunnel_id(header.id) || !is_tunnel_id(header.node_id) ||
-      header.node_id.empty() == (header.kind == HeaderKind::Data))
+      header.node_id.empty() == names_node)
     return error(Code::Corrupt, "the tunnel header has an invalid ID");
   return Parsed(std::move(header));
 }

@@ -28,9 +28,22 @@ enum class HeaderKind : std::uint8_t {
   // From a local gateway to a server.
   DeliverControl,
   DeliverEstablish,
+  // From a local host whose data tunnel has just failed. The status is the cause, or Ok if none is known.
+  Diagnose,
 };
 
-enum class TunnelStatus : std::uint8_t { Ok, Denied, NoLink, Overloaded, NotReady, Malformed };
+enum class TunnelStatus : std::uint8_t {
+  Ok,
+  Denied,
+  NoLink,
+  Overloaded,
+  NotReady,
+  Malformed,
+  // Only in response to Diagnose: the peer's gateway rejected a tunnel.
+  NodeUnreachable,
+  NodeDenied,
+  PeerOverloaded,
+};
 
 struct TunnelHeader {
   HeaderKind kind = HeaderKind::Data;

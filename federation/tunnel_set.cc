@@ -32,6 +32,7 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   void open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority,
             Admit admit) {
     admit_ = std::move(admit);
+    authority_ = authority;
     const net::Http2Header headers[] = {{":method", "CONNECT"}, {":authority", authority}};
     stream_ = link.request(headers, *this, false);
     attach(std::move(socket));
@@ -155,7 +156,11 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   }
 
   void on_headers(net::Http2Headers headers, Headers kind) override {
-    if (kind != Headers::Head || headers.get(":status") != "200") close();
+    if (kind != Headers::Head) return close();
+    const std::string_view status = headers.get(":status").value_or("");
+    if (status == "200") return;
+    set_.record_rejection(std::move(authority_), status);
+    close();
   }
 
   void on_data(ByteView data) override {
@@ -243,7 +248,8 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   Tunnels::iterator position_;
   ReceiveWindow window_;
   SocketEvents socket_events_{*this};
-  std::string node_id_;
+  std::string node_id_;    // of an accepted tunnel
+  std::string authority_;  // of an opened tunnel
   std::unique_ptr<net::Http2Stream> stream_;
   std::unique_ptr<net::Stream> socket_;  // null while connecting
   std::optional<net::StreamConnect> connect_;
@@ -293,6 +299,20 @@ void TunnelSet::accept_to_server(std::unique_ptr<net::Http2Stream> stream, Gatew
 void TunnelSet::reset_to_nodes(const std::function<bool(const std::string&)>& matches) {
   metrics_.denied.add(tunnels_.remove_if(
       [&](const auto& tunnel) { return !tunnel->node_id().empty() && matches(tunnel->node_id()); }));
+}
+
+void TunnelSet::record_rejection(std::string node_id, std::string_view http_status) {
+  TunnelStatus cause = TunnelStatus::NodeDenied;
+  if (http_status == "502") cause = TunnelStatus::NodeUnreachable;
+  if (http_status == "503") cause = TunnelStatus::PeerOverloaded;
+  if (rejections_.size() == kTunnelRejectionsMax) rejections_.pop_back();
+  rejections_.push_front({std::move(node_id), cause, loop_.now()});
+}
+
+TunnelStatus TunnelSet::recent_rejection(std::string_view node_id) const {
+  const auto found = std::ranges::find(rejections_, node_id, &Rejection::node_id);
+  const bool recent = found != rejections_.end() && loop_.now() - found->at < kTunnelRejectionLife;
+  return recent ? found->cause : TunnelStatus::Ok;
 }
 
 void TunnelSet::reset_broken() {

@@ -1,6 +1,7 @@
 // The data or control tunnels of one peer. A tunnel relays between a local socket and a stream of a link.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -16,6 +17,8 @@ namespace mesh::federation {
 inline constexpr Duration kTunnelConnectTimeout = seconds(5);
 inline constexpr Duration kTunnelHelloTimeout = seconds(10);
 inline constexpr Duration kTunnelResetTimeout = seconds(60);  // to deliver the data that precedes a reset
+inline constexpr std::size_t kTunnelRejectionsMax = 256;
+inline constexpr Duration kTunnelRejectionLife = seconds(3);
 
 class TunnelSet {
  public:
@@ -38,13 +41,23 @@ class TunnelSet {
   // Finds failures of sockets that are not being read.
   void reset_broken();
 
+  // Why the peer's gateway recently rejected a tunnel to this node, or Ok.
+  [[nodiscard]] TunnelStatus recent_rejection(std::string_view node_id) const;
+
   [[nodiscard]] std::size_t size() const { return tunnels_.size(); }
   [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
 
  private:
   class Tunnel;
   using Tunnels = std::list<std::unique_ptr<Tunnel>>;
+  struct Rejection {
+    std::string node_id;
+    TunnelStatus cause;
+    MonoTime at;
+  };
+
   Tunnel& add();
+  void record_rejection(std::string node_id, std::string_view http_status);
   void enforce_buffer_limit();
 
   net::Loop& loop_;
@@ -52,6 +65,7 @@ class TunnelSet {
   std::size_t buffer_bytes_max_;
   std::size_t buffered_bytes_ = 0;
   WindowBudget windows_;
+  std::deque<Rejection> rejections_;  // newest first
   Tunnels tunnels_;
 };
 

@@ -32,6 +32,7 @@ Findings reachability_findings(const PeerReachability& peer, std::string_view in
   };
   check_port(peer.mesh, "TCP", peer.mesh_port, "service traffic");
   check_port(peer.rpc, "TCP", peer.rpc_port, "server RPC");
+  check_port(peer.gateway, "TCP", peer.gateway_port, "mesh gateway");
   check_port(peer.gossip_tcp, "TCP", peer.gossip.port, "gossip");
   check_port(peer.udp_outbound, "UDP", peer.gossip.port, "gossip");
   if (is_blocked(peer.gossip_tcp) && is_blocked(peer.udp_outbound))
@@ -40,6 +41,14 @@ Findings reachability_findings(const PeerReachability& peer, std::string_view in
     out.push_back(warning(place, "small packets arrive, but large packets do not: probably an MTU black hole",
                           mtu_fix(interface)));
   return out;
+}
+
+// With direct peerings, only servers and dedicated gateways connect to gateways.
+bool uses_mesh_gateways(const AgentView& view) {
+  return view.catalog.mesh_gateway(view.local.node().id) != nullptr ||
+         std::ranges::any_of(view.catalog.peerings(), [](const model::Peering* peering) {
+           return peering->settings.network != model::PeerNetwork::Direct;
+         });
 }
 
 // Failed servers are reported by server_findings() while there is a leader.
@@ -71,8 +80,11 @@ std::vector<PeerReachability> select_peers(const AgentView& view, Rng& rng) {
     members.push_back(&member);
     std::swap(members.back(), members[rng.below(members.size())]);
   }
-  const auto agents =
+  const auto gateways =
       std::partition(members.begin(), members.end(), [](const Member* member) { return member->server; });
+  const auto agents = std::partition(gateways, members.end(), [&view](const Member* member) {
+    return view.catalog.mesh_gateway(member->node_id) != nullptr;
+  });
   // A partial catalog knows the mesh ports only of the hosts whose services this one uses, so those go first.
   std::partition(agents, members.end(),
                  [&view](const Member* member) { return view.catalog.node(member->node_id) != nullptr; });
@@ -88,6 +100,10 @@ std::vector<PeerReachability> select_peers(const AgentView& view, Rng& rng) {
       peer.mesh_port = node->mesh_port;
     if (const model::Server* server = view.catalog.server_on(model::NodeId(member->node_id)))
       if (const auto rpc = net::Address::parse(server->address); rpc.ok()) peer.rpc_port = rpc->port;
+    if (const model::MeshGateway* gateway = view.catalog.mesh_gateway(member->node_id))
+      if (const auto address = net::Address::parse(gateway->address);
+          address.ok() && uses_mesh_gateways(view))
+        peer.gateway_port = address->port;
     peers.push_back(std::move(peer));
   }
   std::sort(peers.begin(), peers.end(), [](const auto& a, const auto& b) { return a.name < b.name; });

@@ -14,7 +14,7 @@ namespace mesh::agent::doctor {
 inline constexpr std::size_t kTestedPeersMax = 16;
 inline constexpr std::size_t kFailedPeersListedMax = 8;
 
-// The live servers, then a random sample of the other live members.
+// The live servers and mesh gateways, then a random sample of the other live members.
 [[nodiscard]] std::vector<PeerReachability> select_peers(const AgentView& view, Rng& rng);
 [[nodiscard]] Findings peer_findings(const AgentView& view, const ReachabilityTest& test,
                                      std::string_view interface);

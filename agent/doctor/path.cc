@@ -1,5 +1,7 @@
 #include "agent/doctor/path.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <set>
 #include <tuple>
@@ -46,10 +48,68 @@ std::string probe_error(const ProbeResult& result) {
   return fmt::format("{} ({})", result.text, enum_text(result.reason));
 }
 
+Finding local_gateway_failure(const ProbeResult& result) {
+  std::vector<std::string> addresses;
+  std::set<std::uint16_t> ports;
+  for (const net::Address& gateway : result.tunnel->gateways) {
+    addresses.push_back(gateway.to_string());
+    ports.insert(gateway.port);
+  }
+  return fault({"network", probed_instance(result)},
+               "this host cannot connect to its own cluster's mesh gateways: " + probe_error(result),
+               fmt::format("allow TCP port {} from this host to {} in the firewall, and check that meshd "
+                           "runs there",
+                           fmt::join(ports, " and "), fmt::join(addresses, ", ")));
+}
+
+// REQUIRES a probe through mesh gateways that failed before TLS was established.
+Finding tunnel_failure(const ProbeResult& result) {
+  using proxy::TunnelFault;
+  const std::string& node = result.target.node;
+  const std::string peer = model::ServiceKey::parse(result.target.service).peer;
+  const Place place{"network", probed_instance(result)};
+  const std::uint16_t port = result.target.endpoint.mesh.port;
+  const std::string unreachable =
+      fmt::format("the peer's gateway cannot reach {} on TCP port {}", node, port);
+  const std::string open_port = fmt::format(
+      "in peer {}, allow TCP port {} from its mesh gateways to {}, and check that the agent runs there", peer,
+      port, node);
+  switch (result.tunnel->fault) {
+    case TunnelFault::GatewayUnreachable:
+      return local_gateway_failure(result);
+    case TunnelFault::HostUnreachable:
+      return fault(place, unreachable, open_port);
+    case TunnelFault::Unexplained:
+      return fault(place, "the tunnel was reset, probably because " + unreachable, open_port);
+    case TunnelFault::Denied:
+      return fault(
+          place, fmt::format("the peer's gateway denies access to {}", node),
+          fmt::format("in peer {}, check that this instance is still registered and exported", peer));
+    case TunnelFault::Overloaded:
+      return fault(place, "the peer's gateway has reached its limit of tunnels",
+                   fmt::format("reuse connections, or add a mesh gateway in peer {}", peer));
+    case TunnelFault::NoLink:
+      return fault(place, "the link to the peer is down or does not respond", "meshctl peer show " + peer);
+    case TunnelFault::None:
+      break;
+  }
+  return fault(place, probe_error(result), "meshctl peer show " + peer);
+}
+
 Finding connect_failure(const ProbeResult& result) {
   const proxy::ProbeTarget& target = result.target;
-  if (const model::ServiceKey key = model::ServiceKey::parse(target.service); !key.is_local())
-    return fault({"network", probed_instance(result)}, probe_error(result), "meshctl peer show " + key.peer);
+  if (result.tunnel) return tunnel_failure(result);
+  if (const model::ServiceKey key = model::ServiceKey::parse(target.service); !key.is_local()) {
+    if (result.reason != ReasonCode::HostTimeout && result.reason != ReasonCode::HostUnreachable)
+      return fault({"network", probed_instance(result)}, probe_error(result),
+                   "meshctl peer show " + key.peer);
+    return fault(
+        {"network", probed_instance(result)},
+        fmt::format("cannot connect directly to the agent on {}: {}", target.node, probe_error(result)),
+        fmt::format("check that this host has a route to {} and that the agent runs there, and allow "
+                    "TCP port {} in the firewall; or run 'meshctl peer update {} --network gateways'",
+                    target.endpoint.mesh.ip.to_string(), target.endpoint.mesh.port, key.peer));
+  }
   const std::string firewall = fmt::format("allow TCP port {} from this host to {} in the firewall",
                                            target.endpoint.mesh.port, target.node);
   return fault({"network", probed_instance(result)},
@@ -174,6 +234,7 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
 
 Findings hop_findings(const ProbeResult& result, std::string_view interface) {
   if (result.step == ProbeStep::Connect) return {connect_failure(result)};
+  if (result.tunnel && result.tunnel->fault != proxy::TunnelFault::None) return {tunnel_failure(result)};
   const proxy::ProbeTarget& target = result.target;
   Findings out;
   if (!target.endpoint.local) {

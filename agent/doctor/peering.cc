@@ -14,7 +14,7 @@ namespace {
 
 using model::PeeringState;
 
-// A peering fails a few seconds before the gateways report the loss of their links.
+// A peering can fail before the gateways report the loss of their links.
 constexpr Duration kLinkReportDelay = seconds(20);
 
 std::string abbreviated_names(std::span<const std::string> names) {
@@ -80,6 +80,25 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
                  "run 'meshctl doctor' in the other cluster; its servers need a leader");
 }
 
+Findings standing_in_findings(const model::Catalog& catalog, const model::Peering& peering) {
+  const auto linked = catalog.linked_gateways(peering.name);
+  const auto relays = catalog.relay_gateways();
+  if (linked.empty() || linked.front()->dedicated || !relays.front()->dedicated) return {};
+  std::vector<std::string> names;
+  for (const model::MeshGateway* gateway : relays) {
+    const std::string name(catalog.node_name_of(gateway->node_id));
+    names.push_back(name.empty() ? gateway->address : name);
+  }
+  const bool all_failed = std::ranges::all_of(relays, &model::MeshGateway::failed);
+  return {warning({"peering", peering.name},
+                  "no dedicated gateway has a link to the peer, so the servers are standing in",
+                  all_failed
+                      ? "run 'systemctl start meshd' on " + abbreviated_names(names)
+                      : fmt::format("check that meshd runs on {}, and that TCP port {} is open between "
+                                    "there and the peer's gateways",
+                                    abbreviated_names(names), model::kMeshGatewayPort))};
+}
+
 // The destinations of the intentions and grants that allow at least one of the peer's callers.
 std::set<std::string, model::NameLess> destinations_open_to(const model::Catalog& catalog,
                                                             const std::string& peer, WallTime now) {
@@ -133,6 +152,7 @@ Findings peering_findings(const model::Catalog& catalog, WallTime now) {
   Findings out;
   for (const model::Peering* peering : catalog.peerings()) {
     out.push_back(peering_state_finding(catalog, *peering, now));
+    append(out, standing_in_findings(catalog, *peering));
     append(out, unusable_export_findings(catalog, *peering, now));
     append(out, open_sibling_findings(catalog, *peering));
   }

@@ -37,6 +37,7 @@ class SocketTests {
   void add_peer(PeerReachability& peer) {
     if (peer.mesh_port != 0) add(peer.mesh, SOCK_STREAM, {peer.gossip.ip, peer.mesh_port}, {});
     if (peer.rpc_port != 0) add(peer.rpc, SOCK_STREAM, {peer.gossip.ip, peer.rpc_port}, {});
+    if (peer.gateway_port != 0) add(peer.gateway, SOCK_STREAM, {peer.gossip.ip, peer.gateway_port}, {});
     add(peer.gossip_tcp, SOCK_STREAM, peer.gossip, stream_probe(peer.id, 0));
     add(peer.large_packets, SOCK_STREAM, peer.gossip, stream_probe(peer.id, kPaddingBytes));
     gossip::Packet packet;

@@ -25,11 +25,13 @@ struct PeerReachability {
   Uuid id{};
   std::string name{};
   net::Address gossip{};
-  std::uint16_t mesh_port = 0;  // 0: not tested
-  std::uint16_t rpc_port = 0;   // 0: not tested
+  std::uint16_t mesh_port = 0;     // 0: not tested
+  std::uint16_t rpc_port = 0;      // 0: not tested
+  std::uint16_t gateway_port = 0;  // 0: not tested
 
   Reachability mesh = Reachability::NotTested;
   Reachability rpc = Reachability::NotTested;
+  Reachability gateway = Reachability::NotTested;
   Reachability gossip_tcp = Reachability::NotTested;
   Reachability large_packets = Reachability::NotTested;
   Reachability udp_outbound = Reachability::NotTested;

@@ -38,26 +38,34 @@ bool is_path_failure(ReasonCode reason) {
 std::string failure_advice(const proxy::RecentFailure& failure) {
   const std::string source = shell_word(failure.source);
   const std::string service = shell_word(failure.destination);
+  const model::ServiceKey key = model::ServiceKey::parse(failure.destination);
+  // The settings of an imported service are in its own cluster, under its name there.
+  const std::string name = key.is_local() ? service : shell_word(key.name);
+  const std::string where = key.is_local() ? "" : " in peer " + key.peer;
   switch (failure.reason) {
     case ReasonCode::AnswerTimeout:
-      return fmt::format("find out why {} is slow, or raise its http.timeout and http.try_timeout", service);
+      return fmt::format("find out why {} is slow, or raise its http.timeout and http.try_timeout{}", name,
+                         where);
     case ReasonCode::Overloaded:
       return fmt::format(
-          "reuse connections, or raise limits.max_connections of {}; the agent log names the limit", service);
+          "reuse connections, or raise limits.max_connections of {}{}; the agent log names the limit", name,
+          where);
     case ReasonCode::RateLimited:
       return fmt::format(
-          "send fewer requests, or raise RateLimits: 'meshctl config show service-defaults {}'", service);
+          "send fewer requests, or raise RateLimits{}: 'meshctl config show service-defaults {}'", where,
+          name);
     case ReasonCode::UpstreamLimit:
       return fmt::format("raise the circuit breaker limits: 'meshctl config show service-defaults {}'",
                          source);
     case ReasonCode::MessageTooLarge:
-      return fmt::format("raise http.max_message_bytes of {}", service);
+      return fmt::format("raise http.max_message_bytes of {}{}", name, where);
     case ReasonCode::CallerAmbiguous:
       return "give each service on this host a distinct process.unit or process.user";
     case ReasonCode::NoAuthorizer:
+      if (!key.is_local()) return fmt::format("start the external authorizer of {}{}", name, where);
       return fmt::format("start the external authorizer that 'meshctl explain {} {}' names", source, service);
     case ReasonCode::NoTokenKeys:
-      return fmt::format("run 'meshctl doctor' on a host of {}", service);
+      return fmt::format("run 'meshctl doctor' on a host of {}{}", name, where);
     default:
       break;
   }

@@ -18,6 +18,7 @@ PeerMetrics::PeerMetrics(MetricRegistry* registry, std::string_view alias) {
   healthy = gauge("meshd_peering_healthy", "1 if the peering is ACTIVE, otherwise 0.");
   failing = gauge("meshd_peering_failing", "1 if the peering is FAILING or ESTABLISHING.");
   over_quota = gauge("meshd_peering_over_quota", "1 if the peer's export exceeds its quota.");
+  reachable = gauge("meshd_peering_reachable", "1 if any gateway of this cluster has a link to the peer.");
   imported_rows = gauge("meshd_peering_imported_rows", "Rows imported from the peer.");
   received_bytes = counter("meshd_peering_received_bytes_total", "Bytes of updates received from the peer.");
   rejected_rows = counter("meshd_peering_rejected_rows_total", "Invalid rows received from the peer.");

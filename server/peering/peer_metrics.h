@@ -12,6 +12,7 @@ struct PeerMetrics {
   Gauge healthy;
   Gauge failing;  // unlike !healthy, excludes an unused token and a deleted peering
   Gauge over_quota;
+  Gauge reachable;
   Gauge imported_rows;
   Counter received_bytes;
   Counter rejected_rows;

@@ -21,7 +21,10 @@ struct PeerSession {
         state(peering.status.state),
         metrics(context.metrics, alias),
         listener(context, peering.id) {}
-  ~PeerSession() { metrics.failing.set(0); }  // the series outlives the peering until it expires
+  ~PeerSession() {  // the series outlive the peering until they expire
+    metrics.failing.set(0);
+    metrics.reachable.set(0);
+  }
 
   std::string alias;
   model::PeeringState state;
@@ -138,6 +141,7 @@ void PeeringThread::Worker::step() {
     const model::Peering& peering = *catalog().peering(session.alias);
     session.metrics.imported_rows.set(
         static_cast<double>(catalog().stored_import(session.alias).import_rows()));
+    session.metrics.reachable.set(catalog().peer_reachable(session.alias) ? 1 : 0);
     session.listener.step(peering);
     if (session.client != nullptr) session.client->step(peering);
   }

@@ -6,11 +6,26 @@
 #include "agent/proxy/probe/application_check.h"
 #include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/worker_context.h"
+#include "federation/tunnel_dial.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
 
 using model::ReasonCode;
+
+namespace {
+
+TunnelFault tunnel_fault(std::optional<federation::TunnelStatus> diagnosis, ReasonCode failure) {
+  using federation::TunnelStatus;
+  if (diagnosis == TunnelStatus::Ok) return TunnelFault::None;
+  if (diagnosis == TunnelStatus::NoLink) return TunnelFault::NoLink;
+  if (diagnosis == TunnelStatus::NodeUnreachable) return TunnelFault::HostUnreachable;
+  if (diagnosis == TunnelStatus::NodeDenied) return TunnelFault::Denied;
+  if (diagnosis == TunnelStatus::PeerOverloaded) return TunnelFault::Overloaded;
+  return failure == ReasonCode::HostUnreachable ? TunnelFault::Unexplained : TunnelFault::None;
+}
+
+}  // namespace
 
 // One probe. It fills in `result`, which outlives it, and then calls on_done.
 class PathProbe final : net::StreamObserver {
@@ -20,7 +35,7 @@ class PathProbe final : net::StreamObserver {
         result_(result),
         on_done_(std::move(on_done)),
         deadline_(worker.loop().now() + kProbeTimeout),
-        timeout_(worker.loop(), [this] { finish(ReasonCode::HostTimeout, "timed out"); }) {}
+        timeout_(worker.loop(), [this] { on_timeout(); }) {}
 
   void start() {
     const ProbeTarget& target = result_.target;
@@ -40,6 +55,12 @@ class PathProbe final : net::StreamObserver {
     host_.alpn = kMeshTcpAlpn;
     host_.deadline = deadline_;
     host_.attempt_time = kProbeStepTimeout;
+    if (host_.site != nullptr && host_.site->route != nullptr) {
+      const federation::TunnelRoute& route = *host_.site->route;
+      result_.tunnel = TunnelReport{route.gateways};
+      if (route.linked != 0) result_.tunnel->gateways.resize(std::min(route.linked, route.gateways.size()));
+      host_.attempt_time = kProbeTunnelTimeout;
+    }
     host_.party = Party{target.source, target.service}.name();
     dial_ = std::make_unique<HostDial>(
         worker_.loop(), worker_.pool(), host_,
@@ -48,11 +69,9 @@ class PathProbe final : net::StreamObserver {
 
  private:
   void on_dialed(std::variant<SecuredHost, DialFailure> outcome) {
+    const HostDial& dial = *dial_;
     worker_.loop().destroy_later(std::move(dial_));
-    if (auto* failure = std::get_if<DialFailure>(&outcome)) {
-      if (failure->in_handshake) result_.step = ProbeStep::Handshake;
-      return finish(failure->reason, std::move(failure->text));
-    }
+    if (auto* failure = std::get_if<DialFailure>(&outcome)) return on_dial_failed(dial, std::move(*failure));
     auto& host = std::get<SecuredHost>(outcome);
     result_.step = ProbeStep::Handshake;
     if (auto rejection = worker_.admission().recheck_peer(host.peer, {}))
@@ -65,6 +84,40 @@ class PathProbe final : net::StreamObserver {
     stream_->set_observer(this);
     stream_->write_owned(encode_preface(preface));
     stream_->resume_reading();
+  }
+
+  void on_dial_failed(const HostDial& dial, DialFailure failure) {
+    if (failure.in_handshake) result_.step = ProbeStep::Handshake;
+    result_.reason = failure.reason;
+    result_.text = std::move(failure.text);
+    const bool no_response =
+        failure.reason == ReasonCode::HostUnreachable || failure.reason == ReasonCode::HostTimeout;
+    if (result_.tunnel && no_response) {
+      if (const auto gateway = net::Address::parse(dial.dialed_address()); gateway.ok())
+        return diagnose_tunnel(*gateway);
+      if (!dial.gateway_responded() && !result_.tunnel->gateways.empty())
+        result_.tunnel->fault = TunnelFault::GatewayUnreachable;
+    }
+    finish(result_.reason, result_.text);
+  }
+
+  // A host sees every rejection by the peer's gateway as a reset. Only its own gateway knows the cause.
+  void diagnose_tunnel(const net::Address& gateway) {
+    federation::TunnelRoute route = *host_.site->route;
+    route.gateways = {gateway};
+    diagnosis_ = std::make_unique<federation::TunnelDial>(
+        worker_.loop(), route, federation::TunnelKind::Diagnose, host_.node_id, deadline_,
+        [this](const Result<std::unique_ptr<net::Stream>>&) { on_diagnosed(); });
+  }
+
+  void on_diagnosed() {
+    result_.tunnel->fault = tunnel_fault(diagnosis_->status(), result_.reason);
+    finish(result_.reason, result_.text);
+  }
+
+  void on_timeout() {
+    if (diagnosis_ != nullptr) return on_diagnosed();
+    finish(ReasonCode::HostTimeout, "timed out");
   }
 
   void on_data(ByteView data) override {
@@ -116,6 +169,7 @@ class PathProbe final : net::StreamObserver {
     if (stream_ != nullptr && reason == ReasonCode::HostTimeout) stream_->reset();  // drop unsent payload
     stream_.reset();
     dial_.reset();
+    diagnosis_.reset();
     check_.reset();
     std::exchange(on_done_, {})();
   }
@@ -127,6 +181,7 @@ class PathProbe final : net::StreamObserver {
   net::Timer timeout_;
   HostTarget host_{};
   std::unique_ptr<HostDial> dial_;
+  std::unique_ptr<federation::TunnelDial> diagnosis_;
   std::unique_ptr<ApplicationCheck> check_;
   std::unique_ptr<net::ByteStream> stream_;
   FrameReader reader_;

@@ -104,6 +104,7 @@ HostDial::HostDial(net::Loop& loop, net::HandshakePool& pool, const HostTarget& 
 HostDial::~HostDial() = default;
 
 void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
+  gateway_responded_ = tunnel_ != nullptr && tunnel_->status().has_value();
   connect_.reset();
   tunnel_.reset();
   connect_time_ = loop_.now() - asked_at_;

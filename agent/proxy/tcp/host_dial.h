@@ -75,6 +75,10 @@ class HostDial {
   HostDial(const HostDial&) = delete;
   HostDial& operator=(const HostDial&) = delete;
 
+  // Only for a host in another site: the gateway or host that accepted the connection, if any did.
+  [[nodiscard]] const std::string& dialed_address() const { return dialed_address_; }
+  [[nodiscard]] bool gateway_responded() const { return gateway_responded_; }
+
  private:
   void connected(Result<std::unique_ptr<net::Stream>> result);
   void shake_hands(std::unique_ptr<net::Stream> stream);
@@ -88,6 +92,7 @@ class HostDial {
   MonoTime asked_at_;
   Duration connect_time_{};
   std::string dialed_address_;  // of the gateway or host, if the target is in another site
+  bool gateway_responded_ = false;
   std::unique_ptr<net::StreamConnect> connect_;
   std::unique_ptr<federation::TunnelDial> tunnel_;
   std::unique_ptr<net::Timer> failure_timer_;

@@ -140,6 +140,22 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "a tunnel needs the key and a node with an expo
   EXPECT(east.accepted.empty());
 }
 
+DOCTEST_TEST_CASE_FIXTURE(Sites, "a host learns why the peer's gateway rejected its tunnel") {
+  start();
+  const auto diagnose = [&](const char* node) { return dial_with(west.route(), TunnelKind::Diagnose, node); };
+  REQUIRE(is_reset(dial(west.route(), kEmptyNode).value()));
+  EXPECT(fails_with(diagnose(kEmptyNode), "denies access to the host"));
+  EXPECT(diagnose(kWebNode).ok());
+  east.mesh_port.reset();
+  net::settle(loop);
+  REQUIRE(is_reset(dial(west.route()).value()));
+  EXPECT(fails_with(diagnose(kWebNode), "cannot reach the host"));
+
+  TunnelRoute wrong_key = west.route();
+  wrong_key.key = east.peering.tunnel_key;
+  EXPECT(fails_with(dial_with(wrong_key, TunnelKind::Diagnose, kWebNode), "does not know this peering"));
+}
+
 DOCTEST_TEST_CASE_FIXTURE(Sites, "withdrawing access resets open tunnels") {
   start();
   Ends ends(dial(west.route()), east);

@@ -56,6 +56,26 @@ TEST_CASE("a failing peering is reported with its cause") {
   EXPECT(cluster.warns("'meshctl peer delete west'"));
 }
 
+TEST_CASE("servers that stand in for a dedicated gateway are reported, and count as a link") {
+  Cluster cluster;
+  model::MeshGateway dedicated{.node_id = model::NodeId{"00000002-0000-4000-8000-000000000000"},
+                               .address = "10.0.0.2:8304",
+                               .dedicated = true,
+                               .linked_peers = {"west"}};
+  const auto warnings = [&] {
+    cluster.put(model::kTableMeshGateways, std::string(dedicated.node_id), encode(dedicated));
+    return cluster.warnings();
+  };
+  EXPECT_EQ(warnings(), "");
+  dedicated.failed = true;
+  EXPECT_EQ(warnings(),
+            "no dedicated gateway has a link to the peer, so the servers are standing in: "
+            "run 'systemctl start meshd' on 10.0.0.2:8304");
+  cluster.gateway.linked_peers.clear();
+  EXPECT(warnings().starts_with("no gateway has a link"));
+  EXPECT(!cluster.warns("standing in"));
+}
+
 TEST_CASE("a first import and an exceeded limit are reported as such") {
   Cluster cluster;
   cluster.west.status = {.state = PeeringState::Establishing, .stale_since = kNow};

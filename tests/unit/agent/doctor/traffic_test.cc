@@ -46,6 +46,24 @@ TEST_CASE("a probe of an older agent passes TCP and TLS and warns about the rest
   EXPECT_EQ(hops[2].level, FindingLevel::Warning);
 }
 
+TEST_CASE("a failed tunnel is a network finding that names the hop") {
+  using proxy::TunnelFault;
+  const auto finding = [](TunnelFault cause) {
+    proxy::ProbeResult result{.target = {.service = "peer/east/db", .node = "far"},
+                              .step = proxy::ProbeStep::Handshake,
+                              .reason = ReasonCode::HostTimeout,
+                              .tunnel = proxy::TunnelReport{.fault = cause}};
+    result.target.endpoint.mesh.port = 8303;
+    return hop_findings(result, "eth0").back();
+  };
+  EXPECT_EQ(finding(TunnelFault::HostUnreachable).what,
+            "the peer's gateway cannot reach far on TCP port 8303");
+  EXPECT(finding(TunnelFault::Unexplained).fix.starts_with("in peer east, allow TCP port 8303"));
+  for (const TunnelFault cause : {TunnelFault::NoLink, TunnelFault::Denied, TunnelFault::Overloaded})
+    EXPECT_EQ(finding(cause).check, "network");
+  EXPECT_EQ(finding(TunnelFault::None).check, "tls");
+}
+
 TEST_CASE("the first five bytes of a response identify its protocol") {
   using proxy::detect_protocol;
   using proxy::DetectedProtocol;
