@@ -152,7 +152,8 @@ struct Message {
   friend bool operator==(const Message&, const Message&) = default;
 };
 
-inline constexpr std::uint64_t kSnapshotChunkBytesMax = 1024 * 1024;
+// Room for the largest row: a history entry holds two versions of a row, each as large as a command.
+inline constexpr std::uint64_t kSnapshotChunkBytesMax = 3 * 1024 * 1024;
 // Bound on an encoded message: a full append or chunk and room for its fields. A larger one is refused when decoding.
 inline constexpr std::uint64_t kMessageBytesMax = 4 * 1024 * 1024;
 

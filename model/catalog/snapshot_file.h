@@ -22,7 +22,7 @@ namespace mesh::model {
 
 inline constexpr std::string_view kSnapshotMagic = "MESHSNAP";
 inline constexpr std::uint8_t kSnapshotVersion = 1;
-inline constexpr std::size_t kSnapshotRecordBytesMax = 2 * 1024 * 1024;  // payload
+inline constexpr std::size_t kSnapshotRecordBytesMax = 3 * 1024 * 1024;  // payload: a batch of rows and the largest history entry
 inline constexpr std::uint64_t kSnapshotBytesMax = std::uint64_t{1} << 30;  // of a file that is restored
 
 #define MESH_SNAPSHOT_HEAD_FIELDS(F)                                                              \

@@ -26,7 +26,9 @@ Result<Chunk> next_chunk(raft::TableSnapshot& snapshot) {
   for (raft::Row& row : rows) {
     message.rows.push_back({model::TableId(row.table), std::move(row.key), std::move(row.value)});
   }
-  return Chunk{encode(message), rows.empty()};
+  Chunk chunk{encode(message), rows.empty()};
+  if (chunk.data.size() <= raft::kSnapshotChunkBytesMax) return chunk;
+  return error(Code::Invalid, "a row of {} bytes exceeds the chunk limit of {}", chunk.data.size(), raft::kSnapshotChunkBytesMax);
 }
 
 Status add_chunk(raft::TableReplacement& replacement, ByteView data) {
