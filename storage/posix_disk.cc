@@ -10,6 +10,9 @@
 #include <cstdio>
 #include <system_error>
 
+#include "base/os/fd.h"
+#include "base/os/resources.h"
+
 namespace mesh::storage {
 namespace {
 
@@ -79,10 +82,22 @@ int open_flags(OpenMode mode) {
   CHECK(false, "open mode");
 }
 
+// At the descriptor limit it waits, like a slow disk: a failed write to the log would stop the server.
+int open_waiting(const std::string& path, int flags) {
+  int fd = -1, cause = 0;
+  retry_until_descriptor_free([&] {
+    fd = ::open(path.c_str(), flags | O_CLOEXEC, 0600);
+    cause = errno;
+    return fd < 0 && (cause == EMFILE || cause == ENFILE);
+  });
+  errno = cause;
+  return fd;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<File>> PosixDisk::open(const std::string& path, OpenMode mode) {
-  const int fd = ::open(path.c_str(), open_flags(mode) | O_CLOEXEC, 0600);
+  const int fd = open_waiting(path, open_flags(mode));
   if (fd < 0) return disk_error("cannot open", path, errno);
   return std::unique_ptr<File>(std::make_unique<PosixFile>(path, fd));
 }
@@ -98,8 +113,10 @@ Status PosixDisk::remove(const std::string& path) {
 }
 
 Result<std::vector<std::string>> PosixDisk::list(const std::string& folder) {
-  const std::unique_ptr<DIR, int (*)(DIR*)> dir(::opendir(folder.c_str()), &::closedir);
+  UniqueFd fd(open_waiting(folder, O_RDONLY | O_DIRECTORY));
+  const std::unique_ptr<DIR, int (*)(DIR*)> dir(fd ? ::fdopendir(fd.get()) : nullptr, &::closedir);
   if (!dir) return disk_error("cannot list", folder, errno);
+  (void)fd.release();
   std::vector<std::string> names;
   errno = 0;
   while (const dirent* entry = ::readdir(dir.get())) {
@@ -119,7 +136,7 @@ Status PosixDisk::make_dir(const std::string& folder) {
 }
 
 Status PosixDisk::sync_dir(const std::string& folder) {
-  const int fd = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const int fd = open_waiting(folder, O_RDONLY | O_DIRECTORY);
   if (fd < 0) return disk_error("cannot open directory", folder, errno);
   const int outcome = ::fsync(fd);
   const int errno_value = errno;

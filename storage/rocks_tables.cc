@@ -17,6 +17,7 @@
 
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
+#include "storage/rocks_env.h"
 #include "storage/table_format.h"
 
 namespace mesh::storage {
@@ -70,6 +71,7 @@ rocksdb::Options database_options(const RocksTablesOptions& ours) {
   table.format_version = 5;
   rocksdb::Options options;
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  options.env = descriptor_waiting_env();
   options.create_if_missing = true;
   options.write_buffer_size = ours.memtable_bytes;
   // Rows are read at a start and by who copies all of them, never one by one: appending beats a sorted list.

@@ -1,0 +1,68 @@
+#include "storage/rocks_env.h"
+
+#include <rocksdb/env.h>
+#include <rocksdb/file_system.h>
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/os/resources.h"
+
+namespace mesh::storage {
+namespace {
+
+using rocksdb::FileOptions;
+using rocksdb::IODebugContext;
+using rocksdb::IOOptions;
+using rocksdb::IOStatus;
+
+template <class Open>
+IOStatus open_when_possible(Open open) {
+  IOStatus status;
+  retry_until_descriptor_free([&] {
+    status = open();
+    return status.IsIOError() && is_resource_shortage(status.ToString());
+  });
+  return status;
+}
+
+class WaitingFileSystem final : public rocksdb::FileSystemWrapper {
+ public:
+  WaitingFileSystem() : FileSystemWrapper(rocksdb::FileSystem::Default()) {}
+
+  [[nodiscard]] const char* Name() const override { return "WaitingFileSystem"; }
+
+  IOStatus NewSequentialFile(const std::string& path, const FileOptions& options,
+                             std::unique_ptr<rocksdb::FSSequentialFile>* file,
+                             IODebugContext* debug) override {
+    return open_when_possible([&] { return target()->NewSequentialFile(path, options, file, debug); });
+  }
+  IOStatus NewRandomAccessFile(const std::string& path, const FileOptions& options,
+                               std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
+                               IODebugContext* debug) override {
+    return open_when_possible([&] { return target()->NewRandomAccessFile(path, options, file, debug); });
+  }
+  IOStatus NewWritableFile(const std::string& path, const FileOptions& options,
+                           std::unique_ptr<rocksdb::FSWritableFile>* file, IODebugContext* debug) override {
+    return open_when_possible([&] { return target()->NewWritableFile(path, options, file, debug); });
+  }
+  IOStatus NewDirectory(const std::string& path, const IOOptions& options,
+                        std::unique_ptr<rocksdb::FSDirectory>* directory, IODebugContext* debug) override {
+    return open_when_possible([&] { return target()->NewDirectory(path, options, directory, debug); });
+  }
+  IOStatus GetChildren(const std::string& path, const IOOptions& options, std::vector<std::string>* names,
+                       IODebugContext* debug) override {
+    return open_when_possible([&] { return target()->GetChildren(path, options, names, debug); });
+  }
+};
+
+}  // namespace
+
+rocksdb::Env* descriptor_waiting_env() {
+  // Never destroyed: RocksDB's background threads outlive static destructors.
+  static rocksdb::Env* const env = rocksdb::NewCompositeEnv(std::make_shared<WaitingFileSystem>()).release();
+  return env;
+}
+
+}  // namespace mesh::storage
