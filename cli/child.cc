@@ -4,25 +4,34 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <csignal>
 
 #include "base/check.h"
 
 namespace mesh::cli {
+namespace {
+
+constexpr Duration kChildPollInterval = milliseconds(20);
+
+}  // namespace
 
 int shell_status(int wait_status) { return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status); }
 
-Child::Child(net::Loop& loop, pid_t pid) : pid_(pid), descriptor_(static_cast<int>(syscall(SYS_pidfd_open, pid, 0))) {
-  CHECK(descriptor_, "pidfd_open of our own child: errno {}", errno);
-  ended_ = net::Readable::watch(loop, descriptor_.get(), [this] { reap(); }).value();
+Child::Child(net::Loop& loop, pid_t pid)
+    : pid_(pid), descriptor_(static_cast<int>(syscall(SYS_pidfd_open, pid, 0))), poll_(loop, [this] { reap(); }) {
+  if (descriptor_)
+    if (auto watcher = net::Readable::watch(loop, descriptor_.get(), [this] { reap(); }); watcher.ok()) ended_ = std::move(*watcher);
+  if (ended_ == nullptr) poll_.start_after(kChildPollInterval);
 }
 
 Child::~Child() { CHECK(exit_status_.has_value(), "a child process was not reaped"); }
 
 void Child::reap() {
   int status = 0;
-  if (waitpid(pid_, &status, WNOHANG) != pid_) return;
+  if (waitpid(pid_, &status, WNOHANG) != pid_) {
+    if (ended_ == nullptr) poll_.start_after(kChildPollInterval);
+    return;
+  }
   exit_status_ = shell_status(status);
   killed_ = WIFSIGNALED(status);
   ended_.reset();

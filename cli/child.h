@@ -8,6 +8,7 @@
 
 #include "base/os/fd.h"
 #include "net/loop/readable.h"
+#include "net/loop/timer.h"
 
 namespace mesh::cli {
 
@@ -33,6 +34,7 @@ class Child {
   pid_t pid_;
   UniqueFd descriptor_;  // readable when it has ended
   std::unique_ptr<net::Readable> ended_;
+  net::Timer poll_;  // used if the descriptor cannot be watched
   std::optional<int> exit_status_;
   bool killed_ = false;
 };

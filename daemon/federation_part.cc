@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/os/resources.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/descriptors.h"
 #include "federation/gateway_metrics.h"
@@ -61,8 +62,11 @@ void FederationPart::reconcile() {
     gateway_->update(view_->catalog, identity_);
   } else if (start_retry_.deadline() == kNever) {
     if (const Status started = start_gateway(); !started.ok()) {
-      LOG_ERROR("cannot start the mesh gateway; free its port or change ports.gateway",
-                {"error", started.error()});
+      if (is_resource_shortage(started.error().message))
+        LOG_ERROR("cannot start the mesh gateway; retrying", {"error", started.error()});
+      else
+        LOG_ERROR("cannot start the mesh gateway; free its port or change ports.gateway",
+                  {"error", started.error()});
       start_retry_.start_after(kGatewayRetry);
     }
   }
@@ -86,7 +90,8 @@ Status FederationPart::start_gateway() {
       publish_row();
     });
   };
-  auto gateway = std::make_unique<GatewayThread>(metrics_, std::move(options), config_.io_uring);
+  MESH_TRY(loop, net::Loop::create("gateway"));
+  auto gateway = std::make_unique<GatewayThread>(std::move(loop), metrics_, std::move(options), config_.io_uring);
   MESH_TRY(local, gateway->start({bind, static_cast<std::uint16_t>(config_.ports.gateway)}, view_->catalog,
                                  identity_));
   gateway_ = std::move(gateway);

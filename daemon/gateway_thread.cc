@@ -4,8 +4,8 @@
 
 namespace mesh::daemon {
 
-GatewayThread::GatewayThread(MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring)
-    : gateway_(thread_.loop(), pool_, metrics, guard_server(std::move(options))) {
+GatewayThread::GatewayThread(std::unique_ptr<net::Loop> loop, MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring)
+    : thread_(std::move(loop)), gateway_(thread_.loop(), pool_, metrics, guard_server(std::move(options))) {
   if (io_uring) (void)thread_.loop().batch_sends();  // the proxy logs it if the kernel lacks io_uring
 }
 
@@ -22,7 +22,7 @@ Result<net::Endpoint> GatewayThread::start(const net::Endpoint& where, const mod
                                            std::shared_ptr<const net::TlsIdentity> identity) {
   MESH_TRY(local, gateway_.listen(where));
   gateway_.update(catalog, std::move(identity));
-  thread_.start();
+  MESH_TRY_STATUS(thread_.try_start());
   return local;
 }
 

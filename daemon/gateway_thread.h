@@ -12,7 +12,7 @@ namespace mesh::daemon {
 
 class GatewayThread {
  public:
-  GatewayThread(MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring);
+  GatewayThread(std::unique_ptr<net::Loop> loop, MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring);
   ~GatewayThread() { thread_.stop(); }
 
   // Returns the bound address.
@@ -31,7 +31,7 @@ class GatewayThread {
   std::atomic<bool> has_server_ = true;
   std::atomic<bool> drained_ = false;
   std::atomic<std::size_t> draining_tunnels_ = 0;
-  LoopThread thread_{"gateway"};
+  LoopThread thread_;
   net::HandshakePool pool_{{.threads = 1, .thread_name = "gateway-tls"}};
   federation::MeshGateway gateway_;
 };

@@ -3,20 +3,13 @@
 #include <algorithm>
 #include <map>
 
-#include "base/check.h"
 
 namespace mesh::agent {
 
 namespace {
 
 std::vector<net::IpNetwork> exceptions_of(const model::ServiceInstance& instance) {
-  std::vector<net::IpNetwork> out;
-  for (const std::string& text : instance.exposure_except) {
-    const auto network = net::IpNetwork::parse(text);
-    CHECK(network.ok());  // service_definition_faults has seen it
-    out.push_back(*network);
-  }
-  return out;
+  return net::parse_networks(instance.exposure_except);  // an invalid entry exempts no host
 }
 
 // Two networks are either disjoint or nested. Networks beyond the limit are dropped, which only denies more.

@@ -256,9 +256,9 @@ Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptio
 }
 
 Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptions& options) {
-  const auto caller = make_tls_join_caller({.datacenter = ticket.datacenter,
-                                            .trust_domain = model::trust_domain(ticket.cluster_id, ticket.domain),
-                                            .pinned_root_key_hash = ticket.ca_key_hash});
+  MESH_TRY(caller, make_tls_join_caller({.datacenter = ticket.datacenter,
+                                         .trust_domain = model::trust_domain(ticket.cluster_id, ticket.domain),
+                                         .pinned_root_key_hash = ticket.ca_key_hash}));
   return join_cluster(ticket, options, {.caller = *caller, .now = wall_now});
 }
 
@@ -272,7 +272,7 @@ Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, 
 
 Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, const std::vector<std::string>& candidates) {
   MESH_TRY(node, files.read());
-  const auto caller = make_tls_join_caller(trust_of(node));
+  MESH_TRY(caller, make_tls_join_caller(trust_of(node)));
   return renew_node(files, server_time_max, {.caller = *caller, .now = wall_now}, candidates);
 }
 

@@ -58,33 +58,34 @@ net::TlsClientOptions tls_options(const JoinTrust& trust) {
 
 class TlsJoinCaller final : public JoinCaller {
  public:
-  explicit TlsJoinCaller(JoinTrust trust)
-      : trust_(std::move(trust)), pool_({.threads = 1}), loop_("join"), dialer_(loop_, pool_, [this] { return tls_options(trust_); }) {}
+  TlsJoinCaller(std::unique_ptr<net::Loop> loop, JoinTrust trust)
+      : trust_(std::move(trust)), pool_({.threads = 1}), loop_(std::move(loop)), dialer_(*loop_, pool_, [this] { return tls_options(trust_); }) {}
 
   JoinAnswer call(const std::string& server, const Bytes& request, Duration time_max) override {
     const auto endpoint = net::Endpoint::parse(server);
     if (!endpoint.ok()) return {.reached = false, .result = endpoint.error()};
-    Attempt attempt(dialer_, request, loop_.now() + time_max);
+    Attempt attempt(dialer_, request, loop_->now() + time_max);
     attempt.start(*endpoint);
-    (void)loop_.run_until([&attempt] { return attempt.answer.has_value(); }, time_max + seconds(1));
+    (void)loop_->run_until([&attempt] { return attempt.answer.has_value(); }, time_max + seconds(1));
     if (attempt.answer) return std::move(*attempt.answer);
     return {.reached = false, .result = error(Code::Timeout, "no response within {} s", duration_cast<seconds>(time_max).count())};
   }
 
-  void pause(Duration time) override { (void)loop_.run_until([] { return false; }, time); }
+  void pause(Duration time) override { (void)loop_->run_until([] { return false; }, time); }
   MonoTime now() const override { return mono_now(); }
 
  private:
   JoinTrust trust_;
   net::HandshakePool pool_;
-  net::Loop loop_;
+  std::unique_ptr<net::Loop> loop_;
   net::TlsDialer dialer_;
 };
 
 }  // namespace
 
-std::unique_ptr<JoinCaller> make_tls_join_caller(JoinTrust trust) {
-  return std::make_unique<TlsJoinCaller>(std::move(trust));
+Result<std::unique_ptr<JoinCaller>> make_tls_join_caller(JoinTrust trust) {
+  MESH_TRY(loop, net::Loop::create("join"));
+  return std::unique_ptr<JoinCaller>(std::make_unique<TlsJoinCaller>(std::move(loop), std::move(trust)));
 }
 
 }  // namespace mesh::agent

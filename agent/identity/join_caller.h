@@ -37,6 +37,6 @@ struct JoinTrust {
   std::shared_ptr<const net::TrustBundle> roots{};
 };
 
-[[nodiscard]] std::unique_ptr<JoinCaller> make_tls_join_caller(JoinTrust trust);
+[[nodiscard]] Result<std::unique_ptr<JoinCaller>> make_tls_join_caller(JoinTrust trust);
 
 }  // namespace mesh::agent

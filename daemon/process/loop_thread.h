@@ -4,8 +4,10 @@
 // Thread: the owner's, but for loop().post().
 #pragma once
 
+#include <memory>
 #include <string>
 
+#include "base/os/resources.h"
 #include "base/os/thread.h"
 #include "net/loop/loop.h"
 
@@ -13,25 +15,33 @@ namespace mesh::daemon {
 
 class LoopThread {
  public:
-  explicit LoopThread(std::string name) : loop_(std::move(name)) {}
+  // Only while the process starts; see net::Loop.
+  explicit LoopThread(std::string name) : loop_(std::make_unique<net::Loop>(std::move(name))) {}
+  explicit LoopThread(std::unique_ptr<net::Loop> loop) : loop_(std::move(loop)) {}
   ~LoopThread() { stop(); }
   LoopThread(const LoopThread&) = delete;
   LoopThread& operator=(const LoopThread&) = delete;
 
-  [[nodiscard]] net::Loop& loop() { return loop_; }
+  [[nodiscard]] net::Loop& loop() { return *loop_; }
   [[nodiscard]] bool running() const { return thread_.running(); }
+  // Only while the process starts; see Thread.
   void start() {
-    thread_ = Thread(loop_.name(), [this] { loop_.run(); });
+    if (const Status started = try_start(); !started.ok()) fail_startup(started.error());
+  }
+  [[nodiscard]] Status try_start() {
+    MESH_TRY(thread, Thread::start(loop_->name(), [this] { loop_->run(); }));
+    thread_ = std::move(thread);
+    return {};
   }
   // The callback in progress ends, then the thread; nothing to do if it does not run.
   void stop() {
     if (!thread_.running()) return;
-    loop_.stop();
+    loop_->stop();
     thread_.join();
   }
 
  private:
-  net::Loop loop_;
+  std::unique_ptr<net::Loop> loop_;
   Thread thread_;
 };
 

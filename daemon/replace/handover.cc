@@ -25,9 +25,10 @@ std::string own_process_name() {
 }  // namespace
 
 // Signals are queued from here on, so none is lost while neither loop runs.
-Handover::Handover(Process& process, net::HandshakePool& pool, std::unique_ptr<net::PacketSocket> client)
+Handover::Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool, std::unique_ptr<net::PacketSocket> client)
     : process_(process),
       pool_(pool),
+      drain_loop_(std::move(drain_loop)),
       watchdog_(loop_, [this] { feed_watchdog(); }),
       client_(std::move(client)) {
   for (const int number : {SIGINT, SIGTERM, SIGUSR2})
@@ -71,8 +72,11 @@ void Handover::keep(Remains remains, const ApiLoop::DnsState& dns) {
   net::leave_bound_sockets();
   net::drop_kept_sockets();  // left over from this process's own start
   sockets_ = net::bound_sockets();
-  standby_dns_.emplace(dns, socket_copies());
-  standby_gossip_.emplace(remains_.startup_config, socket_copies());
+  if (auto loop = net::Loop::create("standby-dns"); loop.ok())
+    standby_dns_.emplace(std::move(*loop), dns, socket_copies());
+  else
+    LOG_WARN("DNS queries wait for the new process", {"why", loop.error()});
+  start_standby_gossip();
   feed_watchdog();
   if (remains_.policy.snapshot != nullptr)
     policy_ = std::make_unique<DrainPolicy>(loop_, pool_, *remains_.data_plane->proxy, remains_.policy,
@@ -101,6 +105,13 @@ void Handover::load() {
                       });
 }
 
+void Handover::start_standby_gossip() {
+  if (auto loop = net::Loop::create("standby-gossip"); loop.ok())
+    standby_gossip_.emplace(std::move(*loop), remains_.startup_config, socket_copies());
+  else
+    LOG_WARN("gossip pauses until the new process starts", {"why", loop.error()});
+}
+
 void Handover::start() {
   standby_gossip_.reset();
   successor_->request(loop_, model::RestartKind::Start, UniqueFd(),
@@ -120,7 +131,7 @@ void Handover::roll_back(const Error& reason) {
     return loop_.stop();
   }
   rollback_reason_ = reason;
-  if (!standby_gossip_) standby_gossip_.emplace(remains_.startup_config, socket_copies());
+  if (!standby_gossip_) start_standby_gossip();
   info_.config = model::encode_config(remains_.config);
   info_.name = own_process_name();
   launch(loop_, Successor::Binary::Running, [this](const Result<model::RestartMessage>& response) {

@@ -21,7 +21,7 @@ namespace mesh::daemon {
 class Handover {
  public:
   // `client` gets the result.
-  Handover(Process& process, net::HandshakePool& pool, std::unique_ptr<net::PacketSocket> client);
+  Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool, std::unique_ptr<net::PacketSocket> client);
   ~Handover();
   Handover(const Handover&) = delete;
   Handover& operator=(const Handover&) = delete;
@@ -48,6 +48,7 @@ class Handover {
   void launch(net::Loop& loop, Successor::Binary binary, Successor::OnResponse on_prepared);
   void load();
   [[nodiscard]] std::vector<UniqueFd> socket_copies() const;
+  void start_standby_gossip();
   void start();
   void roll_back(const Error& reason);
   void commit(const model::RestartMessage& serving);
@@ -58,7 +59,8 @@ class Handover {
 
   Process& process_;
   net::HandshakePool& pool_;
-  net::Loop loop_{"drain"};
+  const std::unique_ptr<net::Loop> drain_loop_;
+  net::Loop& loop_ = *drain_loop_;
   std::vector<std::unique_ptr<net::SignalWatcher>> signals_;
   net::Timer watchdog_;
   std::unique_ptr<net::PacketSocket> client_;  // null: it has its response

@@ -4,12 +4,19 @@
 
 #include <cstdlib>
 
+#include "base/os/resources.h"
 #include "daemon/mesh_part.h"
 #include "daemon/replace/handover.h"
 #include "daemon/replace/predecessor.h"
 #include "model/config/config_reload.h"
+#include "net/socket/kept_sockets.h"
 
 namespace mesh::daemon {
+namespace {
+
+constexpr std::size_t kReplacementDescriptors = 32;  // three event loops, and the channel to the successor
+
+}  // namespace
 
 Replacement::Replacement(Process& process, net::HandshakePool& pool)
     : process_(process), pool_(pool), serving_timer_(process.loop(), [this] {
@@ -86,15 +93,23 @@ Status Replacement::check_replaceable() const {
     return error(
         Code::Precondition,
         "systemd could not follow the new process; set Type=notify in the unit and run 'systemctl restart'");
+  // The listening sockets are copied for the successor and for a standby. A missing copy would close a port.
+  const DescriptorUsage usage = own_descriptor_usage();
+  if (usage.open + 2 * net::bound_sockets().size() + kReplacementDescriptors > usage.limit)
+    return error(Code::Overloaded,
+                 "too few file descriptors are free ({} of {} in use); raise LimitNOFILE, or run 'systemctl restart'",
+                 usage.open, usage.limit);
   return {};
 }
 
 void Replacement::on_restart(std::unique_ptr<net::PacketSocket> client) {
-  if (const Status allowed = check_replaceable(); !allowed.ok()) {
-    (void)client->send(encode(model::restart_message(model::RestartKind::Failed, allowed.error().message)));
+  const Status allowed = check_replaceable();
+  auto loop = allowed.ok() ? net::Loop::create("drain") : allowed.error();
+  if (!loop.ok()) {
+    (void)client->send(encode(model::restart_message(model::RestartKind::Failed, loop.error().message)));
     return;
   }
-  handover_ = std::make_unique<Handover>(process_, pool_, std::move(client));
+  handover_ = std::make_unique<Handover>(process_, std::move(*loop), pool_, std::move(client));
   handover_->prepare(config_, mesh_->snapshot() != nullptr, [this] { handover_.reset(); });
 }
 

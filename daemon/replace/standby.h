@@ -17,27 +17,27 @@ namespace mesh::daemon {
 // Responds from the last known catalog.
 class StandbyDns {
  public:
-  StandbyDns(const ApiLoop::DnsState& state, std::vector<UniqueFd> sockets);
+  StandbyDns(std::unique_ptr<net::Loop> loop, const ApiLoop::DnsState& state, std::vector<UniqueFd> sockets);
   ~StandbyDns() { thread_.stop(); }
 
  private:
   [[nodiscard]] Status open(const ApiLoop::DnsState& state);
 
-  LoopThread thread_{"standby-dns"};
+  LoopThread thread_;
   dns::Server server_;
 };
 
 // Acknowledges probes. It must stop before the successor gossips.
 class StandbyGossip final : gossip::DriverObserver {
  public:
-  StandbyGossip(const model::Config& config, std::vector<UniqueFd> sockets);
+  StandbyGossip(std::unique_ptr<net::Loop> loop, const model::Config& config, std::vector<UniqueFd> sockets);
   ~StandbyGossip() override { thread_.stop(); }
 
  private:
   [[nodiscard]] Status open(const model::Config& config);
   void on_member(const gossip::MemberEvent& /*event*/) override {}
 
-  LoopThread thread_{"standby-gossip"};
+  LoopThread thread_;
   MetricRegistry metrics_;  // not exported
   std::unique_ptr<gossip::Driver> driver_;
 };

@@ -97,6 +97,7 @@ YamlNode tree_of(std::string_view path, std::string_view value) {
 
 bool is_address(const std::string& text) {
   in6_addr buffer{};
+  if (text.find('\0') != std::string::npos) return false;
   return inet_pton(AF_INET, text.c_str(), &buffer) == 1 || inet_pton(AF_INET6, text.c_str(), &buffer) == 1;
 }
 

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <atomic>
 #include <filesystem>
+#include <set>
 
 #include "base/monitor.h"
 
@@ -63,10 +64,14 @@ std::vector<UniqueFd> bound_sockets() {
   std::vector<int> open;
   std::error_code fault;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", fault)) open.push_back(std::stoi(entry.path().filename()));
-  const int above = open.empty() ? 0 : *std::max_element(open.begin(), open.end()) + 1;  // no copy is found again
   std::vector<UniqueFd> all;
-  for (const int descriptor : open)  // which another thread may close at any time: the copy is what counts
-    if (UniqueFd copy(fcntl(descriptor, F_DUPFD_CLOEXEC, above)); copy && is_bound(copy.get())) all.push_back(std::move(copy));
+  std::set<int> copies;  // a copy can take the number of a listed descriptor that has been closed
+  for (const int descriptor : open) {  // which another thread may close at any time: the copy is what counts
+    UniqueFd copy(copies.contains(descriptor) ? -1 : fcntl(descriptor, F_DUPFD_CLOEXEC, 0));
+    if (!copy || !is_bound(copy.get())) continue;
+    copies.insert(copy.get());
+    all.push_back(std::move(copy));
+  }
   return all;
 }
 

@@ -3,11 +3,13 @@
 #include <uv.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <deque>
 #include <map>
 #include <string_view>
 
 #include "base/monitor.h"
+#include "base/os/resources.h"
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
 #include "net/loop/timer.h"
@@ -128,13 +130,16 @@ class LookupThreads : public std::enable_shared_from_this<LookupThreads> {
 // libuv encodes international names. It needs a loop even for a synchronous call.
 Result<std::vector<IpAddress>> system_lookup(const std::string& host) {
   uv_loop_t loop{};
-  if (const int status = uv_loop_init(&loop); status != 0) return to_addresses(host, status, nullptr);
+  if (const int status = init_uv_loop(loop); status != 0) return to_addresses(host, status, nullptr);
   addrinfo hints{};
   hints.ai_family = AF_UNSPEC;
   hints.ai_socktype = SOCK_STREAM;
   hints.ai_flags = AI_ADDRCONFIG;
   uv_getaddrinfo_t request{};
-  const int status = uv_getaddrinfo(&loop, &request, nullptr, host.c_str(), nullptr, &hints);
+  errno = 0;
+  int status = uv_getaddrinfo(&loop, &request, nullptr, host.c_str(), nullptr, &hints);
+  // When the C library cannot open a file or socket, it reports that the name does not exist.
+  if (status != 0 && is_resource_shortage(errno)) status = -errno;
   const AddressList list(request.addrinfo);
   uv_loop_close(&loop);
   return to_addresses(host, status, list.get());
