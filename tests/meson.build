@@ -60,6 +60,7 @@ e2e_tests = {
   'demo': {'args': [build_root, 'root'], 'needs': needs_bpf + ['[demo]'], 'full': true, 'alone': true},
   'demo_unprivileged': {'script': 'demo', 'args': [build_root, 'unprivileged'], 'needs': ['[demo-dev]']},
   'peer_cli': {'full': true},
+  'peer_links': {'needs': needs_bpf + ['[http]'], 'full': true},
   'tls': {'needs': []},
   'dev': {'args': [meshd, meshctl], 'needs': []},
   'differential': {'needs': needs_bpf + ['[test]']},
