@@ -128,7 +128,9 @@ class Explanation {
     add(FindingLevel::Ok, "export", destination_, "is exported to " + alias);
     first_choices_.insert(destination_);
     protocol();
-    instances({destination_});
+    const auto chain = find_chain(snapshot_, destination_);
+    const bool stays = chain != nullptr && !chain->targets().empty() && chain->targets().front().key().text() == destination_;
+    instances(stays ? chain->targets().front() : model::RouteTarget{destination_});  // the default subset
     policy(destination_);
   }
 
@@ -209,10 +211,15 @@ class Explanation {
     sent_path_ = std::move(sent);
   }
 
+  [[nodiscard]] model::RouteTarget with_peer_default(const model::RouteTarget& target) const {
+    const auto known = find_endpoints(snapshot_, target.text());
+    return known != nullptr && known->default_target != nullptr ? *known->default_target : target;
+  }
+
   // Attempts::next() tries the last target even without a link, and a direct connection needs none.
   [[nodiscard]] bool can_serve(const model::RouteTarget& target, bool last) const {
     const RemoteSite* remote = snapshot_.sites->of_key(target.key().text());
-    const auto known = find_endpoints(snapshot_, target.text());
+    const auto known = find_endpoints(snapshot_, with_peer_default(target).text());
     if (known == nullptr) return false;
     if (remote != nullptr && !remote->reachable && (!last || remote->route != nullptr)) return false;
     return std::ranges::any_of(known->ports, [](const auto& port) { return std::ranges::any_of(port.second, &MeshEndpoint::usable); });
@@ -226,15 +233,25 @@ class Explanation {
     for (std::size_t i = 0; i + 1 < targets.size(); ++i) before_last_.insert(targets[i].key().text());
     if (chosen == targets.end() || !model::is_peer_key(chosen->key().text())) chosen = targets.begin();
     first_choices_.insert(chosen->key().text());
-    for (auto skipped = targets.begin(); skipped != chosen; ++skipped) failed_over_.insert(skipped->text());
+    for (auto skipped = targets.begin(); skipped != chosen; ++skipped) failed_over_.insert(with_peer_default(*skipped).text());
   }
 
   [[nodiscard]] FindingLevel level_if_down(const std::string& target) const {
     return failed_over_.contains(target) ? FindingLevel::Warning : FindingLevel::Error;
   }
 
-  // To whom it goes, by all that is written of the service; each target once.
   std::vector<model::RouteTarget> routes() {
+    std::vector<model::RouteTarget> out;
+    for (const model::RouteTarget& named : chain_targets()) {
+      model::RouteTarget target = with_peer_default(named);
+      if (target != named) add(FindingLevel::Ok, "routes", named.text(), fmt::format("goes to {}, the peer's default subset", target.subset));
+      if (std::ranges::count(out, target) == 0) out.push_back(std::move(target));
+    }
+    return out;
+  }
+
+  // To whom it goes, by all that is written of the service; each target once.
+  std::vector<model::RouteTarget> chain_targets() {
     const auto chain = find_chain(snapshot_, destination_);
     if (chain == nullptr) first_choices_.insert(destination_);
     const model::ServiceKey key = model::ServiceKey::parse(destination_);
@@ -299,8 +316,11 @@ class Explanation {
     const auto known = find_endpoints(snapshot_, name);
     const std::string service = target.key().text();
     if (!site(service) || !loaded(service)) return;
-    if (model::is_peer_key(service) && (known == nullptr || known->ports.empty()))
-      return add(level_if_missing(service), "instances", name, "has no imported instances (NO_HEALTHY_INSTANCE)", std::string(kExportFix));
+    if (model::is_peer_key(service) && (known == nullptr || known->ports.empty())) {
+      const bool in_subset = !target.subset.empty() && find_endpoints(snapshot_, service) != nullptr;
+      return add(level_if_missing(service), "instances", name, "has no imported instances (NO_HEALTHY_INSTANCE)",
+                 in_subset ? fmt::format("check the subsets and default_subset in the peer: meshctl config show service-resolver {}", target.service) : std::string(kExportFix));
+    }
     if (known == nullptr || known->ports.empty())
       return add(level_if_down(name), "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
                  target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));

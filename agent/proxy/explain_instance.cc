@@ -73,6 +73,7 @@ void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::Instanc
       endpoint.weight = 1;
     }
   }
+  service.default_target.reset();
   std::erase_if(service.ports, [](const auto& port) { return port.second.empty(); });
   auto chains = std::make_shared<ChainTable>(*snapshot.chains);
   chains->erase(service.service);

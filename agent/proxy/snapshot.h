@@ -90,6 +90,8 @@ struct ServiceEndpoints {
   std::set<std::string, std::less<>> grpc_ports{};  // of these: every instance says gRPC
   std::shared_ptr<const model::ServiceHttp> http{};  // what is declared, retry_on filled in; null: nothing
   std::vector<DirectAddress> direct{};  // empty without DialedDirectly
+  // Of an imported service: the peer's default subset, which gets all calls that are not for one instance.
+  std::shared_ptr<const model::RouteTarget> default_target{};
 };
 // By service, and by model::RouteTarget::text() of its subsets.
 using EndpointTable = PersistentMap<std::string, std::shared_ptr<const ServiceEndpoints>>;

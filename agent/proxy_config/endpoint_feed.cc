@@ -317,6 +317,9 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     auto made = endpoints_of(service, targets, http, protocol, in_panic, own_);
     if (subset.empty() && model::is_dialed_directly(catalog, service))
       made->direct = direct_addresses(targets, own_);
+    if (subset.empty() && !key.is_local() && resolver != nullptr && !resolver->default_subset.empty())
+      made->default_target = std::make_shared<const model::RouteTarget>(
+          model::RouteTarget{key.name, resolver->default_subset, key.peer});
     endpoints_.set(model::RouteTarget{key.name, subset, key.peer}.text(), std::move(made));
   };
   add(instances.all(), {});

@@ -23,6 +23,8 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
                                          MonoTime now) {
   const auto endpoints = find_endpoints(*snapshot_, pool);
   if (endpoints == nullptr) return nullptr;
+  if (endpoints->default_target != nullptr && asked.pinned == model::kAnyInstance)
+    return candidates(asked, endpoints->default_target->text(), port, now);
   const auto list = endpoints->ports.find(port);
   if (list == endpoints->ports.end()) return nullptr;
   // A caller with its own passive health check must not eject instances for other callers.
