@@ -12,7 +12,7 @@ void add_rule_backends(const model::RouteChain& chain, std::set<std::string>& ba
   for (const model::RouteChain::Rule& rule : chain.rules()) {
     if (answers_itself(rule.route->destination)) continue;
     for (const model::RouteChain::Share& share : rule.shares)
-      if (!share.way->targets.empty()) backends.insert(share.way->targets.front().service);
+      if (!share.way->targets.empty()) backends.insert(share.way->targets.front().key().text());
   }
 }
 

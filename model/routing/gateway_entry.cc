@@ -26,6 +26,14 @@ MESH_MESSAGE_TABLE(GatewayRule, MESH_GATEWAY_RULE_FIELDS)
 
 namespace {
 
+void backend_name_faults(const std::string& field, const std::string& name, Faults& faults) {
+  const ServiceKey key = ServiceKey::parse(name);
+  if (!is_dns_label(key.peer) || !is_dns_label(key.name)) return faults.name(field, name);
+  faults.add("{0} cannot name a peer's service; write {1}-{2}, and apply "
+             "{{kind: service-resolver, name: {1}-{2}, redirect: {{service: {1}, peer: {2}}}}}",
+             field, key.name, key.peer);
+}
+
 // The value if the test is of this kind. An empty one is missed by check_http_match().
 std::string value_if(const ValueMatch& test, MatchKind kind) { return test.match == kind ? test.value : std::string(); }
 
@@ -62,7 +70,7 @@ void ingress_listener_faults(const std::string& at, const GatewayListener& liste
     const IngressService& service = listener.services[i];
     const std::string field = fmt::format("{}.Services[{}]", at, i);
     if (service.name == kAnyService) faults.add("{}: list each service that external clients may reach; {} is not allowed", field, kAnyService);
-    else faults.name(field + ".Name", service.name);
+    else backend_name_faults(field + ".Name", service.name, faults);
     if (listener.protocol == Protocol::Tcp && service != IngressService{.name = service.name}) faults.add("{}: Hosts and headers require Protocol http", field);
     ListOf<std::string> named = service.hosts;
     std::erase(named, "*");
@@ -144,7 +152,7 @@ void rule_faults(const std::string& at, const GatewayRule& rule, Faults& faults)
   if (rule.services.size() > kGatewayServicesMax || rule.matches.size() > kGatewayMatchesMax) return;
   filter_faults(at, rule.filters, rule.response_filters, faults);
   for (const GatewayBackend& backend : rule.services) {
-    faults.name(at + ".Services.Name", backend.name);
+    backend_name_faults(at + ".Services.Name", backend.name, faults);
     if (!backend.consumers.empty()) faults.add("{}.Services.Consumers is valid only in exported-services", at);
     else if (backend != GatewayBackend{backend.name, backend.weight, backend.filters, backend.response_filters})
       faults.add("{}.Services: TLS and Host settings are valid only in a terminating-gateway", at);
@@ -204,7 +212,7 @@ void gateway_entry_faults(const ConfigEntry& entry, Faults& faults) {
   for (std::size_t i = 0; i < std::min(entry.rules.size(), kRoutesMax); ++i) rule_faults(fmt::format("Rules[{}]", i), entry.rules[i], faults);
   if (entry.kind != ConfigKind::TcpRoute) return;
   if (entry.services.size() != 1 || entry.services.front() != GatewayBackend{.name = entry.services.front().name}) faults.add("Services of a tcp-route must list one service, with only its Name");
-  else faults.name("Services.Name", entry.services.front().name);
+  else backend_name_faults("Services.Name", entry.services.front().name, faults);
 }
 
 ListOf<GatewayMatch> matches_of(const GatewayRule& rule) { return rule.matches.empty() ? ListOf<GatewayMatch>(1) : rule.matches; }

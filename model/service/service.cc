@@ -178,6 +178,14 @@ void tls_faults(const ServiceDefinition& definition, Faults& faults) {
     faults.add("tls and proxy_protocol are mutually exclusive; specify only one");
 }
 
+void ingress_target_faults(const std::string& field, const std::string& target, Faults& faults) {
+  const ServiceKey key = ServiceKey::parse(target);
+  if (!is_peer_key(target))
+    faults.name(field, target);
+  else if (!is_dns_label(key.peer) || !is_dns_label(key.name))
+    faults.add("{} \"{}\" is not a valid service of a peer; write it as peer/east/api", field, shown(target));
+}
+
 void server_name_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
   faults.at_most(field + ".sni", ingress.sni.size(), kIngressNamesMax);
   std::map<std::string, std::string_view> seen;
@@ -186,7 +194,7 @@ void server_name_faults(const std::string& field, const Ingress& ingress, Faults
       faults.add("{}.sni \"{}\" is not a valid server name; write it as shop.example.com or *.example.com", field, shown(name));
     else if (const auto [at, fresh] = seen.emplace(fold_name(name), name); !fresh)
       faults.add("{}.sni lists {} twice (also as {})", field, name, at->second);
-    faults.name(fmt::format("{}.sni.{}", field, shown(name)), service);
+    ingress_target_faults(fmt::format("{}.sni.{}", field, shown(name)), service, faults);
   }
 }
 
@@ -198,7 +206,7 @@ void bind_faults(const std::string& field, const Ingress& ingress, Faults& fault
   if (!is_socket_address(ingress.bind))
     faults.add("{}.bind \"{}\" is not a valid listen address; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443", field, shown(ingress.bind));
   if (ingress.service.empty() && ingress.sni.empty()) faults.add("{} has no destination; write service: NAME, or sni: {{SERVER_NAME: NAME}}", field);
-  if (!ingress.service.empty()) faults.name(field + ".service", ingress.service);
+  if (!ingress.service.empty()) ingress_target_faults(field + ".service", ingress.service, faults);
   server_name_faults(field, ingress, faults);
   if (!ingress.certificates.empty()) faults.add("{}.certificates is valid only with gateway; with bind, use tls", field);
 }
