@@ -30,6 +30,14 @@ Result<std::vector<std::string>> service_names(Client& client) {
   return names;
 }
 
+Result<bool> is_imported(Client& client, const model::ServiceKey& key) {
+  MESH_TRY(response, client.call(net::HttpMethod::Get, fmt::format("/v1/catalog/service/{}?peer={}", url_escape(key.name), url_escape(key.peer))));
+  MESH_TRY(instances, parse_json(response.body));
+  if (!instances.items().empty()) return true;
+  if (response.headers.get("X-Consul-Results-Filtered-By-ACLs")) return error(Code::Denied, "ACLs hide {}", key.text());
+  return false;
+}
+
 }  // namespace
 
 Result<std::vector<model::ChangedFlow>> changed_by(Client& client, std::vector<model::Intention> all, const std::vector<model::Flow>& flows) {
@@ -53,7 +61,9 @@ Result<std::vector<std::string>> effects_of(Client& client, const model::Intenti
 Result<std::vector<std::string>> effects_of(Client& client, const model::ConfigEntry& entry, const model::Catalog& after, const std::vector<model::Flow>& flows) {
   return entry_effects(entry, after, flows,
                        {.services = [&client] { return service_names(client); },
-                        .health = std::bind_front(subset_health, std::ref(client))});
+                        .health = std::bind_front(subset_health, std::ref(client)),
+                        .peerings = [&client] { return present_peerings(client); },
+                        .is_imported = std::bind_front(is_imported, std::ref(client))});
 }
 
 }  // namespace mesh::cli

@@ -69,6 +69,19 @@ Result<model::IntentionAction> present_default(Client& client) {
   return error(Code::Corrupt, "the agent reports an unknown default action, \"{}\"", word);
 }
 
+Result<std::vector<model::Peering>> present_peerings(Client& client) {
+  MESH_TRY(list, client.get_json("/v1/peerings"));
+  std::vector<model::Peering> peerings;
+  for (const JsonValue& json : list.items()) {
+    model::Peering peering{.name = cell(json, "Name"), .id = cell(json, "ID")};
+    peering.settings.mode = enum_from_text<model::PeerMode>(cell(json, "Mode")).value_or(model::PeerMode::Partner);
+    peering.status.state = enum_from_text<model::PeeringState>(cell(json, "State")).value_or(model::PeeringState::Pending);
+    if (peering.status.state != model::PeeringState::Pending) peering.remote.emplace();
+    peerings.push_back(std::move(peering));
+  }
+  return peerings;
+}
+
 Result<model::Catalog> present_sites(Client& client, const std::vector<model::Intention>& rules,
                                      const std::vector<model::Flow>& flows) {
   const auto is_qualified = [](const auto& one) { return model::RuleSource::parse(one.source).is_qualified(); };
@@ -79,14 +92,9 @@ Result<model::Catalog> present_sites(Client& client, const std::vector<model::In
     MESH_TRY(entry, read_back(json));
     MESH_TRY_STATUS(sites.change({config_table(entry.kind), config_key(entry.kind, entry.name), encode(entry)}, 1));
   }
-  MESH_TRY(peerings, client.get_json("/v1/peerings"));
-  for (const JsonValue& json : peerings.items()) {
-    model::Peering peering{.name = cell(json, "Name"), .id = cell(json, "ID")};
-    peering.settings.mode = enum_from_text<model::PeerMode>(cell(json, "Mode")).value_or(model::PeerMode::Partner);
-    peering.status.state = enum_from_text<model::PeeringState>(cell(json, "State")).value_or(model::PeeringState::Pending);
-    if (peering.status.state != model::PeeringState::Pending) peering.remote.emplace();
+  MESH_TRY(peerings, present_peerings(client));
+  for (const model::Peering& peering : peerings)
     MESH_TRY_STATUS(sites.change({model::kTablePeerings, peering.name, encode(peering)}, 1));
-  }
   return sites;
 }
 

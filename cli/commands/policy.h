@@ -25,6 +25,8 @@ struct PresentEntries {
 [[nodiscard]] Result<PresentEntries> present_entries(Client& client);
 [[nodiscard]] Result<std::vector<model::Intention>> present_intentions(Client& client);
 [[nodiscard]] Result<model::IntentionAction> present_default(Client& client);
+// With only the fields that policy depends on.
+[[nodiscard]] Result<std::vector<model::Peering>> present_peerings(Client& client);
 // The peerings, exports and sameness groups, as far as they affect these rules and flows.
 [[nodiscard]] Result<model::Catalog> present_sites(Client& client, const std::vector<model::Intention>& rules,
                                                    const std::vector<model::Flow>& flows);

@@ -42,6 +42,12 @@ bool ExportPolicy::exports(std::string_view service) const {
   return sibling_ || (wildcard_ && !same_name(service, kServerService)) || services_.contains(service);
 }
 
+// Agents evaluate a peer's filters. Counted repetition lets a short regular expression be very expensive.
+bool is_exportable_filter(std::string_view filter) {
+  return filter.size() <= kExportedFilterBytesMax &&
+         (filter.find("matches") == std::string_view::npos || filter.find('{') == std::string_view::npos);
+}
+
 bool may_reach_node(const Catalog& catalog, const ExportPolicy& policy, std::string_view node_id) {
   const auto serves_export = [&](const ServiceInstance* instance) {
     if (is_external(*instance)) return false;

@@ -14,6 +14,8 @@ class Catalog;
 struct ConfigEntry;
 struct Peering;
 
+inline constexpr std::size_t kExportedFilterBytesMax = 512;
+
 // Depends on the peering's row and on the configuration entries.
 class ExportPolicy {
  public:
@@ -36,6 +38,9 @@ class ExportPolicy {
   bool wildcard_ = false;
   bool sibling_ = false;
 };
+
+// Whether peers learn of a subset with this filter.
+[[nodiscard]] bool is_exportable_filter(std::string_view filter);
 
 // Whether a data tunnel may end at this node: it hosts an exported service, or a terminating gateway for
 // one. The catalog must hold the node's instances.

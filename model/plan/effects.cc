@@ -6,6 +6,7 @@
 #include <set>
 
 #include "model/names.h"
+#include "model/peering/exports.h"
 #include "model/plan/intention_file.h"
 #include "model/routing/route_chain.h"
 
@@ -37,6 +38,57 @@ Result<std::vector<std::string>> proxy_defaults_effects(const Catalog& catalog, 
   if (names.empty()) return names;
   return std::vector{fmt::format("applies to {}, unless their definitions specify http, http2 or grpc",
                                  fmt::join(names, ", "))};
+}
+
+Result<std::vector<std::string>> export_effects(const ConfigEntry& entry, const ServiceLookup& lookup) {
+  MESH_TRY(names, lookup.services());
+  const std::set<std::string, NameLess> registered(names.begin(), names.end());
+  std::vector<std::string> lines;
+  for (const GatewayBackend& service : entry.services)
+    if (service.name != kAnyService && !registered.contains(service.name))
+      lines.push_back(
+          fmt::format("warning: exports {}, which is not registered (or ACLs hide it)", service.name));
+  return lines;
+}
+
+std::string peer_target_effect(const RouteTarget& target, const Result<std::vector<Peering>>& peerings,
+                               const ServiceLookup& lookup) {
+  const std::string unknown = fmt::format("routes to {}, if that peer exports it", target.text());
+  if (!peerings.ok()) return unknown;
+  const ServiceKey key = target.key();
+  const auto peering = std::ranges::find(*peerings, key.peer, &Peering::name);
+  if (peering == peerings->end() || !peering->is_trusted())
+    return fmt::format("warning: routes to {}, but {} is not an established peer", target.text(), key.peer);
+  const Result<bool> imported = lookup.is_imported(key);
+  if (!imported.ok()) return unknown;
+  if (*imported) return fmt::format("routes to {}, which that peer exports", target.text());
+  return fmt::format("warning: routes to {}, but {} does not export {} or has no instance of it",
+                     target.text(), key.peer, key.name);
+}
+
+// Peers apply only the subsets of a resolver. Empty if the service is exported to no peer.
+std::string effect_on_peers(const ConfigEntry& entry, const Catalog& after,
+                            const std::vector<Peering>& peerings) {
+  std::vector<std::string_view> peers;
+  for (const Peering& peering : peerings)
+    if (ExportPolicy::of(after, peering).exports(entry.name)) peers.push_back(peering.name);
+  if (peers.empty() || entry.kind == ConfigKind::ServiceDefaults) return {};
+  const std::string callers =
+      fmt::format("{} {}", peers.size() == 1 ? "peer" : "peers", fmt::join(peers, ", "));
+  std::string destination = "all instances";
+  const ConfigEntry* resolver = after.config_entry(ConfigKind::ServiceResolver, entry.name);
+  if (resolver != nullptr && resolver->subsets.contains(resolver->default_subset)) {
+    const std::string& subset = resolver->default_subset;
+    if (!is_exportable_filter(resolver->subsets.at(subset).filter))
+      return fmt::format(
+          "warning: calls from {} go to all instances, because the filter of the default subset {} is too "
+          "complex to export; use at most {} bytes and no counted repetition",
+          callers, subset, kExportedFilterBytesMax);
+    destination = "the default subset " + subset;
+  }
+  if (entry.kind == ConfigKind::ServiceResolver)
+    return fmt::format("calls from {} go to {}", callers, destination);
+  return fmt::format("does not affect {}, whose calls go to {}", callers, destination);
 }
 
 }  // namespace
@@ -100,12 +152,14 @@ std::vector<std::string> tokens_gone(const std::vector<Intention>& present,
 Result<std::vector<std::string>> entry_effects(const ConfigEntry& entry, const Catalog& after,
                                                const std::vector<Flow>& flows, const ServiceLookup& lookup) {
   if (entry.kind == ConfigKind::ProxyDefaults) return proxy_defaults_effects(after, lookup);
+  if (entry.kind == ConfigKind::ExportedServices) return export_effects(entry, lookup);
   std::vector<std::string> lines;
   if (entry.kind > ConfigKind::ServiceRouter) return lines;  // belongs to no service
   MESH_TRY(chain, RouteChain::of(after, fold_name(entry.name)));
+  const auto peerings = lookup.peerings();  // a reader without peering:read still gets the other lines
   for (const RouteTarget& target : distinct_targets(*chain)) {
     if (!target.datacenter.empty()) {
-      lines.push_back(fmt::format("routes to {}, if that peer exports it", target.text()));
+      lines.push_back(peer_target_effect(target, peerings, lookup));
       continue;
     }
     const ConfigEntry* resolver = after.config_entry(ConfigKind::ServiceResolver, target.service);
@@ -119,6 +173,9 @@ Result<std::vector<std::string>> entry_effects(const ConfigEntry& entry, const C
   for (const Flow& flow : flows)
     if (same_name(flow.destination, entry.name) && flow.refused == 0) callers.insert(flow.source);
   if (!callers.empty()) lines.push_back(fmt::format("called by {}", fmt::join(callers, ", ")));
+  if (peerings.ok())
+    if (std::string line = effect_on_peers(entry, after, *peerings); !line.empty())
+      lines.push_back(std::move(line));
   return lines;
 }
 

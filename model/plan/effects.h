@@ -36,8 +36,12 @@ struct SubsetHealth {
 struct ServiceLookup {
   std::function<Result<std::vector<std::string>>()> services;
   std::function<Result<SubsetHealth>(const std::string& service, const ServiceSubset&)> health;
+  std::function<Result<std::vector<Peering>>()> peerings;
+  // Whether an instance of this trusted peer's service is imported. Fails if the reader may not know.
+  std::function<Result<bool>(const ServiceKey&)> is_imported;
 };
-// One line per route target, and one for the service's callers. `after` contains the entry.
+// One line per route target, one for the service's callers, and one for its peers. Lines about likely
+// mistakes begin with "warning: ". `after` contains the entry.
 [[nodiscard]] Result<std::vector<std::string>> entry_effects(const ConfigEntry& entry, const Catalog& after,
                                                              const std::vector<Flow>& flows,
                                                              const ServiceLookup& lookup);

@@ -3,18 +3,13 @@
 #include "base/text/utf8.h"
 #include "base/uuid.h"
 #include "model/names.h"
+#include "model/peering/exports.h"
 #include "model/peering/peer_messages.h"
 #include "server/rpc/validate.h"
 
 namespace mesh::server {
 
 namespace {
-
-// Agents evaluate a peer's filters. Counted repetition lets a short regular expression be very expensive.
-bool is_cheap_filter(const std::string& filter) {
-  return filter.size() <= kImportFilterBytesMax &&
-         (filter.find("matches") == std::string::npos || filter.find('{') == std::string::npos);
-}
 
 // A peer's rows must meet the rules for local registrations.
 Status validate_as_registration(const model::NodeId& node_id, model::RegisterCommand body) {
@@ -148,7 +143,7 @@ model::RowChange public_row(const model::ConfigEntry& entry) {
   out.name = entry.name;
   out.protocol = entry.protocol;
   for (const auto& [name, subset] : entry.subsets)
-    if (is_cheap_filter(subset.filter)) out.subsets[name] = subset;
+    if (model::is_exportable_filter(subset.filter)) out.subsets[name] = subset;
   if (out.subsets.contains(entry.default_subset)) out.default_subset = entry.default_subset;
   return {model::kTableConfig, model::config_key(entry.kind, entry.name), encode(out)};
 }

@@ -7,7 +7,6 @@
 namespace mesh::server {
 
 inline constexpr std::size_t kImportRowBytesMax = std::size_t{64} << 10;
-inline constexpr std::size_t kImportFilterBytesMax = 512;
 
 [[nodiscard]] model::RowChange public_row(const model::Node& node);
 [[nodiscard]] model::RowChange public_row(const model::ServiceInstance& instance);

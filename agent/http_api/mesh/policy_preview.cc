@@ -2,6 +2,7 @@
 #include "model/acl/attribution.h"
 #include "model/acl/permit.h"
 #include "model/acl/viewer.h"
+#include "model/catalog/discovery_sites.h"
 #include "model/names.h"
 #include "model/plan/effects.h"
 #include "model/plan/intention_file.h"
@@ -228,7 +229,9 @@ class PolicyPreview {
     MESH_TRY(after, catalog_with(before, wanted));
     MESH_TRY(changes, plan_changes(before, wanted));
     const model::ServiceLookup lookup{std::bind_front(&PolicyPreview::service_names, this),
-                                      std::bind_front(&PolicyPreview::subset_health, this)};
+                                      std::bind_front(&PolicyPreview::subset_health, this),
+                                      std::bind_front(&PolicyPreview::peerings, this),
+                                      std::bind_front(&PolicyPreview::is_imported, this)};
     for (const model::EntryChange& change : changes) {
       const model::ConfigEntry& entry = change.entry;
       auto effects = entry_effects(entry, after, flows_, lookup);
@@ -272,6 +275,22 @@ class PolicyPreview {
         ++health.healthy;
     }
     return health;
+  }
+
+  Result<std::vector<model::Peering>> peerings() {
+    MESH_TRY_STATUS(context_.reader.require(to_read(model::AclResource::Peering)));
+    std::vector<model::Peering> all;
+    for (const model::Peering* peering : context_.catalog.peerings()) all.push_back(*peering);
+    return all;
+  }
+
+  // Even a partial catalog has every imported name.
+  Result<bool> is_imported(const model::ServiceKey& key) const {
+    const auto site = model::find_site(context_.catalog, key.peer);
+    if (!site) return false;
+    model::Rights rights = site->scoped(context_.reader);
+    MESH_TRY_STATUS(rights.require(site->read_need(rights, model::AclResource::Service, key.name)));
+    return context_.catalog.mesh_name(key.text()) != nullptr;
   }
 
   // Lists each flow once in the response, and returns a summary of these.
