@@ -27,6 +27,13 @@ bool IpNetwork::holds(const IpAddress& other) const {
   return true;
 }
 
+std::vector<IpNetwork> parse_networks(std::span<const std::string> texts) {
+  std::vector<IpNetwork> networks;
+  for (const std::string& text : texts)
+    if (const auto network = IpNetwork::parse(text); network.ok()) networks.push_back(*network);
+  return networks;
+}
+
 std::string host_network(const IpAddress& ip) {
   constexpr std::size_t kNetworkBytes = 8;
   if (ip.is_loopback()) return "127.0.0.0/8";

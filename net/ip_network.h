@@ -1,8 +1,10 @@
 // IpNetwork: a range of addresses, as people write it. Plain value; any thread.
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "net/address.h"
@@ -21,6 +23,9 @@ struct IpNetwork {
 
   friend bool operator==(const IpNetwork&, const IpNetwork&) = default;
 };
+
+// Omits invalid texts.
+[[nodiscard]] std::vector<IpNetwork> parse_networks(std::span<const std::string> texts);
 
 // By what strangers are told apart: the address, but the network where a host may take any address of it (loopback; of IPv6 the
 // first 64 bits).

@@ -1,37 +1,16 @@
 #include "agent/capture/registered_feed.h"
 
 #include <algorithm>
-#include <set>
 #include <tuple>
 #include <utility>
 
+#include "agent/capture/address_claims.h"
 #include "agent/proxy/balancing/instance_route.h"
 #include "model/routing/route_chain.h"
 
 namespace mesh::agent {
 
 namespace {
-
-// The mesh port of an instance's port: its own number if that is one, else the first of that name. 0: none.
-std::uint16_t mesh_port_of(const model::Name& name, const std::string& port_name, std::uint16_t port) {
-  std::uint16_t found = 0;
-  for (const model::NamePort& one : name.ports) {
-    if (one.name != port_name) continue;
-    if (one.mesh_port == port) return one.mesh_port;
-    if (found == 0) found = one.mesh_port;
-  }
-  return found;
-}
-
-bool can_be_led(const net::IpAddress& ip) { return !ip.is_loopback() && !ip.is_any() && !ip.is_multicast(); }
-
-// Addresses do not depend on checks, which change far more often.
-std::set<std::string> nodes_with_changed_rows(const model::Catalog& catalog, const model::Catalog& older) {
-  std::set<std::string> nodes;
-  for (const model::TableId table : {model::kTableNodes, model::kTableInstances, model::kTableAddresses})
-    for (const Bytes& key : catalog.keys_changed_since(older, table)) nodes.emplace(model::node_of_key(key));
-  return nodes;
-}
 
 // These two search once per changed element and move each run between them once.
 template <class T>
@@ -71,6 +50,7 @@ bool RegisteredFeed::update(const model::Catalog& catalog) {
   update_names(catalog);
   update_settings(catalog);
   update_claims(catalog);
+  stale_ = imported_.update(catalog) || stale_;
   previous_ = catalog;
   if (!std::exchange(stale_, false)) return false;
   proxy::RegisteredAddresses settled = settle();
@@ -136,7 +116,7 @@ void RegisteredFeed::update_claims(const model::Catalog& catalog) {
 void RegisteredFeed::append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out) {
   for (const model::InstanceAddress& port : node.ports) {
     const auto ip = net::IpAddress::parse(port.address.empty() ? node.address : port.address);
-    if (!ip.ok() || !can_be_led(*ip)) continue;
+    if (!ip.ok() || !is_capturable(*ip)) continue;
     const auto [target, is_new] = targets_.try_emplace({port.service, port.port_name});
     if (is_new) target->second.resolve(catalog, port.service);
     out.push_back({{*ip, port.port}, !port.address.empty(), target});
@@ -155,6 +135,7 @@ proxy::RegisteredAddresses RegisteredFeed::settle() const {
     else if (const std::uint16_t port = mesh_port_of(*target.name, key.second, claim.address.port); port != 0)
       settled.push_back({claim.address, {target.mesh, port}});
   }
+  imported_.add_to(settled);
   return settled;
 }
 

@@ -6,6 +6,7 @@
 // address it is has it, else the first by name: whoever registers somebody else's address does not get their callers.
 //
 // An address leads to its service's mesh address, or with DialedDirectly to proxy::direct_capture_address().
+// For the addresses of peers, see imported_addresses.h.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "agent/capture/imported_addresses.h"
 #include "agent/capture/registered.h"
 #include "model/catalog/address_index.h"
 
@@ -52,6 +54,7 @@ class RegisteredFeed {
   [[nodiscard]] proxy::RegisteredAddresses settle() const;
 
   model::Catalog previous_;
+  ImportedAddresses imported_;
   Targets targets_;
   std::vector<Claim> claims_;  // sorted; a tree would take more than twice the memory
   bool stale_ = false;         // addresses_ may be out of date

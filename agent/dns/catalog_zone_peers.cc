@@ -5,31 +5,18 @@
 namespace mesh::dns {
 namespace {
 
-constexpr const char* kWanAddressTags[] = {"wan", "wan_ipv4", "wan_ipv6"};
-
 bool is_overlapping(const model::Site& site) {
   return site.peering != nullptr && site.peering->settings.network == model::PeerNetwork::Overlapping;
-}
-
-// Agents fill these tags with the node's own address, which here could belong to a local host.
-std::string_view node_wan_address(const model::Node& node) {
-  for (const char* tag : kWanAddressTags) {
-    const auto found = node.tagged_addresses.find(tag);
-    if (found != node.tagged_addresses.end() && found->second != node.address) return found->second;
-  }
-  return {};
 }
 
 }  // namespace
 
 bool CatalogZone::translate_address(const model::Site& site, const model::InstanceView& view, Instance& out) {
   if (!is_overlapping(site)) return true;
-  out.node_address = node_wan_address(*view.node);
-  for (const char* tag : kWanAddressTags) {
-    const auto found = view.instance->tagged_addresses.find(tag);
-    if (found == view.instance->tagged_addresses.end() || found->second.address.empty()) continue;
-    out.address = found->second.address;
-    if (found->second.port != 0 && out.port == view.instance->port) out.port = found->second.port;
+  out.node_address = model::wan_address(*view.node);
+  if (const model::ServiceAddress* wan = model::wan_address(*view.instance)) {
+    out.address = wan->address;
+    if (wan->port != 0 && out.port == view.instance->port) out.port = wan->port;
     return true;
   }
   if (out.address == view.node->address) out.address = {};
@@ -77,7 +64,7 @@ std::optional<Node> CatalogZone::peer_node(std::string_view peer, std::string_vi
     row = rows_for(*site, std::move(request)).node_by_name(name);
   }
   if (row == nullptr) return std::nullopt;
-  return Node{row->name, is_overlapping(*site) ? node_wan_address(*row) : row->address, &row->meta};
+  return Node{row->name, is_overlapping(*site) ? model::wan_address(*row) : row->address, &row->meta};
 }
 
 std::optional<std::string_view> CatalogZone::peer_mesh_address(std::string_view peer,

@@ -1,4 +1,5 @@
-// Finds policy that names a peer or sameness group that does not exist. Pure; any thread.
+// Finds policy that names a missing peer, sameness group, imported service or exported service, and capture
+// networks that include another peer's addresses. Pure; any thread.
 #pragma once
 
 #include "agent/doctor/finding.h"

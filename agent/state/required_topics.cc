@@ -41,6 +41,17 @@ class RequiredServices {
     return model::linked_service(*entry, model::kAnyService) == nullptr;
   }
 
+  // The address index has only local instances.
+  void add_captured_imports() {
+    for (const model::Peering* peering : catalog_.peerings()) {
+      if (!peering->is_trusted() || peering->settings.capture_networks.empty()) continue;
+      catalog_.imported_name_rows().each(model::import_prefix(peering->name),
+                                         [this](const Bytes& key, const model::Name& name) {
+                                           if (!name.released_at) services_.insert(key);
+                                         });
+    }
+  }
+
   void append_topics(model::TopicSet& topics) const {
     for (const std::string& service : services_) {
       const model::ServiceKey key = model::ServiceKey::parse(service);
@@ -99,6 +110,7 @@ std::optional<model::TopicSet> required_topics(const model::Catalog& catalog, co
     const bool is_gateway = service.instance.kind == model::ServiceKind::TerminatingGateway;
     if (is_gateway && !services.add_linked_services(service.instance.name)) return std::nullopt;
   }
+  if (used.contains(model::Topic::addresses())) services.add_captured_imports();
   services.append_topics(used);
 
   used.insert(model::Topic::node(local.node().id));

@@ -37,8 +37,9 @@ Result<JsonMembers> peering_settings(const Invocation& run) {
   JsonMembers body;
   for (const auto& [flag, field] : {Names{"mode", "Mode"}, {"network", "Network"}, {"role", "Role"}})
     if (run.has(flag)) body.emplace_back(field, JsonValue(run.flag(flag)));
-  for (const auto& [flag, field] :
-       {Names{"external-address", "ServerExternalAddresses"}, {"remote-address", "RemoteAddresses"}}) {
+  for (const auto& [flag, field] : {Names{"external-address", "ServerExternalAddresses"},
+                                    {"remote-address", "RemoteAddresses"},
+                                    {"capture-network", "CaptureNetworks"}}) {
     std::vector<std::string> addresses = run.flags(flag);
     std::erase(addresses, "");
     if (run.has(flag)) body.emplace_back(field, JsonValue(JsonList(addresses.begin(), addresses.end())));
@@ -81,6 +82,31 @@ void warn_of_retained_mode(Invocation& run) {
              cell(*peering, "Name"));
 }
 
+// An agent of release 0.2 ignores the field.
+Status check_capture_networks_stored(Invocation& run) {
+  std::vector<std::string> networks = run.flags("capture-network");
+  std::erase(networks, "");
+  if (networks.empty()) return {};
+  MESH_TRY(json, read_peering(run));
+  MESH_TRY(peer, from_json<model::PeeringInfo>(json));
+  if (!peer.capture_networks.empty()) return {};
+  return error(Code::Unsupported,
+               "the agent runs an older release and ignored --capture-network; upgrade it, then run "
+               "'meshctl peer update {} --capture-network NETWORK'",
+               peer.name);
+}
+
+// Not an error, because a service can be exported before it is deployed.
+void warn_of_unregistered_exports(Client& client, const std::vector<std::string>& services) {
+  for (const std::string& service : services) {
+    if (service == model::kAnyService) continue;
+    const auto instances = client.get_json("/v1/catalog/service/" + url_escape(service));
+    if (instances.ok() && instances->items().empty())
+      fmt::print(stderr, "warning: '{}' is not registered (or ACLs hide it); check its spelling\n",
+                 printable(service));
+  }
+}
+
 // The file holds the output of `peer token`, with or without --json.
 Result<std::string> read_peer_token(const std::string& path) {
   if (path.starts_with(model::kPeeringTokenPrefix) && path.size() > NAME_MAX)
@@ -102,6 +128,7 @@ Status generate_peer_token(Invocation& run) {
     body.emplace_back("TTL", JsonValue(run.flag("life")));
   }
   MESH_TRY(token, post_peering(run, "/v1/peering/token", std::move(body)));
+  MESH_TRY_STATUS(check_capture_networks_stored(run));
   warn_of_missing_role(run);
   warn_of_retained_mode(run);
   run.show(token, cell(token, "PeeringToken") + "\n");
@@ -121,6 +148,7 @@ Status join_peer(Invocation& run) {
       failure.message += "; check the firewall, or give the peer's public address with --remote-address";
     return failure;
   }
+  MESH_TRY_STATUS(check_capture_networks_stored(run));
   warn_of_missing_role(run);
   MESH_TRY(peering, read_peering(run).context("the peering was created, but reading it failed"));
   const std::string name = cell(peering, "Name");
@@ -177,6 +205,7 @@ std::string describe_peer(const model::PeeringInfo& peer) {
   list_line("Gateways:", peer.gateways);
   list_line("Remote addresses:", peer.remote_addresses);
   list_line("External addresses:", peer.external_addresses);
+  list_line("Capture networks:", peer.capture_networks);
   if (peer.rows_max != 0) line("Row quota:", std::to_string(peer.rows_max));
   if (!peer.stream) return text;
   time_line("Last heartbeat:", peer.stream->last_heartbeat);
@@ -201,6 +230,7 @@ Status update_peer(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY_STATUS(
       client->call(net::HttpMethod::Put, peering_path(run), json_text(JsonValue(std::move(body)))));
+  MESH_TRY_STATUS(check_capture_networks_stored(run));
   warn_of_missing_role(run);
   return show_peer(run);
 }
@@ -231,6 +261,7 @@ Status change_peer_exports(Invocation& run, bool exported) {
   for (std::size_t i = 1; i < run.argument_count(); ++i) services.push_back(run.argument(i));
   MESH_TRY(client, run.client());
   MESH_TRY_STATUS(write_export_edit(*client, {peer, services, exported}));
+  if (exported) warn_of_unregistered_exports(*client, services);
   std::string text =
       fmt::format("{} to {}: {}\n", exported ? "Exported" : "Not exported", peer, fmt::join(services, ", "));
   if (exported)
@@ -262,6 +293,10 @@ std::vector<Flag> with_peering_flags(std::vector<Flag> flags) {
        {.name = "remote-address",
         .value = "HOST:PORT",
         .help = "additional address of the peer's gateways; repeatable",
+        .repeated = true},
+       {.name = "capture-network",
+        .value = "NETWORK",
+        .help = "let transparent capture redirect the peer's addresses in this network; repeatable",
         .repeated = true},
        {.name = "max-rows", .value = "COUNT", .help = "quota of imported rows; 0 selects the default"}});
   return flags;

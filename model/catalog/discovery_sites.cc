@@ -5,6 +5,8 @@
 namespace mesh::model {
 namespace {
 
+constexpr const char* kWanAddressTags[] = {"wan", "wan_ipv4", "wan_ipv6"};
+
 void add_failover_site(const Catalog& catalog, std::string_view name, std::vector<Site>& sites) {
   const auto site = find_site(catalog, name);
   if (!site || std::ranges::count(sites, site->peering, &Site::peering) != 0) return;
@@ -31,6 +33,23 @@ Need Site::read_need(const Rights& rights, AclResource resource, std::string_vie
 
 std::string_view plain_service_name(std::string_view name) {
   return same_name(name.substr(0, kPeerPrefix.size()), kPeerPrefix) ? std::string_view() : name;
+}
+
+// Agents fill these tags with the node's own address, which here could belong to a local host.
+std::string_view wan_address(const Node& node) {
+  for (const char* tag : kWanAddressTags) {
+    const auto found = node.tagged_addresses.find(tag);
+    if (found != node.tagged_addresses.end() && found->second != node.address) return found->second;
+  }
+  return {};
+}
+
+const ServiceAddress* wan_address(const ServiceInstance& instance) {
+  for (const char* tag : kWanAddressTags) {
+    const auto found = instance.tagged_addresses.find(tag);
+    if (found != instance.tagged_addresses.end() && !found->second.address.empty()) return &found->second;
+  }
+  return nullptr;
 }
 
 std::optional<Site> find_site(const Catalog& catalog, std::string_view name) {

@@ -33,6 +33,11 @@ struct Site {
 // An empty name and the local datacenter's name mean this cluster.
 [[nodiscard]] std::optional<Site> find_site(const Catalog& catalog, std::string_view name);
 
+// How a peer with overlapping address ranges is reached from outside. Empty or null if there is no such
+// address.
+[[nodiscard]] std::string_view wan_address(const Node& node);
+[[nodiscard]] const ServiceAddress* wan_address(const ServiceInstance& instance);
+
 // Trusted siblings by round-trip time, with unreachable ones last.
 [[nodiscard]] std::vector<const Peering*> nearest_siblings(const Catalog& catalog);
 

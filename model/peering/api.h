@@ -18,7 +18,8 @@ namespace mesh::model {
   F(8, std::optional<std::string>, role, "Role", "", kOmitEmpty)                           \
   F(9, std::optional<std::uint32_t>, rows_max, "MaxImportedRows", "", kOmitEmpty)          \
   F(10, ListOf<std::string>, remote_addresses, "RemoteAddresses", "", kOmitEmpty)          \
-  F(11, std::optional<Duration>, ttl, "TTL", "token only", kOmitEmpty)
+  F(11, std::optional<Duration>, ttl, "TTL", "token only", kOmitEmpty)                     \
+  F(12, ListOf<std::string>, capture_networks, "CaptureNetworks", "", kOmitEmpty)
 struct PeeringBody {
   MESH_MESSAGE(PeeringBody, MESH_PEERING_BODY_FIELDS)
 };
@@ -63,7 +64,8 @@ struct PeeringRemoteInfo {
   F(22, std::optional<WallTime>, stale_since, "StaleSince", "", kOmitEmpty)                              \
   F(23, std::string, error, "Error", "", kOmitEmpty)                                                     \
   F(24, bool, over_quota, "OverQuota", "")                                                               \
-  F(25, std::optional<WallTime>, token_expires_at, "TokenExpiresAt", "of an unused token", kOmitEmpty)
+  F(25, std::optional<WallTime>, token_expires_at, "TokenExpiresAt", "of an unused token", kOmitEmpty)   \
+  F(26, ListOf<std::string>, capture_networks, "CaptureNetworks", "", kOmitEmpty)
 struct PeeringInfo {
   MESH_MESSAGE(PeeringInfo, MESH_PEERING_INFO_FIELDS)
 };

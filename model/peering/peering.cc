@@ -21,6 +21,8 @@ PeeringSettings merge_peering_settings(PeeringSettings current, const std::optio
   if ((kept & kKeepPeerExternalAddresses) == 0) current.external_addresses = update->external_addresses;
   if ((kept & kKeepPeerRemoteAddresses) == 0) current.remote_addresses = update->remote_addresses;
   if ((kept & kKeepPeerMeta) == 0) current.meta = update->meta;
+  if ((kept & kClearPeerCaptureNetworks) != 0 || !update->capture_networks.empty())
+    current.capture_networks = update->capture_networks;
   return current;
 }
 

@@ -9,6 +9,8 @@ namespace mesh::model {
 
 inline constexpr std::size_t kPeeringsMax = 64;
 inline constexpr std::uint16_t kMeshGatewayPort = 8304;
+inline constexpr std::size_t kCaptureNetworksMax = 64;  // per peer
+inline constexpr std::uint32_t kCaptureNetworksLevel = 4;
 inline constexpr Duration kPeerFailingAfter = seconds(10);
 
 #define MESH_PEER_MODE_VALUES(E) E(0, Partner, "partner") E(1, Sibling, "sibling")
@@ -53,7 +55,9 @@ struct PeerSite {
     "HOST:PORT at which this peer reaches our gateways")                                          \
   F(6, ListOf<std::string>, remote_addresses, "RemoteAddresses",                                  \
     "HOST:PORT, dialed in addition to the peer's own list")                                       \
-  F(7, MapOf<std::string>, meta, "Meta", "")
+  F(7, MapOf<std::string>, meta, "Meta", "")                                                      \
+  F(8, ListOf<std::string>, capture_networks, "CaptureNetworks",                                  \
+    "transparent capture applies to the peer's addresses in these networks", kOmitEmpty)
 struct PeeringSettings {
   MESH_MESSAGE(PeeringSettings, MESH_PEERING_SETTINGS_FIELDS)
 };
@@ -66,6 +70,8 @@ inline constexpr std::uint32_t kKeepPeerRowsMax = 8;
 inline constexpr std::uint32_t kKeepPeerExternalAddresses = 16;
 inline constexpr std::uint32_t kKeepPeerRemoteAddresses = 32;
 inline constexpr std::uint32_t kKeepPeerMeta = 64;
+// Release 0.2 cannot ask to keep the capture networks, so an empty list keeps them unless this bit is set.
+inline constexpr std::uint32_t kClearPeerCaptureNetworks = 128;
 [[nodiscard]] PeeringSettings merge_peering_settings(PeeringSettings current,
                                                      const std::optional<PeeringSettings>& update,
                                                      std::uint32_t kept);

@@ -25,6 +25,10 @@ bool is_peer_root_text(std::string_view text) {
          std::ranges::all_of(text, [](char c) { return c == '\n' || (c >= ' ' && c <= '~'); });
 }
 
+bool is_network_text(std::string_view text) {
+  return text_fault(text, kServiceNameMax).empty() && is_network(std::string(text));
+}
+
 Status validate_peer_list(std::string_view field, const ListOf<std::string>& list, std::size_t size_max,
                           bool (&valid)(std::string_view), std::string_view expected) {
   if (list.size() > size_max) return error(Code::Invalid, "{} has more than {} entries", field, size_max);
@@ -90,6 +94,8 @@ Status validate_peering_settings(const PeeringSettings& settings) {
     if (const std::string fault = text_fault(value, kServiceMetaValueMax); !fault.empty())
       return error(Code::Invalid, "Meta.{} {}", key, fault);
   }
+  MESH_TRY_STATUS(validate_peer_list("CaptureNetworks", settings.capture_networks, kCaptureNetworksMax,
+                                     is_network_text, "a network such as 10.9.0.0/16"));
   MESH_TRY_STATUS(validate_peer_addresses("ExternalAddresses", settings.external_addresses));
   return validate_peer_addresses("RemoteAddresses", settings.remote_addresses);
 }

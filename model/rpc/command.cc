@@ -102,6 +102,7 @@ Status status_of(const CommandResult& result) {
 // in the same moment.
 std::uint32_t level_of(const Command& command) {
   if (has_level_4_entry(command)) return kEntrySettingsLevel;
+  if (const auto& put = command.peering_put; put && put->settings && !put->settings->capture_networks.empty()) return kCaptureNetworksLevel;
   if (has_level_3_policy(command)) return 3;
   switch (command.kind) {
     case CommandKind::SessionCreate:

@@ -2,7 +2,9 @@
 #include <algorithm>
 
 #include "model/names.h"
+#include "net/ip_network.h"
 #include "server/fsm/apply.h"
+#include "server/state/agent_levels.h"
 
 namespace mesh::server {
 namespace {
@@ -88,6 +90,31 @@ Status set_remote_site(const Transaction& tx, model::Peering& peering, const mod
   return {};
 }
 
+// Each captured address belongs to one peer, so that no peer can take over the callers of another.
+Status check_capture_network(const model::Catalog& catalog, std::string_view peer, const std::string& text) {
+  const auto network = net::IpNetwork::parse(text);
+  if (!network.ok()) return error(Code::Invalid, "CaptureNetworks: {} is not a valid network", text);
+  if (network->bits == 0)
+    return error(Code::Invalid,
+                 "CaptureNetworks: {} would let the peer claim any address; list only its own networks",
+                 text);
+  for (const model::Peering* other : catalog.peerings()) {
+    if (other->name == peer) continue;
+    for (const net::IpNetwork& taken : net::parse_networks(other->settings.capture_networks))
+      if (taken.holds(network->ip) || network->holds(taken.ip))
+        return error(Code::Conflict, "CaptureNetworks: {} overlaps {} of peer {}; list narrower networks",
+                     text, taken.to_string(), other->name);
+  }
+  return {};
+}
+
+Status check_capture_networks(const Transaction& tx, const model::PeeringPutCommand& body) {
+  if (!body.settings || body.settings->capture_networks.empty()) return {};
+  for (const std::string& text : body.settings->capture_networks)
+    MESH_TRY_STATUS(check_capture_network(tx.catalog(), body.name, text));
+  return check_agents_enforce(tx.state(), model::kCaptureNetworksLevel, "capture networks");
+}
+
 void set_peering_state(model::Peering& peering, PeeringState state, WallTime now) {
   const WallTime stale_since = peering.status.stale_since.value_or(now);
   peering.status = {};
@@ -138,6 +165,7 @@ Result<Applied> apply(Transaction& tx, const model::PeeringPutCommand& body) {
   }
   if (peering.status.state == PeeringState::Deleting)
     return error(Code::Conflict, "peering {} is being deleted; retry later", body.name);
+  MESH_TRY_STATUS(check_capture_networks(tx, body));
   peering.settings = model::merge_peering_settings(peering.settings, body.settings, body.kept_settings);
   if (body.remote) {
     MESH_TRY_STATUS(set_remote_site(tx, peering, *body.remote));

@@ -70,6 +70,9 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
     return "the mesh entry";
   if (level < kPeerFieldsLevel)
     if (std::string rule = first_peer_rule(catalog); !rule.empty()) return rule;
+  if (level < model::kCaptureNetworksLevel)
+    for (const model::Peering* peering : catalog.peerings())
+      if (!peering->settings.capture_networks.empty()) return "the capture networks of peer " + peering->name;
   return level < model::kEntrySettingsLevel ? first_entry_rule(state) : std::string();
 }
 

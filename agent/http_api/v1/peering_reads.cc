@@ -25,6 +25,7 @@ model::PeeringInfo peering_info(const model::Catalog& catalog, const model::Peer
   info.rows_max = peering.settings.rows_max;
   info.external_addresses = peering.settings.external_addresses;
   info.remote_addresses = peering.settings.remote_addresses;
+  info.capture_networks = peering.settings.capture_networks;
 
   info.state = peering.status.state;
   info.rtt_ms = peering.status.rtt_ms;

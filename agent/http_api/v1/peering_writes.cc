@@ -25,6 +25,7 @@ std::uint32_t omitted_peering_settings(const model::PeeringBody& body, const Jso
   if (!sets_peering_field(json, "ServerExternalAddresses")) kept |= model::kKeepPeerExternalAddresses;
   if (!sets_peering_field(json, "RemoteAddresses")) kept |= model::kKeepPeerRemoteAddresses;
   if (!sets_peering_field(json, "Meta")) kept |= model::kKeepPeerMeta;
+  if (sets_peering_field(json, "CaptureNetworks")) kept |= model::kClearPeerCaptureNetworks;
   return kept;
 }
 
@@ -42,6 +43,12 @@ Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string
     return error(Code::Invalid, "PeerName: \"{}\" is reserved; choose another name", request.name);
   if (method == model::kPeeringEstablishPath && body.peering_token.empty())
     return error(Code::Invalid, "PeeringToken is required");
+  // A leader of release 0.2 would ignore the field.
+  const model::Cluster* cluster = call.view().catalog.cluster();
+  if (!body.capture_networks.empty() && (cluster == nullptr || cluster->level < model::kCaptureNetworksLevel))
+    return error(Code::Unsupported,
+                 "CaptureNetworks needs command level {}; upgrade every server (see 'meshctl cluster status')",
+                 model::kCaptureNetworksLevel);
   request.peering_token = body.peering_token;
   request.ttl = body.ttl;
 
@@ -53,6 +60,7 @@ Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string
   settings.meta = body.meta;
   settings.external_addresses = body.external_addresses;
   settings.remote_addresses = body.remote_addresses;
+  settings.capture_networks = body.capture_networks;
   request.settings = std::move(settings);
   request.kept_settings = omitted_peering_settings(body, json);
   return request;
