@@ -253,6 +253,8 @@
       "Returns Replication, which determines how much of the catalog agents hold")                                     \
   ACT(OperatorWrite, Put, "/v1/operator/replication", replication_put, "dc",                                           \
       "Sets Replication to full, auto or subscriptions")                                                               \
+  ACT(OperatorWrite, Post, "/v1/operator/reset-time", reset_time, "dc",                                                \
+      "Lowers a cluster time that is in the future; returns false if it is not")                                       \
   READ(Shared, OperatorRead, Get, "/v1/operator/usage", operator_usage, "global",                                      \
       "Counts nodes, services and instances")                                                                          \
   ACT(AclWrite, Get, "/v1/snapshot", snapshot_save, "stale raw dc",                                                    \

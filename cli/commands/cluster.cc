@@ -184,6 +184,16 @@ Status cluster_replication(Invocation& run) {
   return {};
 }
 
+Status cluster_reset_time(Invocation& run) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/operator/reset-time"));
+  MESH_TRY(result, parse_json(answer.body).context("while reading the agent's response"));
+  run.show(JsonValue(JsonMembers{{"Reset", result}}), result.boolean().value_or(false)
+                                                          ? "The cluster's time was reset to the servers' clocks.\n"
+                                                          : "The cluster's time is not in the future; nothing was changed.\n");
+  return {};
+}
+
 Status token_join(Invocation& run) {
   MESH_TRY(uses, uses_of(run));
   MESH_TRY(client, run.client());
@@ -235,6 +245,14 @@ std::vector<Command> cluster_commands() {
            .arguments = {{.name = "MODE", .help = "full, auto or subscriptions; omit it to show the mode", .optional = true}},
            .examples = {{"meshctl cluster replication auto", "opt in after an upgrade"}},
            .run = cluster_replication},
+          {.path = "cluster reset-time",
+           .summary = "Reset a cluster time that is in the future",
+           .details = "Run it when 'meshctl doctor' says so, after correcting the servers' clocks.\n"
+                      "Tokens and grants that had expired at the false time are removed first, and the\n"
+                      "history is dated again. Three or more servers do this automatically. Requires\n"
+                      "operator:write.",
+           .examples = {{"meshctl cluster reset-time", "recover after a server's clock was ahead"}},
+           .run = cluster_reset_time},
           {.path = "cluster remove",
            .summary = "Forcibly remove another host from the mesh",
            .details = "Revokes the host's certificate and deregisters its services. A server is also\n"

@@ -173,6 +173,7 @@ OTHERS = [
     needs("operator", None, "write", "PUT operator/autopilot/configuration", {}),
     needs("operator", None, "read", "GET operator/replication"),
     needs("operator", None, "write", "PUT operator/replication", {"Replication": "auto"}),
+    needs("operator", None, "write", "POST operator/reset-time"),
     denied(rule("operator", None, "read"), "POST operator/raft/transfer-leader"),
     needs("keyring", None, "read", "GET operator/keyring"),
     needs("keyring", None, "write", "POST operator/keyring", {"Key": b64("k" * 32)}),

@@ -46,8 +46,13 @@ void Leaves::get(const std::string& service, std::uint64_t seen, MonoTime deadli
 void Leaves::on_view(AgentViewPtr view) {
   const bool other_roots = view_ != nullptr && view_->catalog.roots_index() != view->catalog.roots_index();
   const bool revocations = view_ != nullptr && view_->catalog.revocations_index() != view->catalog.revocations_index();
+  const bool time_jumped = view_ != nullptr && std::chrono::abs(view->made_at - view_->made_at) > model::kClockErrorMin;
   view_ = std::move(view);
-  if (other_roots || revocations) work();
+  if (time_jumped) {
+    for (auto& [service, entry] : entries_)
+      if (entry.leaf.ok() && (view_->made_at < entry.leaf->not_before || entry.leaf->not_after < view_->made_at)) entry.renew_at = {};
+  }
+  if (other_roots || revocations || time_jumped) work();
 }
 
 void Leaves::work() {

@@ -118,6 +118,12 @@ void handlers::replication_put(std::unique_ptr<Call> call) {
   body.ok() ? apply(std::move(call), model::make_command(*body)) : call->fail(body.error());
 }
 
+void handlers::reset_time(std::unique_ptr<Call> call) {
+  apply(std::move(call), model::make_command(model::TimeResetCommand{}), [](Call& done, const model::CommandResult& result) {
+    done.reply(done.json([&result](JsonWriter& out) { out.boolean(result.applied); }));
+  });
+}
+
 void handlers::raft_transfer_leader(std::unique_ptr<Call> call) {
   if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
   model::TransferRequest request;

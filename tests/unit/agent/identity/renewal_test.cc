@@ -157,4 +157,38 @@ TEST_CASE("a certificate that is to say something else is renewed however young 
   EXPECT(rig.due().empty());
 }
 
+TEST_CASE("a certificate is renewed immediately when a corrected clock shows that it is invalid") {
+  for (const Duration correction : {-2 * kDay, 10 * kDay}) {
+    Rig rig;
+    rig.plan.want("web");
+    (void)rig.due();
+    rig.got("web");
+    rig.now.wall += correction;
+    EXPECT(rig.plan.next_deadline(rig.now) == rig.now.mono);
+    EXPECT(rig.due() == Subjects{"web"});
+  }
+}
+
+TEST_CASE("a certificate stays while either this host or the servers consider it valid") {
+  Rig rig;
+  rig.got("web");
+  rig.now.ahead = 2 * kDay;  // the servers' clock is behind
+  EXPECT(rig.due().empty());
+  rig.now.wall -= 2 * kDay;  // this host's clock is behind
+  rig.now.ahead = -2 * kDay;
+  EXPECT(rig.due().empty());
+}
+
+TEST_CASE("certificates that keep arriving from the future are requested with backoff") {
+  Rig rig;
+  const Validity future{kToday + kDay, kToday + 8 * kDay};
+  rig.plan.on_certificate(rig.now, "web", future);  // from the disk
+  for (const int wait : {1, 2, 4, 8, 16, 32, 60, 60}) {
+    REQUIRE(rig.due() == Subjects{"web"});
+    rig.plan.on_certificate(rig.now, "web", future);
+    EXPECT(rig.plan.next_deadline(rig.now) == rig.now.mono + seconds(wait));
+    rig.pass(seconds(wait));
+  }
+}
+
 }  // namespace mesh::agent::renewal_test

@@ -45,6 +45,15 @@ TEST_CASE("the newest states stay, other files are left alone, and what a crash 
   EXPECT(reader.finish().ok());
 }
 
+TEST_CASE("a new snapshot displaces one that is dated in the future") {
+  const TempDir dir = TempDir::make().value();
+  const SnapshotFolder folder{.path = dir.file("kept"), .keep = 1, .bytes_free_min = 0};
+  REQUIRE(keep_state(folder, some_state(), WallTime(seconds(1'900'000'000))).ok());
+  const auto kept = keep_state(folder, some_state(), WallTime(seconds(1'800'000'000)));
+  REQUIRE(kept.ok());
+  EXPECT_EQ(folder.path + "/" + kept_states(folder.path)->back(), kept->path);
+}
+
 TEST_CASE("a disk with too little room is not filled") {
   const TempDir dir = TempDir::make().value();
   const SnapshotFolder folder{.path = dir.file("kept"), .keep = 2, .bytes_free_min = std::uint64_t{1} << 60};

@@ -195,12 +195,37 @@ TEST_CASE("the revocation list is bounded, and entries outlive the longest grace
   }
   EXPECT(cluster.revoke("a1").message.find("is full") != std::string::npos);
   EXPECT_EQ(list_certificates(cluster.state(), {.service = "web"}, cluster.time).omitted, 1);
-  cluster.time = kExpiry + model::kTlsGraceMax;
+  cluster.time = kExpiry;
+  cluster.issue("a4");
+  cluster.time += model::kTlsGraceMax;
   cluster.issue("a2");
   EXPECT_EQ(cluster.catalog().revocations().size(), model::kRevocationsMax);
   cluster.time += seconds(1);
   cluster.issue("a3");
   EXPECT_EQ(cluster.catalog().revocations().size(), 0);
+}
+
+TEST_CASE("a clock that jumps a year ahead does not clear the revocation list") {
+  Cluster cluster;
+  cluster.issue("a1");
+  REQUIRE_EQ(cluster.revoke("a1").code, 0);
+  cluster.time += hours(365 * 24);
+  cluster.issue("a2");
+  cluster.time += hours(23);
+  cluster.issue("a3");
+  EXPECT_EQ(cluster.catalog().revocations().size(), 1);
+  cluster.time += hours(1);
+  cluster.issue("a4");
+  EXPECT_EQ(cluster.catalog().revocations().size(), 0);
+}
+
+TEST_CASE("a removal outlasts a certificate that was dated in the future") {
+  Cluster cluster;
+  const WallTime end = cluster.time + hours(400 * 24);
+  cluster.run(model::LeafIssuedCommand{
+      .leaf = {.serial = "a1", .node_id = host_id(1), .service = "web", .not_after = end}});
+  REQUIRE_EQ(cluster.run(model::MemberRevokeCommand{.node_id = host_id(1)}).code, 0);
+  EXPECT(cluster.catalog().removal(host_id(1).text())->until > end);
 }
 
 }  // namespace mesh::server::security_rules_test
