@@ -38,8 +38,9 @@ void GossipKeys::answered(const Result<model::GossipKeysResponse>& answer) {
   const Status usable = answer.ok() ? model::check_gossip_keys(answer->keys) : Status(answer.error());
   if (!usable.ok()) {
     LOG_DEBUG("cannot fetch the gossip keys from the servers", {"why", usable.error()});
-    return done(kGossipKeysRetry);
+    return done(retry_.next());
   }
+  retry_.reset();
   if (answer->keys == options_.keys) return done(rng_.between(kGossipKeysEvery / 2, kGossipKeysEvery));
   take(answer->keys);
 }

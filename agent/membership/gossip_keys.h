@@ -10,6 +10,7 @@
 #include "agent/identity/node_files.h"
 #include "agent/rpc/server_client.h"
 #include "agent/view.h"
+#include "base/backoff.h"
 #include "base/function.h"
 #include "base/rng.h"
 #include "net/loop/work_queue.h"
@@ -18,7 +19,8 @@
 namespace mesh::daemon {
 
 inline constexpr Duration kGossipKeysTime = seconds(10);   // for an answer
-inline constexpr Duration kGossipKeysRetry = seconds(5);   // after an error
+inline constexpr Duration kGossipKeysRetryMin = milliseconds(200);  // after an error; a rotation waits for this host
+inline constexpr Duration kGossipKeysRetryMax = seconds(5);
 inline constexpr Duration kGossipKeysEvery = minutes(5);   // without any reason
 
 class GossipKeys {
@@ -51,6 +53,7 @@ class GossipKeys {
   std::uint64_t changed_at_ = 0;  // Cluster::gossip_keys
   bool asking_ = false;
   bool again_ = false;  // there was another reason meanwhile
+  Backoff retry_{kGossipKeysRetryMin, kGossipKeysRetryMax};
   net::Timer timer_;
 };
 

@@ -1,3 +1,4 @@
+#include "base/clock.h"
 #include "base/text/base64.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
@@ -9,6 +10,8 @@ namespace mesh::cli {
 namespace {
 
 constexpr std::string_view kKeyringPath = "/v1/operator/keyring";
+constexpr Duration kRotationStepTimeout = seconds(30);
+constexpr Duration kRotationRetryPause = milliseconds(200);
 
 // The one pool of the answer.
 Result<JsonValue> pool_of(const net::HttpResponse& answer) {
@@ -79,16 +82,26 @@ Status remove_gossip_key(Invocation& run) {
   return {};
 }
 
+// The leader waits only a few seconds for the hosts, and one that has just joined or reconnected can take longer.
+Result<JsonValue> rotation_step(Invocation& run, net::HttpMethod method, const std::string& key) {
+  MESH_TRY(client, run.client(kRotationStepTimeout));
+  const MonoTime end = mono_now() + client->timeout();
+  for (;; client->pause(kRotationRetryPause)) {
+    auto pool = change_pool(run, method, key);
+    if (pool.ok() || !pool.error().message.starts_with("this would disconnect live hosts") || mono_now() >= end) return pool;
+  }
+}
+
 // Each step answers when every host that lives has taken it, and the next one is refused until then.
 Status rotate_gossip_key(Invocation& run) {
   const std::string key = new_key();
-  MESH_TRY(installed, change_pool(run, net::HttpMethod::Post, key).context("while installing a new key"));
-  MESH_TRY(pool, change_pool(run, net::HttpMethod::Put, key).context("while activating the new key; check 'meshctl keyring list' and resume "
+  MESH_TRY(installed, rotation_step(run, net::HttpMethod::Post, key).context("while installing a new key"));
+  MESH_TRY(pool, rotation_step(run, net::HttpMethod::Put, key).context("while activating the new key; check 'meshctl keyring list' and resume "
                                                                      "with 'keyring use'"));
   if (const JsonValue* keys = installed.find("Keys")) {
     for (const auto& [old, nodes] : keys->members()) {
       if (old == key) continue;
-      MESH_TRY(left, change_pool(run, net::HttpMethod::Delete, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
+      MESH_TRY(left, rotation_step(run, net::HttpMethod::Delete, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
       pool = std::move(left);
     }
   }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The gossip pool of four hosts: its keys are changed while it talks, and the whole site loses power.
 
-    pool_test.py BUILD-FOLDER
+    pool_test.py BUILD-FOLDER [lagging]
 """
 
 import os
@@ -9,6 +9,7 @@ import random
 import re
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import expect, wait_until  # noqa: E402
@@ -171,5 +172,24 @@ class Pool:
                 self.power_cut, self.power_cut_and_another_address]
 
 
+class LaggingPool(Pool):
+    def rotation_waits_for_a_late_host(self):
+        """The host gossips but cannot report its keys, as when it has just joined and its first request failed."""
+        late, old = self.agents[-1], self.server.key_file()
+        late.host.run(["nft", "table inet late { chain input { type filter hook input priority 0; tcp sport 8300 drop; }; }"])
+        with ThreadPoolExecutor(1) as background:
+            rotation = background.submit(self.server.ctl, "keyring", "rotate", timeout=120)
+            wait_until("the new key is installed", lambda: self.server.key_file() != old)
+            for _ in range(2):  # each listing waits for the host as long as one request of the rotation does
+                expect("lacks key" in self.keyring("list")["Messages"][late.name], "the host is not reported")
+            late.host.run(["nft", "delete table inet late"])
+            rotation.result()
+        expect(list(self.keyring("list")["Keys"].values()) == [4], "not every host has exactly the new key")
+        expect(late.key_file() == self.server.key_file() != old, "the late host has another key")
+
+    def steps(self):
+        return [self.mesh, self.rotation_waits_for_a_late_host]
+
+
 if __name__ == "__main__":
-    run_steps("pool", 4, Pool)
+    run_steps("pool", 4, LaggingPool if "lagging" in sys.argv[2:] else Pool)
