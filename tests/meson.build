@@ -97,6 +97,7 @@ e2e_tests = {
   'outage': {},
   'policy': {},
   'pool': {},
+  'pool_lagging': {'script': 'pool', 'args': [build_root, 'lagging'], 'full': true},
   'probe': {'needs': needs_bpf + ['[programs]']},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1, 'full': true},
   'quickstart': {'needs': needs_hosts},

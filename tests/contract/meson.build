@@ -13,6 +13,10 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     depends: [meshd, meshd_server, meshctl], suite: name in ['keys', 'transport'] ? 'e2e' : ['e2e', 'full'], timeout: 120)
 endforeach
 
+# Slow: it waits for a link to fail, and derives a backup's key three times.
+test('contract_peer_history', find_program('peer_history_test.py'), args: [meson.project_build_root()],
+  depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
+
 # The API's HTTP version makes no difference to these.
 foreach name : ['check_peers', 'explain', 'proxy_peers', 'recursors']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
