@@ -1,6 +1,8 @@
 #include "agent/capture/registered_feed.h"
 
 #include <algorithm>
+#include <iterator>
+#include <span>
 #include <tuple>
 #include <utility>
 
@@ -10,53 +12,37 @@
 
 namespace mesh::agent {
 
-namespace {
-
-// These two search once per changed element and move each run between them once.
-template <class T>
-void erase_sorted(std::vector<T>& all, const std::vector<T>& removed) {
-  auto read = all.begin();
-  auto write = read;
-  for (const T& element : removed) {
-    const auto found = std::lower_bound(read, all.end(), element);
-    CHECK(found != all.end() && !(element < *found));
-    write = write == read ? found : std::move(read, found, write);
-    read = found + 1;
-  }
-  all.erase(write, read);
-}
-
-template <class T>
-void insert_sorted(std::vector<T>& all, const std::vector<T>& added) {
-  auto read = all.insert(all.end(), added.begin(), added.end());
-  auto write = all.end();
-  for (auto element = added.rbegin(); element != added.rend(); ++element) {
-    const auto found = std::upper_bound(all.begin(), read, *element);
-    write = std::move_backward(found, read, write);
-    *--write = *element;
-    read = found;
-  }
-}
-
-}  // namespace
-
 bool RegisteredFeed::update(const model::Catalog& catalog) {
   if (catalog.is_partial() != previous_.is_partial()) {
     previous_ = {};
+    for (const auto& [ip, claims] : claims_) stale_.insert(ip);
     claims_.clear();
     targets_.clear();
-    stale_ = true;
   }
   update_names(catalog);
   update_settings(catalog);
   update_claims(catalog);
-  stale_ = imported_.update(catalog) || stale_;
   previous_ = catalog;
-  if (!std::exchange(stale_, false)) return false;
-  proxy::RegisteredAddresses settled = settle();
-  if (settled == *addresses_) return false;
-  addresses_ = std::make_shared<const proxy::RegisteredAddresses>(std::move(settled));
-  return true;
+  proxy::RegisteredTable table = *table_;
+  bool changed = false;
+  for (const net::IpAddress& ip : std::exchange(stale_, {})) changed = settle(ip, table) || changed;
+  if (imported_.update(catalog)) {
+    proxy::RegisteredAddresses imported;
+    imported_.add_to(imported);
+    changed = changed || imported != *table.imported;
+    table.imported = std::make_shared<const proxy::RegisteredAddresses>(std::move(imported));
+  }
+  if (changed) table_ = std::make_shared<const proxy::RegisteredTable>(std::move(table));
+  return changed;
+}
+
+std::vector<RegisteredAddress> RegisteredFeed::addresses() const {
+  proxy::RegisteredAddresses all;
+  for (auto it = table_->local.begin(); it != table_->local.end() && all.size() < kRegisteredMax; ++it)
+    all.insert(all.end(), it->second.begin(), it->second.end());
+  all.resize(std::min(all.size(), kRegisteredMax));
+  imported_.add_to(all);
+  return all;
 }
 
 void RegisteredFeed::Target::resolve(const model::Catalog& catalog, const std::string& service) {
@@ -78,39 +64,59 @@ void RegisteredFeed::update_names(const model::Catalog& catalog) {
   for (const std::string& service : catalog.keys_changed_since(previous_, model::kTableNames)) {
     for (auto it = targets_.lower_bound({service, {}}); it != targets_.end() && it->first.first == service; ++it) {
       it->second.resolve(catalog, service);
-      stale_ = true;
+      stale_.insert(it->second.ips.begin(), it->second.ips.end());
     }
   }
 }
 
 void RegisteredFeed::update_settings(const model::Catalog& catalog) {
-  const auto is_same = [&](model::TableId table) { return catalog.table_hash(table) == previous_.table_hash(table); };
-  if (is_same(model::kTableConfig) && is_same(model::kTableExtendedConfig)) return;
-  for (auto& [key, target] : targets_) {
-    const bool direct = model::is_dialed_directly(catalog, key.first);
-    stale_ = std::exchange(target.direct, direct) != direct || stale_;
+  for (const Bytes& key : catalog.keys_changed_since(previous_, model::kTableConfig)) {
+    const bool all = model::config_key_kind(key) == model::ConfigKind::ProxyDefaults;
+    if (!all && model::config_key_kind(key) != model::ConfigKind::ServiceDefaults) continue;
+    const std::string service = all ? std::string() : model::config_key_name(key);
+    for (auto it = targets_.lower_bound({service, {}}); it != targets_.end() && (all || it->first.first == service); ++it) {
+      Target& target = it->second;
+      const bool direct = model::is_dialed_directly(catalog, it->first.first);
+      if (std::exchange(target.direct, direct) != direct) stale_.insert(target.ips.begin(), target.ips.end());
+    }
   }
 }
 
 void RegisteredFeed::update_claims(const model::Catalog& catalog) {
-  std::vector<Claim> removed;
-  std::vector<Claim> added;
   for (const std::string& node : nodes_with_changed_rows(catalog, previous_)) {
-    const model::NodeAddresses before = model::addresses_on(previous_, node);
-    const model::NodeAddresses after = model::addresses_on(catalog, node);
-    if (before == after) continue;
-    append_claims(catalog, before, removed);
-    append_claims(catalog, after, added);
+    std::vector<Claim> before;
+    std::vector<Claim> after;
+    append_claims(catalog, model::addresses_on(previous_, node), before);
+    append_claims(catalog, model::addresses_on(catalog, node), after);
+    std::sort(before.begin(), before.end());
+    std::sort(after.begin(), after.end());
+    std::vector<Claim> added;
+    std::vector<Claim> removed;
+    std::set_difference(after.begin(), after.end(), before.begin(), before.end(), std::back_inserter(added));
+    std::set_difference(before.begin(), before.end(), after.begin(), after.end(), std::back_inserter(removed));
+    // Additions come first, because a target is erased with its last claim.
+    for (const Claim& claim : added) add_claim(claim);
+    for (const Claim& claim : removed) remove_claim(claim);
   }
-  if (removed.empty() && added.empty()) return;
-  stale_ = true;
-  std::sort(removed.begin(), removed.end());
-  std::sort(added.begin(), added.end());
-  erase_sorted(claims_, removed);
-  insert_sorted(claims_, added);
-  for (const Claim& claim : added) ++claim.target->second.claims;
-  for (const Claim& claim : removed)
-    if (--claim.target->second.claims == 0) targets_.erase(claim.target);
+}
+
+void RegisteredFeed::add_claim(const Claim& claim) {
+  std::vector<Claim>& claims = claims_[claim.address.ip];
+  claims.insert(std::upper_bound(claims.begin(), claims.end(), claim), claim);
+  claim.target->second.ips.push_back(claim.address.ip);
+  stale_.insert(claim.address.ip);
+}
+
+void RegisteredFeed::remove_claim(const Claim& claim) {
+  std::vector<Claim>& claims = claims_[claim.address.ip];
+  const auto found = std::lower_bound(claims.begin(), claims.end(), claim);
+  CHECK(found != claims.end() && !(claim < *found));
+  claims.erase(found);
+  if (claims.empty()) claims_.erase(claim.address.ip);
+  std::vector<net::IpAddress>& ips = claim.target->second.ips;
+  ips.erase(std::ranges::find(ips, claim.address.ip));
+  if (ips.empty()) targets_.erase(claim.target);
+  stale_.insert(claim.address.ip);
 }
 
 void RegisteredFeed::append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out) {
@@ -123,11 +129,11 @@ void RegisteredFeed::append_claims(const model::Catalog& catalog, const model::N
   }
 }
 
-proxy::RegisteredAddresses RegisteredFeed::settle() const {
+// Returns whether the table changed.
+bool RegisteredFeed::settle(const net::IpAddress& ip, proxy::RegisteredTable& table) {
   proxy::RegisteredAddresses settled;
-  settled.reserve(std::min(claims_.size(), kRegisteredMax));
-  for (const Claim& claim : claims_) {
-    if (settled.size() == kRegisteredMax) break;
+  const auto claims = claims_.find(ip);
+  for (const Claim& claim : claims == claims_.end() ? std::span<const Claim>() : std::span<const Claim>(claims->second)) {
     const auto& [key, target] = *claim.target;
     if (target.name == nullptr || (!settled.empty() && settled.back().address == claim.address)) continue;
     if (target.direct)
@@ -135,8 +141,12 @@ proxy::RegisteredAddresses RegisteredFeed::settle() const {
     else if (const std::uint16_t port = mesh_port_of(*target.name, key.second, claim.address.port); port != 0)
       settled.push_back({claim.address, {target.mesh, port}});
   }
-  imported_.add_to(settled);
-  return settled;
+  const proxy::RegisteredAddresses* present = table.local.find(ip);
+  if (present == nullptr ? settled.empty() : *present == settled) return false;
+  local_count_ += settled.size() - (present == nullptr ? 0 : present->size());
+  if (settled.empty()) table.local.erase(ip);
+  else table.local.set(ip, std::move(settled));
+  return true;
 }
 
 }  // namespace mesh::agent

@@ -1,5 +1,5 @@
 // RegisteredFeed: which addresses transparent capture leads into the mesh, from the catalog. A core: no I/O, no clock. Belongs
-// to the agent loop. It reads only the nodes that changed, and writes the list again only if an address did.
+// to the agent loop. It reads only the nodes that changed, and recomputes only the IP addresses that a change affects.
 //
 // An instance's address is the declared one, else its node's. Left out: loopback, host names, services without a mesh address,
 // ports without a mesh port, and what is beyond kRegisteredMax. If two services claim one address, that on the node whose
@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,15 +27,17 @@ class RegisteredFeed {
  public:
   // Whether addresses() changed. A partial catalog must hold Topic::addresses().
   bool update(const model::Catalog& catalog);
-  [[nodiscard]] const std::vector<RegisteredAddress>& addresses() const { return *addresses_; }  // in order
-  [[nodiscard]] const std::shared_ptr<const proxy::RegisteredAddresses>& shared() const { return addresses_; }
+  [[nodiscard]] std::vector<RegisteredAddress> addresses() const;  // in order; linear
+  [[nodiscard]] std::size_t local_count() const { return local_count_; }
+  // For the proxy. It also has the addresses beyond kRegisteredMax, which are never redirected.
+  [[nodiscard]] const std::shared_ptr<const proxy::RegisteredTable>& shared() const { return table_; }
 
  private:
   struct Target {
     std::shared_ptr<const model::Name> name;  // null without a mesh address
     net::IpAddress mesh;
     bool direct = false;  // DialedDirectly
-    std::size_t claims = 0;
+    std::vector<net::IpAddress> ips;  // one for each claim
 
     void resolve(const model::Catalog& catalog, const std::string& service);
   };
@@ -51,14 +54,17 @@ class RegisteredFeed {
   void update_settings(const model::Catalog& catalog);
   void update_claims(const model::Catalog& catalog);
   void append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out);
-  [[nodiscard]] proxy::RegisteredAddresses settle() const;
+  void add_claim(const Claim& claim);
+  void remove_claim(const Claim& claim);
+  [[nodiscard]] bool settle(const net::IpAddress& ip, proxy::RegisteredTable& table);
 
   model::Catalog previous_;
   ImportedAddresses imported_;
   Targets targets_;
-  std::vector<Claim> claims_;  // sorted; a tree would take more than twice the memory
-  bool stale_ = false;         // addresses_ may be out of date
-  std::shared_ptr<const proxy::RegisteredAddresses> addresses_ = std::make_shared<const proxy::RegisteredAddresses>();
+  std::map<net::IpAddress, std::vector<Claim>> claims_;  // each list is sorted
+  std::set<net::IpAddress> stale_;                       // during update(): their entries in table_ may be out of date
+  std::size_t local_count_ = 0;
+  std::shared_ptr<const proxy::RegisteredTable> table_ = std::make_shared<const proxy::RegisteredTable>();
 };
 
 }  // namespace mesh::agent

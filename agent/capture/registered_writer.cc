@@ -1,6 +1,7 @@
 #include "agent/capture/registered_writer.h"
 
 #include "agent/capture/exposure.h"
+#include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "net/host/cgroup_tree.h"
@@ -33,19 +34,21 @@ void RegisteredWriter::update(const agent::AgentView& view) {
   // While the index loads, meshd-steer keeps redirecting the previous addresses, so the proxy needs them too.
   if (!known && !has_rules_ && addresses_known_) feed_ = {};
   const bool changed = known && feed_.update(view.catalog);
-  if (!changed && known == addresses_known_ && confined == mesh_destinations_only_) return;
+  const bool other_mode = known != addresses_known_ || confined != mesh_destinations_only_;
+  if (!changed && !other_mode && timer_.deadline() == kNever) return;
   mesh_destinations_only_ = confined;
   addresses_known_ = known;
-  if (timer_.deadline() == kNever) timer_.start_after(kRegisteredRest);
+  const Duration unused_rest = kUnusedAddressRest * static_cast<Duration::rep>(feed_.local_count());
+  const Duration rest = has_rules_ || other_mode ? kRegisteredRest : std::max(kRegisteredRest, unused_rest);
+  timer_.start_at(std::min(timer_.deadline(), mono_now() + rest));
 }
 
 void RegisteredWriter::write() {
-  addresses_.set(static_cast<double>(feed_.addresses().size()));
+  agent::Registered registered{.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
+                               .addresses_known = addresses_known_, .mesh_destinations_only = mesh_destinations_only_};
+  addresses_.set(static_cast<double>(registered.addresses.size()));
   // Whoever runs meshd-steer reads it; the catalog is no secret on this host.
-  auto job = [path = path_, text = agent::to_text({.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
-                                                   .addresses_known = addresses_known_, .mesh_destinations_only = mesh_destinations_only_})] {
-    return write_file_atomic(path, text, {.mode = 0644});
-  };
+  auto job = [path = path_, registered = std::move(registered)] { return write_file_atomic(path, agent::to_text(registered), {.mode = 0644}); };
   disk_.run_latest(path_, std::move(job), [](const Status& written) {
     if (!written.ok()) LOG_WARN("cannot update meshd-steer; capture and exposure rules keep their previous addresses", {"cause", written.error()});
   });

@@ -15,6 +15,8 @@
 namespace mesh::daemon {
 
 inline constexpr Duration kRegisteredRest = milliseconds(200);  // between a change and its file, so that several make one
+// The same per address, while no capture rule uses the addresses. It bounds the share of time spent on the file.
+inline constexpr Duration kUnusedAddressRest = milliseconds(1);
 
 class RegisteredWriter {
  public:
@@ -26,7 +28,7 @@ class RegisteredWriter {
   // Returns true if update() must be called.
   bool set_has_rules(bool has_rules) { return std::exchange(has_rules_, has_rules) != has_rules; }
   void update(const agent::AgentView& view);
-  [[nodiscard]] const std::shared_ptr<const proxy::RegisteredAddresses>& addresses() const { return feed_.shared(); }
+  [[nodiscard]] const std::shared_ptr<const proxy::RegisteredTable>& addresses() const { return feed_.shared(); }
 
  private:
   [[nodiscard]] bool tracks_addresses(const agent::AgentView& view) const;

@@ -333,20 +333,20 @@ class Explanation {
 
   void rate_limits(const std::string& service, bool speaks_http) {
     for (const auto& [table, who] : {std::pair(&snapshot_.request_limits, "each instance accepts"), std::pair(&snapshot_.cluster_limits, "all instances together accept")}) {
-      const auto limits = (*table)->find(service);
-      if (limits == (*table)->end()) continue;
+      const RequestLimits* limits = (*table)->find(service);
+      if (limits == nullptr) continue;
       if (!speaks_http) return add(FindingLevel::Warning, "requests", service, "its rate limits are not enforced because not every instance declares HTTP", "set protocol: http in its definition, or in service-defaults");
-      const auto* one = method_.empty() ? nullptr : limits->second.find(path_);
-      for (const RequestLimits::Limit* limit : limits->second.all())
+      const auto* one = method_.empty() ? nullptr : limits->find(path_);
+      for (const RequestLimits::Limit* limit : limits->all())
         if (one == limit || method_.empty()) add(FindingLevel::Ok, "requests", service, fmt::format("{} {}; excess requests get 429 (RATE_LIMITED)", who, describe(*limit)));
     }
   }
 
   // Another program that decides.
   void authorizer(const std::string& service) {
-    const auto found = snapshot_.authorizers->find(service);
-    if (found == snapshot_.authorizers->end()) return;
-    const model::ExtAuthz& authz = *found->second;
+    const auto* found = snapshot_.authorizers->find(service);
+    if (found == nullptr) return;
+    const model::ExtAuthz& authz = **found;
     const model::AuthorizerTarget& target = authz.http_service->target;
     add(FindingLevel::Ok, "authorizer", service, fmt::format("{} also authorizes each request; while it is unavailable, requests {}", describe(target),
                                                              authz.failure_mode_allow ? "are allowed" : "are denied (NO_AUTHORIZER)"));

@@ -79,7 +79,7 @@ void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::Instanc
   chains->erase(service.service);
   if (const auto chain = find_chain(snapshot, service.service);
       chain != nullptr && !service.http_ports.empty())
-    chains->emplace(service.service, pinned_chain(*chain, service.service));
+    chains->set(service.service, pinned_chain(*chain, service.service));
   snapshot.chains = std::move(chains);
   auto table = std::make_shared<EndpointTable>(*snapshot.endpoints);
   const std::string key = service.service;

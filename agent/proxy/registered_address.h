@@ -1,8 +1,10 @@
 // What transparent capture leads into the mesh. Plain values.
 #pragma once
 
+#include <memory>
 #include <vector>
 
+#include "base/persistent_map.h"
 #include "net/address.h"
 
 namespace mesh::proxy {
@@ -14,5 +16,10 @@ struct RegisteredAddress {
   friend auto operator<=>(const RegisteredAddress&, const RegisteredAddress&) = default;
 };
 using RegisteredAddresses = std::vector<RegisteredAddress>;  // sorted
+
+struct RegisteredTable {
+  PersistentMap<net::IpAddress, RegisteredAddresses> local;
+  std::shared_ptr<const RegisteredAddresses> imported = std::make_shared<const RegisteredAddresses>();  // of peers
+};
 
 }  // namespace mesh::proxy

@@ -17,7 +17,7 @@ std::shared_ptr<const T> empty() {
 
 ProxySnapshot::ProxySnapshot()
     : routes(empty<RouteTable>()),
-      registered(empty<RegisteredAddresses>()),
+      registered(empty<RegisteredTable>()),
       endpoints(empty<EndpointTable>()),
       unloaded(empty<UnloadedServices>()),
       chains(empty<ChainTable>()),
@@ -40,7 +40,8 @@ const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh)
 }
 
 net::Address redirected_address(const ProxySnapshot& snapshot, const net::Address& dialled) {
-  const RegisteredAddresses& all = *snapshot.registered;
+  const RegisteredAddresses* local = snapshot.registered->local.find(dialled.ip);
+  const RegisteredAddresses& all = local != nullptr ? *local : *snapshot.registered->imported;
   const auto found = std::lower_bound(all.begin(), all.end(), RegisteredAddress{dialled, {}});
   return found != all.end() && found->address == dialled ? found->mesh : dialled;
 }
@@ -90,25 +91,25 @@ bool speaks_grpc(const ServiceEndpoints& service, const std::string& port) {
 }
 
 std::shared_ptr<const model::RouteChain> find_chain(const ProxySnapshot& snapshot, const std::string& service) {
-  const auto found = snapshot.chains->find(service);
-  return found == snapshot.chains->end() ? nullptr : found->second;
+  const auto* found = snapshot.chains->find(service);
+  return found == nullptr ? nullptr : *found;
 }
 
 bool has_limits_by_path(const RequestLimitTable& limits, const std::string& service) {
-  const auto found = limits.find(service);
-  return found != limits.end() && found->second.has_routes();
+  const RequestLimits* found = limits.find(service);
+  return found != nullptr && found->has_routes();
 }
 
 const RequestLimits::Limit* find_limit(const RequestLimitTable& limits, const std::string& service, std::string_view path) {
-  const auto found = limits.find(service);
-  return found == limits.end() ? nullptr : found->second.find(path);
+  const RequestLimits* found = limits.find(service);
+  return found == nullptr ? nullptr : found->find(path);
 }
 
 std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const std::string& source, std::string_view service) {
   if (snapshot.upstreams->empty()) return nullptr;
-  const auto found = snapshot.upstreams->find(source);
-  if (found == snapshot.upstreams->end()) return nullptr;
-  auto settings = std::make_shared<model::UpstreamSettings>(upstream_settings(*found->second, service));
+  const auto* found = snapshot.upstreams->find(source);
+  if (found == nullptr) return nullptr;
+  auto settings = std::make_shared<model::UpstreamSettings>(upstream_settings(**found, service));
   return settings->limits || settings->passive_health_check ? std::move(settings) : nullptr;
 }
 

@@ -102,12 +102,12 @@ struct ServiceDemand {
   Duration timeout{};                                   // of a wait for it
 };
 // What service-defaults of a local or other service say of the services that it calls; by its name. Most say nothing.
-using UpstreamTable = std::unordered_map<std::string, std::shared_ptr<const model::UpstreamConfig>>;
-using ChainTable = std::unordered_map<std::string, std::shared_ptr<const model::RouteChain>>;  // by service, most have none; by GatewayPort::leads_to
+using UpstreamTable = PersistentMap<std::string, std::shared_ptr<const model::UpstreamConfig>>;
+using ChainTable = PersistentMap<std::string, std::shared_ptr<const model::RouteChain>>;  // by service, most have none; by GatewayPort::leads_to
 
-using RequestLimitTable = std::unordered_map<std::string, RequestLimits>;  // by service; most have none
+using RequestLimitTable = PersistentMap<std::string, RequestLimits>;  // by service; most have none
 
-using AuthorizerTable = std::unordered_map<std::string, std::shared_ptr<const model::ExtAuthz>>;  // by service; most have none
+using AuthorizerTable = PersistentMap<std::string, std::shared_ptr<const model::ExtAuthz>>;  // by service; most have none
 
 // A program that is called by TLS, and by which certificate it is known.
 struct OutsideServer {
@@ -213,7 +213,7 @@ struct ProxySnapshot {
   model::NodeId node_id;
   std::string node_name;
   std::shared_ptr<const RouteTable> routes;
-  std::shared_ptr<const RegisteredAddresses> registered;
+  std::shared_ptr<const RegisteredTable> registered;
   std::shared_ptr<const EndpointTable> endpoints;
   std::shared_ptr<const UnloadedServices> unloaded;
   std::shared_ptr<const ServiceDemand> demand;

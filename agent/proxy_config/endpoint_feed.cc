@@ -270,7 +270,7 @@ std::set<std::string> EndpointFeed::affected_services(const model::Catalog& cata
   const bool affects_all = catalog.is_partial() != previous_.is_partial() || own.id != own_.id ||
                            model::zone_of(own) != model::zone_of(own_) ||
                            !changed_entries(catalog, previous_, ConfigKind::ProxyDefaults).empty() ||
-                           !changed_entries(catalog, previous_, ConfigKind::SamenessGroup).empty();
+                           model::default_failover_differs(catalog, previous_);
   if (!affects_all) return services;
   for (const auto& names : {catalog.mesh_names(), catalog.imported_names()})
     for (const model::Name* name : names) services.insert(model::fold_name(name->service));

@@ -242,7 +242,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   if (input.registered != nullptr) next.registered = input.registered;
   if (input.containers != nullptr) next.containers = input.containers;
   next.tracing = input.tracing;
-  take_default_failover(input, next);
+  chains_.update_bound(input.catalog, next);
   previous_ = input.catalog;
   if (last_ == nullptr || !same_parts(*last_, next)) last_ = std::make_shared<const proxy::ProxySnapshot>(std::move(next));
   return last_;
@@ -272,78 +272,23 @@ void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& n
 }
 
 // Before take_local(), which moves the mark.
-bool ProxyFeed::take_gateways(const ProxyFeedInput& input) {
-  if (local_revision_ == input.local.revision()) return false;
-  decltype(gateways_) now;
-  for (const auto& [id, service] : input.local.services())
-    for (const model::Ingress& one : service.instance.ingress)
-      if (!one.gateway.empty()) now[model::fold_name(service.instance.name)];
-  if (std::equal(now.begin(), now.end(), gateways_.begin(), gateways_.end(), [](const auto& a, const auto& b) { return a.first == b.first; })) return false;
-  gateways_ = std::move(now);
-  return true;
-}
-
 void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  chains_.update(input.catalog);
-  const bool other_gateways = take_gateways(input);
-  if (!changed(input, {model::kTableConfig, model::kTableExtendedConfig, model::kTableCluster}) && !other_gateways) return;
+  if (local_revision_ != input.local.revision()) {
+    gateways_.clear();
+    for (const auto& [id, service] : input.local.services())
+      for (const model::Ingress& one : service.instance.ingress)
+        if (!one.gateway.empty()) gateways_.insert(model::fold_name(service.instance.name));
+  }
+  if (chains_.update(input.catalog, gateways_, next)) local_revision_.reset();  // protocols and ports may be others
   const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {});
   next.incoming_tls13 = settings != nullptr && settings->tls.incoming.min_version == model::EntryTlsVersion::V13;
   next.outgoing_tls13 = settings != nullptr && settings->tls.outgoing.min_version == model::EntryTlsVersion::V13;
-  local_revision_.reset();  // protocols and ports may be others
-  proxy::ChainTable chains;
-  for (auto& [gateway, ports] : gateways_) {
-    ports = model::gateway_ports(input.catalog, gateway);
-    for (const model::GatewayPort& port : ports)
-      if (port.chain) chains.emplace(port.leads_to, port.chain);
-  }
-  for (const model::ConfigEntry* entry : input.catalog.config_entries()) {
-    const std::string service = model::fold_name(entry->name);
-    if (chains.contains(service)) continue;
-    if (auto chain = chains_.find(service)) chains.emplace(service, std::move(chain));
-  }
-  next.chains = std::make_shared<const proxy::ChainTable>(std::move(chains));
-  proxy::RequestLimitTable limits;
-  proxy::RequestLimitTable together;
-  proxy::AuthorizerTable authorizers;
-  for (const model::ConfigEntry* entry : input.catalog.config_entries(model::ConfigKind::ServiceDefaults)) {
-    const model::RateLimits& both = entry->rate_limits;
-    if (both.instance_level != model::RateLimitLevel{}) limits.emplace(model::fold_name(entry->name), both.instance_level);
-    if (both.cluster_level != model::RateLimitLevel{}) together.emplace(model::fold_name(entry->name), both.cluster_level);
-    if (const model::ExtAuthz* authz = ext_authz_of(*entry)) authorizers.emplace(model::fold_name(entry->name), std::make_shared<const model::ExtAuthz>(*authz));
-  }
-  assign(next.request_limits, std::move(limits));
-  assign(next.cluster_limits, std::move(together));
-  if (!authorizers.empty() || !next.authorizers->empty()) next.authorizers = std::make_shared<const proxy::AuthorizerTable>(std::move(authorizers));
-  proxy::UpstreamTable upstreams;
-  for (const model::ConfigEntry* entry : input.catalog.config_entries())
-    if (entry->upstream_config != model::UpstreamConfig{})
-      upstreams.emplace(model::fold_name(entry->name), std::make_shared<const model::UpstreamConfig>(entry->upstream_config));
-  if (!upstreams.empty() || !next.upstreams->empty()) next.upstreams = std::make_shared<const proxy::UpstreamTable>(std::move(upstreams));
-}
-
-// A default sameness group gives every local service a chain, whether or not it has a config entry.
-void ProxyFeed::take_default_failover(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  if (!changed(input, {model::kTableNames}) && next.chains == last_->chains && next.binds == last_->binds &&
-      next.containers == last_->containers)
-    return;
-  if (model::default_failover_group(input.catalog) == nullptr) return;
-  proxy::ChainTable chains = *next.chains;
-  const auto add = [&](const std::string& service) {
-    if (auto chain = chains_.find(service)) chains.emplace(service, std::move(chain));
-  };
-  for (const model::Name* name : input.catalog.mesh_names()) add(model::fold_name(name->service));
-  for (const auto* binds : {next.binds.get(), next.containers.get()})
-    for (const ServiceBind& bind : *binds)
-      if (model::is_mesh_name(bind.to.service)) add(bind.to.service);  // it may run only in other sites
-  assign(next.chains, std::move(chains));
 }
 
 void ProxyFeed::take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
-  const bool exports_changed = input.catalog.peering_rows().size() != 0 && changed(input, {model::kTableExtendedConfig});
-  if (!changed(input, {model::kTableIntentions, model::kTableGrants, model::kTableCluster, model::kTablePeerings}) && !exports_changed &&
+  if (!changed(input, {model::kTableIntentions, model::kTableGrants, model::kTableCluster, model::kTablePeerings, model::kTableExtendedConfig}) &&
       input.time < next.rules->until()) return;
-  next.rules = std::make_shared<const model::IntentionRules>(model::rules_at(input.catalog, input.time));
+  next.rules = std::make_shared<const model::IntentionRules>(next.rules->updated(input.catalog, previous_, input.time));
 }
 
 void ProxyFeed::take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
@@ -387,7 +332,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
         continue;
       }
       const std::string gateway = model::fold_name(service.instance.name);
-      for (const model::GatewayPort& port : gateways_.at(gateway))
+      for (const model::GatewayPort& port : chains_.ports_of(gateway))
         if (auto bind = bind_of(gateway, one, port, input)) binds.push_back(std::move(*bind));
     }
   }

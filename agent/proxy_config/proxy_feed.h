@@ -11,12 +11,13 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "agent/callers/accounts.h"
+#include "agent/proxy_config/chain_feed.h"
 #include "agent/proxy_config/endpoint_feed.h"
-#include "agent/state/chain_cache.h"
 #include "agent/state/demand.h"
 #include "agent/state/local_state.h"
 #include "agent/proxy/snapshot.h"
@@ -63,7 +64,7 @@ struct ProxyFeedInput {
   std::shared_ptr<const OutsideTls> files = nullptr;      // see tls_files.h; null: none
   std::shared_ptr<const proxy::TokenProviders> tokens = nullptr;  // see token_keys.h; null: none
   std::shared_ptr<const proxy::Tracing> tracing = nullptr;  // see trace_exporter.h; null: none
-  std::shared_ptr<const proxy::RegisteredAddresses> registered = nullptr;  // see registered_feed.h; null: none
+  std::shared_ptr<const proxy::RegisteredTable> registered = nullptr;  // see registered_feed.h; null: none
   Accounts accounts{};  // see agent/callers/caller_watch.h
   DevListeners* dev = nullptr;  // set only in `meshd dev`
   std::shared_ptr<const std::vector<proxy::ServiceBind>> containers{};
@@ -85,9 +86,7 @@ class ProxyFeed {
   [[nodiscard]] bool changed(const ProxyFeedInput& input, std::initializer_list<model::TableId> tables) const;
   void take_demand(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
-  [[nodiscard]] bool take_gateways(const ProxyFeedInput& input);  // whether they are others
   void take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
-  void take_default_failover(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   void take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   void take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
@@ -102,8 +101,8 @@ class ProxyFeed {
   std::vector<std::string> domains_;             // likewise
   Accounts accounts_;                            // likewise
   std::shared_ptr<const proxy::Identities> identities_;  // likewise
-  std::map<std::string, std::vector<model::GatewayPort>> gateways_;  // the local services that are, by folded name
-  ChainCache chains_;
+  std::set<std::string> gateways_;  // the local services that are, by folded name
+  ChainFeed chains_;
   EndpointFeed endpoints_;
   proxy::ProxySnapshotPtr last_;
 };

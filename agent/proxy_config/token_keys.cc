@@ -62,10 +62,11 @@ std::set<std::string> wanted_providers(const model::Catalog& catalog, const Loca
     if (!requirement) return;
     for (const model::JwtAccepted& one : requirement->providers) out.insert(model::fold_name(one.name));
   };
-  for (const model::Intention* intention : catalog.intentions()) {
-    if (!services.contains(model::fold_name(intention->destination))) continue;
-    add(intention->jwt);
-    for (const model::Permission& permission : intention->permissions) add(permission.jwt);
+  for (const std::string& service : services) {
+    for (const model::Intention* intention : catalog.intentions_to(service)) {
+      add(intention->jwt);
+      for (const model::Permission& permission : intention->permissions) add(permission.jwt);
+    }
   }
   return out;
 }

@@ -42,6 +42,11 @@ std::string first_entry_rule(const State& state) {
   return {};
 }
 
+// Whether agent_level() is known to be at least `level` for every member, without visiting them.
+bool all_members_reach(const State& state, std::uint32_t level) {
+  return level <= level_in_force(state) && level <= state.lowest_agent_level().value_or(level);
+}
+
 }  // namespace
 
 std::uint32_t agent_level(const State& state, const model::Member& member) {
@@ -78,6 +83,7 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
 
 Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule) {
   constexpr std::size_t kHostsNamedMax = 10;
+  if (all_members_reach(state, level)) return {};
   std::vector<std::string_view> hosts;
   state.members().each({}, [&](const Bytes&, const model::Member& member) {
     if (!member.revoked_at && agent_level(state, member) < level) hosts.emplace_back(member.name);
@@ -94,6 +100,7 @@ Status check_agents_enforce(const State& state, std::uint32_t level, std::string
 }
 
 Status check_peer_rules(const State& state) {
+  if (all_members_reach(state, kPeerFieldsLevel)) return {};
   const std::string rule = first_peer_rule(state.catalog());
   return rule.empty() ? Status() : check_agents_enforce(state, kPeerFieldsLevel, rule);
 }

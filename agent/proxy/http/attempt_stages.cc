@@ -342,8 +342,8 @@ Step ExternalAuthStage::operator()(StageContext& context) {
     return context.respond(
         {ReasonCode::NoAuthorizer, "a hedged request cannot wait for external authorization", {}});
   const auto& authorizers = *context.worker.snapshot()->authorizers;
-  const auto found = authorizers.find(context.service());
-  if (found == authorizers.end()) return Step::Continue;
+  const auto* found = authorizers.find(context.service());
+  if (found == nullptr) return Step::Continue;
   HttpCall& call = context.call;
   context.request.use_normal_path();
   if (context.request.has_odd_path() && !call.stages().policy.state().overrides_denials()) {
@@ -356,7 +356,7 @@ Step ExternalAuthStage::operator()(StageContext& context) {
   // After a failover, the previous service's query may still be on the call stack.
   if (authorization_) context.worker.loop().destroy_later(std::move(authorization_));
   authorization_ =
-      std::make_unique<Authorization>(context.worker, found->second, std::move(about),
+      std::make_unique<Authorization>(context.worker, *found, std::move(about),
                                       [&call, port = std::string(context.port)] { call.resume(port); });
   return Step::Pause;
 }

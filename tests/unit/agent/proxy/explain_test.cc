@@ -105,7 +105,7 @@ TEST_CASE("how many requests an instance takes is told, and for one request the 
   limits.routes[0].path_exact = "/search";
   limits.routes[0].requests_per_second = 2;
   RequestLimitTable table;
-  table.emplace("db", RequestLimits(limits));
+  table.set("db", RequestLimits(limits));
   made.request_limits = std::make_shared<const RequestLimitTable>(std::move(table));
   const std::string search = "ok requests db: each instance accepts 2 requests per second, burst 2, for path /search; excess requests get 429 (RATE_LIMITED)\n";
   const std::string others = "ok requests db: each instance accepts 10 requests per second, burst 10; excess requests get 429 (RATE_LIMITED)\n";

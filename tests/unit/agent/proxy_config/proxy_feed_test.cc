@@ -362,9 +362,9 @@ TEST_CASE("rate limits and the authorizer of a service reach the hosts that run 
   world.apply({row_of(defaults)});
   const auto before = world.update();
   EXPECT(proxy::find_instance(*before, "db-1")->has_authorizer);
-  EXPECT_EQ(before->authorizers->at("db")->http_service->target.uri, "localhost:9000");
+  EXPECT_EQ((*before->authorizers->find("db"))->http_service->target.uri, "localhost:9000");
   EXPECT(proxy::find_instance(*before, "db-1")->has_request_limits);
-  EXPECT_EQ(before->request_limits->at("db").find("/x")->rate.per_second, 7u);
+  EXPECT_EQ(before->request_limits->find("db")->find("/x")->rate.per_second, 7u);
   model::ConfigEntry other = defaults;
   other.name = "web";
   other.rate_limits = {};

@@ -261,7 +261,7 @@ TEST_CASE("an API key lets its consumer in, whom the program and limits of reque
   level.requests_per_second = 1;
   level.per_caller = true;
   RequestLimitTable limits;
-  limits.emplace("db", RequestLimits(level));
+  limits.set("db", RequestLimits(level));
   site.two.b.next.request_limits = std::make_shared<const RequestLimitTable>(std::move(limits));
   LocalInstances instances = *site.two.b.next.instances;
   instances.at("db-1").has_request_limits = true;

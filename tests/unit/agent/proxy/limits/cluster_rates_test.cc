@@ -79,7 +79,7 @@ TEST_CASE("a request that is too much for all instances together gets 429 and th
   model::RateLimitLevel declared;
   declared.requests_per_second = 1;
   RequestLimitTable table;
-  table.emplace("db", RequestLimits(declared));
+  table.set("db", RequestLimits(declared));
   site.two.b.next.cluster_limits = std::make_shared<const RequestLimitTable>(std::move(table));
   LocalInstances instances = *site.two.b.next.instances;
   for (auto& [id, instance] : instances) instance.has_request_limits = true;

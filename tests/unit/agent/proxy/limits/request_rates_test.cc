@@ -95,7 +95,7 @@ void limit(Host& host, const std::string& service, std::uint32_t per_second, std
   declared.requests_per_second = per_second;
   declared.requests_max_burst = burst;
   RequestLimitTable table;
-  table.emplace(service, RequestLimits(declared));
+  table.set(service, RequestLimits(declared));
   host.next.request_limits = std::make_shared<const RequestLimitTable>(std::move(table));
   LocalInstances instances = *host.next.instances;
   for (auto& [id, instance] : instances) instance.has_request_limits = instance.service == service;

@@ -1,0 +1,142 @@
+#include "agent/proxy_config/chain_feed.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "model/peering/exports.h"
+
+namespace mesh::agent {
+namespace {
+
+template <class Table>
+void share_table(const Table& table, std::shared_ptr<const Table>& part) {
+  if (!table.same_version(*part)) part = std::make_shared<const Table>(table);
+}
+
+bool has_service_entry(const model::Catalog& catalog, const std::string& service) {
+  const auto exists = [&](model::ConfigKind kind) { return catalog.config_entry(kind, service) != nullptr; };
+  return std::ranges::any_of(kChainKinds, exists) || exists(model::ConfigKind::ServiceDefaults);
+}
+
+void set_rate_limit(proxy::RequestLimitTable& table, const std::string& service,
+                    const model::RateLimitLevel& level) {
+  const proxy::RequestLimits* present = table.find(service);
+  if (level == model::RateLimitLevel{}) {
+    table.erase(service);
+  } else if (proxy::RequestLimits limits(level); present == nullptr || !(*present == limits)) {
+    table.set(service, std::move(limits));
+  }
+}
+
+// `value` may be null.
+template <class T>
+void set_shared(PersistentMap<std::string, std::shared_ptr<const T>>& table, const std::string& service,
+                const T* value) {
+  const auto* present = table.find(service);
+  if (value == nullptr) {
+    table.erase(service);
+  } else if (present == nullptr || !(**present == *value)) {
+    table.set(service, std::make_shared<const T>(*value));
+  }
+}
+
+}  // namespace
+
+bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string>& gateways,
+                       proxy::ProxySnapshot& next) {
+  using model::ConfigKind;
+  ChainCache::Stale stale = cache_.update(catalog);
+  bool affects_host = false;
+  for (const model::ConfigChange& change : config_.update(catalog)) {
+    if (change.kind == ConfigKind::ServiceDefaults) {
+      update_defaults(change);
+      stale.services.insert(change.name);
+    }
+    affects_host = affects_host || std::ranges::count(kChainKinds, change.kind) == 0;
+  }
+  affects_host = update_gateways(catalog, gateways, stale) || affects_host;
+
+  if (stale.all) {
+    has_default_group_ = model::default_failover_group(catalog) != nullptr;
+    names_ = {};
+    for (const auto& [service, chain] : chains_) stale.services.insert(service);
+    for (const model::ConfigEntry* entry : catalog.config_entries())
+      stale.services.insert(model::fold_name(entry->name));
+  }
+  if (has_default_group_) {
+    const auto add = [&stale](const Bytes& service, auto, auto) { stale.services.insert(service); };
+    catalog.name_rows().rows().each_difference(names_.rows(), add);
+    names_ = catalog.name_rows();
+  }
+  for (const std::string& service : stale.services) update_chain(catalog, service);
+
+  share_table(request_limits_, next.request_limits);
+  share_table(cluster_limits_, next.cluster_limits);
+  share_table(authorizers_, next.authorizers);
+  share_table(upstreams_, next.upstreams);
+  return affects_host;
+}
+
+void ChainFeed::update_bound(const model::Catalog& catalog, proxy::ProxySnapshot& next) {
+  const auto binds = has_default_group_ ? next.binds : nullptr;
+  const auto containers = has_default_group_ ? next.containers : nullptr;
+  if (binds != binds_ || containers != containers_) {
+    binds_ = binds;
+    containers_ = containers;
+    std::set<std::string> services = std::exchange(bound_, {});
+    if (has_default_group_)
+      for (const auto* list : {binds.get(), containers.get()})
+        for (const proxy::ServiceBind& bind : *list)
+          if (model::is_mesh_name(bind.to.service)) bound_.insert(bind.to.service);
+    services.insert(bound_.begin(), bound_.end());
+    for (const std::string& service : services) update_chain(catalog, service);
+  }
+  share_table(chains_, next.chains);
+}
+
+bool ChainFeed::update_gateways(const model::Catalog& catalog, const std::set<std::string>& names,
+                                const ChainCache::Stale& stale) {
+  const std::size_t removed = std::erase_if(gateways_, [&](const auto& entry) {
+    const Gateway& gateway = entry.second;
+    if (names.contains(entry.first) && !stale.affects_gateway(gateway.backends)) return false;
+    for (const model::GatewayPort& port : gateway.ports)
+      if (port.chain != nullptr) chains_.erase(port.leads_to);
+    return true;
+  });
+  const std::size_t retained = gateways_.size();
+  for (const std::string& name : names) {
+    if (gateways_.contains(name)) continue;
+    Gateway& gateway = gateways_[name];
+    gateway = {model::gateway_ports(catalog, name), model::gateway_backends(catalog, name)};
+    for (const model::GatewayPort& port : gateway.ports)
+      if (port.chain != nullptr) chains_.set(port.leads_to, port.chain);
+  }
+  return removed != 0 || gateways_.size() != retained;
+}
+
+void ChainFeed::update_chain(const model::Catalog& catalog, const std::string& service) {
+  for (const auto& [name, gateway] : gateways_)
+    for (const model::GatewayPort& port : gateway.ports)
+      if (port.chain != nullptr && port.leads_to == service) return;
+  const bool wanted = has_service_entry(catalog, service) || bound_.contains(service) ||
+                      catalog.mesh_name(service) != nullptr;
+  auto chain = wanted ? cache_.find(service) : nullptr;
+  const auto* present = chains_.find(service);
+  if (chain == nullptr) {
+    chains_.erase(service);
+  } else if (present == nullptr || *present != chain) {
+    chains_.set(service, std::move(chain));
+  }
+}
+
+void ChainFeed::update_defaults(const model::ConfigChange& change) {
+  static const model::ConfigEntry kDeleted;
+  const model::ConfigEntry& entry = change.entry == nullptr ? kDeleted : *change.entry;
+  set_rate_limit(request_limits_, change.name, entry.rate_limits.instance_level);
+  set_rate_limit(cluster_limits_, change.name, entry.rate_limits.cluster_level);
+  set_shared(authorizers_, change.name, ext_authz_of(entry));
+  const bool has_upstreams = entry.upstream_config != model::UpstreamConfig{};
+  set_shared(upstreams_, change.name, has_upstreams ? &entry.upstream_config : nullptr);
+}
+
+}  // namespace mesh::agent
