@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "agent/doctor/clocks.h"
 #include "agent/doctor/cluster.h"
 #include "agent/doctor/findings.h"
 #include "agent/doctor/look.h"
@@ -119,7 +120,11 @@ void Doctor::run_checks() {
   } else {
     input.servers->leader_status(
         now + kLeaderStatusTimeout, [report](const Result<model::StatusResponse>& status) {
-          if (status.ok()) return report->set(Servers, doctor::server_findings(*status));
+          if (status.ok()) {
+            doctor::Findings findings = doctor::server_findings(*status);
+            doctor::append(findings, doctor::cluster_time_findings(*status));
+            return report->set(Servers, std::move(findings));
+          }
           report->set(Servers, {doctor::warning({"servers", "the leader"},
                                                 "did not report server health: " + status.error().message,
                                                 "run 'systemctl start meshd-server' on any server that is "

@@ -94,6 +94,8 @@ e2e_tests = {
   'monitoring': {'args': [], 'needs': ['[monitoring]']},
   'onboarding': {},
   'operator': {},
+  'clock_one': {'script': 'clock', 'args': [build_root, 'one'], 'full': true},
+  'clock_three': {'script': 'clock', 'args': [build_root, 'three'], 'full': true},
   'outage': {},
   'policy': {},
   'pool': {},

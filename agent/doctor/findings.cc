@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "agent/doctor/clocks.h"
 #include "agent/doctor/finding.h"
 #include "agent/identity/join.h"
 #include "base/text/time_text.h"
@@ -42,7 +43,7 @@ Finding of_port(const PortFact& port) {
 Finding of_clock(Duration ahead) {
   Place place{"clock", "this host"};
   if (const std::string off = clock_warning(ahead); !off.empty())
-    return warning(std::move(place), off.substr(0, off.find(';')), "run 'timedatectl set-ntp true'; certificate validation depends on the clock");
+    return warning(std::move(place), off.substr(0, off.find(';')), "run 'timedatectl set-ntp true' on this host, or on the servers if its time is correct; certificate validation depends on the clock");
   return ok(std::move(place), fmt::format("within {} ms of the servers", std::abs(duration_cast<milliseconds>(ahead).count())));
 }
 
@@ -98,7 +99,7 @@ Finding of_pool(const PoolFact& pool, const std::string& name) {
   return ok(std::move(place), fmt::format("{} other {} alive", pool.alive, pool.alive == 1 ? "member is" : "members are"));
 }
 
-Finding of_certificate(const CertificateFact& held, WallTime now) {
+Finding of_certificate(const CertificateFact& held, WallTime now, Duration clock_ahead) {
   Place place{"certificates", held.service.empty() ? std::string("this node") : fmt::format("service {}", held.service)};
   const std::string failed = held.failure.empty() ? std::string() : fmt::format("; the last renewal failed: {}", held.failure);
   if (!held.not_after)
@@ -108,7 +109,10 @@ Finding of_certificate(const CertificateFact& held, WallTime now) {
   const std::string fix = "resolve the `servers` finding; renewal is retried automatically";
   if (left <= Duration{}) return fault(std::move(place), fmt::format("expired {} ago{}", rounded(-left), failed), fix);
   if (now < *held.not_before)
-    return fault(std::move(place), fmt::format("not valid for another {}", rounded(*held.not_before - now)), "this host's clock is behind; run 'timedatectl set-ntp true'");
+    return fault(std::move(place), fmt::format("not valid for another {}{}", rounded(*held.not_before - now), failed),
+                 now - clock_ahead >= *held.not_before
+                     ? "this host's clock is behind the servers'; run 'timedatectl set-ntp true' where the time is wrong"
+                     : "it was issued while a server's clock was ahead, and is renewed automatically once that clock is correct");
   const bool late = left < (*held.not_after - *held.not_before) / 2;
   if (late || !held.failure.empty()) return warning(std::move(place), fmt::format("expires in {}{}", rounded(left), failed), fix);
   return ok(std::move(place), fmt::format("expires in {}", rounded(left)));
@@ -231,15 +235,19 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   for (const PortFact& port : facts.ports) out.push_back(of_port(port));
   if (facts.data_dir) out.push_back(of_data_dir(*facts.data_dir));
   if (facts.snapshots) out.push_back(of_snapshots(*facts.snapshots, facts.now));
-  if (facts.clock_ahead) out.push_back(of_clock(*facts.clock_ahead));
-  if (facts.servers) out.push_back(of_servers(*facts.servers));
+  // Such a clock also makes the servers and the certificates look faulty.
+  const std::optional<Finding> wrong_clock = doctor::clock_blocks_connection(facts);
+  if (wrong_clock) out.push_back(*wrong_clock);
+  else if (facts.clock_ahead) out.push_back(of_clock(*facts.clock_ahead));
+  if (facts.servers && !wrong_clock) out.push_back(of_servers(*facts.servers));
   if (facts.keys) out.push_back(of_keys(*facts.keys));
   if (facts.pool) out.push_back(of_pool(*facts.pool, facts.node));
   add_clone_findings(facts.clone, out);
   if (facts.lost_address) out.push_back(of_lost_address(*facts.lost_address));
   for (const std::string& failure : facts.discovery_errors)
     out.push_back(warning({"discovery", "join"}, failure, "correct the DNS record or the `join` entry; commands run as the daemon's user, in its sandbox"));
-  for (const CertificateFact& held : facts.certificates) out.push_back(of_certificate(held, facts.now));
+  for (const CertificateFact& held : facts.certificates)
+    if (!wrong_clock) out.push_back(of_certificate(held, facts.now, facts.clock_ahead.value_or(Duration{})));
   if (facts.authority_ends) out.push_back(of_authority(*facts.authority_ends - facts.now));
   if (facts.steering) out.push_back(of_steering(*facts.steering));
   if (facts.dns) out.push_back(of_dns(*facts.dns, facts.steering && facts.steering->dns));
