@@ -371,15 +371,17 @@ class Explanation {
 
   void port_instances(const std::string& name, const std::string& port, const std::vector<MeshEndpoint>& all) {
     const bool any = std::any_of(all.begin(), all.end(), [](const MeshEndpoint& one) { return one.usable(); });
+    const std::string peer = model::ServiceKey::parse(name).peer;
+    const std::string list_checks = "meshctl health --state critical" + (peer.empty() ? "" : " --dc " + peer);
     for (std::size_t i = 0; i < std::min(all.size(), kInstancesTold); ++i) {
       const MeshEndpoint& one = all[i];
       const std::string where = fmt::format("{} on {}", one.instance_id, host_name(snapshot_, name, one.node_id.text()));
-      if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is unhealthy but receives traffic because too few instances are healthy (PanicThreshold)", "meshctl health --state critical");
+      if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is unhealthy but receives traffic because too few instances are healthy (PanicThreshold)", list_checks);
       else if (one.usable()) add(FindingLevel::Ok, "instances", where, one.local ? "healthy, on this host" : "healthy, at " + one.mesh.to_string());
-      else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", "meshctl health --state critical");
+      else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", list_checks);
     }
     if (all.size() > kInstancesTold) add(FindingLevel::Ok, "instances", name, fmt::format("and {} more", all.size() - kInstancesTold));
-    if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} (NO_HEALTHY_INSTANCE)", port), "meshctl health --state critical");
+    if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} (NO_HEALTHY_INSTANCE)", port), list_checks);
   }
 
   // Of the connection, or of the request that was asked about.
