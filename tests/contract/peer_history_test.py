@@ -81,7 +81,8 @@ def links(pair):
               soon(get("", f"{HISTORY}?kind=peer-link", {"Entries": Has({"Before": {"Status": "up"}})}),
                    CONVERGENCE_SECONDS),
               last("peer-link", After={"Status": "failing", "Error": str})),
-        story("so is its recovery", does("", west.start, "server"), last("peer-link", After={"Status": "up"})),
+        story("so is its recovery", does("", west.start, "server"),
+              last("peer-link", After={"Status": "up"})),
     ]
 
 
@@ -92,8 +93,8 @@ def backups(suite, east):
     peer = Text("west: sibling, ESTABLISHED, cluster [0-9a-f-]{36}")
 
     def backup(verb, want, *flags):
-        return Case(f"backup {verb} lists the peers",
-                    lambda agent: agent.require(want, run([MESHCTL, "backup", verb, *arguments, *flags], 60)[1]))
+        words = [MESHCTL, "backup", verb, *arguments, *flags]
+        return Case(f"backup {verb} lists the peers", lambda agent: agent.require(want, run(words, 60)[1]))
     successor = Host(suite, "e3", 3)
     return backup("save", peer, *east.place), [
         backup("inspect", peer), does("the server is lost", east.kill),

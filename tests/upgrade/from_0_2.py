@@ -40,7 +40,8 @@ class From02(MixedMesh):
                 self.first_server_with_the_level_pinned, self.upgrade_with_the_level_pinned,
                 self.entries.new_entries_need_level_4, self.compare_data,
                 self.write_with_the_new_version, self.roll_back, self.compare_data,
-                self.upgrade_the_servers, self.servers_cannot_roll_back, self.first_agent,
+                self.upgrade_the_servers, self.servers_cannot_roll_back,
+                self.released_agent_reads_the_history, self.first_agent,
                 self.entries.new_entries_with_released_agents, self.compare_data,
                 *HttpFeatures(self).steps(), self.released_host_joins_and_restarts_offline,
                 self.agents_can_still_roll_back, self.released_process_follows_policy_while_draining,
@@ -170,6 +171,17 @@ class From02(MixedMesh):
         self.install(host, self.new)
         self.await_serving(host)
         return f"the new version keeps serving: {error.strip()}"
+
+    def released_agent_reads_the_history(self):
+        def kinds(host, *words):
+            return {entry["Kind"] for entry in host.ctl_json("history", *words)["Entries"]}
+        self.server.ctl("peer", "token", "north")
+        self.server.ctl("peer", "delete", "north", "--yes")
+        expect("peering" in kinds(self.server), "the peering is not in the history")
+        released = kinds(self.agent, "--limit", "10000")
+        expect("intention" in released and "peering" not in released, released)
+        expect("intention" in kinds(self.agent, "at", "0s"), "the released agent cannot show a past state")
+        return "it skips the entries about peers"
 
     def first_agent(self):
         self.switch(self.backends[0], self.new)
