@@ -106,8 +106,11 @@ void Agent::leave_out_forbidden() {
 void Agent::restore() {
   (void)remove_tree(options_.data_dir + kRemovedMarker);  // written again if the removal still holds
   store_ = std::make_unique<LocalStore>(loop_, *disk_, options_.data_dir, [this] { release_waiters(); });
-  cache_ = std::make_unique<CatalogCache>(
-      loop_, *disk_, CatalogCache::Options{.data_dir = options_.data_dir, .cluster_id = options_.cluster_id});
+  cache_ = std::make_unique<CatalogCache>(loop_, *disk_,
+                                          CatalogCache::Options{.data_dir = options_.data_dir,
+                                                                .cluster_id = options_.cluster_id,
+                                                                .run_dir = options_.run_dir,
+                                                                .predecessor = options_.predecessor});
   const WallTime now = wall_now();
   if (const auto stored = store_->load(options_.node.id)) {
     for (const std::string& refused : restore_local(*stored, now, local_))
@@ -121,6 +124,7 @@ void Agent::restore() {
     LOG_INFO("starting with the cached catalog", {"index", cached->catalog.index()}, {"age", age});
     link_.restore(std::move(cached->catalog), loop_.now() - age);
   }
+  link_.set_index_floor(cache_->index_floor());
 }
 
 void Agent::register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done) {

@@ -56,6 +56,8 @@ struct AgentOptions {
   std::function<Status()> may_leave{};  // its error rejects a leave request; may be empty
   bool legacy_sidecars = false;         // use only the registered address of a service, as 0.1.0 did
   std::shared_ptr<const Monitor<model::Catalog>> shared_catalog{};  // of the server in this process, if any
+  std::string run_dir{};  // for the policy log; may be empty
+  CatalogPredecessor predecessor{};
 };
 
 class Agent {

@@ -28,10 +28,16 @@ NodeProcess::NodeProcess(ConfigReader read_config, Reexec& reexec)
       agent_(process_.loop(), process_.metrics(), [this] { on_serving(); }),
       kept_sockets_(process_.loop(), [] {
         for (const net::Endpoint& nobodys : net::drop_kept_sockets()) LOG_INFO("closed an unused socket inherited from the previous process", {"address", nobodys.to_string()});
+        net::count_bound_change();  // the service manager holds them too
       }),
       crash_(process_.loop(), [this] { prepare_for_crash(); }) {
   register_tls_metrics(process_.metrics(), mesh_pool_, "mesh");
   register_tls_metrics(process_.metrics(), rpc_pool_, "rpc");
+}
+
+// After a failed start, clients should be refused rather than wait for a daemon that may never serve.
+NodeProcess::~NodeProcess() {
+  if (starting_with_kept_sockets_) (void)process_.notifier().forget_kept();
 }
 
 Status NodeProcess::prepare() {
@@ -55,6 +61,7 @@ Status NodeProcess::prepare() {
     return error(Code::Conflict, "another daemon is using this data directory ({}); stop it, or choose another data_dir", lock.error().message);
   if (!lock.ok()) return std::move(lock).error();
   lock_.emplace(std::move(lock).value());
+  crash_log_.emplace(config_.run_dir, process_.metrics());
   request_log_ = request_log_of(config_);
   MESH_TRY(identity, files.read());
   identity_ = std::move(identity);
@@ -86,6 +93,8 @@ void NodeProcess::take_over() {
   }
   LOG_INFO("resuming from the previous process", {"sockets", parcel->sockets.size()}, {"connections", parcel->connections.size()});
   net::set_kept_sockets(std::move(parcel->sockets));
+  starting_with_kept_sockets_ = process_.notifier().has_manager();
+  if (starting_with_kept_sockets_) (void)store_sockets();  // this process may crash too, before it serves
   handed_ = std::move(parcel->connections);
   kept_sockets_.start_after(kKeptSocketsMax);
 }
@@ -102,10 +111,14 @@ void NodeProcess::prepare_for_crash() {
   crash_.start_after(kCrashCopyEvery);
   const std::uint64_t changes = net::bound_changes();
   if (changes == bound_changes_) return;
-  const auto packed = pack({net::bound_sockets(), {}});
-  const Status kept = packed.ok() ? process_.notifier().keep_for_crash(packed->get()) : Status(packed.error());
+  const Status kept = store_sockets();
   if (kept.ok()) bound_changes_ = changes;
   else LOG_DEBUG("cannot store the listening sockets with the service manager; retrying", {"why", kept.error()});
+}
+
+Status NodeProcess::store_sockets() {
+  MESH_TRY(packed, pack({net::bound_sockets(), {}}));
+  return process_.notifier().keep_for_crash(packed.get());
 }
 
 // Nobody says good-bye: for the mesh this is a pause. What connects meanwhile waits in the kernel's queues.
@@ -174,6 +187,8 @@ agent::AgentOptions NodeProcess::agent_options() const {
   options.domain = config_.domain;
   options.data_dir = config_.data_dir;
   options.cluster_id = identity_->record.cluster_id;
+  options.run_dir = config_.run_dir;
+  options.predecessor = replacement_.catalog_predecessor();
   options.services_allowed = identity_->record.services;
   options.may_leave = [this] { return clones_->check_may_leave(); };
   options.legacy_sidecars = access(model::consul_rules_path(config_.data_dir).c_str(), F_OK) != 0;
@@ -204,6 +219,7 @@ Status NodeProcess::run() {
                      [this] { agent_.flush_api([this] { on_ready(); }); });
   if (process_.notifier().has_manager()) prepare_for_crash();
   MESH_TRY_STATUS(replacement_.serve(agent_.mesh(), config_, [this] { on_main_process(); }));
+  starting_with_kept_sockets_ = false;
   Status status = process_.run();
   if (!status.ok()) replacement_.cancel();
   replacement_.release_agent(agent_.api(), config_);
@@ -211,6 +227,7 @@ Status NodeProcess::run() {
 }
 
 Status NodeProcess::finish() {
+  crash_log_.reset();
   lock_.reset();
   return replacement_.finish();
 }
@@ -218,6 +235,7 @@ Status NodeProcess::finish() {
 // Readiness does not depend on the servers: the agent can serve its cached catalog.
 void NodeProcess::on_ready() {
   ready_ = true;
+  if (process_.notifier().has_manager() && !ending_) prepare_for_crash();  // upstream listeners are open now
   notify_state();
 }
 

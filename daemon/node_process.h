@@ -11,6 +11,7 @@
 #include "daemon/address_watch.h"
 #include "daemon/agent_part.h"
 #include "daemon/clone_guard.h"
+#include "daemon/process/crash_log.h"
 #include "daemon/process/line_log.h"
 #include "daemon/commands/node.h"
 #include "daemon/process/parcel.h"
@@ -31,6 +32,7 @@ class NodeProcess {
  public:
   // `reexec` outlives this object; an address change requests it.
   NodeProcess(ConfigReader read_config, Reexec& reexec);
+  ~NodeProcess();
 
   // Reads configuration and identity and takes the data directory. Errors: Invalid (all faults of the configuration),
   // Precondition (not joined), Conflict (another daemon has the directory).
@@ -74,6 +76,7 @@ class NodeProcess {
   void take_over();
   void on_main_process();
   void prepare_for_crash();
+  [[nodiscard]] Status store_sockets();
   void hand_over();
   void give(Parcel parcel);
   void follow_address(const net::IpAddress& next);
@@ -87,11 +90,13 @@ class NodeProcess {
   net::HandshakePool mesh_pool_;
   net::HandshakePool rpc_pool_{{.thread_name = "rpc-tls"}};
   std::optional<FileLock> lock_;
+  std::optional<CrashLog> crash_log_;  // only while lock_ is held
   std::optional<AddressWatch> address_;
   std::optional<CloneGuard> clones_;
   std::optional<agent::NodeIdentity> identity_;
   AgentPart agent_;
   std::optional<ReadinessGate> readiness_;
+  bool starting_with_kept_sockets_ = false;
   bool ready_ = false;
   bool serving_ = false;
   std::string reload_status_;  // appended to the unit's status

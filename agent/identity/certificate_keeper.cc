@@ -202,6 +202,8 @@ void CertificateKeeper::update(const AgentView& view) {
     take_roots(view);
     take_revocations(view);
     take_server_rows(view);
+  } else if (has_newer_roots(view.catalog)) {
+    take_roots(view);
   }
   look_after_refusal();
   arm();
@@ -331,7 +333,18 @@ void CertificateKeeper::renew_if_revoked(const std::string& subject, const Entry
   plan_.renew_now(now(), subject);
 }
 
-// From a server only: a catalog from the disk may be older than the roots there.
+// The roots file lags the cached catalog after a crash or on a full disk. It can also be ahead, although its index is
+// lower, because a Join call brings roots without an index. The dates of the roots tell the two cases apart.
+bool CertificateKeeper::has_newer_roots(const model::Catalog& cached) const {
+  const std::uint64_t saved_index = options_.node.roots.index;
+  if (saved_index == 0 || cached.index() <= saved_index || cached.roots_index() == roots_index_) return false;
+  const auto roots = cached.roots();
+  if (roots.empty() || trust_->roots().empty()) return false;
+  const auto [first, last] = std::ranges::minmax_element(roots, {}, &model::CaRoot::not_before);
+  const auto [saved_first, saved_last] = std::ranges::minmax_element(trust_->roots(), {}, &net::CertificateInfo::not_before);
+  return (*first)->not_before >= saved_first->not_before && (*last)->not_before >= saved_last->not_before;
+}
+
 void CertificateKeeper::take_roots(const AgentView& view) {
   if (view.catalog.roots_index() == roots_index_ || view.catalog.roots().empty()) return;
   RootsNote& note = options_.node.roots;

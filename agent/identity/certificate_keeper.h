@@ -119,6 +119,7 @@ class CertificateKeeper {
   void take_placement(const AgentView& view);
   void take_gateway_hosts(const AgentView& view);
   void renew_for_hosts(const std::string& subject, const Entry& entry);
+  [[nodiscard]] bool has_newer_roots(const model::Catalog& cached) const;
   void take_roots(const AgentView& view);
   void take_revocations(const AgentView& view);
   void renew_if_revoked(const std::string& subject, const Entry& entry);

@@ -38,6 +38,7 @@ class CatalogLink {
 
   // See Replica.
   void restore(model::Catalog catalog, MonoTime fresh_at);
+  void set_index_floor(std::uint64_t index) { replica_.set_index_floor(index); }
   void start() { replica_.start(); }
 
   // What runs here from now on.

@@ -56,6 +56,7 @@ void Replica::subscribe() {
     request.known_hashes = catalog_.table_hashes();
     for (const model::Topic& topic : catalog_.topics()) request.known_topics.push_back({topic, catalog_.topic_hash(topic)});
   }
+  if (!distrust_) request.known_index = std::max(request.known_index, index_floor_);
   request.shares_catalog = shared_ != nullptr;
   if (wanted_topics_) sent_topics_ = wanted_topics_();
   request.topics.assign(sent_topics_.begin(), sent_topics_.end());

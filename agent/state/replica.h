@@ -46,6 +46,8 @@ class Replica final : private net::RpcStreamObserver {
 
   // What was known before the process began, current at fresh_at: ready() and readable at once. Before start().
   void restore(model::Catalog catalog, MonoTime fresh_at);
+  // Follows only servers that have reached this index. Before start().
+  void set_index_floor(std::uint64_t index) { index_floor_ = index; }
   // Takes each version from the server in this process instead of building a copy. Before start().
   void share(std::shared_ptr<const Monitor<model::Catalog>> source) { shared_ = std::move(source); }
   // Lets servers send only these topics; none means the complete catalog. Before start().
@@ -86,6 +88,7 @@ class Replica final : private net::RpcStreamObserver {
   model::Catalog catalog_;
   std::shared_ptr<const Monitor<model::Catalog>> shared_;
   std::uint64_t restored_index_ = 0;
+  std::uint64_t index_floor_ = 0;
   UniqueFunction<model::TopicSet()> wanted_topics_;
   model::TopicSet sent_topics_;
   bool topics_stale_ = false;

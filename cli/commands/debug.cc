@@ -126,6 +126,9 @@ Status debug(Invocation& run) {
   bundle.add_json("configuration.json", read_config_trees(sources));
   bundle.add_text("data-dir.txt", config.ok() ? list_data_dir(config->data_dir)
                                               : error(Code::Invalid, "the configuration is invalid"));
+  const auto crashes =
+      read_crash_reports(config.ok() ? config->run_dir : model::Config().run_dir, !client->answered());
+  if (!crashes.ok() || !crashes->empty()) bundle.add_text("crashes.txt", crashes);
   bundle.add_text("system.txt", describe_system());
   if (!run.has("no-logs")) bundle.add_text("log.txt", read_recent_log(run.flag("log-file")));
 

@@ -10,10 +10,12 @@
 #include <memory>
 
 #include "base/os/file.h"
+#include "base/os/open_file.h"
 #include "base/text/document.h"
 #include "cli/output.h"
 #include "cli/program.h"
 #include "model/config/consul_settings.h"
+#include "model/config/crash_paths.h"
 
 namespace mesh::cli {
 namespace {
@@ -104,6 +106,20 @@ Result<std::string> read_recent_log(const std::string& file) {
     return error(Code::Invalid, "{} is not UTF-8 text, so it cannot be redacted", file);
   text.resize(text.rfind('\n') + 1);
   return offset == 0 ? text : text.substr(text.find('\n') + 1);
+}
+
+Result<std::string> read_crash_reports(const std::string& run_dir, bool agent_is_down) {
+  std::vector<std::string> paths{model::crash_log_path(run_dir)};
+  if (agent_is_down) paths.insert(paths.begin(), model::running_path(run_dir));
+  std::string reports;
+  for (const std::string& path : paths) {
+    auto file = OpenFile::open(path, O_RDONLY | O_NOFOLLOW);  // the daemon's user could plant a link
+    if (!file.ok() && file.error().code == Code::NotFound) continue;
+    if (!file.ok()) return file.error();
+    MESH_TRY(text, file->read(model::kCrashLogBytesMax));
+    reports.append(text).append("\n");
+  }
+  return reports;
 }
 
 Result<std::string> list_data_dir(const std::string& path) {

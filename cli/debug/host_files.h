@@ -23,4 +23,8 @@ inline constexpr std::size_t kBundleFilesMax = 1024;  // configuration files; da
 // The kernel, distribution, resolver, addresses and routes.
 [[nodiscard]] std::string describe_system();
 
+// Recent crash reports, newest first; empty if there are none. If the agent is down, its last run comes
+// first.
+[[nodiscard]] Result<std::string> read_crash_reports(const std::string& run_dir, bool agent_is_down);
+
 }  // namespace mesh::cli

@@ -7,6 +7,8 @@
 #include <array>
 #include <csignal>
 
+#include "agent/state/catalog_files.h"
+#include "agent/state/policy_log.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
 #include "daemon/process/parcel.h"
@@ -25,7 +27,8 @@ std::string own_process_name() {
 }  // namespace
 
 // Signals are queued from here on, so none is lost while neither loop runs.
-Handover::Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool, std::unique_ptr<net::PacketSocket> client)
+Handover::Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool,
+                   std::unique_ptr<net::PacketSocket> client)
     : process_(process),
       pool_(pool),
       drain_loop_(std::move(drain_loop)),
@@ -46,6 +49,7 @@ void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFunc
   info_.data_dir = config.data_dir;
   info_.run_dir = config.run_dir;
   info_.has_catalog = has_catalog;
+  info_.logs_policy = true;
   for (const UniqueFd& socket : net::bound_sockets())
     if (const net::Endpoint local = net::local_endpoint(socket.get()); !local.is_unix())
       info_.ports.push_back(local.address().port);
@@ -64,7 +68,10 @@ void Handover::launch(net::Loop& loop, Successor::Binary binary, Successor::OnRe
   if (!launched.ok()) return on_prepared(launched.error());
   successor_ = std::move(*launched);
   successor_->request(loop, model::RestartKind::Prepare, write_memory_file(encode(info_)),
-                      std::move(on_prepared));
+                      [this, next = std::move(on_prepared)](Result<model::RestartMessage> response) mutable {
+                        successor_reads_policy_log_ = response.ok() && response->reads_policy_log;
+                        next(std::move(response));
+                      });
 }
 
 void Handover::keep(Remains remains, const ApiLoop::DnsState& dns) {
@@ -98,7 +105,24 @@ std::vector<UniqueFd> Handover::socket_copies() const {
   return copies;
 }
 
+// Release 0.2.0 starts from the catalog cache alone.
+Status Handover::check_policy_cached() const {
+  if (remains_.policy.view == nullptr) return {};
+  const model::Catalog& enforced = remains_.policy.view->catalog;
+  if (enforced.cluster() == nullptr) return {};
+  const auto cached = agent::CatalogFiles(info_.data_dir, enforced.cluster()->id).load();
+  if (!cached.ok() || cached->catalog.index() > enforced.index() ||
+      agent::logged_policy_hash(cached->catalog) == agent::logged_policy_hash(enforced))
+    return {};
+  return error(Code::Precondition,
+               "the current policy could not be saved in {}, and that release would start with an older one; "
+               "free some disk space and retry",
+               info_.data_dir);
+}
+
 void Handover::load() {
+  if (const Status cached = successor_reads_policy_log_ ? Status() : check_policy_cached(); !cached.ok())
+    return roll_back(cached.error());
   successor_->request(loop_, model::RestartKind::Load, pack({socket_copies(), {}}),
                       [this](const Result<model::RestartMessage>& response) {
                         response.ok() ? start() : roll_back(response.error());

@@ -21,7 +21,8 @@ namespace mesh::daemon {
 class Handover {
  public:
   // `client` gets the result.
-  Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool, std::unique_ptr<net::PacketSocket> client);
+  Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool,
+           std::unique_ptr<net::PacketSocket> client);
   ~Handover();
   Handover(const Handover&) = delete;
   Handover& operator=(const Handover&) = delete;
@@ -47,6 +48,7 @@ class Handover {
  private:
   void launch(net::Loop& loop, Successor::Binary binary, Successor::OnResponse on_prepared);
   void load();
+  [[nodiscard]] Status check_policy_cached() const;
   [[nodiscard]] std::vector<UniqueFd> socket_copies() const;
   void start_standby_gossip();
   void start();
@@ -75,6 +77,7 @@ class Handover {
   std::optional<Error> rollback_reason_;
   Status result_;
   bool prepared_ = false;
+  bool successor_reads_policy_log_ = false;
   bool reload_requested_ = false;
 };
 

@@ -52,8 +52,28 @@ Status Predecessor::report_loaded() {
   return !start.ok() && start.error().code == Code::Timeout ? Status(start.error()) : Status();
 }
 
+// Polls as a draining process does, which release 0.2.0 supports too.
+Result<std::vector<model::RowChange>> Predecessor::fetch_catalog(const std::string& run_dir) {
+  MESH_TRY(socket, net::PacketSocket::connect(main_socket_path(run_dir)));
+  if (!socket->peer_is_trusted())
+    return error(Code::Denied, "{} belongs to another user", main_socket_path(run_dir));
+  model::RestartMessage poll = model::restart_message(model::RestartKind::Poll);
+  poll.sender = describe_this_process(0);
+  poll.sender.draining_for = hours(24 * 365);  // as the oldest, it displaces no process that really drains
+  MESH_TRY_STATUS(socket->send(encode(poll)));
+  for (;;) {
+    MESH_TRY(packet, socket->wait(model::kSuccessorStepTimeout / 2));
+    MESH_TRY(response, decode<model::RestartMessage>(packet.bytes));
+    if (response.kind == model::RestartKind::Stop) continue;
+    MESH_TRY(update, decode_memory_file<PolicyUpdate>(packet.attachment.get()));
+    return std::move(update.rows);
+  }
+}
+
 Result<net::Packet> Predecessor::next_step(model::RestartKind completed) {
-  MESH_TRY_STATUS(socket_.send(encode(model::restart_message(completed))));
+  model::RestartMessage message = model::restart_message(completed);
+  message.reads_policy_log = true;
+  MESH_TRY_STATUS(socket_.send(encode(message)));
   return socket_.wait(model::kSuccessorStepTimeout).context("while waiting for the old process");
 }
 

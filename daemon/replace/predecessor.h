@@ -3,6 +3,8 @@
 
 #include <memory>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "daemon/replace/protocol.h"
 #include "model/config/config.h"
@@ -26,6 +28,8 @@ class Predecessor {
   [[nodiscard]] Status take_over(const model::Config& config);
   // Blocks until the predecessor has stopped gossiping.
   [[nodiscard]] Status report_loaded();
+  // The catalog that the predecessor enforces. Blocks; call it before this process opens its own main.sock.
+  [[nodiscard]] static Result<std::vector<model::RowChange>> fetch_catalog(const std::string& run_dir);
   // Reports that this process serves. on_commit: it is the main process now; may destroy this object.
   [[nodiscard]] Status report_serving(net::Loop& loop, Duration drain_timeout,
                                       UniqueFunction<void()> on_commit);

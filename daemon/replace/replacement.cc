@@ -38,6 +38,12 @@ Status Replacement::take_over(const model::Config& config) {
   return predecessor_ == nullptr ? Status() : predecessor_->take_over(config);
 }
 
+agent::CatalogPredecessor Replacement::catalog_predecessor() const {
+  if (predecessor_ == nullptr || !predecessor_->info().has_catalog) return {};
+  const PredecessorInfo& info = predecessor_->info();
+  return {[run_dir = info.run_dir] { return Predecessor::fetch_catalog(run_dir); }, info.logs_policy};
+}
+
 Status Replacement::report_loaded() {
   return predecessor_ == nullptr ? Status() : predecessor_->report_loaded();
 }
@@ -96,9 +102,10 @@ Status Replacement::check_replaceable() const {
   // The listening sockets are copied for the successor and for a standby. A missing copy would close a port.
   const DescriptorUsage usage = own_descriptor_usage();
   if (usage.open + 2 * net::bound_sockets().size() + kReplacementDescriptors > usage.limit)
-    return error(Code::Overloaded,
-                 "too few file descriptors are free ({} of {} in use); raise LimitNOFILE, or run 'systemctl restart'",
-                 usage.open, usage.limit);
+    return error(
+        Code::Overloaded,
+        "too few file descriptors are free ({} of {} in use); raise LimitNOFILE, or run 'systemctl restart'",
+        usage.open, usage.limit);
   return {};
 }
 

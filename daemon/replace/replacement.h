@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "agent/state/catalog_cache.h"
 #include "daemon/commands/node.h"
 #include "daemon/process/process.h"
 #include "daemon/replace/policy_export.h"
@@ -32,6 +33,7 @@ class Replacement {
   [[nodiscard]] Result<model::Config> initial_config(const ConfigReader& read);
   // Returns when the predecessor, if there is one, has released the data directory.
   [[nodiscard]] Status take_over(const model::Config& config);
+  [[nodiscard]] agent::CatalogPredecessor catalog_predecessor() const;
   // Call when a server has loaded its state, before opening the agent.
   [[nodiscard]] Status report_loaded();
   // Opens main.sock. on_commit is called in a successor when it has become the main process.

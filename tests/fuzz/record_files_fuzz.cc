@@ -6,6 +6,7 @@
 
 #include "agent/state/catalog_cache.h"
 #include "agent/state/local_store.h"
+#include "agent/state/policy_log.h"
 #include "agent/state/record_file.h"
 #include "base/check.h"
 
@@ -45,6 +46,12 @@ void read_journal(ByteView file) {
   CHECK(again.catalog.table_hashes() == cached.catalog.table_hashes());
 }
 
+void read_policy(ByteView file) {
+  const auto logged = parse_policy_log(memory_source(file));
+  const auto replayed = logged ? replay_policy({}, *logged) : std::nullopt;
+  if (replayed) CHECK(logged_policy_hash(*replayed) == logged->hash);
+}
+
 void read_local(ByteView file) {
   const auto stored = parse_local_store(file, kNode);
   if (!stored.ok()) return;
@@ -67,6 +74,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   read_local(bytes);
   read_journal(bytes);
   read_journal(file_of("meshjrnl", bytes));
+  read_policy(bytes);
+  read_policy(file_of("meshplcy", bytes));
   read_catalog(file_of("meshcatl", bytes));
   read_local(file_of("meshlocl", bytes));
   return 0;

@@ -287,6 +287,22 @@ TEST_CASE("a revoked root is not trusted again, after a restart either, because 
   EXPECT_EQ(rig.files.read()->trust->roots().size(), 1);
 }
 
+TEST_CASE("a revocation that reached the cached catalog but not the roots file holds without a server") {
+  Rig rig;
+  const Authority next;
+  rig.keeper->update(rig.view(true, true, {rig.authority.root(), next.root()}));
+  REQUIRE(net::wait_for(rig.loop, [&] { return rig.files.read()->trust->roots().size() == 2; }));
+  rig.open();
+  model::CaRoot remaining = next.root();
+  remaining.not_before = wall_now() - hours(24 * 365 * 20);  // as if the file had later roots from a Join call
+  rig.keeper->update(rig.view(true, false, {remaining}));
+  net::settle(rig.loop, 20);
+  EXPECT_EQ(rig.keeper->identities()->trust->roots().size(), 2);
+  remaining.not_before = wall_now();
+  rig.keeper->update(rig.view(true, false, {remaining}));
+  REQUIRE(net::wait_for(rig.loop, [&] { return rig.keeper->identities()->trust->roots().size() == 1; }));
+}
+
 TEST_CASE("a node whose certificate no server takes any more gets another one by the join call") {
   Rig rig;
   Authority next;  // signs since this host was last here

@@ -1,0 +1,88 @@
+#include "daemon/process/crash_handler.h"
+
+#include <execinfo.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <array>
+#include <atomic>
+#include <csignal>
+#include <cstring>
+#include <initializer_list>
+#include <span>
+#include <utility>
+
+#include "base/check_message.h"
+#include "base/os/signal_stack.h"
+
+namespace mesh::daemon {
+namespace {
+
+constexpr std::size_t kBacktraceFramesMax = 64;
+constexpr unsigned kCrashReportSecondsMax = 2;  // in case standard error blocks
+constexpr std::size_t kCrashMessageBytesMax = 2048;
+
+std::array<struct sigaction, NSIG> actions_before_crash_handler;
+std::atomic<int> crash_file{-1};
+std::atomic_flag crash_reported;
+
+// These functions run in the signal handler, so they must not allocate or lock.
+
+void write_crash_text(int descriptor, std::initializer_list<std::string_view> parts) {
+  for (const std::string_view part : parts)
+    if (::write(descriptor, part.data(), part.size()) < 0) return;
+}
+
+void write_crash_report(int descriptor, int number, std::span<void* const> frames) {
+  std::array<char, 16> thread{};
+  prctl(PR_GET_NAME, thread.data());
+  write_crash_text(descriptor,
+                   {kCrashCauseKey, "SIG", sigabbrev_np(number), "\nThread: ", thread.data(), "\n"});
+  if (const std::string_view message = failed_check_message(); !message.empty())
+    write_crash_text(descriptor, {"Message: ", message.substr(0, kCrashMessageBytesMax), "\n"});
+  write_crash_text(descriptor, {"Backtrace:\n"});
+  backtrace_symbols_fd(frames.data(), static_cast<int>(frames.size()), descriptor);
+}
+
+// The kernel ignores RLIMIT_CORE when it pipes a core dump to a program. The dump would delay the restart.
+void enforce_core_limit() {
+  rlimit limit{};
+  if (getrlimit(RLIMIT_CORE, &limit) == 0 && limit.rlim_cur == 0) prctl(PR_SET_DUMPABLE, 0);
+}
+
+void on_fatal_signal(int number, siginfo_t* info, void* /*context*/) {
+  while (crash_reported.test_and_set()) pause();  // another thread is about to end the process
+  alarm(kCrashReportSecondsMax);
+  std::array<void*, kBacktraceFramesMax> frames{};
+  const auto count = static_cast<std::size_t>(backtrace(frames.data(), static_cast<int>(frames.size())));
+  for (const int descriptor : {crash_file.load(), STDERR_FILENO})
+    if (descriptor >= 0) write_crash_report(descriptor, number, std::span(frames).first(count));
+  alarm(0);
+  enforce_core_limit();
+  // A sanitizer's handler may report next, and abort.
+  sigaction(SIGABRT, &actions_before_crash_handler[SIGABRT], nullptr);
+  sigaction(number, &actions_before_crash_handler[static_cast<std::size_t>(number)], nullptr);
+  if (info->si_code <= 0) (void)raise(number);  // a fault repeats when the handler returns
+}
+
+}  // namespace
+
+void install_crash_handler() {
+  static bool installed = false;
+  if (std::exchange(installed, true)) return;
+  static const SignalStack stack;
+  void* frame = nullptr;
+  backtrace(&frame, 1);  // the first call loads the unwinder, which allocates
+  struct sigaction action{};
+  action.sa_sigaction = on_fatal_signal;
+  action.sa_flags = SA_SIGINFO | SA_ONSTACK;
+  sigfillset(&action.sa_mask);
+  sigdelset(&action.sa_mask, SIGALRM);
+  for (const int number : {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL})
+    sigaction(number, &action, &actions_before_crash_handler[static_cast<std::size_t>(number)]);
+}
+
+void set_crash_file(int descriptor) { crash_file = descriptor; }
+
+}  // namespace mesh::daemon

@@ -1,0 +1,17 @@
+// Writes the cause and a backtrace when the process receives a fatal signal, then lets the signal take
+// effect. The report goes to standard error and to the file given here. Main thread.
+#pragma once
+
+#include <string_view>
+
+namespace mesh::daemon {
+
+// The report's first line begins with this.
+inline constexpr std::string_view kCrashCauseKey = "Cause: ";
+
+// Later calls do nothing.
+void install_crash_handler();
+// The descriptor must stay open until it is replaced; -1 means no file.
+void set_crash_file(int descriptor);
+
+}  // namespace mesh::daemon
