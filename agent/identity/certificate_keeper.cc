@@ -153,7 +153,10 @@ Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& f
 
 // Servers refuse it: it has expired, or its root is trusted no more.
 bool CertificateKeeper::node_is_useless() const {
-  return entries_.find(std::string(kNode))->second.identity->leaf().not_after <= wall_now() || channel_.refused();
+  const net::CertificateInfo& leaf = entries_.find(std::string(kNode))->second.identity->leaf();
+  // A server's local channel is never refused, so only the date shows that the other servers reject it.
+  const bool premature = options_.own_server && wall_now() < leaf.not_before;
+  return premature || leaf.not_after <= wall_now() || channel_.refused();
 }
 
 bool CertificateKeeper::needs_join() {
@@ -172,7 +175,7 @@ void CertificateKeeper::on_grace_timer() {
   changed();
 }
 
-TwoClocks CertificateKeeper::now() const { return {.mono = loop_.now(), .wall = wall_now()}; }
+TwoClocks CertificateKeeper::now() const { return {.mono = loop_.now(), .wall = wall_now(), .ahead = clock_ahead_}; }
 
 std::string CertificateKeeper::uri_of(const std::string& subject) const {
   if (subject == kNode) return node_spiffe_id(options_.node.record).uri();
@@ -196,6 +199,7 @@ void CertificateKeeper::update(const AgentView& view) {
   for (const model::CaRoot* root : view.catalog.roots())
     if (root->active) note_authority_end(root->not_after);
   connected_ = view.connected;
+  clock_ahead_ = connected_ ? view.clock_ahead.value_or(Duration{}) : Duration{};
   if (view.connected) {
     take_placement(view);
     take_gateway_hosts(view);

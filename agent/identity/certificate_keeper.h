@@ -168,6 +168,7 @@ class CertificateKeeper {
   Duration renewal_spread_{};             // of certificates that are not of it
   WallTime authority_ends_{};
   net::Grace grace_{};
+  Duration clock_ahead_{};                // of the servers' time; zero without a connection
   bool connected_ = true;                 // as the last view said
   IdentitiesPtr published_;
   bool publish_due_ = false;

@@ -126,6 +126,8 @@ class OneServer(Clocks):
             eventually("web has a certificate", lambda at=host: len(certificate_ages(at)) == 2)
 
     def jump_ahead(self, seconds):
+        self.restart(self.server)  # a process does not renew a certificate that it received a moment ago
+        write_key(self.agent)
         self.set_clock(seconds, self.server)
         write_key(self.server)
         eventually("the server has certificates from the future",
