@@ -66,6 +66,65 @@ TEST_CASE("an instance is registered where it can be dialled: the declared addre
   EXPECT_EQ(world.text(), "[fd00::2]:5433 127.128.0.5:5432");
 }
 
+RowChange peering(const std::string& alias, model::PeeringSettings settings,
+                  model::PeeringState state = model::PeeringState::Active) {
+  const model::Peering row{.name = alias, .id = alias, .settings = std::move(settings), .remote = model::PeerSite{}, .status = {.state = state}};
+  return {model::kTablePeerings, alias, encode(row)};
+}
+
+RowChange imported(const std::string& alias, RowChange row) {
+  return {model::import_table_of(row.table_id), model::import_prefix(alias) + row.key, std::move(row.value)};
+}
+
+RowChange imported_name(const std::string& key, const std::string& mesh, std::vector<std::uint16_t> ports) {
+  return {model::kTableImportedNames, key, name(key, mesh, std::move(ports)).value};
+}
+
+TEST_CASE("a peer's address is captured only inside its own capture networks") {
+  World world;
+  world.apply({peering("east", {}), peering("north", {.capture_networks = {"10.2.0.0/16"}}), imported("east", node(kOne, "10.1.0.1")),
+               imported("east", instance(kOne, "api", 80)), imported("east", instance(kOne, "db", 81, "10.2.0.1")),
+               imported("east", instance(kOne, "own", 82, "127.0.0.1")), imported_name("peer/east/api", "127.160.0.1", {80}),
+               imported_name("peer/east/db", "127.160.0.2", {81}), imported_name("peer/east/own", "127.160.0.3", {82})});
+  EXPECT_EQ(world.text(), "");
+  const model::PeeringSettings listed{.capture_networks = {"10.1.0.0/16", "127.0.0.0/8"}};
+  EXPECT(world.apply({peering("east", listed)}));
+  EXPECT_EQ(world.text(), "10.1.0.1:80 127.160.0.1:80");
+  EXPECT_FALSE(world.apply({peering("east", listed, model::PeeringState::Failing)}));
+  EXPECT(world.apply({imported("east", node(kOne, "10.3.0.1"))}));
+  EXPECT_EQ(world.text(), "");
+  EXPECT(world.apply({imported("east", node(kOne, "10.1.0.2"))}));
+  EXPECT(world.apply({peering("east", listed, model::PeeringState::Terminated)}));
+  EXPECT_EQ(world.text(), "");
+}
+
+TEST_CASE("a peer cannot claim any port of a local node's or instance's IP address") {
+  World world;
+  world.apply({peering("east", {.capture_networks = {"10.0.0.0/8"}}), imported("east", node(kOne, "10.0.0.1")),
+               imported("east", instance(kOne, "api", 22)), imported_name("peer/east/api", "127.160.0.1", {22})});
+  EXPECT_EQ(world.text(), "10.0.0.1:22 127.160.0.1:22");
+  world.apply({node(kTwo, "10.0.0.1")});
+  EXPECT_EQ(world.text(), "");
+  world.apply({node(kTwo, "10.0.0.2"), instance(kTwo, "db", 5432), name("db", "127.128.0.5", {5432})});
+  EXPECT_EQ(world.text(), "10.0.0.1:22 127.160.0.1:22, 10.0.0.2:5432 127.128.0.5:5432");
+  world.apply({instance(kTwo, "db", 5432, "10.0.0.1")});
+  EXPECT_EQ(world.text(), "10.0.0.1:5432 127.128.0.5:5432");
+}
+
+TEST_CASE("of a peer with overlapping address ranges, only the WAN addresses are captured") {
+  World world;
+  model::Node far{.id = kOne, .name = "far", .address = "10.0.0.1"};
+  far.tagged_addresses["wan"] = "192.0.2.1";
+  model::ServiceInstance db = decode<model::ServiceInstance>(*instance(kOne, "db", 5432).value).value();
+  db.port = 5432;
+  db.tagged_addresses["wan"] = {"192.0.2.2", 15432};
+  world.apply({peering("east", {.network = model::PeerNetwork::Overlapping, .capture_networks = {"10.0.0.0/8", "192.0.2.0/24"}}),
+               imported("east", {model::kTableNodes, Bytes(kOne.text()), encode(far)}), imported("east", instance(kOne, "api", 80)),
+               imported("east", {model::kTableInstances, model::key_on_node(kOne, "db"), encode(db)}),
+               imported_name("peer/east/api", "127.160.0.1", {80}), imported_name("peer/east/db", "127.160.0.2", {5432})});
+  EXPECT_EQ(world.text(), "192.0.2.1:80 127.160.0.1:80, 192.0.2.2:15432 127.160.0.2:5432");
+}
+
 TEST_CASE("a mesh port that is the port itself is taken before others; loopback, host names and services without a mesh address are left out") {
   World world;
   world.apply({node(kOne, "10.0.0.1"), instance(kOne, "web", 8080), instance(kOne, "own", 1, "127.0.0.1"), instance(kOne, "named", 2, "db.example"),

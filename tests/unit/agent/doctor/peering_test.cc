@@ -3,6 +3,7 @@
 #include "agent/doctor/peer_references.h"
 #include "model/plan/config_entries.h"
 #include "tests/test.h"
+#include "tests/unit/agent/peer_rows.h"
 
 namespace mesh::agent::doctor::peering_test {
 
@@ -141,10 +142,49 @@ TEST_CASE("policy that names an unknown peer or group is reported once per name"
   for (const model::Finding& finding : peer_reference_findings(cluster.catalog))
     text += finding.where + ": " + finding.what + '\n';
   EXPECT_EQ(text,
+            "service-resolver/db: west does not export 'db', or has no instance of it\n"
             "service-resolver/db: there is no peer 'wset'\n"
             "sameness-group/prod: there is no peer 'north'\n"
             "intentions: there is no sameness group 'prd'\n"
             "prepared queries: there is no peer 'south'\n");
+}
+
+TEST_CASE(
+    "a missing import is reported only while imports are current, and for a group only if all lack it") {
+  model::ConfigEntry resolver{.kind = model::ConfigKind::ServiceResolver, .name = "db"};
+  resolver.failover["*"].sameness_group = "prod";
+  model::ConfigEntry group{.kind = model::ConfigKind::SamenessGroup, .name = "prod"};
+  group.members = {{.peer = "west"}, {.peer = "north"}};
+  Cluster cluster;
+  cluster.catalog = model::catalog_of({resolver, group}, "dc1");
+  cluster.put(model::kTablePeerings, "west", encode(cluster.west));
+  model::Peering north = cluster.west;
+  north.name = "north";
+  north.status.state = PeeringState::Establishing;
+  cluster.put(model::kTablePeerings, "north", encode(north));
+  EXPECT(peer_reference_findings(cluster.catalog).empty());
+  north.status.state = PeeringState::Active;
+  cluster.put(model::kTablePeerings, "north", encode(north));
+  EXPECT_EQ(peer_reference_findings(cluster.catalog).at(0).what,
+            "no peer in the sameness group prod exports an instance of 'db'");
+  PeerRows{cluster.catalog}.import_shop("north", "10.9.0.1");
+  resolver.failover["*"].service = "shop";
+  cluster.put(model::kTableConfig, model::config_key(resolver.kind, "db"), encode(resolver));
+  EXPECT(peer_reference_findings(cluster.catalog).empty());
+}
+
+TEST_CASE("capture networks that include another peer's instance are reported") {
+  Cluster cluster;
+  PeerRows rows{cluster.catalog};
+  cluster.west.settings.capture_networks = {"10.9.0.0/16"};
+  rows.put(cluster.west);
+  rows.add_peer("north", model::PeerMode::Partner);
+  rows.import_shop("west", "10.9.0.1");
+  rows.import_shop("north", "10.8.0.1");
+  EXPECT(peer_reference_findings(cluster.catalog).empty());
+  rows.import_shop("north", "10.9.0.2");
+  EXPECT_EQ(peer_reference_findings(cluster.catalog).at(0).what,
+            "the capture networks of west include 10.9.0.2, an address of peer north");
 }
 
 TEST_CASE("a long list of outdated hosts is abbreviated") {

@@ -186,6 +186,10 @@ TEST_CASE("an ingress has an address of its own, leads somewhere, and names serv
   EXPECT_EQ(fault_of(R"({"Bind":"443","Service":"web"})"),
             "ingress[0].bind \"443\" is not a valid listen address; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443");
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1"})"), "ingress[0] has no destination; write service: NAME, or sni: {SERVER_NAME: NAME}");
+  EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","Service":"peer/east/api","SNI":{"a.b":"peer/east/db"}})"), "");
+  for (const char* bad : {"peer/east", "peer//api", "peer/east/*", "peer/east/peer/north/api"})
+    EXPECT_EQ(fault_of(fmt::format(R"({{"Bind":"0.0.0.0:1","Service":"{}"}})", bad)),
+              fmt::format("ingress[0].service \"{}\" is not a valid service of a peer; write it as peer/east/api", bad));
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","Service":"*"})"), "ingress[0].service is the wildcard *");
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","SNI":{"*":"web"}})"),
             "ingress[0].sni \"*\" is not a valid server name; write it as shop.example.com or *.example.com");

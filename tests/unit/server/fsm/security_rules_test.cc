@@ -99,6 +99,25 @@ TEST_CASE("peer fields that an older agent would skip exclude it") {
   }
 }
 
+TEST_CASE("capture networks and an agent of release 0.2 exclude each other") {
+  model::PeeringPutCommand put{.name = "west",
+                               .settings = model::PeeringSettings{.capture_networks = {"10.9.0.0/16"}}};
+  EXPECT_EQ(model::make_command(put).level, model::kCaptureNetworksLevel);
+  Cluster mixed;
+  REQUIRE_EQ(mixed.join(2, 3).code, 0);
+  EXPECT(mixed.run(put).message.find("host-2") != std::string::npos);
+  Cluster upgraded;
+  put.id = upgraded.run(put).id;
+  EXPECT(upgraded.join(2, 3).message.find("capture networks of peer west") != std::string::npos);
+
+  put.settings->capture_networks.clear();  // as an agent of that release writes the settings
+  REQUIRE_EQ(upgraded.run(put).code, 0);
+  EXPECT_EQ(upgraded.catalog().peering("west")->settings.capture_networks.size(), 1U);
+  put.kept_settings = model::kClearPeerCaptureNetworks;
+  REQUIRE_EQ(upgraded.run(put).code, 0);
+  EXPECT_EQ(upgraded.join(2, 3).code, 0);
+}
+
 TEST_CASE("with an older agent, a group's rules may cover peers but not local callers") {
   Cluster mixed;
   REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
