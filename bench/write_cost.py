@@ -77,7 +77,8 @@ class Meter:
         before = [cpu_seconds(daemon) for daemon in self.daemons]
         start = time.monotonic()
         work()
-        return [cpu_seconds(daemon) - old for daemon, old in zip(self.daemons, before)], time.monotonic() - start
+        seconds = time.monotonic() - start
+        return [cpu_seconds(daemon) - old for daemon, old in zip(self.daemons, before)], seconds
 
     def rest(self) -> None:
         used, seconds = self.usage(lambda: time.sleep(REST_SECONDS))
@@ -124,7 +125,8 @@ def report(full: dict[str, Costs], partial: dict[str, Costs]) -> list[str]:
         if max(ratios) > RATIO_MAX:
             failures.append(kind)
     print_table(f"CPU milliseconds per write above idle, at one / {GROWTH} times the size (ratio)",
-                ["Write", "Server, full", "Agent, full", "Server, subscriptions", "Agent, subscriptions"], rows)
+                ["Write", "Server, full", "Agent, full", "Server, subscriptions", "Agent, subscriptions"],
+                rows)
     return failures
 
 

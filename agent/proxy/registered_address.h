@@ -19,7 +19,8 @@ using RegisteredAddresses = std::vector<RegisteredAddress>;  // sorted
 
 struct RegisteredTable {
   PersistentMap<net::IpAddress, RegisteredAddresses> local;
-  std::shared_ptr<const RegisteredAddresses> imported = std::make_shared<const RegisteredAddresses>();  // of peers
+  std::shared_ptr<const RegisteredAddresses> imported =
+      std::make_shared<const RegisteredAddresses>();  // of peers
 };
 
 }  // namespace mesh::proxy

@@ -44,17 +44,13 @@ void set_shared(PersistentMap<std::string, std::shared_ptr<const T>>& table, con
 
 bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string>& gateways,
                        proxy::ProxySnapshot& next) {
-  using model::ConfigKind;
   ChainCache::Stale stale = cache_.update(catalog);
-  bool affects_host = false;
+  const bool other_ports = update_gateways(catalog, gateways, stale);
   for (const model::ConfigChange& change : config_.update(catalog)) {
-    if (change.kind == ConfigKind::ServiceDefaults) {
-      update_defaults(change);
-      stale.services.insert(change.name);
-    }
-    affects_host = affects_host || std::ranges::count(kChainKinds, change.kind) == 0;
+    if (change.kind != model::ConfigKind::ServiceDefaults) continue;
+    update_defaults(change);
+    stale.services.insert(change.name);
   }
-  affects_host = update_gateways(catalog, gateways, stale) || affects_host;
 
   if (stale.all) {
     has_default_group_ = model::default_failover_group(catalog) != nullptr;
@@ -74,7 +70,7 @@ bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string
   share_table(cluster_limits_, next.cluster_limits);
   share_table(authorizers_, next.authorizers);
   share_table(upstreams_, next.upstreams);
-  return affects_host;
+  return other_ports || stale.settings;
 }
 
 void ChainFeed::update_bound(const model::Catalog& catalog, proxy::ProxySnapshot& next) {

@@ -39,6 +39,7 @@ model::TopicSet CatalogLink::wanted_topics() {
   model::TopicSet topics = required_topics(replica_.catalog(), local_, used_.topics(), chains_).value_or(model::TopicSet());
   std::erase_if(topics, [](const model::Topic& topic) { return !topic.is_valid(); });
   if (topics.size() > model::kTopicsMax) topics.clear();
+  wanted_ = topics;
   return topics;
 }
 
@@ -63,13 +64,13 @@ void CatalogLink::set_local(const LocalState& local) {
 }
 
 void CatalogLink::replica_changed() {
-  chains_.update(replica_.catalog());
+  const bool other_routes = affects_topics(chains_.update(replica_.catalog()), local_, wanted_);
   std::uint64_t hash = 0;
-  for (const model::TableId table : {model::kTableNames, model::kTableServers, model::kTableConfig, model::kTableExtendedConfig,
-                                     model::kTableQueries, model::kTableNodeNames, model::kTablePeerings, model::kTableImportedNames})
+  for (const model::TableId table : {model::kTableNames, model::kTableServers, model::kTableQueries, model::kTableNodeNames,
+                                     model::kTablePeerings, model::kTableImportedNames})
     hash += replica_.catalog().table_hash(table);
   if (replica_.catalog().mesh_gateway(local_.node().id) != nullptr) ++hash;
-  if (std::exchange(common_hash_, hash) != hash) replica_.topics_changed();
+  if (std::exchange(common_hash_, hash) != hash || other_routes) replica_.topics_changed();
   send(sync_.on_replica(parts_.loop.now(), replica_.catalog()));
   on_change_();
 }

@@ -66,7 +66,8 @@ class CatalogLink {
   LocalState local_;
   ChainCache chains_;
   UsedTopics used_;
-  std::uint64_t common_hash_ = 0;  // of the tables on which required_topics() depends
+  model::TopicSet wanted_;         // the last result of wanted_topics()
+  std::uint64_t common_hash_ = 0;  // of the tables on which required_topics() depends, except the entries
   std::shared_ptr<CatalogDemand> demand_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // views keep demand_ beyond our end
   net::Timer expiry_;

@@ -64,7 +64,10 @@ ChainCache::Stale ChainCache::update(const model::Catalog& catalog) {
       const std::string name = model::config_key_name(key);
       stale.gateways = stale.gateways || model::defines_gateway_ports(kind);
       if (kind == model::ConfigKind::SamenessGroup) targets.push_back(group_reference(name));
-      if (std::ranges::count(kChainKinds, kind) == 0) continue;
+      if (std::ranges::count(kChainKinds, kind) == 0) {
+        stale.settings = true;
+        continue;
+      }
       for (const std::string& target : referenced_services(catalog_, name)) references_.erase({target, name});
       for (const std::string& target : referenced_services(catalog, name)) references_.emplace(target, name);
       stale.services.insert(name);
@@ -84,7 +87,8 @@ std::set<std::string> ChainCache::with_dependents(std::vector<std::string> targe
     const std::string target = std::move(targets.back());
     targets.pop_back();
     if (!visited.insert(target).second) continue;
-    for (auto it = references_.lower_bound({target, {}}); it != references_.end() && it->first == target; ++it)
+    for (auto it = references_.lower_bound({target, {}}); it != references_.end() && it->first == target;
+         ++it)
       targets.push_back(it->second);
   }
   return visited;

@@ -19,6 +19,7 @@ class ChainCache {
   struct Stale {
     bool all = false;
     bool gateways = false;  // a gateway's own entry or a route of one changed
+    bool settings = false;  // an entry changed that is not one of kChainKinds
     std::set<std::string> services;
 
     // `backends`: see model::gateway_backends().
@@ -35,7 +36,8 @@ class ChainCache {
 
   model::Catalog catalog_;
   std::map<std::string, std::shared_ptr<const model::RouteChain>> chains_;
-  std::set<std::pair<std::string, std::string>> references_;  // a service or group, and a service that names it
+  std::set<std::pair<std::string, std::string>>
+      references_;  // a service or group, and a service that names it
 };
 
 }  // namespace mesh::agent

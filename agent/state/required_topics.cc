@@ -1,5 +1,7 @@
 #include "agent/state/required_topics.h"
 
+#include <algorithm>
+
 #include "model/routing/gateway.h"
 #include "model/routing/terminating_gateway.h"
 
@@ -122,6 +124,20 @@ std::optional<model::TopicSet> required_topics(const model::Catalog& catalog, co
     if (!node_id.empty()) used.insert(model::Topic::node(node_id));
   }
   return used;
+}
+
+bool affects_topics(const ChainCache::Stale& stale, const LocalState& local, const model::TopicSet& topics) {
+  if (stale.all || stale.settings) return true;
+  if (stale.services.empty()) return false;
+  // A destination has a topic unless it lacks a mesh name, is a gateway's backend or the catalog is complete.
+  const auto is_destination = [&topics](const std::string& service) {
+    return !model::is_mesh_name(service) || topics.contains(model::Topic::service(service));
+  };
+  if (topics.empty() || std::ranges::any_of(stale.services, is_destination)) return true;
+  for (const auto& [id, service] : local.services())
+    for (const model::Ingress& ingress : service.instance.ingress)
+      if (!ingress.gateway.empty()) return true;
+  return false;
 }
 
 }  // namespace mesh::agent

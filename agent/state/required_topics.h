@@ -15,4 +15,9 @@ namespace mesh::agent {
                                                              const LocalState& local, model::TopicSet used,
                                                              ChainCache& chains);
 
+// Whether required_topics() may have another result after these chains have changed. `topics` is its last
+// one.
+[[nodiscard]] bool affects_topics(const ChainCache::Stale& stale, const LocalState& local,
+                                  const model::TopicSet& topics);
+
 }  // namespace mesh::agent

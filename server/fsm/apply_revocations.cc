@@ -32,7 +32,8 @@ void drop_expired_revocations(Transaction& tx) {
   // An agent with tls.grace may accept a certificate for this long after its expiry.
   const WallTime limit = tx.time() - model::kTlsGraceMax;
   for (Bytes& serial : tx.state().expiries().keys_until(model::kTableRevocations, limit))
-    if (tx.catalog().revocations().find(serial)->not_after < limit) tx.erase(model::kTableRevocations, std::move(serial));
+    if (tx.catalog().revocations().find(serial)->not_after < limit)
+      tx.erase(model::kTableRevocations, std::move(serial));
 }
 
 Result<Applied> apply(Transaction& tx, const model::CertificateRevokeCommand& body) {

@@ -49,7 +49,8 @@ void Projection::update(const model::Catalog& catalog, const model::Peering& pee
                                           std::inserter(services, services.end()), model::NameLess());
   }
 
-  std::set<std::string> nodes = changed_nodes(older, MESH_MUTANT(PeerUnexportIgnored) ? std::set<std::string>() : services);
+  std::set<std::string> nodes =
+      changed_nodes(older, MESH_MUTANT(PeerUnexportIgnored) ? std::set<std::string>() : services);
   if (all && !MESH_MUTANT(PeerUnexportIgnored))
     catalog.each_key(model::kTableNodes, [&](const Bytes& id) { nodes.insert(id); });
   for (const std::string& id : nodes) project_node(id);

@@ -4,6 +4,7 @@
 #include "base/schema/message_json.h"
 #include "base/text/json.h"
 #include "tests/test.h"
+#include "tests/unit/model/random_config.h"
 
 namespace mesh::agent::required_topics_test {
 
@@ -144,6 +145,30 @@ TEST_CASE("a chain is recompiled only when an entry that it reaches changes") {
   EXPECT_EQ(host.services(used), "api new standby");
   host.catalog = {};
   EXPECT_EQ(host.services(used), "api");
+}
+
+TEST_CASE("a route change leaves the required topics alone unless affects_topics() reports it") {
+  std::size_t skipped = 0;
+  for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+    model::RandomConfig config(seed);
+    const LocalState local{model::Node{}};
+    const model::TopicSet used{Topic::service("s0")};
+    model::Catalog catalog;
+    ChainCache chains;
+    model::TopicSet topics = *required_topics(catalog, local, used, chains);
+    for (int step = 0; step < 200; ++step) {
+      INFO("seed ", seed, ", step ", step);
+      REQUIRE(catalog.change(config.row(), 1).ok());
+      if (affects_topics(chains.update(catalog), local, topics)) {
+        topics = *required_topics(catalog, local, used, chains);
+      } else {
+        ++skipped;
+      }
+      ChainCache fresh;
+      REQUIRE((topics == *required_topics(catalog, local, used, fresh)));
+    }
+  }
+  EXPECT(skipped > 50);
 }
 
 }  // namespace mesh::agent::required_topics_test

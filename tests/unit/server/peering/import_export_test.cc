@@ -5,6 +5,7 @@
 #include "server/peering/site.h"
 #include "tests/sim/peering/test_site.h"
 #include "tests/test.h"
+#include "tests/unit/model/random_config.h"
 
 namespace mesh::server {
 namespace {
@@ -80,6 +81,31 @@ TEST_CASE("peering: a partner receives only the public fields of exported servic
   rig.west.must_apply(sim::export_services(rig.east, {"absent"}));
   rig.sync();
   EXPECT(rig.imported().import_rows() == 0);
+}
+
+TEST_CASE("peering: a projection that saw every change equals a new one") {
+  ImportRig rig;
+  model::RandomConfig config(1);
+  std::set<std::uint64_t> hashes;
+  Projection incremental;
+  model::Catalog catalog = rig.west.catalog();
+  for (int step = 0; step < 300; ++step) {
+    INFO("step ", step);
+    model::RowChange row = config.row();
+    if (config.one_in(4)) {
+      const std::string first = config.one_in(5) ? std::string("*") : config.service();
+      const model::ConfigEntry entry =
+          sim::export_services(rig.east, {first, config.service()}).config_put->entry;
+      row = {model::kTableExtendedConfig, config_key(entry.kind, entry.name), encode(entry)};
+    }
+    REQUIRE(catalog.change(row, catalog.index()).ok());
+    Projection fresh;
+    incremental.update(catalog, rig.west.peering(rig.east));
+    fresh.update(catalog, rig.west.peering(rig.east));
+    REQUIRE(incremental.rows().hash() == fresh.rows().hash());
+    hashes.insert(fresh.rows().hash());
+  }
+  EXPECT(hashes.size() > 10);
 }
 
 TEST_CASE("peering: heartbeats, check output and a resync without changes cause no write") {
