@@ -61,6 +61,7 @@ e2e_tests = {
   'demo_unprivileged': {'script': 'demo', 'args': [build_root, 'unprivileged'], 'needs': ['[demo-dev]']},
   'peer_cli': {'full': true},
   'peer_links': {'needs': needs_bpf + ['[http]'], 'full': true},
+  'peer_routes': {},
   'tls': {'needs': []},
   'dev': {'args': [meshd, meshctl], 'needs': []},
   'differential': {'needs': needs_bpf + ['[test]']},
