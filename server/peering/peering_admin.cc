@@ -240,7 +240,7 @@ void PeeringAdmin::call_thread(std::string_view path, Bytes body, MonoTime deadl
   deadline = std::min(deadline, parts_.loop.now() + model::kPeeringEstablishTimeout);
   await(
       [&](net::RpcChannel::OnReply on_reply) {
-        return peers_.thread_channel(deadline).call({path}, std::move(body), deadline, std::move(on_reply));
+        return peers_.call_thread({path}, std::move(body), deadline, deadline, std::move(on_reply));
       },
       std::move(then));
 }

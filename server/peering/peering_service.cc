@@ -6,6 +6,24 @@
 #include "server/peering/site.h"
 
 namespace mesh::server {
+namespace {
+
+constexpr Duration kThreadStartRetry = seconds(1);
+
+// Delivers an error in the next loop iteration, as any other call would.
+class FailedThreadCall final : public net::RpcCall {
+ public:
+  FailedThreadCall(net::Loop& loop, Error failure, net::RpcChannel::OnReply on_reply)
+      : timer_(loop,
+               [why = std::move(failure), reply = std::move(on_reply)]() mutable { reply(std::move(why)); }) {
+    timer_.start_after(Duration::zero());
+  }
+
+ private:
+  net::Timer timer_;
+};
+
+}  // namespace
 
 PeeringService::PeeringService(ServiceParts parts)
     : parts_(std::move(parts)), listener_(parts_.loop, methods_), review_(parts_.loop, [this] { review(); }) {
@@ -49,8 +67,7 @@ std::unique_ptr<net::RpcCall> PeeringService::call(std::string_view alias, net::
   envelope.caller_id = alias;
   envelope.path = method.path;
   envelope.body = std::move(request);
-  return thread_channel(parts_.loop.now())
-      .call({kPeeringCallPath}, encode(envelope), deadline, std::move(on_reply));
+  return call_thread({kPeeringCallPath}, encode(envelope), deadline, parts_.loop.now(), std::move(on_reply));
 }
 
 // --- the thread
@@ -66,11 +83,14 @@ void PeeringService::accept(federation::InboundControl connection) {
   if (thread_ != nullptr) thread_->accept(std::move(connection));
 }
 
-net::RpcChannel& PeeringService::thread_channel(MonoTime until) {
+std::unique_ptr<net::RpcCall> PeeringService::call_thread(net::RpcMethod method, Bytes request,
+                                                          MonoTime deadline, MonoTime until,
+                                                          net::RpcChannel::OnReply on_reply) {
   needed_until_ = std::max({needed_until_, until, parts_.loop.now() + seconds(1)});
-  start_thread();
+  if (const Status started = start_thread(); !started.ok())
+    return std::make_unique<FailedThreadCall>(parts_.loop, started.error(), std::move(on_reply));
   if (catalog().peering_rows().size() == 0) review_.start_at(needed_until_);
-  return thread_->channel();
+  return thread_->channel().call(method, std::move(request), deadline, std::move(on_reply));
 }
 
 void PeeringService::on_changes(const model::ChangeSet& changes) {
@@ -92,16 +112,21 @@ void PeeringService::review() {
     if (parts_.loop.now() < needed_until_) return review_.start_at(needed_until_);
     return thread_.reset();
   }
-  start_thread();
+  if (const Status started = start_thread(); !started.ok()) {
+    LOG_ERROR("cannot start peering; retrying", {"error", started.error()});
+    return review_.start_after(kThreadStartRetry);
+  }
   publish();
   // No event reports that a new leader has applied its log.
   if (parts_.host.is_leader() && !parts_.host.serves()) review_.start_after(LeaderCalls::kLookAgain);
 }
 
-void PeeringService::start_thread() {
-  if (thread_ != nullptr) return;
-  thread_ = std::make_unique<PeeringThread>(parts_.loop, listener_, peer_methods_, parts_.metrics);
+Status PeeringService::start_thread() {
+  if (thread_ != nullptr) return {};
+  MESH_TRY(thread, PeeringThread::start(parts_.loop, listener_, peer_methods_, parts_.metrics));
+  thread_ = std::move(thread);
   publish();
+  return {};
 }
 
 void PeeringService::publish() {

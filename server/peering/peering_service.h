@@ -32,15 +32,17 @@ class PeeringService final : public Service, public PeerChannels {
                     std::shared_ptr<const net::TrustBundle> trust);
   // Takes a connection from a peer's server, before its TLS handshake.
   void accept(federation::InboundControl connection);
-  // The channel to the peering thread, which keeps running at least until `until`.
-  [[nodiscard]] net::RpcChannel& thread_channel(MonoTime until);
+  // Calls the peering thread, which keeps running at least until `until`. Fails if the thread cannot start.
+  [[nodiscard]] std::unique_ptr<net::RpcCall> call_thread(net::RpcMethod method, Bytes request,
+                                                          MonoTime deadline, MonoTime until,
+                                                          net::RpcChannel::OnReply on_reply);
 
  private:
   [[nodiscard]] const model::Catalog& catalog() const { return parts_.state().catalog(); }
   [[nodiscard]] std::uint64_t leader_term() const;
   void schedule_review();
   void review();
-  void start_thread();
+  Status start_thread();
   void publish();
 
   void read(const net::RpcRequest& request, net::RpcReply reply);

@@ -243,28 +243,38 @@ model::PeeringLiveStatus PeeringThread::Worker::live_status(const model::Peering
   return live;
 }
 
-PeeringThread::PeeringThread(net::Loop& raft_loop, const net::LocalRpcListener& raft,
-                             std::vector<std::string_view> methods, MetricRegistry* metrics)
-    : worker_(std::make_unique<Worker>(PeeringContext{loop_, pool_, raft, std::move(methods), metrics, {}},
-                                       next_view_)),
-      channel_(worker_->listener().connect(raft_loop)),
-      thread_("peering", [this] { loop_.run(); }) {}
+PeeringThread::PeeringThread(std::unique_ptr<net::Loop> loop) : loop_(std::move(loop)) {}
+
+Result<std::unique_ptr<PeeringThread>> PeeringThread::start(net::Loop& raft_loop,
+                                                            const net::LocalRpcListener& raft,
+                                                            std::vector<std::string_view> methods,
+                                                            MetricRegistry* metrics) {
+  MESH_TRY(loop, net::Loop::create("peering"));
+  std::unique_ptr<PeeringThread> self(new PeeringThread(std::move(loop)));
+  self->worker_ = std::make_unique<Worker>(
+      PeeringContext{*self->loop_, self->pool_, raft, std::move(methods), metrics, {}}, self->next_view_);
+  self->channel_ = self->worker_->listener().connect(raft_loop);
+  MESH_TRY(thread, Thread::start("peering", [own = self->loop_.get()] { own->run(); }));
+  self->thread_ = std::move(thread);
+  return self;
+}
 
 PeeringThread::~PeeringThread() {
-  loop_.post([this] {
+  if (!thread_.running()) return;
+  loop_->post([this] {
     worker_.reset();
-    loop_.stop();
+    loop_->stop();
   });
   thread_.join();
 }
 
 void PeeringThread::publish(PeeringView view) {
   const auto untaken = next_view_.change([&](auto& next) { return std::exchange(next, std::move(view)); });
-  if (!untaken) loop_.post([this] { worker_->wake(); });
+  if (!untaken) loop_->post([this] { worker_->wake(); });
 }
 
 void PeeringThread::accept(federation::InboundControl connection) {
-  loop_.post([this, moved = std::move(connection)]() mutable { worker_->accept(std::move(moved)); });
+  loop_->post([this, moved = std::move(connection)]() mutable { worker_->accept(std::move(moved)); });
 }
 
 }  // namespace mesh::server

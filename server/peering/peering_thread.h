@@ -13,8 +13,10 @@ namespace mesh::server {
 class PeeringThread {
  public:
   // See PeeringContext. The listener and the registry outlive this object.
-  PeeringThread(net::Loop& raft_loop, const net::LocalRpcListener& raft,
-                std::vector<std::string_view> methods, MetricRegistry* metrics);
+  // Overloaded: the process is at its descriptor or task limit.
+  static Result<std::unique_ptr<PeeringThread>> start(net::Loop& raft_loop, const net::LocalRpcListener& raft,
+                                                      std::vector<std::string_view> methods,
+                                                      MetricRegistry* metrics);
   ~PeeringThread();
   PeeringThread(const PeeringThread&) = delete;
   PeeringThread& operator=(const PeeringThread&) = delete;
@@ -27,8 +29,10 @@ class PeeringThread {
  private:
   class Worker;
 
+  explicit PeeringThread(std::unique_ptr<net::Loop> loop);
+
   Monitor<std::optional<PeeringView>> next_view_;
-  net::Loop loop_{"peering"};
+  std::unique_ptr<net::Loop> loop_;
   net::HandshakePool pool_{{.threads = 1, .thread_name = "peering-tls"}};
   std::unique_ptr<Worker> worker_;
   std::unique_ptr<net::RpcChannel> channel_;
