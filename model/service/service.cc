@@ -89,6 +89,7 @@ void check_faults(const ServiceDefinition& definition, Faults& faults) {
 
 bool is_ip(const std::string& text) {
   in6_addr buffer{};
+  if (text.find('\0') != std::string::npos) return false;
   return inet_pton(AF_INET, text.c_str(), &buffer) == 1 || inet_pton(AF_INET6, text.c_str(), &buffer) == 1;
 }
 
