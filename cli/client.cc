@@ -164,7 +164,7 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
 
 Result<pid_t> Client::agent_process() const {
   if (!agent_.is_unix()) return error(Code::Precondition, "cannot identify the agent's process through {}; use --address unix:/PATH", agent_.to_string());
-  const UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   const net::SocketName name = net::to_socket_name(agent_);
   ucred who{};
   socklen_t size = sizeof who;

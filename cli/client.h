@@ -64,6 +64,7 @@ class Client {
   // The process that listens on the agent's unix socket, by the kernel's word. Precondition: it is asked by TCP; Unavailable:
   // nobody listens, or the process cannot be seen from here.
   [[nodiscard]] Result<pid_t> agent_process() const;
+  [[nodiscard]] const net::Endpoint& agent() const { return agent_; }
 
   // Adds ?dc= to all later requests, unless the name is empty.
   void set_datacenter(std::string name) { datacenter_ = std::move(name); }

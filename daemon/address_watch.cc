@@ -1,7 +1,10 @@
 #include "daemon/address_watch.h"
 
+#include <fcntl.h>
+
 #include <utility>
 
+#include "base/os/fd.h"
 #include "net/host/own_address.h"
 
 namespace mesh::daemon {
@@ -29,6 +32,8 @@ std::optional<agent::LostAddressFact> AddressWatch::lost_address() const {
 void AddressWatch::poll() {
   timer_.start_after(kAddressPollInterval);
   const auto previous = std::exchange(candidate_, std::nullopt);
+  // At the descriptor limit, every address appears to be assigned.
+  if (!UniqueFd(::open("/", O_PATH | O_CLOEXEC))) return;
   candidate_ = replacement();
   if (!candidate_ || candidate_ != previous) return;
   timer_.start_after(kAddressRetryInterval);

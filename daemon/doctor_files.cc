@@ -81,13 +81,18 @@ Status check_startable(const FileCheck& check, const model::Config& next) {
     if (const auto https = HttpsFiles::read(next.https); !https.ok()) return https.error();
   if (next.data_dir != check.running.data_dir)
     if (const auto record = agent::NodeFiles(next.data_dir).read_record(); !record.ok())
-      return error(Code::Invalid, "data_dir: {} holds no node identity", next.data_dir);
+      return record.error().code == Code::Io
+                 ? record.error()
+                 : error(Code::Invalid, "data_dir: {} holds no node identity", next.data_dir);
   return check_listeners(check, next);
 }
 
 model::Finding config_finding(const FileCheck& check) {
   const auto next = check.read_config();
   const Status valid = next.ok() ? check_startable(check, *next) : Status(next.error());
+  if (!valid.ok() && is_resource_shortage(valid.error().message))
+    return model::not_checked("configuration", config_place().where,
+                              first_config_error(valid.error().message));
   if (!valid.ok())
     return doctor::fault(config_place(),
                          "the next start would fail: " + first_config_error(valid.error().message),
@@ -110,6 +115,8 @@ model::Finding tls_file_finding(const cli::TlsPaths& paths) {
       paths.certificate.empty() ? std::string(agent::kSystemRoots) : paths.certificate, paths.key};
   const doctor::Place place{"certificates", names.certificate};
   const auto content = agent::TlsFiles::read(names);
+  if (!content.ok() && is_resource_shortage(content.error().message))
+    return model::not_checked(place.check, place.where, content.error().message);
   if (!content.ok())
     return doctor::fault(place, content.error().message,
                          "install a valid PEM file that the agent can read; it is loaded automatically");
@@ -131,6 +138,10 @@ doctor::Findings identity_findings(const model::Config& config) {
   const auto identity = files.read();
   if (!identity.ok()) {
     const std::string& message = identity.error().message;  // "CAUSE" or "CAUSE; REMEDY"
+    if (is_resource_shortage(message)) return {model::not_checked(place.check, place.where, message)};
+    if (identity.error().code == Code::Io)  // the files may be intact
+      return {doctor::fault(place, "the next start would fail: " + message,
+                            "check the disk, and that the daemon's user can read the file")};
     const std::size_t split = message.find("; ");
     return {doctor::fault(place, "the next start would fail: " + message.substr(0, split),
                           split == std::string::npos ? files.remedy() : message.substr(split + 2))};

@@ -21,19 +21,26 @@ constexpr Duration kLeaderStatusTimeout = seconds(2);
 // Collects the findings of concurrent checks in a fixed order, and calls `done` when all have arrived.
 class ReportSections {
  public:
-  ReportSections(std::string node, std::size_t count, agent::ExamineDone done)
-      : node_(std::move(node)), sections_(count), missing_(count), done_(std::move(done)) {}
+  ReportSections(const DoctorInput& input, std::size_t count, agent::ExamineDone done)
+      : node_(input.facts.node),
+        server_(input.files && input.files->server),
+        sections_(count),
+        missing_(count),
+        done_(std::move(done)) {}
 
   void set(std::size_t section, doctor::Findings findings) {
     sections_[section] = std::move(findings);
     if (--missing_ != 0) return;
     model::Diagnosis diagnosis{node_, {}};
     for (doctor::Findings& part : sections_) doctor::append(diagnosis.findings, std::move(part));
+    doctor::account_for_shortage(diagnosis.findings, descriptors_, server_);
     done_(std::move(diagnosis));
   }
 
  private:
   std::string node_;
+  bool server_;
+  DescriptorUsage descriptors_ = own_descriptor_usage();  // before the checks open any
   std::vector<doctor::Findings> sections_;
   std::size_t missing_;
   agent::ExamineDone done_;
@@ -52,9 +59,9 @@ std::vector<agent::ServiceFact> merge_fallback_addresses(const std::vector<agent
 }
 
 doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) {
-  agent::look_at_host(input.facts);
+  doctor::Findings out = agent::look_at_host(input.facts);
   input.facts.services = merge_fallback_addresses(input.facts.services);
-  doctor::Findings out = agent::findings_of(input.facts);
+  doctor::append(out, agent::findings_of(input.facts));
   if (input.files) doctor::append(out, check_files(*input.files));
   doctor::append(out, std::move(input.containers));
   doctor::append(out, doctor::health_findings(input.view->local));
@@ -75,8 +82,8 @@ doctor::Findings check_first_hop(const agent::DoctorFacts& all) {
   agent::DoctorFacts facts;
   facts.steering = all.steering;
   facts.dns = all.dns;
-  agent::look_at_host(facts);
-  doctor::Findings out = agent::findings_of(facts);
+  doctor::Findings out = agent::look_at_host(facts);
+  doctor::append(out, agent::findings_of(facts));
   for (model::Finding& finding : out) finding.level = std::min(finding.level, model::FindingLevel::Warning);
   return out;
 }
@@ -100,11 +107,10 @@ void Doctor::run_checks() {
   next_run_ = now + kDoctorIntervalMin;
   DoctorInput input = gather_();
   const std::string interface = doctor::interface_with(input.network.bind);
-  const auto report = std::make_shared<ReportSections>(input.facts.node, Count,
-                                                       [this](const Result<model::Diagnosis>& result) {
-                                                         for (auto& waiter : std::exchange(waiting_, {}))
-                                                           waiter(result);
-                                                       });
+  const auto report =
+      std::make_shared<ReportSections>(input, Count, [this](const Result<model::Diagnosis>& result) {
+        for (auto& waiter : std::exchange(waiting_, {})) waiter(result);
+      });
   // The host checks report a missing connection or leader.
   const bool has_leader = input.servers != nullptr && input.view->connected && !input.view->leader.empty();
   if (!has_leader || input.view->catalog.peerings().empty()) {
@@ -156,7 +162,7 @@ void Doctor::probe(const model::ExplainQuestion& question, agent::ExamineDone do
   if (input.snapshot == nullptr) return done(error(Code::Unavailable, "this agent has no catalog yet"));
   ++probes_;
   const auto report = std::make_shared<ReportSections>(
-      input.facts.node, Count, [this, done = std::move(done)](Result<model::Diagnosis> result) mutable {
+      input, Count, [this, done = std::move(done)](Result<model::Diagnosis> result) mutable {
         --probes_;
         done(std::move(result));
       });

@@ -12,6 +12,7 @@
 #include "agent/checks/tcp_run.h"
 #include "agent/checks/udp_run.h"
 #include "base/clock.h"
+#include "base/os/resources.h"
 #include "base/text/time_text.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
@@ -22,6 +23,14 @@ namespace {
 bool is_scheduled(const model::CheckDefinition& definition) {
   const std::string_view type = model::check_type(definition);
   return !type.empty() && type != "alias";
+}
+
+// The output alone proves nothing, because it can quote the application.
+bool lacked_descriptors(const CheckResult& result) {
+  constexpr std::size_t kRunDescriptorsMax = 8;
+  if (result.status != model::CheckStatus::Critical || !is_resource_shortage(result.output)) return false;
+  const DescriptorUsage usage = own_descriptor_usage();
+  return usage.open + kRunDescriptorsMax > usage.limit;
 }
 
 // Checks that are due at about the same time run together: to wake costs more than a check does.
@@ -124,6 +133,12 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
   const MonoTime now = runner_.loop_.now();
   runner_.loop_.destroy_later(std::move(run_));
   timer_.start_at(next_run_at(started_, interval_of(definition_)));
+  if (lacked_descriptors(result)) {
+    // The run says nothing about the application, so it must not change the status or deregister the service.
+    runner_.run_ended();
+    expiry_.stop();
+    return runner_.options_.on_result(definition_.check_id, status_.status(), "not checked: the agent is at its file descriptor limit");
+  }
   ++runner_.counts_.runs_total;
   if (result.status == model::CheckStatus::Critical) ++runner_.counts_.failures_total;
   runner_.run_ended();

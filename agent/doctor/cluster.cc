@@ -35,6 +35,12 @@ Findings reachability_findings(const PeerReachability& peer, std::string_view in
   check_port(peer.gateway, "TCP", peer.gateway_port, "mesh gateway");
   check_port(peer.gossip_tcp, "TCP", peer.gossip.port, "gossip");
   check_port(peer.udp_outbound, "UDP", peer.gossip.port, "gossip");
+  if (peer.gossip_tcp == Reachability::Closed)
+    out.push_back(warning(place,
+                          fmt::format("TCP port {} (gossip) closes connections: the agent may be at its "
+                                      "descriptor limit, or have another gossip key",
+                                      peer.gossip.port),
+                          fmt::format("run 'meshctl doctor' on {}", peer.name)));
   if (is_blocked(peer.gossip_tcp) && is_blocked(peer.udp_outbound))
     for (model::Finding& finding : out) finding.fix.insert(0, "start the agent there; if it is running, ");
   if (peer.gossip_tcp == Reachability::Reachable && peer.large_packets == Reachability::NoResponse)
@@ -128,6 +134,7 @@ Findings peer_findings(const AgentView& view, const ReachabilityTest& test, std:
                 fmt::format("allow UDP port {} from the other hosts to {} in the firewall; if the address is "
                             "wrong, correct `advertise`",
                             test.own_address.port, view.local.node().name)));
+  if (!test.shortage.empty()) out.push_back(model::not_checked("peers", "other hosts", test.shortage));
   if (out.empty() && reached != 0)
     out.push_back(ok({"peers", fmt::format("{} tested", reached)},
                      "reachable over TCP and UDP, and large packets arrive"));

@@ -1,6 +1,10 @@
 #include "agent/doctor/finding.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <iterator>
 
 #include "base/text/time_text.h"
@@ -31,6 +35,25 @@ const Finding* first_error(const Findings& findings) {
     return finding.level == FindingLevel::Error;
   });
   return found == findings.end() ? nullptr : &*found;
+}
+
+void account_for_shortage(Findings& findings, const DescriptorUsage& before, bool server) {
+  const auto ran_out = [](const Finding& finding) {
+    return finding.what.starts_with("not checked") && finding.what.ends_with(std::strerror(EMFILE));
+  };
+  const auto limit = model::descriptor_finding({.open = before.open,
+                                                .limit = before.limit,
+                                                .pid = getpid(),
+                                                .server = server,
+                                                .exhausted = std::ranges::any_of(findings, ran_out)});
+  const bool at_limit = limit && limit->level == FindingLevel::Error;
+  for (Finding& finding : findings) {
+    // These quote an application or another host, whose shortage is the fault that they report.
+    const bool quotes = finding.check == "health" || finding.check == "agent";
+    const bool caused = finding.check == "traffic" ? at_limit : !quotes && is_resource_shortage(finding.what);
+    if (caused) finding.fix.clear();
+  }
+  if (limit) findings.insert(findings.begin(), *limit);
 }
 
 std::string rounded(Duration duration) {

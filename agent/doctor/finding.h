@@ -1,4 +1,4 @@
-// Helpers that all checks use to build findings. Pure; any thread.
+// Helpers that all checks use to build findings. Any thread.
 // A command in a fix goes between single quotes and must work as printed.
 #pragma once
 
@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/os/resources.h"
 #include "base/text/shell.h"
 #include "base/time.h"
 #include "model/telemetry/finding.h"
@@ -26,6 +27,10 @@ struct Place {
 void append(Findings& to, Findings more);
 // Null if there is no error.
 [[nodiscard]] const model::Finding* first_error(const Findings& findings);
+
+// Adds the finding about this process's descriptor limit, if it is near, and removes the fix from each
+// finding that a resource shortage caused. `before` is the usage when the checks started.
+void account_for_shortage(Findings& findings, const DescriptorUsage& before, bool server);
 
 // In whole seconds.
 [[nodiscard]] std::string rounded(Duration duration);

@@ -21,20 +21,31 @@
 namespace mesh::agent {
 namespace {
 
-void look_at_port(PortFact& port) {
-  port.owner = net::port_owner(port.protocol, port.where).value_or("");
-  port.ours = port.owner.ends_with(fmt::format("(pid {})", getpid()));
+Status look_at_ports(std::vector<PortFact>& ports) {
+  for (PortFact& port : ports) {
+    MESH_TRY(holder, net::find_port_holder(port.protocol, port.where));
+    port.owner = holder ? holder->description : "";
+    port.ours = holder && holder->pid == getpid();
+  }
+  return {};
 }
 
 // Services or their exposures.
 template <class Fact>
-void look_for_listeners(std::vector<Fact>& services) {
-  if (services.empty()) return;
+Status look_for_listeners(std::vector<Fact>& services) {
+  if (services.empty()) return {};
   auto kernel = net::SocketOwner::open();
   for (Fact& service : services) {
-    if (kernel.ok()) service.listens = kernel->listener_at(service.where).ok();
-    else service.listens = net::port_owner(net::PortProtocol::Tcp, service.where).has_value();
+    if (kernel.ok()) {
+      const auto listener = kernel->listener_at(service.where);
+      if (!listener.ok() && is_resource_shortage(listener.error().message)) return listener.error();
+      service.listens = listener.ok();
+    } else {
+      MESH_TRY(holder, net::find_port_holder(net::PortProtocol::Tcp, service.where));
+      service.listens = holder.has_value();
+    }
   }
+  return {};
 }
 
 void look_at_data_dir(DataDirFact& data) {
@@ -50,12 +61,13 @@ void look_at_data_dir(DataDirFact& data) {
   if ((folder.st_mode & S_IWOTH) != 0) data.trouble = fmt::format("writable by all users (mode {:o})", folder.st_mode & 07777);
 }
 
-void look_at_snapshots(SnapshotsFact& kept) {
+Status look_at_snapshots(SnapshotsFact& kept) {
   struct stat server{};
   if (stat(kept.server_file.c_str(), &server) == 0) kept.server_since = WallTime(seconds(server.st_mtim.tv_sec));
   DIR* folder = opendir(kept.path.c_str());
+  if (folder == nullptr && is_resource_shortage(errno)) return io_error(kept.path, errno);
   if (folder == nullptr && errno != ENOENT) kept.failure = std::strerror(errno);
-  if (folder == nullptr) return;
+  if (folder == nullptr) return {};
   while (const dirent* entry = readdir(folder)) {
     struct stat file{};
     if (!std::string_view(entry->d_name).ends_with(".snapshot") || fstatat(dirfd(folder), entry->d_name, &file, 0) != 0) continue;
@@ -63,6 +75,7 @@ void look_at_snapshots(SnapshotsFact& kept) {
     if (!kept.newest || *kept.newest < made) kept.newest = made;
   }
   closedir(folder);
+  return {};
 }
 
 // What the resolver says of a name without an address.
@@ -90,33 +103,45 @@ std::vector<std::string> addresses_in(const unsigned char* answer, int size) {
 }
 
 // By the C library's resolver, which is what programs here use; /etc/resolv.conf is read anew.
-void ask_resolver(DnsFact& dns) {
-  if (const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax); text.ok()) dns.resolvers = net::nameservers_of(*text);
+Status ask_resolver(DnsFact& dns) {
+  const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax);
+  if (!text.ok() && is_resource_shortage(text.error().message)) return text.error();
+  if (text.ok()) dns.resolvers = net::nameservers_of(*text);
   const auto state = std::make_unique<struct __res_state>();
   if (res_ninit(state.get()) != 0) {
+    if (is_resource_shortage(errno)) return io_error("initialize the resolver", errno);
     dns.failure = "cannot initialize the resolver";
-    return;
+    return {};
   }
   state->retrans = kResolverSeconds;
   state->retry = kResolverTries;
   unsigned char answer[NS_PACKETSZ * 4];
+  errno = 0;
   const int size = res_nquery(state.get(), dns.name.c_str(), ns_c_in, ns_t_a, answer, sizeof answer);
+  const int cause = errno;
   if (size < 0) dns.failure = why_not(state->res_h_errno);
   else dns.answers = addresses_in(answer, std::min<int>(size, sizeof answer));
   if (size >= 0 && dns.answers.empty()) dns.failure = why_not(NO_DATA);
   res_nclose(state.get());
+  return size < 0 && is_resource_shortage(cause) ? Status(io_error("query the resolver", cause)) : Status();
 }
 
 }  // namespace
 
-void look_at_host(DoctorFacts& facts) {
+doctor::Findings look_at_host(DoctorFacts& facts) {
+  doctor::Findings skipped;
+  const auto skips = [&skipped](std::string_view check, const Status& looked) {
+    if (!looked.ok()) skipped.push_back(model::not_checked(check, "this host", looked.error().message));
+    return !looked.ok();
+  };
   facts.now = wall_now();
-  for (PortFact& port : facts.ports) look_at_port(port);
-  look_for_listeners(facts.services);
-  look_for_listeners(facts.exposures);
+  if (skips("ports", look_at_ports(facts.ports))) facts.ports.clear();
+  if (skips("services", look_for_listeners(facts.services))) facts.services.clear();
+  if (skips("exposure", look_for_listeners(facts.exposures))) facts.exposures.clear();
   if (facts.data_dir) look_at_data_dir(*facts.data_dir);
-  if (facts.snapshots) look_at_snapshots(*facts.snapshots);
-  if (facts.dns) ask_resolver(*facts.dns);
+  if (facts.snapshots && skips("snapshots", look_at_snapshots(*facts.snapshots))) facts.snapshots.reset();
+  if (facts.dns && skips("dns", ask_resolver(*facts.dns))) facts.dns.reset();
+  return skipped;
 }
 
 }  // namespace mesh::agent

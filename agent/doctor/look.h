@@ -3,12 +3,14 @@
 #pragma once
 
 #include "agent/doctor/facts.h"
+#include "agent/doctor/finding.h"
 
 namespace mesh::agent {
 
 inline constexpr int kResolverTries = 1;         // per nameserver
 inline constexpr int kResolverSeconds = 1;       // per try
 
-void look_at_host(DoctorFacts& facts);
+// A check for which this process lacks the resources is removed from the facts, and returned as not checked.
+[[nodiscard]] doctor::Findings look_at_host(DoctorFacts& facts);
 
 }  // namespace mesh::agent

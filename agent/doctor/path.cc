@@ -129,6 +129,12 @@ Finding handshake_failure(const ProbeResult& result, std::string_view interface)
                     "path drops large packets (MTU black hole)",
                     node),
         fmt::format("restart the agent on {} if it is unresponsive; otherwise {}", node, mtu_fix(interface)));
+  if (result.reason == ReasonCode::HostUnreachable)
+    return fault(std::move(place),
+                 fmt::format("the agent on {} closed the connection during the TLS handshake, as it does at "
+                             "its descriptor limit: {}",
+                             node, probe_error(result)),
+                 fmt::format("run 'meshctl doctor' on {}", node));
   return fault(
       std::move(place), "the TLS handshake failed: " + probe_error(result),
       fmt::format("run 'meshctl doctor' here and on {}, and check the clock and certificate findings", node));
@@ -175,6 +181,12 @@ Finding application_finding(const ProbeResult& result, const proxy::ApplicationR
   const std::string& node = result.target.node;
   const ReasonCode reason = model::reason_code_of(report.reason);
   const std::string cause = fmt::format("{} ({})", report.text, enum_text(reason));
+  // By the text, because older agents report their own shortage as CONNECT_REFUSED.
+  if (is_resource_shortage(report.text))
+    return fault({"agent", probed_instance(result)},
+                 fmt::format("the agent on {} is out of resources, so the application was not tested: {}",
+                             node, report.text),
+                 fmt::format("run 'meshctl doctor' on {}", node));
   switch (reason) {
     case ReasonCode::Connected:
       return ok(std::move(place), "accepts connections at " + report.address);
@@ -233,6 +245,8 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
 }
 
 Findings hop_findings(const ProbeResult& result, std::string_view interface) {
+  if (result.step == ProbeStep::Connect && is_resource_shortage(result.text))
+    return {model::not_checked("network", probed_instance(result), result.text)};
   if (result.step == ProbeStep::Connect) return {connect_failure(result)};
   if (result.tunnel && result.tunnel->fault != proxy::TunnelFault::None) return {tunnel_failure(result)};
   const proxy::ProbeTarget& target = result.target;

@@ -9,6 +9,7 @@
 #include <cerrno>
 
 #include "base/clock.h"
+#include "base/os/resources.h"
 #include "base/schema/wire.h"
 #include "gossip/envelope.h"
 #include "net/crypto/crypto.h"
@@ -28,11 +29,12 @@ struct SocketTest {
   Bytes request;  // TCP: the part that is not sent yet
   bool udp;
   bool connect_only;
+  bool connected = false;  // TCP: some of the request was sent
 };
 
 class SocketTests {
  public:
-  explicit SocketTests(const ReachabilityTest& test) : test_(test), rng_(read_be64(net::random_bytes(8))) {}
+  explicit SocketTests(ReachabilityTest& test) : test_(test), rng_(read_be64(net::random_bytes(8))) {}
 
   void add_peer(PeerReachability& peer) {
     if (peer.mesh_port != 0) add(peer.mesh, SOCK_STREAM, {peer.gossip.ip, peer.mesh_port}, {});
@@ -82,6 +84,7 @@ class SocketTests {
     const net::SocketName remote = net::to_socket_name(to);
     const net::SocketName local = net::to_socket_name(net::Address{test_.bind, 0});
     UniqueFd fd(socket(remote.storage.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    if (!fd && is_resource_shortage(errno)) test_.shortage = io_error("socket", errno).message;
     if (!fd || (type == SOCK_DGRAM && bind(fd.get(), local.get(), local.size) != 0)) return;
     const bool started = connect(fd.get(), remote.get(), remote.size) == 0 || errno == EINPROGRESS;
     result = started ? Reachability::NoResponse : Reachability::Rejected;
@@ -104,17 +107,19 @@ class SocketTests {
 
   // Returns NoResponse while the test is still running.
   Reachability advance(SocketTest& test, short events) const {
-    if ((events & (POLLERR | POLLHUP)) != 0 && (events & POLLIN) == 0) return Reachability::Rejected;
+    const Reachability failed = test.connected ? Reachability::Closed : Reachability::Rejected;
+    if ((events & (POLLERR | POLLHUP)) != 0 && (events & POLLIN) == 0) return failed;
     if (test.connect_only) return Reachability::Reachable;
     if ((events & POLLOUT) != 0) {
       const ssize_t sent = send(test.socket.get(), test.request.data(), test.request.size(), MSG_NOSIGNAL);
+      test.connected = test.connected || sent > 0;
       if (sent > 0) test.request.erase(0, static_cast<std::size_t>(sent));
       return Reachability::NoResponse;
     }
     std::array<char, gossip::kPacketBytesMax> buffer{};
     const ssize_t size = recv(test.socket.get(), buffer.data(), buffer.size(), 0);
     if (size < 0 && errno == EAGAIN) return Reachability::NoResponse;
-    if (size <= 0) return Reachability::Rejected;
+    if (size <= 0) return failed;
     if (!test.udp) return Reachability::Reachable;
     const auto plain = test_.seal->open_packet({buffer.data(), static_cast<std::size_t>(size)});
     if (!plain.ok()) return Reachability::NoResponse;
@@ -122,7 +127,7 @@ class SocketTests {
     return packet.ok() && packet->ack ? Reachability::Reachable : Reachability::NoResponse;
   }
 
-  const ReachabilityTest& test_;
+  ReachabilityTest& test_;
   Rng rng_;
   std::vector<SocketTest> pending_;
 };

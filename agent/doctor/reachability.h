@@ -19,7 +19,8 @@ namespace mesh::agent::doctor {
 
 inline constexpr Duration kReachabilityTimeout = milliseconds(2500);  // long enough to resend a lost SYN
 
-enum class Reachability : std::uint8_t { NotTested, Reachable, Rejected, NoResponse };
+// Closed: the connection was accepted, and then closed without a response.
+enum class Reachability : std::uint8_t { NotTested, Reachable, Rejected, NoResponse, Closed };
 
 struct PeerReachability {
   Uuid id{};
@@ -44,6 +45,7 @@ struct ReachabilityTest {
   net::Address own_address{};  // as advertised for gossip
   net::IpAddress bind{};
   std::vector<PeerReachability> peers{};
+  std::string shortage{};  // a result: why this process could not open all sockets; empty if it could
 };
 
 // Fills in the results of test.peers.

@@ -1,9 +1,13 @@
 // What is wrong on this host, and what to do about it: the agent's own look, or, where no agent answers, what keeps it from
 // running.
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <csignal>
 
+#include "base/os/resources.h"
 #include "base/schema/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
@@ -81,6 +85,40 @@ void add_taken_ports(std::vector<Finding>& findings, const model::Config& config
     if (port.port > 0 && port.at.ok()) add_taken(findings, {*port.at, static_cast<std::uint16_t>(port.port)}, port.key);
 }
 
+// The process that holds the agent's address, if it is a meshd. Its ID is 0 if this user may not see it.
+std::optional<pid_t> listening_agent(const Client& client, const std::string& data_dir) {
+  if (client.agent().is_unix()) {
+    const auto pid = client.agent_process();
+    return pid.ok() && (kill(*pid, 0) == 0 || errno == EPERM) ? std::optional(*pid) : std::nullopt;
+  }
+  const net::Address& address = client.agent().address();
+  if (!net::is_own_address(address.ip)) return std::nullopt;
+  const auto holder = net::find_port_holder(net::PortProtocol::Tcp, address);
+  if (!holder.ok() || !*holder) return std::nullopt;
+  struct stat data{};
+  const bool daemon_user = stat(data_dir.c_str(), &data) == 0 && data.st_uid != 0 &&
+                           (*holder)->description.ends_with(fmt::format("uid {}", data.st_uid));
+  return daemon_user || (*holder)->description.starts_with("meshd") ? std::optional((*holder)->pid) : std::nullopt;
+}
+
+// An agent at its descriptor limit closes new connections or leaves them waiting, so it cannot report that itself.
+// Empty if no agent is running.
+std::vector<Finding> look_at_running_agent(const Invocation& run, const Client& client, const Error& why) {
+  const auto config = load_config(config_sources(run));
+  const std::string data_dir = config.ok() ? config->data_dir : model::Config().data_dir;
+  const auto pid = listening_agent(client, data_dir);
+  if (!pid) return {};
+  const bool server = access((data_dir + "/server.json").c_str(), F_OK) == 0;
+  const auto usage = descriptor_usage_of(*pid);
+  if (const auto limit = usage ? model::descriptor_finding({usage->open, usage->limit, *pid, server}) : std::nullopt)
+    return {*limit, model::not_checked("agent", "all other checks", "the agent does not accept requests")};
+  if (why.code == Code::Timeout) return {};  // the error has the advice
+  std::vector<Finding> findings{fault("agent", "this host", "it is running, but there is " + why.message.substr(0, why.message.find("; ")),
+                                      fmt::format("read its log: 'journalctl -u {}'", server ? "meshd-server" : "meshd"))};
+  if (!usage) findings.push_back(model::not_checked(model::kDescriptorsCheck, "this host", "only root can inspect the agent's process"));
+  return findings;
+}
+
 }  // namespace
 
 model::Diagnosis look_without_agent(const Invocation& run, const Error& why) {
@@ -119,8 +157,10 @@ Status doctor(Invocation& run) {
   MESH_TRY(node, remote_node_query(run, *client));
   auto answer = client->get_json("/v1/mesh/doctor" + (node.empty() ? "" : "?" + node.substr(1)));
   if (!answer.ok()) {
-    if (!node.empty() || client->answered() || answer.error().code != Code::Unavailable) return std::move(answer).error();
-    show_findings(run, look_without_agent(run, answer.error()));
+    if (!node.empty() || client->answered()) return std::move(answer).error();
+    const model::Diagnosis running{{}, look_at_running_agent(run, *client, answer.error())};
+    if (running.findings.empty() && answer.error().code != Code::Unavailable) return std::move(answer).error();
+    show_findings(run, running.findings.empty() ? look_without_agent(run, answer.error()) : running);
     run.set_exit(Exit::Unreachable);
     return {};
   }

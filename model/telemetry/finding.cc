@@ -1,9 +1,29 @@
 #include "model/telemetry/finding.h"
 
+#include <algorithm>
+
 namespace mesh::model {
 
 MESH_ENUM_TABLE(FindingLevel, MESH_FINDING_LEVEL_VALUES)
 MESH_MESSAGE_TABLE(Finding, MESH_FINDING_FIELDS)
 MESH_MESSAGE_TABLE(Diagnosis, MESH_DIAGNOSIS_FIELDS)
+
+std::optional<Finding> descriptor_finding(const DescriptorFacts& facts) {
+  constexpr std::size_t kFreeMin = 8;  // one request can need several
+  constexpr std::size_t kPackagedLimit = 262'144;
+  const bool at_limit = facts.exhausted || facts.open + kFreeMin > facts.limit;
+  if (!at_limit && facts.open < facts.limit - facts.limit / 10) return std::nullopt;
+  const std::size_t wanted = std::max(2 * facts.limit, kPackagedLimit);
+  return Finding{at_limit ? FindingLevel::Error : FindingLevel::Warning, std::string(kDescriptorsCheck), "this host",
+                 fmt::format("{} file descriptors are open and the limit is {}{}", facts.open, facts.limit,
+                             at_limit ? ": the daemon cannot accept connections or open files" : ""),
+                 fmt::format("run 'prlimit --pid {0} --nofile={1}' now, and set LimitNOFILE={1} with 'systemctl edit {2}'; "
+                             "or close unused connections to the daemon",
+                             facts.pid, wanted, facts.server ? "meshd-server" : "meshd")};
+}
+
+Finding not_checked(std::string_view check, std::string where, std::string_view cause) {
+  return {FindingLevel::Warning, std::string(check), std::move(where), fmt::format("not checked: {}", cause), {}};
+}
 
 }  // namespace mesh::model

@@ -1,6 +1,11 @@
 // What `meshctl doctor` tells: one thing that was looked at on a host, and how it is. Plain values; any thread.
 #pragma once
 
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+
 #include "base/schema/message.h"
 
 namespace mesh::model {
@@ -24,5 +29,20 @@ struct Finding {
 struct Diagnosis {
   MESH_MESSAGE(Diagnosis, MESH_DIAGNOSIS_FIELDS)
 };
+
+inline constexpr std::string_view kDescriptorsCheck = "descriptors";
+
+struct DescriptorFacts {
+  std::size_t open = 0;
+  std::size_t limit = 0;
+  int pid = 0;
+  bool server = false;
+  bool exhausted = false;  // an operation has just failed for lack of a descriptor
+};
+// Empty unless the daemon is at or near its file descriptor limit.
+[[nodiscard]] std::optional<Finding> descriptor_finding(const DescriptorFacts& facts);
+
+// For a check that could not run. It has no fix, because nothing is known to be wrong.
+[[nodiscard]] Finding not_checked(std::string_view check, std::string where, std::string_view cause);
 
 }  // namespace mesh::model

@@ -3,6 +3,7 @@
 #include "agent/proxy/tcp/preface.h"
 #include "agent/proxy/tcp/tcp_pool.h"
 #include "base/clock.h"
+#include "base/os/resources.h"
 #include "base/telemetry/log.h"
 #include "federation/peer_trust.h"
 #include "federation/tunnel_dial.h"
@@ -109,7 +110,9 @@ void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   tunnel_.reset();
   connect_time_ = loop_.now() - asked_at_;
   if (result.ok()) return shake_hands(std::move(*result));
-  const auto reason = result.error().code == Code::Timeout ? ReasonCode::HostTimeout : ReasonCode::HostUnreachable;
+  const auto reason = result.error().code == Code::Timeout           ? ReasonCode::HostTimeout
+                      : is_resource_shortage(result.error().message) ? ReasonCode::Overloaded
+                                                                     : ReasonCode::HostUnreachable;
   finish(DialFailure{reason, result.error().message, {}});
 }
 
