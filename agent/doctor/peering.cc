@@ -60,6 +60,9 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
   if (status.stale_since)
     detail += "; imports have been stale for " + rounded(std::max(now - *status.stale_since, Duration{}));
   if (!status.error.empty()) detail += "; last error: " + status.error;
+  if (status.error.find("is not valid yet") != std::string::npos)
+    return warning(place, "the peer's certificate is dated in the future" + detail,
+                   "correct that site's clocks, or this site's if they are behind; the peering then resumes");
   if (!catalog.peer_reachable(peering.name))
     return warning(
         place, "no gateway has a link to the peer" + detail,

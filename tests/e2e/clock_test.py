@@ -23,6 +23,7 @@ from sites import await_active, peer
 HOUR = 3600
 DAY = 24 * HOUR
 PATIENCE = 45  # below the minute that an agent normally leaves between two renewals
+OPERATOR = {}  # request headers with the first cluster's management token
 
 
 def eventually(what, probe):
@@ -67,7 +68,8 @@ def accepts(host, token):
 
 
 def write_key(host):
-    eventually(f"{host.name} writes", lambda: host.http.put("/v1/kv/key", b"value"))
+    eventually(f"{host.name} writes",
+               lambda: host.http.call("PUT", "/v1/kv/key", b"value", OPERATOR)[0] == 200)
 
 
 def expect_real_lifetimes(host):
@@ -112,13 +114,13 @@ class OneServer(Clocks):
     def steps(self):
         return [self.start, self.clock_ahead, self.lifetimes_are_real, self.reset_time,
                 self.clock_corrected_while_stopped, self.clock_behind, self.rotation_under_a_wrong_clock,
-                self.agent_clock_ahead, self.extreme_clocks]
+                self.agent_clock_ahead, self.peer_clock_ahead, self.extreme_clocks]
 
     def start(self):
         self.server, self.agent, self.west = self.hosts
         for host in (self.server, self.agent):
             host.add_service_file("web", "services: [{name: web, port: 8080}]")
-        self.server.be_first()
+        OPERATOR["X-Consul-Token"] = self.server.be_first()["ManagementToken"]
         self.agent.enter(self.server)
         self.west.be_first()
         peer(self.server, self.west, [])
@@ -211,6 +213,15 @@ class OneServer(Clocks):
         self.set_clock(0, self.agent)
         write_key(self.agent)
 
+    def peer_clock_ahead(self):
+        self.restart(self.west, ahead=2 * DAY)
+        eventually("the peer renews", lambda: max(certificate_ages(self.west)) < -HOUR)
+        self.restart(self.west, ahead=2 * DAY)
+        eventually("doctor names the clocks",
+                   lambda: "correct that site's clocks" in problems(self.server, "peering").get("west", ""))
+        self.set_clock(0, self.west)
+        await_active(self.server, self.west)
+
     def extreme_clocks(self):
         for ahead in (-int(time.time()) - DAY, 400 * 365 * DAY):
             self.set_clock(ahead, self.server, self.agent)
@@ -232,7 +243,7 @@ class ThreeServers(Clocks, Servers):
 
     def start(self):
         *self.servers, self.agent = self.hosts
-        self.servers[0].be_first()
+        OPERATOR["X-Consul-Token"] = self.servers[0].be_first()["ManagementToken"]
         for host in self.servers[1:]:
             host.join(self.servers[0].ctl("token", "join", "--server").strip())
             host.start_daemon("server")

@@ -1,5 +1,6 @@
 #include "agent/doctor/findings.h"
 
+#include "agent/doctor/clocks.h"
 #include "tests/test.h"
 
 namespace mesh::agent::findings_test {
@@ -50,6 +51,21 @@ TEST_CASE("gossip is well, meets hosts of other meshes, or has a name twice") {
   facts.pool->namesakes = {"10.0.0.7:8301"};
   EXPECT_EQ(only(facts).level, FindingLevel::Error);
   EXPECT(has(only(facts).what, "host-a is also the name of a live host at 10.0.0.7:8301"));
+}
+
+TEST_CASE("a cluster time in the future comes with the command, and a wrong clock with its server") {
+  model::StatusResponse status;
+  status.time = kNow;
+  EXPECT(doctor::cluster_time_findings(status).empty());  // an older release
+  status.cluster_time = kNow + model::kClockErrorMin;
+  EXPECT(doctor::cluster_time_findings(status).empty());
+  status.cluster_time = kNow + hours(48);
+  status.servers.push_back({.name = "host-b", .clock_ahead = -minutes(5)});
+  const auto found = doctor::cluster_time_findings(status);
+  REQUIRE_EQ(found.size(), 2u);
+  EXPECT(has(found[0].what, "behind"));
+  EXPECT(has(found[0].fix, "host-b"));
+  EXPECT(has(found[1].fix, "'meshctl cluster reset-time'"));
 }
 
 TEST_CASE("a clock is told when it is more than half a minute off, either way") {
