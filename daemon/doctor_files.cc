@@ -12,6 +12,7 @@
 #include "base/text/time_text.h"
 #include "cli/configured_tls.h"
 #include "daemon/https_files.h"
+#include "daemon/process/crash_log.h"
 #include "model/config/config_reload.h"
 #include "net/host/own_address.h"
 #include "net/host/port_owner.h"
@@ -168,6 +169,8 @@ doctor::Findings check_files(const FileCheck& check) {
   doctor::append(out, identity_findings(check.running));
   for (const cli::TlsPaths& paths : cli::configured_tls_paths(check.running))
     out.push_back(tls_file_finding(paths));
+  if (const auto crash = read_last_crash(check.running.run_dir))
+    out.push_back(crash_finding(*crash, wall_now()));
   return out;
 }
 
