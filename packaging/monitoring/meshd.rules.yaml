@@ -97,6 +97,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: an address, a certificate file or the node name is unusable"
           action: "Run `meshctl doctor` on the host to identify it."
+      - alert: MeshDaemonCrashed
+        expr: meshd_last_crash_seconds > 0 and time() - meshd_last_crash_seconds < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the daemon crashed, which reset the host's connections"
+          action: "Run `meshctl debug` on the host to collect the crash report and the log."
       - alert: MeshWorkDropped
         expr: sum by (job, instance) (rate(meshd_proxy_closed_total{reason="OVERLOADED"}[5m])) > 0 or sum by (job, instance) (rate(meshd_log_dropped_total[5m]) + rate(meshd_mesh_tls_handshakes_dropped_total[5m])) > 0
         for: 5m

@@ -112,3 +112,16 @@ tests:
               summary: "The services imported from west are not being updated"
               action: "Run `meshctl doctor` in both clusters. The link may be down, or the peer may have no leader or exceed its quota."
       - {eval_time: 9m, alertname: MeshPeeringFailing}
+  - interval: 1m
+    input_series:
+      - {series: 'meshd_last_crash_seconds{job="meshd",instance="a"}', values: "0x4 300x70"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MeshDaemonCrashed}
+      - eval_time: 6m
+        alertname: MeshDaemonCrashed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: meshd, instance: a}
+            exp_annotations:
+              summary: "a: the daemon crashed, which reset the host's connections"
+              action: "Run `meshctl debug` on the host to collect the crash report and the log."
+      - {eval_time: 70m, alertname: MeshDaemonCrashed}

@@ -47,7 +47,7 @@ class From02(MixedMesh):
                 self.agents_can_still_roll_back, self.released_process_follows_policy_while_draining,
                 # A new field makes draining gateways of the release close the connection to the peer.
                 self.other_hosts, self.stop_load, self.entries.new_entries_work, self.compare_data,
-                self.restore_with_released_agents]
+                self.restore_with_released_agents, self.policy_survives_a_full_disk]
 
     @staticmethod
     def install(host, programs):
@@ -239,3 +239,6 @@ class From02(MixedMesh):
 
     def restore_with_released_agents(self):
         return self.run_e2e_test("backup")
+
+    def policy_survives_a_full_disk(self):
+        return self.run_e2e_test("policy_restart")

@@ -64,7 +64,8 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
-                self.egress, self.other_namespaces, self.declared_namespace, self.daemons_stopped,
+                self.egress, self.other_namespaces, self.declared_namespace, self.crash,
+                self.daemons_stopped,
                 self.reboot, self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf,
                 self.removal]
 
@@ -147,6 +148,14 @@ class Test:
         wait_until("it is detached", lambda: self.run(f"{box} get 127.128.0.1") == "blocked", 60, 2)
         self.run("systemctl stop meshd-netns")
         return "denied, allowed, called on its loopback, detached"
+
+    def crash(self):
+        """The call is made while no daemon runs, so it must wait in a socket that systemd holds."""
+        self.wait_for_mesh()
+        pid = self.run("systemctl show -P MainPID meshd-server")
+        self.run(f"kill -ABRT {pid}; while kill -0 {pid} 2>/dev/null; do sleep 1; done")
+        same(self.run(f"{SHOP} get db.mesh:5432"), "hello")
+        return self.run("grep -m1 -A1 Backtrace: /run/meshd/crashes | tail -n 1")
 
     def daemons_stopped(self):
         self.run("systemctl stop meshd-server meshd-steer && nft flush ruleset")

@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""A crash is reported, and clients wait for the next process. This test is the service manager;
+nspawn_crash_test.py checks the shipped units under systemd.
+
+    crash_test.py BUILD-FOLDER
+"""
+
+import ctypes
+import os
+import platform
+import signal
+import tarfile
+from pathlib import Path
+
+from echo_clients import CLIENT, connects, eventually
+from harness import expect
+from manager import Adopted, Manager, become_subreaper
+from mesh import ECHO, MeshHost, run_steps
+
+PORT, UPSTREAM_PORT = 7000, 7001
+SERVICES = f"""services:
+  - {{name: echo, port: {PORT}}}
+  - {{name: app, port: 7002, upstreams: [{{name: echo, bind: "127.0.0.1:{UPSTREAM_PORT}"}}]}}
+"""
+SYS_TGKILL = {"x86_64": 234, "aarch64": 131}[platform.machine()]
+
+
+class Crashes:
+    def __init__(self, network, programs):
+        self.server, self.agent = self.hosts = [MeshHost(host, programs) for host in network.hosts]
+        self.manager = Manager(self.agent)
+
+    def steps(self):
+        return [self.mesh, self.orderly_restarts, self.clients_wait_after_an_abort, self.abort_is_reported,
+                self.fault_in_a_worker, self.kill]
+
+    def metric(self, name):
+        lines = self.agent.http.call("GET", "/metrics")[2].decode().splitlines()
+        return float(next(line.split()[1] for line in lines if line.startswith(f"{name} ")))
+
+    def findings(self):
+        findings = self.agent.http.json("/v1/mesh/doctor")["Findings"]
+        return [finding for finding in findings if finding["Check"] == "crashes"]
+
+    def bundled_reports(self):
+        path = Path(self.agent.host.path("debug.tar.gz"))
+        path.unlink(missing_ok=True)
+        self.agent.ctl("debug", "--no-logs", "--output", str(path), *self.agent.place, timeout=90)
+        with tarfile.open(path) as bundle:
+            return bundle.extractfile("meshd-debug/crashes.txt").read().decode()
+
+    def mesh(self):
+        self.server.be_first("allow")
+        self.agent.add_service_file("all", SERVICES)
+        self.agent.host.start(["python3", "-c", ECHO, "127.0.0.1", str(PORT)], "echo")
+        self.agent.enter(self.server)
+        eventually("a call", lambda: connects(self.server, "echo", PORT))
+        return "the server's host calls a service on the agent's host"
+
+    def orderly_restarts(self):
+        process = self.agent.daemon.process
+        self.agent.daemon.process = Adopted(self.agent.ctl_json("restart")["Main"]["PID"], process.stdout)
+        process.wait(30)
+        self.manager.replace()
+        expect(self.metric("meshd_crashes_total") == 0 and not self.findings(), "a restart counts as a crash")
+        return "neither a graceful nor a plain restart counts as a crash"
+
+    def clients_wait_after_an_abort(self):
+        eventually("a call", lambda: connects(self.agent, "echo", PORT))
+        address = self.agent.dig("echo.mesh")[0]
+        eventually("the stored sockets", lambda: self.manager.kept)
+        status = self.agent.daemon.stop(signal.SIGABRT, 30)
+        expect(status == -signal.SIGABRT, f"the daemon exited with {status}")
+        echo = ["python3", "-c", CLIENT]
+        clients = {
+            "mesh": (self.server, [*echo, "echo.mesh", str(PORT)], "ping"),
+            "steered": (self.agent, [*echo, address, str(PORT)], "ping"),
+            "upstream": (self.agent, [*echo, "127.0.0.1", str(UPSTREAM_PORT)], "ping"),
+            "api": (self.agent, ["curl", "-sS", "-m", "30", "http://127.0.0.1:8500/v1/status/leader"], '"'),
+            "dns": (self.agent, ["dig", "+short", "+tries=1", "+time=30", "echo.mesh"], address),
+        }
+        started = {name: host.host.start(command, name) for name, (host, command, _) in clients.items()}
+        eventually("four queued connections", lambda: self.queued_connections() >= 4)
+        self.manager.start()
+        for name, client in started.items():
+            output = client.process.communicate(timeout=40)[0].decode()
+            expect(clients[name][2] in output, f"{name}: {output}{client.log_text()}")
+        return ", ".join(clients)
+
+    def queued_connections(self):
+        return sum(int(row.split()[1]) for row in self.agent.host.run(["ss", "-Hltn"])[1].splitlines())
+
+    def abort_is_reported(self):
+        expect(self.metric("meshd_crashes_total") == 1, "the crash was not counted")
+        expect(self.metric("meshd_last_crash_seconds") > 0, "the crash has no time")
+        (finding,) = self.findings()
+        expect(finding["Level"] == "warning" and "SIGABRT" in finding["What"], finding)
+        report = self.bundled_reports()
+        frames = report.partition("Backtrace:\n")[2]
+        expect("Cause: SIGABRT" in report and frames.count("meshd(") >= 3, report)
+        return finding["What"]
+
+    def fault_in_a_worker(self):
+        pid = self.agent.daemon.pid
+        tasks = Path(f"/proc/{pid}/task")
+        worker = eventually("a worker", lambda: next(
+            (name.parent.name for name in tasks.glob("*/comm") if name.read_text() == "proxy-0\n"), None))
+        expect(ctypes.CDLL(None).syscall(SYS_TGKILL, pid, int(worker), int(signal.SIGSEGV)) == 0, "tgkill failed")
+        self.agent.daemon.process.wait(60)
+        report = self.bundled_reports()
+        expect("Cause: SIGSEGV\nThread: proxy-0\nBacktrace:\n" in report, report)
+        self.manager.start()
+        return "the bundle has the backtrace while the agent is still down"
+
+    def kill(self):
+        self.manager.crash(meanwhile=lambda: None)
+        expect(self.metric("meshd_crashes_total") == 3, "the crashes were not all counted")
+        (finding,) = self.findings()
+        expect("SIGKILL" in finding["What"] and "3 crashes" in finding["What"], finding)
+        expect(self.bundled_reports().count("Backtrace:") == 2, "an earlier backtrace was lost")
+        return finding["What"]
+
+
+if __name__ == "__main__":
+    os.environ["ASAN_OPTIONS"] = f"{os.environ.get('ASAN_OPTIONS', '')}:handle_segv=0".lstrip(":")
+    become_subreaper()
+    run_steps("crash", 2, Crashes)
