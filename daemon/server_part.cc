@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "base/text/time_text.h"
 #include "agent/proxy/auth/peer.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
@@ -45,9 +46,12 @@ net::TlsServerOptions ServerPart::tls_options(const model::ClusterName& cluster)
   options.client_certificate = net::ClientCertificate::Optional;
   options.select = [identity = identity_, name = model::server_sni(cluster.datacenter, cluster.trust_domain)](
                        std::string_view asked) { return asked == name ? identity : nullptr; };
+  // Servers need each other to replace certificates that are dated in the future. Their keys are pinned.
+  options.verify_checks_start = true;
   options.verify = [cluster](const net::CertificateInfo& peer) -> Status {
-    const auto who = server::peer_of(cluster, &peer);
-    return who.ok() ? Status() : Status(who.error());
+    MESH_TRY(who, server::peer_of(cluster, &peer));
+    if (who.kind == net::RpcPeer::Kind::Server || peer.not_before <= wall_now()) return {};
+    return error(Code::Unauthenticated, "it is not valid yet (not before {}): check the clocks", format_time(peer.not_before));
   };
   return options;
 }

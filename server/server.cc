@@ -197,6 +197,7 @@ RpcTransport::Parts Server::transport_parts(const ServerOptions& options) {
       tls.trust = trust_;
       tls.server_name = model::server_sni(cluster.datacenter, cluster.trust_domain);
       const model::Member* member = machine_.state().member(node_id);
+      tls.accepts_premature = member != nullptr;  // renewing it may need this connection
       tls.verify = [cluster, node_id, key = member == nullptr ? Bytes() : member->key_hash](const net::CertificateInfo& certificate) -> Status {
         MESH_TRY(peer, peer_of(cluster, &certificate));
         if (peer.kind != net::RpcPeer::Kind::Server || peer.id != node_id) return error(Code::Denied, "the peer is node {}, not server {}", peer.id, node_id);

@@ -102,6 +102,7 @@ struct TlsClientOptions {
   TlsVersion min_version = TlsVersion::Tls12;  // minimum_tls_version() applies too
   TlsVersion max_version = TlsVersion::Tls13;
   bool verify_checks_name = false;  // `verify` identifies the server, so its certificate may lack server_name
+  bool accepts_premature = false;   // the server's leaf may be dated in the future; `verify` must pin its key
   bool may_reconnect = true;        // false if the stream's remote address is a relay, not the server
 };
 
@@ -137,6 +138,7 @@ struct TlsServerOptions {
   // Runs once on the loop, before any cryptography. It returns a label that distinguishes clients behind one
   // address for fair scheduling, or an error that ends the handshake.
   std::function<Result<std::string>(std::string_view server_name)> on_hello{};
+  bool verify_checks_start = false;  // `verify` decides about a leaf that is not valid yet
 };
 
 // One handshake. on_done is called once, with a TlsStream that does not read yet, or with an error after which the stream

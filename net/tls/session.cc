@@ -643,6 +643,8 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
   }
   const Grace& grace = machine.is_client_ ? machine.client_.grace : machine.server_.grace;
   if (grace.covers(to_wall_time(certificate->valid_to), wall_now())) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED};
+  if (machine.is_client_ ? machine.client_.accepts_premature : machine.server_.verify_checks_start)
+    *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_FUTURE};
   if (machine.by_address_ && !is_for_address(*certificate, machine.client_.server_name)) *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
   if (machine.client_.verify_checks_name && machine.client_.verify) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_CN_MISMATCH};
   if (pinned)

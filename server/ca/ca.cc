@@ -68,7 +68,7 @@ class Ca::Workshop {
 
  private:
   Result<NewRoot> next_root(const Replacement& wanted) const {
-    if (!wanted.given) return server::make_root(wanted.root.trust_domain, wanted.trust_domain, wall_now());
+    if (!wanted.given) return server::make_root(wanted.root.trust_domain, wanted.trust_domain, wall_now(), &wanted.root);
     MESH_TRY(key, key_->open_if_sealed(wanted.given->key_pem));
     net::Signer::Root given{wanted.given->certificate_pem, std::move(key)};
     Result<NewRoot> root = adopt_root(given, wanted.root, wanted.trust_domain, wall_now());

@@ -18,8 +18,10 @@ namespace {
 constexpr WallTime kRootStartMin{seconds(946'684'800)};  // 2000-01-01: the signer accepts no earlier date
 
 // A root cannot be renewed automatically, so it must be valid even if the clock was far ahead at its creation.
-net::Validity root_validity(WallTime now) {
-  return {std::chrono::floor<seconds>(std::max(now - kRootLife, kRootStartMin)), std::chrono::floor<seconds>(now + kRootLife)};
+// It starts just after its predecessor, because agents order roots by their start.
+net::Validity root_validity(WallTime now, const model::CaRoot* before) {
+  const WallTime start = before == nullptr ? now - kRootLife : std::min(before->not_before + seconds(1), now - kBackdated);
+  return {std::chrono::floor<seconds>(std::max(start, kRootStartMin)), std::chrono::floor<seconds>(now + kRootLife)};
 }
 
 Result<NewRoot> with_row(net::Signer::Root root, const std::string& cluster_id) {
@@ -62,13 +64,13 @@ Status check_given_is_new(const net::CertificateInfo& given, const model::CaRoot
 
 }  // namespace
 
-Result<NewRoot> make_root(const std::string& cluster_id, const std::string& trust_domain, WallTime now) {
-  MESH_TRY(root, net::Signer::make_root({.common_name = "meshd root", .trust_domain = trust_domain, .validity = root_validity(now)}));
+Result<NewRoot> make_root(const std::string& cluster_id, const std::string& trust_domain, WallTime now, const model::CaRoot* before) {
+  MESH_TRY(root, net::Signer::make_root({.common_name = "meshd root", .trust_domain = trust_domain, .validity = root_validity(now, before)}));
   return with_row(std::move(root), cluster_id);
 }
 
 Result<NewRoot> adopt_root(const net::Signer::Root& given, const model::CaRoot& before, const std::string& trust_domain, WallTime now) {
-  MESH_TRY(adopted, net::Signer::adopt(given, trust_domain, root_validity(now)));
+  MESH_TRY(adopted, net::Signer::adopt(given, trust_domain, root_validity(now, &before)));
   MESH_TRY_STATUS(check_given_dates(adopted.given, now));
   MESH_TRY_STATUS(check_given_is_new(adopted.given, before));
   MESH_TRY(root, with_row({std::move(adopted.certificate_pem), given.key_pem}, before.trust_domain));

@@ -28,8 +28,9 @@ struct NewRoot {
 inline constexpr std::size_t kEarlierRootsMax = 3;
 static_assert(2 * kEarlierRootsMax + 2 <= net::kCertificateChainMax);
 
-// trust_domain: of the cluster of that id.
-[[nodiscard]] Result<NewRoot> make_root(const std::string& cluster_id, const std::string& trust_domain, WallTime now);
+// trust_domain: of the cluster of that id. `before`: the root that it replaces, if any.
+[[nodiscard]] Result<NewRoot> make_root(const std::string& cluster_id, const std::string& trust_domain, WallTime now,
+                                        const model::CaRoot* before = nullptr);
 
 // The root after `before`, of a CA certificate and key that an operator gives. Errors: of net::Signer::adopt; Precondition (not
 // valid yet, ends within kGivenLifeMin, key or subject of a root that the mesh remembers).

@@ -239,7 +239,8 @@ class OneServer(Clocks):
 
 class ThreeServers(Clocks, Servers):
     def steps(self):
-        return [self.start, self.leader_ahead, self.leader_behind, self.leader_of_two_ahead, self.all_ahead]
+        return [self.start, self.leader_ahead, self.leader_behind, self.leader_of_two_ahead, self.all_ahead,
+                self.all_corrected_while_stopped]
 
     def start(self):
         *self.servers, self.agent = self.hosts
@@ -305,6 +306,19 @@ class ThreeServers(Clocks, Servers):
         follower = self.follower()
         self.restart(follower)
         write_key(follower)
+
+    def all_corrected_while_stopped(self):
+        for ahead in (2 * DAY, 0):
+            for host in self.servers:
+                host.daemon.stop(seconds=40)
+            self.set_clock(ahead, *self.servers)
+            for host in self.servers:
+                host.start_daemon("server")
+            for host in self.servers:
+                eventually(f"{host.name} renews",
+                           lambda at=host, age=-ahead: abs(max(certificate_ages(at)) - age) < HOUR)
+        write_key(self.agent)
+        eventually("doctor has no objection", lambda: not problems(self.servers[0]))
 
 
 if __name__ == "__main__":
