@@ -110,6 +110,7 @@ e2e_tests = {
   'reap': {'needs': ['root'], 'priority': 1},
   'reload': {},
   'replication_setting': {'full': true},
+  'resource_limits': {'needs': needs_bpf + ['[programs]']},
   'restart_failures': {'script': 'restart', 'args': [build_root, 'failures'], 'needs': needs_bpf + ['[http]']},
   'restart_policy': {'script': 'restart', 'args': [build_root, 'policy'], 'needs': needs_bpf + ['[http]']},
   'restart_traffic': {'script': 'restart', 'args': [build_root, 'traffic'], 'needs': needs_bpf + ['[http]']},

@@ -49,7 +49,7 @@ test('unit_net', unit_net)
 
 unit_net_tls = executable('unit_net_tls',
   'net/crypto/crypto_test.cc', 'net/crypto/p256_test.cc', 'net/tls/certificate_test.cc', 'net/tls/client_hello_test.cc', 'net/tls/handshake_overload_test.cc', 'net/tls/handshake_schedule_test.cc', 'net/tls/handshake_test.cc', 'net/tls/openssl_test.cc', 'net/tls/outside_test.cc', 'net/tls/tickets_test.cc',
-  'net/tls/record_test.cc', 'net/tls/tls_stream_test.cc', 'net/tls/version_test.cc',
+  'net/tls/record_test.cc', 'net/tls/tls_stream_test.cc', 'net/tls/version_test.cc', 'net/resource_limits_test.cc',
   cpp_args: '-DMBEDTLS_ALLOW_PRIVATE_ACCESS',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, mbedtls, unit_test_dep])
 test('unit_net_tls', unit_net_tls)

@@ -26,6 +26,25 @@ TEST_CASE("recent failures are grouped, bounded and forgotten") {
   EXPECT_EQ(failures.list(later).front().count, 1U);
 }
 
+TEST_CASE("a probe does not blame the application for an older agent's descriptor limit") {
+  proxy::ProbeResult result{.step = proxy::ProbeStep::Done};
+  result.application = {static_cast<std::uint32_t>(ReasonCode::ConnectRefused),
+                        "connect: Too many open files"};
+  EXPECT_EQ(hop_findings(result, {}).back().check, "agent");
+}
+
+TEST_CASE("a resource shortage removes the fix, unless the finding quotes an application") {
+  Findings findings{fault({"servers", "a"}, "socket: Cannot allocate memory", "start the servers"),
+                    warning({"health", "web"}, "HTTP 500: Too many open files", "repair web")};
+  account_for_shortage(findings, {.open = 10, .limit = 1000}, false);
+  REQUIRE_EQ(findings.size(), 2U);
+  EXPECT_EQ(findings[0].fix, "");
+  EXPECT_EQ(findings[1].fix, "repair web");
+  account_for_shortage(findings, {.open = 900, .limit = 1000}, false);
+  EXPECT_EQ(findings[0].check, "descriptors");
+  EXPECT(findings[0].level == FindingLevel::Warning);
+}
+
 TEST_CASE("a limit is a warning for a minute, and a denial never is") {
   const auto level = [](ReasonCode reason, Duration age) {
     const TrafficCheck check(std::make_shared<proxy::ProxySnapshot>(),

@@ -116,6 +116,14 @@ TEST_CASE("mesh gateway settings are loaded and validated") {
   EXPECT(has(load_config(folder.sources()).error().message, "\"gw.example.com\" is not a valid HOST:PORT"));
 }
 
+TEST_CASE("an address with a NUL byte is rejected") {
+  for (const std::string key : {"bind", "advertise"}) {
+    Folder folder;
+    folder.write("meshd.yaml", key + ": \"127.0.0.1\\0x\"\n");
+    EXPECT_FALSE(load_config(folder.sources()).ok());
+  }
+}
+
 TEST_CASE("single values are checked where they stand") {
   Folder folder;
   folder.write("meshd.yaml",

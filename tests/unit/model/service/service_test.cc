@@ -46,6 +46,7 @@ TEST_CASE("exposure and its networks are read and shown; a word or network that 
   EXPECT(to_json(row).find(R"("Exposure":"mesh","ExposureExcept":["10.9.0.0/16","fd00::1"])") != std::string::npos);
   EXPECT_EQ(first_fault(R"({"Name":"db","Port":1,"ExposureExcept":["10.0.0.0/33"]})"),
             "exposure_except[0] \"10.0.0.0/33\" is not a valid network; write it as 10.9.0.0/16, fd00::/8 or 10.0.0.7");
+  EXPECT(first_fault(R"({"Name":"db","Port":1,"ExposureExcept":["10.0.0.1\u0000x"]})").starts_with("exposure_except[0]"));
   for (const char* wrong : {"db.example", "10.0.0.0/", "10.0.0.0/8x", "fd00::/129", ""}) {
     ServiceDefinition one = db;
     one.exposure_except = {wrong};

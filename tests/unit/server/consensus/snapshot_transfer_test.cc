@@ -1,3 +1,4 @@
+#include "raft/options.h"
 #include "server/consensus/snapshot_transfer.h"
 
 #include <atomic>
@@ -177,6 +178,19 @@ TEST_CASE("a snapshot travels in chunks and gives the receiver the sender's rows
   REQUIRE(receiver.installs(kFirst, raft::Index(18)));
   EXPECT_EQ(receiver.commands.state().hash(), sender.commands.state().hash());
   EXPECT_EQ(receiver.stored_state().hash(), sender.commands.state().hash());
+}
+
+TEST_CASE("the largest history entry fits in a chunk, and a larger row fails the transfer") {
+  Side sender("sender");
+  const auto write_row = [&](std::size_t bytes) {
+    const raft::RowWrite row{model::kTableHistory.value(), "row", Bytes(bytes, 'x')};
+    REQUIRE(sender.tables.write({raft::Index(++sender.commands.index), {row}}).ok());
+  };
+  write_row(2 * raft::CoreOptions().entry_bytes_max.value() + 4096);
+  EXPECT_EQ(sender.chunks(kFirst).size(), 2U);
+  write_row(raft::kSnapshotChunkBytesMax);
+  sender.ask(raft::OpenSnapshot{kSecond, raft::Index(sender.commands.index)});
+  EXPECT(sender.fails(raft::ReadSnapshot{kSecond}, kSecond));
 }
 
 TEST_CASE("a snapshot shows the tables as they were when it was opened") {

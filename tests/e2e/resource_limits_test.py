@@ -1,0 +1,179 @@
+#!/usr/bin/env python3
+"""An agent and a server at their file descriptor limit: the diagnosis, and the recovery without a restart.
+Also the largest rows that a server must store.
+
+    resource_limits_test.py BUILD-FOLDER
+"""
+
+import contextlib
+import itertools
+import json
+import os
+import re
+import resource
+from concurrent.futures import ThreadPoolExecutor
+
+from faults.lab import PATIENCE, Lab
+from harness import expect, wait_until
+from mesh import run_steps
+
+HELD_CONNECTIONS = 60
+
+
+def request(connection, method, path, body=None):
+    connection.request(method, path, json.dumps(body) if isinstance(body, dict) else body)
+    response = connection.getresponse()
+    return response.status, response.read().decode()
+
+
+def limit_leaving(host, free):
+    """The limit under which the daemon can open `free` more descriptors."""
+    used = {int(name) for name in os.listdir(f"/proc/{host.daemon.pid}/fd")}
+    return next(itertools.islice((fd for fd in itertools.count() if fd not in used), free, None))
+
+
+@contextlib.contextmanager
+def held_connections(host, count):
+    """Connections to the API that the daemon has accepted."""
+    with contextlib.ExitStack() as stack:
+        held = [stack.enter_context(contextlib.closing(host.http.connection(60))) for _ in range(count)]
+        for connection in held:
+            expect(request(connection, "GET", "/v1/status/leader")[0] == 200, "the API does not respond")
+        yield held
+
+
+@contextlib.contextmanager
+def descriptor_limit(host, free=0, limit=None):
+    """Lowers the limit so that `free` more descriptors can be opened, or to `limit`."""
+    limit = limit or limit_leaving(host, free)
+    before = resource.prlimit(host.daemon.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(host.daemon.pid, resource.RLIMIT_NOFILE, (limit, before[1]))
+    try:
+        yield limit
+    finally:
+        expect(host.daemon.process.poll() is None, f"{host.name}'s daemon ended: {host.daemon.log_tail()}")
+        resource.prlimit(host.daemon.pid, resource.RLIMIT_NOFILE, before)
+
+
+class ResourceLimits(Lab):
+    def steps(self):
+        return [self.start_mesh, self.doctor_names_the_limit, self.doctor_without_a_connection,
+                self.closing_connections_is_enough, self.probe_blames_the_agent,
+                self.health_check_keeps_its_status, self.open_connections_are_served,
+                self.graceful_restart_is_rejected, self.storage_waits, self.largest_rows_are_saved,
+                self.peering_starts_later, self.expect_healthy]
+
+    def expect_diagnosis(self, host, problems, limit):
+        """Exactly one finding is an error or has a fix. Returns the checks that were skipped."""
+        unit = "meshd-server" if host is self.a else "meshd"
+        advice = [f for f in problems if f.get("Level") == "error" or f.get("Fix")]
+        expect([f["Check"] for f in advice] == ["descriptors"], json.dumps(problems, indent=1))
+        expect(re.match(rf"\d+ file descriptors are open and the limit is {limit}\b", advice[0]["What"]) and
+               "LimitNOFILE" in advice[0]["Fix"] and f"'systemctl edit {unit}'" in advice[0]["Fix"],
+               str(advice))
+        return {f["Check"] for f in problems if f["What"].startswith("not checked")}
+
+    def doctor_names_the_limit(self):
+        for host in (self.a, self.b):
+            with held_connections(host, HELD_CONNECTIONS) as held:
+                with descriptor_limit(host, limit=HELD_CONNECTIONS // 2) as limit:
+                    findings = json.loads(request(held[0], "GET", "/v1/mesh/doctor")[1])["Findings"]
+                    skipped = self.expect_diagnosis(host, findings, limit)
+                    expect(skipped >= {"ports", "configuration", "identity", "dns", "peers"}, str(findings))
+                for free in (1, 2, 3):  # each makes other checks fail halfway
+                    with descriptor_limit(host, free) as limit:
+                        self.expect_diagnosis(host, self.problems(host), limit)
+        return "one finding, and skipped checks have no fix"
+
+    def doctor_without_a_connection(self):
+        for host in (self.a, self.b):
+            with held_connections(host, HELD_CONNECTIONS), \
+                    descriptor_limit(host, limit=HELD_CONNECTIONS // 2) as limit:
+                for address in (host.socket, "127.0.0.1:8500"):
+                    status, out, err = host.host.run([self.programs.meshctl, "doctor", *host.place, "--json",
+                                                      "--timeout", "1s", "--address", address], check=False)
+                    expect(status == 5 and out, f"exit {status}: {out}{err}")
+                    self.expect_diagnosis(host, json.loads(out)["Findings"], limit)
+        return "meshctl inspects the process"
+
+    def closing_connections_is_enough(self):
+        with contextlib.ExitStack() as limited:
+            with held_connections(self.b, HELD_CONNECTIONS):
+                limited.enter_context(descriptor_limit(self.b))
+                self.doctor(self.b, "descriptors", "the limit is")
+            self.expect_healthy()
+        return "the limit stayed low"
+
+    def probe_blames_the_agent(self):
+        with held_connections(self.b, HELD_CONNECTIONS):
+            for free, check, cause in ((1, "agent", "out of resources"), (0, "tls", "descriptor limit")):
+                with descriptor_limit(self.b, free):
+                    fix = self.probe("cache", check, cause)
+                    expect(fix == f"run 'meshctl doctor' on {self.b.name}", self.diagnosis)
+        return self.diagnosis
+
+    def health_check_keeps_its_status(self):
+        self.b.http.put("/v1/agent/check/register", {"Name": "up", "ServiceID": "cache", "Interval": "100ms",
+                                                     "TCP": "127.0.0.1:6379"})
+        with held_connections(self.b, 1) as (held,):
+            def check_with(output):
+                check = json.loads(request(held, "GET", "/v1/agent/checks")[1])["up"]
+                return output in check["Output"] and check
+            wait_until("a passing check", lambda: check_with("connected"), PATIENCE)
+            with descriptor_limit(self.b, limit=3):
+                check = wait_until("a skipped check", lambda: check_with("not checked"), PATIENCE)
+                expect(check["Status"] == "passing", str(check))
+            wait_until("a passing check", lambda: check_with("connected"), PATIENCE)
+        self.b.http.put("/v1/agent/check/deregister/up")
+
+    def open_connections_are_served(self):
+        """With this limit, not even a spare descriptor can be reused to reject a connection."""
+        with held_connections(self.b, 1) as (held,), contextlib.closing(self.b.http.connection(60)) as new:
+            with descriptor_limit(self.b, limit=3):
+                new.request("GET", "/v1/status/leader")
+                expect(request(held, "GET", "/v1/status/leader")[0] == 200, "the API hangs")
+            expect(new.getresponse().status == 200, "the waiting connection was not served")
+
+    def graceful_restart_is_rejected(self):
+        with descriptor_limit(self.b, free=4):
+            status, _, err = self.meshctl(self.b, "restart", *self.b.place)
+            expect(status != 0 and "LimitNOFILE" in err, f"exit {status}: {err}")
+        return err.strip()
+
+    def storage_waits(self):
+        """Writes enough for a new log segment and a table file."""
+        value = os.urandom(500_000)
+        with held_connections(self.a, 1) as (held,), ThreadPoolExecutor(1) as pool:
+            with descriptor_limit(self.a, limit=3):
+                writes = pool.submit(lambda: [request(held, "PUT", f"/v1/kv/large/{n}", value)[0]
+                                              for n in range(40)])
+                wait_until("storage to wait", lambda: "storage is waiting" in self.a.daemon.log_text() or
+                           self.a.daemon.process.poll() is not None, PATIENCE, 0.1)
+            expect(writes.result() == [200] * 40, f"writes returned {writes.result()}")
+        expect(self.a.http.call("GET", "/v1/kv/large/0?raw")[2] == value, "a value was lost")
+
+    def peering_starts_later(self):
+        """A starting gateway raises the soft limit, so this lowers the hard one, which is permanent."""
+        with held_connections(self.a, HELD_CONNECTIONS) as held:
+            resource.prlimit(self.a.daemon.pid, resource.RLIMIT_NOFILE, (limit_leaving(self.a, 0),) * 2)
+            status, text = request(held[0], "POST", "/v1/peering/token", {"PeerName": "west"})
+            expect(status == 200, f"{status}: {text}")
+            for part in ("peering", "the mesh gateway"):
+                wait_until(f"{part} to fail", lambda: f"cannot start {part}" in self.a.daemon.log_text(),
+                           PATIENCE)
+        wait_until("the gateway", lambda: "mesh gateway is listening" in self.a.daemon.log_text(), PATIENCE)
+        self.a.http.json("/v1/peering/west")
+        expect(self.a.http.call("DELETE", "/v1/peering/west")[0] == 200, "the peering was not deleted")
+
+    def largest_rows_are_saved(self):
+        """The history entry of the last write holds two versions of a row of almost 1 MiB."""
+        for name, notes in (("big", "a" * 1_040_000), ("small", "b" * 100_000), ("big", "c" * 1_040_000)):
+            self.a.http.put("/v1/catalog/register", {"Node": "external", "Address": "127.0.0.2",
+                                                     "Check": {"Name": name, "Notes": notes}})
+        path = self.a.host.path("large.snapshot")
+        self.a.ctl("snapshot", "save", path)
+        self.a.ctl("snapshot", "inspect", path)
+
+
+if __name__ == "__main__":
+    run_steps("limits", 2, ResourceLimits, independent=True)
