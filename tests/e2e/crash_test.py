@@ -7,7 +7,6 @@ nspawn_crash_test.py checks the shipped units under systemd.
 
 import ctypes
 import os
-import platform
 import signal
 import tarfile
 from pathlib import Path
@@ -22,7 +21,6 @@ SERVICES = f"""services:
   - {{name: echo, port: {PORT}}}
   - {{name: app, port: 7002, upstreams: [{{name: echo, bind: "127.0.0.1:{UPSTREAM_PORT}"}}]}}
 """
-SYS_TGKILL = {"x86_64": 234, "aarch64": 131}[platform.machine()]
 
 
 class Crashes:
@@ -105,7 +103,7 @@ class Crashes:
         tasks = Path(f"/proc/{pid}/task")
         worker = eventually("a worker", lambda: next(
             (name.parent.name for name in tasks.glob("*/comm") if name.read_text() == "proxy-0\n"), None))
-        expect(ctypes.CDLL(None).syscall(SYS_TGKILL, pid, int(worker), int(signal.SIGSEGV)) == 0, "tgkill failed")
+        expect(ctypes.CDLL(None).tgkill(pid, int(worker), int(signal.SIGSEGV)) == 0, "tgkill failed")
         self.agent.daemon.process.wait(60)
         report = self.bundled_reports()
         expect("Cause: SIGSEGV\nThread: proxy-0\nBacktrace:\n" in report, report)

@@ -28,8 +28,8 @@ echo $(( ($(date +%s%N) - began) / 1000000 ))
 def mesh(fleet):
     for host in fleet.hosts:
         host.write("/etc/meshd/conf.d/all.yaml", SERVICES)
-        web = ["python3", "-m", "http.server", "--directory", host.path("/srv"), "--bind", "127.0.0.1", "8080"]
-        host.host.start(web, "web")
+        web = ["python3", "-m", "http.server", "--directory", host.path("/srv"), "--bind", "127.0.0.1"]
+        host.host.start([*web, "8080"], "web")
     fleet.create_mesh()
     lookup = ["dig", "+short", "@127.128.0.53", "web.mesh"]
     fleet.address = wait_until("web has an address", lambda: fleet.agents[0].run(lookup)[1].strip(), 30, 0.2)
@@ -62,8 +62,8 @@ def crashes_are_reported(fleet):
     report = host.run(["meshctl", "doctor"], check=False)[1]
     expect(f"(SIGABRT); {2 * fleet.options.restarts} crashes since boot" in report, report)
     expect("Backtrace:" in host.journal(AGENT), "the journal has no backtrace")
-    host.run(["meshctl", "debug", "--output", "/root/debug.tar.gz"], timeout=90)
-    crashes = host.run(["tar", "-xOf", "/root/debug.tar.gz", "meshd-debug/crashes.txt"])[1]
+    host.run(["meshctl", "debug", "--output", "/tmp/debug.tar.gz"], timeout=90)
+    crashes = host.run(["tar", "-xOf", "/tmp/debug.tar.gz", "meshd-debug/crashes.txt"])[1]
     expect("/usr/sbin/meshd(+0x" in crashes, crashes)
     return "by doctor, in the journal and in the support bundle"
 

@@ -76,7 +76,7 @@ class PolicyRestart:
         self.denied.append(service)
 
     def expect_policy(self):
-        eventually("an allowed call", lambda: self.status("open") == self.status_at_the_agent("open") == "200")
+        eventually("a call", lambda: self.status("open") == self.status_at_the_agent("open") == "200")
         for service in self.denied:
             statuses = self.status(service), self.status_at_the_agent(service)
             expect(statuses == ("403", "403"), f"the denied calls to {service} got {statuses}")
@@ -101,7 +101,8 @@ class PolicyRestart:
         self.install(self.old or self.new)
         self.server.be_first("allow")
         services = [f"{{name: {name}, port: {HTTP_PORT}, protocol: http}}" for name in WEB_SERVICES]
-        self.agent.add_service_file("all", f"services: [{', '.join(services)}, {{name: echo, port: {TCP_PORT}}}]")
+        services.append(f"{{name: echo, port: {TCP_PORT}}}")
+        self.agent.add_service_file("all", f"services: [{', '.join(services)}]")
         web = ["python3", "-m", "http.server", "--directory", self.agent.conf_dir, "--bind", "127.0.0.1"]
         self.agent.host.start([*web, str(HTTP_PORT)], "web")
         self.agent.host.start(["python3", "-c", ECHO, "127.0.0.1", str(TCP_PORT)], "echo")
@@ -205,6 +206,7 @@ class PolicyRestart:
 
 if __name__ == "__main__":
     if "E2E_OWN_MOUNTS" not in os.environ:
-        os.execvpe("unshare", ["unshare", "--mount", sys.executable, *sys.argv], {**os.environ, "E2E_OWN_MOUNTS": "1"})
+        os.environ["E2E_OWN_MOUNTS"] = "1"
+        os.execvp("unshare", ["unshare", "--mount", sys.executable, *sys.argv])
     become_subreaper()
     run_steps("deny", 2, PolicyRestart)
