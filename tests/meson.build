@@ -73,7 +73,7 @@ e2e_tests = {
   'exposure': {},
   'exposure_nftables': {'script': 'exposure', 'args': [build_root, 'nftables']},
   'external_host': {'needs': needs_bpf + ['[http]']},
-  'federation': {'needs': needs_bpf + ['[http]'], 'priority': 1, 'full': true},
+  'federation': {'needs': needs_bpf + ['[http]'], 'priority': 1},
   'first_call': {},
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
@@ -85,7 +85,7 @@ e2e_tests = {
   'instances_nftables': {'script': 'instances', 'args': [build_root, 'nftables'], 'full': true},
   'intention_default': {},
   'mesh_api': {},
-  'partial_reads': {'full': true},
+  'partial_reads': {},
   'ipv6': {'needs': needs_bpf + ['[http]']},
   'ipv6_loopback': {},
   'join': {},
@@ -106,10 +106,10 @@ e2e_tests = {
   'probe': {'needs': needs_bpf + ['[programs]']},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1, 'full': true},
   'quickstart': {'needs': needs_hosts},
-  'partial_proxy': {'full': true},
+  'partial_proxy': {},
   'reap': {'needs': ['root'], 'priority': 1},
   'reload': {},
-  'replication_setting': {'full': true},
+  'replication_setting': {},
   'resource_limits': {'needs': needs_bpf + ['[programs]']},
   'restart_failures': {'script': 'restart', 'args': [build_root, 'failures'], 'needs': needs_bpf + ['[http]']},
   'restart_policy': {'script': 'restart', 'args': [build_root, 'policy'], 'needs': needs_bpf + ['[http]']},
@@ -141,6 +141,8 @@ endforeach
 
 test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtures_test.py'), build_root],
   depends: e2e_programs, suite: 'e2e', timeout: 300)
+
+test('operations_model', find_program('operations/model_test.py'))
 
 test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e2e', timeout: 60)
 

@@ -1,0 +1,158 @@
+#!/usr/bin/env python3
+"""Drives two peered sites through random operator actions and host trouble. Needs root. See README.md."""
+
+import argparse
+import collections
+import itertools
+import json
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import episode  # registers the actions
+import plans
+
+# The kernel ends every process, mount and network of a run when its first process ends, or this one does.
+ISOLATED = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--net", "--mount-proc", "--kill-child"]
+EPISODE_SECONDS_MAX = 3600
+HARNESS_ERROR = "error in the fuzzer or its setup"
+
+
+class Fuzzer:
+    def __init__(self, options):
+        self.options = options
+        self.lock = threading.Lock()
+        self.stopping = threading.Event()
+        self.outcomes = collections.Counter()
+        self.signatures = set()
+        self.passed = self.failed = 0
+
+    def say(self, text):
+        with self.lock:
+            print(text, flush=True)
+
+    def run(self, plan, folder):
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(parents=True)
+        (folder / "actions").write_text(plans.text_of(plan))
+        with tempfile.TemporaryDirectory(prefix="ops-") as scratch, (folder / "trace").open("w") as trace:
+            command = [*ISOLATED, "env", f"TMPDIR={scratch}", sys.executable, episode.__file__,
+                       self.options.build, folder, str(self.options.patience)]
+            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT,
+                                       stdout=None if self.options.trace else trace)
+            deadline = time.monotonic() + EPISODE_SECONDS_MAX
+            while process.poll() is None and time.monotonic() < deadline and not self.stopping.wait(0.2):
+                pass
+            process.kill()
+            process.wait()
+        if (folder / "result.json").exists():
+            return json.loads((folder / "result.json").read_text())
+        return {"ran": len(plan), "outcomes": {}, "signature": HARNESS_ERROR,
+                "detail": (folder / "trace").read_text()[-2000:]}
+
+    def minimize(self, plan, signature, folder):
+        def reproduce(candidate):
+            result = self.run(candidate, folder / "attempt")
+            if result["signature"] != signature:
+                return None
+            shutil.rmtree(folder / "minimized", ignore_errors=True)
+            (folder / "attempt").rename(folder / "minimized")
+            return candidate[:result["ran"]]
+
+        deadline = time.monotonic() + 60 * self.options.minimize_minutes
+        plan = plans.minimize(plan, reproduce,
+                              lambda: time.monotonic() < deadline and not self.stopping.is_set())
+        shutil.rmtree(folder / "attempt", ignore_errors=True)
+        return plan
+
+    def examine(self, name, plan):
+        folder, started = self.options.output / name.replace(" ", "-"), time.monotonic()
+        result = self.run(plan, folder)
+        if self.stopping.is_set():
+            return shutil.rmtree(folder)
+        signature = result["signature"]
+        with self.lock:
+            self.outcomes.update(result["outcomes"])
+            self.passed += not signature
+            self.failed += bool(signature)
+            is_new = signature not in self.signatures
+            self.signatures.add(signature)
+        if not signature:
+            self.say(f"ok    {name}: {len(plan) - 1} actions in {time.monotonic() - started:.0f} s")
+            return shutil.rmtree(folder)
+        self.say(f"FAIL  {name}: {signature}: {result['detail']}\n      logs: {folder}")
+        plan = plan[:result["ran"]]
+        if is_new and signature != HARNESS_ERROR:
+            plan = self.minimize(plan, signature, folder)
+        text = f"# {name}: {signature}\n{plans.text_of(plan)}"
+        (folder / "replay").write_text(text)
+        self.say(f"{text}# To repeat it: --replay {folder / 'replay'}")
+
+    def work(self, queue, deadline):
+        while time.monotonic() < deadline and not self.stopping.is_set():
+            with self.lock:
+                job = next(queue, None)
+            if job is None:
+                return
+            self.examine(*job)
+
+    def main(self, queue):
+        deadline = time.monotonic() + (60 * self.options.minutes or float("inf"))
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            signal.signal(number, lambda *_: self.stopping.set())
+        with ThreadPoolExecutor(self.options.jobs) as pool:
+            for worker in [pool.submit(self.work, queue, deadline) for _ in range(self.options.jobs)]:
+                worker.result()
+        for kind, entries in itertools.groupby(sorted(self.outcomes), lambda entry: entry.split()[0]):
+            print(f"      {kind}: " + ", ".join(f"{self.outcomes[one]} {one.split()[1]}" for one in entries))
+        print(f"{self.passed + self.failed} runs, {self.failed} failed")
+        return 1 if self.failed or not self.passed or self.stopping.is_set() else 0
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("build", type=lambda path: Path(path).resolve(), help="the build folder")
+    add("--seed", type=int, default=1, help="the first seed (default: 1)")
+    add("--minutes", type=float, default=0, help="start further seeds for this long (default: one seed)")
+    add("--jobs", type=int, default=1, help="concurrent runs (default: 1)")
+    add("--actions", type=int, default=60, help="actions per seed (default: 60)")
+    add("--small", action="store_true", help="use no size above 8")
+    add("--replay", type=argparse.FileType(), help="run this action list instead of a seed")
+    add("--patience", type=float, default=180, help="seconds that a recovery may take (default: 180)")
+    add("--minimize-minutes", type=float, default=15, help="time for each kind of finding (default: 15)")
+    add("--output", type=Path, help="the folder for findings (default: operations in the build folder)")
+    add("--trace", action="store_true", help="print each action and its outcome")
+    add("--print", action="store_true", help="print the seed's action list and exit")
+    options = parser.parse_args()
+    options.output = (options.output or options.build / "operations").resolve()
+    if options.jobs < 1:
+        parser.error("--jobs must be at least 1")
+    if not options.print and not Path(episode.Programs(options.build).meshd).exists():
+        parser.error(f"{options.build} has no daemon/meshd; specify a build folder")
+    try:
+        options.replay = options.replay and plans.parse(options.replay.read())
+    except ValueError as error:
+        parser.error(f"{options.replay.name}: {error}")
+    return options
+
+
+def main():
+    options = parse_options()
+    seeds = itertools.count(options.seed) if options.minutes else [options.seed]
+    queue = ((f"seed {seed}", plans.generate(seed, options.actions, options.small)) for seed in seeds)
+    if options.replay:
+        queue = iter([("replay", options.replay)])
+    if options.print:
+        return print(plans.text_of(next(queue)[1]), end="")
+    return Fuzzer(options).main(queue)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,94 @@
+#!/usr/bin/env python3
+"""The fuzzer's model, generator and minimizer, without daemons."""
+
+import unittest
+
+import episode  # noqa: F401
+import plans
+from model import Finding, Ledger, Outcome, Timeline, verdicts
+
+SHOP, SECRET = ("export", "shop"), ("export", "secret")
+
+
+def ledger_of(values):
+    ledger = Ledger()
+    ledger.record(values, Outcome.ACKNOWLEDGED)
+    return ledger
+
+
+class LedgerTest(unittest.TestCase):
+    def test_an_acknowledged_change_must_be_stored_and_a_rejected_one_must_not(self):
+        ledger = ledger_of({SHOP: True})
+        ledger.record({SECRET: True}, Outcome.REJECTED)
+        ledger.verify({SHOP: True}, "east")
+        for wrong in ({}, {SHOP: True, SECRET: True}):
+            self.assertRaises(Finding, ledger.verify, wrong, "east")
+
+    def test_a_write_in_doubt_may_arrive_after_a_later_one(self):
+        ledger = Ledger()
+        ledger.record({SHOP: 1}, Outcome.UNKNOWN)
+        ledger.record({SHOP: 2}, Outcome.ACKNOWLEDGED)
+        self.assertEqual(ledger.possible(SHOP), {1, 2})
+        ledger.resolve({SHOP: 1})
+        self.assertEqual(ledger.possible(SHOP), {1})
+
+    def test_undo_leaves_later_changes(self):
+        ledger = ledger_of({SHOP: 1, SECRET: 1})
+        delta = ledger.delta({SHOP: None, SECRET: 2})
+        ledger.record({SHOP: None, SECRET: 3}, Outcome.ACKNOWLEDGED)
+        ledger.undo(delta, Outcome.ACKNOWLEDGED)
+        self.assertEqual(ledger.values, {SHOP: 1, SECRET: 3})
+
+    def test_a_restore_rewinds(self):
+        ledger = ledger_of({SHOP: True})
+        saved = ledger.saved()
+        ledger.record({SHOP: None, SECRET: True}, Outcome.ACKNOWLEDGED)
+        undecided = ledger.saved()
+        undecided.rewind(saved, Outcome.UNKNOWN)
+        self.assertEqual(undecided.possible(SECRET), {True, None})
+        ledger.rewind(saved, Outcome.ACKNOWLEDGED)
+        self.assertEqual((ledger.values, ledger.doubts), ({SHOP: True}, {}))
+
+
+class PolicyTest(unittest.TestCase):
+    def test_precedence_and_exports(self):
+        ledger = ledger_of({("intention", "web", "*"): "allow", ("intention", "*", "db"): "deny",
+                            ("intention", "peer/west/*", "*"): "allow", ("export", "db"): True})
+        for source, service, allowed in (("web", "api", True), ("web", "db", False),
+                                         ("peer/west/web", "db", True), ("peer/west/web", "api", False)):
+            self.assertEqual(verdicts(ledger.possible, source, service), {allowed}, (source, service))
+
+    def test_a_host_may_lag_but_not_go_back(self):
+        timeline = Timeline()
+        for allowed in (True, False, True, False):
+            timeline.extend({allowed})
+        seen = [timeline.observe(allowed) for allowed in (True, True, False, True, False, True)]
+        self.assertEqual(seen, [True] * 5 + [False])
+
+
+class PlanTest(unittest.TestCase):
+    def test_a_printed_plan_is_read_back(self):
+        for seed in range(50):
+            self.assertEqual(plans.parse(plans.text_of(plans.generate(seed, 40))), plans.generate(seed, 40))
+
+    def test_seeds_reach_every_kind(self):
+        kinds = {step.kind for seed in range(50) for step in plans.generate(seed, 40)[1:]}
+        self.assertEqual(kinds, set(plans.KINDS))
+
+    def test_a_wrong_list_is_rejected(self):
+        setup = plans.text_of(plans.generate(1, 0))
+        for text in ("", "settle", setup + "explode", setup + "wait minutes=1"):
+            self.assertRaises(ValueError, plans.parse, text)
+
+    def test_minimizing_keeps_only_the_cause(self):
+        plan = plans.generate(1, 40)
+        cause = [plan[7], plan[30]]
+
+        def reproduce(candidate):
+            return candidate if all(any(step is needed for step in candidate) for needed in cause) else None
+        minimized = plans.minimize(plan, reproduce, lambda: True)
+        self.assertEqual(minimized, [plans.Action("setup", plans.SIMPLEST_SETUP), *cause])
+
+
+if __name__ == "__main__":
+    unittest.main()
