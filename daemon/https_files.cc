@@ -31,7 +31,9 @@ Result<HttpsFiles::Contents> HttpsFiles::read(const model::ConfigHttps& paths) {
 }
 
 HttpsFiles::HttpsFiles(net::Loop& loop, Contents contents)
-    : contents_(std::move(contents)), timer_(loop, [this] { poll(); }), disk_(loop.ref(), "api-files") {
+    : contents_(std::move(contents)),
+      timer_(loop, [this] { poll(); }),
+      disk_(loop.ref(), net::WorkerPool::blocking()) {
   timer_.start_after(agent::kTlsFilesInterval);
 }
 

@@ -67,7 +67,7 @@ CallerWatch::CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, Metric
       unknown_(metrics.gauge({.name = "meshd_proxy_services_without_processes",
                               .help = "Local services whose processes cannot be identified."})),
       timer_(loop, [this] { look(); }),
-      worker_(loop.ref(), "callers") {}
+      worker_(loop.ref(), net::WorkerPool::blocking()) {}
 
 void CallerWatch::update(const LocalState& local) {
   if (revision_ == local.revision()) return;

@@ -111,7 +111,7 @@ void FlowHistory::write() {
   all.whole = true;
   all.flows = table_.rows();
   writes_.add();
-  parts_.disk.run([all = std::move(all), path = path_] { return write_flows(all, path); },
+  disk_.run_latest(path_, [all = std::move(all), path = path_] { return write_flows(all, path); },
                   [failures = failures_, path = path_](const Status& status) {
                     if (status.ok()) return;
                     failures.add();

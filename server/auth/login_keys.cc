@@ -24,7 +24,7 @@ Status check_key_source(const model::JwtLogin& config) {
   return {};
 }
 
-LoginFetching::LoginFetching(net::Loop& loop) : pool({.threads = 1, .thread_name = "login-tls"}), disk(loop.ref(), "login-disk") {}
+LoginFetching::LoginFetching(net::Loop& loop) : pool({.threads = 1, .thread_name = "login-tls"}), disk(loop.ref(), net::WorkerPool::blocking()) {}
 
 LoginKeys::LoginKeys(net::Loop& loop, std::optional<LoginFetching>& fetching, model::AclObjectPtr method)
     : loop_(loop), fetching_(fetching), method_(std::move(method)), keys_(net::KeySet::from_pems(config().public_keys)) {}
