@@ -38,6 +38,8 @@ def mesh(fleet):
 
 def crash_times(fleet, host, signal):
     times = []
+    wait_until("the upstream listens", lambda: ":9000" in host.run(["ss", "-Hltn"])[1], 30, 0.2)
+    host.run(["systemctl", "restart", fleet.unit_of(host)], timeout=90)  # now systemd holds every listener
     for _ in range(fleet.options.restarts):
         fleet.wait_until_serving(host)
         call = ["curl", "-fsS", "-m", "5", "http://127.0.0.1:9000/"]
