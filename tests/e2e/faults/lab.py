@@ -123,7 +123,8 @@ class Lab:
         if findings is None:  # the agent is starting or stopping
             return [{"Check": "", "Where": "", "What": out + err}]
         expect((status != 0) == any(f["Level"] == "error" for f in findings), f"exit {status} with {out}")
-        return [finding for finding in findings if finding["Level"] != "ok"]
+        # Some faults are planted with SIGKILL, and the warning about that crash outlasts their repair.
+        return [finding for finding in findings if finding["Level"] != "ok" and finding["Check"] != "crashes"]
 
     def wait_for_problems(self, what, read, accept):
         last = []
