@@ -15,6 +15,13 @@ bool has_free_stream(const net::Http2Session& session) {
   return session.streams() < std::min<std::size_t>(session.streams_allowed(), kLinkStreamsMax);
 }
 
+bool has_responsive_data_link(const std::list<Link>& links, MonoTime now) {
+  return std::ranges::any_of(links, [now](const Link& link) {
+    return link.is_up() && link.is_outbound() && link.slot().data &&
+           now - link.session().last_received() < kLinkWait;
+  });
+}
+
 // A host's own TCP timeouts reach only its gateway, so each gateway applies them to its local host.
 net::TcpLimits service_tcp_limits(const model::Catalog& site, std::string_view node_id,
                                   std::string_view service) {
@@ -188,10 +195,7 @@ void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string nod
 
 TunnelStatus PeerLinks::diagnose(std::string_view node_id) {
   if (const TunnelStatus cause = data_.recent_rejection(node_id); cause != TunnelStatus::Ok) return cause;
-  const Link* link = best_link(true);
-  const bool responsive =
-      link != nullptr && context_.loop.now() - link->session().last_received() < kLinkWait;
-  return responsive ? TunnelStatus::Ok : TunnelStatus::NoLink;
+  return has_responsive_data_link(links_, context_.loop.now()) ? TunnelStatus::Ok : TunnelStatus::NoLink;
 }
 
 TunnelSet::Admit PeerLinks::admit_outbound(std::string node_id) const {
@@ -253,7 +257,12 @@ void PeerLinks::maintain() {
     control_.reset_broken();
     next_sweep_ = now + milliseconds(500);
   }
-  set_linked(best_link(true) != nullptr || (linked_ && now < wait_until_));
+  // Once heartbeats have stopped too, a silent link need not time out first. If packets are lost in one
+  // direction only, stray input postpones that timeout.
+  const model::Peering* peering = context_.catalog.peering(alias_);
+  const bool failing = peering != nullptr && peering->status.state == model::PeeringState::Failing;
+  const bool works = failing ? has_responsive_data_link(links_, now) : best_link(true) != nullptr;
+  set_linked(works || (linked_ && now < wait_until_));
   metrics_.links.set(static_cast<double>(std::ranges::count_if(links_, &Link::is_up)));
   metrics_.tunnels.set(static_cast<double>(data_.size() + control_.size()));
   metrics_.buffered_bytes.set(static_cast<double>(data_.buffered_bytes() + control_.buffered_bytes()));

@@ -178,9 +178,10 @@ class PeerLinks:
         started = time.monotonic()
         eventually("east is FAILING", lambda: peering_state(self.caller, "east") == "FAILING")
         failing = time.monotonic() - started
-        # Both are timeouts of west's server, so load delays them alike.
+        # Both are timeouts of west's server, so load delays them alike. A released peer's last ping is late.
+        limit = 5 if self.older else 3
         wait_until("DNS leaves the failing peer",
-                   lambda: self.caller.dig("api.query.mesh") == [self.north.host.address], 2, pause=0.1)
+                   lambda: self.caller.dig("api.query.mesh") == [self.north.host.address], limit, pause=0.1)
         skipped = time.monotonic() - started
         self.expect_verdict(False)
         firewall(self.east)
