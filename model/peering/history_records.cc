@@ -25,7 +25,8 @@ std::optional<PeeringRecord> peering_record(const Peering* peering) {
       .external_addresses = settings.external_addresses,
       .remote_addresses = settings.remote_addresses,
       .meta = settings.meta,
-      .token_expires_at = peering->token_hash.empty() ? std::nullopt : peering->token_expires_at};
+      .token_expires_at = peering->token_hash.empty() ? std::nullopt : peering->token_expires_at,
+      .capture_networks = settings.capture_networks};
 }
 
 std::vector<PeeringRecord> peering_records(const Catalog& catalog) {

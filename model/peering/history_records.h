@@ -18,19 +18,20 @@ inline constexpr TableId kPeerLinkRecordTable = kTableMeshGateways;
 inline constexpr TableId kImportedInstanceRecordTable = kTableImportedInstances;
 
 // The parts of a peering that the operators of the two sites decide.
-#define MESH_PEERING_RECORD_FIELDS(F)                                                      \
-  F(1, std::string, name, "Name", "")                                                      \
-  F(2, std::string, id, "ID", "")                                                          \
-  F(3, std::string, state, "State", "PENDING, ESTABLISHED or TERMINATED")                  \
-  F(4, std::string, cluster_id, "PeerID", "", kOmitEmpty)                                  \
-  F(5, PeerMode, mode, "Mode", "")                                                         \
-  F(6, PeerNetwork, network, "Network", "")                                                \
-  F(7, std::string, role, "Role", "", kOmitEmpty)                                          \
-  F(8, std::uint32_t, rows_max, "MaxImportedRows", "", kOmitEmpty)                         \
-  F(9, ListOf<std::string>, external_addresses, "ServerExternalAddresses", "", kOmitEmpty) \
-  F(10, ListOf<std::string>, remote_addresses, "RemoteAddresses", "", kOmitEmpty)          \
-  F(11, MapOf<std::string>, meta, "Meta", "", kOmitEmpty)                                  \
-  F(12, std::optional<WallTime>, token_expires_at, "TokenExpiresAt", "of an unused token", kOmitEmpty)
+#define MESH_PEERING_RECORD_FIELDS(F)                                                                  \
+  F(1, std::string, name, "Name", "")                                                                  \
+  F(2, std::string, id, "ID", "")                                                                      \
+  F(3, std::string, state, "State", "PENDING, ESTABLISHED or TERMINATED")                              \
+  F(4, std::string, cluster_id, "PeerID", "", kOmitEmpty)                                              \
+  F(5, PeerMode, mode, "Mode", "")                                                                     \
+  F(6, PeerNetwork, network, "Network", "")                                                            \
+  F(7, std::string, role, "Role", "", kOmitEmpty)                                                      \
+  F(8, std::uint32_t, rows_max, "MaxImportedRows", "", kOmitEmpty)                                     \
+  F(9, ListOf<std::string>, external_addresses, "ServerExternalAddresses", "", kOmitEmpty)             \
+  F(10, ListOf<std::string>, remote_addresses, "RemoteAddresses", "", kOmitEmpty)                      \
+  F(11, MapOf<std::string>, meta, "Meta", "", kOmitEmpty)                                              \
+  F(12, std::optional<WallTime>, token_expires_at, "TokenExpiresAt", "of an unused token", kOmitEmpty) \
+  F(13, ListOf<std::string>, capture_networks, "CaptureNetworks", "", kOmitEmpty)
 struct PeeringRecord {
   MESH_MESSAGE(PeeringRecord, MESH_PEERING_RECORD_FIELDS)
 };

@@ -258,6 +258,7 @@ class PeerRoutes:
                                (("token", "north", "--capture-network", "10.0.0.0/8"), "overlaps"),
                                (("token", "north", "--capture-network", "10.77.0.11"), "overlaps")):
             contains(rejected(self.west, "peer", *words), message)
+        contains(self.west.ctl("history", "--kind", "peering"), "CaptureNetworks")
         contains(self.west.ctl("peer", "update", "east", "--max-rows", "5000"), LISTED)
         expect(LISTED not in self.west.ctl("peer", "update", "east", "--capture-network", ""), "not cleared")
         eventually("clearing the networks ends the capture", lambda: api not in self.captured())
