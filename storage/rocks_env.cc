@@ -4,10 +4,13 @@
 #include <rocksdb/file_system.h>
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "base/monitor.h"
 #include "base/os/resources.h"
+#include "base/os/thread.h"
 
 namespace mesh::storage {
 namespace {
@@ -63,6 +66,25 @@ rocksdb::Env* descriptor_waiting_env() {
   // Never destroyed: RocksDB's background threads outlive static destructors.
   static rocksdb::Env* const env = rocksdb::NewCompositeEnv(std::make_shared<WaitingFileSystem>()).release();
   return env;
+}
+
+Status check_room_for_rocks_threads() {
+  constexpr int kThreads = 4;  // flushes, compactions, timers, and one to spare
+  Monitor<bool> released(false);
+  const auto hold = [&released] {
+    released.wait([](bool done, MonoTime) { return done ? std::nullopt : std::optional(kNever); });
+  };
+  std::vector<Thread> threads;
+  Status status;
+  for (int count = 0; count < kThreads && status.ok(); ++count) {
+    Result<Thread> thread = Thread::start("rocksdb", hold);
+    if (thread.ok())
+      threads.push_back(std::move(*thread));
+    else
+      status = thread.error();
+  }
+  released.change([](bool& done) { done = true; });
+  return status;
 }
 
 }  // namespace mesh::storage

@@ -80,6 +80,7 @@ rocksdb::Options database_options(const RocksTablesOptions& ours) {
   options.max_write_buffer_number = 3;
   options.max_open_files = kTablesOpenFilesMax;
   options.max_background_jobs = 2;
+  options.max_file_opening_threads = 1;
   options.compression = rocksdb::kLZ4Compression;
   options.info_log = std::make_shared<RocksLog>();
   options.stats_dump_period_sec = 0;
@@ -153,6 +154,7 @@ Result<raft::RecoveredTables> RocksTables::Database::open() {
 Status RocksTables::Database::open_rocks() {
   MESH_TRY_STATUS(make_dirs(options_.folder));  // RocksDB makes it too, but warns of its absence first
   MESH_TRY_STATUS(check_current());
+  MESH_TRY_STATUS(check_room_for_rocks_threads());
   rocksdb::DB* opened = nullptr;
   const rocksdb::Status status = rocksdb::DB::Open(database_options(options_), options_.folder, &opened);
   if (status.ok()) {

@@ -52,6 +52,13 @@ class SpareDescriptor {
   Monitor<UniqueFd> spare_;
 };
 
+void warn_of_descriptor_limit(const Endpoint& where, MonoTime now) {
+  thread_local MonoTime next{};
+  if (now < next) return;
+  next = now + seconds(10);
+  LOG_WARN("cannot accept connections: too many open files", {"address", where.to_string()}, {"try", "raise LimitNOFILE"});
+}
+
 std::uint64_t inode_of(const std::string& path) {
   struct stat status {};
   return ::stat(path.c_str(), &status) == 0 ? status.st_ino : 0;
@@ -169,7 +176,7 @@ void StreamListener::accept_pending() {
     if (cause == EAGAIN) return;
     if (cause == ECONNABORTED || cause == EINTR) continue;
     if (cause != EMFILE && cause != ENFILE) return back_off();
-    LOG_WARN("cannot accept connections: too many open files", {"address", local_.to_string()}, {"try", "raise LimitNOFILE"});
+    warn_of_descriptor_limit(local_, loop_.now());
     if (!SpareDescriptor::instance().shed(descriptor())) back_off();
     return;
   }

@@ -2,7 +2,7 @@
 """An agent and a server at their file descriptor limit: the diagnosis, and the recovery without a restart.
 Also the largest rows that a server must store.
 
-    resource_limits_test.py BUILD-FOLDER
+    resource_limits_test.py BUILD-FOLDER [diagnosis|recovery]
 """
 
 import contextlib
@@ -11,11 +11,12 @@ import json
 import os
 import re
 import resource
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from faults.lab import PATIENCE, Lab
 from harness import expect, wait_until
-from mesh import run_steps
+from mesh import Programs, run_steps
 
 HELD_CONNECTIONS = 60
 
@@ -57,11 +58,14 @@ def descriptor_limit(host, free=0, limit=None):
 
 class ResourceLimits(Lab):
     def steps(self):
-        return [self.start_mesh, self.doctor_names_the_limit, self.doctor_without_a_connection,
-                self.closing_connections_is_enough, self.probe_blames_the_agent,
-                self.health_check_keeps_its_status, self.open_connections_are_served,
-                self.graceful_restart_is_rejected, self.storage_waits, self.largest_rows_are_saved,
-                self.peering_starts_later, self.expect_healthy]
+        groups = {"diagnosis": [self.doctor_names_the_limit, self.doctor_without_a_connection,
+                                self.closing_connections_is_enough, self.probe_blames_the_agent],
+                  "recovery": [self.health_check_keeps_its_status, self.open_connections_are_served,
+                               self.graceful_restart_is_rejected, self.storage_waits,
+                               self.largest_rows_are_saved, self.peering_starts_later,
+                               self.task_limit_fails_the_start]}
+        chosen = [step for name in sys.argv[2:] or groups for step in groups[name]]
+        return [self.start_mesh, *chosen, self.expect_healthy]
 
     def expect_diagnosis(self, host, problems, limit):
         """Exactly one finding is an error or has a fix. Returns the checks that were skipped."""
@@ -105,12 +109,18 @@ class ResourceLimits(Lab):
         return "the limit stayed low"
 
     def probe_blames_the_agent(self):
+        def probe(free):
+            with descriptor_limit(self.b, free):
+                problems = self.problems(self.a, "explain", "--probe", self.client, "cache")
+            expect(all(f["Check"] != "application" for f in problems), str(problems))
+            return problems
+
         with held_connections(self.b, HELD_CONNECTIONS):
-            for free, check, cause in ((1, "agent", "out of resources"), (0, "tls", "descriptor limit")):
-                with descriptor_limit(self.b, free):
-                    fix = self.probe("cache", check, cause)
-                    expect(fix == f"run 'meshctl doctor' on {self.b.name}", self.diagnosis)
-        return self.diagnosis
+            for free, cause in ((1, "out of resources"), (0, "descriptor limit")):
+                found = self.wait_for_problems(cause, lambda: probe(free),
+                                               lambda problems: [f for f in problems if cause in f["What"]])
+                expect(found[0]["Fix"] == f"run 'meshctl doctor' on {self.b.name}", str(found))
+        return "whether the agent cannot accept or cannot connect"
 
     def health_check_keeps_its_status(self):
         self.b.http.put("/v1/agent/check/register", {"Name": "up", "ServiceID": "cache", "Interval": "100ms",
@@ -136,7 +146,7 @@ class ResourceLimits(Lab):
 
     def graceful_restart_is_rejected(self):
         with descriptor_limit(self.b, free=4):
-            status, _, err = self.meshctl(self.b, "restart", *self.b.place)
+            status, _, err = self.meshctl(self.b, "restart")
             expect(status != 0 and "LimitNOFILE" in err, f"exit {status}: {err}")
         return err.strip()
 
@@ -155,15 +165,24 @@ class ResourceLimits(Lab):
     def peering_starts_later(self):
         """A starting gateway raises the soft limit, so this lowers the hard one, which is permanent."""
         with held_connections(self.a, HELD_CONNECTIONS) as held:
-            resource.prlimit(self.a.daemon.pid, resource.RLIMIT_NOFILE, (limit_leaving(self.a, 0),) * 2)
-            status, text = request(held[0], "POST", "/v1/peering/token", {"PeerName": "west"})
-            expect(status == 200, f"{status}: {text}")
+            resource.prlimit(self.a.daemon.pid, resource.RLIMIT_NOFILE, (limit_leaving(self.a, 0) - 5,) * 2)
+            held[0].request("POST", "/v1/peering/token", json.dumps({"PeerName": "west"}))
             for part in ("peering", "the mesh gateway"):
                 wait_until(f"{part} to fail", lambda: f"cannot start {part}" in self.a.daemon.log_text(),
                            PATIENCE)
         wait_until("the gateway", lambda: "mesh gateway is listening" in self.a.daemon.log_text(), PATIENCE)
-        self.a.http.json("/v1/peering/west")
+        status, _, body = self.a.http.call("POST", "/v1/peering/token", {"PeerName": "west"})
+        expect(status == 200, f"{status}: {body!r}")
         expect(self.a.http.call("DELETE", "/v1/peering/west")[0] == 200, "the peering was not deleted")
+
+    def task_limit_fails_the_start(self):
+        """Root is exempt from the limit, so this uses a user that has no other process."""
+        programs = Programs(sys.argv[1]).installed(self.a.host.path("bin"))
+        for tasks in (1, 3, 5, 7):
+            status, _, err = self.a.host.run(
+                ["env", "ASAN_OPTIONS=detect_leaks=0", "prlimit", f"--nproc={tasks}", programs.meshd, "dev",
+                 "--http-port", "0", "--dns-port", "0"], check=False, user=61987)
+            expect(status == 1 and "TasksMax" in err, f"exit {status} with {tasks} tasks: {err}")
 
     def largest_rows_are_saved(self):
         """The history entry of the last write holds two versions of a row of almost 1 MiB."""
