@@ -32,7 +32,10 @@ def firewall(host, *rules):
 
 def problems(host, *command):
     """The warnings and errors of `doctor` or `explain`, each as one line."""
-    findings = json.loads(host.ctl(*command, "--json", check=False))["Findings"]
+    words = [host.programs.meshctl, *command, "--json", "--timeout", "60s", "--address", host.socket]
+    _, out, error = host.host.run(words, timeout=70, check=False)
+    expect(out, f"{command[0]} failed: {error}")
+    findings = json.loads(out)["Findings"]
     return [f"{f['Check']} {f['Where']}: {f['What']}; {f['Fix']}" for f in findings if f["Level"] != "ok"]
 
 
