@@ -1,5 +1,6 @@
 #include "storage/rocks_tables.h"
 
+#include <fcntl.h>
 #include <rocksdb/cache.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
@@ -15,6 +16,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "base/os/fd.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "storage/rocks_env.h"
@@ -25,6 +27,15 @@ namespace {
 
 constexpr std::string_view kAsideSuffix = ".damaged";
 constexpr std::string_view kDamagedName = "DAMAGED";
+constexpr off_t kOpenReserveBytes = 1 << 20;
+constexpr off_t kOpenReserveStepBytes = 64 << 10;
+
+// Takes as much as the disk has, so that a server can start repeatedly while it is full.
+void fill_open_reserve(const std::string& path) {
+  const UniqueFd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+  for (off_t offset = 0; file && offset < kOpenReserveBytes; offset += kOpenReserveStepBytes)
+    if (::posix_fallocate(file.get(), offset, kOpenReserveStepBytes) != 0) return;
+}
 
 rocksdb::Slice slice(ByteView bytes) { return {bytes.data(), bytes.size()}; }
 ByteView view(const rocksdb::Slice& bytes) { return {bytes.data(), bytes.size()}; }
@@ -156,9 +167,17 @@ Status RocksTables::Database::open_rocks() {
   MESH_TRY_STATUS(check_current());
   MESH_TRY_STATUS(check_room_for_rocks_threads());
   rocksdb::DB* opened = nullptr;
-  const rocksdb::Status status = rocksdb::DB::Open(database_options(options_), options_.folder, &opened);
+  rocksdb::Options options = database_options(options_);
+  rocksdb::Status status = rocksdb::DB::Open(options, options_.folder, &opened);
+  // Opening writes a few small files. A host must start even on a full disk, because it carries traffic.
+  const std::string reserve = options_.folder + "/RESERVE";
+  if (status.IsNoSpace() && remove_tree(reserve).ok()) {
+    options.allow_fallocate = false;  // the manifest would take all the freed space
+    status = rocksdb::DB::Open(options, options_.folder, &opened);
+  }
   if (status.ok()) {
     rocks_.reset(opened);
+    fill_open_reserve(reserve);
     return {};
   }
   if (status.IsIOError() && status.ToString().find("lock") != std::string::npos)

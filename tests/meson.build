@@ -101,6 +101,7 @@ e2e_tests = {
   'outage': {},
   'policy': {},
   'policy_restart': {},
+  'policy_restart_server': {'script': 'policy_restart', 'args': [build_root, 'server'], 'full': true},
   'pool': {},
   'pool_lagging': {'script': 'pool', 'args': [build_root, 'lagging'], 'full': true},
   'probe': {'needs': needs_bpf + ['[programs]']},

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """A host that has enforced a deny keeps enforcing it after any restart, without a server or free disk space.
 
-    policy_restart_test.py BUILD-FOLDER [BUILD-FOLDER-OF-0.2.0]
+    policy_restart_test.py BUILD-FOLDER [server | BUILD-FOLDER-OF-0.2.0]
 
-With the second folder, it tests graceful replacement from and to that release instead.
+With `server`, the host is a server. With a second folder, the test covers graceful replacement from and to
+that release instead.
 """
 
 import contextlib
@@ -20,15 +21,19 @@ from mesh import ECHO, MeshHost, Programs, run_steps
 
 HTTP_PORT, TCP_PORT = 8080, 7000
 WEB_SERVICES = ["open", "killed", "replaced", "rebooted", "partial", "overflow"]
-BLOCK = "add table inet cut; add chain inet cut out {type filter hook output priority 0;}; " \
-        "add rule inet cut out tcp dport 8300 reject"
+BLOCK = """add table inet cut
+add chain inet cut out {type filter hook output priority 0;}
+add rule inet cut out tcp dport 8300 reject
+add rule inet cut out tcp sport 8300 drop"""
 
 
 class PolicyRestart:
+    verb, join_options, disk_mib = "agent", [], 8
+
     def __init__(self, network, programs):
         self.server, self.agent = self.hosts = [MeshHost(host, programs) for host in network.hosts]
         self.new = programs
-        self.old = Programs(sys.argv[2]) if len(sys.argv) > 2 else None
+        self.old = Programs(sys.argv[2]) if sys.argv[2:] not in ([], ["server"]) else None
         self.data = Path(self.agent.host.path("data"))
         self.denied = []
 
@@ -47,7 +52,7 @@ class PolicyRestart:
 
     def fill_disk(self):
         with open(self.data / "filler", "ab", buffering=0) as filler, contextlib.suppress(OSError):
-            for _ in range(4096):
+            for _ in range(self.disk_mib * 256):
                 filler.write(bytes(4096))
         expect(os.statvfs(self.data).f_bavail == 0, "the disk is not full")
 
@@ -94,10 +99,10 @@ class PolicyRestart:
 
     def crash(self):
         self.agent.kill()
-        self.agent.start_daemon("agent")
+        self.agent.start_daemon(self.verb)
 
     def mesh(self):
-        run(["mount", "-t", "tmpfs", "-o", "size=8m,mode=0750", "data", str(self.data)])
+        run(["mount", "-t", "tmpfs", "-o", f"size={self.disk_mib}m,mode=0750", "data", str(self.data)])
         self.install(self.old or self.new)
         self.server.be_first("allow")
         services = [f"{{name: {name}, port: {HTTP_PORT}, protocol: http}}" for name in WEB_SERVICES]
@@ -106,7 +111,9 @@ class PolicyRestart:
         web = ["python3", "-m", "http.server", "--directory", self.agent.conf_dir, "--bind", "127.0.0.1"]
         self.agent.host.start([*web, str(HTTP_PORT)], "web")
         self.agent.host.start(["python3", "-c", ECHO, "127.0.0.1", str(TCP_PORT)], "echo")
-        self.agent.enter(self.server)
+        self.agent.join(self.server.ctl("token", "join", *self.join_options).strip())
+        self.agent.start_steer()
+        self.agent.start_daemon(self.verb)
         for service in WEB_SERVICES:
             eventually(service, lambda: self.status(service) == "200")
         eventually("echo", lambda: connects(self.agent, "echo", TCP_PORT))
@@ -134,14 +141,17 @@ class PolicyRestart:
 
     def reboot_on_a_full_disk(self):
         self.deny("rebooted")
+        self.reboot()
+        return "the host starts from the reserved space alone"
+
+    def reboot(self):
         with self.without_servers():
             self.agent.daemon.stop(signal.SIGTERM, 40)
             os.remove(self.agent.host.path("run", "policy"))
             os.remove(self.data / "agent.lock")
             self.fill_disk()
-            self.agent.start_daemon("agent")
+            self.agent.start_daemon(self.verb)
             self.expect_policy()
-        return "the host starts from the reserved space alone"
 
     def partial_catalog(self):
         self.free_disk()
@@ -204,9 +214,23 @@ class PolicyRestart:
         return "the file system is unmounted"
 
 
+class ServerPolicyRestart(PolicyRestart):
+    """The host is a second server, which has no leader while it is cut off."""
+
+    verb, join_options, disk_mib = "server", ["--server"], 160
+
+    def steps(self):
+        return [self.mesh, self.kill_after_a_deny, self.graceful_restart_on_a_full_disk,
+                self.reboot_on_a_full_disk, self.reboot_on_a_full_disk_again, self.clean_up]
+
+    def reboot_on_a_full_disk_again(self):
+        self.reboot()
+        return "the database's reserve was restored"
+
+
 if __name__ == "__main__":
     if "E2E_OWN_MOUNTS" not in os.environ:
         os.environ["E2E_OWN_MOUNTS"] = "1"
         os.execvp("unshare", ["unshare", "--mount", sys.executable, *sys.argv])
     become_subreaper()
-    run_steps("deny", 2, PolicyRestart)
+    run_steps("deny", 2, ServerPolicyRestart if sys.argv[2:] == ["server"] else PolicyRestart)
