@@ -1,8 +1,9 @@
 """Runs one action list. fuzz.py starts this as PID 1 of new PID, mount and network namespaces.
 
-    episode.py BUILD FOLDER PATIENCE
+    episode.py BUILD FOLDER PATIENCE thorough|quick
 
 Reads FOLDER/actions and writes FOLDER/result.json. After a finding, FOLDER also has the daemons' logs.
+A quick run does not wait for doctor's warnings about past failures to expire.
 """
 
 import collections
@@ -67,7 +68,7 @@ def perform(world, step):
     return outcome.value if outcome else "done"
 
 
-def play(world, plan, result):
+def play(world, plan, result, thorough):
     started = time.monotonic()
     print(plan[0], flush=True)
     world.start(**plan[0].arguments)
@@ -78,11 +79,16 @@ def play(world, plan, result):
         result["ran"] += 1
         print(f"{time.monotonic() - started:5.1f} s  {step}", end="", flush=True)
         word = perform(world, step)
+        if word == "skipped":
+            result["skipped"].append(result["ran"] - 1)
         result["outcomes"][f"{step.kind} {word}"] += 1
         print(f": {word}" + ("" if word in ("done", "acknowledged") else f" ({world.last_error})"),
               flush=True)
     print(f"{time.monotonic() - started:5.1f} s  all trouble ends", flush=True)
-    checks.await_clean_reports(world)
+    if thorough:
+        checks.await_clean_reports(world)
+    else:
+        checks.await_recovery(world, world.patience)
     world.supervise()
 
 
@@ -98,9 +104,9 @@ def main():
     scratch = os.environ["TMPDIR"]
     isolate(scratch)
     world = World(scratch, Programs(build), patience)
-    result = {"ran": 1, "outcomes": collections.Counter(), "signature": None, "detail": None}
+    result = {"ran": 1, "skipped": [], "outcomes": collections.Counter(), "signature": None, "detail": None}
     try:
-        play(world, plans.parse((folder / "actions").read_text()), result)
+        play(world, plans.parse((folder / "actions").read_text()), result, sys.argv[4] == "thorough")
     except Finding as finding:
         print(f"\nFAIL  {finding}", flush=True)
         result.update(signature=finding.signature, detail=finding.detail)

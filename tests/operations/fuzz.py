@@ -37,13 +37,13 @@ class Fuzzer:
         with self.lock:
             print(text, flush=True)
 
-    def run(self, plan, folder):
+    def run(self, plan, folder, ending="thorough"):
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         (folder / "actions").write_text(plans.text_of(plan))
         with tempfile.TemporaryDirectory(prefix="ops-") as scratch, (folder / "trace").open("w") as trace:
             command = [*ISOLATED, "env", f"TMPDIR={scratch}", sys.executable, episode.__file__,
-                       self.options.build, folder, str(self.options.patience)]
+                       self.options.build, folder, str(self.options.patience), ending]
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT,
                                        stdout=None if self.options.trace else trace)
             deadline = time.monotonic() + EPISODE_SECONDS_MAX
@@ -56,20 +56,29 @@ class Fuzzer:
         return {"ran": len(plan), "outcomes": {}, "signature": HARNESS_ERROR,
                 "detail": (folder / "trace").read_text()[-2000:]}
 
-    def minimize(self, plan, signature, folder):
+    def minimize(self, plan, first, folder):
+        signature, attempts, lengths = first["signature"], itertools.count(), [len(plan)]
+
         def reproduce(candidate):
-            result = self.run(candidate, folder / "attempt")
-            if result["signature"] != signature:
-                return None
-            shutil.rmtree(folder / "minimized", ignore_errors=True)
-            (folder / "attempt").rename(folder / "minimized")
-            return candidate[:result["ran"]]
+            attempt = folder / f"attempt-{next(attempts)}"
+            result = self.run(candidate, attempt, "thorough" if "doctor" in signature else "quick")
+            shorter = candidate[:result["ran"]] if result["signature"] == signature else None
+            with self.lock:
+                if shorter and len(shorter) <= min(lengths):
+                    lengths.append(len(shorter))
+                    shutil.rmtree(folder / "minimized", ignore_errors=True)
+                    attempt.rename(folder / "minimized")
+            shutil.rmtree(attempt, ignore_errors=True)
+            return shorter
+
+        def has_time():
+            return time.monotonic() < deadline and not self.stopping.is_set()
 
         deadline = time.monotonic() + 60 * self.options.minimize_minutes
-        plan = plans.minimize(plan, reproduce,
-                              lambda: time.monotonic() < deadline and not self.stopping.is_set())
-        shutil.rmtree(folder / "attempt", ignore_errors=True)
-        return plan
+        if first["skipped"] and has_time():
+            plan = reproduce([step for at, step in enumerate(plan) if at not in first["skipped"]]) or plan
+        with ThreadPoolExecutor(self.options.jobs) as pool:
+            return plans.minimize(plan, lambda batch: pool.map(reproduce, batch), has_time, self.options.jobs)
 
     def examine(self, name, plan):
         folder, started = self.options.output / name.replace(" ", "-"), time.monotonic()
@@ -89,7 +98,7 @@ class Fuzzer:
         self.say(f"FAIL  {name}: {signature}: {result['detail']}\n      logs: {folder}")
         plan = plan[:result["ran"]]
         if is_new and signature != HARNESS_ERROR:
-            plan = self.minimize(plan, signature, folder)
+            plan = self.minimize(plan, result, folder)
         text = f"# {name}: {signature}\n{plans.text_of(plan)}"
         (folder / "replay").write_text(text)
         self.say(f"{text}# To repeat it: --replay {folder / 'replay'}")
@@ -121,7 +130,7 @@ def parse_options():
     add("build", type=lambda path: Path(path).resolve(), help="the build folder")
     add("--seed", type=int, default=1, help="the first seed (default: 1)")
     add("--minutes", type=float, default=0, help="start further seeds for this long (default: one seed)")
-    add("--jobs", type=int, default=1, help="concurrent runs (default: 1)")
+    add("--jobs", type=int, default=1, help="concurrent seeds, and attempts to minimize one (default: 1)")
     add("--actions", type=int, default=60, help="actions per seed (default: 60)")
     add("--small", action="store_true", help="use no size above 8")
     add("--replay", type=argparse.FileType(), help="run this action list instead of a seed")

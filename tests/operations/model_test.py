@@ -83,10 +83,12 @@ class PlanTest(unittest.TestCase):
     def test_minimizing_keeps_only_the_cause(self):
         plan = plans.generate(1, 40)
         cause = [plan[7], plan[30]]
+        for step in cause:
+            step.arguments.update({name: 1 for name in plans.SIZE_ARGUMENTS if name in step.arguments})
 
         def reproduce(candidate):
             return candidate if all(any(step is needed for step in candidate) for needed in cause) else None
-        minimized = plans.minimize(plan, reproduce, lambda: True)
+        minimized = plans.minimize(plan, lambda batch: map(reproduce, batch), lambda: True, width=3)
         self.assertEqual(minimized, [plans.Action("setup", plans.SIMPLEST_SETUP), *cause])
 
 

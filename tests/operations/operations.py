@@ -7,7 +7,7 @@ import string
 from pathlib import Path
 
 import traffic
-from model import Finding, Outcome
+from model import Finding, Outcome, verdicts
 from plans import Draw, action, size
 from world import SERVICES, Unavailable
 
@@ -30,22 +30,24 @@ def some_service(draw):
     return draw.rng.choice([name for name in SERVICES if SERVICES[name][0] == role])
 
 
-def newest_change(server):
-    entries = server.read("/v1/mesh/history?undoable&limit=1")["Entries"]
-    return entries[-1]["Index"] if entries else 0
+def last_changes(server):
+    """The indexes of the history's last two changes."""
+    entries = server.read("/v1/mesh/history?undoable&limit=2", timeout=server.site.timeout / 4)["Entries"]
+    return [0, 0, *(entry["Index"] for entry in entries)][-2:]
 
 
 def change(site, changes, write, undoable=True):
     """Calls write(server), and remembers where the history has the change if that is unambiguous."""
     server, delta, before = site.server(), site.ledger.delta(changes), None
-    if undoable and delta and not site.ledger.doubts:
+    if undoable and delta and site.ledger.doubts.keys().isdisjoint(changes):
         with contextlib.suppress(Unavailable):
-            before = newest_change(server)
+            before = last_changes(server)[1]
     outcome = write(server)
     site.ledger.record(changes, outcome)
     if before is not None and outcome is ACKNOWLEDGED:
         with contextlib.suppress(Unavailable):
-            if (index := newest_change(server)) > before:
+            previous, index = last_changes(server)
+            if previous == before < index:
                 site.changes.append((index, delta))
     return outcome
 
@@ -79,7 +81,7 @@ def initial_policy(world):
 
 # ---- policy and routes ----
 
-@action("always", 5, site=Draw.site, source=("web", "web", "peer/web", "peer/web", "*", "peer/*"),
+@action("always", 2, site=Draw.site, source=("web", "web", "peer/web", "peer/web", "*", "peer/*"),
         service=lambda draw: "*" if draw.rng.random() < 0.1 else some_service(draw),
         verdict=("deny", "deny", "deny", "allow", "allow", "delete"))
 def intention(world, site, source, service, verdict):
@@ -90,6 +92,14 @@ def intention(world, site, source, service, verdict):
     if verdict == "delete":
         return change(site, {key: None}, lambda server: server.write("DELETE", path))
     return change(site, {key: verdict}, lambda server: server.write("PUT", path, {"Action": verdict}))
+
+
+@action("always", 5, site=Draw.site, source=("web", "web", "peer/web"), service=some_service)
+def toggle(world, site, source, service):
+    """Denies a call that is allowed, or the reverse. Many other random rules change no verdict."""
+    caller = world.sites[site].sources[source != "web"]
+    is_allowed = True in verdicts(world.sites[site].ledger.possible, caller, service)
+    return intention(world, site, source, service, "deny" if is_allowed else "allow")
 
 
 @action("bulk", site=Draw.site, count=size(SOURCES_MAX))
@@ -127,7 +137,7 @@ def many_exports(world, site, prefix, count, state):
     return set_exports(world.sites[site], names, state == "on")
 
 
-@action("always", 2.5, site=Draw.site, service=some_service, state=("on", "off", "off"))
+@action("always", 2, site=Draw.site, service=some_service, state=("on", "off"))
 def export(world, site, service, state):
     return set_exports(world.sites[site], [service], state == "on")
 
@@ -157,9 +167,9 @@ def resolver(world, site, to):
 def undo(world, site, back):
     """Undoes the most recent change, or an earlier one. The product may refuse."""
     site = world.sites[site]
-    if back > len(site.changes):
-        raise Unavailable("there is no such change")
-    index, delta = site.changes[-back]
+    if not site.changes:
+        raise Unavailable("nothing has changed")
+    index, delta = site.changes[-back:][0]
     outcome, _ = site.server().command("history", "undo", index, "--why", "a mistake")
     site.ledger.undo(delta, outcome)
     return outcome
@@ -231,7 +241,7 @@ def register(world, host, name, version):
     return outcome
 
 
-@action("always", 2, host=Draw.host)
+@action("always", 3, host=Draw.host)
 def restart(world, host):
     """A graceful replacement, which the product may refuse."""
     node = usable_node(world, host)

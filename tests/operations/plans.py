@@ -100,7 +100,7 @@ def swarm(rng):
     families = sorted({kind.family for kind in KINDS.values()} - {"always"})
     troubles = [family for family in families if family.startswith("trouble/")]
     operations = [family for family in families if family not in troubles]
-    chosen = {"always", *rng.sample(troubles, rng.randint(2, 4)), *rng.sample(operations, rng.randint(1, 3))}
+    chosen = {"always", *rng.sample(troubles, rng.randint(2, 4)), *rng.sample(operations, rng.randint(2, 3))}
     return [name for name in sorted(KINDS) if KINDS[name].family in chosen]
 
 
@@ -115,42 +115,56 @@ def generate(seed, length, small=False):
     return [Action("setup", setup), *map(draw.step, names)]
 
 
-def reductions(plan):
-    """Simpler plans, the boldest first."""
-    setup, steps = plan[0], plan[1:]
-    for kind, count in collections.Counter(step.kind for step in steps).most_common():
-        if count > 1:
-            yield f"no {kind}", [setup, *(step for step in steps if step.kind != kind)]
-    if setup.arguments != SIMPLEST_SETUP:
-        yield "simplest setup", [setup.replaced(**SIMPLEST_SETUP), *steps]
+def removals(steps):
+    """Groups of steps that may be irrelevant, the largest first."""
+    for key in (lambda step: step.arguments.get("site", step.arguments.get("host", "")).partition("-")[0],
+                lambda step: KINDS[step.kind].family, lambda step: step.kind):
+        groups = collections.defaultdict(list)
+        for step in steps:
+            groups[key(step)].append(step)
+        yield from sorted(groups.values(), key=len, reverse=True)
     width = len(steps)
-    while width := width // 2 if width > 1 else 0:
-        for start in range(0, len(steps), width):
-            gone = steps[start:start + width]
-            yield f"no {[id(step) for step in gone]}", [setup, *steps[:start], *steps[start + width:]]
+    while width > 1:
+        width = (width + 1) // 2
+        yield from (steps[start:start + width] for start in range(0, len(steps), width))
+
+
+def reductions(plan):
+    """Pairs of a simpler plan and the IDs of the steps that it lacks, or another name for the reduction."""
+    setup, steps = plan[0], plan[1:]
+    if setup.arguments != SIMPLEST_SETUP:
+        yield [setup.replaced(**SIMPLEST_SETUP), *steps], frozenset({"setup"})
+    for group in removals(steps):
+        gone = frozenset(map(id, group))
+        if len(gone) < len(steps):
+            yield [step for step in plan if id(step) not in gone], gone
     for name, value in SIMPLEST_SETUP.items():
         if setup.arguments[name] != value:
-            yield name, [setup.replaced(**{name: value}), *steps]
+            yield [setup.replaced(**{name: value}), *steps], frozenset({name})
     for position, step in enumerate(steps, 1):
         for name in SIZE_ARGUMENTS:
             if step.arguments.get(name, 0) > 8:
                 smaller = step.replaced(**{name: step.arguments[name] // 2})
-                yield f"{position} {smaller}", [*plan[:position], smaller, *plan[position + 1:]]
+                yield [*plan[:position], smaller, *plan[position + 1:]], frozenset({f"{position} {smaller}"})
 
 
-def minimize(plan, reproduce, has_time):
-    """Delta debugging. reproduce(plan) returns the part of the plan that ran if it failed alike, else None.
+def minimize(plan, reproduce, has_time, width=1):
+    """Delta debugging. reproduce(plans) gives, for each, the part that ran if it failed alike, or else None.
 
-    A run takes many seconds, so a reduction that failed is not tried again on a later, shorter plan.
+    A run takes many seconds, so `width` are tried together, and no group is tried if a part of it is needed.
     """
-    failed, original = set(), list(plan)  # The copy keeps the steps alive, and so their IDs unique.
+    needed, seen = set(), list(plan)  # The copy keeps the steps alive, and so their IDs unique.
     while has_time():
-        name, candidate = next((pair for pair in reductions(plan) if pair[0] not in failed), (None, None))
-        if candidate is None:
+        alive = set(map(id, plan))
+        needed = {frozenset(one for one in name if one in alive or isinstance(one, str)) for name in needed}
+        batch = {}
+        for candidate, name in reductions(plan):
+            if len(batch) < width and not any(group and group <= name for group in needed):
+                batch[name] = candidate
+        if not batch:
             break
-        if shorter := reproduce(candidate):
-            plan = shorter
-            original += shorter
-        else:
-            failed.add(name)
+        results = list(reproduce(list(batch.values())))
+        needed.update(name for name, result in zip(batch, results) if result is None)
+        plan = min(filter(None, results), key=len, default=plan)
+        seen += plan
     return plan

@@ -1,4 +1,4 @@
-"""Host trouble. Each lasts until `heal` on its host or `settle`."""
+"""Host trouble. It lasts until an action ends its kind, heals its host or settles everything."""
 
 import contextlib
 import os
@@ -121,6 +121,26 @@ def limit_descriptors(world, host, spare):
     node.troubles["descriptors"] = lambda: limit(lambda pid: normal)
 
 
+def ending(name, family, weight, *troubles):
+    """Registers an action that ends one kind of trouble everywhere, so that kinds come and go separately."""
+    def end(world):
+        for node in world.nodes:
+            if ended := [node.troubles.pop(trouble) for trouble in troubles if trouble in node.troubles]:
+                for function in ended:
+                    function()
+                node.await_api(5)
+    end.__name__ = name
+    action(f"trouble/{family}", weight)(end)
+
+
+ending("start_daemons", "kill", 1.5, "down")
+ending("resume", "pause", 2, "paused")
+ending("reconnect", "partition", 2, "partition", "wan")
+ending("correct_clocks", "clock", 1, "clock")
+ending("free_disks", "disk", 0.7, "disk")
+ending("restore_descriptors", "descriptors", 1.5, "descriptors")
+
+
 @action("always", 1.5, seconds=(1, 1, 2, 3, 6, 12))
 def wait(world, seconds):
     deadline = time.monotonic() + seconds
@@ -130,7 +150,7 @@ def wait(world, seconds):
         traffic.probe(world, 0.5)
 
 
-@action("always", 1, host=Draw.host)
+@action("always", 0.4, host=Draw.host)
 def heal(world, host):
     node = world.node(host)
     node.heal()
@@ -138,7 +158,7 @@ def heal(world, host):
     world.finish_procedures()
 
 
-@action("always", 0.5)
+@action("always", 0.4)
 def settle(world):
     """Ends all trouble and checks the recovery. Every run also ends with this."""
     checks.await_recovery(world, world.patience)
