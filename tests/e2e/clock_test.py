@@ -43,6 +43,7 @@ def certificate_ages(host):
     """Of the node's and the services' certificates, in seconds; negative if not valid yet."""
     page = host.http.call("GET", "/metrics")[2].decode()
     starts = re.findall(r"^meshd_certificate_valid_from_seconds\S* (\S+)$", page, re.MULTILINE)
+    expect(starts, f"{host.name} has not loaded its certificates")
     return [time.time() - float(start) for start in starts]
 
 
@@ -198,7 +199,7 @@ class OneServer(Clocks):
 
     def rotation_under_a_wrong_clock(self):
         self.jump_ahead(400 * DAY)
-        self.server.ctl("ca", "rotate", "--yes")
+        self.server.ctl("ca", "rotate")
         self.set_clock(0, self.server)
         self.expect_reconnections()
         self.server.ctl("cluster", "reset-time")
@@ -217,13 +218,14 @@ class OneServer(Clocks):
         self.restart(self.west, ahead=2 * DAY)
         eventually("the peer renews", lambda: max(certificate_ages(self.west)) < -HOUR)
         self.restart(self.west, ahead=2 * DAY)
+        self.restart(self.server)  # otherwise a link's error is updated only once a minute
         eventually("doctor names the clocks",
                    lambda: "correct that site's clocks" in problems(self.server, "peering").get("west", ""))
         self.set_clock(0, self.west)
         await_active(self.server, self.west)
 
     def extreme_clocks(self):
-        for ahead in (-int(time.time()) - DAY, 400 * 365 * DAY):
+        for ahead in (DAY - int(time.time()), 260 * 365 * DAY - int(time.time())):  # the kernel's range
             self.set_clock(ahead, self.server, self.agent)
             write_key(self.server)
             for host in (self.server, self.agent):
