@@ -4,6 +4,7 @@
     many_services_test.py BUILD-FOLDER COUNT
 """
 
+import fcntl
 import json
 import os
 import re
@@ -21,11 +22,11 @@ PORT = 5432
 class ManyServices:
     def __init__(self, network, programs):
         self.server, self.agent = self.hosts = [MeshHost(host, programs) for host in network.hosts]
-        self.stalled = Path(network.folder, "stalled")
+        self.disk_lock = open(os.path.join(network.folder, "disk.lock"), "w")
         shim = os.path.join(network.folder, "stalled_disk.so")
         run(["gcc", "-shared", "-fPIC", "-o", shim, str(Path(__file__).with_name("stalled_disk.c"))])
         sanitizer = f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0".lstrip(":")
-        self.agent.environment = {**os.environ, "LD_PRELOAD": shim, "MESH_DISK_STALLED": str(self.stalled),
+        self.agent.environment = {**os.environ, "LD_PRELOAD": shim, "MESH_DISK_LOCK": self.disk_lock.name,
                                   "ASAN_OPTIONS": sanitizer}
 
     def steps(self):
@@ -61,7 +62,7 @@ class ManyServices:
         self.await_certificates()
 
     def replace_with_a_stalled_disk(self):
-        self.stalled.touch()
+        fcntl.flock(self.disk_lock, fcntl.LOCK_EX)
         self.names = self.define("new")
         self.agent.ctl("reload", timeout=120)
         self.await_certificates()
@@ -71,7 +72,7 @@ class ManyServices:
         return f"{COUNT} services have certificates"
 
     def files_follow(self):
-        self.stalled.unlink()
+        fcntl.flock(self.disk_lock, fcntl.LOCK_UN)
         wait_until("a file for each service and no other", lambda: self.saved() == self.names, 300, pause=0.5)
         expect(self.connection.works(), "the open connection to db was closed")
 

@@ -1,13 +1,19 @@
-// Preloaded into a daemon (LD_PRELOAD). While the file named by MESH_DISK_STALLED exists, calls that wait for
-// the disk do not return.
+// Preloaded into a daemon (LD_PRELOAD). While a test holds an exclusive lock on the file named by
+// MESH_DISK_LOCK, calls that wait for the disk do not return.
 #define _GNU_SOURCE
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 static int call_when_ready(long number, int file) {
-  const char* flag = getenv("MESH_DISK_STALLED");
-  while (flag != NULL && access(flag, F_OK) == 0) usleep(50000);
+  const char* path = getenv("MESH_DISK_LOCK");
+  const int lock = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+  if (lock >= 0) {
+    flock(lock, LOCK_SH);
+    close(lock);
+  }
   return (int)syscall(number, file);
 }
 
