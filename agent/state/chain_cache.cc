@@ -1,6 +1,7 @@
 #include "agent/state/chain_cache.h"
 
 #include <algorithm>
+#include <span>
 
 #include "model/names.h"
 #include "model/policy/rule_source.h"
@@ -8,6 +9,9 @@
 
 namespace mesh::agent {
 namespace {
+
+// A chain uses only its own service's router, but the splitters and resolvers of all that it reaches.
+constexpr std::array kSharedKinds{model::ConfigKind::ServiceSplitter, model::ConfigKind::ServiceResolver};
 
 // Differs from the name of every service.
 std::string group_reference(const std::string& group) {
@@ -23,12 +27,13 @@ bool affects_all_chains(const model::Catalog& catalog, const model::Catalog& old
 }
 
 // Must cover every reference that RouteChain::compile() follows.
-std::set<std::string> referenced_services(const model::Catalog& catalog, const std::string& service) {
+std::set<std::string> referenced_services(const model::Catalog& catalog, const std::string& service,
+                                          std::span<const model::ConfigKind> kinds = kChainKinds) {
   std::set<std::string> names;
   const auto add = [&names](const std::string& name) {
     if (!name.empty()) names.insert(model::fold_name(name));
   };
-  for (const model::ConfigKind kind : kChainKinds) {
+  for (const model::ConfigKind kind : kinds) {
     const model::ConfigEntry* entry = catalog.config_entry(kind, service);
     if (entry == nullptr) continue;
     for (const model::ServiceRoute& route : entry->routes) {
@@ -83,15 +88,20 @@ ChainCache::Stale ChainCache::update(const model::Catalog& catalog) {
 
 std::set<std::string> ChainCache::with_dependents(std::vector<std::string> targets) const {
   std::set<std::string> visited;
+  std::set<std::string> dependents;
   while (!targets.empty()) {
     const std::string target = std::move(targets.back());
     targets.pop_back();
     if (!visited.insert(target).second) continue;
+    dependents.insert(target);
     for (auto it = references_.lower_bound({target, {}}); it != references_.end() && it->first == target;
-         ++it)
-      targets.push_back(it->second);
+         ++it) {
+      dependents.insert(it->second);
+      if (referenced_services(catalog_, it->second, kSharedKinds).contains(target))
+        targets.push_back(it->second);
+    }
   }
-  return visited;
+  return dependents;
 }
 
 std::shared_ptr<const model::RouteChain> ChainCache::find(const std::string& service) {

@@ -88,7 +88,7 @@ TEST_CASE("incrementally compiled chains and service settings equal a full compi
   EXPECT(chains > 500);
 }
 
-TEST_CASE("a router change replaces only its own chain") {
+TEST_CASE("a change does not replace the chains behind another router") {
   Catalog catalog;
   ChainFeed feed;
   proxy::ProxySnapshot snapshot;
@@ -108,6 +108,18 @@ TEST_CASE("a router change replaces only its own chain") {
   route("api", "cache");
   EXPECT((find_chain(snapshot, "web") == find_chain(before, "web")));
   EXPECT((find_chain(snapshot, "api") != find_chain(before, "api")));
+
+  const proxy::ProxySnapshot routed = snapshot;
+  model::ConfigEntry resolver;
+  resolver.kind = model::ConfigKind::ServiceResolver;
+  resolver.name = "cache";
+  REQUIRE(
+      catalog.change({model::kTableConfig, model::config_key(resolver.kind, "cache"), encode(resolver)}, 1)
+          .ok());
+  EXPECT_FALSE(feed.update(catalog, {}, snapshot));
+  feed.update_bound(catalog, snapshot);
+  EXPECT((find_chain(snapshot, "web") == find_chain(before, "web")));
+  EXPECT((find_chain(snapshot, "api") != find_chain(routed, "api")));
 }
 
 RowChange random_rule(RandomConfig& config) {
