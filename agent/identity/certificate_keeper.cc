@@ -195,19 +195,18 @@ IdentityFile CertificateKeeper::file_of(const std::string& subject) const {
 // --- what is wanted
 
 void CertificateKeeper::update(const AgentView& view) {
-  if (view.local.revision() != local_revision_) take_services(view);
   for (const model::CaRoot* root : view.catalog.roots())
     if (root->active) note_authority_end(root->not_after);
   connected_ = view.connected;
   clock_ahead_ = connected_ ? view.clock_ahead.value_or(Duration{}) : Duration{};
+  // Roots first, because stored certificates are verified against them.
+  if (view.connected || has_newer_roots(view.catalog)) take_roots(view);
+  if (view.local.revision() != local_revision_) take_services(view);
   if (view.connected) {
     take_placement(view);
     take_gateway_hosts(view);
-    take_roots(view);
     take_revocations(view);
     take_server_rows(view);
-  } else if (has_newer_roots(view.catalog)) {
-    take_roots(view);
   }
   look_after_refusal();
   arm();

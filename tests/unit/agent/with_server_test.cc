@@ -55,7 +55,7 @@ class Host {
       if (keeper) keeper->update(*next);
     });
     keeper = std::make_unique<CertificateKeeper>(
-        loop, channel, *agent->disk(), metrics_, Rng(2),
+        loop, channel, metrics_, Rng(2),
         CertificateKeeper::Options{.files = files_,
                                    .node = std::move(*node),
                                    .on_change = [](const IdentitiesPtr&) {},

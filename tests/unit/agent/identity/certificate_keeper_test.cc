@@ -303,6 +303,22 @@ TEST_CASE("a revocation that reached the cached catalog but not the roots file h
   REQUIRE(net::wait_for(rig.loop, [&] { return rig.keeper->identities()->trust->roots().size() == 1; }));
 }
 
+TEST_CASE("a stored certificate whose root is only in the cached catalog is used without a server") {
+  Rig rig;
+  Authority next;
+  rig.keeper->update(rig.view(true, true, {rig.authority.root()}));
+  rig.keeper.reset();
+  const std::string key = net::make_key_pem();
+  const std::string chain = next.sign_key(key, service_uri(node_record(), "web"));
+  REQUIRE(write_identity(rig.files.service_path("web"), {key + chain, true}).ok());
+  rig.add_service("web");
+  rig.open();
+  model::CaRoot root = next.root();
+  root.not_before = wall_now();
+  rig.keeper->update(rig.view(true, false, {root}));
+  EXPECT(net::wait_for(rig.loop, [&] { return rig.has("web"); }));
+}
+
 TEST_CASE("a node whose certificate no server takes any more gets another one by the join call") {
   Rig rig;
   Authority next;  // signs since this host was last here
@@ -381,7 +397,7 @@ TEST_CASE("a node certificate past a seventh of its life is renewed by Sign with
   rig.sign(*call);
   REQUIRE(net::wait_for(rig.loop, [&] { return rig.seen != nullptr; }));
   EXPECT(rig.seen->node->leaf().not_after > expires);
-  EXPECT(rig.files.read()->identity->leaf() == rig.seen->node->leaf());
+  EXPECT(net::wait_for(rig.loop, [&] { return rig.files.read()->identity->leaf() == rig.seen->node->leaf(); }));
 }
 
 }  // namespace mesh::agent::certificate_keeper_test
