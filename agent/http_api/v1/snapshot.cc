@@ -1,5 +1,7 @@
 // Handlers of /v1/snapshot: the whole state out as a file, and one back in (docs/internals/formats/snapshot.md). Both are streamed: at
 // most a record or a window of it is held here.
+#include <deque>
+
 #include "agent/http_api/call.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/routes.h"
@@ -68,7 +70,27 @@ class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
   bool started_ = false;
 };
 
-// The client -> here, record by record checked -> the servers, a command each. Nothing changes before the last one.
+// A record can be larger than a Raft entry. The history has the largest rows, and a restore does not use it.
+std::deque<Bytes> restore_batches(std::vector<model::RowChange> rows) {
+  constexpr std::size_t kBatchBytes = std::size_t{512} << 10;  // a larger row goes alone
+  std::deque<Bytes> batches;
+  model::ChangeSet batch;
+  std::size_t bytes = 0;
+  for (model::RowChange& row : rows) {
+    if (row.table_id == model::kTableHistory) continue;
+    const std::size_t size = row.key.size() + row.value->size();
+    if (!batch.rows.empty() && bytes + size > kBatchBytes) {
+      batches.push_back(encode(std::exchange(batch, {})));
+      bytes = 0;
+    }
+    bytes += size;
+    batch.rows.push_back(std::move(row));
+  }
+  if (!batch.rows.empty()) batches.push_back(encode(batch));
+  return batches;
+}
+
+// The client -> here, record by record checked -> the servers, a command per batch. Nothing changes before the last one.
 class RestoreTransfer final : public Transfer, private net::HttpBodySink {
  public:
   explicit RestoreTransfer(std::unique_ptr<Call> call) : call_(std::move(call)) {
@@ -105,12 +127,13 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
 
   // Until something is to be waited for: the servers, or more of the file.
   void go_on() {
-    while (true) {
+    while (batches_.empty()) {
       auto record = next_record();
       if (!record.ok()) return refuse(record.error());
       if (!*record) break;
-      if ((*record)->kind == model::SnapshotKind::Rows) return send_rows(std::move((*record)->payload));
+      batches_ = restore_batches(std::move((*record)->rows));
     }
+    if (!batches_.empty()) return send_batch();
     if (!arrived_) return exchange_->resume_body();
     if (const Status whole = reader_.finish(); !whole.ok()) return refuse(whole.error());
     if (const Status whole = archive_ ? archive_->finish() : Status(); !whole.ok()) return refuse(whole.error());
@@ -127,10 +150,11 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
     }
   }
 
-  void send_rows(Bytes rows) {
+  void send_batch() {
     model::RestoreCommand command = command_of(model::RestoreOp::Rows);
     command.sequence = sent_++;
-    command.rows = std::move(rows);
+    command.rows = std::move(batches_.front());
+    batches_.pop_front();
     send(std::move(command), [this] { go_on(); });
   }
 
@@ -190,6 +214,7 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
   std::unique_ptr<net::HttpExchange> exchange_;
   std::optional<ArchiveReader> archive_;
   model::SnapshotReader reader_;
+  std::deque<Bytes> batches_;  // unsent rows of the current record
   Bytes id_;
   std::uint64_t sent_ = 0;
   bool begun_ = false;     // the file

@@ -114,6 +114,27 @@ TEST_CASE("a state comes back record by record, and the last command makes it co
   EXPECT_EQ(at.commands.back().restore->hashes.size(), 1);
 }
 
+TEST_CASE("records that are larger than a Raft entry are restored in smaller commands") {
+  ApiFixture at;
+  at.open_like_dev();
+  model::SnapshotHead head;
+  head.cluster_id = kClusterId;
+  model::SnapshotWriter writer;
+  Bytes file = writer.begin(head);
+  file += writer.rows({{model::kTableInstances, "a", Bytes(200'000, 'v')}, {model::kTableInstances, "b", Bytes(900'000, 'v')}});
+  file += writer.rows({{model::kTableKv, "c", "v"}, {model::kTableHistory, "d", Bytes(1'800'000, 'v')}});
+  file += writer.end();
+  EXPECT_EQ(restore(at, file).status, 200);
+  std::string keys;
+  for (const model::Command& command : at.commands) {
+    EXPECT(encode(command).size() < 1024 * 1024);
+    const auto batch = decode<model::ChangeSet>(command.restore->rows);
+    REQUIRE(batch.ok());
+    for (const model::RowChange& row : batch->rows) keys += row.key;
+  }
+  EXPECT_EQ(keys, "abc");
+}
+
 TEST_CASE("a damaged, cut or empty file is refused with the place, and never counts") {
   ApiFixture at;
   at.open_like_dev();
