@@ -37,13 +37,14 @@ class Fuzzer:
         with self.lock:
             print(text, flush=True)
 
-    def run(self, plan, folder, ending="thorough"):
+    def run(self, plan, folder, quick):
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         (folder / "actions").write_text(plans.text_of(plan))
         with tempfile.TemporaryDirectory(prefix="ops-") as scratch, (folder / "trace").open("w") as trace:
             command = [*ISOLATED, "env", f"TMPDIR={scratch}", sys.executable, episode.__file__,
-                       self.options.build, folder, str(self.options.patience), ending]
+                       self.options.build, folder, str(self.options.patience),
+                       "quick" if quick else "thorough"]
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT,
                                        stdout=None if self.options.trace else trace)
             deadline = time.monotonic() + EPISODE_SECONDS_MAX
@@ -61,7 +62,7 @@ class Fuzzer:
 
         def reproduce(candidate):
             attempt = folder / f"attempt-{next(attempts)}"
-            result = self.run(candidate, attempt, "thorough" if "doctor" in signature else "quick")
+            result = self.run(candidate, attempt, quick="doctor" not in signature)
             shorter = candidate[:result["ran"]] if result["signature"] == signature else None
             with self.lock:
                 if shorter and len(shorter) <= min(lengths):
@@ -82,7 +83,7 @@ class Fuzzer:
 
     def examine(self, name, plan):
         folder, started = self.options.output / name.replace(" ", "-"), time.monotonic()
-        result = self.run(plan, folder)
+        result = self.run(plan, folder, self.options.quick)
         if self.stopping.is_set():
             return shutil.rmtree(folder)
         signature = result["signature"]
@@ -133,6 +134,7 @@ def parse_options():
     add("--jobs", type=int, default=1, help="concurrent seeds, and attempts to minimize one (default: 1)")
     add("--actions", type=int, default=60, help="actions per seed (default: 60)")
     add("--small", action="store_true", help="use no size above 8")
+    add("--quick", action="store_true", help="do not wait out doctor's warnings about past failures")
     add("--replay", type=argparse.FileType(), help="run this action list instead of a seed")
     add("--patience", type=float, default=180, help="seconds that a recovery may take (default: 180)")
     add("--minimize-minutes", type=float, default=15, help="time for each kind of finding (default: 15)")
