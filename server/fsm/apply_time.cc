@@ -151,8 +151,8 @@ Result<Applied> apply(Transaction& tx, const model::TimeResetCommand& body) {
   } else {
     redate_credentials(tx, highest, body.to);
     redate_periods(tx, body.to);
-    redate_history(tx, model::HistoryPart::Policy, body.to);
-    redate_history(tx, model::HistoryPart::Catalog, body.to);
+    for (std::size_t part = 0; part < model::kHistoryParts; ++part)
+      redate_history(tx, static_cast<model::HistoryPart>(part), body.to);
     clock.time = body.to;
   }
   tx.put(model::kTableClock, {}, encode(clock));

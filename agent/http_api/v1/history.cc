@@ -57,6 +57,8 @@ struct HistoryRead {
 
   static void on_page(HistoryRead read, model::HistoryPart part, model::HistoryResponse page) {
     History& all = read.history;
+    // Until a cluster time in the future is reset, keys are later than the times of their entries.
+    std::erase_if(page.entries, [&read](const HistoryEntry& entry) { return entry.time < read.since; });
     std::move(page.entries.begin(), page.entries.end(), std::back_inserter(all.entries));
     if (part < model::HistoryPart::Links) all.start = std::max(all.start, page.start);  // a peer must not shorten the history
     if (!page.next.empty()) return ask(std::move(read), {part, std::move(page.next)});

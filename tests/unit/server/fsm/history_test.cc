@@ -144,6 +144,24 @@ TEST_CASE("the failure of an imported node records a limited number of its insta
   EXPECT(decode<model::ImportedInstanceRecord>(*entries.back().after).value().status == model::CheckStatus::Critical);
 }
 
+TEST_CASE("a time reset corrects the dates of links and imports too") {
+  WithPeer a(model::kPeerHistoryLevel);
+  const WallTime real = a.time;
+  a.time += hours(48);
+  a.set_state(model::PeeringState::Failing);
+  Applier site;
+  site.run(first_init());
+  site.run(registration("n", "web"));
+  a.import_from(site);
+  a.time = real;
+  REQUIRE(a.run(model::TimeResetCommand{.to = real}).applied);
+  for (const HistoryPart part : {HistoryPart::Links, HistoryPart::Imports}) {
+    const auto entries = entries_of(a.state(), part);
+    REQUIRE(!entries.empty());
+    EXPECT(entries.back().time == real);
+  }
+}
+
 TEST_CASE("below level 4 the history has nothing about peers") {
   WithPeer a(model::kPeerHistoryLevel - 1);
   a.set_state(model::PeeringState::Failing);
