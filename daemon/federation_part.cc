@@ -91,7 +91,8 @@ Status FederationPart::start_gateway() {
     });
   };
   MESH_TRY(loop, net::Loop::create("gateway"));
-  auto gateway = std::make_unique<GatewayThread>(std::move(loop), metrics_, std::move(options), config_.io_uring);
+  auto gateway =
+      std::make_unique<GatewayThread>(std::move(loop), metrics_, std::move(options), config_.io_uring);
   MESH_TRY(local, gateway->start({bind, static_cast<std::uint16_t>(config_.ports.gateway)}, view_->catalog,
                                  identity_));
   gateway_ = std::move(gateway);

@@ -4,7 +4,8 @@
 
 namespace mesh::daemon {
 
-GatewayThread::GatewayThread(std::unique_ptr<net::Loop> loop, MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring)
+GatewayThread::GatewayThread(std::unique_ptr<net::Loop> loop, MetricRegistry& metrics,
+                             federation::MeshGatewayOptions options, bool io_uring)
     : thread_(std::move(loop)), gateway_(thread_.loop(), pool_, metrics, guard_server(std::move(options))) {
   if (io_uring) (void)thread_.loop().batch_sends();  // the proxy logs it if the kernel lacks io_uring
 }

@@ -12,7 +12,8 @@ namespace mesh::daemon {
 
 class GatewayThread {
  public:
-  GatewayThread(std::unique_ptr<net::Loop> loop, MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring);
+  GatewayThread(std::unique_ptr<net::Loop> loop, MetricRegistry& metrics,
+                federation::MeshGatewayOptions options, bool io_uring);
   ~GatewayThread() { thread_.stop(); }
 
   // Returns the bound address.

@@ -7,8 +7,10 @@
 
 namespace mesh::daemon {
 
-StandbyDns::StandbyDns(std::unique_ptr<net::Loop> loop, const ApiLoop::DnsState& state, std::vector<UniqueFd> sockets)
-    : thread_(std::move(loop)), server_(thread_.loop(), state.config.settings, {.seed = random_rng().next()}) {
+StandbyDns::StandbyDns(std::unique_ptr<net::Loop> loop, const ApiLoop::DnsState& state,
+                       std::vector<UniqueFd> sockets)
+    : thread_(std::move(loop)),
+      server_(thread_.loop(), state.config.settings, {.seed = random_rng().next()}) {
   net::set_kept_sockets(std::move(sockets));
   if (const Status opened = open(state); !opened.ok())
     LOG_WARN("DNS queries wait for the new process", {"why", opened.error()});
@@ -23,7 +25,8 @@ Status StandbyDns::open(const ApiLoop::DnsState& state) {
   return thread_.try_start();
 }
 
-StandbyGossip::StandbyGossip(std::unique_ptr<net::Loop> loop, const model::Config& config, std::vector<UniqueFd> sockets)
+StandbyGossip::StandbyGossip(std::unique_ptr<net::Loop> loop, const model::Config& config,
+                             std::vector<UniqueFd> sockets)
     : thread_(std::move(loop)) {
   net::set_kept_sockets(std::move(sockets));
   if (const Status opened = open(config); !opened.ok())
