@@ -68,7 +68,7 @@ WallTime removal_end(const Transaction& tx, const model::Member& member) {
 
 // Agents end what the node still has open, and let nothing in by its certificates.
 void put_removal(Transaction& tx, const model::Member& member) {
-  erase_expired(tx, model::kTableRemovals, tx.time(), kRemovalsPrunedMax);
+  if (!is_time_doubtful(tx)) erase_expired(tx, model::kTableRemovals, tx.time(), kRemovalsPrunedMax);
   const WallTime until = removal_end(tx, member);
   if (until <= tx.time() || tx.catalog().removal(member.node_id.text()) != nullptr) return;
   model::Removal row;

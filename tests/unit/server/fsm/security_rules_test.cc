@@ -247,4 +247,13 @@ TEST_CASE("a removal outlasts a certificate that was dated in the future") {
   EXPECT(cluster.catalog().removal(host_id(1).text())->until > end);
 }
 
+TEST_CASE("a removal under a clock that is far ahead keeps the earlier removals") {
+  Cluster cluster;
+  REQUIRE_EQ(cluster.join(2, model::kCommandLevel).code, 0);
+  REQUIRE_EQ(cluster.run(model::MemberRevokeCommand{.node_id = host_id(1)}).code, 0);
+  cluster.time += hours(365 * 24);
+  REQUIRE_EQ(cluster.run(model::MemberRevokeCommand{.node_id = host_id(2)}).code, 0);
+  EXPECT(cluster.catalog().removal(host_id(1).text()) != nullptr);
+}
+
 }  // namespace mesh::server::security_rules_test
