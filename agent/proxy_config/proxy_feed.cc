@@ -200,7 +200,8 @@ bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
          a.routes == b.routes && a.endpoints == b.endpoints && a.chains == b.chains && a.request_limits == b.request_limits && a.cluster_limits == b.cluster_limits && a.authorizers == b.authorizers && a.upstreams == b.upstreams &&
          a.instances == b.instances && a.binds == b.binds && a.processes == b.processes && a.rules == b.rules && a.node_names == b.node_names &&
          a.removed == b.removed && a.revoked == b.revoked && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
-         a.registered == b.registered && a.containers == b.containers && a.unloaded == b.unloaded && a.demand == b.demand && a.sites == b.sites;
+         a.registered == b.registered && a.containers == b.containers && a.unloaded == b.unloaded && a.demand == b.demand && a.sites == b.sites &&
+         a.incoming_tls13 == b.incoming_tls13 && a.outgoing_tls13 == b.outgoing_tls13;
 }
 
 }  // namespace

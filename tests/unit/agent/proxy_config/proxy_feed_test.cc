@@ -578,6 +578,20 @@ TEST_CASE("nothing changed: the same snapshot; something changed: the other part
   EXPECT(proxy::find_endpoints(*fourth, "web") == nullptr);
 }
 
+TEST_CASE("a change of only the minimum TLS version publishes a snapshot") {
+  World world;
+  EXPECT_FALSE(world.update()->incoming_tls13);
+  model::ConfigEntry settings;
+  settings.kind = model::ConfigKind::Mesh;
+  settings.tls.incoming.min_version = model::EntryTlsVersion::V13;
+  const Bytes key = model::config_key(settings.kind, settings.name);
+  world.apply({{model::config_table(settings.kind), key, encode(settings)}});
+  EXPECT(world.update()->incoming_tls13);
+  EXPECT_FALSE(world.update()->outgoing_tls13);
+  world.apply({{model::config_table(settings.kind), key, std::nullopt}});
+  EXPECT_FALSE(world.update()->incoming_tls13);
+}
+
 TEST_CASE("another catalog, with lower indexes, is taken as a whole") {
   World world;
   (void)world.update();
