@@ -68,7 +68,9 @@ WallTime removal_end(const Transaction& tx, const model::Member& member) {
 
 // Agents end what the node still has open, and let nothing in by its certificates.
 void put_removal(Transaction& tx, const model::Member& member) {
-  if (!is_time_doubtful(tx)) erase_expired(tx, model::kTableRemovals, tx.time(), kRemovalsPrunedMax);
+  // The margin covers a wrong clock whose jump is too small to be doubted.
+  const Duration margin = level_in_force(tx.state()) >= model::kTimeResetLevel ? Duration(hours(24)) : Duration{};
+  if (!is_time_doubtful(tx)) erase_expired(tx, model::kTableRemovals, tx.time() - margin, kRemovalsPrunedMax);
   const WallTime until = removal_end(tx, member);
   if (until <= tx.time() || tx.catalog().removal(member.node_id.text()) != nullptr) return;
   model::Removal row;

@@ -13,7 +13,7 @@ namespace mesh::server {
 
 namespace {
 
-constexpr Duration kTimeJumpMin = model::kTlsGraceMax;
+constexpr Duration kTimeJumpMin = hours(24);  // hosts renew their certificates more often
 constexpr Duration kTimeJumpDoubt = hours(24);
 
 bool is_time_jump(const Transaction& tx) {

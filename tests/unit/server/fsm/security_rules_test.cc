@@ -216,7 +216,9 @@ TEST_CASE("the revocation list is bounded, and entries outlive the longest grace
   EXPECT_EQ(list_certificates(cluster.state(), {.service = "web"}, cluster.time).omitted, 1);
   cluster.time = kExpiry;
   cluster.issue("a4");
-  cluster.time += model::kTlsGraceMax;
+  cluster.time += model::kTlsGraceMax - hours(24);
+  cluster.issue("a5");
+  cluster.time += hours(24);
   cluster.issue("a2");
   EXPECT_EQ(cluster.catalog().revocations().size(), model::kRevocationsMax);
   cluster.time += seconds(1);
@@ -247,13 +249,15 @@ TEST_CASE("a removal outlasts a certificate that was dated in the future") {
   EXPECT(cluster.catalog().removal(host_id(1).text())->until > end);
 }
 
-TEST_CASE("a removal under a clock that is far ahead keeps the earlier removals") {
-  Cluster cluster;
-  REQUIRE_EQ(cluster.join(2, model::kCommandLevel).code, 0);
-  REQUIRE_EQ(cluster.run(model::MemberRevokeCommand{.node_id = host_id(1)}).code, 0);
-  cluster.time += hours(365 * 24);
-  REQUIRE_EQ(cluster.run(model::MemberRevokeCommand{.node_id = host_id(2)}).code, 0);
-  EXPECT(cluster.catalog().removal(host_id(1).text()) != nullptr);
+TEST_CASE("a removal under a clock that is ahead keeps the earlier removals") {
+  for (const int days : {10, 365}) {
+    Cluster cluster;
+    REQUIRE_EQ(cluster.join(2, model::kCommandLevel).code, 0);
+    REQUIRE_EQ(cluster.run(model::MemberRevokeCommand{.node_id = host_id(1)}).code, 0);
+    cluster.time += hours(days * 24);
+    REQUIRE_EQ(cluster.run(model::MemberRevokeCommand{.node_id = host_id(2)}).code, 0);
+    EXPECT(cluster.catalog().removal(host_id(1).text()) != nullptr);
+  }
 }
 
 }  // namespace mesh::server::security_rules_test
