@@ -134,7 +134,8 @@ CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, 
                                   .labels = {"service"}, .series_max = kCertificateSeriesMax})),
       authority_expires_at_(metrics.gauge({"meshd_ca_expires_seconds", "Unix time at which the mesh CA certificate expires."})),
       timer_(loop, [this] { on_timer(); }),
-      grace_timer_(loop, [this] { on_grace_timer(); }) {
+      grace_timer_(loop, [this] { on_grace_timer(); }),
+      save_timer_(loop, [this] { retry_saves(); }) {
   for (const net::CertificateInfo& root : trust_->roots()) note_authority_end(std::max(authority_ends_, root.not_after));
   entries_[std::string(kNode)];
   hold(std::string(kNode), options_.node.identity);
@@ -371,10 +372,7 @@ void CertificateKeeper::take_roots(const AgentView& view) {
   note.index = view.catalog.index();
   replace_root(view);
   note_replaced_roots(view);
-  disk_.run_latest("roots", [files = options_.files, roots = std::move(roots), note] { return files.write_roots(roots, note); },
-            [](const Status& status) {
-              if (!status.ok()) LOG_WARN("cannot save the trusted CA roots", {"why", status.error()});
-            });
+  save("trusted CA roots", [files = options_.files, roots = std::move(roots), note] { return files.write_roots(roots, note); });
   changed();
 }
 
@@ -477,14 +475,35 @@ void CertificateKeeper::on_ordered(const std::string& subject, Loaded result, co
   orders_.erase(order);
 }
 
+// Retried until it succeeds, because the renewal of an expired certificate reads these files.
+void CertificateKeeper::save(const std::string& what, std::function<Status()> write) {
+  unsaved_[what] = std::make_shared<const std::function<Status()>>(std::move(write));
+  start_save(what);
+}
+
+void CertificateKeeper::start_save(const std::string& what) {
+  const auto write = unsaved_[what];
+  disk_.run_latest(what, [write] { return (*write)(); }, [this, what, write](const Status& status) {
+    if (unsaved_[what] != write) return;  // a newer version follows
+    if (status.ok()) {
+      unsaved_[what] = nullptr;
+      return save_backoff_.reset();
+    }
+    if (!save_backoff_.is_failing()) LOG_WARN("cannot save a file of this node; retrying", {"file", what}, {"why", status.error()});
+    save_timer_.start_after(save_backoff_.next());
+  });
+}
+
+void CertificateKeeper::retry_saves() {
+  for (const auto& [what, write] : unsaved_)
+    if (write != nullptr) start_save(what);
+}
+
 void CertificateKeeper::take_servers(const std::vector<std::string>& servers) {
   NodeRecord& record = options_.node.record;
   if (servers.empty() || servers == record.servers) return;
   record.servers = servers;
-  disk_.run_latest("record", [files = options_.files, record] { return files.write_record(record); },
-            [](const Status& status) {
-              if (!status.ok()) LOG_WARN("cannot save the server addresses", {"why", status.error()});
-            });
+  save("server addresses", [files = options_.files, record] { return files.write_record(record); });
   if (options_.on_servers) options_.on_servers(record.servers);
 }
 

@@ -134,6 +134,9 @@ class CertificateKeeper {
   void look_after_refusal();
   void order(const std::string& subject);
   void on_ordered(const std::string& subject, Loaded result, const model::SignResponse& response);
+  void save(const std::string& what, std::function<Status()> write);
+  void start_save(const std::string& what);
+  void retry_saves();
   void take_servers(const std::vector<std::string>& servers);
   void replace_root(const AgentView& view);
   void note_authority_end(WallTime end);
@@ -188,6 +191,9 @@ class CertificateKeeper {
   Gauge authority_expires_at_;
   net::Timer timer_;
   net::Timer grace_timer_;
+  std::map<std::string, std::shared_ptr<const std::function<Status()>>> unsaved_;  // by file; null once it is written
+  Backoff save_backoff_{seconds(1), minutes(1)};
+  net::Timer save_timer_;
 };
 
 }  // namespace mesh::agent

@@ -50,7 +50,6 @@ class GossipPart final : private gossip::DriverObserver {
   };
 
   // Binds the port. Errors: Conflict (in use; names the owner), Invalid (ports.gossip is off, an address), of the files.
-  // disk: for cache/peers; it outlives this object.
   static Result<std::unique_ptr<GossipPart>> open(net::Loop& loop, MetricRegistry& metrics,
                                                   Options options);
   // Keeps on disk what helps the next start.

@@ -26,7 +26,7 @@ inline constexpr Duration kTlsFileExpiryWarning = hours(14 * 24);
 
 class TlsFiles {
  public:
-  // on_change: after contents() has changed; never from inside update(). disk outlives this.
+  // on_change: after contents() has changed; never from inside update().
   TlsFiles(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change);
   TlsFiles(const TlsFiles&) = delete;
   TlsFiles& operator=(const TlsFiles&) = delete;

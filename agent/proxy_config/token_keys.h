@@ -41,7 +41,7 @@ class TokenKeys {
     bool has_keys = false;  // older ones
   };
 
-  // on_change: after providers() has changed or first_look() is over; never from inside update(). disk and pool outlive this.
+  // on_change: after providers() has changed or first_look() is over; never from inside update(). pool outlives this.
   TokenKeys(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change);
   TokenKeys(const TokenKeys&) = delete;
   TokenKeys& operator=(const TokenKeys&) = delete;

@@ -1,7 +1,7 @@
 // Gives memory back to the system when many connections have ended, or shaken hands at once. The C library keeps what was freed between
 // what is still in use: after 20,000 connections some 170 MB, after 128 handshakes 8 MB, for good.
 //
-// Thread: the loop; the memory is given back on the disk thread. That takes a few milliseconds, during which workers may wait for
+// Thread: the loop; the memory is given back on the CPU pool. That takes a few milliseconds, during which workers may wait for
 // memory: so only once a burst is over, and at most every kBurstLook.
 #pragma once
 

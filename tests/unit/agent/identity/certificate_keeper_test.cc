@@ -183,6 +183,20 @@ TEST_CASE("a service gets its certificate while the file cannot be written, and 
   EXPECT(net::wait_for(rig.loop, [&] { return saved("web"); }));
 }
 
+TEST_CASE("server addresses that could not be saved are saved later") {
+  Rig rig;
+  const std::string blocked = rig.folder.file("node.json.tmp");
+  REQUIRE(make_dirs(blocked).ok());
+  rig.add_service("web");
+  rig.sign(*ordered(rig, 1), {"10.0.0.7:8300"});
+  const std::vector<std::string> told{"10.0.0.7:8300"};
+  REQUIRE(net::wait_for(rig.loop, [&] { return read_file(rig.files.service_path("web"), ByteCount{1 << 20}).ok(); }));
+  net::settle(rig.loop, 20);
+  EXPECT(rig.files.read()->record.servers != told);
+  REQUIRE(remove_tree(blocked).ok());
+  EXPECT(net::wait_for(rig.loop, [&] { return rig.files.read()->record.servers == told; }));
+}
+
 TEST_CASE("files of services that went while the agent was away are removed at the start") {
   Rig rig;
   const std::string stray = rig.files.service_path("old");
