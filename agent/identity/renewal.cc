@@ -52,6 +52,8 @@ void RenewalPlan::on_failed(TwoClocks now, std::string_view subject) {
   if (found == entries_.end()) return;
   Entry& entry = found->second;
   entry.asking = false;
+  // It stays due if the clock is set back, because only a success clears the failure that doctor reports.
+  if (entry.renew_at) entry.renew_at = std::min(*entry.renew_at, entry.validity.not_before);
   entry.retry_at = now.mono + rng_.between(entry.backoff / 2, entry.backoff);
   entry.backoff = std::min(entry.backoff * 2, kRenewalBackoffMax);
 }

@@ -169,6 +169,18 @@ TEST_CASE("a certificate is renewed immediately when a corrected clock shows tha
   }
 }
 
+TEST_CASE("a renewal that failed under a fast clock is retried after the clock is corrected") {
+  Rig rig;
+  rig.got("web");
+  rig.now.wall += 2 * kDay;
+  EXPECT(rig.due() == Subjects{"web"});
+  rig.plan.on_failed(rig.now, "web");
+  rig.now.wall -= 2 * kDay;
+  EXPECT(rig.due().empty());
+  rig.pass(kRenewalBackoffMin);
+  EXPECT(rig.due() == Subjects{"web"});
+}
+
 TEST_CASE("a certificate stays while either this host or the servers consider it valid") {
   Rig rig;
   rig.got("web");
