@@ -74,6 +74,8 @@ def play(world, plan, result, thorough):
     world.start(**plan[0].arguments)
     for outcome in operations.initial_policy(world):
         expect(outcome is Outcome.ACKNOWLEDGED, f"the initial policy was not accepted: {world.last_error}")
+    for site in world.sites.values():
+        site.admit(site.servers[1:])  # last, because on a busy machine an election could fail the steps above
     checks.await_recovery(world, SETUP_SECONDS)
     for step in plan[1:]:
         result["ran"] += 1

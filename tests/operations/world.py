@@ -272,11 +272,11 @@ class Site:
         first.joined = True
         first.launch()
 
-    def admit_hosts(self):
+    def admit(self, nodes):
         first = self.servers[0]
         first.await_api(SETUP_SECONDS)
         first.ctl("wait", "--timeout", f"{SETUP_SECONDS}s", timeout=SETUP_SECONDS + 10)
-        for node in (*self.servers[1:], *self.agents):
+        for node in nodes:
             if not self.join(node):
                 raise Failed(f"{node.name} did not join: {self.world.last_error}")
 
@@ -310,7 +310,7 @@ class World:
         for site in (east, west):
             site.start(gateway == site.name)
         for site in (east, west):
-            site.admit_hosts()
+            site.admit(site.agents)
             if partial in (site.name, "both"):
                 site.servers[0].use_subscriptions()
         gateways = [east.node("b")] * (gateway == "east") + east.servers
