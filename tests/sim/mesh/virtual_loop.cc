@@ -51,6 +51,10 @@ Loop::Loop(std::string name)
       slot_(std::make_shared<Mailslot>(*sim::made_for)),
       ref_(slot_) {}
 
+Result<std::unique_ptr<Loop>> Loop::create(std::string name) { return std::make_unique<Loop>(std::move(name)); }
+
+int init_uv_loop(uv_loop_s&) { CHECK(false, "a simulated process resolves no names"); }
+
 Loop::~Loop() {
   slot_->close();
   while (!deferred_.empty()) (void)std::exchange(deferred_, {});  // destroying one may defer more
