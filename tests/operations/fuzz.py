@@ -3,8 +3,10 @@
 
 import argparse
 import collections
+import contextlib
 import itertools
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -22,6 +24,15 @@ import plans
 ISOLATED = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--net", "--mount-proc", "--kill-child"]
 EPISODE_SECONDS_MAX = 3600
 HARNESS_ERROR = "error in the fuzzer or its setup"
+
+
+def end_run(unshare):
+    """Kills PID 1, which is reaped only when no daemon is left that could write to the scratch folder."""
+    while unshare.poll() is None:
+        with contextlib.suppress(OSError):
+            for pid in Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text().split():
+                os.kill(int(pid), signal.SIGKILL)
+        time.sleep(0.05)
 
 
 class Fuzzer:
@@ -50,8 +61,7 @@ class Fuzzer:
             deadline = time.monotonic() + EPISODE_SECONDS_MAX
             while process.poll() is None and time.monotonic() < deadline and not self.stopping.wait(0.2):
                 pass
-            process.kill()
-            process.wait()
+            end_run(process)
         if (folder / "result.json").exists():
             return json.loads((folder / "result.json").read_text())
         return {"ran": len(plan), "outcomes": {}, "signature": HARNESS_ERROR,
