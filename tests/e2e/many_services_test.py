@@ -30,7 +30,7 @@ class ManyServices:
                                   "ASAN_OPTIONS": sanitizer}
 
     def steps(self):
-        return (self.start, self.replace_with_a_stalled_disk, self.files_follow, self.restart_without_a_server)
+        return self.start, self.replace_with_a_stalled_disk, self.files_follow, self.restart_without_a_server
 
     def define(self, prefix):
         """Returns the names of all services on the agent."""

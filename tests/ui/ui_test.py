@@ -413,7 +413,8 @@ def simultaneous_acl_edits_and_undo(shop, page):
     page.fill("Reason", "wrong name")
     lose_race("Undo change", "renamed", "was changed again", "undo those first")
     page.check_console(409)
-    shop.api.call("POST", f"/v1/mesh/history/rollback?change={shop.api.json(path)['ModifyIndex']}&undo&reason=test")
+    rename = shop.api.json(path)["ModifyIndex"]
+    shop.api.call("POST", f"/v1/mesh/history/rollback?change={rename}&undo&reason=test")
     save(page, "Undo change")
     expect(shop.api.json(path)["Name"] == "mine", "the change was not undone")
     page.open("access?tab=policy")

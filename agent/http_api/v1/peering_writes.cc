@@ -46,9 +46,10 @@ Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string
   // A leader of release 0.2 would ignore the field.
   const model::Cluster* cluster = call.view().catalog.cluster();
   if (!body.capture_networks.empty() && (cluster == nullptr || cluster->level < model::kCaptureNetworksLevel))
-    return error(Code::Unsupported,
-                 "CaptureNetworks needs command level {}; upgrade every server (see 'meshctl cluster status')",
-                 model::kCaptureNetworksLevel);
+    return error(
+        Code::Unsupported,
+        "CaptureNetworks needs command level {}; upgrade every server (see 'meshctl cluster status')",
+        model::kCaptureNetworksLevel);
   request.peering_token = body.peering_token;
   request.ttl = body.ttl;
 
