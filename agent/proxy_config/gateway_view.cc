@@ -12,6 +12,8 @@ namespace {
 
 void add_external_instances(const AgentView& view, std::vector<LocalService>& out) {
   if (view.catalog.config_entries(model::ConfigKind::TerminatingGateway).empty()) return;
+  // Without their node, instances belong to no service, so affects_gateways() would miss their changes.
+  if (view.catalog.node_rows().find(view.local.node().id.text()) == nullptr) return;
   for (const auto& [external, link] : model::terminated_instances(view.catalog, view.local.node().id)) {
     if (out.size() == kLocalServicesMax) return;
     LocalService service{.instance = model::instance_at_gateway(external)};
