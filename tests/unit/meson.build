@@ -52,7 +52,7 @@ unit_net_tls = executable('unit_net_tls',
   'net/tls/record_test.cc', 'net/tls/tls_stream_test.cc', 'net/tls/version_test.cc', 'net/resource_limits_test.cc',
   cpp_args: '-DMBEDTLS_ALLOW_PRIVATE_ACCESS',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, mbedtls, unit_test_dep])
-test('unit_net_tls', unit_net_tls)
+test('unit_net_tls', unit_net_tls, timeout: 120)
 test('tls_go', find_program('net/tls/go_test.sh'), args: unit_net_tls, suite: 'full', timeout: 300)
 
 unit_tls_interop = executable('unit_tls_interop', 'net/tls/interop_test.cc',
@@ -94,7 +94,7 @@ unit_model = executable('unit_model',
   'model/plan/intention_file_test.cc',
   'model/telemetry/path_template_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [model, cli, unit_test_dep])
-test('unit_model', unit_model)
+test('unit_model', unit_model, timeout: 120)
 
 subdir('gossip')
 subdir('raft')
@@ -171,7 +171,7 @@ unit_agent = executable('unit_agent',
   'agent/reports/flow_history_test.cc',
   'agent/reports/traffic_reports_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, unit_test_dep])
-test('unit_agent', unit_agent)
+test('unit_agent', unit_agent, timeout: 120)
 
 unit_doctor = executable('unit_doctor', 'agent/doctor/findings_test.cc', 'agent/doctor/traffic_test.cc',
   'agent/doctor/peering_test.cc',

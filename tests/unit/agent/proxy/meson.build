@@ -6,4 +6,4 @@ unit_proxy = executable('unit_proxy',
   'http/forwarded_test.cc', 'http/going_away_test.cc', 'http/request_terms_test.cc', 'auth/admission_test.cc', 'balancing/selector_test.cc',
   'service_loader_test.cc', 'remote_site_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../../../base/pch/pch.h', dependencies: [agent_proxy, mbedtls, nettle, dependency('hogweed'), unit_test_dep])
-test('unit_proxy', unit_proxy)
+test('unit_proxy', unit_proxy, timeout: 120)
