@@ -67,6 +67,11 @@ Status MainSocket::handle(Client& client, RestartPacket packet) {
       return client.socket->send(encode(response));
     }
     case model::RestartKind::Restart:
+      // A request can wait long for a descriptor. If its sender has given up, nobody expects the restart.
+      // A sender that is still there gets the error only from disconnect_clients().
+      if (!client.socket->receive().ok())
+        return client.socket->send(encode(model::restart_message(
+            model::RestartKind::Failed, "another replacement is in progress; retry when it has finished")));
       client.socket->unwatch();
       options_.on_restart(std::move(client.socket));
       return {};

@@ -61,7 +61,8 @@ class ResourceLimits(Lab):
         groups = {"diagnosis": [self.doctor_names_the_limit, self.doctor_without_a_connection,
                                 self.closing_connections_is_enough, self.probe_blames_the_agent],
                   "recovery": [self.health_check_keeps_its_status, self.open_connections_are_served,
-                               self.graceful_restart_is_rejected, self.storage_waits,
+                               self.graceful_restart_is_rejected, self.abandoned_restart_is_dropped,
+                               self.storage_waits,
                                self.largest_rows_are_saved, self.peering_starts_later,
                                self.task_limit_fails_the_start]}
         chosen = [step for name in sys.argv[2:] or groups for step in groups[name]]
@@ -149,6 +150,18 @@ class ResourceLimits(Lab):
             status, _, err = self.meshctl(self.b, "restart")
             expect(status != 0 and "LimitNOFILE" in err, f"exit {status}: {err}")
         return err.strip()
+
+    def abandoned_restart_is_dropped(self):
+        def replacements():
+            return self.b.daemon.log_text().count("starting a graceful replacement")
+        before = replacements()
+        with descriptor_limit(self.b, limit=3):
+            status, _, err = self.meshctl(self.b, "restart", "--timeout", "1s")
+            expect(status != 0, f"the restart succeeded: {err}")
+        # The daemon would log the replacement before it responds to this request.
+        status, _, err = self.meshctl(self.b, "restart", "--status")
+        expect(status == 0, f"exit {status}: {err}")
+        expect(replacements() == before, "the restart ran")
 
     def storage_waits(self):
         """Writes enough for a new log segment and a table file."""
