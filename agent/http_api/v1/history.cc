@@ -94,6 +94,20 @@ bool is_undoable(const HistoryEntry& entry, std::string_view kind) {
          (entry.table_id == model::kTableAcl && kind != "token");
 }
 
+// Whether a change to the exported-services entry affects this service.
+bool changes_export_of(const HistoryEntry& entry, std::string_view service) {
+  const auto exports_in = [service](const std::optional<Bytes>& row) {
+    std::vector<model::GatewayBackend> exports;
+    if (!row) return exports;
+    const auto decoded = decode<model::ConfigEntry>(*row);
+    if (!decoded.ok()) return exports;
+    for (const model::GatewayBackend& one : decoded->services)
+      if (one.name == "*" || model::same_name(one.name, service)) exports.push_back(one);
+    return exports;
+  };
+  return exports_in(entry.before) != exports_in(entry.after);
+}
+
 // None: the request does not ask for it, or may not see it.
 std::optional<model::HistorySubject> subject_wanted(const Target& target, model::Rights& rights, const HistoryEntry& entry) {
   const auto subject = model::subject_of(entry);
@@ -103,7 +117,9 @@ std::optional<model::HistorySubject> subject_wanted(const Target& target, model:
     const std::string_view wanted = target.query.get(parameter).value_or("");
     return wanted.empty() || std::any_of(own.begin(), own.end(), [wanted](const std::string& one) { return model::same_name(one, wanted); });
   };
-  const bool wanted = fits("service", subject->services) && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
+  const bool of_service = fits("service", subject->services) ||
+                          (subject->kind == "exported-services" && changes_export_of(entry, target.query.get("service").value_or("")));
+  const bool wanted = of_service && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
                       fits("name", {subject->name}) && fits("change", {std::to_string(entry.index)});
   return wanted && shows(rights, entry, *subject) ? std::optional(*subject) : std::nullopt;
 }
