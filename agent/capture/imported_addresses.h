@@ -38,6 +38,7 @@ class ImportedAddresses {
     std::string port_name;
     std::uint16_t port = 0;  // as registered
 
+    // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the implicit comparison with 0 for a pointer
     friend auto operator<=>(const Claim&, const Claim&) = default;
   };
   using ClaimsByNode = std::map<std::string, std::vector<Claim>>;

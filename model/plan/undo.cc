@@ -139,6 +139,7 @@ struct SingleExport {
       : service(fold_name(exported.name)),
         peer(fold_name(consumer.peer)),
         sameness_group(fold_name(consumer.sameness_group)) {}
+  // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the implicit comparison with 0 for a pointer
   friend auto operator<=>(const SingleExport&, const SingleExport&) = default;
 };
 using ExportSet = std::set<SingleExport>;
