@@ -234,6 +234,9 @@ TEST_CASE("a removed node is in the revocation list until its certificates have 
   EXPECT_EQ(a.state().catalog().removals_index(), index);  // a repeated one changes nothing
   a.time = WallTime(seconds(2000)) + hours(8 * 24);
   a.run(revocation());
+  EXPECT_EQ(a.state().catalog().removals().size(), 1);  // for another day, in case the clock is wrong
+  a.time += hours(24);
+  a.run(revocation());
   EXPECT(a.state().catalog().removals().empty());
 }
 
