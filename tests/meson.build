@@ -48,7 +48,8 @@ e2e_tests = {
   'clone': {},
   'cluster': {},
   'cluster_flood': {'script': 'cluster', 'args': [build_root, 'flood'], 'alone': true, 'priority': -1},
-  'connections': {},
+  # Its thousand simultaneous handshakes must finish within the product's own timeout.
+  'connections': {'alone': true, 'priority': -1},
   'containers_churn': {'script': 'containers', 'args': [build_root, 'churn'], 'needs': needs_bpf + ['[containers]'],
     'full': true, 'timeout': 1500, 'priority': 1},
   'containers_docker': {'script': 'containers', 'args': [build_root, 'docker'], 'needs': needs_bpf + ['[clients]'], 'full': true},
