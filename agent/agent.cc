@@ -292,6 +292,8 @@ void Agent::local_changed() {
 // Without the checks, which know what they have reported.
 void Agent::local_state_changed() {
   follow_aliases();
+  // The proxy must know an instance before the catalog sends callers to it.
+  if (!local_.services().same_version(view_->local.services())) publish();
   link_.set_local(local_);
   refresh();
 }

@@ -183,7 +183,9 @@ void MeshPart::load_service(const std::string& destination, UniqueFunction<void(
 
 void MeshPart::update(const agent::AgentViewPtr& view) {
   const auto topics = [](const agent::AgentViewPtr& of) { return of->catalog.table_hash(model::kTableTopics); };
-  if (view_ != nullptr && topics(view) != topics(view_)) schedule_.expedite();
+  const bool awaited = newest_view_ != nullptr && (topics(view) != topics(newest_view_) ||
+                                                   !view->local.services().same_version(newest_view_->local.services()));
+  if (awaited) schedule_.expedite();
   newest_view_ = view;
   if (federation_ != nullptr) federation_->update(view);
   update_when_due();

@@ -22,7 +22,7 @@ class PublishSchedule {
   [[nodiscard]] MonoTime next_update() const { return next_update_; }
   void on_updated(MonoTime started, Duration cost, std::size_t instances);
 
-  // Lifts the throttle once, because connections may be waiting for a service that has just loaded.
+  // Lifts the throttle once, because calls depend on a service that was just loaded or registered.
   void expedite() { next_update_ = next_publish_ = {}; }
 
   // The earliest time for the next publish; kNever until the sources change.

@@ -15,7 +15,8 @@ from mesh import ECHO, MeshHost, open_port, run_steps
 
 PORTS = {"tcp": 7000, "http": 7001}
 REQUEST = b"POST / HTTP/1.0\r\nHost: test\r\nContent-Length: 5\r\n\r\nhello"
-NEW_SERVICES = 6  # per protocol
+NEW_SERVICES = 4  # per protocol
+OTHER_INSTANCES = 600  # enough that the callee limits how often it updates its proxy
 
 HTTP_ECHO = """
 import http.server
@@ -73,7 +74,9 @@ class Test:
                 self.calls_from_a_new_container, self.the_wait_is_bounded]
 
     def mesh(self):
-        configure(self.callee, *({"name": name, "port": PORTS[name], "protocol": name} for name in PORTS))
+        services = [{"name": name, "port": PORTS[name], "protocol": name} for name in PORTS]
+        others = [{"name": "other", "id": f"other-{i}", "port": 7002} for i in range(OTHER_INSTANCES)]
+        configure(self.callee, *services, *others)
         self.callee.host.start([PYTHON, "-c", ECHO, "127.0.0.1", "7000"], "tcp")
         self.callee.host.start([PYTHON, "-c", HTTP_ECHO], "http")
         self.server.be_first("allow")
