@@ -57,6 +57,12 @@ def verify_state(site):
     return state
 
 
+def verify_replication(site):
+    if site.replication.values:
+        mode = site.server().read("/v1/operator/replication?consistent")["Replication"]
+        site.replication.verify({("replication",): mode}, site.name)
+
+
 def verify_registrations(node):
     local = node.read("/v1/agent/services")
     state = {("registration", name): service["Meta"]["version"] for name, service in local.items()
@@ -180,13 +186,16 @@ def inspect_recovery(world):
     for site in world.sites.values():
         site.ledger.assume(verify_state(site))
     check_traffic(world)
-    for check in (check_catalog, check_dns, check_lifetimes):
+    for check in (verify_replication, check_catalog, check_dns, check_lifetimes):
         for site in world.sites.values():
             check(site)
     warnings_left = max(traffic.POOL.map(check_doctor, world.nodes))
     for site in world.sites.values():
         if site.server().command("rollout", "--wait")[0] is not Outcome.ACKNOWLEDGED:
             raise NotRecovered("rollout", f"{site.name}: {world.last_error}")
+        # A write that was queued during the trouble may have been applied since the state was read.
+        if site.ledger.doubts and verify_state(site) != site.ledger.values:
+            raise NotRecovered("writes", f"the state of {site.name} is still changing")
     return warnings_left
 
 

@@ -108,7 +108,10 @@ def main():
     world = World(scratch, Programs(build), patience)
     result = {"ran": 1, "skipped": [], "outcomes": collections.Counter(), "signature": None, "detail": None}
     try:
-        play(world, plans.parse((folder / "actions").read_text()), result, sys.argv[4] == "thorough")
+        try:
+            play(world, plans.parse((folder / "actions").read_text()), result, sys.argv[4] == "thorough")
+        finally:
+            world.scan_logs()  # An abort explains any other failure, also during the setup.
     except Finding as finding:
         print(f"\nFAIL  {finding}", flush=True)
         result.update(signature=finding.signature, detail=finding.detail)

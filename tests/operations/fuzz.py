@@ -61,11 +61,13 @@ class Fuzzer:
             deadline = time.monotonic() + EPISODE_SECONDS_MAX
             while process.poll() is None and time.monotonic() < deadline and not self.stopping.wait(0.2):
                 pass
+            status = process.poll()
             end_run(process)
         if (folder / "result.json").exists():
             return json.loads((folder / "result.json").read_text())
+        cause = f"no result within {EPISODE_SECONDS_MAX} s" if status is None else f"exit status {status}"
         return {"ran": len(plan), "outcomes": {}, "signature": HARNESS_ERROR,
-                "detail": (folder / "trace").read_text()[-2000:]}
+                "detail": f"{cause}\n{(folder / 'trace').read_text()[-2000:]}"}
 
     def minimize(self, plan, first, folder):
         signature, attempts, lengths = first["signature"], itertools.count(), [len(plan)]

@@ -186,7 +186,10 @@ def put_key(world, site, key, letter, bytes):
 
 @action("replication", 2, site=Draw.site, mode=("full", "subscriptions", "subscriptions", "auto"))
 def replication(world, site, mode):
-    return world.sites[site].server().write("PUT", "/v1/operator/replication", {"Replication": mode})
+    site = world.sites[site]
+    outcome = site.server().write("PUT", "/v1/operator/replication", {"Replication": mode})
+    site.replication.record({("replication",): mode}, outcome)
+    return outcome
 
 
 # ---- one host's services and daemon ----
@@ -357,6 +360,7 @@ def restore_backup(world, site):
     if outcome is not ACKNOWLEDGED:
         raise Finding("lost change (backup)", f"{first.name} cannot restore its backup: {world.last_error}")
     site.ledger.rewind(saved, outcome)
+    site.replication.resolve({})  # unchecked until the next change
     site.changes.clear()  # The history's indexes may be used again.
     first.joined = True
     first.await_api()

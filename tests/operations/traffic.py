@@ -98,8 +98,7 @@ def served_by(response):
 def probe(world, timeout, calls=None):
     """Makes the calls concurrently and compares them with the timelines. Returns {call: response}."""
     calls = all_calls(world) if calls is None else calls
-    for node in world.nodes:
-        node.new_log_lines()
+    world.scan_logs()  # discards the denials of earlier calls
     responses = dict(zip(calls, POOL.map(lambda call: make_call(call, timeout), calls)))
     for call, response in responses.items():
         if served_by(response):

@@ -11,8 +11,9 @@ import checks
 import traffic
 from disks import fill, make_room
 from harness import run
+from operations import usable_node
 from plans import Draw, action
-from world import DATA_SIZE
+from world import DATA_SIZE, Unavailable
 
 DAY = 86400
 CLOCK_OFFSETS = (45, 1800, 2 * DAY, 2 * DAY, 10 * DAY, 400 * DAY, -45, -1800, -2 * DAY, -400 * DAY)
@@ -49,10 +50,9 @@ def reboot(world, host):
 
 @action("trouble/pause", 2, host=Draw.host)
 def pause(world, host):
-    node = world.node(host)
-    if node.usable:
-        node.send_signal(signal.SIGSTOP)
-        node.troubles["paused"] = lambda: node.send_signal(signal.SIGCONT)
+    node = usable_node(world, host)
+    node.send_signal(signal.SIGSTOP)
+    node.troubles["paused"] = lambda: node.send_signal(signal.SIGCONT)
 
 
 @action("trouble/partition", 3, host=Draw.host, cut=("all", "inbound", *["servers"] * 3, *PORTS))
@@ -111,6 +111,8 @@ def fill_disk(world, host):
 def limit_descriptors(world, host, spare):
     """Leaves the running daemon this many more descriptors than it has open."""
     node = world.node(host)
+    if not node.pids():
+        raise Unavailable(f"{node.name} is not running")
     normal, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
 
     def limit(soft_limit):

@@ -30,6 +30,8 @@ SERVICES = {"api": ("a", 8080, "http"), "db": ("a", 5432, "tcp"), "admin": ("b",
 DATA_SIZE = "2g"
 SETUP_SECONDS = 180
 ABORT = re.compile(r"^.*(fatal: .*CHECK.*|ERROR: \w+Sanitizer.*|runtime error: .*)$", re.MULTILINE)
+SUCCESSOR_ABORT = re.compile(r"it was (killed by signal (?!9\b|15\b)\d+)")
+USAGE_ERROR = re.compile(r"unknown command|has no (subcommand|flag)|does not take the argument")
 NOT_RESTARTED = (2, 4)  # RestartPreventExitStatus of the units
 
 
@@ -47,6 +49,7 @@ class Node(MeshHost):
         self.troubles = {}  # name: function that ends it
         self.joined = False
         self.was_killed = False
+        self.restart_due = False  # The units have Restart=on-failure.
         self.known_pids = set()
         self.next_start = 0.0
         self.generated = []  # names of the services that the last acknowledged reload added
@@ -78,6 +81,7 @@ class Node(MeshHost):
 
     def end_daemon(self, number=signal.SIGKILL):
         self.was_killed |= number == signal.SIGKILL
+        self.restart_due = True
         self.send_signal(number)
         self.troubles.pop("paused", None)
         self.send_signal(signal.SIGCONT)
@@ -100,6 +104,7 @@ class Node(MeshHost):
         self.daemon = self.host.start([*through, self.programs.meshd, self.verb, *self.place],
                                       f"meshd-{self.verb}", env=self.environment, pass_fds=kept)
         self.known_pids.add(self.daemon.pid)
+        self.restart_due = False
         self.next_start = time.monotonic() + 1
         for descriptor in kept:
             os.close(descriptor)
@@ -172,6 +177,11 @@ class Node(MeshHost):
             raise Finding("abort (meshctl)", f"meshctl {words[0]} on {self.name}: {done.stderr[-2000:]}")
         if done.returncode == 0:
             return Outcome.ACKNOWLEDGED, done.stdout
+        # Only `restart` shows that a successor aborted before it took over: it has another parent and log.
+        if found := ABORT.search(done.stderr) or SUCCESSOR_ABORT.search(done.stderr):
+            raise abort_finding(self, found)
+        if done.returncode == 2 and USAGE_ERROR.search(done.stderr):
+            raise Failed(done.stderr.strip())
         self.site.world.last_error = f"exit {done.returncode} {' '.join(done.stderr.split())[:200]}"
         return Outcome.REJECTED if done.returncode in (2, 3, 4) else Outcome.UNKNOWN, done.stdout
 
@@ -194,6 +204,7 @@ class Site:
         self.agents, self.servers = self.nodes[:2], self.nodes[2:]
         self.peer_name = next(name for name in SITES if name != self.name)
         self.ledger = Ledger()
+        self.replication = Ledger()  # separate, because restoring a snapshot does not rewind it
         self.sources = ("web", f"peer/{self.peer_name}/web")
         self.timelines = {(source, service): Timeline() for source in self.sources for service in SERVICES}
         self.changes = []  # (index in the history, delta), for undo
@@ -316,15 +327,19 @@ class World:
         gateways = [east.node("b")] * (gateway == "east") + east.servers
         peer(east.servers[0], west.servers[0], [wan.forward(node.host) for node in gateways])
 
+    def scan_logs(self):
+        for node in self.nodes:
+            node.new_log_lines()
+
     def ended(self, pid, status, expected=False):
         node = next((node for node in self.nodes if pid in node.known_pids or pid == node.steer.pid), None)
         code = os.waitstatus_to_exitcode(status)
         if node:
             node.known_pids.discard(pid)
+            node.restart_due |= code != 0
             node.new_log_lines()
         if code < 0 and -code not in (signal.SIGKILL, signal.SIGTERM, signal.SIGUSR2):
-            for other in self.nodes:
-                other.new_log_lines()
+            self.scan_logs()
             raise Finding(f"abort ({signal.Signals(-code).name})", node.name if node else f"process {pid}")
         if not node or code <= 0 or expected:
             return
@@ -335,11 +350,16 @@ class World:
 
     def supervise(self):
         """Does what systemd does. This process is PID 1, so it also inherits the daemons' successors."""
-        running = {node: node.pids() for node in self.nodes}
+        for node in self.nodes:
+            node.pids()  # records them for ended()
         while (ended := os.waitpid(-1, os.WNOHANG))[0]:
             self.ended(*ended)
-        for node, pids in running.items():
-            if node.usable and not pids and not node.known_pids and time.monotonic() > node.next_start:
+        for node in self.nodes:
+            # A daemon reaps some processes itself, such as a successor that failed.
+            node.known_pids = {pid for pid in node.known_pids if Path("/proc", str(pid)).exists()}
+            if node.usable and not node.known_pids and not node.pids() and time.monotonic() > node.next_start:
+                if not node.restart_due:
+                    raise Finding("exit (status 0)", f"{node.name} exited, and systemd would not restart it")
                 node.launch()
 
     def finish_procedures(self):
