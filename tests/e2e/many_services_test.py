@@ -62,9 +62,10 @@ class ManyServices:
         self.await_certificates()
 
     def replace_with_a_stalled_disk(self):
+        eventually("db's certificate is saved", lambda: "db" in self.saved())
         fcntl.flock(self.disk_lock, fcntl.LOCK_EX)
         self.names = self.define("new")
-        self.agent.ctl("reload", timeout=120)
+        self.agent.ctl("reload", "--timeout", "110s", timeout=120)
         self.await_certificates()
         for name in ("db", "new-0", f"new-{COUNT - 1}"):
             eventually(f"{name} responds", lambda: connects(self.server, name, PORT))

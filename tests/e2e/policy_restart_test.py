@@ -51,10 +51,13 @@ class PolicyRestart:
         self.agent.programs.meshd = str(link)
 
     def fill_disk(self):
-        with open(self.data / "filler", "ab", buffering=0) as filler, contextlib.suppress(OSError):
-            for _ in range(self.disk_mib * 256):
-                filler.write(bytes(4096))
-        expect(os.statvfs(self.data).f_bavail == 0, "the disk is not full")
+        """The daemon may free space meanwhile, by replacing a file or abandoning a write."""
+        def fill():
+            with open(self.data / "filler", "ab", buffering=0) as filler, contextlib.suppress(OSError):
+                for _ in range(self.disk_mib * 256):
+                    filler.write(bytes(4096))
+            return os.statvfs(self.data).f_bavail == 0
+        eventually("a full disk", fill)
 
     def free_disk(self):
         (self.data / "filler").unlink()
