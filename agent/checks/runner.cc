@@ -1,8 +1,12 @@
 #include "agent/checks/runner.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <cerrno>
 
 #include "agent/checks/delegated_run.h"
 #include "agent/checks/docker_run.h"
@@ -13,6 +17,7 @@
 #include "agent/checks/udp_run.h"
 #include "base/clock.h"
 #include "base/os/resources.h"
+#include "base/os/thread.h"
 #include "base/text/time_text.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
@@ -31,6 +36,35 @@ bool lacked_descriptors(const CheckResult& result) {
   if (result.status != model::CheckStatus::Critical || !is_resource_shortage(result.output)) return false;
   const DescriptorUsage usage = own_descriptor_usage();
   return usage.open + kRunDescriptorsMax > usage.limit;
+}
+
+// Tries it, because the limit can be the user's, the system's or that of any enclosing control group.
+bool has_spare_tasks() {
+  constexpr std::size_t kRunTasksMax = 8;
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return false;
+  const UniqueFd reader(ends[0]);
+  std::array<Thread, kRunTasksMax> threads;
+  const UniqueFd writer(ends[1]);  // closed first, which ends the threads
+  for (Thread& thread : threads) {
+    auto started = Thread::start("task-probe", [&reader] {
+      char byte = 0;
+      [[maybe_unused]] const ssize_t size = read(reader.get(), &byte, 1);
+    });
+    if (!started.ok()) return false;
+    thread = std::move(*started);
+  }
+  return true;
+}
+
+// Whether the check's program could not start, or could not fork. Its own output alone proves nothing.
+bool lacked_tasks(const model::CheckDefinition& definition, const CheckResult& result) {
+  if (result.status == model::CheckStatus::Passing || (definition.args.empty() && definition.os_service.empty())) return false;
+  const std::string program = !definition.os_service.empty() ? "systemctl" : !definition.container.empty() ? "docker" : definition.args.front();
+  if (result.output == io_error(fmt::format("while starting '{}'", program), EAGAIN).message) return true;
+  const auto mentions = [&result](std::string_view text) { return result.output.find(text) != std::string::npos; };
+  // EAGAIN in either case, and the messages of dash and Python, which omit it.
+  return (mentions("esource temporarily unavailable") || mentions("Cannot fork") || mentions("can't start new thread")) && !has_spare_tasks();
 }
 
 // Checks that are due at about the same time run together: to wake costs more than a check does.
@@ -133,11 +167,13 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
   const MonoTime now = runner_.loop_.now();
   runner_.loop_.destroy_later(std::move(run_));
   timer_.start_at(next_run_at(started_, interval_of(definition_)));
-  if (lacked_descriptors(result)) {
+  if (const bool descriptors = lacked_descriptors(result); descriptors || lacked_tasks(definition_, result)) {
     // The run says nothing about the application, so it must not change the status or deregister the service.
     runner_.run_ended();
     expiry_.stop();
-    return runner_.options_.on_result(definition_.check_id, status_.status(), "not checked: the agent is at its file descriptor limit");
+    return runner_.options_.on_result(definition_.check_id, status_.status(),
+                                      descriptors ? "not checked: the agent is at its file descriptor limit"
+                                                  : "not checked: the agent is at its task limit; raise TasksMax in the systemd unit, or ulimit -u");
   }
   ++runner_.counts_.runs_total;
   if (result.status == model::CheckStatus::Critical) ++runner_.counts_.failures_total;

@@ -13,6 +13,7 @@ import re
 import resource
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from faults.lab import PATIENCE, Lab
 from harness import expect, wait_until
@@ -64,7 +65,7 @@ class ResourceLimits(Lab):
                                self.graceful_restart_is_rejected, self.abandoned_restart_is_dropped,
                                self.storage_waits,
                                self.largest_rows_are_saved, self.peering_starts_later,
-                               self.task_limit_fails_the_start]}
+                               self.task_limit_fails_the_start, self.script_check_keeps_its_status]}
         chosen = [step for name in sys.argv[2:] or groups for step in groups[name]]
         return [self.start_mesh, *chosen, self.expect_healthy]
 
@@ -196,6 +197,43 @@ class ResourceLimits(Lab):
                 ["env", "ASAN_OPTIONS=detect_leaks=0", "prlimit", f"--nproc={tasks}", programs.meshd, "dev",
                  "--http-port", "0", "--dns-port", "0"], check=False, user=61987)
             expect(status == 1 and "TasksMax" in err, f"exit {status} with {tasks} tasks: {err}")
+
+    def script_check_keeps_its_status(self):
+        """With no free task the script cannot start, and with one it cannot fork."""
+        host, user = self.a.host, 61988
+        programs = Programs(sys.argv[1]).installed(host.path("script-bin"))
+        config = Path(programs.meshd).with_name("scripts.json")
+        config.write_text('{"enable_script_checks": true}')
+        daemon = host.start(["env", "ASAN_OPTIONS=detect_leaks=0", programs.meshd, "dev", "--consul-config",
+                             str(config), "--http-port", "18500", "--dns-port", "0", "--rpc-port", "0",
+                             "--gossip-port", "0", "--mesh-port", "0"], "scripts", user=user)
+        daemon.read_ready_line()
+
+        def api(path, *words):
+            return host.run(["curl", "-sSf", f"http://127.0.0.1:18500/v1/agent/{path}", *words])[1]
+
+        def register(script):
+            check = {"Name": "script", "Interval": "100ms", "Args": ["sh", "-c", script]}
+            api("check/register", "-X", "PUT", "-d", json.dumps(check))
+
+        def status_with(output):
+            def read():
+                check = json.loads(api("checks"))["script"]
+                return output in check["Output"] and check["Status"]
+            return wait_until(f"the output '{output}'", read, PATIENCE, 0.1)
+
+        def limit_tasks(count):
+            host.run(["prlimit", "--pid", str(daemon.pid), f"--nproc={count}:"], user=user)
+
+        register("/bin/true && echo fine")
+        for free in (0, 1):
+            expect(status_with("fine") == "passing", "the check does not pass")
+            limit_tasks(len(os.listdir(f"/proc/{daemon.pid}/task")) + free)
+            expect(status_with("not checked: the agent is at its task limit") == "passing", "it failed")
+            limit_tasks(1000)
+        register("echo application: Resource temporarily unavailable; exit 2")
+        expect(status_with("application") == "critical", "the application's own error was ignored")
+        daemon.stop()
 
     def largest_rows_are_saved(self):
         """The history entry of the last write holds two versions of a row of almost 1 MiB."""
