@@ -1,11 +1,18 @@
 // meshctl history: who changed what, how it was, and the way back (docs/observability.md).
+#include <fmt/ranges.h>
+
+#include <algorithm>
 #include <map>
 #include <set>
 
+#include "base/near_miss.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "model/acl/acl.h"
+#include "model/names.h"
+#include "model/routing/config_entry.h"
 
 namespace mesh::cli {
 namespace {
@@ -83,8 +90,22 @@ std::string name_cell(const JsonValue& entry) {
 std::string time_cell(const JsonValue& entry) { return format_time(std::chrono::floor<seconds>(parse_time(cell(entry, "Time")).value_or(WallTime()))); }
 std::string by_cell(const JsonValue& entry) { return cell(entry, "By").empty() ? "the servers" : cell(entry, "By"); }
 
+// Not an error: earlier releases accepted any kind, and a newer agent may record more (model/catalog/history.cc).
+void warn_of_unknown_kind(const Invocation& run) {
+  std::vector<std::string_view> kinds{"node", "service", "check", "intention", "grant", "member", "cluster", "peering", "peer-link", "imported-service"};
+  for (const EnumTable* table : {&enum_table(model::ConfigKind{}), &enum_table(model::AclKind{})})
+    for (const EnumRow& row : table->rows)
+      if (!row.text.empty()) kinds.push_back(row.text);
+  const std::string kind = run.flag("kind");
+  if (kind.empty() || std::ranges::any_of(kinds, [&kind](std::string_view known) { return model::same_name(known, kind); })) return;
+  const auto near = near_miss(kind, kinds);
+  print_warnings({fmt::format("--kind: '{}' is not a known kind; {}", kind,
+                              near ? fmt::format("did you mean '{}'?", *near) : fmt::format("choose from {}", fmt::join(kinds, ", ")))});
+}
+
 // query: ends in ? or has a parameter.
 Result<JsonValue> read_history(Invocation& run, std::string query) {
+  warn_of_unknown_kind(run);
   for (const std::string_view flag : {"service", "node", "kind", "since", "limit"})
     if (run.has(flag)) query += fmt::format("&{}={}", flag, url_escape(run.flag(flag)));
   MESH_TRY(client, run.client());
@@ -140,8 +161,12 @@ Status roll_back(Invocation& run) {
   std::string path = fmt::format("/v1/mesh/history/rollback?change={}&undo={}&reason={}", url_escape(run.argument(0)), undo, url_escape(run.flag("why")));
   for (const std::string_view flag : {"kind", "name"})
     if (run.has(flag)) path += fmt::format("&{}={}", flag, url_escape(run.flag(flag)));
-  MESH_TRY(answer, client->call(net::HttpMethod::Post, path));
-  MESH_TRY(written, parse_json(answer.body));
+  const auto answer = client->call(net::HttpMethod::Post, path);
+  if (!answer.ok()) {
+    warn_of_unknown_kind(run);
+    return answer.error();
+  }
+  MESH_TRY(written, parse_json(answer->body));
   MESH_TRY(history, read_history(run, "?change=" + cell(written, "Index")));
   const std::string text = changes_text(history);
   run.show(history, text.empty() ? "nothing to change\n" : text);

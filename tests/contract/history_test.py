@@ -2,9 +2,10 @@
 """What changed and who did it, how things were at a time, and the way back."""
 
 import datetime
+import os
 from concurrent.futures import ThreadPoolExecutor
 
-from cases import Case, Suite, ctl, delete, expect, get, post, put, soon, story, wait_until
+from cases import MESHCTL, Case, Suite, ctl, delete, expect, get, post, put, run, soon, story, wait_until
 from patterns import All, AnyOrder, Has, Keep, Not, Text
 
 RULE = "connect/intentions/exact?source=web&destination=db"
@@ -78,7 +79,22 @@ TIMES = [
     ctl("", "history diff @early --kind intention", Text("allow.* -> .*deny")),
 ]
 
+
+def unknown_kind_gets_a_warning(agent):
+    def stderr(*words, status=0):
+        code, _, err = run([MESHCTL, "history", *words], 30, False, {**os.environ, "MESHD_HTTP_ADDR": agent.http.address})
+        expect(code == status, f"exit status {code}, not {status}: {err}")
+        return err
+    for words in ([], ["at", "0s"], ["diff", "0s"]):
+        agent.require(Text("warning: .*did you mean 'intention'"), stderr(*words, "--kind", "intentoin"))
+    agent.require(Text("warning: .*choose from .*service-router"), stderr("--kind", "zzz"))
+    agent.require(Text("did you mean 'role'"), stderr("undo", "1", "--why", "x", "--kind", "roel", status=3))
+    for kind in {"Service", "role", *(entry["Kind"] for entry in agent.http.json(f"/v1/{HISTORY}")["Entries"])}:
+        agent.require("", stderr("--kind", kind))
+
+
 WAY_BACK = [
+    unknown_kind_gets_a_warning,
     story("undo brings back what was before", back("denied"), get("", RULE, {"Action": "allow"}), last("intention", By=Text("by mistake", "@denied"))),
     story("undoing the making deletes", back("allowed"), get("", RULE, status=404), last("intention", After=None, Index=Keep("deleted"))),
     story("undoing that makes it again", back("deleted"), get("", RULE, {"Action": "allow"})),
