@@ -4,6 +4,30 @@ namespace mesh::cli {
 
 namespace {
 
+// Commands whose --timeout does not default to 10s. Their flag replaces the common one in the help.
+void add_timeout_flags(std::vector<Command>& commands) {
+  const struct {
+    std::vector<std::string_view> paths;  // a noun stands for all its commands
+    std::string_view help;
+  } timeouts[] = {
+      {{"restart"}, "time limit for the replacement (default: 7m, or 10s with --status)"},
+      {{"wait", "cluster init", "backup restore", "identity claim"}, "how long to wait until the host is ready (default: 1m)"},
+      {{"join"}, "how long to retry unreachable servers (default: 30s), and to wait until the host is ready (default: 1m)"},
+      {{"cluster replace"}, "time limit for each request (default: 15s)"},
+      {{"reload"}, "time limit for the request (default: 25s)"},
+      {{"keyring rotate", "peer token", "peer join"}, "time limit for each request (default: 30s)"},
+      {{"top", "tax"}, "time limit for each request (default: 10s, or 30s with --node)"},
+      {{"kv export", "kv import", "migrate"}, "time limit for each request (default: 1m)"},
+      {{"snapshot save", "snapshot restore", "backup save"}, "time limit for the transfer (default: 10m)"},
+      {{"tap"}, "time limit for the stream (default: 1h10s)"},
+      {{"logs"}, "time limit for the stream (default: one year)"}};
+  for (Command& command : commands)
+    for (const auto& [paths, help] : timeouts)
+      for (const std::string_view path : paths)
+        if (command.path == path || command.path.substr(0, command.path.find(' ')) == path)
+          command.flags.push_back({.name = "timeout", .value = "TIME", .help = help});
+}
+
 std::vector<Command> all_commands() {
   std::vector<Command> all;
   for (auto* list : {cluster_commands, snapshot_commands, backup_commands, migrate_commands, peer_commands, token_commands, join_token_commands, acl_commands, host_commands, restart_commands, services_commands, adopt_commands, capture_commands, egress_commands, nodes_commands, members_commands, health_commands, maint_commands, kv_commands, kv_transfer_commands, lock_commands, sessions_commands, intentions_commands,
@@ -12,6 +36,7 @@ std::vector<Command> all_commands() {
     auto part = list();
     std::move(part.begin(), part.end(), std::back_inserter(all));
   }
+  add_timeout_flags(all);
   return all;
 }
 
@@ -43,7 +68,7 @@ const Program& meshctl() {
                  {.name = "secret-file",
                   .value = "FILE",
                   .help = "file containing the ACL token (env: MESHD_TOKEN_FILE)"},
-                 {.name = "timeout", .value = "TIME", .help = "time limit for the request (default: 10s)"},
+                 {.name = "timeout", .value = "TIME", .help = "time limit for the request (default: 10s; some commands wait longer)"},
                  {.name = "help", .help = "show this command's help"}},
       .commands = all_commands(),
       .topics = help_topics()};

@@ -74,6 +74,13 @@ std::string topic_overview(const Program& program) {
                    program.name, kAllCommands, kManualLine);
 }
 
+// The common flags that the command does not describe itself.
+std::vector<Flag> inherited_flags(const Program& program, const Command& command) {
+  std::vector<Flag> flags = program.common;
+  std::erase_if(flags, [&command](const Flag& flag) { return std::ranges::count(command.flags, flag.name, &Flag::name) != 0; });
+  return flags;
+}
+
 // Links each noun to the heading of its first command.
 std::string markdown_index(const Program& program) {
   std::string out = program.topics.empty() ? "" : "| Topic | Commands |\n| --- | --- |\n";
@@ -139,7 +146,7 @@ std::string command_text(const Program& program, const Command& command) {
     append_columns(out, command.flags, flag_usage, flag_help);
   }
   out += "\nCommon flags:\n";
-  append_columns(out, program.common, flag_usage, flag_help);
+  append_columns(out, inherited_flags(program, command), flag_usage, flag_help);
   out += "\nExamples:\n";
   for (const Example& example : command.examples) out += fmt::format("  {}\n      {}\n", example.command, example.what);
   return out;
@@ -173,7 +180,7 @@ std::string bash_completion(const Program& program) {
   for (const Command& command : program.commands) {
     std::string flags;
     for (const Flag& flag : command.flags) flags += fmt::format(" --{}", flag.name);
-    for (const Flag& flag : program.common) flags += fmt::format(" --{}", flag.name);
+    for (const Flag& flag : inherited_flags(program, command)) flags += fmt::format(" --{}", flag.name);
     table += fmt::format("    [{}]=\"{}\"\n", fmt::format("\"{}\"", command.path), flags.substr(1));
   }
   return fmt::format(

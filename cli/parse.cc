@@ -92,7 +92,8 @@ Error no_such_command(std::span<const std::string> words, const Program& program
 
 std::vector<Flag> flags_of(const Program& program, const Command& command) {
   std::vector<Flag> flags(command.flags);
-  flags.insert(flags.end(), program.common.begin(), program.common.end());
+  for (const Flag& flag : program.common)
+    if (std::ranges::count(command.flags, flag.name, &Flag::name) == 0) flags.push_back(flag);
   return flags;
 }
 

@@ -84,8 +84,7 @@ std::vector<Command> restart_commands() {
            .details = "Starts the installed binary with the current configuration and waits until it\n"
                       "serves. The old process finishes its HTTP requests and streams, for up to\n"
                       "restart.drain_timeout. If the new process cannot start, the host keeps serving\n"
-                      "and the command prints the reason. Requires root or the daemon's user. The\n"
-                      "default --timeout is 7m.",
+                      "and the command prints the reason. Requires root or the daemon's user.",
            .flags = {{.name = "status", .help = "only list the serving and draining processes"},
                      {.name = "run-dir",
                       .value = "DIR",

@@ -106,6 +106,24 @@ TEST_CASE("the texts made from the table name every command") {
   EXPECT(has(man_page(meshctl()), ".SH \"EXIT STATUS\""));
 }
 
+TEST_CASE("a command's help describes --timeout once, with that command's default") {
+  const std::map<std::string_view, std::string_view> defaults{
+      {"restart", "7m"}, {"wait", "1m"}, {"join", "30s"}, {"snapshot save", "10m"}, {"migrate sync", "1m"}, {"kv get", "10s"}};
+  for (const Command& command : meshctl().commands) {
+    CAPTURE(command.path);
+    const std::string text = command_text(meshctl(), command);
+    const std::size_t row = text.find("\n  --timeout TIME");
+    REQUIRE(row != std::string::npos);
+    EXPECT_EQ(row, text.rfind("\n  --timeout TIME"));
+    if (!defaults.contains(command.path)) continue;
+    std::istringstream words(text.substr(text.find("(default:", row)));
+    std::string label, value;
+    words >> label >> value;
+    EXPECT(value.starts_with(defaults.at(command.path)));
+  }
+  EXPECT_EQ(parse_words({"restart", "--timeout", "1s"}).value().flags.find("timeout")->second, std::vector<std::string>{"1s"});
+}
+
 TEST_CASE("the overview fits a screen of 80 by 24 and points to the manual") {
   const std::string text = overview_text(meshctl());
   EXPECT(std::count(text.begin(), text.end(), '\n') < 24);
