@@ -23,6 +23,8 @@ namespace {
 
 constexpr std::string_view kCrashCountKey = "Crash: ";
 constexpr std::string_view kCrashTimeKey = "Time: ";
+constexpr std::string_view kKilledCause = "killed, for example by SIGKILL or for lack of memory";
+constexpr std::string_view kUpperBoundPrefix = "before ";  // a killed process cannot record the time
 
 Result<Bytes> read_crash_file(const std::string& path) {
   return read_file(path, ByteCount{model::kCrashLogBytesMax});
@@ -49,14 +51,15 @@ std::optional<LastCrash> collect_crash(const std::string& run_dir) {
                   .time = WallTime(seconds(status.st_mtim.tv_sec)),
                   .cause = std::string(crash_field(*report, kCrashCauseKey))};
   if (crash.cause.empty()) {  // the handler did not run, so only the time of this start is known
-    crash.time = std::chrono::floor<seconds>(wall_now());
-    crash.cause = "killed, for example by SIGKILL or for lack of memory";
+    crash.time = std::chrono::ceil<seconds>(wall_now());
+    crash.cause = kKilledCause;
     *report += fmt::format("{}{}\n", kCrashCauseKey, crash.cause);
   }
   const std::string path = model::crash_log_path(run_dir);
   LOG_WARN("the previous process crashed", {"cause", crash.cause}, {"report", path});
-  std::string text = fmt::format("{}{}\n{}{}\n{}\n", kCrashCountKey, crash.count, kCrashTimeKey,
-                                 format_time(crash.time), *report);
+  std::string text =
+      fmt::format("{}{}\n{}{}{}\n{}\n", kCrashCountKey, crash.count, kCrashTimeKey,
+                  crash.cause == kKilledCause ? kUpperBoundPrefix : "", format_time(crash.time), *report);
   if (const auto older = read_crash_file(path); older.ok()) text += *older;
   if (text.size() > model::kCrashLogBytesMax) text.resize(text.rfind('\n', model::kCrashLogBytesMax - 1) + 1);
   if (const Status saved = write_file_atomic(path, text); !saved.ok())
@@ -79,7 +82,9 @@ Result<UniqueFd> mark_running(const std::string& run_dir) {
 std::optional<LastCrash> read_last_crash(const std::string& run_dir) {
   const auto text = read_crash_file(model::crash_log_path(run_dir));
   if (!text.ok()) return std::nullopt;
-  const auto time = parse_time(crash_field(*text, kCrashTimeKey));
+  std::string_view when = crash_field(*text, kCrashTimeKey);
+  if (when.starts_with(kUpperBoundPrefix)) when.remove_prefix(kUpperBoundPrefix.size());
+  const auto time = parse_time(when);
   if (!time) return std::nullopt;
   LastCrash crash{.time = *time, .cause = std::string(crash_field(*text, kCrashCauseKey))};
   const std::string_view count = crash_field(*text, kCrashCountKey);
@@ -89,9 +94,9 @@ std::optional<LastCrash> read_last_crash(const std::string& run_dir) {
 
 model::Finding crash_finding(const LastCrash& crash, WallTime now) {
   const agent::doctor::Place place{"crashes", "this daemon"};
-  const std::string what =
-      fmt::format("crashed at {} ({}){}", format_time(crash.time), crash.cause,
-                  crash.count > 1 ? fmt::format("; {} crashes since boot", crash.count) : "");
+  const std::string what = fmt::format(
+      "crashed {}{} ({}){}", crash.cause == kKilledCause ? kUpperBoundPrefix : "at ", format_time(crash.time),
+      crash.cause, crash.count > 1 ? fmt::format("; {} crashes since boot", crash.count) : "");
   if (now - crash.time > kCrashWarningTime) return agent::doctor::ok(place, what);
   return agent::doctor::warning(
       place, what,
@@ -103,7 +108,8 @@ CrashLog::CrashLog(std::string run_dir, MetricRegistry& metrics) : run_dir_(std:
   metrics.counter({"meshd_crashes_total", "Crashes of the daemon since the host booted, including SIGKILL"})
       .add(last.count);
   metrics.gauge_function(
-      {"meshd_last_crash_seconds", "Unix time of the daemon's last crash; 0 if there was none"},
+      {"meshd_last_crash_seconds",
+       "Unix time of the daemon's last crash (after SIGKILL, of the next start); 0 if there was none"},
       [time = last.time] { return std::chrono::duration<double>(time.time_since_epoch()).count(); });
   install_crash_handler();
   if (auto file = mark_running(run_dir_); file.ok())

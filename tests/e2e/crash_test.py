@@ -6,7 +6,9 @@ nspawn_crash_test.py checks the shipped units under systemd.
 """
 
 import ctypes
+import json
 import os
+import re
 import signal
 import tarfile
 from pathlib import Path
@@ -30,7 +32,7 @@ class Crashes:
 
     def steps(self):
         return [self.mesh, self.orderly_restarts, self.clients_wait_after_an_abort, self.abort_is_reported,
-                self.fault_in_a_worker, self.kill]
+                self.fault_in_a_worker, self.kill, self.stopped_on_a_full_disk]
 
     def metric(self, name):
         lines = self.agent.http.call("GET", "/metrics")[2].decode().splitlines()
@@ -39,6 +41,16 @@ class Crashes:
     def findings(self):
         findings = self.agent.http.json("/v1/mesh/doctor")["Findings"]
         return [finding for finding in findings if finding["Check"] == "crashes"]
+
+    def offline_findings(self, check, *wrapper):
+        command = [self.agent.programs.meshctl, "doctor", "--json", "--address", "unix:/nowhere/agent.sock"]
+        status, out, err = self.agent.host.run([*wrapper, *command, *self.agent.place], check=False)
+        expect(status == 5, f"exit {status}: {out}{err}")
+        return [f"{f['Level']}: {f['What']}" for f in json.loads(out)["Findings"] if f["Check"] == check]
+
+    def expect_offline_crash(self, pattern):
+        found = self.offline_findings("crashes")
+        expect(len(found) == 1 and re.match(f"warning: crashed {pattern}", found[0]), found)
 
     def bundled_reports(self):
         path = Path(self.agent.host.path("debug.tar.gz"))
@@ -61,6 +73,7 @@ class Crashes:
         process.wait(30)
         self.manager.replace()
         expect(self.metric("meshd_crashes_total") == 0 and not self.findings(), "a restart counts as a crash")
+        expect(not self.offline_findings("crashes"), "a running daemon counts as crashed")
         return "neither a graceful nor a plain restart counts as a crash"
 
     def clients_wait_after_an_abort(self):
@@ -107,16 +120,29 @@ class Crashes:
         self.agent.daemon.process.wait(60)
         report = self.bundled_reports()
         expect("Cause: SIGSEGV\nThread: proxy-0\nBacktrace:\n" in report, report)
+        self.expect_offline_crash(r"at \S+ \(SIGSEGV\)")
         self.manager.start()
         return "the bundle has the backtrace while the agent is still down"
 
     def kill(self):
-        self.manager.crash(meanwhile=lambda: None)
+        self.manager.crash(meanwhile=lambda: self.expect_offline_crash(r"after \S+ \(killed"))
         expect(self.metric("meshd_crashes_total") == 3, "the crashes were not all counted")
         (finding,) = self.findings()
         expect("SIGKILL" in finding["What"] and "3 crashes" in finding["What"], finding)
+        expect(finding["What"].startswith("crashed before "), finding)
         expect(self.bundled_reports().count("Backtrace:") == 2, "an earlier backtrace was lost")
         return finding["What"]
+
+    def stopped_on_a_full_disk(self):
+        self.agent.daemon.stop(signal.SIGTERM, 60)
+        self.expect_offline_crash(r"before \S+ \(killed")
+        for mib, expected in ((15, ["error: 15 MiB of 15 MiB free"]),
+                              (16, ["warning: 16 MiB of 16 MiB free"]), (256, [])):
+            mount = f'mount -t tmpfs -o size={mib}m data "$0" && exec "$@"'
+            found = self.offline_findings("data", "unshare", "--mount", "sh", "-c", mount,
+                                          self.agent.host.path("data"))
+            expect(found == expected, found)
+        return "doctor reports the logged crash and the disk without an agent"
 
 
 if __name__ == "__main__":

@@ -12,4 +12,11 @@ TEST_CASE("doctor warns about a crash for a day, and lists it afterwards") {
   EXPECT(crash_finding(crash, crash.time + hours(25)).level == model::FindingLevel::Ok);
 }
 
+TEST_CASE("the time of a kill is only an upper bound") {
+  LastCrash crash{.count = 1, .time = WallTime(hours(500'000)), .cause = "SIGSEGV"};
+  EXPECT(crash_finding(crash, crash.time).what.starts_with("crashed at 2027-"));
+  crash.cause = "killed, for example by SIGKILL or for lack of memory";
+  EXPECT(crash_finding(crash, crash.time).what.starts_with("crashed before 2027-"));
+}
+
 }  // namespace mesh::daemon::crash_log_test
