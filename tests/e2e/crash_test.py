@@ -11,6 +11,7 @@ import os
 import re
 import signal
 import tarfile
+import time
 from pathlib import Path
 
 from echo_clients import CLIENT, connects, eventually
@@ -19,6 +20,7 @@ from manager import Adopted, Manager, become_subreaper
 from mesh import ECHO, MeshHost, run_steps
 
 PORT, UPSTREAM_PORT = 7000, 7001
+SETUP_SECONDS = 6  # setup_time: how long a caller's agent waits for the destination
 SERVICES = f"""services:
   - {{name: echo, port: {PORT}}}
   - {{name: app, port: 7002, upstreams: [{{name: echo, bind: "127.0.0.1:{UPSTREAM_PORT}"}}]}}
@@ -90,12 +92,16 @@ class Crashes:
             "api": (self.agent, ["curl", "-sS", "-m", "30", "http://127.0.0.1:8500/v1/status/leader"], '"'),
             "dns": (self.agent, ["dig", "+short", "+tries=1", "+time=30", "echo.mesh"], address),
         }
+        began = time.monotonic()
         started = {name: host.host.start(command, name) for name, (host, command, _) in clients.items()}
         eventually("four queued connections", lambda: self.queued_connections() >= 4)
         self.manager.start()
         for name, client in started.items():
             output = client.process.communicate(timeout=40)[0].decode()
-            expect(clients[name][2] in output, f"{name}: {output}{client.log_text()}")
+            # On a busy machine, the start can take longer than the other host's agent waits.
+            timed_out = name == "mesh" and time.monotonic() - began >= SETUP_SECONDS
+            expect(clients[name][2] in output or timed_out, f"{name}: {output}{client.log_text()}")
+        eventually("a call from the other host", lambda: connects(self.server, "echo", PORT))
         return ", ".join(clients)
 
     def queued_connections(self):

@@ -211,7 +211,7 @@ class PeerRoutes:
         contains(self.east.host.run([*command, "--address", self.east.socket])[2],
                  "warning: 'secert' is not registered")
         self.east.ctl("intentions", "allow", "peer/west/web", "secert")
-        self.east.http.json("/v1/connect/intentions", consistent="")  # waits for the catalog that doctor reads
+        self.east.http.json("/v1/connect/intentions", consistent="")  # doctor's catalog catches up
         contains(warnings(self.east), "'secert' is exported, but not registered (did you mean 'secret'?)",
                  "meshctl peer unexport west secert")
         self.east.ctl("peer", "unexport", "west", "secert")
