@@ -31,6 +31,16 @@ std::set<std::string> listener_backends(const proxy::ProxySnapshot& snapshot,
   return backends;
 }
 
+// Whether the step of an explanation reports a deny intention. The default policy and permissions that
+// cannot apply to a TCP service may be oversights.
+bool is_deliberate_denial(const proxy::ProxySnapshot& snapshot, const std::string& source,
+                          const model::Finding& step) {
+  if (step.check != "policy" || step.level != model::FindingLevel::Error) return false;
+  const std::string service = step.where.substr(step.where.rfind(' ') + 1);  // "SOURCE -> SERVICE"
+  const model::Decision decision = authorize(snapshot, source, service);
+  return !decision.allowed && decision.reason == model::ReasonCode::DeniedByIntention && !decision.by_request;
+}
+
 Findings listener_findings(const proxy::ProxySnapshot& snapshot, const proxy::ServiceBind& bind) {
   const Place place{"gateways", fmt::format("{} at {}", bind.owner, bind.at.to_string())};
   Findings out;
@@ -42,17 +52,23 @@ Findings listener_findings(const proxy::ProxySnapshot& snapshot, const proxy::Se
                       "'meshctl reload'",
                       bind.owner)));
   std::size_t checked = 0;
+  std::vector<std::string> denied;
   for (const std::string& backend : listener_backends(snapshot, bind)) {
     if (checked == kGatewayBackendsMax) break;
     ++checked;
-    const Findings steps = explain(snapshot, {bind.owner, backend}).findings;
+    Findings steps = explain(snapshot, {bind.owner, backend}).findings;
+    const auto is_denial = [&](const auto& step) { return is_deliberate_denial(snapshot, bind.owner, step); };
+    if (std::erase_if(steps, is_denial) != 0) denied.push_back(backend);
     if (const model::Finding* cause = first_error(steps))
       out.push_back(warning(
           place, fmt::format("backend {} is unavailable ({}): {}", backend, cause->check, cause->what),
           cause->fix));
   }
   if (out.empty())
-    out.push_back(ok(place, fmt::format("backends that are allowed and healthy: {}", checked)));
+    out.push_back(
+        ok(place, fmt::format("backends that are allowed and healthy: {}", checked - denied.size())));
+  for (const std::string& backend : denied)
+    out.push_back(ok(place, fmt::format("backend {} is denied by an intention", backend)));
   return out;
 }
 

@@ -167,6 +167,16 @@ class Explanation {
     return name;
   }
 
+  // An ingress or upstream listener names its service, so its clients need no mesh address.
+  [[nodiscard]] bool has_listener() const {
+    return std::ranges::any_of(*snapshot_.binds, [this](const ServiceBind& bind) {
+      if (bind.owner != source_) return false;
+      if (bind.to.service == destination_) return true;
+      const auto is_destination = [this](const auto& name) { return name.second == destination_; };
+      return bind.ingress != nullptr && (bind.ingress->by_entry || std::ranges::any_of(bind.ingress->names, is_destination));
+    });
+  }
+
   // False: the destination is no service's name, and nothing more can be said.
   bool address() {
     std::map<std::string, std::string> at;  // by port name
@@ -175,13 +185,14 @@ class Explanation {
     }
     for (const auto& [port, address] : at) add(FindingLevel::Ok, "address", address, port.empty() ? "routes to the service" : fmt::format("routes to port {}", port));
     if (!at.empty()) return true;
+    const std::string_view reason = enum_text(has_listener() ? model::ReasonCode::NoHealthyInstance : model::ReasonCode::NoRoute);
     if (model::is_peer_key(destination_)) {
-      add(FindingLevel::Error, "address", destination_, "is not imported (NO_ROUTE)", std::string(kExportFix));
+      add(FindingLevel::Error, "address", destination_, fmt::format("is not imported ({})", reason), std::string(kExportFix));
       return false;
     }
     const std::size_t name_end = destination_.find_first_of(".:");
     const bool dialled = name_end != std::string::npos && find_endpoints(snapshot_, destination_) == nullptr;
-    add(FindingLevel::Error, "address", destination_, "has no mesh address (NO_ROUTE)",
+    add(FindingLevel::Error, "address", destination_, fmt::format("has no mesh address ({})", reason),
         dialled ? fmt::format("use the service name, without a domain or port: {}", dialed_service(name_end)) : "register the service, or check its name with 'meshctl services list'");
     return !dialled;
   }

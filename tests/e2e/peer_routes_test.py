@@ -169,8 +169,9 @@ class PeerRoutes:
             self.app.add_service_file("edge", json.dumps({"services": [edge]}))
             self.app.reload()
 
-        def from_outside():
-            return self.east.curl(f"http://{self.app.host.address}:{INGRESS_PORT}/", check=False)[1]
+        def from_outside(*options):
+            url = f"http://{self.app.host.address}:{INGRESS_PORT}/"
+            return self.east.curl(url, *options, check=False)[1]
 
         define("api.east")
         eventually("doctor gives the right name", lambda: ": peer/east/api" in warnings(self.app))
@@ -179,6 +180,14 @@ class PeerRoutes:
         self.east.ctl("intentions", "allow", "peer/west/edge", "api")
         eventually("the ingress reaches east", lambda: from_outside() == "api")
         eventually("doctor is content", lambda: not warnings(self.app))
+
+        self.east.ctl("peer", "unexport", "west", "api")
+        eventually("explain gives the proxy's reason", lambda: "is not imported (NO_HEALTHY_INSTANCE)" in
+                   self.app.ctl("explain", "edge", "peer/east/api", check=False))
+        for version in ("--http1.1", "--http2-prior-knowledge"):
+            contains(from_outside("-i", version), " 503", "x-meshd-reason: NO_HEALTHY_INSTANCE")
+        self.east.ctl("peer", "export", "west", "api")
+        eventually("the ingress reaches east again", lambda: from_outside() == "api")
 
         path = Path(self.west.host.path("gateway.yaml"))
         path.write_text("{kind: ingress-gateway, name: door, listeners: "

@@ -15,15 +15,32 @@ using model::ReasonCode;
 
 namespace {
 
+// How long a client of a service with an unknown protocol has to show that it speaks HTTP.
+constexpr Duration kProtocolDetectionTime = seconds(1);
+
 bool is_in(const std::vector<net::IpNetwork>& networks, const net::IpAddress& client) {
   return std::any_of(networks.begin(), networks.end(), [&](const net::IpNetwork& network) { return network.holds(client); });
+}
+
+// Instances declare the protocol, so it is unknown while neither the service nor its resolver's targets have
+// any, as after a peer has withdrawn its export. A gateway entry declares the protocol of its listeners.
+bool has_unknown_protocol(const ProxySnapshot& snapshot, const ServiceBind& bind, const std::string& service) {
+  const auto has_ports = [&snapshot](const std::string& key) {
+    if (const auto endpoints = find_endpoints(snapshot, key)) return !endpoints->ports.empty();
+    const auto* name = snapshot.unloaded->find(key);
+    return name != nullptr && !(*name)->ports.empty();
+  };
+  if (bind.ingress->by_entry || bind.to.protocol != model::Protocol::Tcp || has_ports(service)) return false;
+  const auto chain = find_chain(snapshot, service);
+  return chain == nullptr || std::ranges::none_of(chain->targets(), [&](const auto& target) { return has_ports(target.key().text()); });
 }
 
 // The protocol is agreed on before the server name is looked at.
 bool leads_to_http_alone(const ProxySnapshot& snapshot, const ServiceBind& bind) {
   const auto& names = bind.ingress->names;
   const auto speaks_it = [&](const std::string& service) {
-    return !is_loaded(snapshot, service) || leads_to_http(snapshot, {service, bind.to.port, bind.to.protocol});
+    return !is_loaded(snapshot, service) || leads_to_http(snapshot, {service, bind.to.port, bind.to.protocol}) ||
+           has_unknown_protocol(snapshot, bind, service);
   };
   return (bind.to.service.empty() || speaks_it(bind.to.service)) && std::all_of(names.begin(), names.end(), [&](const auto& one) { return speaks_it(one.second); });
 }
@@ -82,9 +99,14 @@ IngressGreeting::IngressGreeting(WorkerContext& worker, std::unique_ptr<net::Str
     : worker_(worker), client_(std::move(client)), bind_(std::move(bind)), on_done_(std::move(on_done)), timer_(worker.loop(), [this] { on_timer(); }) {
   client_->set_observer(this);
   at_once_ = begin();
-  if (at_once_) timer_.start_after({});
-  else if (!bind_.ingress->certificates.empty()) end_tls();
-  else ask();
+  if (at_once_) {
+    timer_.start_after({});
+  } else if (!bind_.ingress->certificates.empty()) {
+    end_tls();
+  } else {
+    if (bind_.ingress->names.empty()) at_once_ = Guest{bind_.to.service, std::move(client_)};
+    ask();
+  }
 }
 
 IngressGreeting::~IngressGreeting() {
@@ -103,7 +125,7 @@ std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
     return EndReport{ReasonCode::NoIdentity, fmt::format("ingress {} has no readable certificate and key; see the agent's log and, for a gateway, the host's certificates setting", bind_.at.to_string()), {}};
   if (ends_tls && ingress.tls.max_version == model::EntryTlsVersion::V12 && net::minimum_tls_version() == net::TlsVersion::Tls13)
     return EndReport{ReasonCode::HandshakeFailed, fmt::format("listener {} allows at most TLS 1.2, but this host's tls.min_version is 1.3; change one of them", bind_.at.to_string()), {}};
-  if (!ends_tls && ingress.names.empty()) return Guest{bind_.to.service};
+  if (!ends_tls && ingress.names.empty() && !has_unknown_protocol(*worker_.snapshot(), bind_, bind_.to.service)) return Guest{bind_.to.service};
   std::string host = net::host_network(from);
   Places& pending = worker_.ingress_pending();
   if (!pending.take(host, worker_.limits().inbound_pending_max))
@@ -132,17 +154,28 @@ void IngressGreeting::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   if (!result.ok()) return finish(EndReport{reason_of(result.error()), result.error().message, {}});
   const std::string name = (*result)->server_name();
   const bool may_be_shared = (*result)->alpn() == "h2" && !bind_.ingress->names.empty();
-  finish(Guest{*service_for(bind_, name), std::move(*result), {}, {.tls = true, .only_host = may_be_shared ? name : std::string()}});
+  Guest guest{*service_for(bind_, name), std::move(*result), {}, {.tls = true, .only_host = may_be_shared ? name : std::string()}};
+  if (!has_unknown_protocol(*worker_.snapshot(), bind_, guest.service)) return finish(std::move(guest));
+  handshake_.reset();
+  at_once_ = std::move(guest);
+  ask();
 }
 
-// ---- TLS that is passed on ----
+// ---- the client's first bytes ----
 
+// Reads a ClientHello or, if at_once_ already holds the guest, the bytes that show its protocol.
 void IngressGreeting::ask() {
-  timer_.start_after(worker_.limits().preface_time);
-  client_->resume_reading();
+  net::ByteStream& client = at_once_ ? *std::get<Guest>(*at_once_).client : *client_;
+  timer_.start_after(at_once_ ? kProtocolDetectionTime : worker_.limits().preface_time);
+  client.set_observer(this);
+  client.resume_reading();
 }
 
 void IngressGreeting::on_data(ByteView data) {
+  if (at_once_) {
+    std::get<Guest>(*at_once_).early = data;
+    return on_timer();
+  }
   early_.append(data);
   if (early_.size() < wanted_) return;
   const auto hello = net::read_client_hello(early_);
@@ -168,7 +201,10 @@ void IngressGreeting::on_failed(const Error& error) { refuse({ReasonCode::ResetB
 
 void IngressGreeting::on_timer() {
   if (!at_once_) return refuse({ReasonCode::PrefaceTimeout, "timed out waiting for the TLS ClientHello", {}});
-  if (Guest* guest = std::get_if<Guest>(&*at_once_)) guest->client = std::move(client_);
+  if (Guest* guest = std::get_if<Guest>(&*at_once_)) {
+    if (client_) guest->client = std::move(client_);
+    guest->client->pause_reading();
+  }
   finish(std::move(*at_once_));
 }
 

@@ -22,6 +22,14 @@ ServiceBind without_socket(ServiceBind bind) {
   return bind;
 }
 
+// Whether the bytes begin with a method and a request target. The HTTP/2 preface does too.
+bool starts_http_request(ByteView bytes) {
+  const std::size_t method_end = bytes.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ-");
+  if (method_end == 0 || method_end == ByteView::npos) return false;
+  const ByteView rest = bytes.substr(method_end);
+  return rest.starts_with(" /") || rest.starts_with(" * HTTP/") || rest.starts_with(" http://") || rest.starts_with(" https://");
+}
+
 }  // namespace
 
 OutboundConnection::OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
@@ -147,6 +155,7 @@ void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
   client_->set_observer(this);
   greeting_.reset();
   early_ = std::move(guest.early);
+  if (starts_http_request(early_)) declared_protocol_ = model::Protocol::Http;  // applies only without instances
   outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
   destination_ = std::move(guest.service);
   const std::string caller = fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip));

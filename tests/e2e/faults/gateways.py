@@ -21,9 +21,31 @@ def gateway_without_entry_or_intention(lab):
 def backend_not_registered(lab):
     lab.a.ctl("intentions", "allow", "edge", "shop")
     lab.define(lab.b, "name: edge, ingress: [{bind: '0.0.0.0:9081', service: shop}]")
-    printed("register the service", lab.doctor(lab.b, "gateways", "backend shop .*NO_ROUTE"))
+    printed("register the service", lab.doctor(lab.b, "gateways", "backend shop .*NO_HEALTHY_INSTANCE"))
+    lab.expect_response(f"http://{lab.b.host.address}:9081/", "status=503")
     lab.define(lab.b, "name: shop, port: 8080")
     lab.expect_response(f"http://{lab.b.host.address}:9081/", "status=200")
+
+
+@case("gateways")
+def tls_backend_not_registered(lab):
+    certificate, key = lab.certificate("blog")
+    lab.a.ctl("intentions", "allow", "edge", "blog")
+    lab.define(lab.b, "name: edge, ingress: [{bind: '0.0.0.0:9444', service: blog, "
+                      f"tls: {{certificate: {certificate}, key: {key}}}}}]")
+    printed("register the service", lab.doctor(lab.b, "gateways", "backend blog .*NO_HEALTHY_INSTANCE"))
+    for version in ("--no-alpn", "--http2"):
+        lab.expect_response("https://site.test:9444/", "status=503", version, "--cacert", certificate,
+                            "--resolve", f"site.test:9444:{lab.b.host.address}")
+    lab.define(lab.b, "name: blog, port: 8080")
+
+
+@case("gateways")
+def deliberate_denial_is_no_fault(lab):
+    lab.a.ctl("intentions", "deny", "edge", "web")
+    lab.define(lab.b, "name: edge, ingress: [{bind: '0.0.0.0:9083', service: web}]")
+    lab.expect_response(f"http://{lab.b.host.address}:9083/", "status=403")
+    printed("backend web is denied by an intention", lab.meshctl(lab.b, "doctor", *lab.b.place, "--json")[1])
 
 
 @case("gateways")

@@ -118,6 +118,20 @@ TEST_CASE("intentions hold for clients from outside, also while they are connect
   EXPECT_EQ(edge.a.closed("outbound", "DENIED_BY_INTENTION"), 1);
 }
 
+TEST_CASE("without instances, an HTTP client gets a response and other clients are reset") {
+  Edge edge;
+  edge.bind.to.service = "nothing";
+  edge.publish();
+  CallingProgram client(edge.loop, edge.bind.at);
+  client.write("GET / HTTP/1.1\r\nHost: shop\r\n\r\n");
+  REQUIRE(edge.until([&] { return client.seen.received.find("NO_HEALTHY_INSTANCE") != Bytes::npos; }));
+  EXPECT(client.seen.received.starts_with("HTTP/1.1 503"));
+  EXPECT(edge.refused("GET key\r\n", "NO_HEALTHY_INSTANCE"));
+  EXPECT_EQ(edge.received, "");
+  CallingProgram silent(edge.loop, edge.bind.at);
+  EXPECT(edge.is_reset(silent));
+}
+
 TEST_CASE("who is in none of the allowed networks is refused") {
   Edge edge;
   edge.ingress.allow = {*net::IpNetwork::parse("10.9.0.0/16"), *net::IpNetwork::parse("fd00::/8")};
