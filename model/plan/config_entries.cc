@@ -28,9 +28,26 @@ void flatten(const JsonValue& value, const std::string& path, std::map<std::stri
   out[path] = std::move(text);
 }
 
+// "Services[db].Consumers[Peer=west]" -> "exported". By list position, removing an export would change all later ones.
+void key_exports_by_name(const JsonValue& entry, std::map<std::string, std::string>& fields) {
+  const JsonValue *kind = entry.find("Kind"), *services = entry.find("Services");
+  if (kind == nullptr || kind->string() != "exported-services" || services == nullptr) return;
+  std::erase_if(fields, [](const auto& field) { return field.first.starts_with("Services["); });
+  for (const JsonValue& service : services->items()) {
+    const JsonValue *name = service.find("Name"), *consumers = service.find("Consumers");
+    if (name == nullptr || consumers == nullptr) continue;
+    for (const JsonValue& consumer : consumers->items())
+      for (const auto& [type, value] : consumer.members())
+        fields[fmt::format("Services[{}].Consumers[{}={}]", name->string().value_or(""), type, value.string().value_or(""))] = "exported";
+  }
+}
+
 std::map<std::string, std::string> fields_of(std::string_view json) {
   std::map<std::string, std::string> out;
-  if (const auto value = parse_json(json); value.ok() && !value->members().empty()) flatten(*value, {}, out);
+  if (const auto value = parse_json(json); value.ok() && !value->members().empty()) {
+    flatten(*value, {}, out);
+    key_exports_by_name(*value, out);
+  }
   for (const char* known : {"Kind", "Name", "CreateIndex", "ModifyIndex"}) out.erase(known);
   return out;
 }

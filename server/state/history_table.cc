@@ -58,6 +58,30 @@ bool is_output_alone(const model::Catalog& before, const model::Catalog& now, By
   return same == *next;
 }
 
+// The link of a peering without such an entry is still connecting.
+model::PeerLinkRecord last_recorded_link(const State& state, const model::Peering& peering) {
+  const HistoryEntry* last = nullptr;
+  state.history().rows().each(model::history_key(HistoryPart::Links), [&](const Bytes&, const HistoryEntry& entry) {
+    if (entry.key == peering.name && entry.index > peering.create_index) last = &entry;
+    return true;
+  });
+  if (last != nullptr && last->after)
+    if (auto record = decode<model::PeerLinkRecord>(*last->after); record.ok()) return std::move(*record);
+  return {peering.name, "connecting", {}};
+}
+
+// An import can become current before a gateway has reported the link that carried it, so only a link that was up
+// is recorded as down. The next entry continues from the last recorded status. False: the entry is not recorded.
+bool settle_link_change(const State& before, const model::Catalog& now, HistoryEntry& entry) {
+  auto old = model::peer_link_record(before.catalog(), entry.key);
+  const auto next = model::peer_link_record(now, entry.key);
+  if (!old || !next) return false;
+  if (next->status == "down") return old->status == "up";
+  if (old->status == "down") old = last_recorded_link(before, *before.catalog().peering(entry.key));
+  entry.before = encode(*old);
+  return old->status != next->status;
+}
+
 void put_history_start(Transaction& tx, HistoryPart part, WallTime time) { tx.put(model::kTableHistory, model::history_key(part), encode(HistoryEntry{.time = time})); }
 
 void drop_old_history(Transaction& tx, HistoryPart part) {
@@ -124,6 +148,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
   const bool too_many = entries.size() > kHistoryCommandRowsMax;
   if (tx.catalog().cluster()->level >= model::kPeerHistoryLevel) {
     for (HistoryEntry& entry : peer_history(before.catalog(), tx.catalog(), tx.changes())) {
+      if (entry.table_id == model::kPeerLinkRecordTable && !settle_link_change(before, tx.catalog(), entry)) continue;
       entry.index = tx.index();
       entry.time = tx.time();
       entry.by = by;

@@ -42,6 +42,8 @@ EXPORTS = [
           edit("both", "export east shop secret"), edit("shop", "unexport east shop"),
           edit("secret", "unexport east secret"), undo("shop"), exported("shop")),
     ctl("an unexport names its service", "history show @shop", Text("shop to east: exported -> none")),
+    get("the API compares exports by name too", f"{HISTORY}?change=@shop",
+        {"Entries": [{"Lines": ["- Services[shop].Consumers[Peer=east]: exported"]}]}),
     ctl("a service's history has its exports", "history --service secret",
         Text("secret to east: exported -> none")),
     ctl("a repeated undo changes nothing", "history undo @shop --why again", Text("nothing to change")),
@@ -80,6 +82,8 @@ def links(pair):
     west = pair.west_server
     return [
         last("peer-link", Name="west", After={"Status": "up"}),
+        get("a new link was never down", f"{HISTORY}?kind=peer-link",
+            lambda history: "'down'" not in str(history)),
         story("a link failure is recorded", does("", west.kill),
               soon(get("", f"{HISTORY}?kind=peer-link", {"Entries": Has({"Before": {"Status": "up"}})}),
                    CONVERGENCE_SECONDS),

@@ -93,6 +93,7 @@ TEST_CASE("the output of a check is no change, its status is; below level 2 noth
 
 struct WithPeer : Applier {
   std::string id;
+  model::NodeId gateway{"00000002-0000-4000-8000-000000000000"};
 
   explicit WithPeer(std::uint32_t level) {
     model::InitCommand init = first_init();
@@ -105,16 +106,51 @@ struct WithPeer : Applier {
     const model::PeeringStatus status{.state = state, .error = std::string(500, 'e'), .rtt_ms = rtt_ms};
     REQUIRE(run(model::PeeringUpdateCommand{"west", id, {}, status}).applied);
   }
+  void admit_gateway() {
+    model::JoinTokenPutCommand put;
+    put.token.id = "token";
+    put.token.secret_hash = "hash";
+    put.token.uses_left = 1;
+    put.token.expires_at = WallTime(hours(24));
+    REQUIRE_EQ(run(put).code, 0);
+    model::AdmitCommand admit{.token_id = "token", .secret_hash = "hash", .command_level = model::kPeerHistoryLevel};
+    admit.member.node_id = gateway;
+    admit.member.name = "gateway";
+    admit.leaf = {.serial = "f2", .node_id = gateway, .not_after = WallTime(hours(24))};
+    REQUIRE_EQ(run(admit).code, 0);
+  }
+  void report_links(std::vector<std::string> peers) {
+    REQUIRE(run(model::MeshGatewayPutCommand{.gateway = {.node_id = gateway, .linked_peers = std::move(peers)}}).applied);
+  }
   void import_from(const Applier& site) {
     REQUIRE(run(model::PeerImportCommand{"west", id, missing_rows(*catalog().imported("west"), site.catalog())}).applied);
   }
 };
 
+TEST_CASE("only a link that was up is recorded as down") {
+  WithPeer a(model::kPeerHistoryLevel);
+  a.admit_gateway();
+  for (int round = 0; round < 2; ++round) {
+    a.set_state(model::PeeringState::Active);  // before the gateway's report
+    a.report_links({"west"});
+    a.report_links({});
+    a.set_state(model::PeeringState::Failing);
+  }
+  std::string changes;
+  for (const model::HistoryEntry& entry : entries_of(a.state(), HistoryPart::Links))
+    changes += fmt::format("{}>{} ", decode<model::PeerLinkRecord>(*entry.before).value().status,
+                           decode<model::PeerLinkRecord>(*entry.after).value().status);
+  EXPECT_EQ(changes, "connecting>up up>down down>failing failing>up up>down down>failing ");
+}
+
 TEST_CASE("a flapping link stays in its bound and pushes out no other change") {
   WithPeer a(model::kPeerHistoryLevel);
+  const model::HistoryEntry created = entries_of(a.state(), HistoryPart::Policy).back();
+  EXPECT_EQ(model::subject_of(created).value().kind, "peering");
+  EXPECT(created.after->find(a.catalog().peering("west")->tunnel_key) == Bytes::npos);
+  a.admit_gateway();
+  a.report_links({"west"});
   const auto policy = a.state().history().page({HistoryPart::Policy}), catalog = a.state().history().page({HistoryPart::Catalog});
-  EXPECT_EQ(model::subject_of(policy.entries.back()).value().kind, "peering");
-  EXPECT(policy.entries.back().after->find(a.catalog().peering("west")->tunnel_key) == Bytes::npos);
   for (int i = 0; i < 2500; ++i) a.set_state(i % 2 == 0 ? model::PeeringState::Failing : model::PeeringState::Active);
   EXPECT(a.state().history().bytes(HistoryPart::Links) <= model::kPeerHistoryBytesMax);
   const auto links = entries_of(a.state(), HistoryPart::Links);
