@@ -426,44 +426,32 @@ void Agent::arm_timer() {
   waiter_timer_.start_at(first);
 }
 
-AgentHandle::AgentHandle(net::Loop& own, net::Loop& agent_loop, Agent& agent)
-    : own_(own.ref()), agent_loop_(agent_loop.ref()), agent_(agent) {}
-
-template <class Request>
-void AgentHandle::ask(Request request, Done done) {
-  agent_loop_.post([this, request = std::move(request), done = std::move(done)]() mutable {
-    request(agent_, [own = own_, done = std::move(done)](Status status) mutable {
-      own.post([done = std::move(done), status = std::move(status)]() mutable { done(std::move(status)); });
-    });
-  });
-}
+AgentHandle::AgentHandle(net::Loop& own, net::Loop& agent_loop, Agent& agent) : call_(own, agent_loop), agent_(agent) {}
 
 void AgentHandle::register_service(ServiceRegistration registration, Done done) {
-  ask([r = std::move(registration)](Agent& agent, Done d) { agent.register_service(r, std::move(d)); }, std::move(done));
+  call_(agent_, &Agent::register_service, std::move(registration), std::move(done));
 }
 
 void AgentHandle::deregister_service(std::string service_id, Done done) {
-  ask([id = std::move(service_id)](Agent& agent, Done d) { agent.deregister_service(id, std::move(d)); }, std::move(done));
+  call_(agent_, &Agent::deregister_service, std::move(service_id), std::move(done));
 }
 
 void AgentHandle::register_check(model::CheckDefinition definition, Done done) {
-  ask([c = std::move(definition)](Agent& agent, Done d) { agent.register_check(c, std::move(d)); }, std::move(done));
+  call_(agent_, &Agent::register_check, std::move(definition), std::move(done));
 }
 
 void AgentHandle::deregister_check(std::string check_id, Done done) {
-  ask([id = std::move(check_id)](Agent& agent, Done d) { agent.deregister_check(id, std::move(d)); }, std::move(done));
+  call_(agent_, &Agent::deregister_check, std::move(check_id), std::move(done));
 }
 
 void AgentHandle::report_check(CheckReport report, Done done) {
-  ask([r = std::move(report)](Agent& agent, Done d) { agent.report_check(r, std::move(d)); }, std::move(done));
+  call_(agent_, &Agent::report_check, std::move(report), std::move(done));
 }
 
 void AgentHandle::maintain(Maintenance maintenance, Done done) {
-  ask([m = std::move(maintenance)](Agent& agent, Done d) { agent.maintain(m, std::move(d)); }, std::move(done));
+  call_(agent_, &Agent::maintain, std::move(maintenance), std::move(done));
 }
 
-void AgentHandle::leave(Done done) {
-  ask([](Agent& agent, Done d) { agent.leave(std::move(d)); }, std::move(done));
-}
+void AgentHandle::leave(Done done) { call_(agent_, &Agent::leave, std::move(done)); }
 
 }  // namespace mesh::agent

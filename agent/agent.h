@@ -31,6 +31,7 @@
 #include "agent/rpc/server_client.h"
 #include "agent/view.h"
 #include "base/rng.h"
+#include "net/loop/loop_call.h"
 #include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
@@ -183,12 +184,7 @@ class AgentHandle final : public AgentControl {
   void leave(Done done) override;
 
  private:
-  // Runs request(agent, done) on the agent loop; done comes back to the own one.
-  template <class Request>
-  void ask(Request request, Done done);
-
-  net::LoopRef own_;
-  net::LoopRef agent_loop_;
+  net::LoopCall call_;
   Agent& agent_;
 };
 

@@ -28,6 +28,7 @@ void warn_of(const model::Config& config) {
 }
 
 Error not_joined() { return error(Code::Precondition, "this host has not joined a mesh, so its agent proxies no connections"); }
+Error no_catalog() { return error(Code::Unavailable, "this agent has no catalog yet"); }
 
 // Templates written for Consul read these addresses and the segment key.
 void add_tagged_addresses(model::Node& node, const std::string& wan) {
@@ -73,10 +74,8 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   agent_ = std::make_unique<agent::Agent>(loop_, *channel_, rng.fork(), options_.agent,
                                           [this](agent::AgentViewPtr view) { on_view(std::move(view)); });
   agent_->set_check_tls(options_.config.check_tls);
-  MESH_TRY_STATUS(
-      api_.open(options_.config, connect(api_.loop()), *agent_, loop_,
-                {examine(), fire_event(), list_connections(), explain(), probe(), identify(), open_tap(), read_config_again(), readiness()},
-                rng.fork()));
+  opened_at_ = loop_.now();
+  MESH_TRY_STATUS(api_.open(options_.config, connect(api_.loop()), *agent_, loop_, api_calls(), rng.fork()));
   http_at_ = api_.http_endpoints();
   dns_at_ = api_.dns_addresses();
   agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_));
@@ -118,14 +117,22 @@ Status AgentPart::start() {
   if (!options_.membership) return {};
   gossip_->join();
   start_discovery();
-  return open_mesh();
+  Membership& member = *options_.membership;
+  return open_services({.config = options_.config,
+                        .files = std::move(member.files),
+                        .node = std::move(member.node),
+                        .on_identities = std::move(member.on_identities),
+                        .on_servers = [this](const std::vector<std::string>& servers) { servers_told(servers); },
+                        .handed = std::move(member.handed),
+                        .dns = {dns_, [this](UniqueFd raw) { api_.answer_steered_through(std::move(raw)); }}},
+                       *member.pool);
 }
 
 void AgentPart::open_containers() {
   const model::Config& config = options_.config;
   if (options_.membership) {
-    containers_ = std::make_unique<ContainerPart>(loop_, *agent_, api_, config, [this](auto listeners) {
-      if (mesh_ != nullptr) mesh_->set_container_listeners(std::move(listeners));
+    containers_ = std::make_unique<ContainerPart>(loop_, *agent_, api_, config, [this] {
+      if (services_ != nullptr) services_->builder().publish();
     });
     return;
   }
@@ -134,21 +141,13 @@ void AgentPart::open_containers() {
       LOG_WARN("service not registered: 'meshd dev' does not support netns", {"service", service.name});
 }
 
-Status AgentPart::open_mesh() {
-  Membership& member = *options_.membership;
-  mesh_ = std::make_unique<MeshPart>(loop_, *member.pool, metrics_);
-  MESH_TRY_STATUS(mesh_->open({.config = options_.config,
-                               .files = std::move(member.files),
-                               .node = std::move(member.node),
-                               .on_identities = std::move(member.on_identities),
-                               .on_servers = [this](const std::vector<std::string>& servers) { servers_told(servers); },
-                               .handed = std::move(member.handed),
-                               .dns = dns_,
-                               .on_dns_answers = [this](UniqueFd raw) { api_.answer_steered_through(std::move(raw)); },
-                               .on_peer_connection = options_.on_peer_connection},
-                              *channel_, rng_.fork()));
-  mesh_->set_container_listeners(containers_->listeners());
-  mesh_->update(agent_->view());
+Status AgentPart::open_services(AgentServices::Options options, net::HandshakePool& pool) {
+  options.on_peer_connection = options_.on_peer_connection;
+  auto opened = std::make_unique<AgentServices>(loop_, options.node.record);
+  MESH_TRY_STATUS(opened->open(std::move(options), pool, metrics_, *channel_, rng_.fork()));
+  services_ = std::move(opened);
+  if (containers_ != nullptr) services_->builder().add(*containers_);
+  services_->update(agent_->view());
   return {};
 }
 
@@ -156,21 +155,7 @@ Status AgentPart::open_dev_proxy(net::HandshakePool& pool,
                                  UniqueFunction<void(const proxy::Identities&)> on_identities) {
   const agent::NodeFiles files(options_.config.data_dir);
   MESH_TRY(node, files.read());
-  auto opened = std::make_unique<MeshPart>(loop_, pool, metrics_);
-  MESH_TRY_STATUS(opened->open({.config = options_.config,
-                                .files = files,
-                                .node = std::move(node),
-                                .on_identities = std::move(on_identities),
-                                .on_servers = {},
-                                .handed = {},
-                                .dns = {},
-                                .on_dns_answers = {},
-                                .dev = true,
-                                .on_peer_connection = options_.on_peer_connection},
-                               *channel_, rng_.fork()));
-  mesh_ = std::move(opened);
-  mesh_->update(agent_->view());
-  return {};
+  return open_services({.config = options_.config, .files = files, .node = std::move(node), .on_identities = std::move(on_identities), .dev = true}, pool);
 }
 
 void AgentPart::servers_told(const std::vector<std::string>& servers) {
@@ -205,7 +190,7 @@ void AgentPart::tell_servers() {
       if (std::find(all.begin(), all.end(), server) == all.end()) all.push_back(server);
   }
   options_.membership->on_servers(all);
-  if (mesh_ != nullptr) mesh_->set_server_candidates({all.rbegin(), all.rend()});  // the latest sources first
+  if (services_ != nullptr) services_->keeper().set_server_candidates({all.rbegin(), all.rend()});  // the latest sources first
 }
 
 void AgentPart::suspect(std::string_view node_id) {
@@ -214,9 +199,9 @@ void AgentPart::suspect(std::string_view node_id) {
 
 std::string_view AgentPart::pending_startup() const {
   if (!agent_->view()->replica_ready) return "the catalog";
-  if (mesh_ == nullptr) return {};
-  if (!mesh_->helper_runs()) return "meshd-steer";
-  return mesh_->snapshot() == nullptr ? "the proxy configuration" : "";
+  if (services_ == nullptr) return {};
+  if (!services_->steering()->helper_runs()) return "meshd-steer";
+  return services_->snapshot() == nullptr ? "the proxy configuration" : "";
 }
 
 void AgentPart::flush_api(UniqueFunction<void()> done) {
@@ -239,7 +224,7 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   api_.commit_reload(std::move(prepared.api));
   agent_->commit_reload(std::move(prepared.local), config.script_checks);
   agent_->set_check_tls(config.check_tls);
-  if (mesh_ != nullptr) mesh_->reload(config);
+  if (services_ != nullptr) services_->reload(config);
   if (containers_ != nullptr) containers_->reload(config);
   // The next reload is compared with these.
   options_.config.dns = config.dns;
@@ -254,8 +239,8 @@ void AgentPart::commit_reload(PreparedReload prepared) {
 
 agent::DoctorFacts AgentPart::facts() {
   DoctorSources sources{.config = options_.config, .view = *agent_->view(), .http = http_at_, .dns = dns_at_};
-  sources.mesh = mesh_.get();
-  const bool joined = mesh_ != nullptr && !mesh_->is_dev();
+  sources.mesh = services_.get();
+  const bool joined = services_ != nullptr && services_->steering() != nullptr;
   if (joined) {
     sources.server = server_;
     sources.pool = gossip_->fact();
@@ -272,10 +257,10 @@ agent::DoctorFacts AgentPart::facts() {
 
 DoctorInput AgentPart::doctor_input() {
   DoctorInput input{.facts = facts(), .view = agent_->view()};
-  if (mesh_ == nullptr) return input;
-  input.data_plane = &mesh_->proxy();
-  input.snapshot = mesh_->snapshot();
-  if (mesh_->is_dev()) return input;
+  if (services_ == nullptr) return input;
+  input.data_plane = services_->data_plane().proxy.get();
+  input.snapshot = services_->snapshot();
+  if (services_->steering() == nullptr) return input;
   if (options_.read_config) input.files = FileCheck{options_.read_config, options_.config, options_.agent.node, server_};
   const gossip::Driver& driver = gossip_->driver();
   input.network = {.seal = driver.seal(),
@@ -288,111 +273,73 @@ DoctorInput AgentPart::doctor_input() {
   return input;
 }
 
-agent::ExamineDone AgentPart::on_api_loop(agent::ExamineDone done) {
-  return [api = api_.loop().ref(), done = std::move(done)](Result<model::Diagnosis> diagnosis) mutable {
-    api.post([done = std::move(done), diagnosis = std::move(diagnosis)]() mutable { done(std::move(diagnosis)); });
-  };
+agent::HostParts AgentPart::api_calls() {
+  const net::LoopCall call(api_.loop(), loop_);
+  return {.examine = call.bind(doctor_, &Doctor::examine),
+          .fire = call.bind(*this, &AgentPart::fire_event),
+          .connections = call.bind(*this, &AgentPart::list_connections),
+          .explain = call.bind(*this, &AgentPart::explain),
+          .probe = call.bind(*this, &AgentPart::probe),
+          .identify = call.bind(*this, &AgentPart::identify),
+          .tap = call.bind(*this, &AgentPart::open_tap),
+          .reload = options_.reload ? call.bind(*this, &AgentPart::reload) : agent::HostCall<agent::ReloadResult>(),
+          .ready = call.bind(*this, &AgentPart::readiness)};
 }
 
-agent::Examine AgentPart::examine() {
-  return [this](agent::ExamineDone done) {
-    loop_.post([this, done = std::move(done)]() mutable { doctor_.examine(on_api_loop(std::move(done))); });
-  };
+void AgentPart::when_loaded(const std::string& service, UniqueFunction<void()> task) {
+  if (services_ == nullptr) return task();
+  services_->builder().load_service(service, std::move(task));
 }
 
-void AgentPart::post_when_loaded(std::string service, UniqueFunction<void()> task) {
-  loop_.post([this, name = std::move(service), next = std::move(task)]() mutable {
-    if (mesh_ == nullptr) return next();
-    mesh_->load_service(name, std::move(next));
+void AgentPart::probe(const model::ExplainQuestion& question, agent::ExamineDone done) {
+  when_loaded(question.destination, [this, question, respond = std::move(done)]() mutable {
+    doctor_.probe(question, [this, question, next = std::move(respond)](Result<model::Diagnosis> steps) mutable {
+      if (steps.ok()) add_host_causes(question, steps->findings);
+      next(std::move(steps));
+    });
   });
 }
 
-agent::Explain AgentPart::probe() {
-  return [this](model::ExplainQuestion question, agent::ExamineDone done) {
-    std::string service = question.destination;
-    post_when_loaded(std::move(service), [this, question = std::move(question), done = std::move(done)]() mutable {
-      auto respond = on_api_loop(std::move(done));
-      doctor_.probe(question, [this, question, next = std::move(respond)](Result<model::Diagnosis> steps) mutable {
-        if (steps.ok()) add_host_causes(question, steps->findings);
-        next(std::move(steps));
-      });
-    });
-  };
-}
-
 // Alone, as `meshd dev` is, a host still tells itself.
-Status AgentPart::fire(gossip::UserEvent event) {
-  if (gossip_ != nullptr) return gossip_->fire(std::move(event));
-  event.ltime = static_cast<std::uint64_t>(to_millis(wall_now().time_since_epoch()));
-  agent_->hear_event(event);
-  return {};
+void AgentPart::fire_event(gossip::UserEvent event, Done<gossip::UserEvent> done) {
+  if (gossip_ == nullptr) {
+    gossip::UserEvent heard = event;
+    heard.ltime = static_cast<std::uint64_t>(to_millis(wall_now().time_since_epoch()));
+    agent_->hear_event(heard);
+  } else if (const Status fired = gossip_->fire(event); !fired.ok()) {
+    return done(fired.error());
+  }
+  done(std::move(event));
 }
 
-agent::FireEvent AgentPart::fire_event() {
-  return [this](gossip::UserEvent event, UniqueFunction<void(Result<gossip::UserEvent>)> done) {
-    loop_.post([this, event = std::move(event), done = std::move(done)]() mutable {
-      const Status fired = fire(event);
-      auto answer = fired.ok() ? Result<gossip::UserEvent>(std::move(event)) : Result<gossip::UserEvent>(fired.error());
-      api_.loop().ref().post([done = std::move(done), answer = std::move(answer)]() mutable { done(std::move(answer)); });
-    });
-  };
+void AgentPart::readiness(UniqueFunction<void(Status)> done) {
+  done(check_ready(*agent_->view(), services_.get(), loop_.now() - opened_at_));
 }
 
-agent::CheckReady AgentPart::readiness() {
-  return [this, started = loop_.now()](UniqueFunction<void(Status)> done) {
-    loop_.post([this, started, done = std::move(done)]() mutable {
-      const Status ready = check_ready(*agent_->view(), mesh_.get(), loop_.now() - started);
-      (void)api_.loop().ref().post([done = std::move(done), ready]() mutable { done(ready); });
-    });
-  };
+void AgentPart::list_connections(std::string source, std::string destination, Done<model::LiveConnections> done) {
+  if (services_ == nullptr) return done(not_joined());
+  services_->data_plane().proxy->list_connections({std::move(source), std::move(destination)}, api_.loop().ref(), std::move(done));
 }
 
-agent::ListConnections AgentPart::list_connections() {
-  return [this](std::string source, std::string destination, UniqueFunction<void(Result<model::LiveConnections>)> done) {
-    loop_.post([this, query = proxy::ConnectionQuery{std::move(source), std::move(destination)}, done = std::move(done)]() mutable {
-      const net::LoopRef api = api_.loop().ref();
-      if (mesh_ == nullptr) return (void)api.post([done = std::move(done)]() mutable { done(not_joined()); });
-      mesh_->proxy().list_connections(std::move(query), api, [done = std::move(done)](model::LiveConnections found) mutable { done(std::move(found)); });
-    });
-  };
+void AgentPart::open_tap(model::TapFilter filter, Done<std::unique_ptr<proxy::Taps::Tap>> done) {
+  if (services_ == nullptr) return done(not_joined());
+  done(services_->data_plane().proxy->taps()->open(std::move(filter)));
 }
 
-agent::OpenTap AgentPart::open_tap() {
-  return [this](model::TapFilter wanted, UniqueFunction<void(Result<std::unique_ptr<proxy::Taps::Tap>>)> done) {
-    loop_.post([this, wanted = std::move(wanted), done = std::move(done)]() mutable {
-      auto opened = mesh_ == nullptr ? Result<std::unique_ptr<proxy::Taps::Tap>>(not_joined()) : mesh_->proxy().taps()->open(std::move(wanted));
-      (void)api_.loop().ref().post([done = std::move(done), opened = std::move(opened)]() mutable { done(std::move(opened)); });
-    });
-  };
-}
-
-agent::Reload AgentPart::read_config_again() {
-  if (!options_.reload) return {};
-  return [this](UniqueFunction<void(agent::ReloadResult)> done) {
-    loop_.post([this, done = std::move(done)]() mutable {
-      (void)api_.loop().ref().post(
-          [done = std::move(done), status = options_.reload()]() mutable { done(std::move(status)); });
-    });
-  };
-}
-
-agent::Explain AgentPart::explain() {
-  return [this](model::ExplainQuestion question, agent::ExamineDone done) {
-    std::string service = question.destination;
-    post_when_loaded(std::move(service), [this, question = std::move(question), done = std::move(done)]() mutable {
-      Result<model::Diagnosis> steps = not_joined();
-      if (mesh_ != nullptr) steps = error(Code::Unavailable, "this agent has no catalog yet");
-      if (mesh_ != nullptr && mesh_->snapshot() != nullptr) steps = proxy::explain(*mesh_->snapshot(), question);
-      if (steps.ok()) add_host_causes(question, steps->findings);
-      (void)api_.loop().ref().post([done = std::move(done), steps = std::move(steps)]() mutable { done(std::move(steps)); });
-    });
-  };
+void AgentPart::explain(const model::ExplainQuestion& question, agent::ExamineDone done) {
+  when_loaded(question.destination, [this, question, respond = std::move(done)]() mutable {
+    if (services_ == nullptr) return respond(not_joined());
+    if (services_->snapshot() == nullptr) return respond(no_catalog());
+    Result<model::Diagnosis> steps = proxy::explain(*services_->snapshot(), question);
+    if (steps.ok()) add_host_causes(question, steps->findings);
+    respond(std::move(steps));
+  });
 }
 
 void AgentPart::add_host_causes(const model::ExplainQuestion& question, agent::doctor::Findings& steps) const {
-  if (mesh_ == nullptr || mesh_->snapshot() == nullptr) return;
+  if (services_ == nullptr || services_->snapshot() == nullptr) return;
   const agent::AgentViewPtr view = agent_->view();
-  agent::doctor::RegistrationFacts facts{*view, *mesh_->snapshot(), mesh_->certificates(), {}};
+  agent::doctor::RegistrationFacts facts{*view, *services_->snapshot(), services_->keeper().certificates(), {}};
   const auto& allowed = options_.agent.services_allowed;
   for (const model::ServiceDefinition& service : options_.config.services)
     if (!allowed.empty() && !model::service_allowed(allowed, service.name)) facts.forbidden.push_back(model::fold_name(service.name));
@@ -400,25 +347,21 @@ void AgentPart::add_host_causes(const model::ExplainQuestion& question, agent::d
   if (containers_ != nullptr) containers_->explain(question, steps);
 }
 
-agent::Identify AgentPart::identify() {
-  return [this](uid_t uid, std::optional<std::uint64_t> cgroup, UniqueFunction<void(Result<model::ProcessIdentity>)> done) {
-    loop_.post([this, facts = proxy::CallerFacts{.uid = uid, .cgroup = cgroup}, done = std::move(done)]() mutable {
-      Result<model::ProcessIdentity> who = not_joined();
-      if (mesh_ != nullptr) who = mesh_->identify(facts);
-      (void)api_.loop().ref().post([done = std::move(done), who = std::move(who)]() mutable { done(std::move(who)); });
-    });
-  };
+void AgentPart::identify(uid_t uid, std::optional<std::uint64_t> cgroup, Done<model::ProcessIdentity> done) {
+  if (services_ == nullptr) return done(not_joined());
+  if (services_->snapshot() == nullptr) return done(no_catalog());
+  done(services_->data_plane().identify(*services_->snapshot(), {.uid = uid, .cgroup = cgroup}));
 }
 
 // The good-bye goes first, and takes as long as gossip needs to spread it: nobody who still sends here is refused.
 void AgentPart::drain(MonoTime deadline, UniqueFunction<void()> on_drained) {
-  if (mesh_ == nullptr) return loop_.defer(std::move(on_drained));
-  gossip_->leave([this, deadline, on_drained = std::move(on_drained)]() mutable { mesh_->drain(deadline, std::move(on_drained)); });
+  if (services_ == nullptr) return loop_.defer(std::move(on_drained));
+  gossip_->leave([this, deadline, on_drained = std::move(on_drained)]() mutable { services_->drain(deadline, std::move(on_drained)); });
 }
 
 void AgentPart::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<proxy::HandedConnection>)> done) {
-  if (mesh_ == nullptr) return loop_.defer([done = std::move(done)]() mutable { done({}); });
-  mesh_->hand_over(deadline, std::move(done));
+  if (services_ == nullptr) return loop_.defer([done = std::move(done)]() mutable { done({}); });
+  services_->hand_over(deadline, std::move(done));
 }
 
 // The first views come from the agent's constructor, before there is an API to show them.
@@ -426,7 +369,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
   if (!api_open_) return;
   const bool serves =
       view->replica_ready && !view->leader.empty() && view->catalog.node(options_.agent.node.id) != nullptr;
-  if (mesh_ != nullptr) mesh_->update(view);
+  if (services_ != nullptr) services_->update(view);
   if (gossip_ != nullptr) gossip_->update(view);
   if (gossip_keys_ != nullptr) gossip_keys_->update(*view);
   if (const model::Node* self = view->catalog.node(options_.agent.node.id); self != nullptr && options_.membership)
@@ -440,7 +383,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
 
 void AgentPart::stop() {
   containers_.reset();
-  mesh_.reset();  // before the sockets that it has handed over
+  services_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();
   discovery_.reset();
   gossip_.reset();

@@ -14,6 +14,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
+#include "daemon/agent_services.h"
 #include "daemon/clone_guard.h"
 #include "daemon/api_loop.h"
 #include "daemon/container_part.h"
@@ -21,7 +22,6 @@
 #include "daemon/doctor_run.h"
 #include "agent/membership/gossip_keys.h"
 #include "agent/membership/gossip_part.h"
-#include "daemon/mesh_part.h"
 #include "daemon/server_discovery.h"
 #include "model/config/config.h"
 #include "net/loop/loop.h"
@@ -65,7 +65,7 @@ class AgentPart {
   // Builds and binds everything. Errors: ApiLoop::open's.
   Status open(Options options, Connect connect, Rng rng);
   // Subscribes, registers the configured services, opens the data plane. Errors: a service that cannot be registered;
-  // MeshPart::open's.
+  // AgentServices::open's.
   Status start();
   // Opens the data plane of `meshd dev`. After an error the agent continues without one. REQUIRES start(), a data
   // directory and no membership.
@@ -87,7 +87,7 @@ class AgentPart {
   // Says good-bye to the pool; then new connections are refused, open ones may end until the deadline. on_drained: on the agent
   // loop.
   void drain(MonoTime deadline, UniqueFunction<void()> on_drained);
-  // As MeshPart::hand_over.
+  // As AgentServices::hand_over.
   void hand_over(MonoTime deadline, UniqueFunction<void(std::vector<proxy::HandedConnection>)> done);
   void stop();
 
@@ -97,11 +97,11 @@ class AgentPart {
   [[nodiscard]] const ApiLoop& api() const { return api_; }
   [[nodiscard]] ApiLoop& api() { return api_; }
   // REQUIRES start() on a host that has joined.
-  [[nodiscard]] MeshPart& mesh() { return *mesh_; }
+  [[nodiscard]] AgentServices& services() { return *services_; }
 
  private:
   Status open_gossip();
-  Status open_mesh();
+  Status open_services(AgentServices::Options options, net::HandshakePool& pool);
   void open_containers();
   void servers_told(const std::vector<std::string>& servers);
   void servers_seen(const std::vector<std::string>& servers);
@@ -110,21 +110,23 @@ class AgentPart {
   void on_view(agent::AgentViewPtr view);
   [[nodiscard]] agent::DoctorFacts facts();
   [[nodiscard]] DoctorInput doctor_input();
-  [[nodiscard]] agent::Examine examine();
-  [[nodiscard]] agent::Explain probe();
-  [[nodiscard]] agent::ExamineDone on_api_loop(agent::ExamineDone done);
-  [[nodiscard]] agent::FireEvent fire_event();
-  [[nodiscard]] agent::CheckReady readiness();
-  [[nodiscard]] agent::ListConnections list_connections();
-  [[nodiscard]] agent::Explain explain();
-  // Runs `task` on the agent loop, once the proxy has loaded the service or given up. Any thread.
-  void post_when_loaded(std::string service, UniqueFunction<void()> task);
+  // Runs `task` once the proxy has loaded the service or given up.
+  void when_loaded(const std::string& service, UniqueFunction<void()> task);
   // Completes an explanation with what the proxy's tables do not show.
   void add_host_causes(const model::ExplainQuestion& question, agent::doctor::Findings& steps) const;
-  [[nodiscard]] agent::Identify identify();
-  [[nodiscard]] agent::OpenTap open_tap();
-  [[nodiscard]] agent::Reload read_config_again();
-  Status fire(gossip::UserEvent event);
+
+  // The API loop calls the methods below through a net::LoopCall, so they run on the agent loop.
+  [[nodiscard]] agent::HostParts api_calls();
+  template <class T>
+  using Done = UniqueFunction<void(Result<T>)>;
+  void fire_event(gossip::UserEvent event, Done<gossip::UserEvent> done);
+  void list_connections(std::string source, std::string destination, Done<model::LiveConnections> done);
+  void explain(const model::ExplainQuestion& question, agent::ExamineDone done);
+  void probe(const model::ExplainQuestion& question, agent::ExamineDone done);
+  void identify(uid_t uid, std::optional<std::uint64_t> cgroup, Done<model::ProcessIdentity> done);
+  void open_tap(model::TapFilter filter, Done<std::unique_ptr<proxy::Taps::Tap>> done);
+  void reload(UniqueFunction<void(agent::ReloadResult)> done) { done(options_.reload()); }
+  void readiness(UniqueFunction<void(Status)> done);
 
   net::Loop& loop_;
   MetricRegistry& metrics_;
@@ -135,7 +137,7 @@ class AgentPart {
   std::unique_ptr<agent::Agent> agent_;
   std::unique_ptr<GossipPart> gossip_;
   std::unique_ptr<GossipKeys> gossip_keys_;
-  std::unique_ptr<MeshPart> mesh_;
+  std::unique_ptr<AgentServices> services_;  // null while there is no proxy
   std::unique_ptr<ContainerPart> containers_;  // null unless the host has joined
   dns::Server::SteeredSockets dns_;
   std::vector<std::string> servers_told_;  // by servers, or at the join
@@ -148,6 +150,7 @@ class AgentPart {
   Doctor doctor_;
   Rng rng_;
   MapOf<std::string> builtin_meta_;  // node metadata that the `meta` key cannot override
+  MonoTime opened_at_{};
   bool api_open_ = false;
 };
 

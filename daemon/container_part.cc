@@ -24,7 +24,7 @@ dns::ContainerNetwork dns_network_of(const Container& container) {
 }  // namespace
 
 ContainerPart::ContainerPart(net::Loop& loop, agent::Agent& agent, ApiLoop& api, const model::Config& config,
-                             UniqueFunction<void(Listeners)> on_listeners)
+                             UniqueFunction<void()> on_listeners)
     : loop_(loop),
       agent_(agent),
       api_(api),
@@ -156,7 +156,7 @@ void ContainerPart::publish_sockets(const Descriptors& available) {
   net::set_namespace_queues(std::move(queues));
   api_.set_container_sockets(std::move(resolvers));
   listeners_ = std::make_shared<const std::vector<proxy::ServiceBind>>(std::move(binds));
-  on_listeners_(listeners_);
+  on_listeners_();
 }
 
 agent::containers::State ContainerPart::state() const {

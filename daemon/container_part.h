@@ -9,6 +9,7 @@
 #include "agent/agent.h"
 #include "agent/containers/findings.h"
 #include "agent/proxy/snapshot.h"
+#include "agent/service.h"
 #include "daemon/api_loop.h"
 #include "model/config/config.h"
 #include "net/socket/packet_socket.h"
@@ -19,17 +20,17 @@ inline constexpr Duration kContainerStateWaitMax = seconds(5);
 // Without the helper, the agent would not notice that a container's address has passed to another one.
 inline constexpr Duration kNetnsHelperAbsenceMax = seconds(15);
 
-class ContainerPart {
+class ContainerPart final : public agent::SnapshotSource {
  public:
-  using Listeners = std::shared_ptr<const std::vector<proxy::ServiceBind>>;
-
   // Call before Agent::start(). If the helper is running, this blocks until it has sent its state.
   ContainerPart(net::Loop& loop, agent::Agent& agent, ApiLoop& api, const model::Config& config,
-                UniqueFunction<void(Listeners)> on_listeners);
+                UniqueFunction<void()> on_listeners);
 
-  void reload(const model::Config& config);
+  void reload(const model::Config& config) override;
+  void contribute(agent::ProxyFeedInput&, proxy::SourcedParts& parts) const override {
+    if (listeners_ != nullptr) parts.containers = listeners_;
+  }
 
-  [[nodiscard]] const Listeners& listeners() const { return listeners_; }
   // Includes the agent's own rejections, and declared namespaces that the helper has not reported.
   [[nodiscard]] agent::containers::State state() const;
   [[nodiscard]] agent::doctor::Findings findings() const;
@@ -51,7 +52,7 @@ class ContainerPart {
   agent::Agent& agent_;
   ApiLoop& api_;
   std::string socket_path_;
-  UniqueFunction<void(Listeners)> on_listeners_;
+  UniqueFunction<void()> on_listeners_;
   bool enabled_ = false;
   bool has_engines_ = false;
   std::vector<agent::containers::Container> declared_;
@@ -61,7 +62,7 @@ class ContainerPart {
   Descriptors in_use_;
   agent::containers::State reported_;
   agent::containers::Rejections rejections_;
-  Listeners listeners_;
+  std::shared_ptr<const std::vector<proxy::ServiceBind>> listeners_;
   net::Timer reconnect_timer_{loop_, [this] { connect(); }};
   net::Timer expiry_timer_{loop_, [this] { on_helper_absent(); }};
 };

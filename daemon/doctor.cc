@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "agent/callers/caller_watch.h"
-#include "daemon/mesh_part.h"
+#include "daemon/agent_services.h"
 #include "net/host/own_address.h"
 
 namespace mesh::daemon {
@@ -27,7 +27,7 @@ void add_ports(const DoctorSources& from, agent::DoctorFacts& to) {
   for (const net::Address& address : from.dns)
     for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})
       to.ports.push_back({.key = "ports.dns", .protocol = protocol, .where = address});
-  if (from.mesh == nullptr || from.mesh->is_dev()) return;
+  if (from.mesh == nullptr || from.mesh->steering() == nullptr) return;
   add_port(from, to, "ports.mesh", from.config.ports.mesh, PortProtocol::Tcp);
   for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})
     add_port(from, to, "ports.gossip", from.config.ports.gossip, protocol);
@@ -64,15 +64,15 @@ void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
   }
 }
 
-std::string why_unguarded(const MeshPart& mesh, std::uint16_t port, model::Exposure exposure) {
+std::string why_unguarded(const SteeringService& service, std::uint16_t port, model::Exposure exposure) {
   if (exposure == model::Exposure::Open) return "";
-  const steer::GuardReport& guard = mesh.egress().guard;
+  const steer::GuardReport& guard = service.egress().guard;
   if (!guard.failure.empty()) return guard.failure;
   const auto in = [port](const auto& ports) { return std::find(ports.begin(), ports.end(), port) != ports.end(); };
   if (in(guard.denied) || (exposure == model::Exposure::Count && in(guard.counted))) return "";
-  if (!mesh.helper_runs()) return "meshd-steer is not running";
+  if (!service.helper_runs()) return "meshd-steer is not running";
   if (guard.reported) return "meshd-steer has not confirmed the rule";
-  return mesh.steering().mode == SteeringMode::SkLookup ? "" : "the running version of meshd-steer needs BPF to guard ports";
+  return decide_steering(service.state()).mode == SteeringMode::SkLookup ? "" : "the running version of meshd-steer needs BPF to guard ports";
 }
 
 void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
@@ -82,7 +82,7 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
     if (!dialled(from.config, service.instance)) continue;
     for (const model::ServicePort& port : service.instance.ports)
       to.exposures.push_back({.id = id, .where = {*own, port.port}, .exposure = service.instance.exposure,
-                              .unguarded = why_unguarded(*from.mesh, port.port, service.instance.exposure)});
+                              .unguarded = why_unguarded(*from.mesh->steering(), port.port, service.instance.exposure)});
   }
 }
 
@@ -98,24 +98,25 @@ agent::ServersFact servers_fact(const DoctorSources& from, MonoTime now) {
   servers.connected = from.view.connected;
   servers.leader = from.view.leader;
   servers.link = from.link;
-  if (from.mesh != nullptr && !from.mesh->is_dev()) servers.addresses = from.mesh->servers();
+  if (from.mesh != nullptr && from.mesh->steering() != nullptr) servers.addresses = from.mesh->keeper().servers();
   if (from.view.replica_ready) servers.age = std::max(now - from.view.fresh_at, Duration{});
   return servers;
 }
 
-agent::SteeringFact steering_fact(const MeshPart& mesh) {
-  const Steering steering = mesh.steering();
+agent::SteeringFact steering_fact(const SteeringService& service) {
+  const Steering steering = decide_steering(service.state());
+  const steer::Answer& answer = service.state().answer;
   return {.mode = std::string(steering_mode_name(steering.mode)),
           .best = steering.mode == SteeringMode::SkLookup && steering.hint.empty(),
           .settled = steering.settled,
-          .dns = mesh.steers_dns(),
+          .dns = answer.dns_udp && (answer.mode == steer::Mode::Nftables || answer.dns_answers),
           .reason = steering.reason,
           .hint = steering.hint};
 }
 
-void add_egress(const MeshPart& mesh, agent::DoctorFacts& to) {
-  const steer::EgressReport& report = mesh.egress();
-  const std::string trouble = mesh.helper_runs() ? report.trouble : "meshd-steer is not running, so newly started processes are not detected";
+void add_egress(const SteeringService& service, agent::DoctorFacts& to) {
+  const steer::EgressReport& report = service.egress();
+  const std::string trouble = service.helper_runs() ? report.trouble : "meshd-steer is not running, so newly started processes are not detected";
   if (report.states.empty() && !report.trouble.empty()) to.egress.push_back({.program = "capture list", .trouble = report.trouble});
   for (const steer::EgressState& state : report.states)
     to.egress.push_back({.program = state.target, .refuses = state.egress == steer::Egress::Mesh, .connections = state.connections, .trouble = trouble});
@@ -153,15 +154,13 @@ agent::DoctorFacts facts_from(const DoctorSources& from, MonoTime now) {
   if (from.view.kv_bytes_max != 0) facts.keys = agent::KeysFact{.bytes = from.view.kv_bytes, .bytes_max = from.view.kv_bytes_max};
   if (from.mesh == nullptr) return facts;
   if (const auto& snapshot = from.mesh->snapshot()) add_listeners(*snapshot, facts);
-  facts.certificates = from.mesh->certificates();
-  facts.authority_ends = from.mesh->authority_ends();
-  for (agent::TokenKeys::Fault& fault : from.mesh->token_key_faults()) facts.token_keys.push_back({std::move(fault.provider), std::move(fault.text), fault.has_keys});
-  if (const agent::TraceExporter& traces = from.mesh->traces(); traces.tracing() != nullptr) facts.traces = {.to = traces.to(), .trouble = traces.fault()};
-  if (from.mesh->is_dev()) return facts;
+  from.mesh->add_facts(facts);
+  const SteeringService* steering = from.mesh->steering();
+  if (steering == nullptr) return facts;
   add_exposures(from, facts);
   facts.pool = from.pool;
-  facts.steering = steering_fact(*from.mesh);
-  add_egress(*from.mesh, facts);
+  facts.steering = steering_fact(*steering);
+  add_egress(*steering, facts);
   facts.dns = dns_fact(from);
   facts.data_dir.emplace().path = from.config.data_dir;
   if (from.server) facts.data_dir->bytes_wanted = 2 * from.view.kv_bytes;  // a state that replaces another stands beside it

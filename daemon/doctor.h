@@ -12,7 +12,7 @@
 
 namespace mesh::daemon {
 
-class MeshPart;
+class AgentServices;
 
 // What an agent's process knows, and what is to be looked at.
 struct DoctorSources {
@@ -20,7 +20,7 @@ struct DoctorSources {
   const agent::AgentView& view;
   std::vector<net::Endpoint> http;
   std::vector<net::Address> dns;
-  const MeshPart* mesh = nullptr;  // of a host that has joined, as the next two
+  const AgentServices* mesh = nullptr;  // of a host that has joined, as the next two
   bool server = false;
   std::optional<agent::PoolFact> pool = {};
   std::string link = {};  // how the connection to the servers is

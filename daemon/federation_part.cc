@@ -34,7 +34,7 @@ FederationPart::FederationPart(net::Loop& loop, net::RpcChannel& servers, Metric
   if (on_control_) federation::register_gateway_metrics(metrics);
 }
 
-void FederationPart::update(const agent::AgentViewPtr& view) {
+void FederationPart::on_view(const agent::AgentViewPtr& view) {
   if (!view->replica_ready) return;
   const bool peered = view->catalog.peering_rows().size() != 0 && view->catalog.cluster() != nullptr;
   view_ = peered ? view : nullptr;

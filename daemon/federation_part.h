@@ -2,20 +2,20 @@
 #pragma once
 
 #include "agent/rpc/server_client.h"
-#include "agent/view.h"
+#include "agent/service.h"
 #include "daemon/gateway_thread.h"
 #include "model/config/config.h"
 #include "net/loop/timer.h"
 
 namespace mesh::daemon {
 
-class FederationPart {
+class FederationPart final : public agent::AgentService {
  public:
   // `on_control` is set only on a server.
   FederationPart(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics,
                  const model::Config& config, federation::InboundControlHandler on_control, Rng rng);
 
-  void update(const agent::AgentViewPtr& view);
+  void on_view(const agent::AgentViewPtr& view) override;
   void set_identity(std::shared_ptr<const net::TlsIdentity> identity);
   // Null if no gateway runs. REQUIRES that the agent loop never runs again.
   [[nodiscard]] std::unique_ptr<GatewayThread> release();

@@ -21,7 +21,7 @@ daemon_deps = [base, model, net, gossip_driver, agent, agent_drivers, agent_dns,
 daemon_deps += agent_ui
 daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc', 'api_loop.cc', 'process/burst_memory.cc', 'commands/command_line.cc', 'process/descriptors.cc', 'doctor.cc',
   'doctor_files.cc', 'doctor_run.cc',
-  'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'mesh_part.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
+  'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'agent_services.cc', 'data_plane.cc', 'steering_service.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
   'process/crash_handler.cc', 'process/crash_log.cc',
   'container_part.cc', 'https_files.cc', 'startup.cc',
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',

@@ -218,7 +218,7 @@ Status NodeProcess::run() {
   readiness_.emplace(process_.loop(), [this] { return agent_.pending_startup(); },
                      [this] { agent_.flush_api([this] { on_ready(); }); });
   if (process_.notifier().has_manager()) prepare_for_crash();
-  MESH_TRY_STATUS(replacement_.serve(agent_.mesh(), config_, [this] { on_main_process(); }));
+  MESH_TRY_STATUS(replacement_.serve(agent_.services(), config_, [this] { on_main_process(); }));
   starting_with_kept_sockets_ = false;
   Status status = process_.run();
   if (!status.ok()) replacement_.cancel();

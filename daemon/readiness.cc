@@ -1,7 +1,7 @@
 #include "daemon/readiness.h"
 
 #include "base/clock.h"
-#include "daemon/mesh_part.h"
+#include "daemon/agent_services.h"
 
 namespace mesh::daemon {
 namespace {
@@ -10,19 +10,20 @@ Error waiting_for(std::string_view what) {
   return error(Code::Unavailable, "waiting for {}; run 'meshctl doctor' for details", what);
 }
 
-Status check_data_plane_ready(const MeshPart& mesh, Duration uptime) {
+Status check_data_plane_ready(const AgentServices& mesh, Duration uptime) {
   if (mesh.snapshot() == nullptr) return waiting_for("the proxy configuration");
-  for (const agent::CertificateFact& certificate : mesh.certificates())
+  for (const agent::CertificateFact& certificate : mesh.keeper().certificates())
     if (!certificate.not_after || *certificate.not_after <= wall_now()) return waiting_for("a certificate");
-  if (mesh.is_dev()) return {};
-  if (!mesh.steering().settled || (!mesh.helper_runs() && uptime < kSteeringWait))
+  const SteeringService* steering = mesh.steering();
+  if (steering == nullptr) return {};
+  if (!decide_steering(steering->state()).settled || (!steering->helper_runs() && uptime < kSteeringWait))
     return waiting_for("meshd-steer");
   return {};
 }
 
 }  // namespace
 
-Status check_ready(const agent::AgentView& view, const MeshPart* mesh, Duration uptime) {
+Status check_ready(const agent::AgentView& view, const AgentServices* mesh, Duration uptime) {
   if (!view.connected || !view.replica_ready) return waiting_for("a connection to a server");
   if (view.leader.empty()) return waiting_for("the servers to elect a leader");
   const model::Node& self = view.local.node();

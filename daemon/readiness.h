@@ -7,13 +7,13 @@
 
 namespace mesh::daemon {
 
-class MeshPart;
+class AgentServices;
 
 // A host can run without meshd-steer, so the helper is awaited only this long after startup.
 inline constexpr Duration kSteeringWait = seconds(10);
 
 // Returns Unavailable with the first unmet condition. The message contains no names, because the route needs
 // no token. `mesh` is null if the agent has no proxy.
-[[nodiscard]] Status check_ready(const agent::AgentView& view, const MeshPart* mesh, Duration uptime);
+[[nodiscard]] Status check_ready(const agent::AgentView& view, const AgentServices* mesh, Duration uptime);
 
 }  // namespace mesh::daemon

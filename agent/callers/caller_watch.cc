@@ -82,6 +82,11 @@ void CallerWatch::update(const LocalState& local) {
   look();
 }
 
+void CallerWatch::contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) const {
+  input.accounts = accounts_;
+  parts.processes = rules_;
+}
+
 void CallerWatch::look() {
   again_ = looking_;
   if (looking_) return;

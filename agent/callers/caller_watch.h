@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "agent/callers/rule_finder.h"
+#include "agent/service.h"
 #include "agent/state/local_state.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
@@ -24,9 +25,9 @@ inline constexpr Duration kLookInterval = seconds(2);
 // Whether the definition leaves open which loopback address the application listens on.
 [[nodiscard]] bool may_listen_on_ipv6_loopback(const LocalService& service);
 
-class CallerWatch {
+class CallerWatch final : public SnapshotSource {
  public:
-  // on_change: after rules() or accounts() has changed.
+  // on_change: after the rules or accounts have changed.
   CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, MetricRegistry& metrics, UniqueFunction<void()> on_change);
   CallerWatch(const CallerWatch&) = delete;
   CallerWatch& operator=(const CallerWatch&) = delete;
@@ -37,12 +38,13 @@ class CallerWatch {
   void require_rule_for_ipv6() { ipv6_needs_rule_ = true; }
   // The services may have changed.
   void update(const LocalState& local);
+  void update(const AgentView& view) override { update(view.local); }
+  void contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) const override;
 
   // Never null.
   [[nodiscard]] const std::shared_ptr<const proxy::ProcessRules>& rules() const { return rules_; }
-  [[nodiscard]] const Accounts& accounts() const { return accounts_; }
   // The first look is under way: on_change follows.
-  [[nodiscard]] bool first_look() const { return !looked_ && !services_.empty(); }
+  [[nodiscard]] bool loading() const override { return !looked_ && !services_.empty(); }
 
  private:
   void look();

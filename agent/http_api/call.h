@@ -43,43 +43,25 @@ inline constexpr std::size_t kReadBodyBytesMax = 4096;    // of a GET, which has
 inline constexpr std::size_t kBodyValuesMax = 16'384;     // of JSON: each may become a message of 2 KiB
 
 using ExamineDone = UniqueFunction<void(Result<model::Diagnosis>)>;
-// Looks at this host (meshctl doctor); the completion fires later on the API loop.
-using Examine = UniqueFunction<void(ExamineDone)>;
-
-// Whether this host is ready to use the mesh; the completion fires later on the API loop.
-using CheckReady = UniqueFunction<void(UniqueFunction<void(Status)>)>;
-
-// Tells every member of the mesh (gossip/user_event.h); the completion fires later on the API loop, with the event's time.
-using FireEvent = UniqueFunction<void(gossip::UserEvent, UniqueFunction<void(Result<gossip::UserEvent>)>)>;
-
-// The open connections from `source` to `destination`, as the data plane names them, empty: all; the completion fires later on the API
-// loop.
-using ListConnections = UniqueFunction<void(std::string source, std::string destination, UniqueFunction<void(Result<model::LiveConnections>)>)>;
-
-// Why a connection or request would be made or refused; likewise.
-using Explain = UniqueFunction<void(model::ExplainQuestion, ExamineDone)>;
-
-// Who a process of this host with this user and cgroup is when it calls; likewise.
-using Identify = UniqueFunction<void(uid_t uid, std::optional<std::uint64_t> cgroup, UniqueFunction<void(Result<model::ProcessIdentity>)>)>;
-
-// Begins to watch what the data plane carries; likewise.
-using OpenTap = UniqueFunction<void(model::TapFilter, UniqueFunction<void(Result<std::unique_ptr<proxy::Taps::Tap>>)>)>;
-
-// Reads the agent's configuration again; the completion fires later on the API loop, with what is wrong with it.
 using ReloadResult = Result<std::vector<std::string>>;  // the changed keys that need a restart
-using Reload = UniqueFunction<void(UniqueFunction<void(ReloadResult)>)>;
+
+// A call to the agent loop (net/loop/loop_call.h). The completion fires later on the API loop.
+template <class R, class... Args>
+using HostCall = UniqueFunction<void(Args..., UniqueFunction<void(R)>)>;
+using FireEvent = HostCall<Result<gossip::UserEvent>, gossip::UserEvent>;
+using Explain = HostCall<Result<model::Diagnosis>, model::ExplainQuestion>;
 
 // What the agent's process does for the API; each may be null.
 struct HostParts {
-  Examine examine{};
-  FireEvent fire{};
-  ListConnections connections{};
-  Explain explain{};
-  Explain probe{};  // also makes test connections
-  Identify identify{};
-  OpenTap tap{};
-  Reload reload{};
-  CheckReady ready{};
+  HostCall<Result<model::Diagnosis>> examine{};  // for meshctl doctor
+  FireEvent fire{};                              // gossips the event to every member
+  HostCall<Result<model::LiveConnections>, std::string, std::string> connections{};  // by source and destination; empty: all
+  Explain explain{};  // why a connection or request would be allowed or rejected
+  Explain probe{};    // also makes test connections
+  HostCall<Result<model::ProcessIdentity>, uid_t, std::optional<std::uint64_t>> identify{};  // a caller, by user and cgroup
+  HostCall<Result<std::unique_ptr<proxy::Taps::Tap>>, model::TapFilter> tap{};
+  HostCall<ReloadResult> reload{};
+  HostCall<Status> ready{};  // whether this host can use the mesh
   UniqueFunction<void()> on_dns_token{};  // HttpApi::dns_rights() may be others now
 };
 

@@ -6,6 +6,7 @@
 #include "agent/identity/join.h"
 #include "agent/identity/service_file.h"
 #include "agent/proxy/auth/peer.h"
+#include "agent/proxy_config/proxy_feed.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/routing/gateway.h"
@@ -211,6 +212,13 @@ void CertificateKeeper::update(const AgentView& view) {
   }
   look_after_refusal();
   arm();
+}
+
+void CertificateKeeper::contribute(ProxyFeedInput& input, proxy::SourcedParts&) const { input.identities = published_; }
+
+void CertificateKeeper::add_facts(DoctorFacts& facts) const {
+  facts.certificates = certificates();
+  facts.authority_ends = authority_ends();
 }
 
 void CertificateKeeper::note_authority_end(WallTime end) {

@@ -40,7 +40,7 @@
 #include "agent/identity/renewal.h"
 #include "agent/proxy/snapshot.h"
 #include "agent/rpc/server_client.h"
-#include "agent/view.h"
+#include "agent/service.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
@@ -64,7 +64,7 @@ inline constexpr Duration kGraceAfterRenewal = 3 * kRenewalBackoffMax;  // for o
 
 using IdentitiesPtr = std::shared_ptr<const proxy::Identities>;
 
-class CertificateKeeper {
+class CertificateKeeper final : public SnapshotSource {
  public:
   using Loaded = Result<std::shared_ptr<const net::TlsIdentity>>;
 
@@ -85,17 +85,19 @@ class CertificateKeeper {
 
   CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, MetricRegistry& metrics, Rng rng,
                     Options options);
-  ~CertificateKeeper();
+  ~CertificateKeeper() override;
   CertificateKeeper(const CertificateKeeper&) = delete;
   CertificateKeeper& operator=(const CertificateKeeper&) = delete;
 
   // With each new view of the agent.
-  void update(const AgentView& view);
+  void update(const AgentView& view) override;
+  void contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) const override;
+  void add_facts(DoctorFacts& facts) const override;
 
   // Never null; before the first update with the node's certificate and the roots of the disk.
   [[nodiscard]] const IdentitiesPtr& identities() const { return published_; }
   // Certificates of services are still being read from the disk, or about to be told: on_change follows.
-  [[nodiscard]] bool loading() const { return loading_ || publish_due_; }
+  [[nodiscard]] bool loading() const override { return loading_ || publish_due_; }
   // Server addresses from gossip and discovery, for renewing an expired certificate after the servers have moved.
   void set_server_candidates(std::vector<std::string> servers) { server_candidates_ = std::move(servers); }
   // Of the node, then of each service, with what hinders its renewal.

@@ -15,9 +15,10 @@ std::shared_ptr<const T> empty() {
 
 }  // namespace
 
+SourcedParts::SourcedParts() : registered(empty<RegisteredTable>()), processes(empty<ProcessRules>()), tokens(empty<TokenProviders>()) {}
+
 ProxySnapshot::ProxySnapshot()
     : routes(empty<RouteTable>()),
-      registered(empty<RegisteredTable>()),
       endpoints(empty<EndpointTable>()),
       unloaded(empty<UnloadedServices>()),
       chains(empty<ChainTable>()),
@@ -27,13 +28,11 @@ ProxySnapshot::ProxySnapshot()
       upstreams(empty<UpstreamTable>()),
       instances(empty<LocalInstances>()),
       binds(empty<std::vector<ServiceBind>>()),
-      processes(empty<ProcessRules>()),
       rules(empty<model::IntentionRules>()),
       node_names(empty<NodeNames>()),
       removed(empty<RemovedNodes>()),
       revoked(empty<RevokedCertificates>()),
-      identities(empty<Identities>()),
-      tokens(empty<TokenProviders>()) {}
+      identities(empty<Identities>()) {}
 
 const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh) {
   return snapshot.routes->find(mesh);

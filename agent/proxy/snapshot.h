@@ -1,5 +1,5 @@
 // ProxySnapshot: all that the data plane knows, as one immutable value. The agent loop makes a new one when something
-// changed (agent/proxy_config/proxy_feed.h) and publishes it to every worker; a worker holds the newest, a connection holds the parts it
+// changed (agent/proxy_config/snapshot_builder.h) and publishes it to every worker; a worker holds the newest, a connection holds the parts it
 // works with. Traffic to loaded services needs neither the servers nor the agent loop; see service_loader.h
 // for the others.
 //
@@ -207,13 +207,24 @@ struct RevokedCertificates {
   friend bool operator==(const RevokedCertificates&, const RevokedCertificates&) = default;
 };
 
-struct ProxySnapshot {
+// The parts that snapshot sources supply finished. A draining process retains those whose source it lacks.
+struct SourcedParts {
+  std::shared_ptr<const RegisteredTable> registered;
+  std::shared_ptr<const std::vector<ServiceBind>> containers = std::make_shared<std::vector<ServiceBind>>();
+  std::shared_ptr<const ProcessRules> processes;
+  std::shared_ptr<const TokenProviders> tokens;
+  std::shared_ptr<const Tracing> tracing;  // null: trace headers pass as they are
+
+  SourcedParts();
+  friend bool operator==(const SourcedParts&, const SourcedParts&) = default;
+};
+
+struct ProxySnapshot : SourcedParts {
   std::string datacenter;
   std::string trust_domain;
   model::NodeId node_id;
   std::string node_name;
   std::shared_ptr<const RouteTable> routes;
-  std::shared_ptr<const RegisteredTable> registered;
   std::shared_ptr<const EndpointTable> endpoints;
   std::shared_ptr<const UnloadedServices> unloaded;
   std::shared_ptr<const ServiceDemand> demand;
@@ -224,20 +235,17 @@ struct ProxySnapshot {
   std::shared_ptr<const UpstreamTable> upstreams;
   std::shared_ptr<const LocalInstances> instances;
   std::shared_ptr<const std::vector<ServiceBind>> binds;
-  std::shared_ptr<const std::vector<ServiceBind>> containers = std::make_shared<std::vector<ServiceBind>>();
-  std::shared_ptr<const ProcessRules> processes;
   std::shared_ptr<const model::IntentionRules> rules;
   std::shared_ptr<const NodeNames> node_names;
   std::shared_ptr<const RemovedNodes> removed;
   std::shared_ptr<const RevokedCertificates> revoked;
   std::shared_ptr<const Identities> identities;
   std::shared_ptr<const RemoteSites> sites = std::make_shared<RemoteSites>();
-  std::shared_ptr<const TokenProviders> tokens;
-  std::shared_ptr<const Tracing> tracing;  // null: trace headers pass as they are
   bool incoming_tls13 = false;  // the mesh entry requires TLS 1.3 from other agents
   bool outgoing_tls13 = false;  // and to other agents
 
   ProxySnapshot();  // every part empty: no route, nothing allowed
+  friend bool operator==(const ProxySnapshot&, const ProxySnapshot&) = default;  // compares parts by pointer
 };
 using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 

@@ -6,7 +6,7 @@
 
 namespace mesh::agent {
 
-void DevListeners::confine(std::vector<proxy::ServiceBind>& binds) {
+void DevListeners::confine(std::vector<proxy::ServiceBind>& binds) const {
   const std::set<net::Endpoint> logged_before = std::exchange(logged_, {});
   for (proxy::ServiceBind& bind : std::exchange(binds, {})) {
     bind.exclusive = true;  // or it could receive a share of another agent's connections

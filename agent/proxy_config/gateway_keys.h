@@ -8,13 +8,14 @@
 #include <string>
 
 #include "agent/proxy_config/gateway_view.h"
+#include "agent/service.h"
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "net/rpc/rpc.h"
 
 namespace mesh::agent {
 
-class GatewayKeys {
+class GatewayKeys final : public SnapshotSource {
  public:
   // Lists the stored keys (blocks). on_change follows a fetch; it is never called from update().
   GatewayKeys(net::Loop& loop, net::RpcChannel& servers, const std::string& data_dir,
@@ -22,8 +23,8 @@ class GatewayKeys {
   GatewayKeys(const GatewayKeys&) = delete;
   GatewayKeys& operator=(const GatewayKeys&) = delete;
 
-  void update(const AgentView& view);
-  [[nodiscard]] const GatewayKeyFiles& files() const { return files_; }
+  void update(const AgentView& view) override;
+  void extend(AgentViewPtr& view) override { view = gateway_view_.extend(view, files_); }
 
  private:
   using Versions = std::map<std::string, std::uint64_t>;  // the entry's modify index, by folded name
@@ -46,6 +47,7 @@ class GatewayKeys {
   std::optional<Versions::value_type> in_flight_;
   std::size_t failures_ = 0;  // consecutive
   GatewayKeyFiles files_;
+  GatewayView gateway_view_;
   std::unique_ptr<net::RpcCall> call_;
   net::Timer timer_;
 };

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "agent/service.h"
 #include "agent/state/local_state.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "base/function.h"
@@ -26,11 +27,11 @@ inline constexpr Duration kNameTimeMax = seconds(5);    // for one answer
 inline constexpr Duration kNameFirstWait = seconds(1);  // for all first answers
 inline constexpr std::size_t kNameAddressesMax = 16;    // used of one name
 
-class OutsideNames {
+class OutsideNames final : public SnapshotSource {
  public:
   // on_change: after addresses() or first_look() has changed; never from inside update().
   OutsideNames(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change);
-  ~OutsideNames();
+  ~OutsideNames() override;
   OutsideNames(const OutsideNames&) = delete;
   OutsideNames& operator=(const OutsideNames&) = delete;
 
@@ -40,6 +41,10 @@ class OutsideNames {
   [[nodiscard]] const std::shared_ptr<const NamedAddresses>& addresses() const { return addresses_; }
   // Just begun, and a name has not been answered yet.
   [[nodiscard]] bool first_look() const;
+
+  void update(const AgentView& view) override { update(view.local); }
+  [[nodiscard]] bool loading() const override { return first_look(); }
+  void contribute(ProxyFeedInput& input, proxy::SourcedParts&) const override { input.names = addresses_; }
 
  private:
   struct Name;

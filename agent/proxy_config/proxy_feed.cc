@@ -195,15 +195,6 @@ void share_node_names(const model::Catalog& catalog, proxy::ProxySnapshot& next)
   next.node_names = std::make_shared<const NodeNames>(std::move(now));
 }
 
-bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
-  return a.datacenter == b.datacenter && a.trust_domain == b.trust_domain && a.node_id == b.node_id && a.node_name == b.node_name &&
-         a.routes == b.routes && a.endpoints == b.endpoints && a.chains == b.chains && a.request_limits == b.request_limits && a.cluster_limits == b.cluster_limits && a.authorizers == b.authorizers && a.upstreams == b.upstreams &&
-         a.instances == b.instances && a.binds == b.binds && a.processes == b.processes && a.rules == b.rules && a.node_names == b.node_names &&
-         a.removed == b.removed && a.revoked == b.revoked && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
-         a.registered == b.registered && a.containers == b.containers && a.unloaded == b.unloaded && a.demand == b.demand && a.sites == b.sites &&
-         a.incoming_tls13 == b.incoming_tls13 && a.outgoing_tls13 == b.outgoing_tls13;
-}
-
 }  // namespace
 
 std::optional<net::IpAddress> dial_ip(const std::string& declared) {
@@ -237,15 +228,11 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   take_revoked(input, next);
   if (changed(input, {model::kTablePeerings, model::kTableMeshGateways})) next.sites = remote_sites(input.catalog, next.sites);
   take_local(input, next);
-  if (input.processes != nullptr) next.processes = input.processes;
   if (input.identities != nullptr) next.identities = input.identities;
-  if (input.tokens != nullptr) next.tokens = input.tokens;
-  if (input.registered != nullptr) next.registered = input.registered;
-  if (input.containers != nullptr) next.containers = input.containers;
-  next.tracing = input.tracing;
+  if (input.parts != nullptr) static_cast<proxy::SourcedParts&>(next) = *input.parts;
   chains_.update_bound(input.catalog, next);
   previous_ = input.catalog;
-  if (last_ == nullptr || !same_parts(*last_, next)) last_ = std::make_shared<const proxy::ProxySnapshot>(std::move(next));
+  if (last_ == nullptr || *last_ != next) last_ = std::make_shared<const proxy::ProxySnapshot>(std::move(next));
   return last_;
 }
 

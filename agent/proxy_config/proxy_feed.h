@@ -57,17 +57,13 @@ struct ProxyFeedInput {
   const LocalState& local;
   std::string datacenter;
   std::string trust_domain;
-  std::shared_ptr<const proxy::Identities> identities;  // null: none yet
-  std::shared_ptr<const proxy::ProcessRules> processes;  // see agent/callers/caller_watch.h; null: none yet
+  std::shared_ptr<const proxy::Identities> identities = nullptr;  // null: none yet
+  const proxy::SourcedParts* parts = nullptr;  // copied into the snapshot; null: unchanged
   WallTime time{};  // by the servers' clock: which grants are over
   std::shared_ptr<const NamedAddresses> names = nullptr;  // see outside_names.h; null: none
   std::shared_ptr<const OutsideTls> files = nullptr;      // see tls_files.h; null: none
-  std::shared_ptr<const proxy::TokenProviders> tokens = nullptr;  // see token_keys.h; null: none
-  std::shared_ptr<const proxy::Tracing> tracing = nullptr;  // see trace_exporter.h; null: none
-  std::shared_ptr<const proxy::RegisteredTable> registered = nullptr;  // see registered_feed.h; null: none
   Accounts accounts{};  // see agent/callers/caller_watch.h
-  DevListeners* dev = nullptr;  // set only in `meshd dev`
-  std::shared_ptr<const std::vector<proxy::ServiceBind>> containers{};
+  const DevListeners* dev = nullptr;  // set only in `meshd dev`
   std::shared_ptr<CatalogDemand> demand{};
   bool offline = false;  // no server is connected
   std::vector<std::string> domains{};  // of mesh names; folded

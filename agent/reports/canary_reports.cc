@@ -10,8 +10,8 @@ namespace mesh::agent {
 CanaryReports::CanaryReports(net::Loop& loop, net::RpcChannel& servers, std::function<model::CanaryReport()> take)
     : loop_(loop), servers_(servers), take_(std::move(take)), timer_(loop, [this] { report(); }) {}
 
-void CanaryReports::update(const model::Catalog& catalog) {
-  for (model::ConfigChange& change : config_.update(catalog)) {
+void CanaryReports::on_view(const AgentViewPtr& view) {
+  for (model::ConfigChange& change : config_.update(view->catalog)) {
     if (change.kind != model::ConfigKind::ServiceSplitter) continue;
     running_.erase(change.name);
     if (change.entry != nullptr && change.entry->canary_status && change.entry->canary_status->state == model::CanaryState::Running)

@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 
+#include "agent/service.h"
 #include "base/time.h"
 #include "model/routing/canary.h"
 #include "model/catalog/config_watch.h"
@@ -20,15 +21,14 @@ namespace mesh::agent {
 
 inline constexpr Duration kCanaryReportEvery = seconds(2);
 
-class CanaryReports {
+class CanaryReports final : public AgentService {
  public:
   // take: what has come since the call before.
   CanaryReports(net::Loop& loop, net::RpcChannel& servers, std::function<model::CanaryReport()> take);
   CanaryReports(const CanaryReports&) = delete;
   CanaryReports& operator=(const CanaryReports&) = delete;
 
-  // With each new version of the catalog.
-  void update(const model::Catalog& catalog);
+  void on_view(const AgentViewPtr& view) override;
 
  private:
   void report();

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "agent/proxy/telemetry/flow_tally.h"
+#include "agent/service.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/telemetry/flow.h"
@@ -26,7 +27,7 @@ inline constexpr Duration kFlowsToldEvery = minutes(1);  // and written
 inline constexpr Duration kFlowsToldTime = seconds(10);  // for the leader's answer
 inline constexpr Duration kFlowsRetry = seconds(5);      // after none
 
-class FlowHistory {
+class FlowHistory final : public AgentService {
  public:
   using OnTaken = std::function<void(proxy::FlowTally::Taken)>;
   struct Parts {
@@ -39,7 +40,7 @@ class FlowHistory {
   };
   // Reads the file (blocks).
   explicit FlowHistory(Parts parts);
-  ~FlowHistory();
+  ~FlowHistory() override;
   FlowHistory(const FlowHistory&) = delete;
   FlowHistory& operator=(const FlowHistory&) = delete;
 

@@ -18,8 +18,8 @@ RateReports::RateReports(net::Loop& loop, net::RpcChannel& servers, proxy::Clust
       unanswered_(metrics.counter({"meshd_rate_reports_unanswered_total", "Seconds in which the leader did not assign this host its shares of cluster-wide rate limits. After several, instances fall back to equal shares."})),
       timer_(loop, [this] { report(); }) {}
 
-void RateReports::update(const model::Catalog& catalog) {
-  for (model::ConfigChange& change : config_.update(catalog)) {
+void RateReports::on_view(const AgentViewPtr& view) {
+  for (model::ConfigChange& change : config_.update(view->catalog)) {
     if (change.kind != model::ConfigKind::ServiceDefaults) continue;
     limited_.erase(change.name);
     if (change.entry != nullptr && change.entry->rate_limits.cluster_level != model::RateLimitLevel{}) limited_.insert(std::move(change.name));

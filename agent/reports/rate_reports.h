@@ -9,6 +9,7 @@
 #include <string>
 
 #include "agent/proxy/limits/cluster_rates.h"
+#include "agent/service.h"
 #include "base/telemetry/metrics.h"
 #include "model/catalog/config_watch.h"
 #include "net/loop/loop.h"
@@ -17,14 +18,13 @@
 
 namespace mesh::agent {
 
-class RateReports {
+class RateReports final : public AgentService {
  public:
   RateReports(net::Loop& loop, net::RpcChannel& servers, proxy::ClusterRates& rates, MetricRegistry& metrics);
   RateReports(const RateReports&) = delete;
   RateReports& operator=(const RateReports&) = delete;
 
-  // With each new version of the catalog.
-  void update(const model::Catalog& catalog);
+  void on_view(const AgentViewPtr& view) override;
 
  private:
   void report();

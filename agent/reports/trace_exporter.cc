@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "agent/doctor/facts.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "net/http1/writer.h"
@@ -60,6 +61,17 @@ Status TraceExporter::configure(const model::Config::Traces& settings) {
   settings_ = settings;
   if (tracing_ == nullptr || tracing_->share_ppm != share_ppm) tracing_ = std::make_shared<const proxy::Tracing>(proxy::Tracing{share_ppm, box_});
   return {};
+}
+
+// An invalid address must not keep the proxy from serving.
+void TraceExporter::reload(const model::Config& config) {
+  if (const Status status = configure(config.traces); !status.ok()) LOG_ERROR("traces are not sent there", {"why", status.error()});
+}
+
+void TraceExporter::contribute(ProxyFeedInput&, proxy::SourcedParts& parts) const { parts.tracing = tracing_; }
+
+void TraceExporter::add_facts(DoctorFacts& facts) const {
+  if (tracing_ != nullptr) facts.traces = {.to = settings_.to, .trouble = fault_};
 }
 
 void TraceExporter::reset_client() {

@@ -12,6 +12,7 @@
 #include "agent/proxy/telemetry/span_box.h"
 #include "agent/proxy_config/client_tls.h"
 #include "agent/reports/span_delivery.h"
+#include "agent/service.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
@@ -29,7 +30,7 @@ inline constexpr Duration kExportInterval = seconds(1);
 inline constexpr Duration kExportTimeMax = seconds(10);  // for one answer
 inline constexpr std::size_t kExportAnswerBytesMax = 64 * 1024;
 
-class TraceExporter {
+class TraceExporter final : public SnapshotSource {
  public:
   // node: its name, for the spans' resource. pool outlives this.
   TraceExporter(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, std::string node, Rng rng);
@@ -42,10 +43,13 @@ class TraceExporter {
   // For the data plane; null: nothing is recorded. The same pointer until configure() changes it.
   [[nodiscard]] const std::shared_ptr<const proxy::Tracing>& tracing() const { return tracing_; }
 
+  void reload(const model::Config& config) override;
+  void contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) const override;
+  void add_facts(DoctorFacts& facts) const override;
+
   // Delivers what is there, once. done: when the collector has it or does not answer well, at the deadline at the latest.
   void finish(MonoTime deadline, UniqueFunction<void()> done);
 
-  [[nodiscard]] const std::string& to() const { return settings_.to; }  // as configured
   // What hinders it, as the last request has shown; empty: nothing.
   [[nodiscard]] const std::string& fault() const { return fault_; }
 

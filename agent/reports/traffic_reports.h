@@ -6,6 +6,7 @@
 
 #include <unordered_map>
 
+#include "agent/service.h"
 #include "base/telemetry/metrics.h"
 #include "model/telemetry/traffic_history.h"
 #include "net/loop/loop.h"
@@ -33,7 +34,7 @@ class TrafficSampler {
   std::uint64_t round_ = 0;
 };
 
-class TrafficReports {
+class TrafficReports final : public AgentService {
  public:
   TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics);
 

@@ -19,8 +19,10 @@ bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   return true;
 }
 
-BurstMemory::BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, Gauge idle)
-    : trims_(loop.ref(), net::WorkerPool::cpu()), open_(std::move(open)), idle_(idle), timer_(loop, [this] { look(); }) {
+BurstMemory::BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, MetricRegistry& metrics)
+    : trims_(loop.ref(), net::WorkerPool::cpu()), open_(std::move(open)),
+      idle_(metrics.gauge({"meshd_proxy_idle_memory_bytes", "Resident memory when this host last had no connection to carry; 0: it always had one"})),
+      timer_(loop, [this] { look(); }) {
   timer_.start_after(kBurstLook);
 }
 

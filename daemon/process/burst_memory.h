@@ -7,6 +7,7 @@
 
 #include <cstddef>
 
+#include "agent/service.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
@@ -33,10 +34,10 @@ class BurstEnd {
   std::size_t looks_ = 0;
 };
 
-class BurstMemory {
+class BurstMemory final : public agent::AgentService {
  public:
-  // open: how many connections are. idle: is told what the process takes while there are none.
-  BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, Gauge idle);
+  // open: how many connections are. A gauge reports what the process takes while there are none.
+  BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, MetricRegistry& metrics);
 
  private:
   void look();

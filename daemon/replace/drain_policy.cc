@@ -1,8 +1,8 @@
 #include "daemon/replace/drain_policy.h"
 
 #include <algorithm>
+#include <functional>
 
-#include "base/clock.h"
 #include "daemon/process/seed.h"
 #include "net/tls/identity.h"
 
@@ -32,12 +32,18 @@ DrainPolicy::DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy
       last_(std::move(last)),
       catalog_(last_.view->catalog),
       identities_(last_.snapshot->identities),
-      tls_files_(loop, metrics_, [this] { update_token_keys(); }),
-      token_keys_(loop, pool, metrics_, random_rng(), [this] { publish(); }),
+      builder_(loop, {.datacenter = last_.snapshot->datacenter,
+                      .trust_domain = last_.snapshot->trust_domain,
+                      .on_snapshot = std::bind_front(&DrainPolicy::on_snapshot, this),
+                      .parts = *last_.snapshot,
+                      .immediate = true}),
+      credentials_(loop, pool, metrics_, random_rng(), builder_, last_.snapshot->tokens),
       traces_(loop, pool, metrics_, last_.snapshot->node_name, random_rng()) {
   (void)traces_.configure(traces);  // an invalid address was logged when it was configured
-  update_token_keys();
-  publish();
+  builder_.add(*this);
+  builder_.add(credentials_);
+  builder_.add(traces_);
+  update_builder();
 }
 
 Status DrainPolicy::apply(const PolicyUpdate& update) {
@@ -46,8 +52,7 @@ Status DrainPolicy::apply(const PolicyUpdate& update) {
   MESH_TRY_STATUS(check_rules_understood(next, update));
   catalog_ = std::move(next);
   MESH_TRY_STATUS(apply_roots(update));
-  update_token_keys();
-  publish();
+  update_builder();
   return {};
 }
 
@@ -71,14 +76,15 @@ Status DrainPolicy::apply_roots(const PolicyUpdate& update) {
   return {};
 }
 
-void DrainPolicy::update_token_keys() {
-  token_keys_.update(catalog_, last_.view->local, tls_files_.contents());
-  tls_files_.update(last_.view->local, token_keys_.ca_files());
+void DrainPolicy::update_builder() {
+  auto view = std::make_shared<agent::AgentView>(*last_.view);
+  view->catalog = catalog_;
+  view->demand = demand_;
+  builder_.update(std::move(view));
 }
 
 void DrainPolicy::release_containers() {
   last_.release_containers();
-  built_.reset();
   publish();
 }
 
@@ -93,26 +99,16 @@ std::vector<std::string> DrainPolicy::take_used_services() {
   return services;
 }
 
-void DrainPolicy::publish() {
-  const proxy::ProxySnapshot& before = *last_.snapshot;
-  auto built = feed_.update({.catalog = catalog_,
-                             .local = last_.view->local,
-                             .datacenter = before.datacenter,
-                             .trust_domain = before.trust_domain,
-                             .identities = identities_,
-                             .processes = before.processes,
-                             .time = wall_now() - last_.view->clock_ahead.value_or(Duration{}),
-                             .tokens = token_keys_.first_look() ? before.tokens : token_keys_.providers(),
-                             .tracing = traces_.tracing(),
-                             .registered = before.registered,
-                             .demand = demand_,
-                             .offline = !last_.view->connected});
-  if (built == built_) return;
-  built_ = std::move(built);
-  auto next = std::make_shared<proxy::ProxySnapshot>(*built_);
-  next->instances = before.instances;
-  next->binds = before.binds;
-  next->containers = before.containers;
+void DrainPolicy::contribute(agent::ProxyFeedInput& input, proxy::SourcedParts& parts) const {
+  input.identities = identities_;
+  parts.containers = last_.snapshot->containers;
+}
+
+// The feed cannot rebuild local instances and listeners here, because most of their sources have stopped.
+void DrainPolicy::on_snapshot(const proxy::ProxySnapshotPtr& built) {
+  auto next = std::make_shared<proxy::ProxySnapshot>(*built);
+  next->instances = last_.snapshot->instances;
+  next->binds = last_.snapshot->binds;
   proxy_.publish(std::move(next));
 }
 

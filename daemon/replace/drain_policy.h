@@ -5,9 +5,7 @@
 #include <memory>
 
 #include "agent/proxy/proxy.h"
-#include "agent/proxy_config/proxy_feed.h"
-#include "agent/proxy_config/tls_files.h"
-#include "agent/proxy_config/token_keys.h"
+#include "agent/proxy_config/credential_source.h"
 #include "agent/reports/trace_exporter.h"
 #include "daemon/replace/policy_export.h"
 #include "daemon/replace/protocol.h"
@@ -15,7 +13,7 @@
 
 namespace mesh::daemon {
 
-class DrainPolicy {
+class DrainPolicy final : private agent::SnapshotSource {
  public:
   // REQUIRES last.snapshot. The pool and the proxy must outlive this object.
   DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy& proxy, PolicyState last,
@@ -24,7 +22,7 @@ class DrainPolicy {
   // After an error the policy cannot be enforced, and the caller must close all connections.
   [[nodiscard]] Status apply(const PolicyUpdate& update);
   // Call this regularly as well, because grants expire.
-  void publish();
+  void publish() { builder_.publish(); }
   // Call this once the successor serves. After a restart of meshd-netns, listeners left open here would share
   // their ports with the new ones and receive connections that no process accepts.
   void release_containers();
@@ -37,20 +35,20 @@ class DrainPolicy {
 
  private:
   [[nodiscard]] Status apply_roots(const PolicyUpdate& update);
-  void update_token_keys();
+  void update_builder();
+  void contribute(agent::ProxyFeedInput& input, proxy::SourcedParts& parts) const override;
+  void on_snapshot(const proxy::ProxySnapshotPtr& built);
 
   proxy::Proxy& proxy_;
   PolicyState last_;
   model::Catalog catalog_;
   std::shared_ptr<const proxy::Identities> identities_;
   MetricRegistry metrics_;  // not exported
-  agent::TlsFiles tls_files_;
-  agent::TokenKeys token_keys_;
+  agent::SnapshotBuilder builder_;
+  agent::CredentialSource credentials_;
   agent::TraceExporter traces_;
   std::shared_ptr<agent::CatalogDemand> demand_ = std::make_shared<agent::CatalogDemand>([] {});  // polled
   std::vector<model::Topic> unreported_;
-  agent::ProxyFeed feed_;
-  proxy::ProxySnapshotPtr built_;
 };
 
 }  // namespace mesh::daemon

@@ -5,7 +5,7 @@
 #include <cstdlib>
 
 #include "base/os/resources.h"
-#include "daemon/mesh_part.h"
+#include "daemon/agent_services.h"
 #include "daemon/replace/handover.h"
 #include "daemon/replace/predecessor.h"
 #include "model/config/config_reload.h"
@@ -48,7 +48,7 @@ Status Replacement::report_loaded() {
   return predecessor_ == nullptr ? Status() : predecessor_->report_loaded();
 }
 
-Status Replacement::serve(MeshPart& mesh, const model::Config& config, UniqueFunction<void()> on_commit) {
+Status Replacement::serve(AgentServices& mesh, const model::Config& config, UniqueFunction<void()> on_commit) {
   mesh_ = &mesh;
   config_ = config;
   on_commit_ = std::move(on_commit);
@@ -72,7 +72,7 @@ Status Replacement::report_when_serving() {
 Status Replacement::listen() {
   MESH_TRY(listener, net::listen_for_packets(main_socket_path(config_.run_dir)));
   main_socket_ = std::make_unique<MainSocket>(
-      std::move(listener), MainSocket::Options{.proxy = mesh_->proxy(),
+      std::move(listener), MainSocket::Options{.proxy = *mesh_->data_plane().proxy,
                                                .draining_max = config_.restart_max_draining,
                                                .policy = [this] { return policy(); },
                                                .on_restart =
@@ -83,7 +83,7 @@ Status Replacement::listen() {
 }
 
 PolicyState Replacement::policy() const {
-  return mesh_ == nullptr ? last_policy_ : PolicyState{mesh_->view(), mesh_->snapshot()};
+  return mesh_ == nullptr ? last_policy_ : PolicyState{mesh_->builder().view(), mesh_->snapshot()};
 }
 
 Status Replacement::check_replaceable() const {

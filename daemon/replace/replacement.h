@@ -16,10 +16,10 @@ class PacketSocket;
 
 namespace mesh::daemon {
 
+class AgentServices;
 class ApiLoop;
 class Handover;
 class MainSocket;
-class MeshPart;
 class Predecessor;
 
 class Replacement {
@@ -37,11 +37,11 @@ class Replacement {
   // Call when a server has loaded its state, before opening the agent.
   [[nodiscard]] Status report_loaded();
   // Opens main.sock. on_commit is called in a successor when it has become the main process.
-  [[nodiscard]] Status serve(MeshPart& mesh, const model::Config& config, UniqueFunction<void()> on_commit);
+  [[nodiscard]] Status serve(AgentServices& mesh, const model::Config& config, UniqueFunction<void()> on_commit);
   void on_reload(const model::Config& next);
   // The process is stopping for another reason: abandons a replacement and rejects new ones.
   void cancel();
-  // Call after the agent loop has returned. If it stopped for a successor, takes the proxy out of MeshPart.
+  // Call after the agent loop has returned. If it stopped for a successor, takes over the data plane.
   void release_agent(ApiLoop& api, const model::Config& startup_config);
   // Call after releasing the data directory. If there is a successor, blocks until this process has drained.
   [[nodiscard]] Status finish();
@@ -55,7 +55,7 @@ class Replacement {
 
   Process& process_;
   net::HandshakePool& pool_;
-  MeshPart* mesh_ = nullptr;  // from serve() to release_agent()
+  AgentServices* mesh_ = nullptr;  // from serve() to release_agent()
   model::Config config_;      // in effect
   PolicyState last_policy_;   // after release_agent()
   UniqueFunction<void()> on_commit_;

@@ -43,7 +43,7 @@ unit_net = executable('unit_net',
   'net/http1/header_list_test.cc',
   'net/http2/http2_session_test.cc', 'net/http/http_stream_test.cc',
   'net/loop/loop_test.cc', 'net/host/resolv_conf_test.cc', 'net/rpc/rpc_grpc_test.cc', 'net/rpc/rpc_http2_test.cc', 'net/rpc/rpc_redial_test.cc', 'net/rpc/rpc_test.cc', 'net/rpc/rpc_tls_test.cc',
-  'net/loop/send_batch_test.cc', 'net/loop/work_queue_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
+  'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/work_queue_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, unit_test_dep])
 test('unit_net', unit_net)
 
@@ -159,6 +159,7 @@ unit_agent = executable('unit_agent',
   'agent/proxy_config/proxy_feed_test.cc',
   'agent/state/required_topics_test.cc',
   'agent/proxy_config/publish_schedule_test.cc',
+  'agent/proxy_config/snapshot_builder_test.cc',
   'agent/capture/registered_test.cc',
   'agent/state/catalog_link_test.cc',
   'agent/state/replica_test.cc',

@@ -156,7 +156,7 @@ void handlers::agent_service_maintenance(std::unique_ptr<Call> call) {
 void handlers::agent_maintenance(std::unique_ptr<Call> call) { maintain(std::move(call), {}); }
 
 void handlers::agent_reload(std::unique_ptr<Call> call) {
-  Reload& reload = call->parts().host.reload;
+  auto& reload = call->parts().host.reload;
   if (!reload) return call->fail(error(Code::Unsupported, "this agent has no configuration to reload"));
   reload([call = std::move(call)](const ReloadResult& keys) {
     if (!keys.ok()) return call->fail(keys.error());

@@ -96,13 +96,13 @@ void handlers::mesh_cluster(std::unique_ptr<Call> call) {
 }
 
 void handlers::mesh_doctor(std::unique_ptr<Call> call) {
-  Examine& examine = call->parts().host.examine;
+  auto& examine = call->parts().host.examine;
   if (!examine) return call->fail(error(Code::Unsupported, "host diagnostics are not available on this agent"));
   examine(answer_with_message(std::move(call)));
 }
 
 void handlers::mesh_ready(std::unique_ptr<Call> call) {
-  CheckReady& check = call->parts().host.ready;
+  auto& check = call->parts().host.ready;
   if (!check) return call->fail(no_data_plane());
   check([call = std::move(call)](const Status& ready) {
     if (ready.ok()) return call->reply_bool(true);
@@ -111,7 +111,7 @@ void handlers::mesh_ready(std::unique_ptr<Call> call) {
 }
 
 void handlers::mesh_connections(std::unique_ptr<Call> call) {
-  ListConnections& list = call->parts().host.connections;
+  auto& list = call->parts().host.connections;
   if (!list) return call->fail(no_data_plane());
   std::string source = service_named(*call, "source"), destination = service_named(*call, "destination");
   list(std::move(source), std::move(destination), answer_with_message(std::move(call)));
@@ -147,7 +147,7 @@ void handlers::mesh_probe(std::unique_ptr<Call> call) {
 }
 
 void handlers::mesh_whoami(std::unique_ptr<Call> call) {
-  Identify& identify = call->parts().host.identify;
+  auto& identify = call->parts().host.identify;
   if (!identify) return call->fail(no_data_plane());
   const auto uid = call->target().number("uid"), cgroup = call->target().number("cgroup");
   if (!uid.ok() || !cgroup.ok()) return call->fail((uid.ok() ? cgroup : uid).error());

@@ -54,7 +54,7 @@ LineStream::Next lines_of(std::unique_ptr<proxy::Taps::Tap> tap, std::uint64_t l
 }  // namespace
 
 void open_tap(std::unique_ptr<Call> call, TapOpened opened) {
-  OpenTap& open = call->parts().host.tap;
+  auto& open = call->parts().host.tap;
   if (!open) return call->fail(error(Code::Unsupported, "this agent has no proxy"));
   auto asked = question_of(call->target());
   if (!asked.ok()) return call->fail(asked.error());

@@ -503,7 +503,7 @@ TEST_CASE("a host name leads to the addresses that are known of it, to none befo
   const std::vector<net::IpAddress> ips{*net::IpAddress::parse("10.9.0.1"), *net::IpAddress::parse("fd00::1")};
   const auto names = std::make_shared<const NamedAddresses>(NamedAddresses{{"legacy.example.com", ips}});
   const auto snapshot = world.feed.update({.catalog = world.catalog, .local = world.local, .datacenter = "dc1", .trust_domain = "uuid.mesh",
-                                           .identities = nullptr, .processes = nullptr, .names = names});
+                                           .names = names});
   const proxy::LocalInstance* instance = proxy::find_instance(*snapshot, "legacy-1");
   EXPECT_EQ(proxy::find_dial(*instance, {})->to_string(), "10.9.0.1:7000");
   EXPECT(instance->more_addresses == std::vector<net::IpAddress>{ips[1]});

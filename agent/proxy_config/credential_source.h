@@ -1,0 +1,49 @@
+// Supplies the operator's TLS files and the JWT key sets. They are one source because fetching a key set may
+// need a CA file.
+#pragma once
+
+#include "agent/doctor/facts.h"
+#include "agent/proxy_config/snapshot_builder.h"
+#include "agent/proxy_config/tls_files.h"
+#include "agent/proxy_config/token_keys.h"
+
+namespace mesh::agent {
+
+class CredentialSource final : public SnapshotSource {
+ public:
+  // `previous`, if set, is used until the key sets have been fetched for the first time.
+  CredentialSource(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng,
+                   SnapshotBuilder& builder, std::shared_ptr<const proxy::TokenProviders> previous = nullptr)
+      : previous_(std::move(previous)),
+        files_(loop, metrics,
+               [this, &builder] {
+                 if (builder.view() != nullptr) update_keys(*builder.view());
+                 builder.publish();
+               }),
+        keys_(loop, pool, metrics, rng, [&builder] { builder.publish(); }) {}
+
+  void update(const AgentView& view) override {
+    update_keys(view);
+    files_.update(view.local, keys_.ca_files());
+  }
+  [[nodiscard]] bool loading() const override { return files_.first_look() || keys_.first_look(); }
+  void contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) const override {
+    input.files = files_.contents();
+    parts.tokens = previous_ != nullptr && keys_.first_look() ? previous_ : keys_.providers();
+  }
+  void add_facts(DoctorFacts& facts) const override {
+    for (const TokenKeys::Fault& fault : keys_.faults())
+      facts.token_keys.push_back({fault.provider, fault.text, fault.has_keys});
+  }
+
+ private:
+  void update_keys(const AgentView& view) {
+    if (view.replica_ready) keys_.update(view.catalog, view.local, files_.contents());
+  }
+
+  std::shared_ptr<const proxy::TokenProviders> previous_;
+  TlsFiles files_;
+  TokenKeys keys_;
+};
+
+}  // namespace mesh::agent

@@ -1,0 +1,171 @@
+#include "daemon/agent_services.h"
+
+#include <unistd.h>
+
+#include "agent/callers/caller_watch.h"
+#include "agent/proxy/telemetry/metrics.h"
+#include "agent/proxy_config/credential_source.h"
+#include "agent/proxy_config/dev_listeners.h"
+#include "agent/proxy_config/gateway_keys.h"
+#include "agent/proxy_config/outside_names.h"
+#include "agent/reports/canary_reports.h"
+#include "agent/reports/flow_history.h"
+#include "agent/reports/rate_reports.h"
+#include "agent/reports/trace_exporter.h"
+#include "agent/reports/traffic_reports.h"
+#include "daemon/federation_part.h"
+#include "daemon/host_config.h"
+#include "daemon/process/burst_memory.h"
+
+namespace mesh::daemon {
+namespace {
+
+constexpr Duration kLastCallsTime = seconds(2);  // the part of a drain that is reserved for outbound calls
+constexpr Duration kLastSpansTimeMax = milliseconds(1500);
+
+// Supplies the DNS domains of mesh names. A reload changes only the alternative ones.
+class MeshDomains final : public agent::SnapshotSource {
+ public:
+  explicit MeshDomains(const model::Config& config) : domains_{config.domain} { reload(config); }
+
+  void reload(const model::Config& config) override {
+    domains_.resize(1);
+    domains_.insert(domains_.end(), config.dns.alt_domains.begin(), config.dns.alt_domains.end());
+    for (std::string& name : domains_)
+      name = model::fold_name(name.substr(0, name.find_last_not_of('.') + 1));
+  }
+  void contribute(agent::ProxyFeedInput& input, proxy::SourcedParts&) const override {
+    input.domains = domains_;
+  }
+
+ private:
+  std::vector<std::string> domains_;
+};
+
+// Removes metric series that are no longer used.
+class SeriesExpiry final : public agent::AgentService {
+ public:
+  SeriesExpiry(net::Loop& loop, MetricRegistry& metrics, const proxy::Proxy& proxy)
+      : timer_(loop, [this, &metrics, &proxy] {
+          metrics.expire();
+          proxy.forget_metric_handles();
+          timer_.start_after(proxy::kSeriesExpiry);
+        }) {
+    timer_.start_after(proxy::kSeriesExpiry);
+  }
+
+ private:
+  net::Timer timer_;
+};
+
+}  // namespace
+
+AgentServices::AgentServices(net::Loop& loop, const agent::NodeRecord& node)
+    : loop_(loop),
+      builder_(loop, {node.datacenter, agent::trust_domain_of(node), [this](proxy::ProxySnapshotPtr next) {
+                        data_plane_->proxy->publish(std::move(next));
+                      }}) {}
+
+template <class Service, class... Args>
+Service& AgentServices::add(Args&&... args) {
+  auto& service =
+      static_cast<Service&>(*services_.emplace_back(std::make_unique<Service>(std::forward<Args>(args)...)));
+  if constexpr (std::is_base_of_v<agent::SnapshotSource, Service>) builder_.add(service);
+  return service;
+}
+
+Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegistry& metrics,
+                           net::RpcChannel& servers, Rng rng) {
+  const model::Config& config = options.config;
+  MESH_TRY_STATUS(data_plane_->open(config, pool, metrics));
+  MESH_TRY(host, agent::KernelHostView::open());
+  proxy::Proxy& proxy = *data_plane_->proxy;
+  proxy.take_over(std::move(options.handed));
+  const auto publish = [this] { builder_.publish(); };
+
+  // CallerWatch must not see the instances that GatewayKeys adds to the view. The sources after it must.
+  auto& callers = add<agent::CallerWatch>(loop_, std::move(host), metrics, publish);
+  if (options.dev) callers.disable_inference();
+  if (!options.dev && !infers_ipv6_listeners(config)) callers.require_rule_for_ipv6();
+  add<agent::GatewayKeys>(loop_, servers, config.data_dir, [this] { builder_.refresh(); });
+  add<agent::OutsideNames>(loop_, metrics, publish);
+  add<agent::CredentialSource>(loop_, pool, metrics, rng.fork(), builder_);
+  add<MeshDomains>(config);
+  traces_ = &add<agent::TraceExporter>(loop_, pool, metrics, config.node, rng.fork());
+  traces_->reload(config);
+  add<SeriesExpiry>(loop_, metrics, proxy);
+  if (options.dev) {
+    add<agent::DevListeners>(geteuid() == 0);
+    (void)EgressLog(metrics);  // every agent lists the same metrics
+  } else {
+    steering_ = &add<SteeringService>(loop_, metrics, config, proxy, builder_, std::move(options.dns));
+  }
+  add<agent::CanaryReports>(loop_, servers, [&proxy] { return proxy.take_canary_report(); });
+  add<BurstMemory>(loop_, [&proxy] { return proxy.open_connections(); }, metrics);
+  const auto take_flows = [this, &proxy](const agent::FlowHistory::OnTaken& take) {
+    proxy.take_flows(loop_.ref(), take);
+  };
+  add<agent::FlowHistory>(agent::FlowHistory::Parts{loop_, servers, metrics, config.data_dir, take_flows});
+  auto& traffic = add<agent::TrafficReports>(loop_, servers, metrics);
+  if (allows_remote_diagnostics(config)) traffic.start();
+  add<agent::RateReports>(loop_, servers, proxy.cluster_rates(), metrics);
+  federation_ = &add<FederationPart>(loop_, servers, metrics, config, std::move(options.on_peer_connection),
+                                     rng.fork());
+
+  on_identities_ = std::move(options.on_identities);
+  const auto on_change = [this](const agent::IdentitiesPtr& identities) {
+    on_identities_(*identities);
+    federation_->set_identity(identities->node);
+    builder_.publish();
+  };
+  const bool server = options.node.record.kind == model::JoinKind::Server;
+  agent::CertificateKeeper::Options certificates{.files = std::move(options.files),
+                                                 .node = std::move(options.node),
+                                                 .on_change = on_change,
+                                                 .on_servers = std::move(options.on_servers),
+                                                 .own_server = server,
+                                                 .grace = config.tls_grace};
+  keeper_ = &add<agent::CertificateKeeper>(loop_, servers, metrics, rng, std::move(certificates));
+  on_change(keeper_->identities());
+  for (LoopThread& worker : data_plane_->workers) worker.start();
+  return {};
+}
+
+void AgentServices::update(const agent::AgentViewPtr& view) {
+  for (const auto& service : services_) service->on_view(view);
+  builder_.update(view);
+}
+
+void AgentServices::reload(const model::Config& config) {
+  for (const auto& service : services_) service->reload(config);
+  builder_.publish();
+}
+
+void AgentServices::add_facts(agent::DoctorFacts& facts) const {
+  for (const auto& service : services_) service->add_facts(facts);
+}
+
+void AgentServices::drain(MonoTime deadline, UniqueFunction<void()> on_drained) {
+  auto flush_traces = [this, done = std::move(on_drained)]() mutable {
+    traces_->finish(loop_.now() + kLastSpansTimeMax, std::move(done));
+  };
+  auto drain_outbound = [this, deadline, next = std::move(flush_traces)]() mutable {
+    steering_->withdraw_listeners();
+    data_plane_->proxy->drain(deadline, loop_.ref(), std::move(next));
+  };
+  data_plane_->proxy->stop_serving(deadline - kLastCallsTime, loop_.ref(), std::move(drain_outbound));
+}
+
+void AgentServices::hand_over(MonoTime deadline,
+                              UniqueFunction<void(std::vector<proxy::HandedConnection>)> done) {
+  steering_->forget_sockets();
+  traces_->finish(loop_.now() + kLastSpansTimeMax, [] {});  // the restart does not wait for the collector
+  data_plane_->proxy->hand_over(deadline, loop_.ref(), std::move(done));
+}
+
+std::unique_ptr<DataPlane> AgentServices::release_data_plane() {
+  data_plane_->gateway = federation_->release();
+  return std::move(data_plane_);
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,77 @@
+// The list of agent services, and the data plane and snapshot builder that they share. Services are called in
+// the order of registration and destroyed in reverse, before the proxy stops. Agent loop.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "agent/identity/certificate_keeper.h"
+#include "agent/proxy/handed_connection.h"
+#include "daemon/data_plane.h"
+#include "daemon/steering_service.h"
+
+namespace mesh::agent {
+class TraceExporter;
+}
+
+namespace mesh::daemon {
+
+class FederationPart;
+
+class AgentServices {
+ public:
+  struct Options {
+    const model::Config& config;  // with bind filled in; outlives this object
+    agent::NodeFiles files;
+    agent::NodeIdentity node;
+    // Called from open(), and for each change of the node's certificate or the trusted roots.
+    UniqueFunction<void(const proxy::Identities&)> on_identities;
+    UniqueFunction<void(const std::vector<std::string>&)> on_servers{};  // see CertificateKeeper
+    std::vector<proxy::HandedConnection> handed{};                       // by the previous process
+    SteeringService::Dns dns{};
+    // `meshd dev`: no steering, and listeners only on loopback. One user typically runs every service, so the
+    // upstream listener identifies the caller unless its service has a `process` rule.
+    bool dev = false;
+    federation::InboundControlHandler on_peer_connection{};  // set only on a server
+  };
+
+  AgentServices(net::Loop& loop, const agent::NodeRecord& node);
+  ~AgentServices() {
+    while (!services_.empty()) services_.pop_back();
+  }
+
+  // Binds the listeners and starts the workers. The other methods require its success.
+  [[nodiscard]] Status open(Options options, net::HandshakePool& pool, MetricRegistry& metrics,
+                            net::RpcChannel& servers, Rng rng);
+  void update(const agent::AgentViewPtr& view);
+  void reload(const model::Config& config);
+  void add_facts(agent::DoctorFacts& facts) const;
+
+  // Drains inbound connections, then outbound ones. Neither this nor hand_over() is for `meshd dev`.
+  void drain(MonoTime deadline, UniqueFunction<void()> on_drained);
+  void hand_over(MonoTime deadline, UniqueFunction<void(std::vector<proxy::HandedConnection>)> done);
+  // Lets the proxy outlive this object. REQUIRES that the agent loop never runs again.
+  [[nodiscard]] std::unique_ptr<DataPlane> release_data_plane();
+
+  [[nodiscard]] DataPlane& data_plane() const { return *data_plane_; }
+  [[nodiscard]] agent::SnapshotBuilder& builder() { return builder_; }
+  [[nodiscard]] const proxy::ProxySnapshotPtr& snapshot() const { return builder_.snapshot(); }
+  [[nodiscard]] agent::CertificateKeeper& keeper() const { return *keeper_; }
+  [[nodiscard]] const SteeringService* steering() const { return steering_; }  // null in `meshd dev`
+
+ private:
+  template <class Service, class... Args>
+  Service& add(Args&&... args);
+
+  net::Loop& loop_;
+  std::unique_ptr<DataPlane> data_plane_ = std::make_unique<DataPlane>();
+  agent::SnapshotBuilder builder_;
+  UniqueFunction<void(const proxy::Identities&)> on_identities_;
+  std::vector<std::unique_ptr<agent::AgentService>> services_;
+  agent::TraceExporter* traces_ = nullptr;
+  SteeringService* steering_ = nullptr;
+  FederationPart* federation_ = nullptr;
+  agent::CertificateKeeper* keeper_ = nullptr;
+};
+
+}  // namespace mesh::daemon

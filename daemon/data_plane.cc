@@ -1,0 +1,66 @@
+#include "daemon/data_plane.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "agent/proxy/explain.h"
+#include "agent/proxy/explain_instance.h"
+#include "base/clock.h"
+#include "base/telemetry/log.h"
+#include "daemon/process/descriptors.h"
+#include "daemon/process/seed.h"
+
+namespace mesh::daemon {
+namespace {
+
+// API clients choose the cgroup for whoami, so walks of the cgroup tree on their behalf are rate-limited.
+constexpr Duration kWhoamiWalkInterval = milliseconds(100);
+
+// Used between those walks.
+class NoCgroupWalk final : public proxy::CgroupNow {
+ public:
+  [[nodiscard]] proxy::Below is_below(std::uint64_t, const std::string&) const override {
+    return proxy::Below::Unknown;
+  }
+};
+
+std::size_t worker_count(std::uint32_t configured) {
+  if (configured != 0) return configured;
+  return static_cast<std::size_t>(
+      std::clamp<long>(sysconf(_SC_NPROCESSORS_ONLN), 1, model::kProxyThreadsUsual));
+}
+
+}  // namespace
+
+Status DataPlane::open(const model::Config& config, net::HandshakePool& pool, MetricRegistry& metrics) {
+  MESH_TRY(bind, net::IpAddress::parse(config.bind).context("bind"));
+  std::vector<net::Loop*> loops;
+  Status batching;
+  for (std::size_t i = 0; i < worker_count(config.proxy_threads); ++i) {
+    net::Loop* loop = loops.emplace_back(&workers.emplace_back(fmt::format("proxy-{}", i)).loop());
+    loop->set_busy_poll(microseconds(config.busy_poll_us));
+    if (config.io_uring && batching.ok()) batching = loop->batch_sends();
+  }
+  if (!batching.ok())
+    LOG_INFO("the proxy sends without io_uring, which takes more CPU under load",
+             {"error", batching.error()});
+  MESH_TRY(opened, KernelCallerProof::open(loops));
+  proof = std::move(opened);
+  proxy::ProxyOptions options;
+  options.seed = random_rng().next();  // shared with nothing else, because trace IDs and cookies reveal it
+  options.limits.connections_max = connections_within(allow_descriptors());
+  options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(config.ports.mesh));
+  proxy = std::make_unique<proxy::Proxy>(loops, options, pool, *proof, metrics);
+  return proxy->start().context("while opening the mesh port (ports.mesh, --mesh-port)");
+}
+
+model::ProcessIdentity DataPlane::identify(const proxy::ProxySnapshot& snapshot,
+                                           const proxy::CallerFacts& facts) {
+  if (mono_now() < next_cgroup_walk) return proxy::identify(snapshot, facts, NoCgroupWalk());
+  model::ProcessIdentity identity = proxy::identify(snapshot, facts, *proof);
+  next_cgroup_walk = mono_now() + kWhoamiWalkInterval;
+  return identity;
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,32 @@
+#include "daemon/steering_service.h"
+
+#include <filesystem>
+
+#include "base/telemetry/log.h"
+#include "daemon/steer/capture_list.h"
+
+namespace mesh::daemon {
+
+SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const model::Config& config,
+                                 proxy::Proxy& proxy, agent::SnapshotBuilder& builder, Dns dns)
+    : dns_(dns.sockets),
+      egress_(metrics),
+      client_(loop, {.socket_path = config.run_dir + "/steer.sock",
+                     .on_dns_answers = std::move(dns.on_answers),
+                     .on_egress =
+                         [this, &loop, &builder](const steer::EgressReport& report) {
+                           egress_.take(report, loop.now());
+                           if (registered_.set_has_rules(!report.no_rules)) builder.refresh();
+                         }}),
+      registered_(loop, metrics, config.run_dir) {
+  const auto ipv6_port = proxy.listen_ipv6();
+  if (!ipv6_port.ok()) LOG_DEBUG("nftables cannot capture IPv6 connections", {"cause", ipv6_port.error()});
+  client_.hand_over(
+      {proxy.outbound_descriptors(), dns_.udp, dns_.tcp, ipv6_port.ok() ? *ipv6_port : std::uint16_t{0}});
+  registered_.configure(config.services);
+  // The capture list stands in until the helper reports, since the kernel keeps capturing while it is down.
+  std::error_code failure;
+  registered_.set_has_rules(std::filesystem::file_size(steer::kDefaultListPath, failure) != 0 && !failure);
+}
+
+}  // namespace mesh::daemon

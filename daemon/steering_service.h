@@ -1,0 +1,51 @@
+// Passes the proxy's listeners and the registered addresses to meshd-steer, and logs its egress reports.
+#pragma once
+
+#include "agent/capture/registered_writer.h"
+#include "agent/dns/server.h"
+#include "agent/proxy/proxy.h"
+#include "agent/proxy_config/snapshot_builder.h"
+#include "daemon/steer/client/egress_log.h"
+#include "daemon/steer/client/steer_client.h"
+#include "model/config/config.h"
+
+namespace mesh::daemon {
+
+class SteeringService final : public agent::SnapshotSource {
+ public:
+  struct Dns {
+    dns::Server::SteeredSockets sockets{};  // open for as long as this object exists
+    SteerClient::OnDnsAnswers on_answers{};
+  };
+  // REQUIRES that the proxy's workers have not started.
+  SteeringService(net::Loop& loop, MetricRegistry& metrics, const model::Config& config, proxy::Proxy& proxy,
+                  agent::SnapshotBuilder& builder, Dns dns);
+
+  void update(const agent::AgentView& view) override {
+    if (view.replica_ready) registered_.update(view);
+  }
+  void contribute(agent::ProxyFeedInput&, proxy::SourcedParts& parts) const override {
+    parts.registered = registered_.addresses();
+  }
+  void reload(const model::Config& config) override { registered_.configure(config.services); }
+
+  // Call this before the listeners close, so that a restarted helper does not get their reused descriptors.
+  void withdraw_listeners() {
+    client_.hand_over({.listeners = {}, .dns_udp = dns_.udp, .dns_tcp = dns_.tcp});
+  }
+  // For a hot restart: the sockets live on in the next process, so the helper's state stays as it is.
+  void forget_sockets() { client_.forget(); }
+
+  [[nodiscard]] const SteerState& state() const { return client_.state(); }
+  [[nodiscard]] bool helper_runs() const { return state().link == SteerState::Link::Answered; }
+  // Empty until the helper has reported.
+  [[nodiscard]] const steer::EgressReport& egress() const { return egress_.last(); }
+
+ private:
+  dns::Server::SteeredSockets dns_;
+  EgressLog egress_;
+  SteerClient client_;
+  RegisteredWriter registered_;
+};
+
+}  // namespace mesh::daemon

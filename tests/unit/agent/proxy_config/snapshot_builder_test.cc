@@ -1,0 +1,91 @@
+#include "agent/proxy_config/snapshot_builder.h"
+
+#include <thread>
+
+#include "tests/unit/net/net_fixture.h"
+
+namespace mesh::agent::snapshot_builder_test {
+
+struct RuleSource final : SnapshotSource {
+  [[nodiscard]] bool loading() const override { return rules == nullptr; }
+  void contribute(ProxyFeedInput&, proxy::SourcedParts& parts) const override {
+    if (rules != nullptr) parts.processes = rules;
+  }
+  std::shared_ptr<const proxy::ProcessRules> rules;
+};
+
+// Makes publishing expensive enough to be throttled.
+struct SlowSource final : SnapshotSource {
+  void contribute(ProxyFeedInput&, proxy::SourcedParts&) const override {
+    std::this_thread::sleep_for(milliseconds(20));
+  }
+};
+
+struct World {
+  explicit World(bool immediate = false, const proxy::SourcedParts& parts = {})
+      : builder(loop, {"dc1", "uuid.mesh", [this](const proxy::ProxySnapshotPtr&) { ++published; }, parts,
+                       immediate}) {}
+
+  void update() {
+    builder.update(std::make_shared<const AgentView>(AgentView{.datacenter = "dc1",
+                                                               .domain = "mesh",
+                                                               .local = local,
+                                                               .catalog = {},
+                                                               .replica_ready = true,
+                                                               .leader = {}}));
+  }
+
+  net::Loop loop{"test"};
+  LocalState local{model::Node{}};
+  int published = 0;
+  SnapshotBuilder builder;
+};
+
+TEST_CASE("an added source delays the first snapshot, supplies its part and republishes only on change") {
+  World world;
+  RuleSource source;
+  world.builder.add(source);
+  world.update();
+  EXPECT(world.builder.snapshot() == nullptr);
+
+  source.rules = std::make_shared<const proxy::ProcessRules>();
+  world.builder.publish();
+  REQUIRE_EQ(world.published, 1);
+  EXPECT(world.builder.snapshot()->processes == source.rules);
+  world.update();
+  EXPECT_EQ(world.published, 1);
+
+  source.rules = std::make_shared<const proxy::ProcessRules>();
+  world.builder.publish();
+  REQUIRE(net::wait_for(world.loop, [&world] { return world.published == 2; }));
+  EXPECT(world.builder.snapshot()->processes == source.rules);
+}
+
+TEST_CASE("a new local service is published synchronously despite the throttle") {
+  World world;
+  SlowSource source;
+  world.builder.add(source);
+  world.update();
+  REQUIRE_EQ(world.published, 1);
+
+  model::ServiceDefinition web;
+  web.name = "web";
+  web.id = "web-1";
+  web.port = 80;
+  REQUIRE(world.local.add_service(web, {}).ok());
+  world.update();
+  EXPECT(proxy::find_instance(*world.builder.snapshot(), "web-1") != nullptr);
+}
+
+TEST_CASE("a draining process waits for no source and retains the parts that none supplies") {
+  const proxy::SourcedParts inherited;
+  World world(true, inherited);
+  RuleSource source;
+  world.builder.add(source);
+  world.update();
+  REQUIRE_EQ(world.published, 1);
+  EXPECT(world.builder.snapshot()->processes == inherited.processes);
+  EXPECT(world.builder.snapshot()->registered == inherited.registered);
+}
+
+}  // namespace mesh::agent::snapshot_builder_test
