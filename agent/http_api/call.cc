@@ -162,7 +162,7 @@ bool names_nodes(const model::TxnCommand& txn) {
 }
 bool names_nodes(const model::KvReadRequest& request) { return names_nodes(request.txn); }
 bool names_nodes(const model::Command& command) {
-  return command.registration || command.deregistration || command.check_update || (command.txn && names_nodes(*command.txn));
+  return command.registration() || command.deregistration() || command.check_update() || (command.txn() && names_nodes(*command.txn()));
 }
 
 // The servers repeat this check with the same token. It is left to them if it depends on rows that a partial
@@ -178,7 +178,7 @@ Status check_permissions(Call& call, const Request& request) {
 // A leader of release 0.1 would skip these cas fields and write unconditionally.
 Status check_cas_level(const model::Catalog& catalog, const model::Command& command) {
   const auto any_cas = [](const auto&... body) { return ((body && body->cas) || ...); };
-  if (!any_cas(command.intention_upsert, command.intention_delete, command.acl_put, command.acl_delete))
+  if (!any_cas(command.intention_upsert(), command.intention_delete(), command.acl_put(), command.acl_delete()))
     return {};
   const model::Cluster* cluster = catalog.cluster();
   if (cluster == nullptr) return error(Code::Unavailable, "this agent has not received the catalog yet");
@@ -194,7 +194,7 @@ void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status may = check_permissions(*call, command); !may.ok()) return call->fail(may.error());
   if (const Status known = check_cas_level(call->view().catalog, command); !known.ok() && !call->is_forwarded())
     return call->fail(known.error());
-  if (!command.kv && command.by.empty()) command.by = user_of(*call);
+  if (!command.kv() && command.by.empty()) command.by = user_of(*call);
   (void)call->take_body();  // the command has it
   ServerClient& servers = call->servers();
   const MonoTime deadline = call->deadline(kWriteTime);

@@ -19,7 +19,7 @@
 // declared by MESH_ENUM, Strong<> integers, Duration and WallTime (nanoseconds on the wire), other messages (a type may
 // contain itself through ListOf), and of each of these std::optional<T>, ListOf<T> = std::vector<T> (not of bool) and
 // MapOf<T> = std::map<std::string, T> (sorted, so bytes are deterministic). std::string is text unless kBytes is set.
-// Boxed<M> stores a message member out of line without changing any of its forms.
+// Boxed<M> stores a message member out of line without changing any of its forms. For a oneof, see one_of.h.
 //
 // Glossary: element = a value of the innermost type; shape = how many of them a member holds.
 // To add a field: append one line to the list. To add a kind of value: FieldKind, ElementOf<> below, then every switch
@@ -369,10 +369,9 @@ struct MemberAccess<Pointer, Boxed<T> M::*> {
   static const void* read_boxed(const void* message) { return &*(static_cast<const M*>(message)->*Pointer); }
 };
 
-template <auto Pointer>
+template <auto Pointer, class Shape = ShapeOf<typename MemberPointer<decltype(Pointer)>::Type>>
 consteval FieldRow row(std::uint32_t number, std::string_view name, std::string_view json, std::string_view doc,
                        FieldFlags flags = 0) {
-  using Shape = ShapeOf<typename MemberPointer<decltype(Pointer)>::Type>;
   const ElementType* element = &kElement<typename Shape::Element>;
   return {.number = number,
           .kind = (flags & kBytes) != 0 ? FieldKind::Blob : element->kind,
@@ -422,15 +421,16 @@ consteval EnumTable checked(std::string_view name, std::span<const EnumRow> rows
   static const ::mesh::MessageTable& table();
 
 // Its table and equality; once, in the .cc, in the type's namespace.
-#define MESH_MESSAGE_TABLE(Type, FIELDS)                                                                        \
+#define MESH_MESSAGE_TABLE(Type, FIELDS) MESH_DEFINE_TABLE(Type, true FIELDS(MESH_FIELD_EQUAL), FIELDS(MESH_FIELD_ROW))
+#define MESH_DEFINE_TABLE(Type, equal, ...)                                                                     \
   const ::mesh::MessageTable& Type::table() {                                                                   \
     using MeshSelf = Type;                                                                                      \
-    static constexpr ::mesh::FieldRow kRows[] = {FIELDS(MESH_FIELD_ROW)};                                       \
+    static constexpr ::mesh::FieldRow kRows[] = {__VA_ARGS__};                                                  \
     static constexpr ::mesh::MessageTable kTable = ::mesh::message_detail::checked(#Type, kRows);               \
     return kTable;                                                                                              \
   }                                                                                                             \
   [[maybe_unused]] bool operator==(const Type& left, const Type& right) {                                       \
-    return true FIELDS(MESH_FIELD_EQUAL);                                                                       \
+    return equal;                                                                                               \
   }
 
 #define MESH_ENUM_MEMBER(value, name, text) name = value,

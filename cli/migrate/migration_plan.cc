@@ -234,7 +234,7 @@ void omit_optional_settings(const model::Catalog& mesh, Converted& wanted) {
       wanted.report(MigrationSeverity::Note, name,
                     "DialedDirectly is not copied until every host is upgraded and the command level is 4");
     model::drop_optional_settings(put);
-    item.entry = std::move(put.config_put->entry);
+    item.entry = std::move(put.config_put()->entry);
   }
 }
 

@@ -5,12 +5,6 @@
 namespace mesh::model {
 
 MESH_MESSAGE_TABLE(KeyedPeerSite, MESH_KEYED_PEER_SITE_FIELDS)
-MESH_MESSAGE_TABLE(PeeringPutCommand, MESH_PEERING_PUT_FIELDS)
-MESH_MESSAGE_TABLE(PeeringEstablishCommand, MESH_PEERING_ESTABLISH_FIELDS)
-MESH_MESSAGE_TABLE(PeeringUpdateCommand, MESH_PEERING_UPDATE_FIELDS)
-MESH_MESSAGE_TABLE(PeeringDeleteCommand, MESH_PEERING_DELETE_FIELDS)
-MESH_MESSAGE_TABLE(PeerImportCommand, MESH_PEER_IMPORT_FIELDS)
-MESH_MESSAGE_TABLE(MeshGatewayPutCommand, MESH_MESH_GATEWAY_PUT_FIELDS)
 
 ImportQuota import_quota(const PeeringSettings& settings) {
   const std::size_t rows =

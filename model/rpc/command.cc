@@ -10,76 +10,36 @@ namespace mesh::model {
 
 MESH_ENUM_TABLE(CommandKind, MESH_COMMAND_KIND_VALUES)
 MESH_ENUM_TABLE(KvOp, MESH_KV_OP_VALUES)
-MESH_MESSAGE_TABLE(RegisterCommand, MESH_REGISTER_FIELDS)
-MESH_MESSAGE_TABLE(DeregisterCommand, MESH_DEREGISTER_FIELDS)
-MESH_MESSAGE_TABLE(CheckUpdateCommand, MESH_CHECK_UPDATE_FIELDS)
-MESH_MESSAGE_TABLE(KvCommand, MESH_KV_COMMAND_FIELDS)
-MESH_MESSAGE_TABLE(IntentionUpsertCommand, MESH_INTENTION_UPSERT_FIELDS)
-MESH_MESSAGE_TABLE(IntentionDeleteCommand, MESH_INTENTION_DELETE_FIELDS)
-MESH_MESSAGE_TABLE(IntentionDefaultCommand, MESH_INTENTION_DEFAULT_FIELDS)
-MESH_MESSAGE_TABLE(CertificateRevokeCommand, MESH_CERTIFICATE_REVOKE_FIELDS)
-MESH_MESSAGE_TABLE(AgentLevelCommand, MESH_AGENT_LEVEL_FIELDS)
-MESH_MESSAGE_TABLE(InitCommand, MESH_INIT_FIELDS)
-MESH_MESSAGE_TABLE(JoinTokenPutCommand, MESH_JOIN_TOKEN_PUT_FIELDS)
-MESH_MESSAGE_TABLE(JoinTokenDeleteCommand, MESH_JOIN_TOKEN_DELETE_FIELDS)
-MESH_MESSAGE_TABLE(AdmitCommand, MESH_ADMIT_FIELDS)
-MESH_MESSAGE_TABLE(LeafIssuedCommand, MESH_LEAF_ISSUED_FIELDS)
-MESH_MESSAGE_TABLE(MemberRevokeCommand, MESH_MEMBER_REVOKE_FIELDS)
-MESH_MESSAGE_TABLE(ServerUpdateCommand, MESH_SERVER_UPDATE_FIELDS)
 MESH_MESSAGE_TABLE(NodeVerdict, MESH_NODE_VERDICT_FIELDS)
-MESH_MESSAGE_TABLE(NodeHealthCommand, MESH_NODE_HEALTH_FIELDS)
-MESH_MESSAGE_TABLE(ReapCommand, MESH_REAP_FIELDS)
 MESH_ENUM_TABLE(RestoreOp, MESH_RESTORE_OP_VALUES)
-MESH_MESSAGE_TABLE(RestoreCommand, MESH_RESTORE_FIELDS)
-MESH_MESSAGE_TABLE(RecoverCommand, MESH_RECOVER_FIELDS)
-MESH_MESSAGE_TABLE(GossipKeysCommand, MESH_GOSSIP_KEYS_FIELDS)
-MESH_MESSAGE_TABLE(SessionCreateCommand, MESH_SESSION_CREATE_FIELDS)
 MESH_MESSAGE_TABLE(DelayOver, MESH_DELAY_OVER_FIELDS)
-MESH_MESSAGE_TABLE(SessionEndCommand, MESH_SESSION_END_FIELDS)
-MESH_MESSAGE_TABLE(LevelRaiseCommand, MESH_LEVEL_RAISE_FIELDS)
-MESH_MESSAGE_TABLE(GrantPutCommand, MESH_GRANT_PUT_FIELDS)
-MESH_MESSAGE_TABLE(GrantEndCommand, MESH_GRANT_END_FIELDS)
-MESH_MESSAGE_TABLE(RootReplaceCommand, MESH_ROOT_REPLACE_FIELDS)
-MESH_MESSAGE_TABLE(RootRevokeCommand, MESH_ROOT_REVOKE_FIELDS)
-MESH_MESSAGE_TABLE(ConfigPutCommand, MESH_CONFIG_PUT_FIELDS)
-MESH_MESSAGE_TABLE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
-MESH_MESSAGE_TABLE(AclPutCommand, MESH_ACL_PUT_FIELDS)
-MESH_MESSAGE_TABLE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
-MESH_MESSAGE_TABLE(AclModeCommand, MESH_ACL_MODE_FIELDS)
-MESH_MESSAGE_TABLE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
-MESH_MESSAGE_TABLE(ReplicationPutCommand, MESH_REPLICATION_PUT_FIELDS)
-MESH_MESSAGE_TABLE(TimeResetCommand, MESH_TIME_RESET_FIELDS)
 MESH_ENUM_TABLE(TxnVerb, MESH_TXN_VERB_VALUES)
 MESH_MESSAGE_TABLE(TxnRow, MESH_TXN_ROW_FIELDS)
 MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
-MESH_MESSAGE_TABLE(TxnCommand, MESH_TXN_FIELDS)
 MESH_MESSAGE_TABLE(TxnError, MESH_TXN_ERROR_FIELDS)
 MESH_MESSAGE_TABLE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
-MESH_MESSAGE_TABLE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
-MESH_MESSAGE_TABLE(QueryDeleteCommand, MESH_QUERY_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(MigrationItem, MESH_MIGRATION_ITEM_FIELDS)
-MESH_MESSAGE_TABLE(MigrateCommand, MESH_MIGRATE_FIELDS)
-MESH_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS)
+#define MESH_BODY_TABLE(X, value, Kind, text, number, member, FIELDS) MESH_MESSAGE_TABLE(Kind##Command, FIELDS)
+MESH_COMMAND_BODIES(MESH_BODY_TABLE, )
+#undef MESH_BODY_TABLE
+MESH_ONEOF_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS, MESH_COMMAND_ALTERNATIVES)
 MESH_MESSAGE_TABLE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
 
 namespace {
 
-template <class Body>
-Command with_body(CommandKind kind, std::optional<Body> Command::*place, Body body) {
-  Command command;
-  command.kind = kind;
-  command.*place = std::move(body);
+Command with_body(CommandKind kind, OneOf body) {
+  Command command{.kind = kind, .body = std::move(body)};
   command.level = level_of(command);
   return command;
 }
 
 bool has_level_3_policy(const Command& command) {
-  if (const auto& put = command.config_put)
+  if (const auto* put = command.config_put())
     return config_table(put->entry.kind) != kTableConfig || has_jwks_cluster(put->entry) || has_peer_fields(put->entry);
-  if (const auto& put = command.intention_upsert)
+  if (const auto* put = command.intention_upsert())
     return put->cas || put->intention.all_nodes.value_or(false) || RuleSource::parse(put->intention.source).is_qualified();
-  if (const auto& put = command.grant_put) return put->grant.all_nodes || is_peer_key(put->grant.source);
-  return command.query_put && has_peer_fields(command.query_put->query);
+  if (const auto* put = command.grant_put()) return put->grant.all_nodes || is_peer_key(put->grant.source);
+  return command.query_put() && has_peer_fields(command.query_put()->query);
 }
 
 bool is_new(const Intention& intention) {
@@ -102,7 +62,7 @@ Status status_of(const CommandResult& result) {
 // in the same moment.
 std::uint32_t level_of(const Command& command) {
   if (has_level_4_entry(command)) return kEntrySettingsLevel;
-  if (const auto& put = command.peering_put; put && put->settings && !put->settings->capture_networks.empty()) return kCaptureNetworksLevel;
+  if (const auto* put = command.peering_put(); put && put->settings && !put->settings->capture_networks.empty()) return kCaptureNetworksLevel;
   if (has_level_3_policy(command)) return 3;
   switch (command.kind) {
     case CommandKind::SessionCreate:
@@ -119,35 +79,35 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::AutopilotPut:
       return 2;
     case CommandKind::AclPut:
-      return command.acl_put->cas ? 3 : 2;
+      return command.acl_put()->cas ? 3 : 2;
     case CommandKind::AclDelete:
-      return command.acl_delete->cas ? 3 : 2;
+      return command.acl_delete()->cas ? 3 : 2;
     case CommandKind::IntentionDelete:
-      return command.intention_delete->cas ? 3 : 1;
+      return command.intention_delete()->cas ? 3 : 1;
     case CommandKind::IntentionUpsert:
-      return is_new(command.intention_upsert->intention) || command.intention_upsert->only_new ? 2 : 1;
+      return is_new(command.intention_upsert()->intention) || command.intention_upsert()->only_new ? 2 : 1;
     case CommandKind::IntentionDefault:
     case CommandKind::CertificateRevoke:
     case CommandKind::AgentLevel:
     case CommandKind::ReplicationPut:
       return 3;
     case CommandKind::ConfigDelete:
-      return config_table(command.config_delete->kind) == kTableConfig ? 2 : 3;
+      return config_table(command.config_delete()->kind) == kTableConfig ? 2 : 3;
     case CommandKind::LeafIssued:
-      return command.leaf_issued->on_demand ? 3 : 1;
+      return command.leaf_issued()->on_demand ? 3 : 1;
     case CommandKind::Kv:
-      if (command.kv->op == KvOp::DeleteTree) return command.kv->index == 0 ? 1 : 2;
-      return command.kv->op == KvOp::Lock || command.kv->op == KvOp::Unlock ? 2 : 1;
+      if (command.kv()->op == KvOp::DeleteTree) return command.kv()->index == 0 ? 1 : 2;
+      return command.kv()->op == KvOp::Lock || command.kv()->op == KvOp::Unlock ? 2 : 1;
     case CommandKind::Register: {
-      if (!command.registration->node.coordinate.empty()) return 3;
-      const auto& services = command.registration->services;
+      if (!command.registration()->node.coordinate.empty()) return 3;
+      const auto& services = command.registration()->services;
       const auto is_new = [](const ServiceInstance& one) {
         return one.timeouts != Timeouts{} || one.limits != ServiceLimits{} || one.proxy_protocol != ProxyProtocol::None ||
                one.exposure != Exposure::Open || !one.exposure_except.empty() || !one.ingress.empty() || one.tls != ServiceTls{} ||
                one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{} ||
                one.owner != Owner::Agent;
       };
-      const auto& checks = command.registration->checks;
+      const auto& checks = command.registration()->checks;
       const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
       return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
     }
@@ -158,11 +118,11 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::Reap:
       return kReapLevel;
     case CommandKind::JoinTokenPut:
-      return command.join_token_put->token.ephemeral ? kReapLevel : 1;
+      return command.join_token_put()->token.ephemeral ? kReapLevel : 1;
     case CommandKind::Deregister:
-      return command.deregistration->withdraw ? 2 : 1;
+      return command.deregistration()->withdraw ? 2 : 1;
     case CommandKind::Init:
-      return std::max(command.init->level, std::uint32_t{1});
+      return std::max(command.init()->level, std::uint32_t{1});
     default:
       return command.kind >= CommandKind::PeeringPut && command.kind <= CommandKind::MeshGatewayPut ? kPeeringLevel : 1;
   }
@@ -174,8 +134,8 @@ void set_owner(RegisterCommand& body, Owner owner) {
 }
 
 bool is_whole(const Command& command) {
-#define MESH_BODY_FITS(Kind, member) &&command.member.has_value() == (command.kind == CommandKind::Kind)
-  return command.kind != CommandKind::None MESH_COMMAND_BODIES(MESH_BODY_FITS);
+#define MESH_BODY_FITS(X, value, Kind, text, number, member, ...) || (command.kind == CommandKind::Kind && command.member())
+  return false MESH_COMMAND_BODIES(MESH_BODY_FITS, );
 #undef MESH_BODY_FITS
 }
 
@@ -197,9 +157,9 @@ Result<Command> decode_command(ByteView payload) {
   return command;
 }
 
-#define MESH_DEFINE_MAKE(Kind, member) \
-  Command make_command(Kind##Command body) { return with_body(CommandKind::Kind, &Command::member, std::move(body)); }
-MESH_COMMAND_BODIES(MESH_DEFINE_MAKE)
+#define MESH_DEFINE_MAKE(X, value, Kind, ...) \
+  Command make_command(Kind##Command body) { return with_body(CommandKind::Kind, OneOf(std::move(body))); }
+MESH_COMMAND_BODIES(MESH_DEFINE_MAKE, )
 #undef MESH_DEFINE_MAKE
 
 }  // namespace mesh::model

@@ -3,7 +3,8 @@
 // A command is deterministic: whatever is not in the state comes with it (time and random bytes from the leader). The
 // state machine is the only interpreter. Values; any thread.
 //
-// To add a command: a kind, a body and its member here, its apply() and validate_body() in server/, a row in
+// To add a command: a body and its row in MESH_COMMAND_BODIES, its apply() and validate_body() in server/, its case in
+// model/acl/permit.cc, and a row in tests/unit/model/rpc/command_test.cc and in
 // docs/internals/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: raise kCommandLevel
 // once a release, and let level_of() say where it is used. It is proposed only when every server knows it (server/state/levels.h).
 #pragma once
@@ -15,7 +16,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "base/schema/message.h"
+#include "base/schema/one_of.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/acl/acl.h"
@@ -42,56 +43,6 @@ inline constexpr std::uint8_t kCommandVersion = 1;  // first byte of a payload
 inline constexpr std::uint32_t kCommandLevel = 4;   // the highest level that this release can apply
 inline constexpr std::size_t kRequestIdBytes = 16;
 inline constexpr std::size_t kCommandRandomBytes = 32;
-
-#define MESH_COMMAND_KIND_VALUES(E)          \
-  E(0, None, "none")                         \
-  E(1, Register, "register")                 \
-  E(2, Deregister, "deregister")             \
-  E(3, CheckUpdate, "check-update")          \
-  E(4, Kv, "kv")                             \
-  E(5, IntentionUpsert, "intention-upsert")  \
-  E(6, IntentionDelete, "intention-delete")  \
-  E(7, Init, "init")                         \
-  E(8, JoinTokenPut, "join-token-put")       \
-  E(9, JoinTokenDelete, "join-token-delete") \
-  E(10, Admit, "admit")                      \
-  E(11, LeafIssued, "leaf-issued")           \
-  E(12, MemberRevoke, "member-revoke")       \
-  E(13, ServerUpdate, "server-update")       \
-  E(14, NodeHealth, "node-health")           \
-  E(15, Restore, "restore")                  \
-  E(16, Recover, "recover")                  \
-  E(17, GossipKeys, "gossip-keys")           \
-  E(18, SessionCreate, "session-create")     \
-  E(19, SessionEnd, "session-end")           \
-  E(20, LevelRaise, "level-raise")           \
-  E(21, GrantPut, "grant-put")               \
-  E(22, GrantEnd, "grant-end")               \
-  E(23, RootReplace, "root-replace")         \
-  E(24, RootRevoke, "root-revoke")           \
-  E(25, ConfigPut, "config-put")             \
-  E(26, ConfigDelete, "config-delete")       \
-  E(27, AclPut, "acl-put")                   \
-  E(28, AclDelete, "acl-delete")             \
-  E(29, AclMode, "acl-mode")                 \
-  E(30, Txn, "txn")                          \
-  E(31, QueryPut, "query-put")               \
-  E(32, QueryDelete, "query-delete")         \
-  E(33, AutopilotPut, "autopilot-put")       \
-  E(70, IntentionDefault, "intention-default") \
-  E(71, CertificateRevoke, "certificate-revoke") \
-  E(72, AgentLevel, "agent-level") \
-  E(82, Reap, "reap") \
-  E(90, Migrate, "migrate") \
-  E(91, ReplicationPut, "replication-put") \
-  E(92, TimeReset, "time-reset") \
-  E(100, PeeringPut, "peering-put") \
-  E(101, PeeringEstablish, "peering-establish") \
-  E(102, PeeringUpdate, "peering-update") \
-  E(103, PeeringDelete, "peering-delete") \
-  E(104, PeerImport, "peer-import") \
-  E(105, MeshGatewayPut, "mesh-gateway-put")
-MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
 // node is found by name, else it gets a new id. The node id inside instances and checks is filled in here.
@@ -537,114 +488,76 @@ struct TimeResetCommand {
   MESH_MESSAGE(TimeResetCommand, MESH_TIME_RESET_FIELDS)
 };
 
+// One row per kind: its value, enumerator and text, then the field number, accessor and field list of its body.
+// The body of Kind has the type KindCommand and the JSON name "Kind". X is passed on to B.
+#define MESH_COMMAND_BODIES(B, X)                                                                           \
+  B(X, 1, Register, "register", 16, registration, MESH_REGISTER_FIELDS)                                     \
+  B(X, 2, Deregister, "deregister", 17, deregistration, MESH_DEREGISTER_FIELDS)                             \
+  B(X, 3, CheckUpdate, "check-update", 18, check_update, MESH_CHECK_UPDATE_FIELDS)                          \
+  B(X, 4, Kv, "kv", 19, kv, MESH_KV_COMMAND_FIELDS)                                                         \
+  B(X, 5, IntentionUpsert, "intention-upsert", 20, intention_upsert, MESH_INTENTION_UPSERT_FIELDS)          \
+  B(X, 6, IntentionDelete, "intention-delete", 21, intention_delete, MESH_INTENTION_DELETE_FIELDS)          \
+  B(X, 7, Init, "init", 22, init, MESH_INIT_FIELDS)                                                         \
+  B(X, 8, JoinTokenPut, "join-token-put", 23, join_token_put, MESH_JOIN_TOKEN_PUT_FIELDS)                   \
+  B(X, 9, JoinTokenDelete, "join-token-delete", 24, join_token_delete, MESH_JOIN_TOKEN_DELETE_FIELDS)       \
+  B(X, 10, Admit, "admit", 25, admit, MESH_ADMIT_FIELDS)                                                    \
+  B(X, 11, LeafIssued, "leaf-issued", 26, leaf_issued, MESH_LEAF_ISSUED_FIELDS)                             \
+  B(X, 12, MemberRevoke, "member-revoke", 27, member_revoke, MESH_MEMBER_REVOKE_FIELDS)                     \
+  B(X, 13, ServerUpdate, "server-update", 28, server_update, MESH_SERVER_UPDATE_FIELDS)                     \
+  B(X, 14, NodeHealth, "node-health", 29, node_health, MESH_NODE_HEALTH_FIELDS)                             \
+  B(X, 15, Restore, "restore", 30, restore, MESH_RESTORE_FIELDS)                                            \
+  B(X, 16, Recover, "recover", 31, recover, MESH_RECOVER_FIELDS)                                            \
+  B(X, 17, GossipKeys, "gossip-keys", 32, gossip_keys, MESH_GOSSIP_KEYS_FIELDS)                             \
+  B(X, 18, SessionCreate, "session-create", 33, session_create, MESH_SESSION_CREATE_FIELDS)                 \
+  B(X, 19, SessionEnd, "session-end", 34, session_end, MESH_SESSION_END_FIELDS)                             \
+  B(X, 20, LevelRaise, "level-raise", 35, level_raise, MESH_LEVEL_RAISE_FIELDS)                             \
+  B(X, 21, GrantPut, "grant-put", 36, grant_put, MESH_GRANT_PUT_FIELDS)                                     \
+  B(X, 22, GrantEnd, "grant-end", 37, grant_end, MESH_GRANT_END_FIELDS)                                     \
+  B(X, 23, RootReplace, "root-replace", 38, root_replace, MESH_ROOT_REPLACE_FIELDS)                         \
+  B(X, 24, RootRevoke, "root-revoke", 39, root_revoke, MESH_ROOT_REVOKE_FIELDS)                             \
+  B(X, 25, ConfigPut, "config-put", 40, config_put, MESH_CONFIG_PUT_FIELDS)                                 \
+  B(X, 26, ConfigDelete, "config-delete", 41, config_delete, MESH_CONFIG_DELETE_FIELDS)                     \
+  B(X, 27, AclPut, "acl-put", 42, acl_put, MESH_ACL_PUT_FIELDS)                                             \
+  B(X, 28, AclDelete, "acl-delete", 43, acl_delete, MESH_ACL_DELETE_FIELDS)                                 \
+  B(X, 29, AclMode, "acl-mode", 44, acl_mode, MESH_ACL_MODE_FIELDS)                                         \
+  B(X, 30, Txn, "txn", 45, txn, MESH_TXN_FIELDS)                                                            \
+  B(X, 31, QueryPut, "query-put", 46, query_put, MESH_QUERY_PUT_FIELDS)                                     \
+  B(X, 32, QueryDelete, "query-delete", 47, query_delete, MESH_QUERY_DELETE_FIELDS)                         \
+  B(X, 33, AutopilotPut, "autopilot-put", 48, autopilot_put, MESH_AUTOPILOT_PUT_FIELDS)                     \
+  B(X, 70, IntentionDefault, "intention-default", 70, intention_default, MESH_INTENTION_DEFAULT_FIELDS)     \
+  B(X, 71, CertificateRevoke, "certificate-revoke", 71, certificate_revoke, MESH_CERTIFICATE_REVOKE_FIELDS) \
+  B(X, 72, AgentLevel, "agent-level", 72, agent_level, MESH_AGENT_LEVEL_FIELDS)                             \
+  B(X, 82, Reap, "reap", 82, reap, MESH_REAP_FIELDS)                                                        \
+  B(X, 90, Migrate, "migrate", 90, migrate, MESH_MIGRATE_FIELDS)                                            \
+  B(X, 91, ReplicationPut, "replication-put", 91, replication_put, MESH_REPLICATION_PUT_FIELDS)             \
+  B(X, 92, TimeReset, "time-reset", 92, time_reset, MESH_TIME_RESET_FIELDS)                                 \
+  B(X, 100, PeeringPut, "peering-put", 100, peering_put, MESH_PEERING_PUT_FIELDS)                           \
+  B(X, 101, PeeringEstablish, "peering-establish", 101, peering_establish, MESH_PEERING_ESTABLISH_FIELDS)   \
+  B(X, 102, PeeringUpdate, "peering-update", 102, peering_update, MESH_PEERING_UPDATE_FIELDS)               \
+  B(X, 103, PeeringDelete, "peering-delete", 103, peering_delete, MESH_PEERING_DELETE_FIELDS)               \
+  B(X, 104, PeerImport, "peer-import", 104, peer_import, MESH_PEER_IMPORT_FIELDS)                           \
+  B(X, 105, MeshGatewayPut, "mesh-gateway-put", 105, mesh_gateway_put, MESH_MESH_GATEWAY_PUT_FIELDS)
+
+#define MESH_BODY_KIND(E, value, Kind, text, ...) E(value, Kind, text)
+#define MESH_COMMAND_KIND_VALUES(E) E(0, None, "none") MESH_COMMAND_BODIES(MESH_BODY_KIND, E)
+MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
+
+#define MESH_BODY_FIELD(F, value, Kind, text, number, member, ...) F(number, Kind##Command, member, #Kind, "body")
+#define MESH_COMMAND_ALTERNATIVES(F) MESH_COMMAND_BODIES(MESH_BODY_FIELD, F)
 #define MESH_COMMAND_FIELDS(F)                                                                              \
   F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
   F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
   F(3, std::string, request_id, "RequestID", "16 bytes, the same in each retry; or none", kBytes)           \
   F(4, WallTime, time, "Time", "wall clock of the leader")                                                  \
   F(5, std::string, random, "Random", "32 bytes drawn by the leader", kBytes)                               \
-  F(6, std::string, by, "By", "for the history: as `by` of a body; empty: the servers themselves")          \
-  F(16, std::optional<RegisterCommand>, registration, "Register", "body of Register")                       \
-  F(17, std::optional<DeregisterCommand>, deregistration, "Deregister", "body of Deregister")               \
-  F(18, std::optional<CheckUpdateCommand>, check_update, "CheckUpdate", "body of CheckUpdate")              \
-  F(19, std::optional<KvCommand>, kv, "Kv", "body of Kv")                                                   \
-  F(20, std::optional<IntentionUpsertCommand>, intention_upsert, "IntentionUpsert", "body")                 \
-  F(21, std::optional<IntentionDeleteCommand>, intention_delete, "IntentionDelete", "body")                 \
-  F(22, std::optional<InitCommand>, init, "Init", "body of Init")                                           \
-  F(23, std::optional<JoinTokenPutCommand>, join_token_put, "JoinTokenPut", "body")                         \
-  F(24, std::optional<JoinTokenDeleteCommand>, join_token_delete, "JoinTokenDelete", "body")                \
-  F(25, std::optional<AdmitCommand>, admit, "Admit", "body")                                                \
-  F(26, std::optional<LeafIssuedCommand>, leaf_issued, "LeafIssued", "body")                                \
-  F(27, std::optional<MemberRevokeCommand>, member_revoke, "MemberRevoke", "body")                          \
-  F(28, std::optional<ServerUpdateCommand>, server_update, "ServerUpdate", "body")                          \
-  F(29, std::optional<NodeHealthCommand>, node_health, "NodeHealth", "body")                                \
-  F(30, std::optional<RestoreCommand>, restore, "Restore", "body of Restore")                               \
-  F(31, std::optional<RecoverCommand>, recover, "Recover", "body of Recover")                               \
-  F(32, std::optional<GossipKeysCommand>, gossip_keys, "GossipKeys", "body")                                \
-  F(33, std::optional<SessionCreateCommand>, session_create, "SessionCreate", "body")                       \
-  F(34, std::optional<SessionEndCommand>, session_end, "SessionEnd", "body")                                \
-  F(35, std::optional<LevelRaiseCommand>, level_raise, "LevelRaise", "body")                                \
-  F(36, std::optional<GrantPutCommand>, grant_put, "GrantPut", "body")                                      \
-  F(37, std::optional<GrantEndCommand>, grant_end, "GrantEnd", "body")                                      \
-  F(38, std::optional<RootReplaceCommand>, root_replace, "RootReplace", "body")                             \
-  F(39, std::optional<RootRevokeCommand>, root_revoke, "RootRevoke", "body")                                \
-  F(40, std::optional<ConfigPutCommand>, config_put, "ConfigPut", "body")                                   \
-  F(41, std::optional<ConfigDeleteCommand>, config_delete, "ConfigDelete", "body")                          \
-  F(42, std::optional<AclPutCommand>, acl_put, "AclPut", "body")                                            \
-  F(43, std::optional<AclDeleteCommand>, acl_delete, "AclDelete", "body")                                   \
-  F(44, std::optional<AclModeCommand>, acl_mode, "AclMode", "body")                                         \
-  F(45, std::optional<TxnCommand>, txn, "Txn", "body")                                                      \
-  F(46, std::optional<QueryPutCommand>, query_put, "QueryPut", "body")                                      \
-  F(47, std::optional<QueryDeleteCommand>, query_delete, "QueryDelete", "body")                             \
-  F(48, std::optional<AutopilotPutCommand>, autopilot_put, "AutopilotPut", "body")                          \
-  F(70, std::optional<IntentionDefaultCommand>, intention_default, "IntentionDefault", "body")              \
-  F(71, std::optional<CertificateRevokeCommand>, certificate_revoke, "CertificateRevoke", "body")           \
-  F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body") \
-  F(82, std::optional<ReapCommand>, reap, "Reap", "body") \
-  F(90, std::optional<MigrateCommand>, migrate, "Migrate", "body") \
-  F(91, std::optional<ReplicationPutCommand>, replication_put, "ReplicationPut", "body") \
-  F(92, std::optional<TimeResetCommand>, time_reset, "TimeReset", "body") \
-  F(100, std::optional<PeeringPutCommand>, peering_put, "PeeringPut", "body") \
-  F(101, std::optional<PeeringEstablishCommand>, peering_establish, "PeeringEstablish", "body") \
-  F(102, std::optional<PeeringUpdateCommand>, peering_update, "PeeringUpdate", "body") \
-  F(103, std::optional<PeeringDeleteCommand>, peering_delete, "PeeringDelete", "body") \
-  F(104, std::optional<PeerImportCommand>, peer_import, "PeerImport", "body") \
-  F(105, std::optional<MeshGatewayPutCommand>, mesh_gateway_put, "MeshGatewayPut", "body")
+  F(6, std::string, by, "By", "for the history: as `by` of a body; empty: the servers themselves")
 struct Command {
-  MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
+  MESH_ONEOF_MESSAGE(Command, MESH_COMMAND_FIELDS, MESH_COMMAND_ALTERNATIVES)
 };
+static_assert(sizeof(Command) < 512, "every write constructs and moves several commands");
 
 // Of all its instances and checks.
 void set_owner(RegisterCommand& body, Owner owner);
-
-// For each kind the member with its body, whose type is KindCommand.
-#define MESH_COMMAND_BODIES(B)          \
-  B(Register, registration)             \
-  B(Deregister, deregistration)         \
-  B(CheckUpdate, check_update)          \
-  B(Kv, kv)                             \
-  B(IntentionUpsert, intention_upsert)  \
-  B(IntentionDelete, intention_delete)  \
-  B(IntentionDefault, intention_default) \
-  B(CertificateRevoke, certificate_revoke) \
-  B(AgentLevel, agent_level)            \
-  B(Init, init)                         \
-  B(JoinTokenPut, join_token_put)       \
-  B(JoinTokenDelete, join_token_delete) \
-  B(Admit, admit)                       \
-  B(LeafIssued, leaf_issued)            \
-  B(MemberRevoke, member_revoke)        \
-  B(ServerUpdate, server_update)        \
-  B(NodeHealth, node_health)            \
-  B(Reap, reap)                         \
-  B(Migrate, migrate)                   \
-  B(ReplicationPut, replication_put)    \
-  B(TimeReset, time_reset)              \
-  B(PeeringPut, peering_put)            \
-  B(PeeringEstablish, peering_establish) \
-  B(PeeringUpdate, peering_update)      \
-  B(PeeringDelete, peering_delete)      \
-  B(PeerImport, peer_import)            \
-  B(MeshGatewayPut, mesh_gateway_put)   \
-  B(Restore, restore)                   \
-  B(Recover, recover)                   \
-  B(GossipKeys, gossip_keys)            \
-  B(SessionCreate, session_create)      \
-  B(SessionEnd, session_end)            \
-  B(LevelRaise, level_raise)            \
-  B(GrantPut, grant_put)                \
-  B(GrantEnd, grant_end)                \
-  B(RootReplace, root_replace)          \
-  B(RootRevoke, root_revoke)            \
-  B(ConfigPut, config_put)              \
-  B(ConfigDelete, config_delete)        \
-  B(AclPut, acl_put)                    \
-  B(AclDelete, acl_delete)              \
-  B(AclMode, acl_mode)                  \
-  B(Txn, txn)                           \
-  B(QueryPut, query_put)                \
-  B(QueryDelete, query_delete)          \
-  B(AutopilotPut, autopilot_put)
 
 // What a command came to; replicated with its request id.
 #define MESH_COMMAND_RESULT_FIELDS(F)                                                              \
@@ -673,17 +586,17 @@ struct CommandResult {
 [[nodiscard]] Result<Command> decode_command(ByteView payload);
 
 // The command with this body, its level and kind set; request id, time and random are still empty.
-#define MESH_DECLARE_MAKE(Kind, member) [[nodiscard]] Command make_command(Kind##Command body);
-MESH_COMMAND_BODIES(MESH_DECLARE_MAKE)
+#define MESH_DECLARE_MAKE(number, Body, ...) [[nodiscard]] Command make_command(Body body);
+MESH_COMMAND_ALTERNATIVES(MESH_DECLARE_MAKE)
 #undef MESH_DECLARE_MAKE
 
 // visit(body), whatever its type. REQUIRES is_whole().
 template <class Visitor>
 auto visit_body(const Command& command, Visitor visit) {
   switch (command.kind) {
-#define MESH_VISIT_BODY(Kind, member) \
-  case CommandKind::Kind: return visit(*command.member);
-    MESH_COMMAND_BODIES(MESH_VISIT_BODY)
+#define MESH_VISIT_BODY(X, value, Kind, text, number, member, ...) \
+  case CommandKind::Kind: return visit(*command.member());
+    MESH_COMMAND_BODIES(MESH_VISIT_BODY, )
 #undef MESH_VISIT_BODY
     case CommandKind::None: break;
   }

@@ -13,9 +13,9 @@ namespace {
 template <class Cmd>
 auto written_entries(Cmd& command) {
   std::vector<std::conditional_t<std::is_const_v<Cmd>, const ConfigEntry, ConfigEntry>*> entries;
-  if (command.config_put) entries.push_back(&command.config_put->entry);
-  if (!command.migrate) return entries;
-  for (auto& item : command.migrate->items)
+  if (command.config_put()) entries.push_back(&command.config_put()->entry);
+  if (!command.migrate()) return entries;
+  for (auto& item : command.migrate()->items)
     if (item.entry) entries.push_back(&*item.entry);
   return entries;
 }
@@ -117,7 +117,7 @@ bool enables_direct_dialing(const Command& command) {
 }
 
 bool has_level_4_entry(const Command& command) {
-  if (command.restore) return restores_level_4_entry(*command.restore);
+  if (command.restore()) return restores_level_4_entry(*command.restore());
   return std::ranges::any_of(written_entries(command),
                              [](const ConfigEntry* entry) { return is_level_4_entry(*entry); });
 }

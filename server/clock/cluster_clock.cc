@@ -92,7 +92,7 @@ void ClusterClock::propose(model::Command command, RaftHost::OnResult on_result)
     return;
   }
   release();
-  if (!command.time_reset) lower_provisionally();
+  if (!command.time_reset()) lower_provisionally();
   submit(std::move(command), std::move(on_result));
 }
 
@@ -106,7 +106,7 @@ void ClusterClock::release() {
 void ClusterClock::submit(model::Command command, RaftHost::OnResult on_result) {
   command.level = model::level_of(command);                // an agent of another release may have set another
   command.time = std::chrono::floor<milliseconds>(now());  // so the Clock row changes once per ms at most
-  if (command.time_reset) command.time_reset->to = command.time;
+  if (command.time_reset()) command.time_reset()->to = command.time;
   command.random = net::random_bytes(model::kCommandRandomBytes);  // session and query IDs act as secrets
   parts_.host.propose(model::encode_command(command), std::move(on_result));
 }

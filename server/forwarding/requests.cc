@@ -18,7 +18,7 @@ Error method_not_forwarded() { return error(Code::Denied, "this method is never 
 struct OriginCheck {
   Status operator()(const model::ApplyRequest& request) {
     MESH_TRY_STATUS(model::check_forwardable(request.command));
-    if (request.command.kv) only = model::AclResource::Key;
+    if (request.command.kv()) only = model::AclResource::Key;
     return model::permit(rights, imported, request.command);
   }
   Status operator()(const model::KvReadRequest& request) {
@@ -75,18 +75,18 @@ Status admit_sibling_write(const model::Catalog& catalog, const model::Peering& 
   MESH_TRY(write, decode<model::ApplyRequest>(request.body, model::kSiblingDecodeLimits));
   model::Command& command = write.command;
   MESH_TRY_STATUS(model::check_forwardable(command));
-  if (command.txn) MESH_TRY_STATUS(model::check_shape(*command.txn));
+  if (command.txn()) MESH_TRY_STATUS(model::check_shape(*command.txn()));
   // A peer must not obtain the stored result of another caller's write by repeating its ID.
   if (!command.request_id.empty())
     command.request_id = net::sha256(peering.id + command.request_id).substr(0, model::kRequestIdBytes);
   write.tried_for = std::clamp(write.tried_for, Duration{}, model::kSiblingRequestTimeMax);
-  std::size_t operations = command.txn ? command.txn->ops.size() : 1;
-  if (auto& registration = command.registration) {
+  std::size_t operations = command.txn() ? command.txn()->ops.size() : 1;
+  if (auto* registration = command.registration()) {
     registration->node.datacenter = catalog.cluster()->datacenter;
     set_owner(*registration, model::Owner::Catalog);
     operations += registration->services.size() + registration->checks.size();
   }
-  if (command.deregistration) command.deregistration->withdraw = true;
+  if (command.deregistration()) command.deregistration()->withdraw = true;
   request.cost += Throttle::cost(std::max<std::size_t>(operations, 1), kSiblingWritesPerSecondMax);
   request.body = encode(write);
   return {};

@@ -20,8 +20,8 @@ struct Applied {
   std::optional<model::TxnOutcome> txn{};
 };
 
-#define MESH_DECLARE_APPLY(Kind, member) [[nodiscard]] Result<Applied> apply(Transaction& tx, const model::Kind##Command& body);
-MESH_COMMAND_BODIES(MESH_DECLARE_APPLY)
+#define MESH_DECLARE_APPLY(number, Body, ...) [[nodiscard]] Result<Applied> apply(Transaction& tx, const model::Body& body);
+MESH_COMMAND_ALTERNATIVES(MESH_DECLARE_APPLY)
 #undef MESH_DECLARE_APPLY
 
 // change(model::Cluster&) makes of the cluster's row the next one. Precondition: there is none yet.

@@ -26,7 +26,7 @@ class TxnRun {
     const std::string& key = op.row.kv->key;
     if (const auto command = model::write_of(op)) {
       if (op.verb == TxnVerb::DeleteTree && tx_.changes().size() >= model::kTxnTreeKeysMax) return lost(op);
-      MESH_TRY(done, apply(tx_, *command->kv));
+      MESH_TRY(done, apply(tx_, *command->kv()));
       if (!done.applied) return lost(op);
     }
     if (op.verb == TxnVerb::GetTree) {
@@ -81,7 +81,7 @@ class TxnRun {
     if (sets && what != "node" && node_of(asked) == nullptr) return error(Code::Conflict, "Missing node registration: there is no node \"{}\"", asked.node->name);
     if ((op.verb == TxnVerb::Cas || op.verb == TxnVerb::DeleteCas) && index_of(find(asked)) != op.index)
       return error(Code::Conflict, "failed to {} {} \"{}\", index is stale", sets ? "set" : "delete", what, name);
-    if (const auto command = model::write_of(op)) MESH_TRY_STATUS(sets ? apply(tx_, *command->registration) : apply(tx_, *command->deregistration));
+    if (const auto command = model::write_of(op)) MESH_TRY_STATUS(sets ? apply(tx_, *command->registration()) : apply(tx_, *command->deregistration()));
     auto found = sets || op.verb == TxnVerb::Get ? find(asked) : std::nullopt;
     if (found) bytes_ += encode(*found).size();
     if (found) outcome_.rows.push_back(std::move(*found));

@@ -52,7 +52,7 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   const Transaction::Origin origin{index.value(), std::max(state_.time(), command->time), command->random};
   // A copy of the state lets a refused command leave no trace, and costs whoever writes the way to each row in each tree. A
   // key-value command is never refused, unless it locks: it writes into the state itself.
-  const bool certain = command->kind == model::CommandKind::Kv && command->kv->op != model::KvOp::Lock;
+  const bool certain = command->kind == model::CommandKind::Kv && command->kv()->op != model::KvOp::Lock;
   Transaction attempt(certain ? std::move(state_) : state_, origin);
   const Result<Applied> applied = model::visit_body(*command, [&attempt](const auto& body) { return server::apply(attempt, body); });
   CHECK(applied.ok() || !certain, "a key-value command was refused: {}", applied.error().message);

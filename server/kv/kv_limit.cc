@@ -28,11 +28,11 @@ KvLimit::KvLimit(std::uint64_t bytes_max, MetricRegistry* metrics) : bytes_max_(
 }
 
 Status KvLimit::check(const KvTable& kv, const model::Command& command) const {
-  std::uint64_t added = command.kv ? growth(kv, *command.kv) : 0;
-  for (std::size_t i = 0; command.txn && i < command.txn->ops.size(); ++i)
-    if (const auto write = model::write_of(command.txn->ops[i]); write && write->kv) added += growth(kv, *write->kv);
-  if (command.migrate)
-    for (const model::KvEntry& entry : command.migrate->keys) added += growth(kv, {.key = entry.key, .value = entry.value});
+  std::uint64_t added = command.kv() ? growth(kv, *command.kv()) : 0;
+  for (std::size_t i = 0; command.txn() && i < command.txn()->ops.size(); ++i)
+    if (const auto write = model::write_of(command.txn()->ops[i]); write && write->kv()) added += growth(kv, *write->kv());
+  if (command.migrate())
+    for (const model::KvEntry& entry : command.migrate()->keys) added += growth(kv, {.key = entry.key, .value = entry.value});
   if (added == 0 || kv.bytes() + added <= bytes_max_) return {};
   return error(Code::Precondition,
                "the key-value store is full ({} of {} MiB): delete unused keys ('meshctl kv delete'), or "

@@ -10,8 +10,8 @@ constexpr int kImportShares = 4;
 constexpr Duration kImportPauseMax = milliseconds(500);
 
 Duration import_cost(const model::Command& command) {
-  std::size_t rows = command.peering_delete ? model::kImportBatchRowsMax : 0;
-  if (command.peer_import) rows = command.peer_import->rows.size();
+  std::size_t rows = command.peering_delete() ? model::kImportBatchRowsMax : 0;
+  if (command.peer_import()) rows = command.peer_import()->rows.size();
   return std::max({Throttle::cost(1, kImportWritesPerSecondMax),
                    Throttle::cost(rows, kImportRowsPerSecondMax),
                    Throttle::cost(encode(command).size(), kImportBytesPerSecondMax)});

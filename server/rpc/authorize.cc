@@ -52,14 +52,14 @@ bool is_own(const model::Member& member, std::string_view node) { return node ==
 
 // What an agent does for its own node; none: it is no such command.
 std::optional<Status> check_own_command(const model::Member& member, const model::Command& command) {
-  if (command.registration && is_own(member, command.registration->node.id)) return check_own_registration(member, *command.registration);
-  if (command.mesh_gateway_put && is_own(member, command.mesh_gateway_put->gateway.node_id)) {
-    if (command.mesh_gateway_put->remove || model::service_allowed(member.services, model::kMeshGatewayService)) return Status();
+  if (command.registration() && is_own(member, command.registration()->node.id)) return check_own_registration(member, *command.registration());
+  if (command.mesh_gateway_put() && is_own(member, command.mesh_gateway_put()->gateway.node_id)) {
+    if (command.mesh_gateway_put()->remove || model::service_allowed(member.services, model::kMeshGatewayService)) return Status();
     return Status(error(Code::Denied, "the join token of node {} does not allow service {}", member.name, model::kMeshGatewayService));
   }
-  const bool own = (command.deregistration && is_own(member, command.deregistration->node)) ||
-                   (command.check_update && is_own(member, command.check_update->node)) ||
-                   (command.member_revoke && is_own(member, command.member_revoke->node_id));
+  const bool own = (command.deregistration() && is_own(member, command.deregistration()->node)) ||
+                   (command.check_update() && is_own(member, command.check_update()->node)) ||
+                   (command.member_revoke() && is_own(member, command.member_revoke()->node_id));
   return own ? std::optional(Status()) : std::nullopt;
 }
 
@@ -79,9 +79,9 @@ Status check_own_server(const Caller& caller, const model::ServerUpdateCommand& 
 // What only a server makes, after checks of its own: no caller may send it.
 bool is_internal(const model::Command& command) {
   const model::CommandKind kind = command.kind;
-  if (kind == model::CommandKind::SessionEnd) return !command.session_end->delays.empty();
+  if (kind == model::CommandKind::SessionEnd) return !command.session_end()->delays.empty();
   if (kind == model::CommandKind::AgentLevel || kind == model::CommandKind::Reap) return true;
-  if (command.peering_put || command.peering_establish || command.peering_update || command.peering_delete || command.peer_import) return true;
+  if (command.peering_put() || command.peering_establish() || command.peering_update() || command.peering_delete() || command.peer_import()) return true;
   return kind == model::CommandKind::Init || kind == model::CommandKind::Admit ||
          kind == model::CommandKind::LeafIssued || kind == model::CommandKind::JoinTokenPut ||
          kind == model::CommandKind::NodeHealth || kind == model::CommandKind::GossipKeys || kind == model::CommandKind::Recover ||
@@ -91,7 +91,7 @@ bool is_internal(const model::Command& command) {
 // A host that has left asks again: the answer was lost on its way.
 bool repeats_leave(const Caller& caller, const model::Command& command) {
   return command.kind == model::CommandKind::MemberRevoke && caller.member != nullptr && caller.member->revoked_at &&
-         is_own(*caller.member, command.member_revoke->node_id);
+         is_own(*caller.member, command.member_revoke()->node_id);
 }
 
 }  // namespace
@@ -198,14 +198,14 @@ Status authorize(Caller caller, const State& state, const model::Command& comman
   if (is_internal(command)) {
     return error(Code::Denied, "commands of kind '{}' are internal to the servers", enum_text(command.kind));
   }
-  if (command.kind == model::CommandKind::ServerUpdate) return check_own_server(caller, *command.server_update);
+  if (command.kind == model::CommandKind::ServerUpdate) return check_own_server(caller, *command.server_update());
   const auto own = caller.kind == Kind::Agent && !caller.for_token ? check_own_command(*caller.member, command) : std::nullopt;
   if (own && own->ok()) return {};
-  if (caller.kind == Kind::Agent && !caller.for_token && command.check_update && is_external_result(*caller.member, state, *command.check_update)) return {};
+  if (caller.kind == Kind::Agent && !caller.for_token && command.check_update() && is_external_result(*caller.member, state, *command.check_update())) return {};
   const Status permitted = model::permit(caller.rights, state.catalog(), command);
   if (!permitted.ok()) return own ? *own : permitted;
-  for (std::size_t i = 0; command.session_end && i < command.session_end->ids.size(); ++i) {
-    const model::Session* session = state.sessions().find(command.session_end->ids[i]);
+  for (std::size_t i = 0; command.session_end() && i < command.session_end()->ids.size(); ++i) {
+    const model::Session* session = state.sessions().find(command.session_end()->ids[i]);
     if (session != nullptr) MESH_TRY_STATUS(caller.rights.require(need_of(state, *session, model::AclAccess::Write)));
   }
   return {};

@@ -44,10 +44,10 @@ std::string change_author(const State& state, const Caller& caller, const std::s
 }
 
 Status prepare_rule(const State& state, model::Command& command) {
-  if (command.grant_put) {
-    command.grant_put->grant.all_nodes = command.grant_put->grant.source == model::kAnyNode;
-  } else if (command.intention_upsert) {
-    model::Intention& rule = command.intention_upsert->intention;
+  if (command.grant_put()) {
+    command.grant_put()->grant.all_nodes = command.grant_put()->grant.source == model::kAnyNode;
+  } else if (command.intention_upsert()) {
+    model::Intention& rule = command.intention_upsert()->intention;
     MESH_TRY_STATUS(model::prepare_write(rule, state.catalog().intention_between(rule.source, rule.destination)));
   } else {
     return {};
@@ -59,47 +59,47 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
                                                WallTime now, model::Command& command) {
   const auto who = [&](const std::string& user) { return change_author(state, caller, own_node, user); };
   PolicyChange change;
-  if (command.intention_upsert) {
-    model::IntentionUpsertCommand& body = *command.intention_upsert;
+  if (command.intention_upsert()) {
+    model::IntentionUpsertCommand& body = *command.intention_upsert();
     change = change_of(body);
     change.by = who(std::exchange(body.by, {}));
     body.intention.updated_by = level_in_force(state) >= kAuthorLevel ? change.by : std::string();
-  } else if (command.intention_delete) {
-    change = change_of(state, *command.intention_delete);
-    change.by = who(std::exchange(command.intention_delete->by, {}));
-  } else if (command.intention_default) {
-    change = {fmt::format("default {}", enum_text(*command.intention_default->action)), {}, {}, who(command.by), {}};
-  } else if (command.certificate_revoke) {
+  } else if (command.intention_delete()) {
+    change = change_of(state, *command.intention_delete());
+    change.by = who(std::exchange(command.intention_delete()->by, {}));
+  } else if (command.intention_default()) {
+    change = {fmt::format("default {}", enum_text(*command.intention_default()->action)), {}, {}, who(command.by), {}};
+  } else if (command.certificate_revoke()) {
     change = {"revoke certificate", {}, {}, who(command.by), {}};
-  } else if (command.grant_put) {
-    model::GrantPutCommand& body = *command.grant_put;
+  } else if (command.grant_put()) {
+    model::GrantPutCommand& body = *command.grant_put();
     change = {"grant", body.grant.source, body.grant.destination, who(std::exchange(body.by, {})), body.grant.why, body.life};
     body.grant.ended_at.reset();
     body.grant.by = change.by;
     body.grant.created_at = now;
     body.grant.until = now + body.life;
-  } else if (command.grant_end) {
-    model::GrantEndCommand& body = *command.grant_end;
+  } else if (command.grant_end()) {
+    model::GrantEndCommand& body = *command.grant_end();
     change = {"end of grant", body.source, body.destination, who(body.by), {}};
     body.by = change.by;
     body.at = now;
-  } else if (command.config_put) {
-    model::ConfigPutCommand& body = *command.config_put;
+  } else if (command.config_put()) {
+    model::ConfigPutCommand& body = *command.config_put();
     change = change_of(body.entry.kind, "set", body.entry.name);
     change.by = who(std::exchange(body.by, {}));
     body.entry.updated_by = change.by;
     body.entry.canary_status.reset();  // the leader's word
-  } else if (command.config_delete) {
-    model::ConfigDeleteCommand& body = *command.config_delete;
+  } else if (command.config_delete()) {
+    model::ConfigDeleteCommand& body = *command.config_delete();
     change = change_of(body.kind, "delete", body.name);
     change.by = who(std::exchange(body.by, {}));
-  } else if (command.acl_put) {
-    const model::AclObject& object = command.acl_put->object;
+  } else if (command.acl_put()) {
+    const model::AclObject& object = command.acl_put()->object;
     change = {fmt::format("set {}", enum_text(object.kind)), {}, object.name, who(command.by), {}};
-  } else if (command.acl_delete) {
-    change = {fmt::format("delete {}", enum_text(command.acl_delete->kind)), {}, {}, who(command.by), {}};
-  } else if (command.acl_mode) {
-    change = {fmt::format("mode {}", enum_text(command.acl_mode->mode)), {}, {}, who(command.by), {}};
+  } else if (command.acl_delete()) {
+    change = {fmt::format("delete {}", enum_text(command.acl_delete()->kind)), {}, {}, who(command.by), {}};
+  } else if (command.acl_mode()) {
+    change = {fmt::format("mode {}", enum_text(command.acl_mode()->mode)), {}, {}, who(command.by), {}};
   } else {
     command.by = who(command.by.empty() ? "the agent" : command.by);
     return std::nullopt;

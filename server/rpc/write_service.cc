@@ -29,7 +29,7 @@ std::string_view datacenter_of(const State& state) {
 Result<Caller> authorize_write(const State& state, const net::RpcPeer& peer, model::ApplyRequest& message) {
   model::Command& command = message.command;
   lower_to_level(state, command);
-  if (command.member_revoke) MESH_TRY_STATUS(resolve_member_name(state, *command.member_revoke));
+  if (command.member_revoke()) MESH_TRY_STATUS(resolve_member_name(state, *command.member_revoke()));
   if (!model::is_whole(command)) return error(Code::Invalid, "the command has no body");
   MESH_TRY(caller, caller_of(state, peer, message.token));
   MESH_TRY_STATUS(authorize(caller, state, command));
@@ -41,16 +41,16 @@ Result<Caller> authorize_write(const State& state, const net::RpcPeer& peer, mod
 Status check_migration_fence(const State& state, const model::Command& command) {
   if (migration_phase(state.catalog().cluster()) != model::MigrationPhase::Copying) return {};
   model::AclObjectPtr target;
-  if (const auto& put = command.acl_put)
+  if (const auto* put = command.acl_put())
     target = state.catalog().acl_object(put->object.kind, put->object.id);
-  if (const auto& gone = command.acl_delete) target = state.catalog().acl_object(gone->kind, gone->id);
+  if (const auto* gone = command.acl_delete()) target = state.catalog().acl_object(gone->kind, gone->id);
   if (target != nullptr && target->imported)
     return error(Code::Precondition, "this {} is a copy; change it in Consul until 'meshctl migrate cutover'",
                  enum_text(target->kind));
   const auto writes_key = [](const model::TxnOp& op) { return op.row.kv && model::write_of(op); };
   const bool in_txn =
-      command.txn && std::any_of(command.txn->ops.begin(), command.txn->ops.end(), writes_key);
-  if (!command.kv && !command.session_create && !in_txn) return {};
+      command.txn() && std::any_of(command.txn()->ops.begin(), command.txn()->ops.end(), writes_key);
+  if (!command.kv() && !command.session_create() && !in_txn) return {};
   return error(Code::Precondition,
                "keys and sessions are read-only during the migration from Consul; write to Consul, or finish "
                "with 'meshctl migrate cutover'");
@@ -74,9 +74,9 @@ void trim_for_older_members(const State& state, model::Command& command) {
         !check_agents_enforce(state, kExtendedCatalogLevel, {}).ok())
       instance.proxy.edit().json.clear();
   };
-  if (command.registration) std::ranges::for_each(command.registration->services, trim);
-  if (!command.txn) return;
-  for (model::TxnOp& op : command.txn->ops) {
+  if (command.registration()) std::ranges::for_each(command.registration()->services, trim);
+  if (!command.txn()) return;
+  for (model::TxnOp& op : command.txn()->ops) {
     if (op.row.service) trim(*op.row.service);
     if (op.row.node) op.row.node->coordinate.clear();  // not part of the transaction API
   }
@@ -115,11 +115,11 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
   MESH_TRY_STATUS(kv_limit_.check(state.kv(), command));
   MESH_TRY_STATUS(prepare_rule(state, command));
   trim_for_older_members(state, command);
-  if (command.config_put)
-    MESH_TRY_STATUS(seal_private_key(parts_.ca, state.catalog(), command.config_put->entry));
-  if (command.acl_put) prepare_acl(state, command.acl_put->object);
-  if (!command.migrate) return {};
-  for (model::MigrationItem& item : command.migrate->items) {
+  if (command.config_put())
+    MESH_TRY_STATUS(seal_private_key(parts_.ca, state.catalog(), command.config_put()->entry));
+  if (command.acl_put()) prepare_acl(state, command.acl_put()->object);
+  if (!command.migrate()) return {};
+  for (model::MigrationItem& item : command.migrate()->items) {
     if (item.remove) continue;
     if (item.acl) prepare_acl(state, *item.acl);
     if (item.entry) MESH_TRY_STATUS(seal_private_key(parts_.ca, state.catalog(), *item.entry));
@@ -134,7 +134,7 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
   if (command.kind == model::CommandKind::MemberRevoke)
     return revoke(std::move(command), request.deadline, std::move(reply));
   std::optional<PolicyChange> policy;
-  if (!command.kv)
+  if (!command.kv())
     policy = take_policy_change(parts_.state(), request.caller, parts_.node_id, parts_.clock.now(), command);
   // An agent waits for the index of its write; one that changed nothing brings no delta.
   const bool watched = command.kind != model::CommandKind::Kv;
@@ -150,7 +150,7 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
 // A leader that is to go hands over first: the call is repeated at the next one.
 void WriteService::revoke(model::Command command, MonoTime deadline, net::RpcReply reply) {
   const State& state = parts_.state();
-  const model::NodeId node = command.member_revoke->node_id;
+  const model::NodeId node = command.member_revoke()->node_id;
   const model::Server* server = state.catalog().server_on(node);
   if (server == nullptr)
     return end_membership(std::move(command), nullptr, std::move(reply));  // of an agent, or again

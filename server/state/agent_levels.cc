@@ -111,7 +111,7 @@ Status check_entry_rule(const State& state, const model::ConfigEntry& entry) {
 }
 
 std::string drop_settings_for_older_hosts(const State& state, model::Command& command) {
-  if (command.restore || !model::has_level_4_entry(command)) return {};
+  if (command.restore() || !model::has_level_4_entry(command)) return {};
   std::string warning(model::kDirectDialingTooEarly);
   if (level_in_force(state) >= model::kEntrySettingsLevel) {
     const Status agents = check_agents_enforce(state, model::kEntrySettingsLevel, "it");

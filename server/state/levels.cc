@@ -23,10 +23,10 @@ Status check_level(const State& state, const model::Command& command) {
 
 void lower_to_level(const State& state, model::Command& command) {
   if (!model::is_whole(command) || model::level_of(command) <= level_in_force(state)) return;
-  if (command.kv && command.kv->op == model::KvOp::DeleteTree) command.kv->index = 0;
-  if (command.deregistration) command.deregistration->withdraw = false;
-  if (command.intention_upsert) command.intention_upsert->only_new = false;
-  if (command.registration) model::set_owner(*command.registration, model::Owner::Agent);
+  if (command.kv() && command.kv()->op == model::KvOp::DeleteTree) command.kv()->index = 0;
+  if (command.deregistration()) command.deregistration()->withdraw = false;
+  if (command.intention_upsert()) command.intention_upsert()->only_new = false;
+  if (command.registration()) model::set_owner(*command.registration(), model::Owner::Agent);
 }
 
 Status check_joins_level(const State& state, model::JoinKind kind, std::uint32_t command_level) {

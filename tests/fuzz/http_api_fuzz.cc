@@ -50,7 +50,7 @@ constexpr std::pair<std::string_view, std::string_view> kFurniture[] = {
 // As a leader does it, without a log.
 Result<Bytes> carry_out(server::StateMachine& machine, model::Command command) {
   MESH_TRY_STATUS(server::validate(command));
-  if (command.acl_put) command.acl_put->object.rules = model::rules_of(command.acl_put->object, "dc1").value();
+  if (command.acl_put()) command.acl_put()->object.rules = model::rules_of(command.acl_put()->object, "dc1").value();
   const std::uint64_t index = machine.state().catalog().index() + 1;
   command.level = model::level_of(command);
   command.time = kNow;

@@ -76,7 +76,7 @@ void fuzz_updates(const std::vector<Bytes>& updates) {
     while (const auto command =
                importer.next_command(local.catalog(), local.peering(remote), now, sim::kSiteEpoch)) {
       const Status applied = local.apply(*command);
-      CHECK(applied.ok() || !command->peer_import, "{}", applied.error().message);
+      CHECK(applied.ok() || !command->peer_import(), "{}", applied.error().message);
       importer.finished(applied, now);
     }
   }

@@ -279,7 +279,7 @@ Result<std::optional<model::Command>> undo_of(Call& call, const model::Catalog& 
   if (plan.before == plan.after) return std::optional<model::Command>();
   MESH_TRY(command, rollback_of(catalog, plan, true, by, current.modify_index));
   // Servers of release 0.1 cannot compare the index of an intention or ACL object.
-  const bool compares = command.config_put || command.config_delete || (catalog.cluster() != nullptr && catalog.cluster()->level >= command.level);
+  const bool compares = command.config_put() || command.config_delete() || (catalog.cluster() != nullptr && catalog.cluster()->level >= command.level);
   if (cas || compares) return std::optional(std::move(command));
   MESH_TRY(unconditional, rollback_of(catalog, plan, true, by, std::nullopt));
   return std::optional(std::move(unconditional));

@@ -80,7 +80,7 @@ Result<std::vector<model::Command>> writes_of(Call& call) {
     out.push_back(model::make_command(std::move(command)));
   }
   std::stable_sort(out.begin(), out.end(), [](const model::Command& a, const model::Command& b) {  // and is written after them
-    return specificity(a.intention_upsert->intention) > specificity(b.intention_upsert->intention);
+    return specificity(a.intention_upsert()->intention) > specificity(b.intention_upsert()->intention);
   });
   for (const model::Intention* present : ending_rules(call.view().catalog, entry.name)) {
     if (!sources.contains(present->source)) out.push_back(end_of(*present, by));

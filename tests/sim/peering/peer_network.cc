@@ -77,7 +77,7 @@ void PeerNetwork::step_log(std::size_t number) {
   // Takes all that the scheduler offers. A local write that arrives now would wait behind it.
   host.log_free_at = now_;
   while (auto command = host.scheduler.next(host.site.catalog(), now_, wall())) {
-    const std::size_t rows = command->peer_import ? command->peer_import->rows.size() : 0;
+    const std::size_t rows = command->peer_import() ? command->peer_import()->rows.size() : 0;
     if (!host.row_budget.try_charge(now_, server::Throttle::cost(rows, server::kImportRowsPerSecondMax)))
       violation("site {} imports more than {} rows per second", number, server::kImportRowsPerSecondMax);
     host.log_free_at += site_write_time(rows);
@@ -97,11 +97,11 @@ void PeerNetwork::commit(std::size_t number, const model::Command& command) {
   TRACE(*this, "  site {}: {} {}", number, enum_text(command.kind),
         status.ok() ? "" : status.error().message);
   host.scheduler.finished(status, host.log_free_at);
-  if (!command.peer_import) return;
+  if (!command.peer_import()) return;
   for (Link& one : links_) {
-    if (one.importer != number || site(one.exporter).name() != command.peer_import->name) continue;
+    if (one.importer != number || site(one.exporter).name() != command.peer_import()->name) continue;
     ++one.import_writes;
-    const model::Catalog* imported = host.site.catalog().imported(command.peer_import->name);
+    const model::Catalog* imported = host.site.catalog().imported(command.peer_import()->name);
     if (imported != nullptr && !hosts_.at(one.exporter).history.contains(export_digest(*imported, true)))
       violation("site {} shows a state that site {} never exported", number, one.exporter);
   }

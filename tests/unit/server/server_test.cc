@@ -193,6 +193,16 @@ TEST_CASE("bad commands are refused with the field and the reason") {
   EXPECT(rig.apply(kv_command(model::KvOp::Set, "k")).ok());
 }
 
+TEST_CASE("a command with a second body is rejected, whichever comes last") {
+  const TempDir dir = TempDir::make().value();
+  ServerRig rig(new_cluster(dir));
+  const Bytes put = encode(model::ApplyRequest{model::make_command(kv_command(model::KvOp::Set, "k"))});
+  const Bytes remove = encode(model::ApplyRequest{model::make_command(model::DeregisterCommand{"n"})});
+  for (const Bytes& request : {put + remove, remove + put})
+    EXPECT(outcome_of(rig.call<model::CommandResult>(model::kApplyPath, request)) == Code::Invalid);
+  EXPECT(rig.call<model::CommandResult>(model::kApplyPath, put + put).ok());
+}
+
 TEST_CASE("a host that has not joined is refused everything") {
   const TempDir dir = TempDir::make().value();
   ServerRig rig(new_cluster(dir));

@@ -68,8 +68,8 @@ TEST_CASE("catalog/register becomes one command") {
       "NodeMeta":{"external":"yes"},"Service":{"Service":"db","Port":5432},
       "Check":{"Name":"ping","Status":"passing"},"Checks":[{"CheckID":"c2","ServiceID":"db"}]})")), "200 true");
   REQUIRE_EQ(at.commands.size(), 1U);
-  REQUIRE(at.commands[0].registration.has_value());
-  const model::RegisterCommand& command = *at.commands[0].registration;
+  REQUIRE(at.commands[0].registration() != nullptr);
+  const model::RegisterCommand& command = *at.commands[0].registration();
   EXPECT_EQ(command.node.name, "ext");
   EXPECT_EQ(command.node.datacenter, "dc1");
   EXPECT_EQ(command.node.meta.at("external"), "yes");
@@ -147,22 +147,22 @@ TEST_CASE("KV writes become commands and answer whether they were applied") {
   ApiFixture at;
   at.next_result.applied = true;
   EXPECT_EQ(line(at.put("/v1/kv/a?flags=9", "value")), "200 true");
-  EXPECT(at.commands.back().kv->op == model::KvOp::Set);
-  EXPECT_EQ(at.commands.back().kv->value, "value");
-  EXPECT_EQ(at.commands.back().kv->flags, 9U);
+  EXPECT(at.commands.back().kv()->op == model::KvOp::Set);
+  EXPECT_EQ(at.commands.back().kv()->value, "value");
+  EXPECT_EQ(at.commands.back().kv()->flags, 9U);
   at.next_result.applied = false;
   EXPECT_EQ(line(at.put("/v1/kv/a?cas=0", "")), "200 false");
-  EXPECT(at.commands.back().kv->op == model::KvOp::Cas);
+  EXPECT(at.commands.back().kv()->op == model::KvOp::Cas);
   at.del("/v1/kv/a");
-  EXPECT(at.commands.back().kv->op == model::KvOp::Delete);
+  EXPECT(at.commands.back().kv()->op == model::KvOp::Delete);
   const std::size_t before = at.commands.size();
   at.next_result.applied = true;
   EXPECT_EQ(line(at.del("/v1/kv/a?recurse")), "200 true");
   EXPECT_EQ(at.commands.size(), before + 1);
-  EXPECT(at.commands.back().kv->op == model::KvOp::DeleteTree);
+  EXPECT(at.commands.back().kv()->op == model::KvOp::DeleteTree);
   at.del("/v1/kv/a?cas=5");
-  EXPECT(at.commands.back().kv->op == model::KvOp::DeleteCas);
-  EXPECT_EQ(at.commands.back().kv->index, 5U);
+  EXPECT(at.commands.back().kv()->op == model::KvOp::DeleteCas);
+  EXPECT_EQ(at.commands.back().kv()->index, 5U);
 }
 
 TEST_CASE("wrong KV writes are refused by name, values over 512 KiB with 413") {
@@ -186,15 +186,15 @@ TEST_CASE("an intention is set, asked and removed by its pair") {
   at.next_result.id = "1c0d0000-0000-4000-8000-000000000001";
   EXPECT_EQ(line(at.put("/v1/connect/intentions/exact?source=default/web&destination=db", R"({"Action":"deny","SourceType":"consul"})")), "200 true");
   REQUIRE_EQ(at.commands.size(), 1U);
-  EXPECT_EQ(at.commands[0].intention_upsert->intention.source, "web");
-  EXPECT_EQ(at.commands[0].intention_upsert->intention.action, model::IntentionAction::Deny);
+  EXPECT_EQ(at.commands[0].intention_upsert()->intention.source, "web");
+  EXPECT_EQ(at.commands[0].intention_upsert()->intention.action, model::IntentionAction::Deny);
   EXPECT_EQ(line(at.call({.method = net::HttpMethod::Post, .target = "/v1/connect/intentions",
                           .body = R"({"SourceName":"*","DestinationName":"db","Action":"allow"})"})),
             R"(200 {"ID":"1c0d0000-0000-4000-8000-000000000001"})");
   EXPECT_EQ(at.del("/v1/connect/intentions/exact?source=web&destination=db").status, 200);
-  EXPECT_EQ(at.commands[2].intention_delete->destination, "db");
+  EXPECT_EQ(at.commands[2].intention_delete()->destination, "db");
   EXPECT_EQ(at.del("/v1/connect/intentions/1c0d").status, 200);
-  EXPECT_EQ(at.commands[3].intention_delete->id, "1c0d");
+  EXPECT_EQ(at.commands[3].intention_delete()->id, "1c0d");
   EXPECT_EQ(at.put("/v1/connect/intentions/exact?source=web", R"({"Action":"deny"})").status, 400);
   EXPECT_EQ(at.put("/v1/connect/intentions/exact?source=web&destination=db", R"({"Action":"maybe"})").status, 400);
 }
@@ -206,8 +206,8 @@ TEST_CASE("an audit is what Consul's clients know as allow, with a field beside"
   EXPECT_EQ(at.put(path, R"({"Action":"audit"})").status, 200);
   EXPECT_EQ(at.put(path, R"({"Action":"allow","Audit":true})").status, 200);  // as it is read
   for (const model::Command& command : at.commands) {
-    EXPECT_EQ(command.intention_upsert->intention.action, model::IntentionAction::Allow);
-    EXPECT(command.intention_upsert->intention.audit);
+    EXPECT_EQ(command.intention_upsert()->intention.action, model::IntentionAction::Allow);
+    EXPECT(command.intention_upsert()->intention.audit);
   }
   EXPECT_EQ(json_of(at.get("/v1/connect/intentions")).items().size(), 0U);
 }
@@ -218,12 +218,12 @@ TEST_CASE("a grant is made with its time and reason, and ended by its pair") {
   at.next_result.id = "1c0d0000-0000-4000-8000-000000000001";
   const std::string path = "/v1/mesh/grants?source=web&destination=db";
   EXPECT_EQ(line(at.put(path, R"({"For":"30m","Why":"incident 42"})")), R"(200 {"ID":"1c0d0000-0000-4000-8000-000000000001"})");
-  const model::GrantPutCommand& made = *at.commands.at(0).grant_put;
+  const model::GrantPutCommand& made = *at.commands.at(0).grant_put();
   EXPECT_EQ(made.grant.source, "web");
   EXPECT_EQ(made.grant.why, "incident 42");
   EXPECT(made.life == minutes(30));
   EXPECT_EQ(line(at.del(path)), "200 true");
-  EXPECT_EQ(at.commands.at(1).grant_end->destination, "db");
+  EXPECT_EQ(at.commands.at(1).grant_end()->destination, "db");
   EXPECT_EQ(at.put(path, R"({"For":"soon"})").status, 400);
   EXPECT_EQ(line(at.get("/v1/mesh/grants")), "200 []");
 }

@@ -41,8 +41,8 @@ class FakeServers {
     for (const auto& command : commands) {
       model::ChangeSet changes;
       changes.index = catalog_.index() + 1;
-      if (command.registration) add(changes, *command.registration);
-      if (command.deregistration) remove(changes, *command.deregistration);
+      if (command.registration()) add(changes, *command.registration());
+      if (command.deregistration()) remove(changes, *command.deregistration());
       catalog_ = catalog_.with_changes(changes).value();
     }
   }
@@ -237,7 +237,7 @@ TEST_CASE("a node with many services is registered in bounded pieces") {
   }
   Sync sync(local, Rng(1));
   auto commands = sync.on_replica(kStart, servers.catalog());
-  EXPECT_LE(commands.back().registration->services.size(), kSyncObjectsMax);
+  EXPECT_LE(commands.back().registration()->services.size(), kSyncObjectsMax);
   EXPECT_EQ(settle(sync, servers, kStart, std::move(commands)), 200 / kSyncObjectsMax + 1);
   EXPECT_EQ(servers.catalog().instance_count(), 200);
 }
@@ -253,7 +253,7 @@ TEST_CASE("large services are registered in pieces that fit a proposal") {
   }
   Sync sync(local, Rng(1));
   auto commands = sync.on_replica(kStart, servers.catalog());
-  EXPECT_LE(encode(*commands.back().registration).size(), kSyncBytesMax + kLocalRowBytesMax);
+  EXPECT_LE(encode(*commands.back().registration()).size(), kSyncBytesMax + kLocalRowBytesMax);
   EXPECT_EQ(settle(sync, servers, kStart, std::move(commands)), 3);
   EXPECT_EQ(servers.catalog().instance_count(), 9);
 }

@@ -77,7 +77,7 @@ TEST_CASE("a header value is level 4 wherever it stands if release 0.2 rejected 
 
 TEST_CASE("a migration or restore has the level of its entries") {
   for (const model::Command& command : {put(kDirect), put("{kind: service-defaults, name: db}")}) {
-    const model::ConfigEntry& entry = command.config_put->entry;
+    const model::ConfigEntry& entry = command.config_put()->entry;
     const bool is_new = command.level == 4;
     EXPECT_EQ(model::make_command(model::MigrateCommand{.items = {{.entry = entry}}}).level,
               is_new ? 4U : 3U);
@@ -106,7 +106,7 @@ TEST_CASE("settings that an older agent would misapply and that agent exclude ea
 }
 
 TEST_CASE("restored level 4 settings are checked against the members, but only from level 4") {
-  const model::ConfigEntry entry = put(kVariable).config_put->entry;
+  const model::ConfigEntry entry = put(kVariable).config_put()->entry;
   for (const std::uint32_t level : {3U, 4U}) {
     Cluster cluster(level);
     REQUIRE_EQ(cluster.join_at_level_3().code, 0);

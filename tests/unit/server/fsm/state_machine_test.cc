@@ -470,19 +470,19 @@ struct Naive {
 
   void apply(const model::Command& c, std::uint64_t index, bool refused) {
     if (refused) return;
-    if (c.registration) {
-      auto& node = nodes[c.registration->node.name];
-      for (const auto& instance : c.registration->services) node[instance.id] = instance.name;
-    } else if (c.deregistration) {
-      if (c.deregistration->service_id.empty()) {
-        nodes.erase(c.deregistration->node);
-      } else if (nodes.contains(c.deregistration->node)) {
-        nodes[c.deregistration->node].erase(c.deregistration->service_id);
+    if (c.registration()) {
+      auto& node = nodes[c.registration()->node.name];
+      for (const auto& instance : c.registration()->services) node[instance.id] = instance.name;
+    } else if (c.deregistration()) {
+      if (c.deregistration()->service_id.empty()) {
+        nodes.erase(c.deregistration()->node);
+      } else if (nodes.contains(c.deregistration()->node)) {
+        nodes[c.deregistration()->node].erase(c.deregistration()->service_id);
       }
-    } else if (c.kv) {
-      apply_kv(*c.kv, index);
-    } else if (c.txn) {
-      for (const model::TxnOp& op : c.txn->ops)
+    } else if (c.kv()) {
+      apply_kv(*c.kv(), index);
+    } else if (c.txn()) {
+      for (const model::TxnOp& op : c.txn()->ops)
         if (const auto write = model::write_of(op)) apply(*write, index, false);
     }
   }
@@ -547,7 +547,7 @@ TEST_CASE("random commands agree with a naive model") {
     for (int i = 0; i < 150; ++i) {
       const model::Command command = random_command(rng);
       const model::CommandResult result = a.run(command);
-      naive.apply(command, a.index, result.code != 0 || (command.txn && !result.applied));
+      naive.apply(command, a.index, result.code != 0 || (command.txn() && !result.applied));
       expect_equal(a.state(), naive);
     }
   }

@@ -95,7 +95,7 @@ TEST_CASE("peering: a projection that saw every change equals a new one") {
     if (config.one_in(4)) {
       const std::string first = config.one_in(5) ? std::string("*") : config.service();
       const model::ConfigEntry entry =
-          sim::export_services(rig.east, {first, config.service()}).config_put->entry;
+          sim::export_services(rig.east, {first, config.service()}).config_put()->entry;
       row = {model::kTableExtendedConfig, config_key(entry.kind, entry.name), encode(entry)};
     }
     REQUIRE(catalog.change(row, catalog.index()).ok());

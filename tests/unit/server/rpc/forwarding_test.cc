@@ -124,13 +124,13 @@ TEST_CASE("a sibling's writes are limited in size, charged by size and have sepa
   const Site site;
   model::Command command = set_key("a");
   command.request_id = Bytes(model::kRequestIdBytes, 'x');
-  command.kv->value.resize(kSiblingBytesPerSecondMax / 8);
+  command.kv()->value.resize(kSiblingBytesPerSecondMax / 8);
   const Bytes wire = encode(write_request(command));
   const InboundRequest admitted = site.admit(wire).value();
   EXPECT(admitted.cost > milliseconds(125));
   EXPECT(decode<model::ApplyRequest>(admitted.body)->command.request_id != command.request_id);
   EXPECT(site.admit(wire)->body == admitted.body);  // so a retry is applied once
-  command.kv->value.resize(model::kSiblingRequestBytesMax);
+  command.kv()->value.resize(model::kSiblingRequestBytesMax);
   EXPECT(!site.admit(encode(write_request(command))).ok());
 }
 

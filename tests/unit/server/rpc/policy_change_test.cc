@@ -46,12 +46,12 @@ TEST_CASE("who changes a policy: the user by the word of the agent, host and tok
   const State state = state_of(2);
   model::Command command = intention_by("uid 0 (ann)");
   EXPECT_EQ(take(state, {net::RpcPeer::Kind::Local, ""}, {}, command).by, "uid 0 (ann) on host-a");
-  EXPECT_EQ(command.intention_upsert->intention.updated_by, "uid 0 (ann) on host-a");
+  EXPECT_EQ(command.intention_upsert()->intention.updated_by, "uid 0 (ann) on host-a");
   command = intention_by("");
   const PolicyChange change = take(state, {net::RpcPeer::Kind::Agent, "11111111-0000-4000-8000-000000000000"}, "secret", command);
   EXPECT_EQ(change.by, "somebody on host-a, with token 22222222-0000-4000-8000-000000000000 (ops)");
   EXPECT_EQ(change.what, "deny");
-  command.intention_upsert->intention.permissions.emplace_back();
+  command.intention_upsert()->intention.permissions.emplace_back();
   EXPECT_EQ(take(state, {net::RpcPeer::Kind::Local, ""}, {}, command).what, "by request");
   command = model::make_command(kv_command(model::KvOp::Set, "k"));
   EXPECT_FALSE(take_policy_change(state, {}, {}, kNow, command).has_value());
@@ -65,7 +65,7 @@ TEST_CASE("who changes a configuration entry is told as of an intention") {
   body.by = "uid 0";
   model::Command command = model::make_command(body);
   EXPECT_EQ(take(state_of(2), {net::RpcPeer::Kind::Local, ""}, {}, command).what, "set service-router");
-  EXPECT_EQ(command.config_put->entry.updated_by, "uid 0 on host-a");
+  EXPECT_EQ(command.config_put()->entry.updated_by, "uid 0 on host-a");
   model::ConfigDeleteCommand gone;
   gone.kind = model::ConfigKind::ServiceRouter;
   gone.name = "web";
@@ -82,7 +82,7 @@ TEST_CASE("while a server of the release before is there an intention does not t
   model::Command command = intention_by("uid 0");
   take(state, {net::RpcPeer::Kind::Local, ""}, {}, command);
   EXPECT(check_level(state, command).ok());
-  command.intention_upsert->intention.audit = true;
+  command.intention_upsert()->intention.audit = true;
   EXPECT_FALSE(check_level(state, command).ok());
 }
 
@@ -98,8 +98,8 @@ TEST_CASE("a grant begins and ends by the leader's clock, whatever comes with it
   EXPECT(validate(model::make_command(body)).ok());
   model::Command command = model::make_command(body);
   take(state_of(2), {net::RpcPeer::Kind::Local, ""}, {}, command);
-  EXPECT(command.grant_put->grant.until == kNow + minutes(30));
-  EXPECT_FALSE(command.grant_put->grant.ended_at.has_value());
+  EXPECT(command.grant_put()->grant.until == kNow + minutes(30));
+  EXPECT_FALSE(command.grant_put()->grant.ended_at.has_value());
   for (const Duration life : {Duration(0), Duration(-1), Duration(hours(169))}) {
     body.life = life;
     EXPECT_FALSE(validate(model::make_command(body)).ok());

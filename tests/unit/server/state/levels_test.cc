@@ -80,12 +80,12 @@ TEST_CASE("a tree is deleted at once while a server knows no steps") {
   OldCluster cluster;
   model::Command command = model::make_command(kv_command(model::KvOp::DeleteTree, "k", "", 7));
   lower_to_level(cluster.state(), command);
-  EXPECT_EQ(command.kv->index, 0u);
+  EXPECT_EQ(command.kv()->index, 0u);
   EXPECT(check_level(cluster.state(), command).ok());
   cluster.run(model::LevelRaiseCommand{2});
-  command.kv->index = 7;
+  command.kv()->index = 7;
   lower_to_level(cluster.state(), command);
-  EXPECT_EQ(command.kv->index, 7u);
+  EXPECT_EQ(command.kv()->index, 7u);
 }
 
 TEST_CASE("the level rises when the last server has told that it knows it") {

@@ -15,18 +15,18 @@ TEST_CASE("an entry is written with what it says, by compare-and-set if asked, a
   ApiFixture at;
   at.next_result.applied = true;
   EXPECT_EQ(line(at.put("/v1/config", Bytes(kRouter))), "200 true");
-  const model::ConfigPutCommand& put = *at.commands.at(0).config_put;
+  const model::ConfigPutCommand& put = *at.commands.at(0).config_put();
   EXPECT_EQ(put.entry.kind, model::ConfigKind::ServiceRouter);
   EXPECT_EQ(put.entry.routes.at(0).destination.service, "api");
   EXPECT(put.entry.routes.at(0).destination.request_timeout == seconds(3));
   EXPECT_FALSE(put.cas);
   EXPECT_EQ(line(at.del("/v1/config/service-router/web")), "200 {}");
-  EXPECT_EQ(at.commands.at(1).config_delete->name, "web");
+  EXPECT_EQ(at.commands.at(1).config_delete()->name, "web");
   at.next_result.applied = false;
   EXPECT_EQ(line(at.put("/v1/config?cas=0", Bytes(kRouter))), "200 false");
-  EXPECT(at.commands.at(2).config_put->cas);
+  EXPECT(at.commands.at(2).config_put()->cas);
   EXPECT_EQ(line(at.del("/v1/config/service-router/web?cas=9")), "200 false");
-  EXPECT_EQ(at.commands.at(3).config_delete->index, 9);
+  EXPECT_EQ(at.commands.at(3).config_delete()->index, 9);
   EXPECT(line(at.put("/v1/config?cas=new", Bytes(kRouter))).starts_with("400 cas"));
 }
 
@@ -64,14 +64,14 @@ TEST_CASE("an entry of service-intentions is the rules of one destination: writt
       {"Name":"*","Permissions":[{"Action":"deny","HTTP":{"PathPrefix":"/admin"}}]}]})")),
       "200 true");
   REQUIRE_EQ(at.commands.size(), 3U);
-  EXPECT_EQ(at.commands[0].intention_upsert->intention.source, "web");
-  EXPECT_EQ(at.commands[1].intention_upsert->intention.permissions.size(), 1U);
-  EXPECT_EQ(at.commands[2].intention_delete->source, "old");
+  EXPECT_EQ(at.commands[0].intention_upsert()->intention.source, "web");
+  EXPECT_EQ(at.commands[1].intention_upsert()->intention.permissions.size(), 1U);
+  EXPECT_EQ(at.commands[2].intention_delete()->source, "old");
   const JsonValue entry = json_of(at.get("/v1/config/service-intentions/DB"));
   EXPECT_EQ(entry.find("Sources")->items().at(0).find("Action")->string(), "allow");
   EXPECT_EQ(json_of(at.get("/v1/config/service-intentions")).items().size(), 1U);
   EXPECT_EQ(line(at.del("/v1/config/service-intentions/db")), "200 {}");
-  EXPECT_EQ(at.commands.back().intention_delete->destination, "db");
+  EXPECT_EQ(at.commands.back().intention_delete()->destination, "db");
   const auto refused = [&](const std::string& target, const std::string& sources) {
     return line(at.put(target, R"({"Kind":"service-intentions","Name":"db","Sources":[)" + sources + "]}"));
   };

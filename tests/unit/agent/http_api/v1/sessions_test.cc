@@ -9,7 +9,7 @@ model::Session made_by(ApiFixture& at, const char* body) {
   at.next_result.applied = true;
   at.next_result.id = "6e3b";
   EXPECT_EQ(line(at.put("/v1/session/create", body)), R"(200 {"ID":"6e3b"})");
-  return at.commands.back().session_create->session;
+  return at.commands.back().session_create()->session;
 }
 
 using Checks = std::vector<std::string>;
@@ -81,20 +81,20 @@ TEST_CASE("a session is renewed, looked at and ended") {
   EXPECT(at.kv_reads.back().mode == model::ReadMode::Stale);
   at.next_result.applied = true;
   EXPECT_EQ(line(at.put("/v1/session/destroy/6e3b")), "200 true");
-  EXPECT_EQ(at.commands.back().session_end->ids, Checks{"6e3b"});
+  EXPECT_EQ(at.commands.back().session_end()->ids, Checks{"6e3b"});
 }
 
 TEST_CASE("a key is locked and given up by a session") {
   ApiFixture at;
   at.next_result.applied = true;
   EXPECT_EQ(line(at.put("/v1/kv/a?acquire=6e3b&flags=9", "me")), "200 true");
-  EXPECT(at.commands.back().kv->op == model::KvOp::Lock);
-  EXPECT_EQ(at.commands.back().kv->session, "6e3b");
-  EXPECT_EQ(at.commands.back().kv->value, "me");
-  EXPECT_EQ(at.commands.back().kv->flags, 9U);
+  EXPECT(at.commands.back().kv()->op == model::KvOp::Lock);
+  EXPECT_EQ(at.commands.back().kv()->session, "6e3b");
+  EXPECT_EQ(at.commands.back().kv()->value, "me");
+  EXPECT_EQ(at.commands.back().kv()->flags, 9U);
   at.next_result.applied = false;
   EXPECT_EQ(line(at.put("/v1/kv/a?release=6e3b")), "200 false");
-  EXPECT(at.commands.back().kv->op == model::KvOp::Unlock);
+  EXPECT(at.commands.back().kv()->op == model::KvOp::Unlock);
   at.next_result.code = static_cast<std::uint32_t>(Code::Precondition);
   at.next_result.message = "invalid session \"6e3b\"";
   EXPECT_EQ(line(at.put("/v1/kv/a?acquire=6e3b")), "500 invalid session \"6e3b\"");  // clients look for both

@@ -67,7 +67,7 @@ TEST_CASE("a saved state comes in an archive, and goes back in it only whole") {
     EXPECT_FALSE(of_a_part.finish().ok());
   }
   EXPECT_EQ(restore(at, archive.substr(0, archive.size() - 1)).status, 400);
-  EXPECT_EQ(std::ranges::count_if(at.commands, [](const model::Command& one) { return one.restore->op == model::RestoreOp::Commit; }), 1);
+  EXPECT_EQ(std::ranges::count_if(at.commands, [](const model::Command& one) { return one.restore()->op == model::RestoreOp::Commit; }), 1);
 }
 
 TEST_CASE("a save that is refused says why; one that breaks off is no whole answer") {
@@ -105,13 +105,13 @@ TEST_CASE("a state comes back record by record, and the last command makes it co
   EXPECT_EQ(restore(at, joined(some_state(20))).status, 200);
   REQUIRE_EQ(at.commands.size(), 21);
   for (std::size_t i = 0; i < 20; ++i) {
-    EXPECT(at.commands[i].restore->op == model::RestoreOp::Rows);
-    EXPECT_EQ(at.commands[i].restore->sequence, i);
-    EXPECT_EQ(at.commands[i].restore->cluster_id, kClusterId);
+    EXPECT(at.commands[i].restore()->op == model::RestoreOp::Rows);
+    EXPECT_EQ(at.commands[i].restore()->sequence, i);
+    EXPECT_EQ(at.commands[i].restore()->cluster_id, kClusterId);
   }
-  EXPECT(at.commands.back().restore->op == model::RestoreOp::Commit);
-  EXPECT_EQ(at.commands.back().restore->sequence, 20);
-  EXPECT_EQ(at.commands.back().restore->hashes.size(), 1);
+  EXPECT(at.commands.back().restore()->op == model::RestoreOp::Commit);
+  EXPECT_EQ(at.commands.back().restore()->sequence, 20);
+  EXPECT_EQ(at.commands.back().restore()->hashes.size(), 1);
 }
 
 TEST_CASE("records that are larger than a Raft entry are restored in smaller commands") {
@@ -128,7 +128,7 @@ TEST_CASE("records that are larger than a Raft entry are restored in smaller com
   std::string keys;
   for (const model::Command& command : at.commands) {
     EXPECT(encode(command).size() < 1024 * 1024);
-    const auto batch = decode<model::ChangeSet>(command.restore->rows);
+    const auto batch = decode<model::ChangeSet>(command.restore()->rows);
     REQUIRE(batch.ok());
     for (const model::RowChange& row : batch->rows) keys += row.key;
   }
@@ -147,8 +147,8 @@ TEST_CASE("a damaged, cut or empty file is refused with the place, and never cou
   EXPECT(restore(at, good.substr(0, good.size() - 1)).body.find("truncated") != std::string::npos);
   EXPECT_EQ(restore(at, "not a state at all").status, 400);
   EXPECT_EQ(restore(at, "").status, 400);
-  REQUIRE(at.wait([&] { return !at.commands.empty() && at.commands.back().restore->op == model::RestoreOp::Abort; }));
-  for (const model::Command& command : at.commands) EXPECT(command.restore->op != model::RestoreOp::Commit);
+  REQUIRE(at.wait([&] { return !at.commands.empty() && at.commands.back().restore()->op == model::RestoreOp::Abort; }));
+  for (const model::Command& command : at.commands) EXPECT(command.restore()->op != model::RestoreOp::Commit);
 }
 
 TEST_CASE("what the servers say to a restore is the answer") {
