@@ -145,7 +145,8 @@ void ContainerPart::publish_sockets(const Descriptors& available) {
     const auto upstreams = model::instance_of(container.service, model::NodeId()).upstreams;
     for (std::size_t i = 0; i < std::min(upstreams.size(), sockets.upstreams.size()); ++i) {
       const model::Upstream& upstream = upstreams[i];
-      listen(sockets.upstreams[i], {upstream.key(agent_.view()->datacenter).text(), upstream.port_name});
+      listen(sockets.upstreams[i],
+             {model::ServiceName(upstream.key(agent_.view()->datacenter)), upstream.port_name});
     }
     use(sockets.link);  // steering continues while the helper restarts
     if (auto udp = use(sockets.dns_udp), tcp = use(sockets.dns_tcp); udp && tcp)

@@ -24,11 +24,11 @@ void add_probe_targets(const proxy::ProxySnapshot& snapshot, const std::string& 
                        const model::RouteTarget& route, std::vector<proxy::ProbeTarget>& targets) {
   const auto service = find_endpoints(snapshot, route.text());
   if (service == nullptr) return;
-  const std::string key = route.key().text();
+  const model::ServiceName key(route.key());
   for (const auto& [port, endpoints] : service->ports) {
     if (port.empty() && service->ports.size() > 1) continue;  // an alias of the main port
     const auto protocol = service->http_ports.contains(port) ? model::Protocol::Http : model::Protocol::Tcp;
-    if (!model::is_peer_key(key) && !authorize_probe(snapshot, source, key, protocol).connect) continue;
+    if (!key.is_remote() && !authorize_probe(snapshot, source, key, protocol).connect) continue;
     const bool any_usable = std::any_of(endpoints.begin(), endpoints.end(),
                                         [](const auto& endpoint) { return endpoint.usable(); });
     for (const proxy::MeshEndpoint& endpoint : endpoints)
@@ -216,7 +216,7 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
   PathPlan plan{.findings = explain(snapshot, question).findings};
   const std::string own_node = model::node_source(snapshot.node_name);
   const bool foreign_node = model::is_node_source(question.source) && question.source != own_node;
-  if (foreign_node || identity_for(snapshot, question.source) == nullptr) {
+  if (foreign_node || identity_for(snapshot, model::CallerName::parse(question.source)) == nullptr) {
     plan.findings.push_back(fault(
         {"probe", question.source}, "not probed: this host has no certificate for the source",
         fmt::format("run the command on a host of {}, or use the source {}", question.source, own_node)));

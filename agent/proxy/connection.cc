@@ -56,9 +56,10 @@ Connection::Connection(WorkerContext& worker, Direction direction)
 
 Connection::~Connection() = default;
 
-Status Connection::admit(const std::string& caller, const std::string& service, bool anyway) {
+Status Connection::admit(const ServiceName& service, std::string_view client, bool anyway) {
   destination_ = service;
-  Party party{budget_name(caller), service};
+  Party party{source_.budget_name(), service};
+  party.caller += client;
   MESH_TRY_STATUS(worker_.admit(party, anyway));
   party_ = std::move(party);
   report_use();
@@ -80,8 +81,8 @@ model::Decision Connection::decide(const std::string& id, const LocalInstance* i
 // Once for each connection, also for one that is older than the audit: those that never end are to be known, too.
 void Connection::note_audit(const model::Decision& decision) {
   if (!admission_.update(decision)) return;
-  worker_.metrics().audited(source_, destination_, decision.reason);
-  LOG_INFO("connection would be denied", {"source", source_}, {"destination", destination_}, {"reason", enum_text(decision.reason)},
+  worker_.metrics().audited(source_.text(), destination_, decision.reason);
+  LOG_INFO("connection would be denied", {"source", source_.text()}, {"destination", destination_.text()}, {"reason", enum_text(decision.reason)},
            {"rule", decision.rule}, {"endpoint", instance_});
 }
 
@@ -111,7 +112,7 @@ void Connection::relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<
                        const RelayStart& start, const model::Timeouts& timeouts) {
   const Duration took = worker_.loop().now() - accepted_at_;
   worker_.metrics().set_up(direction_, took);
-  if (worker_.taps().any()) worker_.taps().show({direction_, source_, destination_, {}, took}, model::TapEvent::Opened, 0, 0);
+  if (worker_.taps().any()) worker_.taps().show({direction_, source_.text(), destination_, {}, took}, model::TapEvent::Opened, 0, 0);
   start_relay(std::move(source), std::move(destination), start, timeouts);
 }
 
@@ -126,7 +127,7 @@ void Connection::start_relay(std::unique_ptr<net::ByteStream> source, std::uniqu
 
 void Connection::make_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, Duration idle,
                             Duration half_close) {
-  const PairHandles handles = worker_.metrics().pair(direction_, source_, destination_);
+  const PairHandles handles = worker_.metrics().pair(direction_, source_.text(), destination_);
   const bool pools_source = direction_ == Direction::Inbound && lease_ && worker_.tcp_pool().accepts(*lease_);
   const RelayOptions options{idle, half_close, handles.sent_bytes, handles.received_bytes, worker_.share_of(party_), pools_source};
   relay_ = std::make_unique<Relay>(std::move(source), std::move(destination), options, [this](ReasonCode reason) {
@@ -160,7 +161,7 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
   if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_, pinned_}, std::move(client), std::move(early), worker_.share_of(party_),
+      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) { finish(std::move(report)); }, [this](HttpCalls::Switched switched) {
         worker_.loop().destroy_later(std::move(http_));
         worker_.rounds().leave(*this);
@@ -259,7 +260,7 @@ std::optional<HandedConnection> Connection::hand_over() {
 
 void Connection::fill_state(ConnectionState& state) const {
   state.side = side_of(direction_);
-  state.source = source_;
+  state.source = source_.text();
   state.destination = destination_;
   state.instance = instance_;
   state.pinned = pinned_;
@@ -270,13 +271,13 @@ void Connection::fill_state(ConnectionState& state) const {
 }
 
 void Connection::take_state(const ConnectionState& before) {
-  source_ = before.source;
+  source_ = CallerName::parse(before.source);
   instance_ = before.instance;
   pinned_ = before.pinned;
   peer_ = before.peer;
   accepted_at_ -= before.age;
   if (before.request) request_ = std::make_unique<const AllowedRequest>(*before.request);
-  CHECK(admit(source_, before.destination, true).ok());  // what flows is not cut by a limit for new ones
+  CHECK(admit(ServiceName::parse(before.destination), {}, true).ok());  // what flows is not cut by a limit for new ones
 }
 
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client) {
@@ -295,9 +296,9 @@ model::LiveConnection Connection::live() const {
   const ProxySnapshot& snapshot = *worker_.snapshot();
   model::LiveConnection out;
   out.side = side_of(direction_);
-  out.source = source_;
+  out.source = source_.text();
   out.destination = destination_;
-  if (peer_) out.peer = host_name(snapshot, direction_ == Direction::Inbound ? source_ : destination_, peer_->node_id);
+  if (peer_) out.peer = direction_ == Direction::Inbound ? host_name(snapshot, source_, peer_->node_id) : host_name(snapshot, destination_, peer_->node_id);
   if (!instance_.empty()) {
     const model::Decision decision = authorize_now();
     out.rule = decision.rule.empty() ? "default" : decision.rule;
@@ -341,11 +342,11 @@ void Connection::finish(EndReport report) {
   log_end(report);
   show_end(report);
   if (!is_ordinary(report.reason)) {
-    const std::string& destination = destination_.empty() ? report.endpoint : destination_;
-    worker_.failures().record({direction_ == Direction::Inbound, source_, destination, report.reason},
+    const std::string& destination = destination_.empty() ? report.endpoint : destination_.text();
+    worker_.failures().record({direction_ == Direction::Inbound, source_.text(), destination, report.reason},
                               worker_.loop().now());
   }
-  worker_.metrics().closed(direction_, source_, destination_, report.reason);
+  worker_.metrics().closed(direction_, source_.text(), destination_, report.reason);
   if (!party_.service.empty()) worker_.leave(party_);
   worker_.remove(*this);
 }
@@ -353,14 +354,14 @@ void Connection::finish(EndReport report) {
 // One that carried HTTP has shown its requests.
 void Connection::show_end(const EndReport& report) const {
   if (!worker_.taps().any() || (!relay_ && is_ordinary(report.reason))) return;
-  const Taps::Ended ended{direction_, source_, destination_, report, worker_.loop().now() - accepted_at_};
+  const Taps::Ended ended{direction_, source_.text(), destination_, report, worker_.loop().now() - accepted_at_};
   worker_.taps().show(ended, model::TapEvent::Closed, relay_ ? relay_->bytes_to_destination() : 0, relay_ ? relay_->bytes_to_source() : 0);
 }
 
 void Connection::log_end(const EndReport& report) const {
   if (!is_ordinary(report.reason)) return log_refused(report);
   if (!log_enabled(LogLevel::Debug)) return;
-  LOG_DEBUG("connection ended", {"side", enum_text(side_of(direction_))}, {"source", source_}, {"destination", destination_},
+  LOG_DEBUG("connection ended", {"side", enum_text(side_of(direction_))}, {"source", source_.text()}, {"destination", destination_.text()},
             {"reason", enum_text(report.reason)}, {"sent", relay_ ? relay_->bytes_to_destination() : 0},
             {"received", relay_ ? relay_->bytes_to_source() : 0}, {"took", worker_.loop().now() - accepted_at_});
 }
@@ -372,11 +373,11 @@ void Connection::log_refused(const EndReport& report) const {
   const std::string& endpoint = report.endpoint.empty() ? instance_ : report.endpoint;
   const Duration took = worker_.loop().now() - accepted_at_;
   if (relay_)
-    LOG_INFO("connection closed", {"side", enum_text(side_of(direction_))}, {"source", source_}, {"destination", destination_},
+    LOG_INFO("connection closed", {"side", enum_text(side_of(direction_))}, {"source", source_.text()}, {"destination", destination_.text()},
              {"reason", enum_text(report.reason)}, {"rule", rule}, {"endpoint", endpoint}, {"text", report.text},
              {"sent", relay_->bytes_to_destination()}, {"received", relay_->bytes_to_source()}, {"took", took});
   else
-    LOG_INFO("connection refused", {"side", enum_text(side_of(direction_))}, {"source", source_}, {"destination", destination_},
+    LOG_INFO("connection refused", {"side", enum_text(side_of(direction_))}, {"source", source_.text()}, {"destination", destination_.text()},
              {"reason", enum_text(report.reason)}, {"rule", rule}, {"endpoint", endpoint}, {"text", report.text},
              {"took", took});
 }

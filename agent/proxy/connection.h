@@ -75,8 +75,8 @@ class Connection : private Rounds::Visited {
   // Its client is not a program of this host.
   [[nodiscard]] virtual bool from_elsewhere() const { return direction_ == Direction::Inbound; }
   [[nodiscard]] Direction direction() const { return direction_; }
-  [[nodiscard]] const std::string& source() const { return source_; }
-  [[nodiscard]] const std::string& destination() const { return destination_; }
+  [[nodiscard]] const CallerName& source() const { return source_; }
+  [[nodiscard]] const ServiceName& destination() const { return destination_; }
   [[nodiscard]] model::LiveConnection live() const;
 
  protected:
@@ -85,7 +85,8 @@ class Connection : private Rounds::Visited {
 
   [[nodiscard]] bool finished() const { return finished_; }
   // Takes a place of the caller's budget at the service. Error Overloaded. Once.
-  [[nodiscard]] Status admit(const std::string& caller, const std::string& service, bool anyway = false);
+  // `client` gives one user or network behind source_ a separate budget, such as " uid 7".
+  [[nodiscard]] Status admit(const ServiceName& service, std::string_view client = {}, bool anyway = false);
   // From here on recheck() holds the connection to policy: destination_ is the service, instance_ one of this node.
   [[nodiscard]] model::Decision decide(const std::string& id, const LocalInstance* instance);
   // An instance of another node is tried: policy is its node's.
@@ -106,8 +107,8 @@ class Connection : private Rounds::Visited {
   void finish(EndReport report);
 
   WorkerContext& worker_;
-  std::string source_;       // proven name; empty: not known yet
-  std::string destination_;  // service called; empty: not known yet
+  CallerName source_;        // proven name; empty: not known yet
+  ServiceName destination_;  // service called; empty: not known yet
   model::InstanceHash pinned_ = model::kAnyInstance;  // outbound: the instance that the client addressed
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP

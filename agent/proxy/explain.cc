@@ -42,7 +42,8 @@ std::string processes_of(const ProxySnapshot& snapshot, const std::string& servi
 class Explanation {
  public:
   Explanation(const ProxySnapshot& snapshot, const model::ExplainQuestion& question)
-      : snapshot_(snapshot), question_(question), source_(question.source), destination_(question.destination), method_(question.method) {
+      : snapshot_(snapshot), question_(question), source_(question.source), destination_(question.destination),
+        caller_(CallerName::parse(source_)), called_(ServiceName::parse(destination_)), method_(question.method) {
     out_.node = snapshot.node_name;
     headers_ = question.headers;
     if (question.method.empty()) return;
@@ -51,12 +52,12 @@ class Explanation {
   }
 
   model::Diagnosis take() {
-    if (model::is_peer_key(source_)) {
+    if (caller_.is_remote()) {
       remote_caller();
       return std::move(out_);
     }
     caller();
-    if (!site(destination_) || !address() || !loaded(destination_)) return std::move(out_);
+    if (!site(called_) || !address() || !loaded(destination_)) return std::move(out_);
     protocol();
     if (const auto known = find_endpoints(snapshot_, destination_); known != nullptr && !known->direct.empty())
       add(FindingLevel::Ok, "capture", destination_, "captured connections go to the instance that was dialed, without splits or failover (DialedDirectly)");
@@ -64,7 +65,7 @@ class Explanation {
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;
     for (const model::RouteTarget& target : targets)
-      if (const std::string service = target.key().text(); services.insert(service).second) policy(service);
+      if (const ServiceName service(target.key()); services.insert(service).second) policy(service);
     return std::move(out_);
   }
 
@@ -93,10 +94,10 @@ class Explanation {
   }
 
   // False if the service is in a site that is not trusted.
-  bool site(const std::string& service) {
-    const std::string alias = model::ServiceKey::parse(service).peer;
+  bool site(const ServiceName& service) {
+    const std::string alias(service.peer());
     if (alias.empty()) return true;
-    const RemoteSite* found = snapshot_.sites->of_key(service);
+    const RemoteSite* found = snapshot_.sites->of(service);
     if (!sites_.insert(alias).second) return found != nullptr;
     if (found == nullptr)
       add(level_if_missing(service), "peer", alias, "is not an established peer", "meshctl peer list");
@@ -119,10 +120,10 @@ class Explanation {
 
   // The caller's site applies its own routes, so only this site's policy can be explained.
   void remote_caller() {
-    const std::string alias = model::ServiceKey::parse(source_).peer;
-    if (snapshot_.sites->of_key(source_) == nullptr) return add(FindingLevel::Error, "peer", alias, "is not an established peer", "meshctl peer list");
+    const std::string alias(caller_.peer());
+    if (snapshot_.sites->of(caller_) == nullptr) return add(FindingLevel::Error, "peer", alias, "is not an established peer", "meshctl peer list");
     add(FindingLevel::Ok, "caller", source_, fmt::format("is in peer {}; run explain there to check its routes", alias));
-    if (model::is_peer_key(destination_)) return add(FindingLevel::Error, "export", destination_, "an imported service cannot be exported", "peer the two sites with each other");
+    if (called_.is_remote()) return add(FindingLevel::Error, "export", destination_, "an imported service cannot be exported", "peer the two sites with each other");
     if (!snapshot_.rules->exports_to(source_, destination_))
       return add(FindingLevel::Error, "export", destination_, "is not exported to " + alias, fmt::format("meshctl peer export {} {}", alias, destination_));
     add(FindingLevel::Ok, "export", destination_, "is exported to " + alias);
@@ -131,18 +132,18 @@ class Explanation {
     const auto chain = find_chain(snapshot_, destination_);
     const bool stays = chain != nullptr && !chain->targets().empty() && chain->targets().front().key().text() == destination_;
     instances(stays ? chain->targets().front() : model::RouteTarget{destination_});  // the default subset
-    policy(destination_);
+    policy(called_);
   }
 
   void caller() {
     if (source_ == model::node_source(snapshot_.node_name)) {
       add(FindingLevel::Ok, "caller", source_, "processes on this host that belong to no service");
-    } else if (model::is_node_source(source_) || !runs_here(source_)) {
+    } else if (caller_.is_local_node() || !runs_here(source_)) {
       return add(FindingLevel::Ok, "caller", source_, "is not on this host; run explain on its host to check how its processes are identified");
     } else {
       processes();
     }
-    if (identity_for(snapshot_, source_) != nullptr) return;
+    if (identity_for(snapshot_, caller_) != nullptr) return;
     add(FindingLevel::Error, "certificate", source_, "no certificate has been issued, so it cannot call other hosts (NO_IDENTITY)",
         "see the agent's log; its join token must allow the service");
   }
@@ -161,8 +162,8 @@ class Explanation {
     for (std::size_t dot = name_end; dot != std::string::npos;) {
       const std::size_t label = dot + 1;
       dot = destination_.find_first_of(".:", label);
-      std::string key = model::RouteTarget{name, {}, destination_.substr(label, dot - label)}.key().text();
-      if (model::is_peer_key(key) && snapshot_.sites->of_key(key) != nullptr) return key;
+      const ServiceName key(model::RouteTarget{name, {}, destination_.substr(label, dot - label)}.key());
+      if (snapshot_.sites->of(key) != nullptr) return key.text();
     }
     return name;
   }
@@ -186,7 +187,7 @@ class Explanation {
     for (const auto& [port, address] : at) add(FindingLevel::Ok, "address", address, port.empty() ? "routes to the service" : fmt::format("routes to port {}", port));
     if (!at.empty()) return true;
     const std::string_view reason = enum_text(has_listener() ? model::ReasonCode::NoHealthyInstance : model::ReasonCode::NoRoute);
-    if (model::is_peer_key(destination_)) {
+    if (called_.is_remote()) {
       add(FindingLevel::Error, "address", destination_, fmt::format("is not imported ({})", reason), std::string(kExportFix));
       return false;
     }
@@ -229,7 +230,7 @@ class Explanation {
 
   // Attempts::next() tries the last target even without a link, and a direct connection needs none.
   [[nodiscard]] bool can_serve(const model::RouteTarget& target, bool last) const {
-    const RemoteSite* remote = snapshot_.sites->of_key(target.key().text());
+    const RemoteSite* remote = snapshot_.sites->of(ServiceName(target.key()));
     const auto known = find_endpoints(snapshot_, with_peer_default(target).text());
     if (known == nullptr) return false;
     if (remote != nullptr && !remote->reachable && (!last || remote->route != nullptr)) return false;
@@ -242,7 +243,7 @@ class Explanation {
         targets, [&](const auto& target) { return can_serve(target, &target == &targets.back()); });
     any_target_serves_ = any_target_serves_ || chosen != targets.end();
     for (std::size_t i = 0; i + 1 < targets.size(); ++i) before_last_.insert(targets[i].key().text());
-    if (chosen == targets.end() || !model::is_peer_key(chosen->key().text())) chosen = targets.begin();
+    if (chosen == targets.end() || chosen->datacenter.empty()) chosen = targets.begin();
     first_choices_.insert(chosen->key().text());
     for (auto skipped = targets.begin(); skipped != chosen; ++skipped) failed_over_.insert(with_peer_default(*skipped).text());
   }
@@ -265,8 +266,7 @@ class Explanation {
   std::vector<model::RouteTarget> chain_targets() {
     const auto chain = find_chain(snapshot_, destination_);
     if (chain == nullptr) first_choices_.insert(destination_);
-    const model::ServiceKey key = model::ServiceKey::parse(destination_);
-    if (chain == nullptr) return {model::RouteTarget{key.name, {}, key.peer}};
+    if (chain == nullptr) return {model::RouteTarget{std::string(called_.name()), {}, std::string(called_.peer())}};
     const auto known = find_endpoints(snapshot_, destination_);
     std::vector<model::RouteTarget> out;
     if (method_.empty() && (known == nullptr || known->http_ports.empty())) {
@@ -325,9 +325,9 @@ class Explanation {
   void instances(const model::RouteTarget& target) {
     const std::string name = target.text();
     const auto known = find_endpoints(snapshot_, name);
-    const std::string service = target.key().text();
+    const ServiceName service(target.key());
     if (!site(service) || !loaded(service)) return;
-    if (model::is_peer_key(service) && (known == nullptr || known->ports.empty())) {
+    if (service.is_remote() && (known == nullptr || known->ports.empty())) {
       const bool in_subset = !target.subset.empty() && find_endpoints(snapshot_, service) != nullptr;
       return add(level_if_missing(service), "instances", name, "has no imported instances (NO_HEALTHY_INSTANCE)",
                  in_subset ? fmt::format("check the subsets and default_subset in the peer: meshctl config show service-resolver {}", target.service) : std::string(kExportFix));
@@ -336,7 +336,7 @@ class Explanation {
       return add(level_if_down(name), "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
                  target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
     for (const auto& [port, all] : known->ports)
-      if (!port.empty() || known->ports.size() == 1) port_instances(name, port, all);  // "": the main ones once more
+      if (!port.empty() || known->ports.size() == 1) port_instances(service, name, port, all);  // "": the main ones once more
     if (known->http) requests(service, *known->http);
     rate_limits(service, !known->http_ports.empty());
     authorizer(service);
@@ -380,13 +380,13 @@ class Explanation {
     if (!what.empty()) add(FindingLevel::Ok, "requests", whose, joined(what));
   }
 
-  void port_instances(const std::string& name, const std::string& port, const std::vector<MeshEndpoint>& all) {
+  void port_instances(const ServiceName& service, const std::string& name, const std::string& port, const std::vector<MeshEndpoint>& all) {
     const bool any = std::any_of(all.begin(), all.end(), [](const MeshEndpoint& one) { return one.usable(); });
-    const std::string peer = model::ServiceKey::parse(name).peer;
+    const std::string peer(service.peer());
     const std::string list_checks = "meshctl health --state critical" + (peer.empty() ? "" : " --dc " + peer);
     for (std::size_t i = 0; i < std::min(all.size(), kInstancesTold); ++i) {
       const MeshEndpoint& one = all[i];
-      const std::string where = fmt::format("{} on {}", one.instance_id, host_name(snapshot_, name, one.node_id.text()));
+      const std::string where = fmt::format("{} on {}", one.instance_id, host_name(snapshot_, service, one.node_id.text()));
       if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is unhealthy but receives traffic because too few instances are healthy (PanicThreshold)", list_checks);
       else if (one.usable()) add(FindingLevel::Ok, "instances", where, one.local ? "healthy, on this host" : "healthy, at " + one.mesh.to_string());
       else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", list_checks);
@@ -396,16 +396,16 @@ class Explanation {
   }
 
   // Of the connection, or of the request that was asked about.
-  void policy(const std::string& service) {
+  void policy(const ServiceName& service) {
     std::string pair = fmt::format("{} -> {}", source_, service);
-    if (model::is_peer_key(service)) {
-      if (snapshot_.sites->of_key(service) == nullptr) return;
+    if (service.is_remote()) {
+      if (snapshot_.sites->of(service) == nullptr) return;
       return add(FindingLevel::Ok, "policy", pair, "is decided by the peer's intentions; run explain there to check them");
     }
     const bool by_request = !method_.empty();
     const model::HttpFacts facts = request();
-    const model::Decision decision = authorize(snapshot_, source_, service, by_request ? &facts : nullptr);
-    if (by_request && !path_fault_.empty() && snapshot_.authorizers->contains(service))
+    const model::Decision decision = authorize(snapshot_, source_, service.text(), by_request ? &facts : nullptr);
+    if (by_request && !path_fault_.empty() && snapshot_.authorizers->contains(service.text()))
       return add(FindingLevel::Error, "policy", pair, fmt::format("{} is rejected: {}", question_.path, path_fault_));
     if (by_request) pair += fmt::format(" {} {}", method_, path_);
     if (decision.path == model::Decision::Path::Ambiguous && !decision.token)
@@ -431,6 +431,8 @@ class Explanation {
   const model::ExplainQuestion& question_;
   const std::string& source_;
   const std::string& destination_;
+  const CallerName caller_;
+  const ServiceName called_;
   std::string method_;  // empty: a connection is explained
   bool any_target_serves_ = false;
   std::set<std::string> first_choices_;  // services that are more than a failover
@@ -465,8 +467,8 @@ model::ProcessIdentity identify(const ProxySnapshot& snapshot, const CallerFacts
   } else if (!caller.unsure.empty()) {
     out.reason = fmt::format("it may be {}: its cgroup was created after the last scan; retry in a few seconds", caller.unsure);
   } else {
-    out.identity = caller.source;
-    out.reason = model::is_node_source(caller.source) ? why_no_service(snapshot, facts, now) : caller.source + " is " + processes_of(snapshot, caller.source);
+    out.identity = caller.source.text();
+    out.reason = caller.source.is_local_node() ? why_no_service(snapshot, facts, now) : out.identity + " is " + processes_of(snapshot, out.identity);
     if (out.reason.empty()) out.reason = "no service on this host matches its user or unit";
   }
   return out;

@@ -28,11 +28,11 @@ std::optional<ParsedInstanceName> parse_instance_name(const ProxySnapshot& snaps
   const std::size_t site = kind + kKind.size();
   model::ServiceKey service{name.substr(site, name.find('.', site) - site),
                             name.substr(dot + 1, kind - dot - 1)};
-  if (snapshot.sites->of_key(service.text()) == nullptr) service.peer.clear();
+  if (snapshot.sites->of(ServiceName(service)) == nullptr) service.peer.clear();
   return ParsedInstanceName{name.substr(0, dot), std::move(service)};
 }
 
-std::string plain_host_name(const ProxySnapshot& snapshot, const std::string& service,
+std::string plain_host_name(const ProxySnapshot& snapshot, const ServiceName& service,
                             const MeshEndpoint& endpoint) {
   const std::string name = host_name(snapshot, service, endpoint.node_id.text());
   return name.substr(name.rfind('/') + 1);
@@ -49,7 +49,7 @@ std::string suggest_names(const ProxySnapshot& snapshot, const model::ServiceKey
   std::vector<std::string> names;
   for (const MeshEndpoint& endpoint : endpoints) {
     if (names.size() == kSuggestedNamesMax) break;
-    const std::string node = plain_host_name(snapshot, service.text(), endpoint);
+    const std::string node = plain_host_name(snapshot, ServiceName(service), endpoint);
     names.push_back(model::instance_name(endpoint.instance_id, node, service));
   }
   return fmt::format("use the name of one instance, followed by the domain: {}", fmt::join(names, ", "));
@@ -98,7 +98,7 @@ std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
                                                const model::ExplainQuestion& question) {
   const auto name = parse_instance_name(snapshot, question.destination);
   if (!name) return std::nullopt;
-  const std::string service = name->service.text();
+  const ServiceName service(name->service);
   InstanceQuestion out{snapshot, question, {}};
   out.question.destination = service;
   out.finding.check = "address";
@@ -111,7 +111,7 @@ std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
   };
   const auto endpoints = find_endpoints(snapshot, service);
   if (endpoints == nullptr || endpoints->ports.empty())  // the service's own explanation gives the cause
-    return report(model::FindingLevel::Ok, "is an instance name of " + service);
+    return report(model::FindingLevel::Ok, "is an instance name of " + service.text());
 
   const std::vector<MeshEndpoint>& all = endpoints->ports.at("");
   std::vector<MeshEndpoint> matches;

@@ -18,7 +18,7 @@ bool is_mesh_name_of(const std::string& labels, const std::string& service, bool
 
 }  // namespace
 
-void use_external_host(const LocalInstance& instance, std::string_view port, std::string_view source,
+void use_external_host(const LocalInstance& instance, std::string_view port, const CallerName& source,
                        net::HttpHeaders& headers) {
   if (!instance.external) return;
   const std::string_view host = headers.get("host").value_or("");
@@ -27,7 +27,7 @@ void use_external_host(const LocalInstance& instance, std::string_view port, std
   if (name.ends_with('.')) name.pop_back();
   const auto is_under = [&](const std::string& domain) {
     return name.ends_with('.' + domain) && is_mesh_name_of(name.substr(0, name.size() - domain.size() - 1),
-                                                           instance.service, model::is_peer_key(source));
+                                                           instance.service, source.is_remote());
   };
   if (std::ranges::none_of(instance.external->mesh_domains, is_under)) return;
   std::string replacement = instance.external->name;

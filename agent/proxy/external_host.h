@@ -10,7 +10,7 @@ namespace mesh::proxy {
 
 // If the instance is external and Host is a mesh name of its service, replaces that with the external name.
 // A port in Host becomes the instance's. `port` is the port's name, and `source` the caller.
-void use_external_host(const LocalInstance& instance, std::string_view port, std::string_view source,
+void use_external_host(const LocalInstance& instance, std::string_view port, const CallerName& source,
                        net::HttpHeaders& headers);
 
 }  // namespace mesh::proxy

@@ -10,10 +10,10 @@ MESH_MESSAGE_TABLE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 ContinuedConnection::ContinuedConnection(WorkerContext& worker, HandedConnection handed)
     : Connection(worker, handed.state.side == model::ConnectionSide::Source ? Direction::Outbound : Direction::Inbound),
       from_elsewhere_(handed.state.from_elsewhere),
-      handed_(std::move(handed)) {}
+      handed_(std::make_unique<HandedConnection>(std::move(handed))) {}
 
 void ContinuedConnection::start() {
-  HandedConnection handed = std::move(*std::exchange(handed_, std::nullopt));
+  HandedConnection handed = std::move(*std::exchange(handed_, nullptr));
   if (auto& http = handed.state.http) {
     auto client = net::take_over(worker_.loop(), {std::move(handed.source), std::move(http->client)});
     if (!client.ok()) return cut({model::ReasonCode::Draining, client.error().message, {}});

@@ -57,7 +57,7 @@ class ContinuedConnection final : public Connection {
  private:
   void release() override;
   const bool from_elsewhere_;
-  std::optional<HandedConnection> handed_;  // until start()
+  std::unique_ptr<HandedConnection> handed_;  // until start()
 };
 
 }  // namespace mesh::proxy

@@ -1,14 +1,11 @@
 #include "agent/proxy/remote_site.h"
 
 #include "federation/peer_trust.h"
-#include "model/peering/service_key.h"
 
 namespace mesh::proxy {
 
-const RemoteSite* RemoteSites::of_key(std::string_view key) const {
-  if (!model::is_peer_key(key)) return nullptr;
-  key.remove_prefix(model::kPeerPrefix.size());
-  const auto found = by_alias.find(key.substr(0, key.find('/')));
+const RemoteSite* RemoteSites::of(const model::QualifiedName& name) const {
+  const auto found = name.is_remote() ? by_alias.find(name.peer()) : by_alias.end();
   return found == by_alias.end() ? nullptr : &found->second;
 }
 
@@ -24,8 +21,8 @@ const RemoteSite* RemoteSites::of_peering(std::string_view peering_id) const {
   return nullptr;
 }
 
-std::shared_ptr<const federation::TunnelRoute> RemoteSites::route_of(std::string_view key) const {
-  const RemoteSite* site = of_key(key);
+std::shared_ptr<const federation::TunnelRoute> RemoteSites::route_of(const ServiceName& service) const {
+  const RemoteSite* site = of(service);
   return site == nullptr ? nullptr : site->route;
 }
 

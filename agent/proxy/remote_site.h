@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/time.h"
+#include "model/peering/qualified_name.h"
 
 namespace mesh::federation {
 class PeerTrust;
@@ -18,6 +19,9 @@ struct TunnelRoute;
 }  // namespace mesh::federation
 
 namespace mesh::proxy {
+
+using model::CallerName;
+using model::ServiceName;
 
 struct RemoteSite {
   std::shared_ptr<const federation::PeerTrust> trust{};    // never null
@@ -33,12 +37,12 @@ struct RemoteSite {
 struct RemoteSites {
   std::map<std::string, RemoteSite, std::less<>> by_alias;
 
-  // Each returns null if there is no such trusted site. `key` is the text of a model::ServiceKey.
-  [[nodiscard]] const RemoteSite* of_key(std::string_view key) const;
+  // Each returns null if there is no such trusted site.
+  [[nodiscard]] const RemoteSite* of(const model::QualifiedName& name) const;
   [[nodiscard]] const RemoteSite* of_cluster(std::string_view cluster_id) const;
   [[nodiscard]] const RemoteSite* of_peering(std::string_view peering_id) const;
   // Null unless the service is reached through gateways. The pointer changes only when the route does.
-  [[nodiscard]] std::shared_ptr<const federation::TunnelRoute> route_of(std::string_view key) const;
+  [[nodiscard]] std::shared_ptr<const federation::TunnelRoute> route_of(const ServiceName& service) const;
 };
 
 // Identifies a host of another site in connection pools and session caches. Its address cannot: sites may

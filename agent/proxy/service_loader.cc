@@ -82,7 +82,8 @@ ServiceWait::~ServiceWait() {
 const std::string* ServiceWait::first_missing() const {
   const ProxySnapshot& snapshot = *loader_.snapshot_;
   for (const std::string& service : services_)
-    if (what_ == For::Instances ? !is_loaded(snapshot, service) : identity_for(snapshot, service) == nullptr)
+    if (what_ == For::Instances ? !is_loaded(snapshot, service)
+                                : identity_for(snapshot, CallerName::of_service(service)) == nullptr)
       return &service;
   return nullptr;
 }

@@ -104,11 +104,11 @@ const RequestLimits::Limit* find_limit(const RequestLimitTable& limits, const st
   return found == nullptr ? nullptr : found->find(path);
 }
 
-std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const std::string& source, std::string_view service) {
+std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const CallerName& source, const ServiceName& service) {
   if (snapshot.upstreams->empty()) return nullptr;
-  const auto* found = snapshot.upstreams->find(source);
+  const auto* found = snapshot.upstreams->find(source.text());
   if (found == nullptr) return nullptr;
-  auto settings = std::make_shared<model::UpstreamSettings>(upstream_settings(**found, service));
+  auto settings = std::make_shared<model::UpstreamSettings>(upstream_settings(**found, service.text()));
   return settings->limits || settings->passive_health_check ? std::move(settings) : nullptr;
 }
 
@@ -138,22 +138,21 @@ std::string node_name(const ProxySnapshot& snapshot, const std::string& node_id)
   return node == nullptr ? node_id : node->name;
 }
 
-std::string host_name(const ProxySnapshot& snapshot, std::string_view service, const std::string& node_id) {
-  if (!model::is_peer_key(service)) return node_name(snapshot, node_id);
-  const std::string alias = model::ServiceKey::parse(service).peer;
+std::string host_name(const ProxySnapshot& snapshot, const model::QualifiedName& name, const std::string& node_id) {
+  if (!name.is_remote()) return node_name(snapshot, node_id);
   const auto& imported = snapshot.node_names->imported;
-  const auto site = imported.find(alias);
+  const auto site = imported.find(std::string(name.peer()));
   const model::Node* node = site == imported.end() ? nullptr : site->second.find(node_id);
-  return model::ServiceKey{alias, model::node_source(node == nullptr ? node_id : node->name)}.text();
+  return CallerName::of_node(node == nullptr ? node_id : node->name, name.peer()).text();
 }
 
-std::string agent_location(const ProxySnapshot& snapshot, std::string_view service, const MeshEndpoint& endpoint) {
-  return model::is_peer_key(service) ? host_name(snapshot, service, endpoint.node_id.text()) : endpoint.mesh.to_string();
+std::string agent_location(const ProxySnapshot& snapshot, const ServiceName& service, const MeshEndpoint& endpoint) {
+  return service.is_remote() ? host_name(snapshot, service, endpoint.node_id.text()) : endpoint.mesh.to_string();
 }
 
-std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const std::string& source) {
-  if (model::is_node_source(source)) return snapshot.identities->node;
-  const auto found = snapshot.identities->services.find(source);
+std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const CallerName& source) {
+  if (source.is_local_node()) return snapshot.identities->node;
+  const auto found = snapshot.identities->services.find(source.text());
   return found == snapshot.identities->services.end() ? nullptr : found->second;
 }
 

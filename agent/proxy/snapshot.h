@@ -6,7 +6,7 @@
 // Parts that did not change are shared between snapshots (same pointer), so a worker sees by pointer what changed.
 // No pointer in a published snapshot is null but tracing, demand and those of identities. Names of services are folded (lower case).
 //
-// A service or caller in another site is named by the text of its model::ServiceKey, such as "peer/west/web".
+// Routes name their service by a ServiceName. Tables are keyed by its text, such as "web" or "peer/west/web".
 //
 // Glossary: route = what a mesh address and port leads to; endpoint = an instance and the mesh port of its host; dial
 // address = where the program of a local instance listens. To add something that connections need, start here.
@@ -50,7 +50,7 @@ class TrustBundle;
 namespace mesh::proxy {
 
 struct Route {
-  std::string service;
+  ServiceName service;
   std::string port;  // its name
   model::Protocol protocol = model::Protocol::Tcp;
 
@@ -154,7 +154,7 @@ struct IngressCertificate {
 
 // How clients from outside the mesh get in.
 struct Ingress {
-  std::map<std::string, std::string, std::less<>> names;  // the service by the server name that is asked for, or *.DOMAIN; folded
+  std::map<std::string, ServiceName, std::less<>> names;  // the service by the server name that is asked for, or *.DOMAIN; folded
   std::vector<net::IpNetwork> allow;                       // of clients; empty: all
   std::vector<IngressCertificate> certificates;            // TLS ends here, with the first that fits; none: it is passed on as it is
   std::vector<net::IpNetwork> trusted_proxies{};           // clients that may say whose requests they pass on
@@ -270,7 +270,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] const RequestLimits::Limit* find_limit(const RequestLimitTable& limits, const std::string& service, std::string_view path);
 [[nodiscard]] bool has_limits_by_path(const RequestLimitTable& limits, const std::string& service);
 // Limits and ejection for calls from the source to the service. Null: nothing is said of them.
-[[nodiscard]] std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const std::string& source, std::string_view service);
+[[nodiscard]] std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const CallerName& source, const ServiceName& service);
 [[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id);
 // Also null if the instance belongs to another service.
 [[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id, std::string_view service);
@@ -282,15 +282,14 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 // Its name, or its id where the catalog does not know it (yet).
 [[nodiscard]] std::string node_name(const ProxySnapshot& snapshot, const std::string& node_id);
 
-// As node_name(), for a host of this service. A host in another site is "peer/west/node/NAME".
-[[nodiscard]] std::string host_name(const ProxySnapshot& snapshot, std::string_view service, const std::string& node_id);
+// As node_name(), for a host of this service or caller. A host in another site is "peer/west/node/NAME".
+[[nodiscard]] std::string host_name(const ProxySnapshot& snapshot, const model::QualifiedName& name, const std::string& node_id);
 // For messages: the address of the endpoint's agent, or its host_name() if that is in another site.
-[[nodiscard]] std::string agent_location(const ProxySnapshot& snapshot, std::string_view service, const MeshEndpoint& endpoint);
+[[nodiscard]] std::string agent_location(const ProxySnapshot& snapshot, const ServiceName& service, const MeshEndpoint& endpoint);
 
 // The identity with which a source ("web", "node/host-a") calls; null: there is none yet. A service never calls as its
 // node: what intentions say of the service would not hold then.
-[[nodiscard]] std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot,
-                                                                   const std::string& source);
+[[nodiscard]] std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const CallerName& source);
 
 // May the source call the service, or make this request? source: as model/policy/authorize.h names it, from a certificate or from the
 // kernel, never from what a peer says of itself.

@@ -113,7 +113,7 @@ std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const mo
                                                  : net::Endpoint::parse(upstream.bind);
   if (!at.ok()) return std::nullopt;
   return ServiceBind{*at, model::fold_name(owner.name),
-                     Route{upstream.key(input.datacenter).text(), upstream.port_name, model::Protocol::Tcp}, nullptr,
+                     Route{model::ServiceName(upstream.key(input.datacenter)), upstream.port_name, model::Protocol::Tcp}, nullptr,
                      access_of(upstream.socket, input.accounts),
                      input.dev != nullptr && owner.process == model::ProcessMatch{}};
 }
@@ -121,7 +121,7 @@ std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const mo
 // Without certificates. Its texts were checked when it was declared.
 std::optional<proxy::Ingress> ingress_of(const model::Ingress& declared) {
   proxy::Ingress ingress;
-  for (const auto& [name, service] : declared.sni) ingress.names.emplace(model::fold_name(name), model::fold_name(service));
+  for (const auto& [name, service] : declared.sni) ingress.names.emplace(model::fold_name(name), model::ServiceName::parse(model::fold_name(service)));
   for (const auto& [texts, networks] : {std::pair(&declared.allow, &ingress.allow), std::pair(&declared.trusted_proxies, &ingress.trusted_proxies)}) {
     for (const std::string& text : *texts) {
       const auto network = net::IpNetwork::parse(text);
@@ -142,7 +142,7 @@ std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const mo
   auto ingress = ingress_of(declared);
   if (!at.ok() || !ingress) return std::nullopt;
   if (declared.tls != model::IngressTls{}) ingress->certificates = {{{}, identity_of(declared.tls, input)}};
-  return ServiceBind{*at, model::fold_name(owner.name), Route{model::fold_name(declared.service), declared.port_name, model::Protocol::Tcp},
+  return ServiceBind{*at, model::fold_name(owner.name), Route{model::ServiceName::parse(model::fold_name(declared.service)), declared.port_name, model::Protocol::Tcp},
                      std::make_shared<const proxy::Ingress>(std::move(*ingress))};
 }
 
@@ -163,7 +163,7 @@ std::optional<ServiceBind> bind_of(const std::string& gateway, const model::Ingr
   ingress->by_entry = true;
   ingress->tls = port.tls;
   for (const auto& [host, name] : port.certificates) ingress->certificates.push_back({host, gateway_identity(gateway, declared, name, input)});
-  return ServiceBind{net::Endpoint(*ip, port.port), gateway, Route{port.leads_to, {}, port.chain ? model::Protocol::Http : model::Protocol::Tcp},
+  return ServiceBind{net::Endpoint(*ip, port.port), gateway, Route{model::ServiceName::parse(port.leads_to), {}, port.chain ? model::Protocol::Http : model::Protocol::Tcp},
                      std::make_shared<const proxy::Ingress>(std::move(*ingress))};
 }
 
@@ -174,7 +174,7 @@ std::vector<std::pair<net::Address, Route>> mesh_routes(const model::Catalog& ca
   if (!ip.ok()) return {};
   std::vector<std::pair<net::Address, Route>> routes;
   for (const model::NamePort& port : name->ports)
-    routes.emplace_back(net::Address{*ip, port.mesh_port}, Route{service, port.name, port.protocol});
+    routes.emplace_back(net::Address{*ip, port.mesh_port}, Route{model::ServiceName::parse(service), port.name, port.protocol});
   return routes;
 }
 

@@ -37,6 +37,9 @@ EXCEPT = ["gossip/driver*",
           "model/config/config.cc",     # includes base/telemetry/log.h for the names of log levels
           "tests/sim/main.cc"]   # tells how long a run took
 CLOCKLESS = ["storage/*", "tests/sim/*"]
+# Where names reach the proxy as text: API requests, hand-over from another process, and metric labels.
+NAME_INPUTS = ["agent/proxy/explain*", "agent/proxy/probe/path_probe.cc", "agent/proxy/connection.cc",
+               "agent/proxy/telemetry/metrics.cc"]
 
 CORE_INCLUDES = re.compile(
     r"base/(clock|mailbox|os/\w+|telemetry/(log|metrics))\.h|thread|mutex|condition_variable|random|future|iostream|fstream|"
@@ -59,6 +62,10 @@ def anywhere(_path):
 
 def outside_base(path):
     return not path.startswith("base/")
+
+
+def in_proxy(path):
+    return path.startswith("agent/proxy/")
 
 
 def matches_any(path, patterns):
@@ -91,6 +98,10 @@ BANNED = [
     (re.compile(r"\w = (Bytes|std::string)\(\);"), in_product, "this keeps the memory: free_bytes(), or clear() if that is meant"),
     (re.compile(r"\bco_(await|return|yield)\b"), anywhere, "coroutines: GCC 12 destroys temporaries twice"),
     (re.compile(r"\bstd::(cout|cerr|clog)\b"), in_product, "streams: log, or fmt::print in cli/"),
+    (re.compile(r"\b(is_peer_key|is_node_source|(ServiceKey|RuleSource)::parse|kPeerPrefix|kNodeSourcePrefix)\b"),
+     in_proxy, "a name tested as text: use CallerName or ServiceName"),
+    (re.compile(r"\b(Caller|Service)Name::parse\b"), lambda path: in_proxy(path) and not matches_any(path, NAME_INPUTS),
+     "a name parsed again: pass on the CallerName or ServiceName"),
 ]
 _BANNED_INCLUDES = [
     (re.compile(r"cassert|assert\.h"), anywhere, "assert: use base/check.h"),
@@ -99,6 +110,7 @@ _BANNED_INCLUDES = [
     (re.compile(r"base/clock\.h"), sees_no_clock, "a core receives time as a value"),
 ]
 
+_NAME_PREFIX = re.compile(r'"(?:peer|node)/"')
 _THROW = re.compile(r"\bthrow\b")
 _TODO = re.compile(r"\b(?:TO" r"DO|FIX" r"ME|X" r"XX)\b")
 _TODO_WITH_KIND = re.compile(r"\bTO" r"DO\((?:soon|someday|perf|security|cleanup)\)")
@@ -124,6 +136,12 @@ def _check_throw(path, text):
             yield Finding(path, line, "calls", "our code does not throw: return a Result")
 
 
+def _check_name_prefixes(path, text):
+    if in_proxy(path):
+        for match in _NAME_PREFIX.finditer(text):
+            yield Finding(path, line_of(text, match.start()), "calls", "a name prefix: use CallerName or ServiceName")
+
+
 def _check_includes(path, text):
     for line, _, name in includes(text):
         for pattern, applies, advice in _BANNED_INCLUDES:
@@ -143,6 +161,7 @@ def check(tree):
     for path, text in tree.cpp().items():
         findings += _check_calls(path, text)
         findings += _check_throw(path, text)
+        findings += _check_name_prefixes(path, text)
         findings += _check_includes(path, text)
     for path, text in sorted(tree.items()):
         if path.endswith(CODE) or path.startswith("scripts/"):

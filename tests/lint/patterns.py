@@ -8,7 +8,7 @@ from tree import Finding
 
 def check(tree):
     patterns = {
-        "tests/lint/calls.py": calls.CORES + calls.EXCEPT + calls.CLOCKLESS,
+        "tests/lint/calls.py": calls.CORES + calls.EXCEPT + calls.CLOCKLESS + calls.NAME_INPUTS,
         "tests/lint/layers.py": [place for _, places in layers.WALLS for place in places]
         + [pattern for pattern, _ in layers.EXTRA] + [folder + "*" for folder in layers.WITHIN_LAYER],
     }

@@ -166,6 +166,14 @@ class Calls(unittest.TestCase):
             with self.subTest(path=path, line=line):
                 self.assertEqual(lines_found(calls, path, f"int a;\n{line}\n")[:1], [2])
 
+    def test_proxy_does_not_test_names_as_text(self):
+        for line in ["model::is_peer_key(s);", "model::is_node_source(s);", "model::ServiceKey::parse(s);",
+                     's.starts_with("peer/");', 's.find("node/");', "CallerName::parse(s);"]:
+            with self.subTest(line=line):
+                self.assertEqual(lines_found(calls, "agent/proxy/http/a.cc", line), [1])
+                self.assertEqual(lines_found(calls, "agent/doctor/a.cc", line), [])
+        self.assertEqual(lines_found(calls, "agent/proxy/explain.cc", "CallerName::parse(s);"), [])
+
     def test_good_calls(self):
         good = [("net/a.cc", "static_assert(x);"), ("net/a.cc", "my_assert(x); x.assert(y);"), ("net/a.cc", "// assert(x)"),
                 ("net/a.cc", 'f("rand()");'), ("net/a.cc", "operand(1); rng.rand(2); int time = 0; x.time(0);"),

@@ -63,6 +63,7 @@ test('unit_tls_interop', unit_tls_interop)
 unit_model = executable('unit_model',
   'model/policy/authorize_test.cc',
   'model/peering/peer_policy_test.cc',
+  'model/peering/qualified_name_test.cc',
   'model/config/config_test.cc',
   'model/policy/ext_authz_test.cc',
   'model/routing/gateway_test.cc',

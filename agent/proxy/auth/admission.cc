@@ -22,13 +22,14 @@ bool all_services_may_call(const ProxySnapshot& snapshot, const std::string& ser
 
 }  // namespace
 
-Admission::Identity Admission::identify_process(const CallerFacts& facts, const std::string& service,
+Admission::Identity Admission::identify_process(const CallerFacts& facts, const ServiceName& service,
                                                 const ServiceBind* bind) const {
   if (bind != nullptr && !bind->container.empty()) {
-    if (!bind->owner.empty()) return {bind->owner, std::nullopt};
+    if (!bind->owner.empty()) return {CallerName::of_service(bind->owner), std::nullopt};
     return {{}, EndReport{ReasonCode::CallerNotAllowed, bind->container + " is not registered", {}}};
   }
-  if (!facts.foreign && bind != nullptr && bind->calls_as_owner) return {bind->owner, std::nullopt};
+  if (!facts.foreign && bind != nullptr && bind->calls_as_owner)
+    return {CallerName::of_service(bind->owner), std::nullopt};
   Caller caller = facts.foreign ? Caller{} : caller_of(*snapshot_, facts, cgroups_);
   const auto reject = [&caller](ReasonCode reason, std::string text) {
     return Identity{caller.source, EndReport{reason, std::move(text), {}}};
@@ -47,8 +48,8 @@ Admission::Identity Admission::identify_process(const CallerFacts& facts, const 
         fmt::format(
             "the process rules of {} and {} both match {}; make one more specific (process: unit and user)",
             caller.source, caller.rival, describe(facts)));
-  const bool user_unknown = facts.closed && (model::is_node_source(caller.source) ||
-                                             !why_no_service(*snapshot_, facts, cgroups_).empty());
+  const bool user_unknown =
+      facts.closed && (caller.source.is_local_node() || !why_no_service(*snapshot_, facts, cgroups_).empty());
   if (user_unknown && !service.empty() && !all_services_may_call(*snapshot_, service))
     return reject(ReasonCode::CallerAmbiguous,
                   fmt::format("the caller closed its socket before it was identified, and not every local "
@@ -62,15 +63,15 @@ Admission::Identity Admission::identify_process(const CallerFacts& facts, const 
   return {std::move(caller.source), std::nullopt};
 }
 
-Result<Party> Admission::identify_peer(std::span<const std::string> uris,
-                                       std::string_view server_name) const {
+Result<CallNames> Admission::identify_peer(std::span<const std::string> uris,
+                                           std::string_view server_name) const {
   if (auto call = remote_call(server_name, *snapshot_)) {
     MESH_TRY(caller, remote_source(uris, *call->site->trust));
-    return Party{std::move(caller), std::move(call->service)};
+    return CallNames{std::move(caller), ServiceName::local(std::move(call->service))};
   }
   MESH_TRY(source, source_of(uris, *snapshot_));
   MESH_TRY(service, service_of(server_name, {snapshot_->trust_domain, snapshot_->datacenter}));
-  return Party{std::move(source), std::move(service)};
+  return CallNames{std::move(source), ServiceName::local(std::move(service))};
 }
 
 Status Admission::enter(const Party& party, bool force) {
@@ -86,11 +87,11 @@ Status Admission::begin_setup(const Party& party) {
                pending_.taken(), pending_.of(party.name()), party.name());
 }
 
-model::Decision Admission::authorize(const std::string& source, const std::string& service,
+model::Decision Admission::authorize(const CallerName& source, const ServiceName& service,
                                      const model::HttpFacts* request) const {
-  model::Decision decision = proxy::authorize(*snapshot_, source, service, request);
+  model::Decision decision = proxy::authorize(*snapshot_, source.text(), service.text(), request);
   if (request == nullptr && decision.reason == ReasonCode::Connected && !decision.granted &&
-      snapshot_->authorizers->contains(service))
+      snapshot_->authorizers->contains(service.text()))
     decision = {false, ReasonCode::DeniedByAuthorizer, {}};
   return decision;
 }
@@ -102,9 +103,9 @@ std::optional<EndReport> Admission::recheck(const model::Decision& latest) {
 }
 
 // A deregistered instance keeps its connections, because a service deregisters before it drains.
-std::optional<EndReport> Admission::recheck_instance(std::string_view id, const std::string& service) const {
+std::optional<EndReport> Admission::recheck_instance(std::string_view id, const ServiceName& service) const {
   const LocalInstance* instance = find_instance(*snapshot_, id);
-  if (instance == nullptr || instance->service == service) return std::nullopt;
+  if (instance == nullptr || instance->service == service.text()) return std::nullopt;
   return EndReport{ReasonCode::InstanceReplaced, "the instance ID now belongs to another service", {}};
 }
 
@@ -117,19 +118,15 @@ std::optional<EndReport> Admission::recheck_peer(const Peer& peer,
   return EndReport{ReasonCode::PeerNoLongerTrusted, std::string(why), {}};
 }
 
-std::optional<EndReport> Admission::recheck_export(const std::string& source,
-                                                   const std::string& service) const {
-  if (!model::is_peer_key(source) || snapshot_->rules->exports_to(source, service)) return std::nullopt;
+std::optional<EndReport> Admission::recheck_export(const CallerName& source,
+                                                   const ServiceName& service) const {
+  if (!source.is_remote() || snapshot_->rules->exports_to(source.text(), service.text())) return std::nullopt;
   return EndReport{ReasonCode::NoLongerAllowed, "the service is no longer exported to the peer", {}};
 }
 
-std::string budget_name(const std::string& caller) {
-  if (!model::is_peer_key(caller)) return caller;
-  return model::ServiceKey{model::ServiceKey::parse(caller).peer, std::string(model::kAnyService)}.text();
-}
-
-net::Address original_client(std::string_view reported, const net::Endpoint& agent, std::string_view source) {
-  if (model::is_peer_key(source)) return agent.address();
+net::Address original_client(std::string_view reported, const net::Endpoint& agent,
+                             const CallerName& source) {
+  if (source.is_remote()) return agent.address();
   const auto client = net::Address::parse(reported);
   if (client.ok() && !client->ip.is_loopback()) return *client;
   return {agent.address().ip, client.ok() ? client->port : std::uint16_t{0}};

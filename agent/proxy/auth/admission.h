@@ -37,7 +37,7 @@ class Admission {
     std::size_t pending_max;
   };
   struct Identity {
-    std::string source;  // may be set on rejection too, for logs and metrics
+    CallerName source;  // may be set on rejection too, for logs and metrics
     std::optional<EndReport> rejection;
   };
 
@@ -47,11 +47,11 @@ class Admission {
       : snapshot_(snapshot), cgroups_(cgroups), budget_(budget), limits_(limits) {}
 
   // `service` is empty if there is no route. `bind` is null for a mesh address.
-  [[nodiscard]] Identity identify_process(const CallerFacts& facts, const std::string& service,
+  [[nodiscard]] Identity identify_process(const CallerFacts& facts, const ServiceName& service,
                                           const ServiceBind* bind) const;
   // The caller and service named by a verified certificate and the TLS server name.
-  [[nodiscard]] Result<Party> identify_peer(std::span<const std::string> uris,
-                                            std::string_view server_name) const;
+  [[nodiscard]] Result<CallNames> identify_peer(std::span<const std::string> uris,
+                                                std::string_view server_name) const;
 
   // Both fail with Overloaded. A forced connection is counted but never rejected.
   [[nodiscard]] Status enter(const Party& party, bool force);
@@ -60,10 +60,10 @@ class Admission {
   void leave(const Party& party) { budget_.leave(party); }
 
   // `request` is null for opaque traffic, which is denied if the service has an external authorizer.
-  [[nodiscard]] model::Decision authorize(const std::string& source, const std::string& service,
+  [[nodiscard]] model::Decision authorize(const CallerName& source, const ServiceName& service,
                                           const model::HttpFacts* request = nullptr) const;
   // Ignores an unknown (null) instance, so that a peer cannot invent flows.
-  void count_flow(const std::string& source, const LocalInstance* instance, const model::Decision& decision,
+  void count_flow(const CallerName& source, const LocalInstance* instance, const model::Decision& decision,
                   FlowRequest request = {}) {
     if (instance != nullptr) flows_.count(source, instance->service, decision, request);
   }
@@ -72,11 +72,11 @@ class Admission {
   // Whether traffic that is already flowing must end.
   [[nodiscard]] static std::optional<EndReport> recheck(const model::Decision& latest);
   [[nodiscard]] std::optional<EndReport> recheck_instance(std::string_view id,
-                                                          const std::string& service) const;
+                                                          const ServiceName& service) const;
   [[nodiscard]] std::optional<EndReport> recheck_peer(const Peer& peer,
                                                       std::span<const Bytes> removed_roots) const;
-  [[nodiscard]] std::optional<EndReport> recheck_export(const std::string& source,
-                                                        const std::string& service) const;
+  [[nodiscard]] std::optional<EndReport> recheck_export(const CallerName& source,
+                                                        const ServiceName& service) const;
 
  private:
   const ProxySnapshotPtr& snapshot_;
@@ -87,13 +87,9 @@ class Admission {
   FlowTally flows_;
 };
 
-// The name under which a caller shares limits with others. Another site can create any number of identities,
-// so all of its callers count as one.
-[[nodiscard]] std::string budget_name(const std::string& caller);
-
 // The client address that another agent reported, with a loopback IP replaced by that agent's.
 // A report from another site is ignored, because it could name an address in this site.
 [[nodiscard]] net::Address original_client(std::string_view reported, const net::Endpoint& agent,
-                                           std::string_view source);
+                                           const CallerName& source);
 
 }  // namespace mesh::proxy

@@ -109,7 +109,7 @@ void Authorization::ask_service(const std::string& service, net::HttpRequest que
     way = std::make_shared<model::RouteWay>();
     way->targets = chain->targets();
   }
-  const HttpOrigin asker{Direction::Outbound, service_, service, {}, net::Endpoint(net::IpAddress::loopback(), 0)};
+  const HttpOrigin asker{Direction::Outbound, CallerName::of_service(service_), ServiceName::local(service), {}, net::Endpoint(net::IpAddress::loopback(), 0)};
   calls_ = std::make_unique<HttpCalls>(worker_, asker, [this](const EndReport& report) {
     if (!decided_) fail(fmt::format("{}: {}", enum_text(report.reason), report.text));
   });

@@ -14,9 +14,7 @@ CallerFacts SocketCallerProof::ask(const net::Stream& accepted, const net::Endpo
 Caller caller_of(const ProxySnapshot& snapshot, const CallerFacts& facts, const CgroupNow& now) {
   const ProcessRules::Match match = snapshot.processes->match(facts, now);
   const auto named = [](const std::string* service) { return service == nullptr ? std::string() : *service; };
-  Caller caller{named(match.service), named(match.rival), named(match.unsure)};
-  if (match.service == nullptr) caller.source = model::node_source(snapshot.node_name);
-  return caller;
+  return {match.service == nullptr ? CallerName::of_node(snapshot.node_name) : CallerName::of_service(*match.service), named(match.rival), named(match.unsure)};
 }
 
 std::string why_no_service(const ProxySnapshot& snapshot, const CallerFacts& facts, const CgroupNow& now) {
@@ -24,8 +22,8 @@ std::string why_no_service(const ProxySnapshot& snapshot, const CallerFacts& fac
   return near.empty() ? near : fmt::format("the caller ({}) matches no service: {}", describe(facts), near);
 }
 
-bool may_use_bind(const ProxySnapshot& snapshot, const std::string& source, const std::string& owner) {
-  return source == owner || (model::is_node_source(source) && !snapshot.processes->guards(owner));
+bool may_use_bind(const ProxySnapshot& snapshot, const CallerName& source, const std::string& owner) {
+  return source == owner || (source.is_local_node() && !snapshot.processes->guards(owner));
 }
 
 std::string describe(const CallerFacts& facts) {

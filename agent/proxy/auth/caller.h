@@ -31,7 +31,7 @@ class SocketCallerProof final : public CallerProof {
 
 // Who calls, by the rules: a service, or "node/NAME" of this node when no rule matches.
 struct Caller {
-  std::string source;
+  CallerName source;
   std::string rival{};  // set: equally narrow rules of two services match, source and this one; it may act as neither
   std::string unsure{};  // set: whether it is this service cannot be told before the next look
 };
@@ -39,7 +39,7 @@ struct Caller {
 
 // May the caller use the listener that was made for `owner`? Where nothing says which processes are the owner, whoever is
 // no other service may: the listener then gives nothing but what node/NAME may do anyhow.
-[[nodiscard]] bool may_use_bind(const ProxySnapshot& snapshot, const std::string& source, const std::string& owner);
+[[nodiscard]] bool may_use_bind(const ProxySnapshot& snapshot, const CallerName& source, const std::string& owner);
 
 // Why the caller is no service, as far as the rules say; empty: they do not speak of it, or it is one. For people.
 [[nodiscard]] std::string why_no_service(const ProxySnapshot& snapshot, const CallerFacts& facts, const CgroupNow& now);

@@ -22,10 +22,10 @@ Status check_called(std::span<const std::string> uris, const model::ClusterName&
   return error(Code::Unauthenticated, "{} is not the service {}", uris[0], service);
 }
 
-Result<std::string> source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot) {
+Result<CallerName> source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot) {
   MESH_TRY(id, model::identity_in(uris, model::ClusterName{snapshot.trust_domain, snapshot.datacenter}));
-  if (id.kind == SpiffeId::Kind::Service) return id.name;
-  return model::node_source(node_name(snapshot, id.name));
+  if (id.kind == SpiffeId::Kind::Service) return CallerName::of_service(std::move(id.name));
+  return CallerName::of_node(node_name(snapshot, id.name));
 }
 
 Result<std::string> service_of(std::string_view server_name, const model::ClusterName& cluster) {
@@ -57,10 +57,9 @@ std::optional<RemoteCall> remote_call(std::string_view server_name, const ProxyS
   return RemoteCall{site, std::move(sni->service)};
 }
 
-Result<std::string> remote_source(std::span<const std::string> uris, const federation::PeerTrust& site) {
+Result<CallerName> remote_source(std::span<const std::string> uris, const federation::PeerTrust& site) {
   MESH_TRY(id, model::identity_in(uris, site.cluster()));
-  const bool is_service = id.kind == SpiffeId::Kind::Service;
-  return model::ServiceKey{site.alias(), is_service ? id.name : model::node_source(id.name)}.text();
+  return id.kind == SpiffeId::Kind::Service ? CallerName::of_service(id.name, site.alias()) : CallerName::of_node(id.name, site.alias());
 }
 
 std::string_view why_site_untrusted(const Peer& peer, const RemoteSites& sites) {

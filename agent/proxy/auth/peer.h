@@ -25,10 +25,16 @@ namespace mesh::proxy {
 
 // Who calls, as model/policy/authorize.h names sources: "web", "node/host-a". A node that the catalog does not know (yet)
 // is named by its node id, so only rules for every source or the default can match. Errors: as check_caller.
-[[nodiscard]] Result<std::string> source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot);
+[[nodiscard]] Result<CallerName> source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot);
 
 // The service that a server name asks for. Errors: Invalid (not of that form), NotFound (another domain or datacenter).
 [[nodiscard]] Result<std::string> service_of(std::string_view server_name, const model::ClusterName& cluster);
+
+// What the handshake of a connection between two agents proved.
+struct CallNames {
+  CallerName caller;
+  ServiceName service;
+};
 
 // A connection from another site, as its server name describes it.
 struct RemoteCall {
@@ -38,7 +44,7 @@ struct RemoteCall {
 // Empty unless the name is a model::PeerSni of a trusted site, and the service is exported to that site.
 [[nodiscard]] std::optional<RemoteCall> remote_call(std::string_view server_name, const ProxySnapshot& snapshot);
 // "peer/west/web", or "peer/west/node/ID": a node's name is not in its certificate. Errors: Unauthenticated.
-[[nodiscard]] Result<std::string> remote_source(std::span<const std::string> uris, const federation::PeerTrust& site);
+[[nodiscard]] Result<CallerName> remote_source(std::span<const std::string> uris, const federation::PeerTrust& site);
 
 // What of the other agent's certificate is checked again while a connection is open. Not its end: a certificate is renewed
 // daily without a new connection, and a database's connections last longer.

@@ -15,8 +15,8 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
     more_ = at_ + 1 < count;
     if (used_up) continue;
     find_candidates(selector, asked, now);
-    if (const std::string& key = service(asked.service); model::is_peer_key(key)) {
-      const RemoteSite* site = selector.snapshot().sites->of_key(key);
+    if (const ServiceName& name = service(asked.service); name.is_remote()) {
+      const RemoteSite* site = selector.snapshot().sites->of(name);
       unknown_site_ = site == nullptr;
       // The last target is tried even without a link, because the catalog may be out of date.
       if (unknown_site_ || (!site->reachable && more_ && !reached_)) continue;
@@ -34,10 +34,10 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
 
 void Attempts::find_candidates(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   target_ = asked.targets.empty() ? nullptr : &asked.targets[at_];
-  if (target_ != nullptr && !target_->datacenter.empty()) remote_service_ = target_->key().text();
+  if (target_ != nullptr) target_service_ = ServiceName(target_->key());
   unknown_site_ = false;
-  const std::string routed = target_ == nullptr ? std::string() : target_->text();
-  const std::string& pool = target_ == nullptr ? asked.service : routed;
+  const std::string subset = target_ == nullptr || target_->subset.empty() ? std::string() : target_->text();
+  const std::string& pool = subset.empty() ? service(asked.service).text() : subset;
   port_ = asked.port;
   candidates_ = selector.candidates(asked, pool, port_, now);
   if (candidates_ != nullptr || service(asked.service) == asked.service) return;

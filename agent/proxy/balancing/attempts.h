@@ -24,11 +24,11 @@ struct Affinity {
 
 // What was asked for. The targets outlive the attempts; none: the service itself.
 struct Asked {
-  const std::string& service;  // to which the connection is admitted
+  const ServiceName& service;  // to which the connection is admitted
   const std::string& port;
   std::span<const model::RouteTarget> targets{};
   std::optional<std::uint64_t> sticky{};  // see Candidates::choose
-  const std::string* caller = nullptr;    // with upstream
+  const CallerName* caller = nullptr;     // with upstream
   const model::UpstreamSettings* upstream = nullptr;  // what it says of the service; null: nothing
   std::span<const Affinity> affinities{};
   model::InstanceHash pinned = model::kAnyInstance;    // only this instance may be chosen; REQUIRES no targets
@@ -66,10 +66,7 @@ class Attempts {
   // Its target is not the first one.
   [[nodiscard]] bool stands_in() const { return has_chosen() && at_ != 0; }
   // Of the instance; `asked` if no route says otherwise.
-  [[nodiscard]] const std::string& service(const std::string& asked) const {
-    if (target_ == nullptr) return asked;
-    return target_->datacenter.empty() ? target_->service : remote_service_;
-  }
+  [[nodiscard]] const ServiceName& service(const ServiceName& asked) const { return target_ == nullptr ? asked : target_service_; }
   [[nodiscard]] const std::string& port() const { return port_; }
 
  private:
@@ -77,7 +74,7 @@ class Attempts {
 
   std::size_t at_ = 0;                         // of the targets
   const model::RouteTarget* target_ = nullptr;
-  std::string remote_service_;                 // the key of target_, if it is in another site
+  ServiceName target_service_;
   std::string port_;
   Candidates* candidates_ = nullptr;           // the selector's
   Candidate chosen_;

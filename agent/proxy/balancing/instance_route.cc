@@ -58,7 +58,7 @@ net::Address direct_capture_address(const net::IpAddress& service, const net::Ad
           static_cast<std::uint16_t>(1 + ((hash >> 32) % 65535))};
 }
 
-const std::string* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip) {
+const ServiceName* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip) {
   const auto block = block_containing(ip);
   if (!block) return nullptr;
   const net::Address first{net::IpAddress::v4(block->service_address()), 0};

@@ -24,7 +24,7 @@ struct InstanceRoute {
                                                   const net::Address& registered);
 
 // The service whose block contains the address, or null. The service need not be loaded.
-[[nodiscard]] const std::string* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip);
+[[nodiscard]] const ServiceName* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip);
 
 // `service` is the result of find_block_service(). Empty if no loaded instance has the address and port.
 [[nodiscard]] std::optional<InstanceRoute> find_instance_route(const ProxySnapshot& snapshot,

@@ -30,7 +30,7 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
   // A caller with its own passive health check must not eject instances for other callers.
   const bool separate = asked.upstream != nullptr && asked.upstream->passive_health_check;
   auto& pools = services_[asked.service].pools;
-  auto& ports = separate ? pools[Party{*asked.caller, pool}.name()] : pools[pool];
+  auto& ports = separate ? pools[Party{asked.caller->text(), pool}.name()] : pools[pool];
   Candidates& found = ports.try_emplace(port, options_).first->second;
   found.take(EndpointList(endpoints, &list->second), now);
   if (separate) found.set_options(options_with(options_, *asked.upstream->passive_health_check));

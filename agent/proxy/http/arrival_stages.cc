@@ -47,7 +47,7 @@ Sticky hash_request(StageContext& context, const std::vector<model::HashPolicy>&
   // Local applications have the same address on every host.
   const net::Endpoint& address = context.from.address;
   const bool local = address.is_unix() || address.address().ip.is_loopback();
-  const std::string client = local ? context.from.source + context.worker.snapshot()->node_id.text()
+  const std::string client = local ? context.from.source.text() + context.worker.snapshot()->node_id.text()
                                    : address.address().ip.to_string();
   return sticky(policies, facts, client, context.worker.rng());
 }
@@ -98,7 +98,7 @@ Step RouteStage::operator()(StageContext& context) {
   const auto found = find_chain(*context.worker.snapshot(), context.from.destination);
   if (found == nullptr) return Step::Continue;
   ProxiedRequest& request = context.request;
-  const model::HttpFacts facts = request.facts(context.from.source);
+  const model::HttpFacts facts = request.facts(context.from.source.text());
   const model::RouteChain& chain = found->site_for(facts);
   sticky_ = hash_request(context, chain.sticky_by(), facts);
   constexpr auto kDraws = model::RouteChain::kDraws;
@@ -156,7 +156,8 @@ Step BreakerStage::operator()(StageContext& context) {
   if (adaptive) max = breaker->allowed();
   if (max) max = limit_for(priority, *max);
   const BreakerKind kind = adaptive ? BreakerKind::AdaptiveRequests : BreakerKind::Requests;
-  auto slot = context.worker.take_place(breaker, kind, max, context.from.source, context.from.destination);
+  auto slot =
+      context.worker.take_place(breaker, kind, max, context.from.source.text(), context.from.destination);
   if (slot.ok()) {
     slot_ = std::move(*slot);
     return Step::Continue;

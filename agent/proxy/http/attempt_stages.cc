@@ -55,10 +55,10 @@ net::HttpRequest head_for_application(const StageContext& context) {
   if (context.instance->external)
     use_external_host(*context.instance, context.port, context.from.source, head.headers);
   if (context.instance->is_told_caller && !context.instance->mesh_http.sanitize_client_cert) {
-    const RemoteSite* site = snapshot.sites->of_key(context.from.source);
+    const RemoteSite* site = snapshot.sites->of(context.from.source);
     tell_caller({snapshot.trust_domain, snapshot.datacenter}, context.from.source, context.service(),
                 head.headers, site == nullptr ? nullptr : &site->trust->cluster());
-  } else if (context.instance->mesh_http.sanitize_client_cert || model::is_peer_key(context.from.source)) {
+  } else if (context.instance->mesh_http.sanitize_client_cert || context.from.source.is_remote()) {
     drop_client_cert(head.headers);
   }
   return head;
@@ -68,7 +68,7 @@ Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRe
   const model::UpstreamSettings* upstream = context.connection.upstream();
   if (upstream != nullptr && upstream->limits && upstream->limits->max_pending_requests && !pool.ready()) {
     auto slot = context.worker.take_place(context.connection.breaker(), BreakerKind::PendingRequests,
-                                          upstream->limits->max_pending_requests, context.from.source,
+                                          upstream->limits->max_pending_requests, context.from.source.text(),
                                           context.from.destination);
     if (!slot.ok()) return context.respond({ReasonCode::UpstreamLimit, slot.error().message, {}});
     context.attempt.waits = std::move(*slot);
@@ -85,10 +85,10 @@ Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRe
 }
 
 void report_audit(const StageContext& context, ReasonCode reason, const std::string& rule) {
-  context.worker.metrics().audited(context.from.source, context.service(), reason);
-  LOG_INFO("request would be denied", {"source", context.from.source}, {"destination", context.service()},
-           {"method", context.request.head.method_text}, {"path", context.request.shown_path()},
-           {"reason", enum_text(reason)}, {"rule", rule});
+  context.worker.metrics().audited(context.from.source.text(), context.service(), reason);
+  LOG_INFO("request would be denied", {"source", context.from.source.text()},
+           {"destination", context.service().text()}, {"method", context.request.head.method_text},
+           {"path", context.request.shown_path()}, {"reason", enum_text(reason)}, {"rule", rule});
 }
 
 Step select_instance(StageContext& context) {
@@ -128,9 +128,9 @@ Step resolve_port(StageContext& context) {
   return port.address != nullptr ? Step::Continue : context.respond(port.failure());
 }
 
-// See budget_name().
+// See CallerName::budget_name().
 const std::string& share_holder(const HttpOrigin& from) {
-  return model::is_peer_key(from.source) ? from.caller : from.source;
+  return from.source.is_remote() ? from.caller : from.source.text();
 }
 
 // Whether every reading of the path counts against the same limits.
@@ -162,7 +162,7 @@ Step limit_rate(StageContext& context) {
   const std::string& caller =
       tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : share_holder(context.from);
   const auto reject = [&](const std::string& scope, const RequestLimits::Limit& limit, Duration wait) {
-    worker.metrics().families().http_rate_limited.with({context.from.source, service}).add();
+    worker.metrics().families().http_rate_limited.with({context.from.source.text(), service}).add();
     OwnAnswer response{.headers = {}, .grpc_status = net::grpc_status_of(Code::Overloaded)};
     response.headers.add("retry-after",
                          std::to_string(std::chrono::ceil<std::chrono::seconds>(wait).count()));
@@ -188,7 +188,7 @@ Bytes proxy_protocol_header(const StageContext& context) {
   const net::Endpoint client = from.direction == Direction::Inbound
                                    ? net::Endpoint(original_client(reported, from.address, from.source))
                                    : from.address;
-  return caller_header(context.instance->proxy_protocol, client, *context.address, from.source);
+  return caller_header(context.instance->proxy_protocol, client, *context.address, from.source.text());
 }
 
 Step open_dedicated(StageContext& context, BoundLogin& login, const HttpPools::Agent& connections,
@@ -304,10 +304,10 @@ bool PolicyStage::awaits_keys(WorkerContext& worker) const {
 
 model::Decision PolicyStage::decide(StageContext& context, bool recheck) {
   ProxiedRequest& request = context.request;
-  const std::string& source = context.from.source;
-  const std::string& service = context.service();
-  const bool admitted = admitted_to_ == service;
-  model::HttpFacts facts = request.facts(source);
+  const CallerName& source = context.from.source;
+  const ServiceName& service = context.service();
+  const bool admitted = admitted_to_ == service.text();
+  model::HttpFacts facts = request.facts(source.text());
   if (recheck) facts.path = facts.original_path;
   RequestTokens tokens(context.worker.snapshot()->tokens, context.worker.tokens(), facts,
                        {.has_begun = admitted});
@@ -322,7 +322,7 @@ model::Decision PolicyStage::decide(StageContext& context, bool recheck) {
     }
   } else if (decision.token) {
     refreshing_ = tokens.refreshing_provider();
-    auto challenge = token_answer(*decision.token, {tokens.scheme(), service});
+    auto challenge = token_answer(*decision.token, {tokens.scheme(), service.text()});
     context.respond({decision.reason, decision.token->text, decision.rule, {}, std::move(challenge)});
   } else {
     auto text = fmt::format("{} may not {} {} on {}", source, facts.method, request.shown_path(), service);
@@ -342,7 +342,7 @@ Step ExternalAuthStage::operator()(StageContext& context) {
     return context.respond(
         {ReasonCode::NoAuthorizer, "a hedged request cannot wait for external authorization", {}});
   const auto& authorizers = *context.worker.snapshot()->authorizers;
-  const auto* found = authorizers.find(context.service());
+  const auto* found = authorizers.find(context.service().text());
   if (found == nullptr) return Step::Continue;
   HttpCall& call = context.call;
   context.request.use_normal_path();
@@ -351,7 +351,7 @@ Step ExternalAuthStage::operator()(StageContext& context) {
         fmt::format("invalid path for external authorization: {}", context.request.path_fault());
     return context.respond({ReasonCode::DeniedByAuthorizer, std::move(text), {}});
   }
-  Authorization::About about{context.service(), context.from.source, head_for_application(context),
+  Authorization::About about{context.service(), context.from.source.text(), head_for_application(context),
                              call.trace()};
   // After a failover, the previous service's query may still be on the call stack.
   if (authorization_) context.worker.loop().destroy_later(std::move(authorization_));
@@ -364,7 +364,7 @@ Step ExternalAuthStage::operator()(StageContext& context) {
 Step ExternalAuthStage::resume(StageContext& context) const {
   context.worker.metrics()
       .families()
-      .http_authorized.with({context.service(), authorization_->result()})
+      .http_authorized.with({context.service().text(), authorization_->result()})
       .add();
   const AdmissionState state = context.call.stages().policy.state();
   auto denial = authorization_->refusal();

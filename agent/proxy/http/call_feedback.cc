@@ -28,7 +28,7 @@ bool HttpCall::grant_retry() {
       calls_.worker_.selector().retries(calls_.from_.destination).take(calls_.worker_.loop().now());
   calls_.worker_.metrics()
       .families()
-      .http_retries.with({calls_.from_.destination, granted ? "yes" : "no"})
+      .http_retries.with({calls_.from_.destination.text(), granted ? "yes" : "no"})
       .add();
   return granted;
 }
@@ -84,7 +84,7 @@ void HttpCall::given_up() {
 void HttpCall::leave_out(Candidates& candidates, MonoTime now) {
   for (const Candidates::Ejected& one : candidates.compare(now)) {
     calls_.worker_.metrics().ejected(calls_.from_.destination, "outlier");
-    LOG_INFO("outlier instance temporarily ejected", {"destination", calls_.from_.destination},
+    LOG_INFO("outlier instance temporarily ejected", {"destination", calls_.from_.destination.text()},
              {"endpoint", one.instance_id}, {"text", one.why});
   }
 }
@@ -110,7 +110,7 @@ void HttpCall::try_ended(const EndReport& why) {
   const auto& tracing = calls_.worker_.snapshot()->tracing;
   const MonoTime now = calls_.worker_.loop().now();
   if (trace() && tracing && !current_.instance.empty())
-    trace()->end_try({*this, calls_.from_.source, service(), calls_.from_.address, why, 0, wall_now(),
+    trace()->end_try({*this, calls_.from_.source.text(), service(), calls_.from_.address, why, 0, wall_now(),
                       now - arrived_at_, now - current_.began},
                      *tracing->spans, calls_.worker_.rng());
   current_.instance.clear();

@@ -5,7 +5,6 @@
 #include "base/ascii.h"
 #include "model/routing/http_match.h"
 #include "model/names.h"
-#include "model/peering/service_key.h"
 
 namespace mesh::proxy {
 
@@ -61,15 +60,14 @@ void drop_client_cert(net::HttpHeaders& headers) {
   headers.remove_if([](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
 }
 
-void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers,
+void tell_caller(const model::ClusterName& cluster, const model::CallerName& source, const std::string& service, net::HttpHeaders& headers,
                  const model::ClusterName* source_cluster) {
   drop_client_cert(headers);
   const auto uri = [](const model::ClusterName& of, const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, of.trust_domain, of.datacenter, name}.uri(); };
   std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(cluster, service)) : std::string();
   told += fmt::format("Subject=\"CN={}\"", source);
-  const model::ServiceKey caller = model::ServiceKey::parse(source);
-  const model::ClusterName* issuer = caller.is_local() ? &cluster : source_cluster;
-  if (issuer != nullptr && model::is_mesh_name(caller.name)) told += ";URI=" + uri(*issuer, caller.name);
+  const model::ClusterName* issuer = source.is_remote() ? source_cluster : &cluster;
+  if (issuer != nullptr && model::is_mesh_name(source.name())) told += ";URI=" + uri(*issuer, std::string(source.name()));
   headers.add(kClientCertHeader, told);
 }
 

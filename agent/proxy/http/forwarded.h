@@ -7,6 +7,7 @@
 
 #include "base/schema/message.h"
 #include "model/identity/spiffe.h"
+#include "model/peering/qualified_name.h"
 #include "net/address.h"
 #include "net/http1/message.h"
 
@@ -31,7 +32,7 @@ void forward(const Outsider& client, const net::IpAddress& address, net::HttpHea
 
 // For the program of `service`, in place of what the request has. source: a proven name; only a service has a URI.
 // source_cluster is set for a caller in another site.
-void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers,
+void tell_caller(const model::ClusterName& cluster, const model::CallerName& source, const std::string& service, net::HttpHeaders& headers,
                  const model::ClusterName* source_cluster = nullptr);
 // Removes every spelling of X-Forwarded-Client-Cert.
 void drop_client_cert(net::HttpHeaders& headers);

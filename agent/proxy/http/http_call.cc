@@ -167,9 +167,9 @@ BoundLogin& HttpCall::single_use_login() {
 
 bool HttpCall::is_login() const { return calls_.login() != nullptr || carries_connection_login(request_.head.headers); }
 
-const std::string& HttpCall::service() const { return instances_.service(calls_.from_.destination); }
+const ServiceName& HttpCall::service() const { return instances_.service(calls_.from_.destination); }
 
-const LocalInstance* HttpCall::local_instance() const { return find_instance(*calls_.worker_.snapshot(), current_.instance, service()); }
+const LocalInstance* HttpCall::local_instance() const { return find_instance(*calls_.worker_.snapshot(), current_.instance, service().text()); }
 
 StageContext HttpCall::stage_context() { return {calls_.worker_, calls_, calls_.from_, *this, request_, current_, instances_}; }
 
@@ -256,13 +256,13 @@ void HttpCall::opened(Step step, StageContext& context) {
     return wake_at(kNever);
   }
   if (auto& why_not = context.response; step == Step::Respond) {
-    const bool uncertified = why_not->reason == ReasonCode::NoIdentity && calls_.worker_.loader().expects_certificate(calls_.from_.source, calls_.worker_.loop().now());
+    const bool uncertified = why_not->reason == ReasonCode::NoIdentity && calls_.worker_.loader().expects_certificate(calls_.from_.source.text(), calls_.worker_.loop().now());
     if (instances_.needs_load() || uncertified) {
       --tries_;
       hedge_.reset();
       wake_at(kNever);
       const auto what = uncertified ? ServiceWait::For::Certificate : ServiceWait::For::Instances;
-      return await_service(uncertified ? calls_.from_.source : service(), [this] { attempt(tries_ == 0); }, what);
+      return await_service(uncertified ? calls_.from_.source.text() : service().text(), [this] { attempt(tries_ == 0); }, what);
     }
     if (!instances_.has_chosen() && instances_.failed() != 0) {
       --tries_;  // nobody was asked

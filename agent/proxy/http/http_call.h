@@ -95,7 +95,7 @@ class HttpCall : public Recycled {
   [[nodiscard]] Authorization* authorization() const { return stages_.external_auth.get(); }
   [[nodiscard]] const Attempts& instances() const { return instances_; }
   [[nodiscard]] const HttpAttempt& current() const { return current_; }
-  [[nodiscard]] const std::string& service() const;           // of the current attempt
+  [[nodiscard]] const ServiceName& service() const;           // of the current attempt
   [[nodiscard]] const LocalInstance* local_instance() const;  // null if remote or deregistered
   [[nodiscard]] std::uint32_t tries() const { return tries_; }
   [[nodiscard]] std::uint64_t sent() const { return sent_; }  // body bytes

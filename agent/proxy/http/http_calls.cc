@@ -21,9 +21,8 @@ bool names_http(std::string_view upgrade) {
 }
 
 // The key of a peer's service is not a valid host name.
-std::string default_host(const std::string& service) {
-  const model::ServiceKey key = model::ServiceKey::parse(service);
-  return key.is_local() ? service : key.name + '.' + key.peer;
+std::string default_host(const ServiceName& service) {
+  return service.is_remote() ? fmt::format("{}.{}", service.name(), service.peer()) : service.text();
 }
 
 }  // namespace
@@ -32,7 +31,7 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, OnEnd on_end)
     : worker_(worker),
       from_(std::move(from)),
       on_end_(std::move(on_end)),
-      metrics_(worker.metrics().http(from_.direction, from_.source, from_.destination)) {}
+      metrics_(worker.metrics().http(from_.direction, from_.source.text(), from_.destination)) {}
 
 HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net::ByteStream> client, Bytes early, std::shared_ptr<net::StreamShare> share, OnEnd on_end, OnSwitched on_switched)
     : HttpCalls(worker, std::move(from), std::move(on_end)) {
@@ -44,7 +43,7 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   if (from_.direction == Direction::Outbound) options.http2.keepalive_interval = kNoPings;
   else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   options.http2.header_case = options.http2.agent_extensions = from_.direction == Direction::Inbound;
-  if (model::is_peer_key(from_.source)) configure_for_wan(options.http2);
+  if (from_.source.is_remote()) configure_for_wan(options.http2);
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
 
@@ -112,7 +111,7 @@ const model::UpstreamSettings* HttpCalls::upstream() {
   if (now.upstreams == upstreams_ || from_.direction == Direction::Inbound) return upstream_.get();
   upstreams_ = now.upstreams;
   upstream_ = find_upstream(now, from_.source, from_.destination);
-  if (upstream_ != nullptr && upstream_->limits && breaker_ == nullptr) breaker_ = worker_.breaker({from_.caller.empty() ? from_.source : from_.caller, from_.destination});
+  if (upstream_ != nullptr && upstream_->limits && breaker_ == nullptr) breaker_ = worker_.breaker({from_.caller.empty() ? from_.source.text() : from_.caller, from_.destination});
   return upstream_.get();
 }
 
@@ -169,10 +168,10 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   log(call, report, took);
   const auto& tracing = worker_.snapshot()->tracing;
   const bool traced = call.trace() && tracing &&
-      call.trace()->end({call, from_.source, call.service(), from_.address, report, call.status(), wall_now(), took, worker_.loop().now() - call.current().began}, *tracing->spans);
+      call.trace()->end({call, from_.source.text(), call.service(), from_.address, report, call.status(), wall_now(), took, worker_.loop().now() - call.current().began}, *tracing->spans);
   if (traced) metrics_->seconds.observe(took, call.trace()->trace_id(), wall_now());
   else metrics_->seconds.observe(took);
-  if (worker_.taps().any()) worker_.taps().show({from_.direction, from_.source, from_.destination, report, took}, call, worker_.snapshot()->tokens->token_headers);
+  if (worker_.taps().any()) worker_.taps().show({from_.direction, from_.source.text(), from_.destination, report, took}, call, worker_.snapshot()->tokens->token_headers);
 }
 
 // Those that failed all have one, once requests have lines at all. Without the query, which may hold secrets.
@@ -182,7 +181,7 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
   if (share == 0 || (call.status() < 500 && report.reason == ReasonCode::Connected && !fault && !worker_.rng().chance_ppm(share))) return;
   const std::string_view path = call.request().best_path();
   const bool has_parameters = path.find(';') != path.npos;
-  LOG_EVENT("request", {"side", enum_text(side_of(from_.direction))}, {"source", from_.source}, {"destination", from_.destination}, {"client", client_text_},
+  LOG_EVENT("request", {"side", enum_text(side_of(from_.direction))}, {"source", from_.source.text()}, {"destination", from_.destination.text()}, {"client", client_text_},
             {"method", call.request().head.method_text}, {"path", has_parameters ? call.request().shown_path() : path}, {"status", call.status()}, {"took", took}, {"time_left", call.terms().timeout}, {"sent", call.sent()}, {"received", call.received()},
             {"route", call.way() ? std::string_view(call.way()->told) : std::string_view()}, {"endpoint", call.current().endpoint}, {"tries", call.tries()},
             {"reason", enum_text(report.reason)}, {"rule", report.rule}, {"fault", fault ? std::string_view(fault->told) : std::string_view()}, {"authorizer", call.authorization() ? call.authorization()->told() : std::string()}, {"trace", call.trace() ? call.trace()->trace_id() : trace_id_in(call.request().head.headers)},
@@ -195,11 +194,11 @@ void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   if (call.way() && !call.way()->canaries.empty() && !callers_own) worker_.canaries().count(call, report.reason, call.took());
   const ReasonCode outcome = broke_off(report.reason) ? report.reason : call.refused().value_or(report.reason);
   if (broke_off(outcome) && !is_mirror())
-    worker_.failures().record({from_.direction == Direction::Inbound, from_.source, call.service(), outcome},
+    worker_.failures().record({from_.direction == Direction::Inbound, from_.source.text(), call.service().text(), outcome},
                               worker_.loop().now());
   if (broke_off(report.reason)) {
-    worker_.metrics().families().http_failures.with({direction_name(from_.direction), from_.source, call.service(), enum_text(report.reason)}).add();
-    LOG_DEBUG("request failed", {"source", from_.source}, {"destination", from_.destination}, {"method", call.request().head.method_text}, {"path", call.request().shown_path()},
+    worker_.metrics().families().http_failures.with({direction_name(from_.direction), from_.source.text(), call.service().text(), enum_text(report.reason)}).add();
+    LOG_DEBUG("request failed", {"source", from_.source.text()}, {"destination", from_.destination.text()}, {"method", call.request().head.method_text}, {"path", call.request().shown_path()},
               {"reason", enum_text(report.reason)}, {"text", report.text}, {"rule", report.rule}, {"endpoint", report.endpoint});
   }
   CHECK(call.slot() < calls_.size() && calls_[call.slot()].get() == &call);

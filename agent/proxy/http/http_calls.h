@@ -30,7 +30,7 @@ class HttpCalls final : net::HttpServerObserver {
   struct Switched {
     net::HttpConnection client;
     net::HttpConnection server;
-    std::string service;   // whose instance it is
+    ServiceName service;   // whose instance it is
     std::string instance;  // of this host; empty: another one's
     AllowedRequest request;
     model::Timeouts timeouts;

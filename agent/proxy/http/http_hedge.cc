@@ -96,7 +96,7 @@ bool HttpHedge::take_over() {
 void HttpHedge::answered() {
   const MonoTime now = calls_.worker_.loop().now();
   if (percentile_ != 0) calls_.worker_.selector().answer_times(calls_.from_.destination).add(now - began_, percentile_);
-  if (server_) calls_.worker_.metrics().families().http_hedged.with({calls_.from_.destination, own_is_second_ ? "second" : "first"}).add();
+  if (server_) calls_.worker_.metrics().families().http_hedged.with({calls_.from_.destination.text(), own_is_second_ ? "second" : "first"}).add();
 }
 
 void HttpHedge::time_passed() {

@@ -43,7 +43,7 @@ void remember_peer(std::vector<Peer>& peers, Peer peer) {
 }
 
 HttpPools::AgentCall call_of(const HttpPools::AgentKey& key) {
-  return {std::string(key.source), std::string(key.service), key.host, key.version, std::string(key.node_id)};
+  return {key.source, key.service, key.host, key.version, std::string(key.node_id)};
 }
 
 net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_view port) {
@@ -60,9 +60,9 @@ net::HttpPoolOptions agent_options(const HttpPools::AgentCall& call) {
   options.http2.header_case = options.http2.agent_extensions = true;
   options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   // Between sites, retransmissions can take this long, so only the slower keepalive applies.
-  if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
+  if (!call.service.is_remote()) options.http2.request_silence_max = seconds(1);
   else configure_for_wan(options.http2);
-  if (model::is_peer_key(call.service) && call.version == net::HttpPoolOptions::Version::Http2)
+  if (call.service.is_remote() && call.version == net::HttpPoolOptions::Version::Http2)
     options.age_max = kSiteConnectionAgeMax;
   options.http2.idle_time_max = kAgentIdleTimeMax;
   return options;
@@ -171,7 +171,7 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, Agent& agent,
   target.alpn = call.version == net::HttpPoolOptions::Version::Http2 ? kMeshHttpAlpn : kMeshUpgradeAlpn;
   target.deadline = worker_.loop().now() + worker_.limits().setup_time;
   target.attempt_time = worker_.limits().attempt_time;
-  target.party = Party{call.source, call.service}.name();
+  target.party = Party{call.source.text(), call.service}.name();
   dial->dial = std::make_unique<HostDial>(worker_.loop(), worker_.pool(), target, [this, &agent, trust = target.trust, done = std::move(done)](std::variant<SecuredHost, DialFailure> result) mutable {
     if (const auto* failure = std::get_if<DialFailure>(&result)) {
       if (failure->in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure->reason);

@@ -55,20 +55,20 @@ class HttpPools {
   // All callers share its connections; while those are taken each has kCallersOwnConnectionsMax more, so that none shuts out the others.
   [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller);
   struct AgentKey {
-    std::string_view source;
-    std::string_view service;
+    const CallerName& source;
+    const ServiceName& service;
     net::Address host;
     net::HttpPoolOptions::Version version;
     std::string_view node_id;  // empty in this cluster, where the address identifies the host
 
-    [[nodiscard]] static AgentKey of(std::string_view from, std::string_view to, const MeshEndpoint& endpoint, net::HttpPoolOptions::Version by) {
-      return {from, to, endpoint.mesh, by, model::is_peer_key(to) ? std::string_view(endpoint.node_id.text()) : std::string_view()};
+    [[nodiscard]] static AgentKey of(const CallerName& from, const ServiceName& to, const MeshEndpoint& endpoint, net::HttpPoolOptions::Version by) {
+      return {from, to, endpoint.mesh, by, to.is_remote() ? std::string_view(endpoint.node_id.text()) : std::string_view()};
     }
-    friend auto operator<=>(const AgentKey&, const AgentKey&) = default;
+    [[nodiscard]] auto fields() const { return std::tie(source.text(), service.text(), host, version, node_id); }
   };
   struct AgentCall {
-    std::string source;
-    std::string service;
+    CallerName source;
+    ServiceName service;
     net::Address host;
     net::HttpPoolOptions::Version version;
     std::string node_id;
@@ -112,7 +112,7 @@ class HttpPools {
   };
   struct AgentOrder {
     using is_transparent = void;
-    bool operator()(const AgentKey& a, const AgentKey& b) const { return a < b; }
+    bool operator()(const AgentKey& a, const AgentKey& b) const { return a.fields() < b.fields(); }
   };
   struct Program {
     LocalInstance instance;                         // as its connections reach it

@@ -79,8 +79,8 @@ void Mirrors::leave(const Party& party) {
 
 std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpOrigin& from, const HttpCall& original) {
   const std::shared_ptr<const model::RouteWay> way = original.way()->mirror;
-  const std::string service = way->targets.front().key().text();
-  auto made = std::make_unique<Mirror>(Mirror{{from.source, service}});
+  const ServiceName service(way->targets.front().key());
+  auto made = std::make_unique<Mirror>(Mirror{{from.source.text(), service}});
   if (running_.size() >= kMirrorsMax || !admit(made->party)) {
     count(service, false);
     return nullptr;
@@ -93,7 +93,7 @@ std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpOrigin& from, const HttpCal
   std::shared_ptr<MirrorFeed> feed = mirror.feed;
   feed->complete_ = original.ends();
   net::HttpRequest head = original.request().head;
-  head.headers.set(kMirrorHeader, from.destination);
+  head.headers.set(kMirrorHeader, from.destination.text());
   mirror.calls->ask_once(std::make_unique<MirrorStream>(feed), std::move(head), original.ends(), way, kMirrorTimeMax);
   return feed;
 }

@@ -49,7 +49,7 @@ EndReport own_answer(const model::RouteDestination& to, const ProxiedRequest& re
 }  // namespace
 
 ActionStage::Fault& ActionStage::note_fault(StageContext& context, std::string_view kind, std::string what) {
-  context.worker.metrics().families().http_faults_injected.with({context.from.source, context.from.destination, kind}).add();
+  context.worker.metrics().families().http_faults_injected.with({context.from.source.text(), context.from.destination.text(), kind}).add();
   if (!fault_) fault_ = std::make_unique<Fault>();
   fault_->told += (fault_->told.empty() ? "" : ", ") + std::move(what);
   return *fault_;

@@ -24,11 +24,11 @@ namespace mesh::proxy {
 // The connection that requests arrive on.
 struct HttpOrigin {
   Direction direction = Direction::Outbound;
-  std::string source;                          // authenticated name
-  std::string destination;                     // the service
+  CallerName source;                           // authenticated name
+  ServiceName destination;                     // the service
   std::string port{};                          // outbound: the port name
   net::Endpoint address{};                     // of the client
-  std::optional<EndReport> refusal{};          // rejects every request
+  std::shared_ptr<const EndReport> refusal{};  // rejects every request
   std::string caller{};                        // Party::caller, for limits; empty: the source
   std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
   model::InstanceHash pinned{};                // outbound: set if the client addressed one instance
@@ -92,7 +92,7 @@ struct StageContext {
     return Step::Respond;
   }
   Step reject_path(std::string_view feature);
-  [[nodiscard]] const std::string& service() const { return instances.service(from.destination); }
+  [[nodiscard]] const ServiceName& service() const { return instances.service(from.destination); }
 };
 
 // Runs the stages in order until one pauses or responds.

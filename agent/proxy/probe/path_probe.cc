@@ -48,8 +48,9 @@ class PathProbe final : net::StreamObserver {
           [this](PrefaceStatus status) { on_status(std::move(status)); });
       return;
     }
-    host_ = target_for(*worker_.snapshot(), target.source, target.service, target.endpoint.mesh,
-                       target.endpoint.node_id.text());
+    host_ =
+        target_for(*worker_.snapshot(), CallerName::parse(target.source), ServiceName::parse(target.service),
+                   target.endpoint.mesh, target.endpoint.node_id.text());
     if (host_.identity == nullptr || host_.trust == nullptr)
       return finish(ReasonCode::NoIdentity, fmt::format("{} has no certificate", target.source));
     host_.alpn = kMeshTcpAlpn;

@@ -18,16 +18,16 @@ using model::ReasonCode;
 namespace {
 
 void verify_as_local(const HostTarget& target, net::TlsClientOptions& options) {
-  options.server_name = model::service_sni(target.service, target.datacenter, target.trust_domain);
+  options.server_name = model::service_sni(target.service.text(), target.datacenter, target.trust_domain);
   options.verify = [domain = model::ClusterName{target.trust_domain, target.datacenter},
-                    service = target.service](const net::CertificateInfo& certificate) {
+                    service = target.service.text()](const net::CertificateInfo& certificate) {
     return check_called(certificate.uris, domain, service);
   };
 }
 
 void verify_as_remote(const HostTarget& target, net::TlsClientOptions& options) {
   const federation::PeerTrustPtr& site = target.site->trust;
-  const std::string service = model::ServiceKey::parse(target.service).name;
+  const std::string service(target.service.name());
   options.server_name = model::peer_sni(service, target.trust_domain);
   options.host = remote_host_key(site->peering_id(), target.node_id);
   options.may_reconnect = target.site->route == nullptr;
@@ -61,7 +61,7 @@ ReasonCode handshake_reason(const Error& error) {
   }
 }
 
-HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host,
+HostTarget target_for(const ProxySnapshot& snapshot, const CallerName& source, const ServiceName& service, const net::Address& host,
                       std::string_view node_id) {
   HostTarget target;
   target.host = host;
@@ -69,11 +69,11 @@ HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, 
   target.trust_domain = snapshot.trust_domain;
   target.datacenter = snapshot.datacenter;
   target.identity = identity_for(snapshot, source);
-  if (!model::is_peer_key(service)) {
+  if (!service.is_remote()) {
     target.trust = snapshot.identities->trust;
     target.grace = snapshot.identities->grace;
     target.revoked = snapshot.revoked;
-  } else if (const RemoteSite* site = snapshot.sites->of_key(service)) {
+  } else if (const RemoteSite* site = snapshot.sites->of(service)) {
     target.site = std::shared_ptr<const RemoteSite>(snapshot.sites, site);
     target.trust = site->trust->bundle();
     target.node_id = node_id;
@@ -150,7 +150,7 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   const net::CertificateInfo* certificate = (*result)->peer();
   if (certificate == nullptr) return finish(DialFailure{ReasonCode::PeerUntrusted, "the destination agent presented no certificate", {}, true});
   if (target_.grace.covers(certificate->not_after, wall_now()))
-    LOG_WARN("accepted an expired certificate (tls.grace)", {"destination", target_.service}, {"serial", certificate->serial});
+    LOG_WARN("accepted an expired certificate (tls.grace)", {"destination", target_.service.text()}, {"serial", certificate->serial});
   const Bytes& root = (*result)->peer_root_key_hash();
   Peer peer = target_.site != nullptr ? peer_of(*certificate, root, *target_.site->trust)
                                       : peer_of(*certificate, root, {target_.trust_domain, target_.datacenter});

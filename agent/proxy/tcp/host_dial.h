@@ -36,7 +36,7 @@ struct DialFailure {
 
 struct HostTarget {
   net::Address host;
-  std::string service;       // the text of its model::ServiceKey
+  ServiceName service;
   std::string trust_domain;  // of this cluster
   std::string datacenter;
   std::shared_ptr<const net::TlsIdentity> identity;  // the caller's
@@ -55,7 +55,7 @@ struct HostTarget {
 };
 
 // To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.
-[[nodiscard]] HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host,
+[[nodiscard]] HostTarget target_for(const ProxySnapshot& snapshot, const CallerName& source, const ServiceName& service, const net::Address& host,
                                     std::string_view node_id);
 
 struct SecuredHost {

@@ -132,26 +132,26 @@ void InboundConnection::read_peer() {
   const bool pooled = stream_->alpn() == kMeshTcpPooledAlpn;
   if (peer == nullptr || (!http && !pooled && stream_->alpn() != kMeshTcpAlpn))
     return cut({ReasonCode::HandshakeFailed, "the peer sent no certificate, or negotiated neither mesh-tcp nor HTTP", {}});
-  auto party = worker_.admission().identify_peer(peer->uris, stream_->server_name());
-  if (!party.ok()) return cut({ReasonCode::PeerUntrusted, party.error().message, {}});
-  source_ = std::move(party->caller);
-  const RemoteSite* site = snapshot.sites->of_key(source_);
+  auto names = worker_.admission().identify_peer(peer->uris, stream_->server_name());
+  if (!names.ok()) return cut({ReasonCode::PeerUntrusted, names.error().message, {}});
+  source_ = std::move(names->caller);
+  const RemoteSite* site = snapshot.sites->of(source_);
   const Bytes& root = stream_->peer_root_key_hash();
   Peer proven = site != nullptr ? peer_of(*peer, root, *site->trust) : peer_of(*peer, root, {snapshot.trust_domain, snapshot.datacenter});
   if (auto fault = take_peer(*trust_, std::move(proven))) return cut(std::move(*fault));
   if (snapshot.identities->grace.covers(peer->not_after, wall_now())) {
     worker_.metrics().families().graced.add();
-    LOG_WARN("accepted an expired certificate (tls.grace)", {"source", source_}, {"serial", peer->serial});
+    LOG_WARN("accepted an expired certificate (tls.grace)", {"source", source_.text()}, {"serial", peer->serial});
   }
   if (pooled) lease_->expires = reuse_deadline(*stream_);
   else lease_.reset();
   stream_->forget_handshake();
   trust_.reset();
-  if (!http) return await_preface(party->service, {});
-  const Status place = admit(source_, party->service);
+  if (!http) return await_preface(names->service, {});
+  const Status place = admit(names->service);
   no_longer_pending();
   if (place.ok()) return serve_http({}, std::move(stream_));
-  CHECK(admit(source_, party->service, true).ok());
+  CHECK(admit(names->service, {}, true).ok());
   refuse_http({ReasonCode::Overloaded, place.error().message, {}}, std::move(stream_));
 }
 
@@ -161,25 +161,25 @@ void InboundConnection::start_pooled() {
   stream_ = std::move(pooled->stream);
   stream_->set_observer(this);
   lease_ = pooled->lease;
-  source_ = std::move(pooled->party.caller);
+  source_ = std::move(pooled->names.caller);
   // The node may have been named or renamed since the handshake.
-  if (model::is_node_source(source_)) source_ = model::node_source(node_name(snapshot, pooled->peer.node_id));
+  if (source_.is_local_node()) source_ = CallerName::of_node(node_name(snapshot, pooled->peer.node_id));
   if (auto fault = take_peer(*snapshot.identities->trust, std::move(pooled->peer))) return cut(std::move(*fault));
-  await_preface(pooled->party.service, std::exchange(early_, {}));
+  await_preface(pooled->names.service, std::exchange(early_, {}));
 }
 
 // ---- the preface ----
 
-void InboundConnection::await_preface(const std::string& service, ByteView data) {
+void InboundConnection::await_preface(const ServiceName& service, ByteView data) {
   timer_ = std::make_unique<net::Timer>(worker_.loop(), [this] { time_over(); });
   timer_->start_after(worker_.limits().preface_time);
-  if (const Status place = admit(source_, service); !place.ok()) return refuse({ReasonCode::Overloaded, place.error().message, {}});
+  if (const Status place = admit(service); !place.ok()) return refuse({ReasonCode::Overloaded, place.error().message, {}});
   stream_->resume_reading();
   if (!data.empty()) on_data(data);
 }
 
 void InboundConnection::on_data(ByteView data) {
-  if (refusing_) return;  // read and dropped, so that the status is not lost to a reset
+  if (refusal_) return;  // read and dropped, so that the status is not lost to a reset
   const auto whole = reader_.feed(data);
   if (!whole.ok()) return refuse({ReasonCode::ProtocolError, whole.error().message, {}});
   if (*whole) preface_read(data);
@@ -200,19 +200,19 @@ void InboundConnection::preface_read(ByteView rest) {
 void InboundConnection::serve_probe(const Preface& preface) {
   probe_ = std::make_unique<ProbeResponder>(
       worker_, std::move(stream_),
-      ApplicationCheck::Options{source_, destination_, preface.probe_instance, preface.port},
+      ApplicationCheck::Options{source_.text(), destination_, preface.probe_instance, preface.port},
       [this](ReasonCode reason) { finish({reason, "probe", {}}); });
 }
 
 void InboundConnection::call(const Preface& preface) {
-  const LocalInstance* instance = find_instance(*worker_.snapshot(), preface.instance, destination_);
+  const LocalInstance* instance = find_instance(*worker_.snapshot(), preface.instance, destination_.text());
   const model::Decision decision = decide(preface.instance, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
   const LocalPort port = select_port(instance, preface.port, Payload::Opaque);
   if (port.address == nullptr) return refuse(port.failure());
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)
-    early_.insert(0, caller_header(instance->proxy_protocol, original_client(preface.source_address, stream_->remote(), source_), *port.address, source_));
+    early_.insert(0, caller_header(instance->proxy_protocol, original_client(preface.source_address, stream_->remote(), source_), *port.address, source_.text()));
   connect_ = std::make_unique<ProgramDial>(worker_, *instance, *port.address, kNever,
                                            [this](Result<std::unique_ptr<net::ByteStream>> result) { dialled(std::move(result)); });
 }
@@ -241,27 +241,26 @@ void InboundConnection::refuse(EndReport report) {
   if (stream_ == nullptr || stream_->failed() || !timer_) return cut(std::move(report));
   no_longer_pending();
   answer(report);
-  refused_ = std::move(report);
-  refusing_ = true;
+  refusal_ = std::make_unique<EndReport>(std::move(report));
   stream_->shutdown_write();
-  if (peer_ended_) return finish(std::move(refused_));
+  if (peer_ended_) return finish(std::move(*refusal_));
   stream_->resume_reading();
   timer_->start_after(kRefusedLingerTime);
 }
 
 void InboundConnection::on_end() {
   peer_ended_ = true;
-  if (refusing_) return finish(std::move(refused_));
+  if (refusal_) return finish(std::move(*refusal_));
   if (!preface_done_) return cut({ReasonCode::ProtocolError, "the source agent closed the connection before sending a preface", {}});
 }
 
 void InboundConnection::on_failed(const Error& error) {
-  if (refusing_) return finish(std::move(refused_));
+  if (refusal_) return finish(std::move(*refusal_));
   cut({ReasonCode::ResetBySource, error.message, {}});
 }
 
 void InboundConnection::time_over() {
-  if (refusing_) return cut(std::move(refused_));
+  if (refusal_) return cut(std::move(*refusal_));
   cut({ReasonCode::PrefaceTimeout, "timed out waiting for the preface", {}});
 }
 
@@ -278,7 +277,7 @@ void InboundConnection::release() {
   timer_.reset();
   if (accepted_) accepted_->reset();
   accepted_.reset();
-  if (stream_ && !refusing_) stream_->reset();
+  if (stream_ && !refusal_) stream_->reset();
   stream_.reset();
 }
 

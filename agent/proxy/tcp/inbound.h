@@ -37,7 +37,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   void secured(Result<std::unique_ptr<net::TlsStream>> result);
   void read_peer();
   void start_pooled();
-  void await_preface(const std::string& service, ByteView data);
+  void await_preface(const ServiceName& service, ByteView data);
   void on_data(ByteView data) override;
   void on_end() override;
   void on_failed(const Error& error) override;
@@ -63,10 +63,9 @@ class InboundConnection final : public Connection, net::StreamObserver {
   FrameReader reader_;
   Bytes early_;  // of the calling program, until its destination is connected
   model::Timeouts timeouts_;
-  EndReport refused_;
+  std::unique_ptr<EndReport> refusal_;  // set once the status of a refusal is sent
   std::optional<std::string> pending_host_;
   bool preface_done_ = false;
-  bool refusing_ = false;
   bool peer_ended_ = false;
 };
 

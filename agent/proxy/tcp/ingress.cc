@@ -38,7 +38,7 @@ bool has_unknown_protocol(const ProxySnapshot& snapshot, const ServiceBind& bind
 // The protocol is agreed on before the server name is looked at.
 bool leads_to_http_alone(const ProxySnapshot& snapshot, const ServiceBind& bind) {
   const auto& names = bind.ingress->names;
-  const auto speaks_it = [&](const std::string& service) {
+  const auto speaks_it = [&](const ServiceName& service) {
     return !is_loaded(snapshot, service) || leads_to_http(snapshot, {service, bind.to.port, bind.to.protocol}) ||
            has_unknown_protocol(snapshot, bind, service);
   };
@@ -75,7 +75,7 @@ ReasonCode reason_of(const Error& handshake) {
 
 }  // namespace
 
-const std::string* service_for(const ServiceBind& bind, std::string_view server_name) {
+const ServiceName* service_for(const ServiceBind& bind, std::string_view server_name) {
   if (server_name.ends_with('.')) server_name.remove_suffix(1);
   const std::string name = model::fold_name(server_name);
   const auto& names = bind.ingress->names;
@@ -184,7 +184,7 @@ void IngressGreeting::on_data(ByteView data) {
                   hello.error().code == Code::Corrupt ? std::optional(net::Alert::DecodeError) : std::nullopt);
   wanted_ = hello->wanted;
   if (wanted_ != 0) return;
-  const std::string* service = service_for(bind_, hello->server_name);
+  const ServiceName* service = service_for(bind_, hello->server_name);
   if (service == nullptr)
     return refuse({ReasonCode::NoRoute, fmt::format("ingress {} has no route for server name '{}'", bind_.at.to_string(), hello->server_name), {}},
                   net::Alert::UnrecognizedName);

@@ -25,7 +25,7 @@ namespace mesh::proxy {
 class IngressGreeting final : net::StreamObserver {
  public:
   struct Guest {
-    std::string service;
+    ServiceName service;
     std::unique_ptr<net::ByteStream> client{};  // does not read
     Bytes early{};                              // what it sent already, for the service
     Outsider outsider{};
@@ -64,7 +64,7 @@ class IngressGreeting final : net::StreamObserver {
 };
 
 // The service that a client gets to that asks for this server name (empty: for none); null: none.
-[[nodiscard]] const std::string* service_for(const ServiceBind& bind, std::string_view server_name);
+[[nodiscard]] const ServiceName* service_for(const ServiceBind& bind, std::string_view server_name);
 // A listener that terminates TLS needs the protocols of all its backends to choose ALPN.
 [[nodiscard]] std::set<std::string> unloaded_tls_backends(const ProxySnapshot& snapshot, const ServiceBind& bind);
 

@@ -45,28 +45,29 @@ void OutboundConnection::start() {
   client_ = std::move(accepted_);
   client_->set_observer(this);
   if (auto why_not = find_way(client)) return refuse(std::move(*why_not));
-  call(model::is_node_source(source_) && caller_.uid ? fmt::format("{} uid {}", source_, *caller_.uid) : source_);
+  call(source_.is_local_node() && caller_.uid ? fmt::format(" uid {}", *caller_.uid) : std::string());
 }
 
-// caller: for whom the connection counts.
-void OutboundConnection::call(const std::string& caller) {
+// client: see admit().
+void OutboundConnection::call(const std::string& client) {
   if (!is_loaded(*snapshot_, destination_)) {
-    auto done = [this, caller](std::optional<EndReport> failure) {
+    auto done = [this, client](std::optional<EndReport> failure) {
       loading_.reset();
       snapshot_ = worker_.snapshot();
-      if (failure) return instance_address_ ? refuse(std::move(*failure)) : call_unloaded(caller, std::move(*failure));
-      call(caller);
+      if (failure) return instance_address_ ? refuse(std::move(*failure)) : call_unloaded(client, std::move(*failure));
+      call(client);
     };
-    loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_}, std::move(done));
+    loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_.text()}, std::move(done));
     return;
   }
   if (auto why_not = pin_instance()) return refuse(std::move(*why_not));
-  Status place = admit(caller, destination_);
+  Status place = admit(destination_, client);
   if (place.ok() && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
     snapshot_.reset();
     return serve_http(port_, std::move(client_), std::move(early_));
   }
   tries_ = std::make_unique<Tries>();
+  tries_->service = destination_;
   tries_->upstream = find_upstream(*snapshot_, source_, destination_);
   if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
   if (place.ok()) place = worker_.admission().begin_setup(party_);
@@ -90,12 +91,12 @@ std::optional<EndReport> OutboundConnection::pin_instance() {
 }
 
 // An HTTP client stays connected, so that each of its requests gets a response with the reason.
-void OutboundConnection::call_unloaded(const std::string& caller, EndReport failure) {
+void OutboundConnection::call_unloaded(const std::string& client, EndReport failure) {
   std::set<model::Protocol> protocols;
-  if (const auto* name = snapshot_->unloaded->find(destination_))
+  if (const auto* name = snapshot_->unloaded->find(destination_.text()))
     for (const model::NamePort& port : (*name)->ports)
       if (port_.empty() || port.name == port_) protocols.insert(port.protocol);
-  if (protocols.empty() || protocols.contains(model::Protocol::Tcp) || !admit(caller, destination_).ok())
+  if (protocols.empty() || protocols.contains(model::Protocol::Tcp) || !admit(destination_, client).ok())
     return refuse(std::move(failure));
   snapshot_.reset();
   serve_http(port_, std::move(client_), std::move(early_));
@@ -117,13 +118,13 @@ void OutboundConnection::await_certificate() {
     tries_->deadline = worker_.loop().now() + left;
     next_attempt();
   };
-  await_service(source_, resume, ServiceWait::For::Certificate);
+  await_service(source_.text(), resume, ServiceWait::For::Certificate);
 }
 
 // Of those that the caller's service-defaults let it have open.
 std::optional<EndReport> OutboundConnection::take_place() {
   if (tries_->upstream == nullptr || !tries_->upstream->limits || !tries_->upstream->limits->max_connections) return std::nullopt;
-  auto place = worker_.take_place(worker_.breaker(party_), BreakerKind::Connections, tries_->upstream->limits->max_connections, source_, destination_);
+  auto place = worker_.take_place(worker_.breaker(party_), BreakerKind::Connections, tries_->upstream->limits->max_connections, source_.text(), destination_);
   if (!place.ok()) return EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
   upstream_place_ = std::move(*place);
   return std::nullopt;
@@ -132,7 +133,7 @@ std::optional<EndReport> OutboundConnection::take_place() {
 // ---- clients from outside ----
 
 void OutboundConnection::let_in() {
-  source_ = bind_->owner;
+  source_ = CallerName::of_service(bind_->owner);
   port_ = bind_->to.port;
   declared_protocol_ = bind_->to.protocol;
   std::set<std::string> missing = unloaded_tls_backends(*snapshot_, *bind_);
@@ -158,10 +159,10 @@ void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
   if (starts_http_request(early_)) declared_protocol_ = model::Protocol::Http;  // applies only without instances
   outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
   destination_ = std::move(guest.service);
-  const std::string caller = fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip));
+  const std::string client = fmt::format(" for {}", net::host_network(client_->remote().address().ip));
   if (outsider_->tls && !is_loaded(*snapshot_, destination_))  // ALPN was negotiated without knowing its protocol
-    return call_unloaded(caller, {ReasonCode::ServiceNotLoaded, fmt::format("the instances of {} are not loaded", destination_), {}});
-  call(caller);
+    return call_unloaded(client, {ReasonCode::ServiceNotLoaded, fmt::format("the instances of {} are not loaded", destination_), {}});
+  call(client);
 }
 
 // ---- where to ----
@@ -193,7 +194,7 @@ const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) {
     mesh = redirected_address(*snapshot_, *before);
     if (const Route* route = find_route(*snapshot_, mesh); route != nullptr) return route;
   }
-  if (const std::string* service = find_block_service(*snapshot_, mesh.ip)) {
+  if (const ServiceName* service = find_block_service(*snapshot_, mesh.ip)) {
     destination_ = *service;
     instance_address_ = mesh;
   }
@@ -208,34 +209,34 @@ void OutboundConnection::next_attempt() {
   const std::size_t attempts_max = worker_.limits().attempts_max;
   if (tries_->attempts.failed() != 0 && (!tries_->attempts.may_go_on(attempts_max) || now >= tries_->deadline)) return refuse(std::move(tries_->last_failure));
   if (!tries_->attempts.next(worker_.selector(), asked(), now)) {
-    if (tries_->attempts.needs_load()) return await_service(tries_->attempts.service(party_.service), [this] { next_attempt(); });
+    if (tries_->attempts.needs_load()) return await_service(tries_->attempts.service(tries_->service), [this] { next_attempt(); });
     return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
   }
-  destination_ = tries_->attempts.service(party_.service);
+  destination_ = tries_->attempts.service(tries_->service);
   tries_->began = now;
   if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
   try_remote(tries_->attempts.endpoint(), tries_->attempts.is_last(attempts_max));
 }
 
 Asked OutboundConnection::asked() const {
-  return {party_.service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get(), {}, pinned_};
+  return {tries_->service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get(), {}, pinned_};
 }
 
 void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
-  const LocalInstance* instance = find_instance(*worker_.snapshot(), endpoint.instance_id, destination_);
+  const LocalInstance* instance = find_instance(*worker_.snapshot(), endpoint.instance_id, destination_.text());
   const LocalPort port = select_port(instance, tries_->attempts.port(), Payload::Opaque);
   if (port.address == nullptr) return attempt_failed(port.failure());
   const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
-  connect_ = std::make_unique<ProgramDial>(
+  tries_->connect = std::make_unique<ProgramDial>(
       worker_, *instance, *port.address, tries_->deadline,
       [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
 }
 
 void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header) {
-  connect_.reset();
+  tries_->connect.reset();
   if (!result.ok()) return attempt_failed({dial_reason(result.error()), result.error().message, {}});
-  early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_));
+  early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_.text()));
   on_dial_done(std::move(*result), {});
 }
 
@@ -248,12 +249,12 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
   // The time of one attempt leaves room for others; the last one may use up what there is.
   target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
   target.party = party_.name();
-  if (target.identity == nullptr && worker_.loader().expects_certificate(source_, worker_.loop().now())) return await_certificate();
+  if (target.identity == nullptr && worker_.loader().expects_certificate(source_.text(), worker_.loop().now())) return await_certificate();
   if (target.identity == nullptr || target.trust == nullptr)
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
   Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
-  dial_ = std::make_unique<RemoteDial>(worker_, source_, std::move(target), preface, *this);
+  tries_->dial = std::make_unique<RemoteDial>(worker_, source_, std::move(target), preface, *this);
   if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
 }
 
@@ -269,13 +270,13 @@ void OutboundConnection::attempt_failed(EndReport report) {
 
 void OutboundConnection::attempt_succeeded(Duration took) {
   if (tries_->attempts.candidates().connected(tries_->attempts.chosen().use, took, worker_.loop().now()))
-    LOG_INFO("ejected instance recovered", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id});
+    LOG_INFO("ejected instance recovered", {"destination", destination_.text()}, {"endpoint", tries_->attempts.endpoint().instance_id});
 }
 
 void OutboundConnection::refuse(EndReport report) {
   const bool policy = report.reason == ReasonCode::DeniedByIntention || report.reason == ReasonCode::DeniedByDefault ||
                       report.reason == ReasonCode::CallerNotAllowed;
-  if (policy && model::is_node_source(source_)) report.text = with_caller(std::move(report.text));
+  if (policy && source_.is_local_node()) report.text = with_caller(std::move(report.text));
   cut(std::move(report));
 }
 
@@ -291,7 +292,7 @@ void OutboundConnection::on_data(ByteView data) {
   net::set_on_close(client_->descriptor(), net::OnClose::Reset);  // as the relay will: bytes are taken that may never arrive
   early_.append(data);
   if (early_.size() >= kEarlyBytesMax) client_->pause_reading();
-  if (dial_) dial_->write_early(data);
+  if (tries_ && tries_->dial) tries_->dial->write_early(data);
 }
 
 void OutboundConnection::on_end() { client_ended_ = true; }
@@ -301,14 +302,14 @@ void OutboundConnection::on_failed(const Error& error) { cut({ReasonCode::ResetB
 // ---- the result of an attempt ----
 
 void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) {
-  const bool remote = dial_ != nullptr;
-  const bool early_sent = remote && !dial_->reused();
-  attempt_succeeded(remote ? dial_->answer_time() : worker_.loop().now() - tries_->began);
+  const bool remote = tries_->dial != nullptr;
+  const bool early_sent = remote && !tries_->dial->reused();
+  attempt_succeeded(remote ? tries_->dial->answer_time() : worker_.loop().now() - tries_->began);
   client_->pause_reading();
   if (remote) {
-    lease_ = dial_->lease();
-    auto fault = take_peer(dial_->trust(), dial_->peer());
-    worker_.loop().destroy_later(std::move(dial_));
+    lease_ = tries_->dial->lease();
+    auto fault = take_peer(tries_->dial->trust(), tries_->dial->peer());
+    worker_.loop().destroy_later(std::move(tries_->dial));
     if (fault) return cut(std::move(*fault));
   }
   if (client_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
@@ -326,7 +327,7 @@ void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, B
 }
 
 void OutboundConnection::on_dial_failed(DialFailure failure) {
-  if (dial_) worker_.loop().destroy_later(std::move(dial_));
+  if (tries_->dial) worker_.loop().destroy_later(std::move(tries_->dial));
   client_->pause_reading();
   if (failure.in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure.reason);
   EndReport report{failure.reason, std::move(failure.text), std::move(failure.rule),
@@ -349,10 +350,10 @@ void OutboundConnection::release() {
   greeting_.reset();
   if (client_) client_->reset();
   client_.reset();
-  connect_.reset();
-  if (dial_) {
-    dial_->cancel();
-    worker_.loop().destroy_later(std::move(dial_));
+  if (tries_) tries_->connect.reset();
+  if (tries_ && tries_->dial) {
+    tries_->dial->cancel();
+    worker_.loop().destroy_later(std::move(tries_->dial));
   }
   tries_.reset();
   use_ = {};

@@ -41,6 +41,9 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
     MonoTime began{};  // the last one
     MonoTime deadline{};
     EndReport last_failure;
+    ServiceName service;  // that the client called; destination_ follows the attempts
+    std::unique_ptr<ProgramDial> connect;
+    std::unique_ptr<RemoteDial> dial;
   };
 
   void let_in();
@@ -49,8 +52,8 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void await_certificate();
   [[nodiscard]] std::optional<EndReport> pin_instance();
   void greeted(IngressGreeting::Outcome outcome);
-  void call_unloaded(const std::string& caller, EndReport failure);
-  void call(const std::string& caller);
+  void call_unloaded(const std::string& client, EndReport failure);
+  void call(const std::string& client);
   std::optional<EndReport> find_way(const net::Stream& client);
   // dialled: the stream's own address; becomes what it was before a redirect. For the address of an instance, this
   // sets destination_ and instance_address_ instead of returning a route.
@@ -93,8 +96,6 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   Bytes early_;
   bool client_ended_ = false;
   bool pending_ = false;  // counts as being set up
-  std::unique_ptr<ProgramDial> connect_;
-  std::unique_ptr<RemoteDial> dial_;
 };
 
 }  // namespace mesh::proxy

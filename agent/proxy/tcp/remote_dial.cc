@@ -19,7 +19,7 @@ std::string pool_host_of(const HostTarget& target) {
 
 }  // namespace
 
-RemoteDial::RemoteDial(WorkerContext& worker, const std::string& source, HostTarget target, const Preface& preface, DialObserver& observer)
+RemoteDial::RemoteDial(WorkerContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer)
     : worker_(worker),
       loop_(worker.loop()),
       generation_(worker.tcp_pool().generation()),

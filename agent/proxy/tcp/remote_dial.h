@@ -31,7 +31,7 @@ class DialObserver {
 
 class RemoteDial final : net::StreamObserver {
  public:
-  RemoteDial(WorkerContext& worker, const std::string& source, HostTarget target, const Preface& preface, DialObserver& observer);
+  RemoteDial(WorkerContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer);
   ~RemoteDial() override;
   RemoteDial(const RemoteDial&) = delete;
   RemoteDial& operator=(const RemoteDial&) = delete;

@@ -11,8 +11,9 @@ namespace mesh::proxy {
 
 namespace {
 
-std::string tcp_pool_key(const Party& party, std::string_view host) {
-  return fmt::format("{} {}:{}{}", host, party.caller.size(), party.caller, party.service);
+std::string tcp_pool_key(const CallNames& names, std::string_view host) {
+  return fmt::format("{} {}:{}{}", host, names.caller.text().size(), names.caller.text(),
+                     names.service.text());
 }
 
 std::string pooled_host(const PooledConnection& connection) {
@@ -52,7 +53,7 @@ bool TcpPool::is_valid(const PoolLease& lease) const {
 }
 
 bool TcpPool::is_rerouted(const PooledConnection& connection) const {
-  return connection.lease.route != sites_->route_of(connection.party.service);
+  return connection.lease.route != sites_->route_of(connection.names.service);
 }
 
 // The source waits for the destination even without a valid lease, to avoid TIME_WAIT; see drop().
@@ -77,14 +78,14 @@ void TcpPool::on_data(Entry& entry, ByteView data) {
     return on_stream_(remove(entry), data);
   }
   if (data != kReadyForStream || !entry.key.empty()) return drop(entry);
-  entry.key = tcp_pool_key(entry.connection.party, pooled_host(entry.connection));
+  entry.key = tcp_pool_key(entry.connection.names, pooled_host(entry.connection));
   std::list<Entry*>& ready = ready_[entry.key];
   entry.ready_position = ready.insert(ready.end(), &entry);
   if (!is_valid(entry.connection.lease) || is_rerouted(entry.connection)) drop(entry);
 }
 
-std::optional<PooledConnection> TcpPool::take(const Party& party, std::string_view host) {
-  const std::string key = tcp_pool_key(party, host);
+std::optional<PooledConnection> TcpPool::take(const CallNames& names, std::string_view host) {
+  const std::string key = tcp_pool_key(names, host);
   for (auto found = ready_.find(key); found != ready_.end(); found = ready_.find(key)) {
     Entry& entry = *found->second.back();
     if (is_valid(entry.connection.lease)) {
@@ -146,7 +147,7 @@ void TcpPool::drop_outdated(const ProxySnapshot& snapshot) {
     const PooledConnection& idle = entry.connection;
     if (idle.peer.peering_id.empty()) continue;
     const bool unexported = entry.direction == Direction::Inbound &&
-                            !snapshot.rules->exports_to(idle.party.caller, idle.party.service);
+                            !snapshot.rules->exports_to(idle.names.caller.text(), idle.names.service.text());
     const bool rerouted = !entry.key.empty() && is_rerouted(idle);  // on_data() checks the others
     if (unexported || rerouted || !why_site_untrusted(idle.peer, *snapshot.sites).empty()) drop(entry);
   }

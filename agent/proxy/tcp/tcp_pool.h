@@ -33,7 +33,7 @@ struct PoolLease {
 
 struct PooledConnection {
   std::unique_ptr<net::TlsStream> stream;
-  Party party;  // the identities of the handshake
+  CallNames names;
   Peer peer;
   PoolLease lease;
 };
@@ -60,7 +60,7 @@ class TcpPool {
   }
   // The most recently used outbound connection that the destination has reported ready.
   // `host` is its address or, in another site, its remote_host_key().
-  [[nodiscard]] std::optional<PooledConnection> take(const Party& party, std::string_view host);
+  [[nodiscard]] std::optional<PooledConnection> take(const CallNames& names, std::string_view host);
   // Closes the ready outbound connections to a host that did not respond on one of them.
   void discard(std::string_view host);
 

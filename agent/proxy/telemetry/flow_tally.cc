@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "model/peering/service_key.h"
 #include "model/telemetry/path_template.h"
 
 namespace mesh::proxy {
@@ -46,11 +45,10 @@ void FlowTally::set_key(std::string_view source, std::string_view destination, s
   key_ += static_cast<char>(verdict);
 }
 
-void FlowTally::add(bool audited) {
+void FlowTally::add(std::size_t rows_max, bool audited) {
   if (!has_more()) has_more_.store(true, std::memory_order_relaxed);
   auto at = rows_.find(key_);
-  // Another site can create any number of callers, which must leave room for local ones.
-  if (at == rows_.end() && rows_.size() < (model::is_peer_key(key_) ? kFlowsTalliedMax / 2 : kFlowsTalliedMax)) at = rows_.try_emplace(key_).first;
+  if (at == rows_.end() && rows_.size() < rows_max) at = rows_.try_emplace(key_).first;
   if (at == rows_.end()) {
     ++left_out_;
     return;
@@ -59,10 +57,11 @@ void FlowTally::add(bool audited) {
   at->second.audited += audited ? 1 : 0;
 }
 
-void FlowTally::count(std::string_view source, std::string_view destination, const model::Decision& decision, FlowRequest request) {
-  set_key(source, destination, request.method, verdict_of(!decision.allowed, decision.granted));
+void FlowTally::count(const model::CallerName& source, std::string_view destination, const model::Decision& decision, FlowRequest request) {
+  set_key(source.text(), destination, request.method, verdict_of(!decision.allowed, decision.granted));
   if (!request.path.empty()) model::append_path_template(key_, request.path);
-  add(decision.audited());
+  // Another site can create any number of callers, which must leave room for local ones.
+  add(source.is_remote() ? kFlowsTalliedMax / 2 : kFlowsTalliedMax, decision.audited());
 }
 
 FlowTally::Taken FlowTally::take(WallTime now) {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/time.h"
+#include "model/peering/qualified_name.h"
 #include "model/policy/authorize.h"
 #include "model/telemetry/flow.h"
 
@@ -27,7 +28,7 @@ inline constexpr std::size_t kFlowsTalliedMax = 4'096;
 
 class FlowTally {
  public:
-  void count(std::string_view source, std::string_view destination, const model::Decision& decision, FlowRequest request = {});
+  void count(const model::CallerName& source, std::string_view destination, const model::Decision& decision, FlowRequest request = {});
 
   [[nodiscard]] bool has_more() const { return has_more_.load(std::memory_order_relaxed); }
   struct Taken {
@@ -44,7 +45,7 @@ class FlowTally {
     std::uint32_t idle = 0;  // times that it was not taken since there was nothing new
   };
   void set_key(std::string_view source, std::string_view destination, std::string_view method, model::Verdict verdict);
-  void add(bool audited);
+  void add(std::size_t rows_max, bool audited);
 
   std::string key_;  // of what is counted; its memory stays
   std::unordered_map<std::string, Row> rows_;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "model/peering/service_key.h"
+#include "model/peering/qualified_name.h"
 
 namespace mesh::proxy {
 
@@ -30,7 +30,7 @@ const Handles& remembered(std::unordered_map<std::string, Handles>& known, std::
 MetricOptions expiring(std::string name, std::string help, std::vector<std::string> labels, std::size_t series_max = kPairSeriesMax) {
   const auto source = static_cast<std::size_t>(std::find(labels.begin(), labels.end(), "source") - labels.begin());
   const auto has_remote_caller = [source](const std::vector<std::string>& values) {
-    return source < values.size() && model::is_peer_key(values[source]);
+    return source < values.size() && model::CallerName::parse(values[source]).is_remote();
   };
   return {.name = std::move(name), .help = std::move(help), .labels = std::move(labels), .series_max = series_max,
           .expires = true, .is_untrusted = has_remote_caller};

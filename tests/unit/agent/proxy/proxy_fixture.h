@@ -158,7 +158,7 @@ struct Host {
   // What connections to mesh_address() lead to.
   void route_to(const std::string& service) {
     next.routes = table_of<RouteTable>(
-        {{mesh_address().address(), Route{service, "main", model::Protocol::Tcp}}});
+        {{mesh_address().address(), Route{ServiceName::parse(service), "main", model::Protocol::Tcp}}});
   }
   [[nodiscard]] MeshEndpoint endpoint(const std::string& instance) const {
     MeshEndpoint made;

@@ -352,11 +352,11 @@ TEST_CASE("failover skips a site without a link, unless it is the last target") 
     const auto snapshot = std::make_shared<const ProxySnapshot>(two.a.next);
     Rng rng(1);
     EndpointSelector selector(snapshot, rng, {}, 3);
-    const std::string service = "db";
+    const ServiceName service = "db";
     const std::string port = "main";
     Attempts attempts;
     REQUIRE(attempts.next(selector, {service, port, targets}, two.loop.now()));
-    return attempts.service(service);
+    return attempts.service(service).text();
   };
   EXPECT_EQ(chosen(true, {{"db", "", "gone"}, {"db", "", "west"}, {"db"}}), kRemoteDb);
   EXPECT_EQ(chosen(false, {{"db", "", "west"}, {"db"}}), "db");

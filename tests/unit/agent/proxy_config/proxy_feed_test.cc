@@ -152,10 +152,10 @@ TEST_CASE("a peer's host has its imported name, even if a local node has the sam
   World world;
   const std::string id = model::NodeId(kOwn).text();
   world.apply({row_of(west_peering())});
-  EXPECT_EQ(proxy::host_name(*world.update(), "peer/west/db", id), "peer/west/node/" + id);
+  EXPECT_EQ(proxy::host_name(*world.update(), model::ServiceName("peer/west/db"), id), "peer/west/node/" + id);
   world.apply({from_west(row_of(node(kOwn, "far", "10.0.0.1")))});
   const auto snapshot = world.update();
-  EXPECT_EQ(proxy::host_name(*snapshot, "peer/west/db", id), "peer/west/node/far");
+  EXPECT_EQ(proxy::host_name(*snapshot, model::ServiceName("peer/west/db"), id), "peer/west/node/far");
   EXPECT(world.update()->node_names == snapshot->node_names);
 }
 

@@ -72,7 +72,8 @@ TEST_CASE("admission identifies peers of its own datacenter only") {
   };
   const auto party = identify("dc1", "dc1");
   REQUIRE(party.ok());
-  EXPECT_EQ(party->name(), "web to db");
+  EXPECT_EQ(party->caller, "web");
+  EXPECT_EQ(party->service, "db");
   EXPECT_FALSE(identify("dc2", "dc1").ok());
   EXPECT_FALSE(identify("dc1", "dc2").ok());
 }

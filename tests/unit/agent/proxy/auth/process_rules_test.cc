@@ -26,8 +26,8 @@ struct Folders final : CgroupNow {
 
 std::string source(const ProxySnapshot& snapshot, const CallerFacts& facts, const CgroupNow& now = Folders()) {
   const Caller caller = caller_of(snapshot, facts, now);
-  if (!caller.unsure.empty()) return caller.source + ", perhaps " + caller.unsure;
-  return caller.rival.empty() ? caller.source : caller.source + " or " + caller.rival;
+  if (!caller.unsure.empty()) return caller.source.text() + ", perhaps " + caller.unsure;
+  return caller.rival.empty() ? caller.source.text() : caller.source.text() + " or " + caller.rival;
 }
 
 TEST_CASE("a process that no rule names is its node") {

@@ -28,12 +28,12 @@ struct SelectorHost {
     for (Attempts attempts; attempts.next(selector, {service, port, targets}, now);
          attempts.exclude(reached)) {
       REQUIRE(seen.insert(attempts.endpoint().instance_id).second);
-      tried += attempts.service(service) + ":" + attempts.port() + " ";
+      tried += attempts.service(service).text() + ":" + attempts.port() + " ";
     }
     return tried;
   }
 
-  std::string service = "db";
+  ServiceName service = "db";
   std::string port = "sql";
   MonoTime now = MonoTime{} + hours(1);
   std::shared_ptr<EndpointTable> table = std::make_shared<EndpointTable>();
@@ -70,7 +70,7 @@ TEST_CASE("selection shares ejections, except with a caller that has its own pas
   REQUIRE(failing.next(host.selector, asked, host.now));
   REQUIRE(failing.candidates().failed(failing.chosen().use, milliseconds(1), host.now));
   EXPECT_EQ(count_instances(), 1U);
-  const std::string caller = "web";
+  const CallerName caller = "web";
   model::UpstreamSettings settings;
   settings.passive_health_check.emplace();
   asked.caller = &caller;

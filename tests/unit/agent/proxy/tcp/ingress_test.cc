@@ -146,7 +146,7 @@ TEST_CASE("who is in none of the allowed networks is refused") {
 
 TEST_CASE("the server name decides which service a TLS client gets to, and its bytes arrive as they were sent") {
   Edge edge;
-  edge.bind.to.service.clear();
+  edge.bind.to.service = {};
   edge.ingress.names = {{"shop.example.com", "db"}, {"*.api.example.com", "db"}};
   edge.publish();
   for (const char* name : {"shop.example.com", "SHOP.example.com", "v1.api.example.com"}) {
@@ -162,7 +162,7 @@ TEST_CASE("the server name decides which service a TLS client gets to, and its b
 
 TEST_CASE("what an ingress cannot lead anywhere ends with an alert where the client speaks TLS") {
   Edge edge;
-  edge.bind.to.service.clear();
+  edge.bind.to.service = {};
   edge.ingress.names = {{"shop.example.com", "db"}, {"*.api.example.com", "db"}};
   edge.publish();
   for (const char* name : {"other.example.com", "api.example.com", "a.b.api.example.com", "com"}) {
@@ -198,7 +198,7 @@ TEST_CASE("TLS begins at the host of a service outside the mesh, and ends at an 
 
 TEST_CASE("the name in the TLS that ends at an ingress decides, too") {
   Tls tls;
-  tls.bind.to.service.clear();
+  tls.bind.to.service = {};
   tls.ingress.names = {{"db.example.com", "db"}};
   tls.publish();
   {

@@ -60,7 +60,7 @@ TEST_CASE("a connection has neither method nor path; what there is no room for i
   EXPECT(tally.take({}).flows.empty());
 
   const model::Decision allowed{true, model::ReasonCode::Connected, {}};
-  for (std::size_t n = 0; n < 2 * kFlowsTalliedMax; ++n) tally.count("web" + std::to_string(n), "db", allowed);
+  for (std::size_t n = 0; n < 2 * kFlowsTalliedMax; ++n) tally.count(CallerName::of_service("web" + std::to_string(n)), "db", allowed);
   taken = tally.take({});
   EXPECT_EQ(taken.flows.size(), kFlowsTalliedMax - 3);  // the three from before stay for a while
   EXPECT_EQ(taken.left_out, kFlowsTalliedMax + 3);
