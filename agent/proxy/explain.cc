@@ -7,7 +7,9 @@
 #include <set>
 #include <utility>
 
+#include "agent/proxy/auth/admission.h"
 #include "agent/proxy/explain_instance.h"
+#include "agent/proxy/http/filters/filter.h"
 #include "base/text/time_text.h"
 #include "model/routing/route_text.h"
 #include "model/routing/routed_path.h"
@@ -39,16 +41,47 @@ std::string processes_of(const ProxySnapshot& snapshot, const std::string& servi
   return joined(who);
 }
 
+ProxiedRequest request_of(const model::ExplainQuestion& question) {
+  net::HttpRequest head{net::method_of(question.method), question.method, question.path};
+  for (const auto& [name, value] : question.headers) head.headers.add(name, value);
+  return ProxiedRequest(std::move(head));
+}
+
+// The decisions of a destination's host on one request.
+struct Delivery {
+  std::string service;
+  ProxiedRequest request;
+  model::Decision decision{};
+  Verdict rejection{};  // by a filter or a rate limit
+  bool too_odd_for_authorizer = false;
+  std::string limit_path{};
+};
+
+// In the order of HttpStages::on_attempt(). Tokens cannot be checked here, so it continues as if the request had one.
+Delivery deliver(const ProxySnapshot& snapshot, const HttpOrigin& from, const std::string& service, const ProxiedRequest& sent) {
+  Delivery out{service, sent};
+  ProxiedRequest& request = out.request;
+  out.rejection = run_filters(FilterPhase::Destination, {snapshot, from, request});
+  const model::HttpFacts facts = request.facts(from.source.text());
+  out.decision = authorize(snapshot, from.source.text(), service, &facts);
+  const bool passes = !out.rejection && (out.decision.allowed || out.decision.token);
+  const bool has_authorizer = snapshot.authorizers->contains(service);
+  if (has_authorizer || out.decision.path == model::Decision::Path::Normalize) request.use_normal_path();
+  AdmissionState state;
+  (void)state.update(out.decision);
+  out.too_odd_for_authorizer = passes && has_authorizer && request.has_odd_path() && !state.overrides_denials();
+  const auto path = rate_limit_path(snapshot, service, request);
+  if (passes && !path) out.rejection = request.reject_path("rate limits");
+  out.limit_path = path.value_or(std::string(request.best_path()));
+  return out;
+}
+
 class Explanation {
  public:
   Explanation(const ProxySnapshot& snapshot, const model::ExplainQuestion& question)
       : snapshot_(snapshot), question_(question), source_(question.source), destination_(question.destination),
         caller_(CallerName::parse(source_)), called_(ServiceName::parse(destination_)), method_(question.method) {
     out_.node = snapshot.node_name;
-    headers_ = question.headers;
-    if (question.method.empty()) return;
-    set_path(std::string(model::target_path(question.path)));
-    query_ = model::target_query(question.path);
   }
 
   model::Diagnosis take() {
@@ -131,6 +164,7 @@ class Explanation {
     protocol();
     const auto chain = find_chain(snapshot_, destination_);
     const bool stays = chain != nullptr && !chain->targets().empty() && chain->targets().front().key().text() == destination_;
+    if (!method_.empty()) deliveries_.push_back(deliver(snapshot_, from_, destination_, request_));
     instances(stays ? chain->targets().front() : model::RouteTarget{destination_});  // the default subset
     policy(called_);
   }
@@ -214,13 +248,34 @@ class Explanation {
     method_.clear();
   }
 
-  // The request, as routes and permissions see it.
-  [[nodiscard]] model::HttpFacts request() const { return {method_, path_, headers_, query_, nullptr, source_, {}, sent_path_}; }
-  void set_path(std::string sent) {
-    auto normal = model::normal_path(sent);
-    path_fault_ = normal.ok() ? std::string() : normal.error().message;
-    path_ = normal.ok() ? std::move(*normal) : sent;
-    sent_path_ = std::move(sent);
+  // Shares of a split often have the same outcome.
+  void drop_repeated_finding() {
+    if (std::ranges::count(out_.findings, out_.findings.back()) > 1) out_.findings.pop_back();
+  }
+
+  void responds(FindingLevel level, const std::string& service, const EndReport& report) {
+    const std::string why = report.reason == model::ReasonCode::Connected ? "" : fmt::format(" ({}): {}", enum_text(report.reason), report.text);
+    add(level, "requests", service, fmt::format("{} gets status {} from the proxy{}", question_.path, local_response(report).status, why));
+  }
+
+  // Runs the filters of the caller's host, and then delivers the request to each target.
+  // False if a filter responds.
+  bool send_by(const model::RouteWay* way) {
+    ProxiedRequest request = request_;
+    FilterChain unused;
+    Verdict verdict = run_filters(FilterPhase::Route, {snapshot_, from_, request, &unused, way});
+    const ServiceSettings settings = service_settings(snapshot_, from_, way, request.head);
+    if (!verdict) verdict = run_filters(FilterPhase::Service, {snapshot_, from_, request, &unused, way, &settings});
+    if (verdict) {
+      const bool failed = verdict->reason != model::ReasonCode::Connected;
+      if (!failed && way != nullptr && way->acts && answers_itself(*way->acts)) return false;  // the route's finding says so
+      responds(failed ? FindingLevel::Error : FindingLevel::Ok, destination_, *verdict);
+      drop_repeated_finding();
+      return false;
+    }
+    if (way == nullptr) deliveries_.push_back(deliver(snapshot_, from_, destination_, request));
+    else for (const model::RouteTarget& target : way->targets) deliveries_.push_back(deliver(snapshot_, from_, target.key().text(), request));
+    return true;
   }
 
   [[nodiscard]] model::RouteTarget with_peer_default(const model::RouteTarget& target) const {
@@ -265,7 +320,12 @@ class Explanation {
   // To whom it goes, by all that is written of the service; each target once.
   std::vector<model::RouteTarget> chain_targets() {
     const auto chain = find_chain(snapshot_, destination_);
+    if (const auto last = method_.empty() ? std::nullopt : prepare_outbound(from_, request_.head)) {
+      add(FindingLevel::Ok, "requests", destination_, fmt::format("{} gets status {} from the proxy, because Max-Forwards is 0", question_.path, last->status));
+      return {};
+    }
     if (chain == nullptr) first_choices_.insert(destination_);
+    if (chain == nullptr && !method_.empty() && !send_by(nullptr)) return {};
     if (chain == nullptr) return {model::RouteTarget{std::string(called_.name()), {}, std::string(called_.peer())}};
     const auto known = find_endpoints(snapshot_, destination_);
     std::vector<model::RouteTarget> out;
@@ -275,18 +335,22 @@ class Explanation {
       if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + describe(out));
       return out;
     }
-    const model::HttpFacts facts = request();
-    const auto* one = method_.empty() ? nullptr : &chain->rule_for(facts);
-    const auto path = one == nullptr ? std::optional<std::string>() : model::routed_path(*chain, *one->shares.front().way, facts);
+    if (method_.empty()) {
+      for (const model::RouteChain::Rule& rule : chain->rules())
+        if (rule.is_for(source_)) rule_targets(rule, out);
+      return out;
+    }
+    const model::HttpFacts facts = request_.facts(source_);
+    const model::RouteChain& for_host = chain->site_for(facts);
+    const model::RouteChain::Rule& rule = for_host.rule_for(facts);
+    const auto path = model::routed_path(for_host, *rule.shares.front().way, facts);
     if (!path.ok()) {
       add(FindingLevel::Error, "routes", destination_, fmt::format("{} is rejected (NO_ROUTE): {}", question_.path, path.error().message));
       return out;
     }
-    for (const model::RouteChain::Rule& rule : chain->rules())
-      if (one == nullptr ? rule.is_for(source_) : one == &rule) rule_targets(rule, out);
-    // From here on it is the request that the selected service gets.
-    if (one != nullptr) change(headers_, one->shares.front().way->request_headers);
-    if (*path) set_path(**path);
+    rule_targets(rule, out);
+    if (*path) request_.set_path(**path);
+    for (const model::RouteChain::Share& share : rule.shares) send_by(share.way.get());
     return out;
   }
 
@@ -301,25 +365,13 @@ class Explanation {
     }
     const model::RouteWay& way = *rule.shares.front().way;
     if (way.http) requests("this route (overrides the service)", *way.http);
-    if (way.acts) fault(way.acts->fault, rule);
-    if (way.mirror) add(FindingLevel::Ok, "mirror", fmt::format("{} {}", destination_, describe_match(rule)), fmt::format("{} are mirrored to {}", how_many(way.acts->request_mirror.percentage), describe(way.mirror->targets)));
+    for (Finding& one : explain_filters(way, destination_))
+      add(one.level, one.check, fmt::format("{} {}", destination_, describe_match(rule)), std::move(one.what), std::move(one.fix));
   }
 
   void canary(const model::RouteWay& way) {
     for (const model::CanaryPart& part : way.canaries)
       if (part.is_canary) add(FindingLevel::Ok, "canary", way.targets.front().text(), fmt::format("its weight is adjusted automatically; see meshctl config show service-splitter {}", part.splitter->name));
-  }
-
-  static std::string how_many(const std::optional<double>& percentage) { return percentage ? fmt::format("{:.4g}% of requests", *percentage) : std::string("all requests"); }
-
-  void fault(const model::RouteFault& fault, const model::RouteChain::Rule& rule) {
-    Parts what;
-    if (fault.delay) what.push_back(fmt::format("{} are delayed by {}", how_many(fault.delay->percentage), format_duration(fault.delay->fixed_delay)));
-    if (fault.response_rate_limit)
-      what.push_back(fmt::format("{} have their response throttled to {} bytes per second", how_many(fault.response_rate_limit->percentage), fault.response_rate_limit->bytes_per_second));
-    if (fault.abort) what.push_back(fmt::format("{} fail (FAULT_INJECTED)", how_many(fault.abort->percentage)));
-    if (!what.empty())
-      add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, describe_match(rule)), "fault injection: " + joined(what), fmt::format("after testing, remove Fault from service-router {}", destination_));
   }
 
   void instances(const model::RouteTarget& target) {
@@ -347,7 +399,8 @@ class Explanation {
       const RequestLimits* limits = (*table)->find(service);
       if (limits == nullptr) continue;
       if (!speaks_http) return add(FindingLevel::Warning, "requests", service, "its rate limits are not enforced because not every instance declares HTTP", "set protocol: http in its definition, or in service-defaults");
-      const auto* one = method_.empty() ? nullptr : limits->find(path_);
+      const auto delivery = std::ranges::find(deliveries_, service, &Delivery::service);
+      const auto* one = delivery == deliveries_.end() ? nullptr : limits->find(delivery->limit_path);
       for (const RequestLimits::Limit* limit : limits->all())
         if (one == limit || method_.empty()) add(FindingLevel::Ok, "requests", service, fmt::format("{} {}; excess requests get 429 (RATE_LIMITED)", who, describe(*limit)));
     }
@@ -402,14 +455,22 @@ class Explanation {
       if (snapshot_.sites->of(service) == nullptr) return;
       return add(FindingLevel::Ok, "policy", pair, "is decided by the peer's intentions; run explain there to check them");
     }
+    if (method_.empty()) return intentions(service, pair, authorize(snapshot_, source_, service.text()));
+    const FindingLevel level = first_choices_.contains(service) ? FindingLevel::Error : FindingLevel::Warning;
+    for (const Delivery& one : deliveries_) {
+      if (one.service != service.text()) continue;
+      const std::string where = fmt::format("{} {} {}", pair, method_, one.request.best_path());
+      if (one.too_odd_for_authorizer) add(level, "policy", pair, fmt::format("{} is rejected: {}", question_.path, one.request.path_fault()));
+      else if (one.rejection) responds(level, service, *one.rejection);
+      else if (one.decision.path == model::Decision::Path::Ambiguous && !one.decision.token)
+        add(level, "policy", where, fmt::format("{} is rejected: an application could read it as a path that intention {} does not allow", question_.path, one.decision.rule));
+      else intentions(service, where, one.decision);
+      drop_repeated_finding();
+    }
+  }
+
+  void intentions(const std::string& service, const std::string& pair, const model::Decision& decision) {
     const bool by_request = !method_.empty();
-    const model::HttpFacts facts = request();
-    const model::Decision decision = authorize(snapshot_, source_, service.text(), by_request ? &facts : nullptr);
-    if (by_request && !path_fault_.empty() && snapshot_.authorizers->contains(service.text()))
-      return add(FindingLevel::Error, "policy", pair, fmt::format("{} is rejected: {}", question_.path, path_fault_));
-    if (by_request) pair += fmt::format(" {} {}", method_, path_);
-    if (decision.path == model::Decision::Path::Ambiguous && !decision.token)
-      return add(FindingLevel::Error, "policy", pair, fmt::format("{} is rejected: an application could read it as a path that intention {} does not allow", question_.path, decision.rule));
     const auto known = find_endpoints(snapshot_, service);
     if (decision.by_request && !by_request && known != nullptr && !known->http_ports.empty())
       return add(FindingLevel::Ok, "policy", pair, fmt::format("intention {} is evaluated for each request", decision.rule),
@@ -439,11 +500,9 @@ class Explanation {
   std::set<std::string> failed_over_;    // targets whose traffic a peer takes
   std::set<std::string> before_last_;    // services that another failover target follows
   std::set<std::string> sites_;          // already reported
-  std::string sent_path_;  // as a route rewrites it
-  std::string path_;  // its normal form; without one, the same
-  std::string path_fault_;  // why it has none
-  std::string_view query_;
-  std::vector<std::pair<std::string, std::string>> headers_;
+  const HttpOrigin from_{Direction::Outbound, caller_, called_, {}, net::Endpoint(net::IpAddress::loopback(), 0)};
+  ProxiedRequest request_ = request_of(question_);
+  std::vector<Delivery> deliveries_;  // one for each share and target of the request's route
   model::Diagnosis out_;
 };
 

@@ -140,7 +140,6 @@ struct LocalInstance {
   bool has_authorizer = false;      // in ProxySnapshot::authorizers
   bool is_told_caller = false;      // in a header of each request (forwarded.h)
   std::string host_header{};        // replaces the request's Host, unless empty
-  model::MeshHttp mesh_http{};      // from the mesh entry
   std::optional<ExternalHost> external{};
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
@@ -241,6 +240,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const RevokedCertificates> revoked;
   std::shared_ptr<const Identities> identities;
   std::shared_ptr<const RemoteSites> sites = std::make_shared<RemoteSites>();
+  model::MeshHttp mesh_http{};  // from the mesh entry
   bool incoming_tls13 = false;  // the mesh entry requires TLS 1.3 from other agents
   bool outgoing_tls13 = false;  // and to other agents
 

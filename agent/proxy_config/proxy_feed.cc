@@ -69,7 +69,6 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
   if (!service.link && !service.container) instance.external = external_host(row, input);
   instance.is_told_caller = row.http->client_cert_header;
-  if (const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {})) instance.mesh_http = settings->http;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
   // Without local_service_address, an application that listens only on its registered address works too.
   if (row.address.empty() && !service.instance.address.empty())
@@ -269,6 +268,7 @@ void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& n
   }
   if (chains_.update(input.catalog, gateways_, next)) local_revision_.reset();  // protocols and ports may be others
   const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {});
+  next.mesh_http = settings != nullptr ? settings->http : model::MeshHttp{};
   next.incoming_tls13 = settings != nullptr && settings->tls.incoming.min_version == model::EntryTlsVersion::V13;
   next.outgoing_tls13 = settings != nullptr && settings->tls.outgoing.min_version == model::EntryTlsVersion::V13;
 }

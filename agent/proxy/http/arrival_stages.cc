@@ -1,12 +1,10 @@
-// The stages that run once, when a request arrives. ActionStage is in route_actions.cc.
+// The stages that run once, when a request arrives.
 #include "agent/proxy/balancing/instance_route.h"
-#include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
 #include "model/routing/routed_path.h"
 #include "net/http/grpc_web.h"
-#include "net/http1/parser.h"
 
 namespace mesh::proxy {
 
@@ -21,16 +19,7 @@ Step check_ingress(StageContext& context) {
   forward(*client, context.from.address.address().ip, headers);
   if (!is_misdirected(*client, headers.get("host").value_or(""))) return Step::Continue;
   std::string text = fmt::format("this connection is for {}; open a new connection", client->only_host);
-  return context.respond(answered_with({.status = 421}, ReasonCode::NoRoute, std::move(text)));
-}
-
-// Escaping a path, or joining cookies or forwarding headers, can exceed the limit that the parser enforces.
-Step check_header_sizes(StageContext& context) {
-  if (context.request.head.target.size() > net::kHttpFieldBytesMax)
-    return context.respond(answered_with({.status = 414}, ReasonCode::NoRoute, "the path is too long"));
-  const auto too_long = [](const auto& field) { return field.second.size() > net::kHttpFieldBytesMax; };
-  if (std::ranges::none_of(context.request.head.headers.fields(), too_long)) return Step::Continue;
-  return context.respond(answered_with({.status = 431}, ReasonCode::NoRoute, "a header is too long"));
+  return context.respond(bad_request(std::move(text), 421));
 }
 
 // A caller's agent of release 0.2.0 or earlier shares its connections among clients, and sends no mark.
@@ -52,23 +41,17 @@ Sticky hash_request(StageContext& context, const std::vector<model::HashPolicy>&
   return sticky(policies, facts, client, context.worker.rng());
 }
 
-std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
-                                                         const model::RouteWay* way) {
-  auto declared = service == nullptr ? nullptr : service->http;
-  if (way == nullptr || way->http == nullptr) return declared;
-  if (declared == nullptr) return way->http;
-  const model::ServiceHttp& routed = *way->http;
-  auto both = std::make_shared<model::ServiceHttp>(*declared);
-  if (routed.timeout != Duration{}) both->timeout = routed.timeout;
-  if (routed.retries != 0) both->retries = routed.retries;
-  if (routed.retries != 0) both->retry_on = routed.retry_on;
-  if (routed.idle_timeout != Duration{}) both->idle_timeout = routed.idle_timeout;
-  if (routed.hedge != model::Hedge{}) both->hedge = routed.hedge;
-  return both;
+Step apply_filters(FilterPhase phase, StageContext& context, FilterChain& chain,
+                   const ServiceSettings* settings) {
+  const ProxySnapshot& snapshot = *context.worker.snapshot();
+  Verdict verdict =
+      run_filters(phase, {snapshot, context.from, context.request, &chain, context.call.way(), settings});
+  if (verdict && !context.response) context.respond(std::move(*verdict));
+  return context.response ? Step::Respond : Step::Continue;
 }
 
 Step credit_retry_budget(StageContext& context) {
-  const model::ServiceHttp* declared = context.call.stages().settings.declared();
+  const model::ServiceHttp* declared = context.call.stages().settings.get().http.get();
   if (declared != nullptr && (context.call.terms().retries != 0 || declared->hedge != model::Hedge{}))
     context.worker.selector().retries(context.from.destination).request();
   return Step::Continue;
@@ -108,41 +91,25 @@ Step RouteStage::operator()(StageContext& context) {
   if (context.from.pinned != model::kAnyInstance)
     if (auto pinned = pinned_way(chain.rule_for(facts), context.from.destination)) way = std::move(pinned);
   const auto path = model::routed_path(chain, *way, facts);
-  if (!path.ok() && path.error().code == Code::Invalid) return context.reject_path("routes");
+  if (!path.ok() && path.error().code == Code::Invalid) return context.respond(request.reject_path("routes"));
   way_ = std::move(way);
   if (way_->sticky_by != chain.sticky_by()) {  // the target service has its own hash policies
     Sticky target = hash_request(context, way_->sticky_by, facts);
     if (target.set_cookie.empty()) target.set_cookie = std::move(sticky_.set_cookie);
     sticky_ = std::move(target);
   }
-  if (way_->has_templates)
-    variables_ = std::make_unique<const model::HeaderVariables>(
-        header_variables(*context.worker.snapshot(), context.from, request.head.headers));
-  change(request.head.headers, way_->request_headers, variables());
   if (path.ok() && *path) request.set_path(**path);
   return path.ok() ? Step::Continue : context.respond({ReasonCode::NoRoute, path.error().message, {}});
-}
-
-void RouteStage::on_response(net::HttpHeaders& headers) {
-  if (way_) change(headers, way_->response_headers, variables());
-  if (!sticky_.set_cookie.empty()) headers.add("set-cookie", sticky_.set_cookie);
 }
 
 Step SettingsStage::operator()(StageContext& context) {
   const net::HttpRequest& head = context.request.head;
   const model::RouteWay* way = context.call.way();
   if (context.from.direction == Direction::Outbound) {  // the caller's agent enforces these
-    const std::string routed = way != nullptr ? way->targets.front().text() : std::string();
-    const auto service =
-        find_endpoints(*context.worker.snapshot(), way != nullptr ? routed : context.from.destination);
-    declared_ = merge_settings(service.get(), way);
-    const bool grpc_port = service && head.upgrade.empty() && speaks_grpc(*service, context.from.port);
-    if (grpc_port && net::is_grpc_web(head)) context.call.speak_grpc();
-    // On a gRPC port the limit applies to any content type, because some servers ignore that header.
-    if (declared_ && declared_->max_message_bytes != 0 && (grpc_port || is_grpc(head.headers)))
-      context.call.limit_messages(declared_->max_message_bytes);
+    settings_ = service_settings(*context.worker.snapshot(), context.from, way, head);
+    if (settings_.grpc_port && net::is_grpc_web(head)) context.call.speak_grpc();
   }
-  terms_ = terms_of(head, declared_.get(), way != nullptr ? way->priority : model::Priority::Normal);
+  terms_ = terms_of(head, settings_.http.get(), way != nullptr ? way->priority : model::Priority::Normal);
   return Step::Continue;
 }
 
@@ -176,13 +143,17 @@ std::optional<std::string> HttpStages::on_arrival(StageContext& context) {
   bind_login(context);
   if (!outbound) return std::nullopt;
   route(context);
+  apply_filters(FilterPhase::Route, context, filters, nullptr);
   return context.response ? std::nullopt : unloaded_first_target(context, route.way());
 }
 
 void HttpStages::on_routed(StageContext& context) {
   settings(context);
-  if (context.from.direction == Direction::Outbound && !context.response)
-    run_stages(context, check_header_sizes, actions, breaker, credit_retry_budget);
+  if (context.from.direction == Direction::Inbound || context.response) return;
+  if (apply_filters(FilterPhase::Service, context, filters, &settings.get()) == Step::Respond) return;
+  for (const auto& filter : filters)
+    if (Verdict verdict = filter->on_start(context)) return void(context.respond(std::move(*verdict)));
+  run_stages(context, breaker, credit_retry_budget);
 }
 
 }  // namespace mesh::proxy

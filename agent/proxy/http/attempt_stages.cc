@@ -4,12 +4,10 @@
 #include "agent/proxy/external_host.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
-#include "agent/proxy/http/slow_answer.h"
 #include "agent/proxy/tcp/caller_header.h"
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
 #include "federation/peer_trust.h"
-#include "model/routing/path_readings.h"
 #include "net/http/headers.h"
 
 namespace mesh::proxy {
@@ -54,11 +52,11 @@ net::HttpRequest head_for_application(const StageContext& context) {
   if (!context.instance->host_header.empty()) head.headers.set("host", context.instance->host_header);
   if (context.instance->external)
     use_external_host(*context.instance, context.port, context.from.source, head.headers);
-  if (context.instance->is_told_caller && !context.instance->mesh_http.sanitize_client_cert) {
+  if (context.instance->is_told_caller && !snapshot.mesh_http.sanitize_client_cert) {
     const RemoteSite* site = snapshot.sites->of(context.from.source);
     tell_caller({snapshot.trust_domain, snapshot.datacenter}, context.from.source, context.service(),
                 head.headers, site == nullptr ? nullptr : &site->trust->cluster());
-  } else if (context.instance->mesh_http.sanitize_client_cert || context.from.source.is_remote()) {
+  } else if (snapshot.mesh_http.sanitize_client_cert || context.from.source.is_remote()) {
     drop_client_cert(head.headers);
   }
   return head;
@@ -74,13 +72,8 @@ Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRe
     context.attempt.waits = std::move(*slot);
   }
   HttpCall& call = context.call;
-  if (const auto* fault = call.stages().actions.fault(); fault != nullptr && fault->bytes_per_second != 0) {
-    auto slow = std::make_unique<SlowAnswer>(context.worker.loop(), fault->bytes_per_second, call.observer());
-    slow->answer_of(pool.request(std::move(head), call.ends(), *slow));
-    context.upstream = std::move(slow);
-  } else {
-    context.upstream = pool.request(std::move(head), call.ends(), call.observer());
-  }
+  context.upstream = pool.request(std::move(head), call.ends(), call.observer());
+  for (const auto& filter : call.stages().filters) filter->on_upstream(context.upstream, context);
   return Step::Continue;
 }
 
@@ -133,31 +126,13 @@ const std::string& share_holder(const HttpOrigin& from) {
   return from.source.is_remote() ? from.caller : from.source.text();
 }
 
-// Whether every reading of the path counts against the same limits.
-bool has_one_limit(const ProxySnapshot& snapshot, const std::string& service, const ProxiedRequest& request) {
-  const auto agrees = [&](const RequestLimitTable& limits) {
-    return !has_limits_by_path(limits, service) ||
-           model::every_reading(request.head.path(), [&](std::string_view reading) {
-             return reading == request.best_path() ||
-                    find_limit(limits, service, reading) == find_limit(limits, service, request.best_path());
-           });
-  };
-  return agrees(*snapshot.request_limits) && agrees(*snapshot.cluster_limits);
-}
-
 Step limit_rate(StageContext& context) {
   if (!context.instance->has_request_limits || context.call.repeats()) return Step::Continue;
   WorkerContext& worker = context.worker;
-  ProxiedRequest& request = context.request;
   const ProxySnapshot& snapshot = *worker.snapshot();
   const std::string& service = context.service();
-  std::optional<std::string> plain;
-  if (!has_one_limit(snapshot, service, request)) {
-    request.use_normal_path();
-    if (request.has_odd_path()) plain = model::with_plain_slashes(request.head.path());
-    if (request.has_odd_path() && !plain) return context.reject_path("rate limits");
-  }
-  const std::string_view path = plain ? *plain : request.best_path();
+  const std::optional<std::string> path = rate_limit_path(snapshot, service, context.request);
+  if (!path) return context.respond(context.request.reject_path("rate limits"));
   const TokenUse* tokens = context.call.stages().policy.token_use();
   const std::string& caller =
       tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : share_holder(context.from);
@@ -170,10 +145,10 @@ Step limit_rate(StageContext& context) {
     return context.respond(answered_with(std::move(response), ReasonCode::RateLimited, std::move(text)));
   };
   const MonoTime now = worker.loop().now();
-  if (const auto* limit = find_limit(*snapshot.request_limits, service, path))
+  if (const auto* limit = find_limit(*snapshot.request_limits, service, *path))
     if (const auto wait = worker.request_rates().take(context.instance->id, *limit, caller, now))
       return reject(context.instance->id + " accepts", *limit, *wait);
-  const auto* limit = find_limit(*snapshot.cluster_limits, service, path);
+  const auto* limit = find_limit(*snapshot.cluster_limits, service, *path);
   if (limit == nullptr) return Step::Continue;
   const auto endpoints = find_endpoints(snapshot, service);
   const auto wait =
@@ -245,36 +220,11 @@ Step forward_to_agent(StageContext& context) {
   return open_dedicated(context, *login, agent, std::move(head));
 }
 
-// Applies the mesh entry's RequestNormalization. Runs before intentions, which must see the final request.
-Step normalize_request(StageContext& context) {
-  const LocalInstance* instance = context.call.local_instance();
-  if (instance == nullptr) return Step::Continue;
-  const model::RequestNormalization& settings = instance->mesh_http.incoming.normalization;
-  if (settings == model::RequestNormalization{}) return Step::Continue;
-  const auto reject = [&context](std::string_view what) {
-    return context.respond(
-        answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("the mesh entry rejects {}", what)));
-  };
-  net::HttpRequest& head = context.request.head;
-  const auto has_underscore = [](const auto& field) { return field.first.find('_') != std::string::npos; };
-  if (settings.underscore_headers == model::UnderscoreHeaders::Drop) head.headers.remove_if(has_underscore);
-  if (settings.underscore_headers == model::UnderscoreHeaders::Reject &&
-      std::ranges::any_of(head.headers.fields(), has_underscore))
-    return reject("header names with underscores");
-  if (!head.path().starts_with('/')) return Step::Continue;
-  const bool keep = settings.escaped_slashes <= model::EscapedSlashes::Keep;
-  const std::string path = keep ? std::string(head.path()) : model::unescape_slashes(head.path());
-  const bool unescaped = path != head.path();
-  if (unescaped && settings.escaped_slashes == model::EscapedSlashes::Reject)
-    return reject("escaped slashes in the path");
-  context.request.set_path(model::normalize_segments(path, settings));
-  if (!unescaped || settings.escaped_slashes != model::EscapedSlashes::Redirect) return Step::Continue;
-  if (head.target.starts_with("//") || head.target.starts_with("/\\"))
-    return reject("a redirect to another host");
-  OwnAnswer redirect{.status = 307};
-  redirect.headers.add("location", head.target);
-  return context.respond(
-      answered_with(std::move(redirect), ReasonCode::NoRoute, "the path has escaped slashes"));
+Step filter_at_destination(StageContext& context) {
+  if (context.call.local_instance() == nullptr) return Step::Continue;
+  Verdict verdict =
+      run_filters(FilterPhase::Destination, {*context.worker.snapshot(), context.from, context.request});
+  return verdict ? context.respond(std::move(*verdict)) : Step::Continue;
 }
 
 Step deliver_locally(StageContext& context) {
@@ -376,10 +326,10 @@ Step ExternalAuthStage::resume(StageContext& context) const {
 
 Step HttpStages::on_attempt(StageContext& context) {
   if (context.from.direction == Direction::Inbound)
-    return run_stages(context, read_selection, normalize_request, policy, external_auth, deliver_locally);
+    return run_stages(context, read_selection, filter_at_destination, policy, external_auth, deliver_locally);
   if (select_instance(context) == Step::Respond) return Step::Respond;
   if (!context.instances.endpoint().local) return forward_to_agent(context);
-  return run_stages(context, normalize_request, policy, external_auth, deliver_locally);
+  return run_stages(context, filter_at_destination, policy, external_auth, deliver_locally);
 }
 
 Step HttpStages::on_resume(StageContext& context) const {

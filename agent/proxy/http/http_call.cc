@@ -9,7 +9,6 @@
 #include "agent/proxy/tcp/program_dial.h"
 #include "agent/proxy/worker_context.h"
 #include "base/prefetch.h"
-#include "base/text/time_text.h"
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"
 #include "net/http/websocket.h"
@@ -22,34 +21,6 @@ using model::ReasonCode;
 
 namespace {
 
-// As HAProxy and Envoy have them: 403 policy, 404 no route, 503 nobody to ask, 504 nobody answers in time, 502 a broken answer.
-int status_of(ReasonCode reason) {
-  switch (reason) {
-    case ReasonCode::DeniedByIntention:
-    case ReasonCode::DeniedByDefault:
-    case ReasonCode::CallerNotAllowed:
-    case ReasonCode::ClaimsNotAllowed:
-    case ReasonCode::DeniedByAuthorizer:
-    case ReasonCode::NoAuthorizer:
-    case ReasonCode::NoLongerAllowed: return 403;
-    case ReasonCode::TokenRequired: return 401;
-    case ReasonCode::NoRoute: return 404;
-    case ReasonCode::ConnectTimeout:
-    case ReasonCode::AnswerTimeout:
-    case ReasonCode::IdleTimeout:
-    case ReasonCode::HostTimeout: return 504;
-    case ReasonCode::ResetByDestination:
-    case ReasonCode::ProtocolError: return 502;
-    case ReasonCode::MessageTooLarge: return 413;
-    case ReasonCode::RateLimited: return 429;
-    default: return 503;
-  }
-}
-
-// Before everybody is asked again; the first one, doubled by each that follows.
-constexpr Duration kPause = milliseconds(25);
-constexpr Duration kPauseMax = seconds(1);
-constexpr std::size_t kGrpcMessageBytesMax = 1024;
 // Flow control does not apply to informational responses. After this many, one per second is forwarded.
 constexpr unsigned kInformationalBurst = 32;
 // How long a half-closed client is served in silence if its half-close cannot be forwarded.
@@ -79,23 +50,6 @@ std::optional<int> grpc_status_in(const net::HttpHeaders& headers) {
   return status.ok() ? std::optional(*status) : std::nullopt;
 }
 
-void add_grpc_status(net::HttpHeaders& headers, int status, std::string_view text) {
-  headers.add("grpc-status", std::to_string(status));
-  headers.add("grpc-message", net::encode_grpc_message(text, kGrpcMessageBytesMax));
-}
-
-std::string text_of(const EndReport& report) {
-  const std::string text = fmt::format("{}: {}", enum_text(report.reason), report.text);
-  return report.rule.empty() ? text : fmt::format("{} (rule {})", text, report.rule);
-}
-
-// Policy is the same everywhere, so is a caller without a certificate; a program that broke off may have done what it was asked to; who
-// asks for too much is not to take from the other instances, too.
-bool may_go_elsewhere(ReasonCode refused) {
-  const int status = status_of(refused);
-  return status != 401 && status != 403 && status != 429 && status != 502 && refused != ReasonCode::NoRoute && refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit;
-}
-
 // The instance is to blame, also where the service declares nothing. gRPC: UNAVAILABLE;
 // INTERNAL is what some programs say of a request that they cannot read.
 bool is_failure(int status, int grpc) { return is_server_failure(status) || grpc == 14; }
@@ -111,8 +65,6 @@ bool broke_off(ReasonCode reason) { return reason != ReasonCode::Connected && re
 
 bool is_server_failure(int status) { return status >= 500 && status != 501 && status != 505; }
 
-EndReport answered_with(OwnAnswer answer, ReasonCode reason, std::string text) { return {reason, std::move(text), {}, {}, std::make_shared<const OwnAnswer>(std::move(answer))}; }
-
 EndReport HttpAttempt::failure(net::HttpReset reset) const {
   const Code code = reset.why.code;
   const ReasonCode reason = reset.again != net::HttpReset::Again::Elsewhere ? (code == Code::Corrupt ? ReasonCode::ProtocolError : ReasonCode::ResetByDestination)
@@ -122,30 +74,8 @@ EndReport HttpAttempt::failure(net::HttpReset reset) const {
   return {reason, std::move(reset.why.message), {}, endpoint};
 }
 
-std::string ProxiedRequest::path_fault() const {
-  const auto normal = model::normal_path(head.path());
-  return normal.ok() ? std::string() : normal.error().message;
-}
-
-void ProxiedRequest::set_path(std::string_view sent) {
-  auto normal = model::normal_path(sent);
-  head.target.replace(0, head.path().size(), sent);
-  path = normal.ok() ? std::move(*normal) : std::string();
-}
-
-void ProxiedRequest::use_normal_path() {
-  if (!path.empty()) head.target.replace(0, head.path().size(), path);
-}
-
-Step StageContext::reject_path(std::string_view feature) {
-  return respond(answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("invalid path for {}, because applications could read it in different ways: {}", feature, request.path_fault())));
-}
-
 HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest&& request, bool ends)
     : calls_(calls), request_{std::move(request)}, client_(std::move(client)), ends_(ends), arrived_at_(calls.worker_.loop().turn_began()), received_at_(arrived_at_) {
-  const std::string_view given = request_.head.path();
-  if (model::is_plain_path(given)) assign_recycled(request_.path, given);
-  else if (auto path = model::normal_path(given); path.ok()) request_.path = std::move(*path);
   client_->set_observer(&client_side_);
 }
 
@@ -158,6 +88,11 @@ void HttpCall::speak_grpc() {
   grpc_web_ = true;
   client_ = net::as_grpc(std::move(client_), request_.head);
   client_->set_observer(&client_side_);
+}
+
+InjectedFault& HttpCall::inject_fault() {
+  if (!fault_) fault_ = std::make_unique<InjectedFault>();
+  return *fault_;
 }
 
 BoundLogin& HttpCall::single_use_login() {
@@ -224,167 +159,9 @@ void HttpCall::begin() {
   if (terms().timeout != Duration{}) deadline_ = arrived_at_ + terms().timeout;
   if (settings() && request_.head.upgrade.empty()) idle_time_ = settings()->idle_timeout;
   moved();
-  const Duration delay = stages_.actions.fault() ? stages_.actions.fault()->delay : Duration{};
+  const Duration delay = fault_ ? fault_->delay : Duration{};
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
   if (delay == Duration{}) attempt(true);
-}
-
-// ---- which instance, and when ----
-
-void HttpCall::attempt(bool may_await_keys) {
-  ++tries_;
-  current_ = {.began = calls_.worker_.loop().now()};
-  current_.asked = current_.began;
-  StageContext context = stage_context();
-  context.may_await_keys = may_await_keys;
-  opened(open(context), context);
-}
-
-Step HttpCall::open(StageContext& context) {
-  if (calls_.from_.refusal) return context.respond(*calls_.from_.refusal);
-  return local_response_ ? context.respond(*local_response_) : stages_.on_attempt(context);
-}
-
-void HttpCall::opened(Step step, StageContext& context) {
-  if (step == Step::AwaitKeys) {  // the request waits as it does for an injected delay
-    tries_ = 0;
-    current_ = {};
-    return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
-  }
-  if (step == Step::Pause) {  // neither the time nor the second try of the instance before goes on beside it
-    hedge_.reset();
-    return wake_at(kNever);
-  }
-  if (auto& why_not = context.response; step == Step::Respond) {
-    const bool uncertified = why_not->reason == ReasonCode::NoIdentity && calls_.worker_.loader().expects_certificate(calls_.from_.source.text(), calls_.worker_.loop().now());
-    if (instances_.needs_load() || uncertified) {
-      --tries_;
-      hedge_.reset();
-      wake_at(kNever);
-      const auto what = uncertified ? ServiceWait::For::Certificate : ServiceWait::For::Instances;
-      return await_service(uncertified ? calls_.from_.source.text() : service().text(), [this] { attempt(tries_ == 0); }, what);
-    }
-    if (!instances_.has_chosen() && instances_.failed() != 0) {
-      --tries_;  // nobody was asked
-      return start_over();
-    }
-    return may_go_elsewhere(why_not->reason) && instances_.has_chosen() ? try_elsewhere(std::move(*why_not)) : refuse(*why_not);
-  }
-  server_ = std::move(context.upstream);
-  retry_taken_ = false;
-  send_kept();
-  if (request_ended_ || ends_) await_answer();
-}
-
-void HttpCall::resume(std::string_view port) {
-  StageContext context = stage_context();
-  context.port = port;
-  const Step step = stages_.on_resume(context);
-  Authorization::Held held = std::exchange(authorization()->held, {});
-  current_.asked = calls_.worker_.loop().now();
-  opened(step, context);
-  if (finished_ && client_) client_->consume(held.body.size());
-  if (!finished_ && !held.body.empty()) request_data(held.body);
-  if (!finished_ && held.trailers) request_ended(std::move(*held.trailers));
-}
-
-void HttpCall::send_kept() {
-  if (!replay_.empty() && server_->send(replay_)) client_->consume(std::exchange(owed_to_client_, 0));
-  if (authorization()) authorization()->clean(trailers_);  // they may have come before it was asked
-  if (request_ended_ && !ends_) server_->end(trailers_);
-}
-
-// The instance could not be asked, or has failed with the request.
-void HttpCall::try_elsewhere(EndReport why) {
-  if (hedge_ && hedge_->take_over(why)) return;
-  failed(why);
-  server_.reset();
-  current_.waits.release();
-  instances_.exclude(was_reached(why.reason));
-  last_failure_ = std::make_unique<EndReport>(std::move(why));
-  if (!replayable_) return refuse(last_failure());
-  if (calls_.from_.direction == Direction::Inbound || !instances_.may_go_on(calls_.worker_.limits().attempts_max)) return start_over();
-  try_ended(last_failure());
-  attempt();
-}
-
-// The instance has the request and failed with it; undone: it says that it has done nothing. False: the request is not made again.
-bool HttpCall::try_again(const EndReport& why, bool undone) {
-  if (hedge_ && hedge_->take_over(why)) return true;
-  if (!replayable_ || !(undone || may_be_repeated()) || !take_retry()) return false;
-  try_elsewhere(why);
-  return true;
-}
-
-void HttpCall::failed_here(const EndReport& why) {
-  if (try_again(why)) return;
-  failed(why);
-  refuse(why);
-}
-
-bool HttpCall::take_retry() {
-  if (retries_ == terms().retries || !grant_retry()) return false;
-  ++retries_;
-  return retry_taken_ = true;
-}
-
-// Everybody who can be asked has been.
-void HttpCall::start_over() {
-  if (!retry_taken_ && !take_retry()) return refuse(last_failure());
-  try_ended(last_failure());
-  retry_taken_ = false;
-  instances_.start_over();
-  const Duration pause = std::min<Duration>(kPause * (1 << std::min(retries_ - 1, 6U)), kPauseMax);
-  wake_at(calls_.worker_.loop().now() + calls_.worker_.rng().between(pause / 2, pause));
-}
-
-bool HttpCall::declares_failure(std::uint32_t status) const {
-  if (settings() == nullptr || terms().retries == 0) return false;
-  return std::find(settings()->retry_on.begin(), settings()->retry_on.end(), status) != settings()->retry_on.end();
-}
-
-// The instance has the whole request.
-void HttpCall::await_answer() {
-  if (server_ && !server_->waits()) current_.asked = calls_.worker_.loop().now();
-  if (settings() && settings()->try_timeout != Duration{}) wake_at(calls_.worker_.loop().now() + settings()->try_timeout);
-  if (settings() && settings()->hedge != model::Hedge{} && HttpHedge::allows(*this)) hedge_ = std::make_unique<HttpHedge>(calls_, *this, settings()->hedge);
-}
-
-// The deadline is kept where the request has entered the mesh: a second clock would race with that one.
-void HttpCall::wake_at(MonoTime step) {
-  step_at_ = step;
-  const MonoTime next = std::min({step_at_, idle_at_, calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
-  if (next == kNever && !timer_) return;
-  if (!timer_) timer_.emplace(calls_.worker_.loop(), recycled([this] { time_passed(); }));
-  timer_->start_at(next);
-}
-
-void HttpCall::time_passed() {
-  if (owed_to_server_ != 0) moved();  // the program is held back for a client that reads slowly, maybe from megabytes in its kernel
-  const MonoTime due = std::min({step_at_, idle_at_, deadline_});
-  if (calls_.worker_.loop().now() < due) return wake_at(step_at_);  // bytes have moved meanwhile
-  wake_at(kNever);
-  if (hedge_) hedge_->time_passed();
-  hedge_.reset();
-  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no response within " + format_duration(terms().timeout), {}, current_.endpoint});
-  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "idle for " + format_duration(idle_time_), {}, current_.endpoint});
-  if (tries_ == 0 && stages_.policy.awaits_keys(calls_.worker_)) return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
-  if (server_ == nullptr) return attempt();
-  try_timed_out();
-}
-
-void HttpCall::try_timed_out() {
-  const std::string limit = format_duration(settings()->try_timeout);
-  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no response within " + limit, {}, current_.endpoint});
-  try_elsewhere({current_.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, current_.endpoint});
-}
-
-void HttpCall::out_of_time(EndReport report) {
-  if (status_ == 0 && instance_has_all()) {
-    if (report.reason == ReasonCode::AnswerTimeout && terms().timeout_is_callers) given_up();
-    else failed(report);
-  }
-  break_off(std::move(report), Code::Timeout);
 }
 
 // No byte costs a look at the timer: that finds the new time when it fires.
@@ -405,10 +182,10 @@ void HttpCall::request_data(ByteView data) {
   }
   moved();
   if (authorization() && authorization()->waits()) return void(authorization()->held.body.append(data));
-  if (request_messages_ && request_messages_->take(data)) return too_large(*request_messages_);
+  for (const auto& filter : stages_.filters)
+    if (Verdict verdict = filter->on_request_body(data)) return stop_by_filter(std::move(*verdict));
   calls_.sent(data.size());
   sent_ += data.size();
-  if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->data(data);
   keep_for_replay(data);
   if (server_ == nullptr) {  // kept until the next try
     client_->consume(data.size());
@@ -432,7 +209,7 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
   drop_payload_headers(*calls_.worker_.snapshot()->tokens, trailers);
   drop_forwarding({}, trailers);
   if (authorization()) authorization()->clean(trailers);
-  if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->end(trailers);
+  for (const auto& filter : stages_.filters) filter->on_request_end(trailers);
   if (finished_ || (ends_ && status_ != kSwitchingStatus)) return;
   received_at_ = calls_.worker_.loop().turn_began();
   trailers_ = trailers;
@@ -516,10 +293,11 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   status_ = answer.status;
   RecycledBytes().swap(replay_);
   answer_ended_ = ends;
-  if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(settings() ? settings()->max_message_bytes : 0);
+  if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(0);
   if (grpc_only) count_grpc(*grpc_only);
   pass_on(answer.headers);
-  stages_.route.on_response(answer.headers);
+  stages_.filters.on_response_headers(answer, nullptr);
+  if (!stages_.route.cookie().empty()) answer.headers.add("set-cookie", stages_.route.cookie());
   // The application's connection is not the client's, so its closing matters only to an upload or a login.
   if (answer.closes) answer.closes = !has_whole_request() || (current_.dedicated != nullptr && !single_use_login_);
   client_->answer(std::move(answer), ends);
@@ -562,26 +340,33 @@ void HttpCall::answer_data(ByteView data) {
   moved();
   calls_.received(data.size());
   received_ += data.size();
-  if (const auto before = answer_messages_ ? answer_messages_->take(data) : std::nullopt) {
-    client_->send(data.substr(0, *before));
-    return too_large(*answer_messages_);
+  const std::size_t received = data.size();
+  if (!stages_.filters.empty()) {
+    if (Verdict verdict = stages_.filters.on_response_body(data)) {
+      if (answer_messages_) (void)answer_messages_->take(data);
+      client_->send(data);
+      return stop_by_filter(std::move(*verdict));
+    }
   }
+  if (answer_messages_) (void)answer_messages_->take(data);
   const GoingAway::Passing passing = going_away_ ? going_away_->pass(data) : GoingAway::Passing{data};
   const bool room = client_->send(passing.data);
   if (!passing.close.empty()) client_->send(passing.close);
-  if (room) server_->consume(data.size());
-  else owed_to_server_ += data.size();
+  if (room) server_->consume(received);
+  else owed_to_server_ += received;
 }
 
-void HttpCall::too_large(const MessageLimit& limit) {
-  const std::string text = fmt::format("a message of {} bytes exceeds the service's limit of {} (http.max_message_bytes)", limit.found_bytes(), settings()->max_message_bytes);
-  break_off({ReasonCode::MessageTooLarge, text, {}, current_.endpoint}, Code::Overloaded);
+void HttpCall::stop_by_filter(EndReport report) {
+  report.endpoint = current_.endpoint;
+  break_off(std::move(report), Code::Overloaded);
 }
 
 // So that the client learns why, where that can still be said: by an answer, or by the trailers of gRPC between two messages.
 void HttpCall::break_off(EndReport report, Code for_grpc) {
-  const int grpc = net::grpc_status_of(for_grpc);
-  report.answer = std::make_shared<const OwnAnswer>(OwnAnswer{.grpc_status = grpc});
+  OwnAnswer answer = report.answer ? *report.answer : OwnAnswer{};
+  if (answer.grpc_status == 0) answer.grpc_status = net::grpc_status_of(for_grpc);
+  const int grpc = answer.grpc_status;
+  report.answer = std::make_shared<const OwnAnswer>(std::move(answer));
   if (status_ == 0) return refuse(report);
   if (answer_ended_ || !answer_messages_ || !answer_messages_->between_messages()) return cut(report);
   end_with_grpc_status(grpc, report);
@@ -599,7 +384,7 @@ void HttpCall::response_lost(const EndReport& report) {
 
 void HttpCall::end_with_grpc_status(int grpc, const EndReport& report) {
   net::HttpHeaders trailers;
-  add_grpc_status(trailers, grpc, text_of(report));
+  add_grpc_status(trailers, grpc, report);
   count_grpc(grpc);
   client_->end(std::move(trailers));
   finish(report);
@@ -644,39 +429,20 @@ void HttpCall::server_reset(net::HttpReset reset) {
 // ---- the end ----
 
 void HttpCall::refuse(const EndReport& report) {
-  const bool has_body = report.answer && report.answer->body;
-  if (has_body && report.reason == ReasonCode::Connected) return answer_by_route(report);
-  const std::string text = text_of(report);
-  const bool by_grpc = report.answer && report.answer->grpc_status != 0 && is_grpc(request_.head.headers);
-  net::HttpResponse answer;
-  answer.status = by_grpc ? 200 : report.answer && report.answer->status != 0 ? report.answer->status : status_of(report.reason);
-  if (report.answer) answer.headers = report.answer->headers;
-  answer.headers.add(kReasonHeader, enum_text(report.reason));
-  if (!has_body || by_grpc) answer.headers.set("content-type", by_grpc ? "application/grpc" : "text/plain; charset=utf-8");
-  if (by_grpc) {
-    add_grpc_status(answer.headers, report.answer->grpc_status, text);
-    count_grpc(report.answer->grpc_status);
-  }
-  answer_with(std::move(answer), by_grpc ? std::string() : has_body ? *report.answer->body : text + '\n');
-  finish(report);
-}
-
-void HttpCall::answer_by_route(const EndReport& report) {
-  net::HttpResponse answer;
-  answer.status = report.answer->status;
-  answer.headers = report.answer->headers;
-  change(answer.headers, way()->response_headers, stages_.route.variables());
-  answer_with(std::move(answer), *report.answer->body);
-  finish(report);
-}
-
-void HttpCall::answer_with(net::HttpResponse answer, std::string_view text) {
+  const int grpc = report.answer && is_grpc(request_.head.headers) ? report.answer->grpc_status : 0;
+  if (grpc != 0) count_grpc(grpc);
+  net::HttpResponse answer = local_response(report, grpc);
+  const Bytes generated = std::exchange(answer.body, {});
+  ByteView body = generated;
+  stages_.filters.on_response_headers(answer, &report);
+  if (!body.empty()) (void)stages_.filters.on_response_body(body);  // the request ends in any case
   status_ = answer.status;
   answer.headers.add("date", calls_.worker_.http().date());
-  if (!text.empty()) answer.headers.add("content-length", std::to_string(text.size()));
-  answer.body = text;
+  if (!body.empty()) answer.headers.add("content-length", std::to_string(body.size()));
+  answer.body = body;
   answer.closes = !has_whole_request();
   net::answer_whole(*client_, std::move(answer), request_.head.method == net::HttpMethod::Head);
+  finish(report);
 }
 
 void HttpCall::drop() {
@@ -689,7 +455,7 @@ void HttpCall::let_go() {
   finished_ = true;
   loading_.reset();
   if (authorization()) authorization()->stop();
-  if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->stop();
+  for (const auto& filter : stages_.filters) filter->on_finish();
   stages_.breaker.release();  // the client's next request may come before this is destroyed
   timer_.reset();
   hedge_.reset();

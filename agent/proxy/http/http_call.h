@@ -11,7 +11,8 @@
 //
 // Each request has one, in a recycled block. State that few requests need is behind a pointer.
 //
-// Worker loop only. Belongs to HttpCalls, which destroys it. Routing and policy are in stages.h.
+// Worker loop only. Belongs to HttpCalls, which destroys it. Routing and policy are in stages.h, and optional features in filters/.
+// call_attempts.cc has retries and timeouts, http_call.cc the streams, and call_feedback.cc the reports to load balancing.
 #pragma once
 
 #include <memory>
@@ -33,18 +34,14 @@ class HttpHedge;
 
 inline constexpr std::size_t kReplayBytesMax = 64 * 1024;
 inline constexpr int kSwitchingStatus = 101;  // from here on another protocol is spoken
-inline constexpr std::string_view kReasonHeader = "x-meshd-reason";
 
-// What becomes of a request beside the reason's own status and text.
-struct OwnAnswer {
-  int status = 0;  // 0: the reason's
-  net::HttpHeaders headers{};
-  int grpc_status = 0;  // of a gRPC call, instead of an HTTP status; 0: none
-  std::optional<std::string> body{};  // none: the reason and its text
+struct InjectedFault {
+  Duration delay{};    // before the first attempt
+  std::string told{};  // for the access log
 };
 
-[[nodiscard]] EndReport answered_with(OwnAnswer answer, model::ReasonCode reason, std::string text);
-
+// Whether another instance may be tried after this rejection.
+[[nodiscard]] bool may_go_elsewhere(model::ReasonCode refused);
 // The instance had the request.
 [[nodiscard]] bool was_reached(model::ReasonCode reason);
 // By something else than the client's will.
@@ -77,9 +74,9 @@ class HttpCall : public Recycled {
   [[nodiscard]] std::uint32_t slot() const { return slot_; }  // among the calls of its connection
   void set_slot(std::uint32_t index) { slot_ = index; }
 
-  // For the stages.
+  // For the stages and filters.
   void speak_grpc();  // translates gRPC-Web
-  void limit_messages(std::uint32_t bytes_max) { request_messages_.emplace(bytes_max); }
+  [[nodiscard]] InjectedFault& inject_fault();
   void resume(std::string_view port);
   // For credentials from a client that cannot be told from others. It ends with the request.
   [[nodiscard]] BoundLogin& single_use_login();
@@ -93,6 +90,7 @@ class HttpCall : public Recycled {
   [[nodiscard]] const RequestTerms& terms() const { return stages_.settings.terms(); }
   [[nodiscard]] HttpTrace* trace() const { return stages_.trace.get(); }
   [[nodiscard]] Authorization* authorization() const { return stages_.external_auth.get(); }
+  [[nodiscard]] const InjectedFault* fault() const { return fault_.get(); }
   [[nodiscard]] const Attempts& instances() const { return instances_; }
   [[nodiscard]] const HttpAttempt& current() const { return current_; }
   [[nodiscard]] const ServiceName& service() const;           // of the current attempt
@@ -131,7 +129,7 @@ class HttpCall : public Recycled {
     HttpCall& call;
   };
 
-  [[nodiscard]] const model::ServiceHttp* settings() const { return stages_.settings.declared(); }
+  [[nodiscard]] const model::ServiceHttp* settings() const { return stages_.settings.get().http.get(); }
   [[nodiscard]] StageContext stage_context();
   [[nodiscard]] model::Decision reauthorize();
   void routed(StageContext& context, Duration waited);
@@ -167,7 +165,7 @@ class HttpCall : public Recycled {
   void stay_for_upgrade();
   void answer_data(ByteView data);
   void answer_complete(net::HttpHeaders trailers);
-  void too_large(const MessageLimit& limit);
+  void stop_by_filter(EndReport report);
   void break_off(EndReport report, Code for_grpc);
   void response_lost(const EndReport& report);
   void end_with_grpc_status(int grpc, const EndReport& report);
@@ -176,7 +174,7 @@ class HttpCall : public Recycled {
   void failed(const EndReport& report);
   void succeeded();
   // One instance was asked once, with the whole request, and has done what it should.
-  [[nodiscard]] bool went_at_once() const { return tries_ == 1 && !asked_again_ && !stages_.actions.fault() && (ends_ || request_ended_) && current_.answered != MonoTime{}; }
+  [[nodiscard]] bool went_at_once() const { return tries_ == 1 && !asked_again_ && !fault_ && (ends_ || request_ended_) && current_.answered != MonoTime{}; }
   void pass_on(net::HttpHeaders& answer);  // adds or consumes the timing header
   void given_up();                         // the client stopped waiting
   void leave_out(Candidates& candidates, MonoTime now);  // outlier detection
@@ -184,8 +182,6 @@ class HttpCall : public Recycled {
   void count_grpc(int status);
   void try_ended(const EndReport& why);  // another attempt follows
   void refuse(const EndReport& report);
-  void answer_by_route(const EndReport& report);
-  void answer_with(net::HttpResponse answer, std::string_view text);
   void let_go();
   void finish(const EndReport& report);
 
@@ -220,8 +216,8 @@ class HttpCall : public Recycled {
   MonoTime step_at_ = kNever;        // the instance's, to begin its answer; without server_: of the next try
   Duration idle_time_{};             // without a byte in either direction; 0: no limit
   MonoTime idle_at_ = kNever;
-  std::optional<MessageLimit> request_messages_;  // of gRPC, with a limit
-  std::optional<MessageLimit> answer_messages_;   // of gRPC
+  std::optional<MessageLimit> answer_messages_;  // finds the boundaries of gRPC messages
+  std::unique_ptr<InjectedFault> fault_;
   std::unique_ptr<GoingAway> going_away_;  // of a WebSocket
   std::optional<net::Timer> timer_;  // made when there is something to wait for
   std::uint32_t retries_ = 0;

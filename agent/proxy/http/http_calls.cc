@@ -20,11 +20,6 @@ bool names_http(std::string_view upgrade) {
   return folded.find("h2") != std::string::npos || folded.find("http") != std::string::npos || folded.find("tls") != std::string::npos;
 }
 
-// The key of a peer's service is not a valid host name.
-std::string default_host(const ServiceName& service) {
-  return service.is_remote() ? fmt::format("{}.{}", service.name(), service.peer()) : service.text();
-}
-
 }  // namespace
 
 HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, OnEnd on_end)
@@ -90,10 +85,8 @@ void HttpCalls::ask_once(std::unique_ptr<net::HttpStream> client, net::HttpReque
 
 void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) {
   ++totals_.requests;
-  if (from_.direction == Direction::Outbound) {
-    if (auto last = net::count_forward(head)) return stream->answer(std::move(*last), true);
-    if (head.headers.get("host").value_or("").empty()) head.headers.set("host", default_host(from_.destination));  // HTTP/1.0; programs want one
-  }
+  if (from_.direction == Direction::Outbound)
+    if (auto last = prepare_outbound(from_, head)) return stream->answer(std::move(*last), true);
   if (!head.upgrade.empty() && names_http(head.upgrade)) head.upgrade.clear();
   add(std::move(stream), std::move(head), ends).start();
 }
@@ -176,7 +169,7 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
 
 // Those that failed all have one, once requests have lines at all. Without the query, which may hold secrets.
 void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took) const {
-  const ActionStage::Fault* fault = call.stages().actions.fault();
+  const InjectedFault* fault = call.fault();
   const std::uint32_t share = log_events_ppm();
   if (share == 0 || (call.status() < 500 && report.reason == ReasonCode::Connected && !fault && !worker_.rng().chance_ppm(share))) return;
   const std::string_view path = call.request().best_path();

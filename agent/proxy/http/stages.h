@@ -13,44 +13,12 @@
 #include "agent/proxy/balancing/attempts.h"
 #include "agent/proxy/balancing/sticky.h"
 #include "agent/proxy/http/bound_login.h"
-#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/http/filters/filter.h"
 #include "agent/proxy/http/http_trace.h"
-#include "agent/proxy/http/mirrors.h"
 #include "agent/proxy/http/request_terms.h"
 #include "agent/proxy/limits/breaker.h"
 
 namespace mesh::proxy {
-
-// The connection that requests arrive on.
-struct HttpOrigin {
-  Direction direction = Direction::Outbound;
-  CallerName source;                           // authenticated name
-  ServiceName destination;                     // the service
-  std::string port{};                          // outbound: the port name
-  net::Endpoint address{};                     // of the client
-  std::shared_ptr<const EndReport> refusal{};  // rejects every request
-  std::string caller{};                        // Party::caller, for limits; empty: the source
-  std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
-  model::InstanceHash pinned{};                // outbound: set if the client addressed one instance
-};
-
-struct ProxiedRequest {
-  net::HttpRequest head;
-  std::string path{};  // normalized; empty if that is impossible
-
-  [[nodiscard]] std::string_view best_path() const { return path.empty() ? head.path() : path; }
-  [[nodiscard]] bool has_odd_path() const { return path.empty() && head.target != "*"; }
-  [[nodiscard]] std::string path_fault() const;
-  // Omits parameters, which may hold secrets.
-  [[nodiscard]] std::string shown_path() const { return model::without_parameters(best_path()); }
-  [[nodiscard]] model::HttpFacts facts(std::string_view source) const {
-    return {head.method_text, best_path(), head.headers.fields(), head.query(),
-            nullptr,          source,      head.upgrade,          head.path()};
-  }
-  void set_path(std::string_view sent);
-  // For a stage whose decision depends on how the application reads the path.
-  void use_normal_path();
-};
 
 struct HttpAttempt {
   std::string instance{};  // set if the instance is local
@@ -91,7 +59,6 @@ struct StageContext {
     response = std::move(report);
     return Step::Respond;
   }
-  Step reject_path(std::string_view feature);
   [[nodiscard]] const ServiceName& service() const { return instances.service(from.destination); }
 };
 
@@ -112,21 +79,17 @@ class TraceStage {
   std::unique_ptr<HttpTrace> trace_;
 };
 
-// Matches a route, picks a split, and rewrites the request and the response.
+// Matches a route, picks a split and rewrites the path.
 class RouteStage {
  public:
   Step operator()(StageContext& context);
   void preset(std::shared_ptr<const model::RouteWay> route) { way_ = std::move(route); }
-  void on_response(net::HttpHeaders& headers);
-  [[nodiscard]] const model::RouteWay* way() const { return way_.get(); }  // null without routes
-  [[nodiscard]] const model::HeaderVariables* variables() const {
-    return variables_.get();
-  }  // null if unused
+  [[nodiscard]] const std::string& cookie() const { return sticky_.set_cookie; }  // for the response
+  [[nodiscard]] const model::RouteWay* way() const { return way_.get(); }         // null without routes
   [[nodiscard]] std::optional<std::uint64_t> hash() const { return sticky_.number; }
 
  private:
   std::shared_ptr<const model::RouteWay> way_;
-  std::unique_ptr<const model::HeaderVariables> variables_;
   Sticky sticky_;
 };
 
@@ -136,31 +99,11 @@ class SettingsStage {
   Step operator()(StageContext& context);
   void preset(Duration timeout) { terms_.timeout = timeout; }
   [[nodiscard]] const RequestTerms& terms() const { return terms_; }
-  [[nodiscard]] const model::ServiceHttp* declared() const { return declared_.get(); }  // may be null
+  [[nodiscard]] const ServiceSettings& get() const { return settings_; }
 
  private:
   RequestTerms terms_;
-  std::shared_ptr<const model::ServiceHttp> declared_;
-};
-
-// Redirects, direct responses, fault injection and mirroring.
-class ActionStage {
- public:
-  struct Fault {
-    Duration delay{};
-    std::uint32_t bytes_per_second = 0;  // of the response body; 0: unlimited
-    std::string told{};                  // for the access log
-  };
-  Step operator()(StageContext& context);
-  [[nodiscard]] const Fault* fault() const { return fault_.get(); }
-  [[nodiscard]] MirrorFeed* mirror() const { return mirror_.get(); }
-
- private:
-  void inject(const model::RouteFault& fault, StageContext& context);
-  Fault& note_fault(StageContext& context, std::string_view kind, std::string what);
-
-  std::unique_ptr<Fault> fault_;
-  std::shared_ptr<MirrorFeed> mirror_;
+  ServiceSettings settings_;
 };
 
 // The circuit breaker's limit on concurrent requests.
@@ -213,7 +156,7 @@ struct HttpStages {
   TraceStage trace;
   RouteStage route;
   SettingsStage settings;
-  ActionStage actions;
+  FilterChain filters;  // after `route`, to which they may refer
   BreakerStage breaker;
   PolicyStage policy;
   ExternalAuthStage external_auth;

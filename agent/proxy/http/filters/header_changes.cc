@@ -1,10 +1,9 @@
-#include "agent/proxy/http/client_address.h"
-
+// A route's changes to request and response headers.
 #include <algorithm>
 #include <optional>
 #include <string_view>
 
-#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/http/filters/filter.h"
 
 namespace mesh::proxy {
 namespace {
@@ -37,8 +36,8 @@ std::optional<net::Address> take_last_hop(std::string_view& list) {
   return ip.ok() ? std::optional(net::Address{*ip, 0}) : std::nullopt;
 }
 
-}  // namespace
-
+// The address of the connection. Behind a trusted proxy, it is the last address in X-Forwarded-For that is
+// not a trusted proxy, because anything before that was supplied by the client.
 model::HeaderVariables header_variables(const ProxySnapshot& snapshot, const HttpOrigin& from,
                                         const net::HttpHeaders& headers) {
   constexpr int kHopsMax = 16;
@@ -57,5 +56,36 @@ model::HeaderVariables header_variables(const ProxySnapshot& snapshot, const Htt
   }
   return {client.ip.to_string(), client.port};
 }
+
+class ResponseHeaderChanges final : public StreamFilter {
+ public:
+  ResponseHeaderChanges(const model::RouteWay& way, std::optional<model::HeaderVariables> variables)
+      : way_(way), variables_(std::move(variables)) {}
+  // Applies to a route's redirects and direct responses too, but not to this proxy's errors.
+  void on_response_headers(net::HttpResponse& response, const EndReport* local) override {
+    if (local == nullptr || local->reason == model::ReasonCode::Connected)
+      change(response.headers, way_.response_headers, variables_ ? &*variables_ : nullptr);
+  }
+
+ private:
+  const model::RouteWay& way_;
+  const std::optional<model::HeaderVariables> variables_;
+};
+
+Verdict change_headers(FilterContext& context) {
+  const model::RouteWay* way = context.way;
+  if (way == nullptr) return std::nullopt;
+  net::HttpHeaders& headers = context.request.head.headers;
+  std::optional<model::HeaderVariables> variables;
+  if (way->has_templates) variables = header_variables(context.snapshot, context.from, headers);
+  change(headers, way->request_headers, variables ? &*variables : nullptr);
+  if (!way->response_headers.empty())
+    context.chain->attach(std::make_unique<ResponseHeaderChanges>(*way, std::move(variables)));
+  return std::nullopt;
+}
+
+}  // namespace
+
+extern const HttpFilter kHeaderChangesFilter{FilterPhase::Route, change_headers};
 
 }  // namespace mesh::proxy

@@ -1,0 +1,204 @@
+// The attempts of an HttpCall: retries, backoff and timeouts.
+#include <algorithm>
+
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/http/http_hedge.h"
+#include "agent/proxy/worker_context.h"
+#include "base/text/time_text.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+constexpr Duration kPause = milliseconds(25);  // before the second round of attempts; doubles each round
+constexpr Duration kPauseMax = seconds(1);
+
+// Policy and certificates are the same everywhere, an application that failed midway may have processed the
+// request, and a rate-limited caller must not use up other instances.
+bool may_go_elsewhere(ReasonCode refused) {
+  const int status = status_of(refused);
+  return status != 401 && status != 403 && status != 429 && status != 502 && refused != ReasonCode::NoRoute &&
+         refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit;
+}
+
+void HttpCall::attempt(bool may_await_keys) {
+  ++tries_;
+  current_ = {.began = calls_.worker_.loop().now()};
+  current_.asked = current_.began;
+  StageContext context = stage_context();
+  context.may_await_keys = may_await_keys;
+  opened(open(context), context);
+}
+
+Step HttpCall::open(StageContext& context) {
+  if (calls_.from_.refusal) return context.respond(*calls_.from_.refusal);
+  return local_response_ ? context.respond(*local_response_) : stages_.on_attempt(context);
+}
+
+void HttpCall::opened(Step step, StageContext& context) {
+  if (step == Step::AwaitKeys) {  // the request waits as it does for an injected delay
+    tries_ = 0;
+    current_ = {};
+    return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
+  }
+  if (step == Step::Pause) {  // the previous attempt's timeout and hedge end here
+    hedge_.reset();
+    return wake_at(kNever);
+  }
+  if (auto& why_not = context.response; step == Step::Respond) {
+    const bool uncertified =
+        why_not->reason == ReasonCode::NoIdentity &&
+        calls_.worker_.loader().expects_certificate(calls_.from_.source.text(), calls_.worker_.loop().now());
+    if (instances_.needs_load() || uncertified) {
+      --tries_;
+      hedge_.reset();
+      wake_at(kNever);
+      const auto what = uncertified ? ServiceWait::For::Certificate : ServiceWait::For::Instances;
+      return await_service(
+          uncertified ? calls_.from_.source.text() : service().text(), [this] { attempt(tries_ == 0); },
+          what);
+    }
+    if (!instances_.has_chosen() && instances_.failed() != 0) {
+      --tries_;  // no instance was tried
+      return start_over();
+    }
+    return may_go_elsewhere(why_not->reason) && instances_.has_chosen() ? try_elsewhere(std::move(*why_not))
+                                                                        : refuse(*why_not);
+  }
+  server_ = std::move(context.upstream);
+  retry_taken_ = false;
+  send_kept();
+  if (request_ended_ || ends_) await_answer();
+}
+
+void HttpCall::resume(std::string_view port) {
+  StageContext context = stage_context();
+  context.port = port;
+  const Step step = stages_.on_resume(context);
+  Authorization::Held held = std::exchange(authorization()->held, {});
+  current_.asked = calls_.worker_.loop().now();
+  opened(step, context);
+  if (finished_ && client_) client_->consume(held.body.size());
+  if (!finished_ && !held.body.empty()) request_data(held.body);
+  if (!finished_ && held.trailers) request_ended(std::move(*held.trailers));
+}
+
+void HttpCall::send_kept() {
+  if (!replay_.empty() && server_->send(replay_)) client_->consume(std::exchange(owed_to_client_, 0));
+  if (authorization()) authorization()->clean(trailers_);  // they may predate the authorization
+  if (request_ended_ && !ends_) server_->end(trailers_);
+}
+
+// The instance was unreachable, or failed the request.
+void HttpCall::try_elsewhere(EndReport why) {
+  if (hedge_ && hedge_->take_over(why)) return;
+  failed(why);
+  server_.reset();
+  current_.waits.release();
+  instances_.exclude(was_reached(why.reason));
+  last_failure_ = std::make_unique<EndReport>(std::move(why));
+  if (!replayable_) return refuse(last_failure());
+  if (calls_.from_.direction == Direction::Inbound ||
+      !instances_.may_go_on(calls_.worker_.limits().attempts_max))
+    return start_over();
+  try_ended(last_failure());
+  attempt();
+}
+
+// Retries a request that an instance failed, if allowed. `undone`: the instance did not process it.
+bool HttpCall::try_again(const EndReport& why, bool undone) {
+  if (hedge_ && hedge_->take_over(why)) return true;
+  if (!replayable_ || !(undone || may_be_repeated()) || !take_retry()) return false;
+  try_elsewhere(why);
+  return true;
+}
+
+void HttpCall::failed_here(const EndReport& why) {
+  if (try_again(why)) return;
+  failed(why);
+  refuse(why);
+}
+
+bool HttpCall::take_retry() {
+  if (retries_ == terms().retries || !grant_retry()) return false;
+  ++retries_;
+  return retry_taken_ = true;
+}
+
+// Every instance has been tried.
+void HttpCall::start_over() {
+  if (!retry_taken_ && !take_retry()) return refuse(last_failure());
+  try_ended(last_failure());
+  retry_taken_ = false;
+  instances_.start_over();
+  const Duration pause = std::min<Duration>(kPause * (1 << std::min(retries_ - 1, 6U)), kPauseMax);
+  wake_at(calls_.worker_.loop().now() + calls_.worker_.rng().between(pause / 2, pause));
+}
+
+bool HttpCall::declares_failure(std::uint32_t status) const {
+  if (settings() == nullptr || terms().retries == 0) return false;
+  return std::find(settings()->retry_on.begin(), settings()->retry_on.end(), status) !=
+         settings()->retry_on.end();
+}
+
+// The complete request has been sent.
+void HttpCall::await_answer() {
+  if (server_ && !server_->waits()) current_.asked = calls_.worker_.loop().now();
+  if (settings() && settings()->try_timeout != Duration{})
+    wake_at(calls_.worker_.loop().now() + settings()->try_timeout);
+  if (settings() && settings()->hedge != model::Hedge{} && HttpHedge::allows(*this))
+    hedge_ = std::make_unique<HttpHedge>(calls_, *this, settings()->hedge);
+}
+
+// Only the caller's agent enforces the deadline, because a second timer would race with it.
+void HttpCall::wake_at(MonoTime step) {
+  step_at_ = step;
+  const MonoTime next =
+      std::min({step_at_, idle_at_, calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
+  if (next == kNever && !timer_) return;
+  if (!timer_) timer_.emplace(calls_.worker_.loop(), recycled([this] { time_passed(); }));
+  timer_->start_at(next);
+}
+
+void HttpCall::time_passed() {
+  if (owed_to_server_ != 0) moved();  // not idle: the client is reading slowly
+  const MonoTime due = std::min({step_at_, idle_at_, deadline_});
+  if (calls_.worker_.loop().now() < due) return wake_at(step_at_);  // there was traffic
+  wake_at(kNever);
+  if (hedge_) hedge_->time_passed();
+  hedge_.reset();
+  if (due == deadline_)
+    return out_of_time({ReasonCode::AnswerTimeout,
+                        "no response within " + format_duration(terms().timeout),
+                        {},
+                        current_.endpoint});
+  if (due == idle_at_)
+    return out_of_time(
+        {ReasonCode::IdleTimeout, "idle for " + format_duration(idle_time_), {}, current_.endpoint});
+  if (tries_ == 0 && stages_.policy.awaits_keys(calls_.worker_))
+    return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
+  if (server_ == nullptr) return attempt();
+  try_timed_out();
+}
+
+void HttpCall::try_timed_out() {
+  const std::string limit = format_duration(settings()->try_timeout);
+  if (!server_->waits())
+    return failed_here({ReasonCode::AnswerTimeout, "no response within " + limit, {}, current_.endpoint});
+  try_elsewhere({current_.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout,
+                 "no connection within " + limit,
+                 {},
+                 current_.endpoint});
+}
+
+void HttpCall::out_of_time(EndReport report) {
+  if (status_ == 0 && instance_has_all()) {
+    if (report.reason == ReasonCode::AnswerTimeout && terms().timeout_is_callers)
+      given_up();
+    else
+      failed(report);
+  }
+  break_off(std::move(report), Code::Timeout);
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,91 @@
+// HTTP filters. A filter decides on the request headers without I/O, so `explain` runs it as the proxy does.
+// If it needs more, it attaches a StreamFilter to the request. CONTRIBUTING.md has the recipe.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "agent/proxy/http/local_response.h"
+#include "agent/proxy/http/request.h"
+#include "base/recycling.h"
+#include "base/rng.h"
+#include "model/telemetry/finding.h"
+#include "net/http/stream.h"
+
+namespace mesh::proxy {
+
+struct StageContext;
+
+// Empty to continue. Otherwise the request ends with this report.
+using Verdict = std::optional<EndReport>;
+
+// A filter's state for one request. Request hooks run in the order of attachment, and response hooks in
+// reverse. `explain` constructs it but calls no hook; the hooks run on a worker's loop.
+class StreamFilter : public Recycled {
+ public:
+  virtual ~StreamFilter() = default;
+  // For side effects, once every filter has accepted the headers.
+  virtual Verdict on_start(StageContext&) { return std::nullopt; }
+  virtual Verdict on_request_body(ByteView) { return std::nullopt; }
+  virtual void on_request_end(const net::HttpHeaders& /*trailers*/) {}
+  // May wrap each attempt's stream, for example to delay the response. The observer is the stream's.
+  virtual void on_upstream(std::unique_ptr<net::HttpStream>&, StageContext&) {}
+  // Not for 1xx. `local` is the cause of a response that this proxy generated, and otherwise null.
+  virtual void on_response_headers(net::HttpResponse&, const EndReport* /*local*/) {}
+  // May replace the data with a view that is valid until the next hook. It is sent even with a verdict.
+  virtual Verdict on_response_body(ByteView&) { return std::nullopt; }
+  // The request has ended, for any reason.
+  virtual void on_finish() {}
+};
+
+// The filters attached to one request. An empty chain allocates nothing and costs one branch per hook.
+class FilterChain {
+ public:
+  void attach(std::unique_ptr<StreamFilter> filter) { filters_.push_back(std::move(filter)); }
+  [[nodiscard]] bool empty() const { return filters_.empty(); }
+  [[nodiscard]] auto begin() const { return filters_.begin(); }
+  [[nodiscard]] auto end() const { return filters_.end(); }
+  void on_response_headers(net::HttpResponse& response, const EndReport* local) const {
+    for (auto at = end(); at != begin();) (*--at)->on_response_headers(response, local);
+  }
+  // The first verdict. Every filter still sees the data that will be sent.
+  [[nodiscard]] Verdict on_response_body(ByteView& data) const;
+
+ private:
+  RecycledVector<std::unique_ptr<StreamFilter>> filters_;
+};
+
+enum class FilterPhase : std::uint8_t {
+  Route,        // on the caller's host after routing, even if that rejected the request
+  Service,      // then, once the service's settings are known
+  Destination,  // on the instance's host before intentions, for each attempt; decides on headers only
+};
+
+struct FilterContext {
+  const ProxySnapshot& snapshot;
+  const HttpOrigin& from;
+  ProxiedRequest& request;
+  FilterChain* chain = nullptr;               // null in the Destination phase
+  const model::RouteWay* way = nullptr;       // null without routes, and in the Destination phase
+  const ServiceSettings* settings = nullptr;  // only in the Service phase
+};
+
+struct HttpFilter {
+  FilterPhase phase;
+  // May change the request. Must not allocate if the filter is off.
+  Verdict (*on_request_headers)(FilterContext&);
+  // Optional: describes the filter's settings on a route to `service`. The caller sets Finding::where.
+  std::optional<model::Finding> (*explain)(const model::RouteWay& way, const std::string& service) = nullptr;
+};
+
+// Runs the filters of a phase until one responds.
+[[nodiscard]] Verdict run_filters(FilterPhase phase, FilterContext context);
+[[nodiscard]] std::vector<model::Finding> explain_filters(const model::RouteWay& way,
+                                                          const std::string& service);
+
+// For filters that apply to a percentage of requests. An empty percentage means all.
+[[nodiscard]] bool in_sample(const std::optional<double>& percentage, Rng& rng);
+[[nodiscard]] std::string describe_sample(const std::optional<double>& percentage);
+
+}  // namespace mesh::proxy

@@ -1,0 +1,73 @@
+#include "agent/proxy/http/local_response.h"
+
+#include "net/rpc/rpc_grpc.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+std::string report_text(const EndReport& report) {
+  const std::string text = fmt::format("{}: {}", enum_text(report.reason), report.text);
+  return report.rule.empty() ? text : fmt::format("{} (rule {})", text, report.rule);
+}
+
+}  // namespace
+
+EndReport answered_with(OwnAnswer answer, ReasonCode reason, std::string text) {
+  return {reason, std::move(text), {}, {}, std::make_shared<const OwnAnswer>(std::move(answer))};
+}
+
+EndReport bad_request(std::string text, int status) {
+  return answered_with({.status = status}, ReasonCode::NoRoute, std::move(text));
+}
+
+// The same statuses as in HAProxy and Envoy.
+// clang-format off
+int status_of(ReasonCode reason) {
+  switch (reason) {
+    case ReasonCode::DeniedByIntention:
+    case ReasonCode::DeniedByDefault:
+    case ReasonCode::CallerNotAllowed:
+    case ReasonCode::ClaimsNotAllowed:
+    case ReasonCode::DeniedByAuthorizer:
+    case ReasonCode::NoAuthorizer:
+    case ReasonCode::NoLongerAllowed: return 403;
+    case ReasonCode::TokenRequired: return 401;
+    case ReasonCode::NoRoute: return 404;
+    case ReasonCode::ConnectTimeout:
+    case ReasonCode::AnswerTimeout:
+    case ReasonCode::IdleTimeout:
+    case ReasonCode::HostTimeout: return 504;
+    case ReasonCode::ResetByDestination:
+    case ReasonCode::ProtocolError: return 502;
+    case ReasonCode::MessageTooLarge: return 413;
+    case ReasonCode::RateLimited: return 429;
+    default: return 503;
+  }
+}
+// clang-format on
+
+net::HttpResponse local_response(const EndReport& report, int grpc_status) {
+  const OwnAnswer own = report.answer ? *report.answer : OwnAnswer{};
+  net::HttpResponse response{own.status != 0 ? own.status : status_of(report.reason), own.headers, {}};
+  if (report.reason != ReasonCode::Connected) response.headers.add(kReasonHeader, enum_text(report.reason));
+  if (grpc_status != 0) {
+    response.status = 200;
+    response.headers.set("content-type", "application/grpc");
+    add_grpc_status(response.headers, grpc_status, report);
+    return response;
+  }
+  if (!own.body) response.headers.set("content-type", "text/plain; charset=utf-8");
+  response.body = own.body ? *own.body : report_text(report) + '\n';
+  return response;
+}
+
+void add_grpc_status(net::HttpHeaders& headers, int status, const EndReport& report) {
+  constexpr std::size_t kGrpcMessageBytesMax = 1024;
+  headers.add("grpc-status", std::to_string(status));
+  headers.add("grpc-message", net::encode_grpc_message(report_text(report), kGrpcMessageBytesMax));
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,96 @@
+#include "agent/proxy/http/request.h"
+
+#include "agent/proxy/http/local_response.h"
+#include "base/recycling.h"
+#include "model/routing/path_readings.h"
+#include "net/http/headers.h"
+
+namespace mesh::proxy {
+namespace {
+
+// The key of a peer's service is not a valid host name.
+std::string default_host(const ServiceName& service) {
+  return service.is_remote() ? fmt::format("{}.{}", service.name(), service.peer()) : service.text();
+}
+
+std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
+                                                         const model::RouteWay* way) {
+  auto declared = service == nullptr ? nullptr : service->http;
+  if (way == nullptr || way->http == nullptr) return declared;
+  if (declared == nullptr) return way->http;
+  const model::ServiceHttp& routed = *way->http;
+  auto both = std::make_shared<model::ServiceHttp>(*declared);
+  if (routed.timeout != Duration{}) both->timeout = routed.timeout;
+  if (routed.retries != 0) both->retries = routed.retries;
+  if (routed.retries != 0) both->retry_on = routed.retry_on;
+  if (routed.idle_timeout != Duration{}) both->idle_timeout = routed.idle_timeout;
+  if (routed.hedge != model::Hedge{}) both->hedge = routed.hedge;
+  return both;
+}
+
+// Whether every reading of the path counts against the same limits.
+bool has_one_limit(const ProxySnapshot& snapshot, const std::string& service, const ProxiedRequest& request) {
+  const auto agrees = [&](const RequestLimitTable& limits) {
+    return !has_limits_by_path(limits, service) ||
+           model::every_reading(request.head.path(), [&](std::string_view reading) {
+             return reading == request.best_path() ||
+                    find_limit(limits, service, reading) == find_limit(limits, service, request.best_path());
+           });
+  };
+  return agrees(*snapshot.request_limits) && agrees(*snapshot.cluster_limits);
+}
+
+}  // namespace
+
+ProxiedRequest::ProxiedRequest(net::HttpRequest&& request) : head(std::move(request)) {
+  const std::string_view given = head.path();
+  if (model::is_plain_path(given))
+    assign_recycled(path, given);
+  else if (auto normal = model::normal_path(given); normal.ok())
+    path = std::move(*normal);
+}
+
+std::string ProxiedRequest::path_fault() const {
+  const auto normal = model::normal_path(head.path());
+  return normal.ok() ? std::string() : normal.error().message;
+}
+
+void ProxiedRequest::set_path(std::string_view sent) {
+  auto normal = model::normal_path(sent);
+  head.target.replace(0, head.path().size(), sent);
+  path = normal.ok() ? std::move(*normal) : std::string();
+}
+
+void ProxiedRequest::use_normal_path() {
+  if (!path.empty()) head.target.replace(0, head.path().size(), path);
+}
+
+EndReport ProxiedRequest::reject_path(std::string_view feature) const {
+  return bad_request(
+      fmt::format("invalid path for {}, because applications could read it in different ways: {}", feature,
+                  path_fault()));
+}
+
+std::optional<net::HttpResponse> prepare_outbound(const HttpOrigin& from, net::HttpRequest& head) {
+  if (head.headers.get("host").value_or("").empty()) head.headers.set("host", default_host(from.destination));
+  return net::count_forward(head);
+}
+
+ServiceSettings service_settings(const ProxySnapshot& snapshot, const HttpOrigin& from,
+                                 const model::RouteWay* way, const net::HttpRequest& head) {
+  const auto service = way != nullptr ? find_endpoints(snapshot, way->targets.front().text())
+                                      : find_endpoints(snapshot, from.destination);
+  return {merge_settings(service.get(), way),
+          service && head.upgrade.empty() && speaks_grpc(*service, from.port)};
+}
+
+std::optional<std::string> rate_limit_path(const ProxySnapshot& snapshot, const std::string& service,
+                                           ProxiedRequest& request) {
+  if (!has_one_limit(snapshot, service, request)) {
+    request.use_normal_path();
+    if (request.has_odd_path()) return model::with_plain_slashes(request.head.path());
+  }
+  return std::string(request.best_path());
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,66 @@
+// An HTTP request and the decisions on it that the proxy shares with `explain`. Pure; any thread.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "agent/proxy/end_report.h"
+#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/snapshot.h"
+#include "agent/proxy/telemetry/metrics.h"
+
+namespace mesh::proxy {
+
+// The connection that requests arrive on.
+struct HttpOrigin {
+  Direction direction = Direction::Outbound;
+  CallerName source;                           // authenticated name
+  ServiceName destination;                     // the service
+  std::string port{};                          // outbound: the port name
+  net::Endpoint address{};                     // of the client
+  std::shared_ptr<const EndReport> refusal{};  // rejects every request
+  std::string caller{};                        // Party::caller, for limits; empty: the source
+  std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
+  model::InstanceHash pinned{};                // outbound: set if the client addressed one instance
+};
+
+struct ProxiedRequest {
+  explicit ProxiedRequest(net::HttpRequest&& request);
+
+  net::HttpRequest head;
+  std::string path;  // normalized; empty if that is impossible
+
+  [[nodiscard]] std::string_view best_path() const { return path.empty() ? head.path() : path; }
+  [[nodiscard]] bool has_odd_path() const { return path.empty() && head.target != "*"; }
+  [[nodiscard]] std::string path_fault() const;
+  // Omits parameters, which may hold secrets.
+  [[nodiscard]] std::string shown_path() const { return model::without_parameters(best_path()); }
+  [[nodiscard]] model::HttpFacts facts(std::string_view source) const {
+    return {head.method_text, best_path(), head.headers.fields(), head.query(),
+            nullptr,          source,      head.upgrade,          head.path()};
+  }
+  void set_path(std::string_view sent);
+  // For a decision that depends on how the application reads the path.
+  void use_normal_path();
+  // The response if a feature cannot decide on an odd path.
+  [[nodiscard]] EndReport reject_path(std::string_view feature) const;
+};
+
+// Adds a missing Host and counts the hop. Returns the response if Max-Forwards is used up.
+[[nodiscard]] std::optional<net::HttpResponse> prepare_outbound(const HttpOrigin& from,
+                                                                net::HttpRequest& head);
+
+struct ServiceSettings {
+  std::shared_ptr<const model::ServiceHttp> http;  // of the service and the route; may be null
+  bool grpc_port = false;
+};
+[[nodiscard]] ServiceSettings service_settings(const ProxySnapshot& snapshot, const HttpOrigin& from,
+                                               const model::RouteWay* way, const net::HttpRequest& head);
+
+// The path that selects a rate limit, or nothing if the request must be rejected. Normalizes the request's
+// path if its readings count against different limits.
+[[nodiscard]] std::optional<std::string> rate_limit_path(const ProxySnapshot& snapshot,
+                                                         const std::string& service, ProxiedRequest& request);
+
+}  // namespace mesh::proxy
