@@ -5,5 +5,5 @@
 #include "base/schema/message.h"
 
 #define MESH_ROW_FIELDS(F)                                                                                   \
-  F(100, std::uint64_t, create_index, "CreateIndex", "index of the write that created the row", kOutput)     \
-  F(101, std::uint64_t, modify_index, "ModifyIndex", "index of the last write that changed the row", kOutput)
+  F(100, std::uint64_t, create_index, "CreateIndex", "index of the write that created the row", kOutput, kSince<1>) \
+  F(101, std::uint64_t, modify_index, "ModifyIndex", "index of the last write that changed the row", kOutput, kSince<1>)

@@ -11,7 +11,7 @@
 //   In node.cc, in the same namespace:
 //     MESH_MESSAGE_TABLE(Node, MESH_NODE_FIELDS)
 //
-// A line is (number on the wire, type, member, JSON name, doc [, flags]). Numbers ascend and are never used again for
+// A line is (number on the wire, type, member, JSON name, doc [, flags [, feature [, owners]]]). Numbers ascend and are never used again for
 // something else. Each member starts as T{} and has no other default: what is zero or empty is left out on the wire, so
 // a product default belongs into the code that fills the message in.
 //
@@ -26,6 +26,7 @@
 // over FieldKind that the compiler names. Values only; any thread.
 #pragma once
 
+#include <array>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
@@ -41,6 +42,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "base/schema/boxed.h"
+#include "base/schema/feature.h"
 #include "base/strong.h"
 #include "base/strong_text.h"
 #include "base/time.h"
@@ -64,6 +66,9 @@ inline constexpr FieldFlags kOutput = 8;      // written to JSON; ignored when r
 inline constexpr FieldFlags kShorthand = 16;  // the field that a bare text stands for where the message is expected
 inline constexpr FieldFlags kBare = 32;       // only field of its message, whose JSON form is this field's own
 inline constexpr FieldFlags kEmptyNull = 64;  // JSON writes null for an empty value
+
+// For a message that has several kinds: the kinds that accept a field. All zero: every kind.
+using FieldOwners = std::array<std::uint8_t, 3>;
 
 struct EnumRow {
   std::int32_t value;
@@ -104,6 +109,8 @@ struct FieldRow {
   FieldKind kind;
   FieldShape shape;
   FieldFlags flags;
+  FieldOwners owners;
+  const Feature* feature;
   std::string_view name;  // the member
   std::string_view json;
   std::string_view doc;
@@ -349,11 +356,18 @@ struct ShapeOf<std::map<std::string, T>> {
 template <class T>
 struct ShapeOf<Boxed<T>> : ShapeOf<T> {};
 
+// Never defined: reaching a call during constant evaluation is a compile error.
+void invalid_table(const char* reason);
+
+template <class M>
+concept Versioned = M::kVersioned;
+
 template <class P>
 struct MemberPointer;
 template <class M, class T>
 struct MemberPointer<T M::*> {
   using Type = T;
+  static constexpr bool kVersioned = Versioned<M>;
 };
 
 template <auto Pointer, class = decltype(Pointer)>
@@ -371,12 +385,19 @@ struct MemberAccess<Pointer, Boxed<T> M::*> {
 
 template <auto Pointer, class Shape = ShapeOf<typename MemberPointer<decltype(Pointer)>::Type>>
 consteval FieldRow row(std::uint32_t number, std::string_view name, std::string_view json, std::string_view doc,
-                       FieldFlags flags = 0) {
+                       FieldFlags flags = 0, const Feature& feature = kUnversioned, FieldOwners owners = {}) {
+  if constexpr (MemberPointer<decltype(Pointer)>::kVersioned) {
+    if (feature.level == 0) invalid_table("the field needs a level; see base/schema/feature.h");
+    if (Message<typename Shape::Element> && !Versioned<typename Shape::Element>)
+      invalid_table("the field's type must be a MESH_VERSIONED_MESSAGE");
+  }
   const ElementType* element = &kElement<typename Shape::Element>;
   return {.number = number,
           .kind = (flags & kBytes) != 0 ? FieldKind::Blob : element->kind,
           .shape = Shape::kShape,
           .flags = flags,
+          .owners = owners,
+          .feature = &feature,
           .name = name,
           .json = json,
           .doc = doc,
@@ -385,9 +406,6 @@ consteval FieldRow row(std::uint32_t number, std::string_view name, std::string_
           .element = element,
           .container = Shape::kOps};
 }
-
-// Never defined: reaching a call during constant evaluation is a compile error.
-void invalid_table(const char* reason);
 
 // Fails to compile when the numbers do not ascend inside protobuf's ranges, or when kBytes is set on what is no string.
 consteval MessageTable checked(std::string_view name, std::span<const FieldRow> rows) {
@@ -420,6 +438,9 @@ consteval EnumTable checked(std::string_view name, std::span<const EnumRow> rows
   friend bool operator==(const Type&, const Type&);            \
   static const ::mesh::MessageTable& table();
 
+// The same for a type whose rows, including those of nested types, must each have a Feature.
+#define MESH_VERSIONED_MESSAGE(Type, FIELDS) MESH_MESSAGE(Type, FIELDS) static constexpr bool kVersioned = true;
+
 // Its table and equality; once, in the .cc, in the type's namespace.
 #define MESH_MESSAGE_TABLE(Type, FIELDS) MESH_DEFINE_TABLE(Type, true FIELDS(MESH_FIELD_EQUAL), FIELDS(MESH_FIELD_ROW))
 #define MESH_DEFINE_TABLE(Type, equal, ...)                                                                     \
@@ -433,8 +454,8 @@ consteval EnumTable checked(std::string_view name, std::span<const EnumRow> rows
     return equal;                                                                                               \
   }
 
-#define MESH_ENUM_MEMBER(value, name, text) name = value,
-#define MESH_ENUM_ROW(value, name, text) {value, #name, text},
+#define MESH_ENUM_MEMBER(value, name, ...) name = value,
+#define MESH_ENUM_ROW(value, name, text, ...) {value, #name, text},
 
 // An enum: a list of (value, Enumerator, "text"), the first value 0; an enum class over `Int`.
 //   #define MESH_COLOUR_VALUES(E) E(0, Red, "red") E(1, Green, "green")

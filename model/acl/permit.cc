@@ -121,7 +121,7 @@ class Permit {
     for (const GatewayListener& listener : entry.listeners)
       for (const EntryReference& reference : listener.tls.certificates)
         if (reference.kind == enum_text(ConfigKind::InlineCertificate)) return true;
-    return entry.kind == ConfigKind::TerminatingGateway || entry.kind == ConfigKind::InlineCertificate;
+    return has_trait(entry.kind, kDirectsKeys);
   }
 
   static bool is_same(const Node& present, const Node& given) {
@@ -170,8 +170,7 @@ Status check_bootstrap(const Catalog& catalog) {
 }
 
 Need need_of(ConfigKind kind, std::string_view name, AclAccess access) {
-  const bool of_service = kind >= ConfigKind::ServiceDefaults && kind <= ConfigKind::ServiceRouter;
-  return of_service ? Need{AclResource::Service, access, name} : Need{AclResource::Mesh, access};
+  return has_trait(kind, kPerService) ? Need{AclResource::Service, access, name} : Need{AclResource::Mesh, access};
 }
 
 }  // namespace mesh::model

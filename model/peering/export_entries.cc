@@ -35,6 +35,31 @@ void exported_service_faults(const std::string& at, const GatewayBackend& servic
   }
 }
 
+bool names_peers(const ServiceTarget& target) {
+  return !target.peer.empty() || !target.sameness_group.empty();
+}
+
+void target_site_faults(const std::string& at, const ServiceTarget& target, Faults& faults) {
+  site_name_faults(at + ".Peer", target.peer, faults);
+  site_name_faults(at + ".SamenessGroup", target.sameness_group, faults);
+  if (target.datacenter.empty() ? !target.peer.empty() && !target.sameness_group.empty()
+                                : names_peers(target))
+    faults.add("{}: Datacenter, Peer and SamenessGroup are mutually exclusive; specify only one", at);
+}
+
+void failover_site_faults(const std::string& at, const ServiceFailover& failover, Faults& faults) {
+  site_name_faults(at + ".SamenessGroup", failover.sameness_group, faults);
+  if (!failover.sameness_group.empty() && !failover.datacenters.empty())
+    faults.add("{}: Datacenters and SamenessGroup are mutually exclusive; specify only one", at);
+  for (const ServiceTarget& target : failover.targets) {
+    target_site_faults(at + ".Targets", target, faults);
+    if (!target.sameness_group.empty())
+      faults.add("{0}.Targets cannot contain a SamenessGroup; set {0}.SamenessGroup instead", at);
+  }
+}
+
+}  // namespace
+
 void exported_services_faults(const ConfigEntry& entry, Faults& faults) {
   if (entry.name != kExportedServicesName)
     faults.add("Name of exported-services must be {}", kExportedServicesName);
@@ -62,34 +87,7 @@ void sameness_group_faults(const ConfigEntry& entry, Faults& faults) {
     faults.add("DefaultForFailover requires this cluster to be a member; set IncludeLocal");
 }
 
-bool names_peers(const ServiceTarget& target) {
-  return !target.peer.empty() || !target.sameness_group.empty();
-}
-
-void target_site_faults(const std::string& at, const ServiceTarget& target, Faults& faults) {
-  site_name_faults(at + ".Peer", target.peer, faults);
-  site_name_faults(at + ".SamenessGroup", target.sameness_group, faults);
-  if (target.datacenter.empty() ? !target.peer.empty() && !target.sameness_group.empty()
-                                : names_peers(target))
-    faults.add("{}: Datacenter, Peer and SamenessGroup are mutually exclusive; specify only one", at);
-}
-
-void failover_site_faults(const std::string& at, const ServiceFailover& failover, Faults& faults) {
-  site_name_faults(at + ".SamenessGroup", failover.sameness_group, faults);
-  if (!failover.sameness_group.empty() && !failover.datacenters.empty())
-    faults.add("{}: Datacenters and SamenessGroup are mutually exclusive; specify only one", at);
-  for (const ServiceTarget& target : failover.targets) {
-    target_site_faults(at + ".Targets", target, faults);
-    if (!target.sameness_group.empty())
-      faults.add("{0}.Targets cannot contain a SamenessGroup; set {0}.SamenessGroup instead", at);
-  }
-}
-
-}  // namespace
-
 void peer_field_faults(const ConfigEntry& entry, Faults& faults) {
-  if (entry.kind == ConfigKind::ExportedServices) return exported_services_faults(entry, faults);
-  if (entry.kind == ConfigKind::SamenessGroup) return sameness_group_faults(entry, faults);
   if (std::ranges::any_of(entry.services, [](const GatewayBackend& one) { return !one.consumers.empty(); }))
     faults.add("Services.Consumers is valid only in exported-services");
   target_site_faults("Redirect", entry.redirect, faults);
@@ -99,13 +97,6 @@ void peer_field_faults(const ConfigEntry& entry, Faults& faults) {
     faults.add("UpstreamConfig.Defaults cannot have a Peer; put its settings in Overrides");
   for (const UpstreamSettings& upstream : entry.upstream_config.overrides)
     site_name_faults("UpstreamConfig.Overrides.Peer", upstream.peer, faults);
-}
-
-bool has_peer_fields(const ConfigEntry& entry) {
-  for (const auto& [subset, failover] : entry.failover)
-    if (!failover.sameness_group.empty() || std::ranges::any_of(failover.targets, names_peers)) return true;
-  const auto is_remote = [](const UpstreamSettings& upstream) { return !upstream.peer.empty(); };
-  return names_peers(entry.redirect) || std::ranges::any_of(entry.upstream_config.overrides, is_remote);
 }
 
 }  // namespace mesh::model

@@ -154,7 +154,7 @@ Result<std::vector<std::string>> entry_effects(const ConfigEntry& entry, const C
   if (entry.kind == ConfigKind::ProxyDefaults) return proxy_defaults_effects(after, lookup);
   if (entry.kind == ConfigKind::ExportedServices) return export_effects(entry, lookup);
   std::vector<std::string> lines;
-  if (entry.kind > ConfigKind::ServiceRouter) return lines;  // belongs to no service
+  if (!has_trait(entry.kind, kPerService)) return lines;
   MESH_TRY(chain, RouteChain::of(after, fold_name(entry.name)));
   const auto peerings = lookup.peerings();  // a reader without peering:read still gets the other lines
   for (const RouteTarget& target : distinct_targets(*chain)) {

@@ -19,40 +19,40 @@ MESH_ENUM(IntentionAction, std::uint8_t, MESH_INTENTION_ACTION_VALUES)
 
 // A test of one header; exactly one of present .. regex is set.
 #define MESH_HEADER_MATCH_FIELDS(F)                                                                          \
-  F(1, std::string, name, "Name", "compared without case")                                                   \
-  F(2, bool, present, "Present", "any value", kOmitEmpty)                                                    \
-  F(3, std::string, exact, "Exact", "", kOmitEmpty)                                                          \
-  F(4, std::string, prefix, "Prefix", "", kOmitEmpty)                                                        \
-  F(5, std::string, suffix, "Suffix", "", kOmitEmpty)                                                        \
-  F(6, std::string, contains, "Contains", "", kOmitEmpty)                                                    \
-  F(7, std::string, regex, "Regex", "the whole value, RE2 syntax", kOmitEmpty)                               \
-  F(8, bool, invert, "Invert", "the test must not hold", kOmitEmpty)                                         \
-  F(9, bool, ignore_case, "IgnoreCase", "not for regex", kOmitEmpty)
+  F(1, std::string, name, "Name", "compared without case", 0, kSince<2>)                                     \
+  F(2, bool, present, "Present", "any value", kOmitEmpty, kSince<2>)                                         \
+  F(3, std::string, exact, "Exact", "", kOmitEmpty, kSince<2>)                                               \
+  F(4, std::string, prefix, "Prefix", "", kOmitEmpty, kSince<2>)                                             \
+  F(5, std::string, suffix, "Suffix", "", kOmitEmpty, kSince<2>)                                             \
+  F(6, std::string, contains, "Contains", "", kOmitEmpty, kSince<2>)                                         \
+  F(7, std::string, regex, "Regex", "the whole value, RE2 syntax", kOmitEmpty, kSince<2>)                    \
+  F(8, bool, invert, "Invert", "the test must not hold", kOmitEmpty, kSince<2>)                              \
+  F(9, bool, ignore_case, "IgnoreCase", "not for regex", kOmitEmpty, kSince<2>)
 struct HeaderMatch {
-  MESH_MESSAGE(HeaderMatch, MESH_HEADER_MATCH_FIELDS)
+  MESH_VERSIONED_MESSAGE(HeaderMatch, MESH_HEADER_MATCH_FIELDS)
 };
 
 // A test of one parameter of the query; exactly one of present, exact and regex is set.
 #define MESH_QUERY_MATCH_FIELDS(F)                                                                           \
-  F(1, std::string, name, "Name", "")                                                                        \
-  F(2, bool, present, "Present", "any value", kOmitEmpty)                                                    \
-  F(3, std::string, exact, "Exact", "", kOmitEmpty)                                                          \
-  F(4, std::string, regex, "Regex", "the whole value, RE2 syntax", kOmitEmpty)
+  F(1, std::string, name, "Name", "", 0, kSince<2>)                                                          \
+  F(2, bool, present, "Present", "any value", kOmitEmpty, kSince<2>)                                         \
+  F(3, std::string, exact, "Exact", "", kOmitEmpty, kSince<2>)                                               \
+  F(4, std::string, regex, "Regex", "the whole value, RE2 syntax", kOmitEmpty, kSince<2>)
 struct QueryMatch {
-  MESH_MESSAGE(QueryMatch, MESH_QUERY_MATCH_FIELDS)
+  MESH_VERSIONED_MESSAGE(QueryMatch, MESH_QUERY_MATCH_FIELDS)
 };
 
 // A test of one request; all that is set must hold. At most one of the paths is set.
 #define MESH_HTTP_MATCH_FIELDS(F)                                                                            \
-  F(1, std::string, path_exact, "PathExact", "", kOmitEmpty)                                                 \
-  F(2, std::string, path_prefix, "PathPrefix", "", kOmitEmpty)                                               \
-  F(3, std::string, path_regex, "PathRegex", "the whole path, RE2 syntax", kOmitEmpty)                       \
-  F(4, ListOf<std::string>, methods, "Methods", "empty: all", kOmitEmpty)                                    \
-  F(5, ListOf<HeaderMatch>, header, "Header", "", kOmitEmpty)                                                \
-  F(6, ListOf<QueryMatch>, query_param, "QueryParam", "of routes only", kOmitEmpty)                          \
-  F(7, bool, case_insensitive, "CaseInsensitive", "PathExact and PathPrefix, of routes only", kOmitEmpty)
+  F(1, std::string, path_exact, "PathExact", "", kOmitEmpty, kSince<2>)                                      \
+  F(2, std::string, path_prefix, "PathPrefix", "", kOmitEmpty, kSince<2>)                                    \
+  F(3, std::string, path_regex, "PathRegex", "the whole path, RE2 syntax", kOmitEmpty, kSince<2>)            \
+  F(4, ListOf<std::string>, methods, "Methods", "empty: all", kOmitEmpty, kSince<2>)                         \
+  F(5, ListOf<HeaderMatch>, header, "Header", "", kOmitEmpty, kSince<2>)                                     \
+  F(6, ListOf<QueryMatch>, query_param, "QueryParam", "of routes only", kOmitEmpty, kSince<2>)               \
+  F(7, bool, case_insensitive, "CaseInsensitive", "PathExact and PathPrefix, of routes only", kOmitEmpty, kSince<2>)
 struct HttpMatch {
-  MESH_MESSAGE(HttpMatch, MESH_HTTP_MATCH_FIELDS)
+  MESH_VERSIONED_MESSAGE(HttpMatch, MESH_HTTP_MATCH_FIELDS)
 };
 
 #define MESH_PERMISSION_FIELDS(F)                                                                            \

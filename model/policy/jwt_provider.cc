@@ -135,11 +135,6 @@ std::string JwksTrustedCa::inline_pem() const {
   return inline_string.empty() && decoded.ok() ? *decoded : inline_string;
 }
 
-bool has_jwks_cluster(const ConfigEntry& entry) {
-  if (!entry.json_web_key_set || !entry.json_web_key_set->remote) return false;
-  return entry.json_web_key_set->remote->cluster != JwksCluster{} || entry.json_web_key_set->remote->use_sni;
-}
-
 std::vector<JwtLocation> locations_of(const ConfigEntry& provider) {
   if (!provider.locations.empty()) return provider.locations;
   JwtLocation header, parameter;

@@ -38,108 +38,110 @@ struct JwtRequirement {
 // ---- of a jwt-provider ----
 
 #define MESH_LOCAL_KEY_SET_FIELDS(F)                                                                         \
-  F(1, std::string, jwks, "JWKS", "the key set itself, in base64", kOmitEmpty)                               \
-  F(2, std::string, filename, "Filename", "or a file with it, on every host that has a service that asks for it", kOmitEmpty)
+  F(1, std::string, jwks, "JWKS", "the key set itself, in base64", kOmitEmpty, kSince<2>)                    \
+  F(2, std::string, filename, "Filename", "or a file with it, on every host that has a service that asks for it", kOmitEmpty, kSince<2>)
 struct LocalKeySet {
-  MESH_MESSAGE(LocalKeySet, MESH_LOCAL_KEY_SET_FIELDS)
+  MESH_VERSIONED_MESSAGE(LocalKeySet, MESH_LOCAL_KEY_SET_FIELDS)
 };
 
 #define MESH_KEY_SET_BACK_OFF_FIELDS(F)                                                                      \
-  F(1, Duration, base_interval, "BaseInterval", "after the first failure, doubled by each that follows; 0: 1s", kOmitEmpty) \
-  F(2, Duration, max_interval, "MaxInterval", "0: ten times BaseInterval", kOmitEmpty)
+  F(1, Duration, base_interval, "BaseInterval", "after the first failure, doubled by each that follows; 0: 1s", kOmitEmpty, kSince<2>) \
+  F(2, Duration, max_interval, "MaxInterval", "0: ten times BaseInterval", kOmitEmpty, kSince<2>)
 struct KeySetBackOff {
-  MESH_MESSAGE(KeySetBackOff, MESH_KEY_SET_BACK_OFF_FIELDS)
+  MESH_VERSIONED_MESSAGE(KeySetBackOff, MESH_KEY_SET_BACK_OFF_FIELDS)
 };
 
 #define MESH_KEY_SET_RETRY_FIELDS(F)                                                                         \
-  F(1, std::uint32_t, num_retries, "NumRetries", "no effect: it is asked until it answers", kOmitEmpty)      \
-  F(2, KeySetBackOff, retry_policy_back_off, "RetryPolicyBackOff", "", kOmitEmpty)
+  F(1, std::uint32_t, num_retries, "NumRetries", "no effect: it is asked until it answers", kOmitEmpty, kSince<2>) \
+  F(2, KeySetBackOff, retry_policy_back_off, "RetryPolicyBackOff", "", kOmitEmpty, kSince<2>)
 struct KeySetRetry {
-  MESH_MESSAGE(KeySetRetry, MESH_KEY_SET_RETRY_FIELDS)
+  MESH_VERSIONED_MESSAGE(KeySetRetry, MESH_KEY_SET_RETRY_FIELDS)
 };
 
 #define MESH_JWKS_TRUSTED_CA_FIELDS(F)                                                                       \
-  F(1, std::string, filename, "Filename", "PEM file on each host that fetches the keys", kOmitEmpty)         \
-  F(2, std::string, inline_string, "InlineString", "PEM text", kOmitEmpty)                                   \
-  F(3, std::string, inline_bytes, "InlineBytes", "PEM text in base64", kOmitEmpty)
+  F(1, std::string, filename, "Filename", "PEM file on each host that fetches the keys", kOmitEmpty, kSince<3>) \
+  F(2, std::string, inline_string, "InlineString", "PEM text", kOmitEmpty, kSince<3>)                        \
+  F(3, std::string, inline_bytes, "InlineBytes", "PEM text in base64", kOmitEmpty, kSince<3>)
 struct JwksTrustedCa {
-  MESH_MESSAGE(JwksTrustedCa, MESH_JWKS_TRUSTED_CA_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwksTrustedCa, MESH_JWKS_TRUSTED_CA_FIELDS)
   [[nodiscard]] std::string inline_pem() const;  // empty if there is none
 };
 
-#define MESH_JWKS_TLS_FIELDS(F) F(1, JwksTrustedCa, trusted_ca, "TrustedCA", "replaces the system's CAs", kOmitEmpty)
+#define MESH_JWKS_TLS_FIELDS(F) F(1, JwksTrustedCa, trusted_ca, "TrustedCA", "replaces the system's CAs", kOmitEmpty, kSince<3>)
 struct JwksTls {
-  MESH_MESSAGE(JwksTls, MESH_JWKS_TLS_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwksTls, MESH_JWKS_TLS_FIELDS)
 };
 
 #define MESH_JWKS_CLUSTER_FIELDS(F)                                                                          \
-  F(1, std::string, discovery_type, "DiscoveryType", "no effect: every fetch resolves the host", kOmitEmpty) \
-  F(2, std::optional<JwksTls>, tls_certificates, "TLSCertificates", "", kOmitEmpty)                          \
-  F(3, Duration, connect_timeout, "ConnectTimeout", "no effect: RequestTimeoutMs includes connecting", kOmitEmpty)
+  F(1, std::string, discovery_type, "DiscoveryType", "no effect: every fetch resolves the host", kOmitEmpty, kSince<3>) \
+  F(2, std::optional<JwksTls>, tls_certificates, "TLSCertificates", "", kOmitEmpty, kSince<3>)               \
+  F(3, Duration, connect_timeout, "ConnectTimeout", "no effect: RequestTimeoutMs includes connecting", kOmitEmpty, kSince<3>)
 struct JwksCluster {
-  MESH_MESSAGE(JwksCluster, MESH_JWKS_CLUSTER_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwksCluster, MESH_JWKS_CLUSTER_FIELDS)
 };
 
+inline constexpr Feature kJwksCluster{3, OlderAgents::Excluded, "JWKSCluster or UseSNI"};
+
 #define MESH_REMOTE_KEY_SET_FIELDS(F)                                                                        \
-  F(1, std::string, uri, "URI", "http or https")                                                             \
-  F(2, std::uint32_t, request_timeout_ms, "RequestTimeoutMs", "0: 5 s", kOmitEmpty)                          \
-  F(3, Duration, cache_duration, "CacheDuration", "then it is fetched again; 0: 5m, or a shorter max-age", kOmitEmpty)             \
-  F(4, bool, fetch_asynchronously, "FetchAsynchronously", "no effect: it is always fetched beside the requests", kOmitEmpty) \
-  F(5, KeySetRetry, retry_policy, "RetryPolicy", "", kOmitEmpty)                                             \
-  F(6, JwksCluster, cluster, "JWKSCluster", "", kOmitEmpty)                                                  \
-  F(7, bool, use_sni, "UseSNI", "no effect: the server name is always sent", kOmitEmpty)
+  F(1, std::string, uri, "URI", "http or https", 0, kSince<2>)                                               \
+  F(2, std::uint32_t, request_timeout_ms, "RequestTimeoutMs", "0: 5 s", kOmitEmpty, kSince<2>)               \
+  F(3, Duration, cache_duration, "CacheDuration", "then it is fetched again; 0: 5m, or a shorter max-age", kOmitEmpty, kSince<2>) \
+  F(4, bool, fetch_asynchronously, "FetchAsynchronously", "no effect: it is always fetched beside the requests", kOmitEmpty, kSince<2>) \
+  F(5, KeySetRetry, retry_policy, "RetryPolicy", "", kOmitEmpty, kSince<2>)                                  \
+  F(6, JwksCluster, cluster, "JWKSCluster", "", kOmitEmpty, kJwksCluster)                                    \
+  F(7, bool, use_sni, "UseSNI", "no effect: the server name is always sent", kOmitEmpty, kJwksCluster)
 struct RemoteKeySet {
-  MESH_MESSAGE(RemoteKeySet, MESH_REMOTE_KEY_SET_FIELDS)
+  MESH_VERSIONED_MESSAGE(RemoteKeySet, MESH_REMOTE_KEY_SET_FIELDS)
 };
 
 #define MESH_JSON_WEB_KEY_SET_FIELDS(F)                                                                      \
-  F(1, std::optional<LocalKeySet>, local, "Local", "", kOmitEmpty)                                           \
-  F(2, std::optional<RemoteKeySet>, remote, "Remote", "", kOmitEmpty)
+  F(1, std::optional<LocalKeySet>, local, "Local", "", kOmitEmpty, kSince<2>)                                \
+  F(2, std::optional<RemoteKeySet>, remote, "Remote", "", kOmitEmpty, kSince<2>)
 struct JsonWebKeySet {
-  MESH_MESSAGE(JsonWebKeySet, MESH_JSON_WEB_KEY_SET_FIELDS)
+  MESH_VERSIONED_MESSAGE(JsonWebKeySet, MESH_JSON_WEB_KEY_SET_FIELDS)
 };
 
 #define MESH_JWT_HEADER_FIELDS(F)                                                                            \
-  F(1, std::string, name, "Name", "")                                                                        \
-  F(2, std::string, value_prefix, "ValuePrefix", "before the token, such as 'Bearer '", kOmitEmpty)          \
-  F(3, bool, forward, "Forward", "the program gets the header, too", kOmitEmpty)
+  F(1, std::string, name, "Name", "", 0, kSince<2>)                                                          \
+  F(2, std::string, value_prefix, "ValuePrefix", "before the token, such as 'Bearer '", kOmitEmpty, kSince<2>) \
+  F(3, bool, forward, "Forward", "the program gets the header, too", kOmitEmpty, kSince<2>)
 struct JwtHeader {
-  MESH_MESSAGE(JwtHeader, MESH_JWT_HEADER_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwtHeader, MESH_JWT_HEADER_FIELDS)
 };
 
-#define MESH_JWT_NAMED_FIELDS(F) F(1, std::string, name, "Name", "")
+#define MESH_JWT_NAMED_FIELDS(F) F(1, std::string, name, "Name", "", 0, kSince<2>)
 struct JwtNamed {
-  MESH_MESSAGE(JwtNamed, MESH_JWT_NAMED_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwtNamed, MESH_JWT_NAMED_FIELDS)
 };
 
 // Exactly one is set.
 #define MESH_JWT_LOCATION_FIELDS(F)                                                                          \
-  F(1, std::optional<JwtHeader>, header, "Header", "", kOmitEmpty)                                           \
-  F(2, std::optional<JwtNamed>, query_param, "QueryParam", "", kOmitEmpty)                                   \
-  F(3, std::optional<JwtNamed>, cookie, "Cookie", "", kOmitEmpty)
+  F(1, std::optional<JwtHeader>, header, "Header", "", kOmitEmpty, kSince<2>)                                \
+  F(2, std::optional<JwtNamed>, query_param, "QueryParam", "", kOmitEmpty, kSince<2>)                        \
+  F(3, std::optional<JwtNamed>, cookie, "Cookie", "", kOmitEmpty, kSince<2>)
 struct JwtLocation {
-  MESH_MESSAGE(JwtLocation, MESH_JWT_LOCATION_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwtLocation, MESH_JWT_LOCATION_FIELDS)
 };
 
 #define MESH_JWT_FORWARDING_FIELDS(F)                                                                        \
-  F(1, std::string, header_name, "HeaderName", "gets the token's claims, in base64url")                      \
-  F(2, bool, pad_forward_payload_header, "PadForwardPayloadHeader", "with the padding of base64", kOmitEmpty)
+  F(1, std::string, header_name, "HeaderName", "gets the token's claims, in base64url", 0, kSince<2>)        \
+  F(2, bool, pad_forward_payload_header, "PadForwardPayloadHeader", "with the padding of base64", kOmitEmpty, kSince<2>)
 struct JwtForwarding {
-  MESH_MESSAGE(JwtForwarding, MESH_JWT_FORWARDING_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwtForwarding, MESH_JWT_FORWARDING_FIELDS)
 };
 
 // Who calls with an API key: a secret that says who it is as a token does, without anybody who signs it.
 #define MESH_API_CONSUMER_FIELDS(F)                                                                          \
-  F(1, std::string, name, "Name", "")                                                                        \
-  F(2, ListOf<std::string>, key_hashes, "KeyHashes", "SHA-256 of each of its keys, in hex")
+  F(1, std::string, name, "Name", "", 0, kSince<2>)                                                          \
+  F(2, ListOf<std::string>, key_hashes, "KeyHashes", "SHA-256 of each of its keys, in hex", 0, kSince<2>)
 struct ApiConsumer {
-  MESH_MESSAGE(ApiConsumer, MESH_API_CONSUMER_FIELDS)
+  MESH_VERSIONED_MESSAGE(ApiConsumer, MESH_API_CONSUMER_FIELDS)
 };
 
 #define MESH_JWT_CACHE_FIELDS(F)                                                                             \
-  F(1, std::uint32_t, size, "Size", "no effect: good tokens are always remembered, as many as docs/reference/limits.md says", kOmitEmpty)
+  F(1, std::uint32_t, size, "Size", "no effect: good tokens are always remembered, as many as docs/reference/limits.md says", kOmitEmpty, kSince<2>)
 struct JwtCache {
-  MESH_MESSAGE(JwtCache, MESH_JWT_CACHE_FIELDS)
+  MESH_VERSIONED_MESSAGE(JwtCache, MESH_JWT_CACHE_FIELDS)
 };
 
 inline constexpr std::size_t kJwtProvidersMax = 16;  // of one requirement
@@ -164,9 +166,6 @@ inline constexpr Duration kKeySetPauseMax = hours(24);  // until it is asked aga
 
 // All that is wrong with what an entry of the kind jwt-provider has of its own.
 void jwt_provider_faults(const ConfigEntry& entry, Faults& faults);
-
-// Whether the entry sets JWKSCluster or UseSNI, which release 0.1 does not know.
-[[nodiscard]] bool has_jwks_cluster(const ConfigEntry& entry);
 
 // Where its tokens are looked for, in this order: as declared, or the header Authorization behind "Bearer " and then the parameter
 // access_token; API keys: X-API-Key and api_key.

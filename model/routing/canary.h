@@ -14,16 +14,16 @@ namespace mesh::model {
 
 // What it leaves open, with_defaults() says.
 #define MESH_CANARY_FIELDS(F)                                                                                \
-  F(1, std::string, service, "Service", "as in its split", kOmitEmpty)                                       \
-  F(2, std::string, service_subset, "ServiceSubset", "likewise", kOmitEmpty)                                 \
-  F(3, ListOf<double>, steps, "Steps", "its weights, one after the other; none: 5, 25, 50, 100", kOmitEmpty) \
-  F(4, Duration, interval, "Interval", "of each step, at least; 0: 1m", kOmitEmpty)                          \
-  F(5, std::uint32_t, min_requests, "MinRequests", "in each step, of the canary and of the others; 0: 100", kOmitEmpty) \
-  F(6, std::optional<double>, max_error_increase, "MaxErrorIncrease", "how many more of 100 requests may fail than of the others; none: 1", kOmitEmpty) \
-  F(7, double, max_latency_ratio, "MaxLatencyRatio", "of its 95th percentile to that of the others; 0: 1.5", kOmitEmpty) \
-  F(8, std::string, version, "Version", "free text: another one, and it begins anew", kOmitEmpty)
+  F(1, std::string, service, "Service", "as in its split", kOmitEmpty, kSince<2>)                            \
+  F(2, std::string, service_subset, "ServiceSubset", "likewise", kOmitEmpty, kSince<2>)                      \
+  F(3, ListOf<double>, steps, "Steps", "its weights, one after the other; none: 5, 25, 50, 100", kOmitEmpty, kSince<2>) \
+  F(4, Duration, interval, "Interval", "of each step, at least; 0: 1m", kOmitEmpty, kSince<2>)               \
+  F(5, std::uint32_t, min_requests, "MinRequests", "in each step, of the canary and of the others; 0: 100", kOmitEmpty, kSince<2>) \
+  F(6, std::optional<double>, max_error_increase, "MaxErrorIncrease", "how many more of 100 requests may fail than of the others; none: 1", kOmitEmpty, kSince<2>) \
+  F(7, double, max_latency_ratio, "MaxLatencyRatio", "of its 95th percentile to that of the others; 0: 1.5", kOmitEmpty, kSince<2>) \
+  F(8, std::string, version, "Version", "free text: another one, and it begins anew", kOmitEmpty, kSince<2>)
 struct Canary {
-  MESH_MESSAGE(Canary, MESH_CANARY_FIELDS)
+  MESH_VERSIONED_MESSAGE(Canary, MESH_CANARY_FIELDS)
 };
 
 inline constexpr std::size_t kCanaryStepsMax = 16;
@@ -37,19 +37,19 @@ inline constexpr Duration kCanaryIntervalMax = hours(7 * 24);
 MESH_ENUM(CanaryState, std::uint8_t, MESH_CANARY_STATE_VALUES)
 
 #define MESH_CANARY_CHANGE_FIELDS(F)                                                                         \
-  F(1, WallTime, at, "At", "")                                                                               \
-  F(2, double, weight, "Weight", "of the canary from then on")                                               \
-  F(3, std::string, reason, "Reason", "for people")
+  F(1, WallTime, at, "At", "", 0, kSince<2>)                                                                 \
+  F(2, double, weight, "Weight", "of the canary from then on", 0, kSince<2>)                                 \
+  F(3, std::string, reason, "Reason", "for people", 0, kSince<2>)
 struct CanaryChange {
-  MESH_MESSAGE(CanaryChange, MESH_CANARY_CHANGE_FIELDS)
+  MESH_VERSIONED_MESSAGE(CanaryChange, MESH_CANARY_CHANGE_FIELDS)
 };
 
 #define MESH_CANARY_STATUS_FIELDS(F)                                                                         \
-  F(1, CanaryState, state, "State", "")                                                                      \
-  F(2, double, weight, "Weight", "of the canary, instead of the one in Splits; the others share the rest")   \
-  F(3, ListOf<CanaryChange>, history, "History", "the last one is in force")
+  F(1, CanaryState, state, "State", "", 0, kSince<2>)                                                        \
+  F(2, double, weight, "Weight", "of the canary, instead of the one in Splits; the others share the rest", 0, kSince<2>) \
+  F(3, ListOf<CanaryChange>, history, "History", "the last one is in force", 0, kSince<2>)
 struct CanaryStatus {
-  MESH_MESSAGE(CanaryStatus, MESH_CANARY_STATUS_FIELDS)
+  MESH_VERSIONED_MESSAGE(CanaryStatus, MESH_CANARY_STATUS_FIELDS)
 };
 
 // ---- what agents count

@@ -7,6 +7,7 @@
 #include <map>
 #include <set>
 
+#include "base/schema/message_access.h"
 #include "base/text/filter.h"
 #include "base/text/time_text.h"
 #include "model/policy/authorize.h"
@@ -57,50 +58,28 @@ constexpr double kPercent = 100;
 constexpr double kWeightStep = 0.01;  // the smallest weight, as with Consul
 constexpr double kLatencyRatioMax = 100;
 
+// Appends the row that restricts each set field that `kind` does not accept.
+void find_foreign_fields(ConfigKind kind, const MessageTable& table, const void* message, const FieldRow* parent, std::vector<const FieldRow*>& found) {
+  for (const FieldRow& row : table.rows) {
+    const FieldRow* owned = row.owners[0] != 0 ? &row : parent;
+    if (owned == nullptr || is_empty_field(row, row.in(message))) continue;
+    if (row.kind == FieldKind::Message && row.shape == FieldShape::One) find_foreign_fields(kind, row.element->message(), row.in(message), owned, found);
+    else if (kind == ConfigKind::None || std::ranges::count(owned->owners, static_cast<std::uint8_t>(kind)) == 0) found.push_back(owned);
+  }
+}
+
 void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
-  const std::tuple<std::string_view, ConfigKind, bool> fields[] = {
-      {"Protocol", ConfigKind::ServiceDefaults, entry.protocol.has_value()},
-      {"Config", ConfigKind::ProxyDefaults, entry.config != ProxyConfig{}},
-      {"RateLimits", ConfigKind::ServiceDefaults, entry.rate_limits != RateLimits{}},
-      {"EnvoyExtensions", ConfigKind::ServiceDefaults, !entry.envoy_extensions.empty()},
-      {"Routes", ConfigKind::ServiceRouter, !entry.routes.empty()},
-      {"Splits", ConfigKind::ServiceSplitter, !entry.splits.empty()},
-      {"Canary", ConfigKind::ServiceSplitter, entry.canary.has_value()},
-      {"DefaultSubset", ConfigKind::ServiceResolver, !entry.default_subset.empty()},
-      {"Subsets", ConfigKind::ServiceResolver, !entry.subsets.empty()},
-      {"Redirect", ConfigKind::ServiceResolver, entry.redirect != ServiceTarget{}},
-      {"Failover", ConfigKind::ServiceResolver, !entry.failover.empty()},
-      {"RequestTimeout", ConfigKind::ServiceResolver, entry.request_timeout != Duration{}},
-      {"LoadBalancer", ConfigKind::ServiceResolver, entry.load_balancer != LoadBalancer{}},
-      {"UpstreamConfig", ConfigKind::ServiceDefaults, entry.upstream_config != UpstreamConfig{}},
-      {"PanicThreshold", ConfigKind::ServiceResolver, entry.panic_threshold != 0},
-      {"Issuer", ConfigKind::JwtProvider, !entry.issuer.empty()},
-      {"Audiences", ConfigKind::JwtProvider, !entry.audiences.empty()},
-      {"JSONWebKeySet", ConfigKind::JwtProvider, entry.json_web_key_set.has_value()},
-      {"Locations", ConfigKind::JwtProvider, !entry.locations.empty()},
-      {"Forwarding", ConfigKind::JwtProvider, entry.forwarding.has_value()},
-      {"ClockSkewSeconds", ConfigKind::JwtProvider, entry.clock_skew_seconds != 0},
-      {"CacheConfig", ConfigKind::JwtProvider, entry.cache_config.has_value()},
-      {"Consumers", ConfigKind::JwtProvider, !entry.consumers.empty()},
-      {"Listeners", entry.kind == ConfigKind::IngressGateway ? entry.kind : ConfigKind::ApiGateway, !entry.listeners.empty()},
-      {"TLS", entry.kind == ConfigKind::Mesh ? entry.kind : ConfigKind::IngressGateway, entry.tls != GatewayTls{}},
-      {"Parents", entry.kind == ConfigKind::TcpRoute ? entry.kind : ConfigKind::HttpRoute, !entry.parents.empty()},
-      {"Hostnames", ConfigKind::HttpRoute, !entry.hostnames.empty()},
-      {"Rules", ConfigKind::HttpRoute, !entry.rules.empty()},
-      {"Services", entry.kind == ConfigKind::TerminatingGateway || entry.kind == ConfigKind::ExportedServices ? entry.kind : ConfigKind::TcpRoute, !entry.services.empty()},
-      {"TransparentProxy", ConfigKind::Mesh, entry.transparent_proxy.mesh_destinations_only},
-      {"DialedDirectly", entry.kind == ConfigKind::ProxyDefaults ? entry.kind : ConfigKind::ServiceDefaults, entry.transparent_proxy.dialed_directly.has_value()},
-      {"HTTP", ConfigKind::Mesh, entry.http != MeshHttp{}},
-      {"AllowEnablingPermissiveMutualTLS", ConfigKind::Mesh, entry.allow_permissive},
-      {"ValidateClusters", ConfigKind::Mesh, entry.validate_clusters},
-      {"Members", ConfigKind::SamenessGroup, !entry.members.empty()},
-      {"IncludeLocal", ConfigKind::SamenessGroup, entry.include_local},
-      {"DefaultForFailover", ConfigKind::SamenessGroup, entry.default_for_failover},
-      {"Certificate", ConfigKind::InlineCertificate, !entry.certificate.empty()},
-      {"PrivateKey", ConfigKind::InlineCertificate, !entry.private_key.empty() || !entry.sealed_key.empty()},
-  };
-  for (const auto& [name, kind, given] : fields)
-    if (given && kind != entry.kind) faults.add("{} belongs to a {}, not to a {}", name, enum_text(kind), enum_text(entry.kind));
+  std::vector<const FieldRow*> rows;
+  find_foreign_fields(entry.kind, ConfigEntry::table(), &entry, nullptr, rows);
+  // The released order of the messages: these fields first, and those of certificates last.
+  static constexpr std::string_view kFirst[] = {"Protocol", "Config", "RateLimits", "EnvoyExtensions", "Routes", "Splits", "Canary"};
+  const auto rank = [](const FieldRow* row) { return std::pair(row->owners == only_in(ConfigKind::InlineCertificate), std::ranges::find(kFirst, row->json)); };
+  std::ranges::stable_sort(rows, {}, rank);
+  std::string_view previous;
+  for (const FieldRow* row : rows) {
+    const std::string_view name = row->json == "SealedKey" ? "PrivateKey" : row->json;
+    if (std::exchange(previous, name) != name) faults.add("{} belongs to a {}, not to a {}", name, enum_text(static_cast<ConfigKind>(row->owners[0])), enum_text(entry.kind));
+  }
 }
 
 // Empty: a default, always good.
@@ -326,7 +305,32 @@ void rate_limit_faults(std::string_view at, const RateLimitLevel& limits, Faults
   }
 }
 
+void service_defaults_faults(const ConfigEntry& entry, Faults& faults) {
+  rate_limit_faults("RateLimits.InstanceLevel", entry.rate_limits.instance_level, faults);
+  rate_limit_faults("RateLimits.ClusterLevel", entry.rate_limits.cluster_level, faults);
+  ext_authz_faults(entry, faults);
+  upstreams_faults(entry.upstream_config, faults);
+}
+
+struct KindDescriptor {
+  const Feature& feature;
+  std::uint8_t traits;
+  void (*validate)(const ConfigEntry& entry, Faults& faults);
+};
+constexpr Feature kEnforcedKind{3, OlderAgents::Excluded};
+#define MESH_KIND_DESCRIPTOR(number, name, text, ...) {__VA_ARGS__},
+constexpr KindDescriptor kKindDescriptors[] = {MESH_CONFIG_KIND_VALUES(MESH_KIND_DESCRIPTOR)};
+
+const KindDescriptor& kind_descriptor(ConfigKind kind) {
+  const auto number = static_cast<std::size_t>(kind);
+  return kKindDescriptors[number < std::size(kKindDescriptors) ? number : 0];
+}
+
 }  // namespace
+
+const Feature& feature_of(ConfigKind kind) { return kind_descriptor(kind).feature; }
+
+bool has_trait(ConfigKind kind, std::uint8_t trait) { return (kind_descriptor(kind).traits & trait) != 0; }
 
 void path_faults(std::string_view at, const std::string& path, Faults& faults) {
   const auto plain = [](char c) { return c > ' ' && c <= '~' && c != '?'; };
@@ -390,17 +394,13 @@ std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   }
   faults.at_most("Routes", entry.routes.size(), kRoutesMax);
   for (std::size_t i = 0; i < std::min(entry.routes.size(), kRoutesMax); ++i) route_faults(fmt::format("Routes[{}]", i), entry.routes[i], faults);
-  if (entry.kind == ConfigKind::ServiceDefaults) {
-    rate_limit_faults("RateLimits.InstanceLevel", entry.rate_limits.instance_level, faults);
-    rate_limit_faults("RateLimits.ClusterLevel", entry.rate_limits.cluster_level, faults);
-    ext_authz_faults(entry, faults);
-  }
-  upstreams_faults(entry.upstream_config, faults);
-  if (entry.kind == ConfigKind::ServiceSplitter) splitter_faults(entry, faults);
-  if (entry.kind == ConfigKind::ServiceResolver) resolver_faults(entry, faults);
-  if (entry.kind == ConfigKind::JwtProvider) jwt_provider_faults(entry, faults);
-  gateway_entry_faults(entry, faults);
-  mesh_entry_faults(entry, faults);
+  // Fields of other kinds are validated too. The conditions keep the released order of the messages.
+  const bool lists_peers = entry.kind == ConfigKind::ExportedServices || entry.kind == ConfigKind::SamenessGroup;
+  if (entry.kind != ConfigKind::ServiceDefaults) upstreams_faults(entry.upstream_config, faults);
+  if (lists_peers) misplaced_mesh_tls_faults(entry, faults);
+  if (const auto validate = kind_descriptor(entry.kind).validate) validate(entry, faults);
+  if (lists_peers) return faults.take();
+  if (entry.kind != ConfigKind::Mesh) misplaced_mesh_tls_faults(entry, faults);
   peer_field_faults(entry, faults);
   return faults.take();
 }

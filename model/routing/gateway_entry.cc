@@ -8,6 +8,27 @@
 #include "model/routing/http_match.h"
 
 namespace mesh::model {
+namespace {
+
+bool restricts_tls(const void* /*entry*/, const void* message) {
+  const auto& tls = *static_cast<const GatewayTls*>(message);
+  const bool capped = tls.max_version != EntryTlsVersion::Auto && tls.max_version != EntryTlsVersion::V13;
+  return tls.min_version == EntryTlsVersion::V13 || capped || !tls.cipher_suites.empty();
+}
+
+bool has_several_certificates(const void* /*entry*/, const void* tls) { return static_cast<const GatewayTls*>(tls)->certificates.size() > 1; }
+
+bool mixes_catch_all_host(const void* /*entry*/, const void* service) {
+  const ListOf<std::string>& hosts = static_cast<const IngressService*>(service)->hosts;
+  return hosts.size() > 1 && std::ranges::count(hosts, "*") != 0;
+}
+
+constexpr Feature kHarmlessTlsVersion{4, OlderAgents::FieldDropped};
+constexpr Feature kTlsRestriction{4, OlderAgents::Excluded, "TLS versions or cipher suites", 2, restricts_tls, &kHarmlessTlsVersion};
+constexpr Feature kSeveralCertificates{4, OlderAgents::Excluded, "several certificates on a listener", 1, has_several_certificates};
+constexpr Feature kMixedCatchAllHost{.level = 4, .applies = mixes_catch_all_host};
+
+}  // namespace
 
 MESH_MESSAGE_TABLE(EntryReference, MESH_ENTRY_REFERENCE_FIELDS)
 MESH_MESSAGE_TABLE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
@@ -104,27 +125,6 @@ bool may_share_a_port(const GatewayListener& a, const GatewayListener& b) {
   return a.protocol != Protocol::Tcp && b.protocol != Protocol::Tcp && a.tls.certificates.empty() == b.tls.certificates.empty() && !same_name(a.hostname, b.hostname);
 }
 
-void listener_faults(const ConfigEntry& entry, Faults& faults) {
-  const ListOf<GatewayListener>& all = entry.listeners;
-  faults.at_most("Listeners", all.size(), kGatewayListenersMax);
-  for (std::size_t i = 0; i < std::min(all.size(), kGatewayListenersMax); ++i) {
-    const std::string at = fmt::format("Listeners[{}]", i);
-    if (all[i].port == 0) faults.add("{}.Port is missing", at);
-    entry.kind == ConfigKind::ApiGateway ? api_listener_faults(at, all[i], faults) : ingress_listener_faults(at, all[i], faults);
-    const DirectionalTls tls = tls_parameters(entry, all[i]);
-    tls_parameter_faults(at + ".TLS", tls, faults);
-    for (std::size_t before = 0; before < i; ++before) {
-      if (all[i].port == all[before].port && tls != tls_parameters(entry, all[before]))
-        faults.add("{} shares its Port with Listeners[{}], so they need the same TLS versions and cipher suites", at, before);
-      if (!all[i].name.empty() && same_name(all[i].name, all[before].name)) faults.add("{} has the same Name as Listeners[{}]", at, before);
-      if (all[i].port == all[before].port && !may_share_a_port(all[i], all[before]))
-        faults.add("{} has the same Port as Listeners[{}]; to share a port, listeners must use http, differ in Hostname, and either all or none use TLS", at, before);
-    }
-  }
-  if (!entry.tls.certificates.empty()) faults.add("TLS.Certificates is valid only in api-gateway listeners");
-  faults.at_most("Hosts of listeners with TLS", tls_hosts_of(entry).size(), kGatewayTlsHostsMax);
-}
-
 void parent_faults(const ConfigEntry& entry, Faults& faults) {
   if (entry.parents.empty()) faults.add("Parents is missing: specify the api-gateway to attach the route to");
   faults.at_most("Parents", entry.parents.size(), kGatewayParentsMax);
@@ -180,6 +180,29 @@ void linked_service_faults(const std::string& at, const GatewayBackend& link, Fa
       faults.add("{}: a file name {}", at, fault);
 }
 
+}  // namespace
+
+void listener_faults(const ConfigEntry& entry, Faults& faults) {
+  const ListOf<GatewayListener>& all = entry.listeners;
+  faults.at_most("Listeners", all.size(), kGatewayListenersMax);
+  for (std::size_t i = 0; i < std::min(all.size(), kGatewayListenersMax); ++i) {
+    const std::string at = fmt::format("Listeners[{}]", i);
+    if (all[i].port == 0) faults.add("{}.Port is missing", at);
+    entry.kind == ConfigKind::ApiGateway ? api_listener_faults(at, all[i], faults) : ingress_listener_faults(at, all[i], faults);
+    const DirectionalTls tls = tls_parameters(entry, all[i]);
+    tls_parameter_faults(at + ".TLS", tls, faults);
+    for (std::size_t before = 0; before < i; ++before) {
+      if (all[i].port == all[before].port && tls != tls_parameters(entry, all[before]))
+        faults.add("{} shares its Port with Listeners[{}], so they need the same TLS versions and cipher suites", at, before);
+      if (!all[i].name.empty() && same_name(all[i].name, all[before].name)) faults.add("{} has the same Name as Listeners[{}]", at, before);
+      if (all[i].port == all[before].port && !may_share_a_port(all[i], all[before]))
+        faults.add("{} has the same Port as Listeners[{}]; to share a port, listeners must use http, differ in Hostname, and either all or none use TLS", at, before);
+    }
+  }
+  if (!entry.tls.certificates.empty()) faults.add("TLS.Certificates is valid only in api-gateway listeners");
+  faults.at_most("Hosts of listeners with TLS", tls_hosts_of(entry).size(), kGatewayTlsHostsMax);
+}
+
 void terminating_gateway_faults(const ConfigEntry& entry, Faults& faults) {
   faults.at_most("Services", entry.services.size(), kLinkedServicesMax);
   std::set<std::string> names;
@@ -199,13 +222,7 @@ void inline_certificate_faults(const ConfigEntry& entry, Faults& faults) {
     faults.add("Certificate contains a private key, which readers could see; move it to PrivateKey");
 }
 
-}  // namespace
-
-void gateway_entry_faults(const ConfigEntry& entry, Faults& faults) {
-  if (entry.kind == ConfigKind::TerminatingGateway) return terminating_gateway_faults(entry, faults);
-  if (entry.kind == ConfigKind::InlineCertificate) return inline_certificate_faults(entry, faults);
-  if (entry.kind == ConfigKind::ApiGateway || entry.kind == ConfigKind::IngressGateway) return listener_faults(entry, faults);
-  if (entry.kind != ConfigKind::HttpRoute && entry.kind != ConfigKind::TcpRoute) return;
+void gateway_route_faults(const ConfigEntry& entry, Faults& faults) {
   parent_faults(entry, faults);
   host_faults("Hostnames", entry.hostnames, faults);
   faults.at_most("Rules", entry.rules.size(), kRoutesMax);

@@ -21,43 +21,43 @@ struct ConfigEntry;
 struct ServiceRoute;
 
 #define MESH_ENTRY_REFERENCE_FIELDS(F)                                                                       \
-  F(1, std::string, kind, "Kind", "api-gateway, or the kind of a certificate", kOmitEmpty)                 \
-  F(2, std::string, name, "Name", "", kShorthand)                                                            \
-  F(3, std::string, section_name, "SectionName", "the listener; empty: all that speak the route's protocol", kOmitEmpty)
+  F(1, std::string, kind, "Kind", "api-gateway, or the kind of a certificate", kOmitEmpty, kSince<2>)        \
+  F(2, std::string, name, "Name", "", kShorthand, kSince<2>)                                                 \
+  F(3, std::string, section_name, "SectionName", "the listener; empty: all that speak the route's protocol", kOmitEmpty, kSince<2>)
 struct EntryReference {
-  MESH_MESSAGE(EntryReference, MESH_ENTRY_REFERENCE_FIELDS)
+  MESH_VERSIONED_MESSAGE(EntryReference, MESH_ENTRY_REFERENCE_FIELDS)
 };
 
 #define MESH_GATEWAY_TLS_FIELDS(F)                                                                           \
-  F(1, bool, enabled, "Enabled", "of an ingress-gateway: by the host's files, else by a certificate of the mesh's authority", kOmitEmpty) \
-  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: the server name selects among them", kOmitEmpty) \
-  F(3, EntryTlsVersion, min_version, "TLSMinVersion|MinVersion", "", kOmitEmpty)                             \
-  F(4, EntryTlsVersion, max_version, "TLSMaxVersion|MaxVersion", "", kOmitEmpty)                             \
-  F(5, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty)               \
-  F(20, DirectionalTls, incoming, "Incoming", "mesh entry only", kOmitEmpty)                                 \
-  F(21, DirectionalTls, outgoing, "Outgoing", "mesh entry only", kOmitEmpty)
+  F(1, bool, enabled, "Enabled", "of an ingress-gateway: by the host's files, else by a certificate of the mesh's authority", kOmitEmpty, kSince<2>) \
+  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: the server name selects among them", kOmitEmpty, kSeveralCertificates) \
+  F(3, EntryTlsVersion, min_version, "TLSMinVersion|MinVersion", "", kOmitEmpty, kTlsRestriction)            \
+  F(4, EntryTlsVersion, max_version, "TLSMaxVersion|MaxVersion", "", kOmitEmpty, kTlsRestriction)            \
+  F(5, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty, kTlsRestriction) \
+  F(20, DirectionalTls, incoming, "Incoming", "mesh entry only", kOmitEmpty, kWithLevel3)                    \
+  F(21, DirectionalTls, outgoing, "Outgoing", "mesh entry only", kOmitEmpty, kWithLevel3)
 struct GatewayTls {
-  MESH_MESSAGE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
+  MESH_VERSIONED_MESSAGE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
 };
 
 #define MESH_INGRESS_SERVICE_FIELDS(F)                                                                       \
-  F(1, std::string, name, "Name", "", kShorthand)                                                            \
-  F(2, ListOf<std::string>, hosts, "Hosts", "names, or *.DOMAIN, or * for all; none: NAME.ingress.*", kOmitEmpty) \
-  F(3, HeaderChanges, request_headers, "RequestHeaders", "", kOmitEmpty)                                     \
-  F(4, HeaderChanges, response_headers, "ResponseHeaders", "", kOmitEmpty)
+  F(1, std::string, name, "Name", "", kShorthand, kSince<2>)                                                 \
+  F(2, ListOf<std::string>, hosts, "Hosts", "names, or *.DOMAIN, or * for all; none: NAME.ingress.*", kOmitEmpty, kMixedCatchAllHost) \
+  F(3, HeaderChanges, request_headers, "RequestHeaders", "", kOmitEmpty, kSince<2>)                          \
+  F(4, HeaderChanges, response_headers, "ResponseHeaders", "", kOmitEmpty, kSince<2>)
 struct IngressService {
-  MESH_MESSAGE(IngressService, MESH_INGRESS_SERVICE_FIELDS)
+  MESH_VERSIONED_MESSAGE(IngressService, MESH_INGRESS_SERVICE_FIELDS)
 };
 
 #define MESH_GATEWAY_LISTENER_FIELDS(F)                                                                      \
-  F(1, std::string, name, "Name", "of an api-gateway: for routes", kOmitEmpty)                               \
-  F(2, std::string, hostname, "Hostname", "of an api-gateway: a name, or *.DOMAIN; empty: any", kOmitEmpty)  \
-  F(3, std::uint16_t, port, "Port", "")                                                                      \
-  F(4, Protocol, protocol, "Protocol", "http, http2 and grpc are one here")                                  \
-  F(5, GatewayTls, tls, "TLS", "ends here", kOmitEmpty)                                                      \
-  F(6, ListOf<IngressService>, services, "Services", "of an ingress-gateway", kOmitEmpty)
+  F(1, std::string, name, "Name", "of an api-gateway: for routes", kOmitEmpty, kSince<2>)                    \
+  F(2, std::string, hostname, "Hostname", "of an api-gateway: a name, or *.DOMAIN; empty: any", kOmitEmpty, kSince<2>) \
+  F(3, std::uint16_t, port, "Port", "", 0, kSince<2>)                                                        \
+  F(4, Protocol, protocol, "Protocol", "http, http2 and grpc are one here", 0, kSince<2>)                    \
+  F(5, GatewayTls, tls, "TLS", "ends here", kOmitEmpty, kSince<2>)                                           \
+  F(6, ListOf<IngressService>, services, "Services", "of an ingress-gateway", kOmitEmpty, kSince<2>)
 struct GatewayListener {
-  MESH_MESSAGE(GatewayListener, MESH_GATEWAY_LISTENER_FIELDS)
+  MESH_VERSIONED_MESSAGE(GatewayListener, MESH_GATEWAY_LISTENER_FIELDS)
 };
 
 #define MESH_MATCH_KIND_VALUES(E) E(0, None, "") E(1, Exact, "exact") E(2, Prefix, "prefix") E(3, Regex, "regex") E(4, Present, "present") E(5, Suffix, "suffix")
@@ -65,82 +65,82 @@ MESH_ENUM(MatchKind, std::uint8_t, MESH_MATCH_KIND_VALUES)
 
 // A test of the path, a header or a parameter of the query.
 #define MESH_VALUE_MATCH_FIELDS(F)                                                                           \
-  F(1, MatchKind, match, "Match", "", kOmitEmpty)                                                            \
-  F(2, std::string, name, "Name", "not of a path", kOmitEmpty)                                               \
-  F(3, std::string, value, "Value", "", kOmitEmpty)
+  F(1, MatchKind, match, "Match", "", kOmitEmpty, kSince<2>)                                                 \
+  F(2, std::string, name, "Name", "not of a path", kOmitEmpty, kSince<2>)                                    \
+  F(3, std::string, value, "Value", "", kOmitEmpty, kSince<2>)
 struct ValueMatch {
-  MESH_MESSAGE(ValueMatch, MESH_VALUE_MATCH_FIELDS)
+  MESH_VERSIONED_MESSAGE(ValueMatch, MESH_VALUE_MATCH_FIELDS)
 };
 
 #define MESH_GATEWAY_MATCH_FIELDS(F)                                                                         \
-  F(1, ValueMatch, path, "Path", "none: any", kOmitEmpty)                                                    \
-  F(2, std::string, method, "Method", "empty: any", kOmitEmpty)                                              \
-  F(3, ListOf<ValueMatch>, headers, "Headers", "", kOmitEmpty)                                               \
-  F(4, ListOf<ValueMatch>, query, "Query", "", kOmitEmpty)
+  F(1, ValueMatch, path, "Path", "none: any", kOmitEmpty, kSince<2>)                                         \
+  F(2, std::string, method, "Method", "empty: any", kOmitEmpty, kSince<2>)                                   \
+  F(3, ListOf<ValueMatch>, headers, "Headers", "", kOmitEmpty, kSince<2>)                                    \
+  F(4, ListOf<ValueMatch>, query, "Query", "", kOmitEmpty, kSince<2>)
 struct GatewayMatch {
-  MESH_MESSAGE(GatewayMatch, MESH_GATEWAY_MATCH_FIELDS)
+  MESH_VERSIONED_MESSAGE(GatewayMatch, MESH_GATEWAY_MATCH_FIELDS)
 };
 
 #define MESH_URL_REWRITE_FIELDS(F)                                                                           \
-  F(1, std::string, path, "Path", "for what the match of the path has taken", kOmitEmpty)
+  F(1, std::string, path, "Path", "for what the match of the path has taken", kOmitEmpty, kSince<2>)
 struct UrlRewrite {
-  MESH_MESSAGE(UrlRewrite, MESH_URL_REWRITE_FIELDS)
+  MESH_VERSIONED_MESSAGE(UrlRewrite, MESH_URL_REWRITE_FIELDS)
 };
 
 // This and the next one: as in the destination of a route.
 #define MESH_RETRY_FILTER_FIELDS(F)                                                                          \
-  F(1, std::uint32_t, num_retries, "NumRetries", "", kOmitEmpty)                                             \
-  F(2, ListOf<std::string>, retry_on, "RetryOn", "", kOmitEmpty)                                             \
-  F(3, ListOf<std::uint32_t>, retry_on_status_codes, "RetryOnStatusCodes", "", kOmitEmpty)                   \
-  F(4, bool, retry_on_connect_failure, "RetryOnConnectFailure", "", kOmitEmpty)
+  F(1, std::uint32_t, num_retries, "NumRetries", "", kOmitEmpty, kSince<2>)                                  \
+  F(2, ListOf<std::string>, retry_on, "RetryOn", "", kOmitEmpty, kSince<2>)                                  \
+  F(3, ListOf<std::uint32_t>, retry_on_status_codes, "RetryOnStatusCodes", "", kOmitEmpty, kSince<2>)        \
+  F(4, bool, retry_on_connect_failure, "RetryOnConnectFailure", "", kOmitEmpty, kSince<2>)
 struct RetryFilter {
-  MESH_MESSAGE(RetryFilter, MESH_RETRY_FILTER_FIELDS)
+  MESH_VERSIONED_MESSAGE(RetryFilter, MESH_RETRY_FILTER_FIELDS)
 };
 
 #define MESH_TIMEOUT_FILTER_FIELDS(F)                                                                        \
-  F(1, Duration, request_timeout, "RequestTimeout", "", kOmitEmpty)                                          \
-  F(2, Duration, idle_timeout, "IdleTimeout", "", kOmitEmpty)
+  F(1, Duration, request_timeout, "RequestTimeout", "", kOmitEmpty, kSince<2>)                               \
+  F(2, Duration, idle_timeout, "IdleTimeout", "", kOmitEmpty, kSince<2>)
 struct TimeoutFilter {
-  MESH_MESSAGE(TimeoutFilter, MESH_TIMEOUT_FILTER_FIELDS)
+  MESH_VERSIONED_MESSAGE(TimeoutFilter, MESH_TIMEOUT_FILTER_FIELDS)
 };
 
 #define MESH_GATEWAY_FILTERS_FIELDS(F)                                                                       \
-  F(1, ListOf<HeaderChanges>, headers, "Headers", "in order", kOmitEmpty)                                    \
-  F(2, UrlRewrite, url_rewrite, "URLRewrite", "", kOmitEmpty)                                                \
-  F(3, RetryFilter, retry_filter, "RetryFilter", "", kOmitEmpty)                                             \
-  F(4, TimeoutFilter, timeout_filter, "TimeoutFilter", "", kOmitEmpty)
+  F(1, ListOf<HeaderChanges>, headers, "Headers", "in order", kOmitEmpty, kSince<2>)                         \
+  F(2, UrlRewrite, url_rewrite, "URLRewrite", "", kOmitEmpty, kSince<2>)                                     \
+  F(3, RetryFilter, retry_filter, "RetryFilter", "", kOmitEmpty, kSince<2>)                                  \
+  F(4, TimeoutFilter, timeout_filter, "TimeoutFilter", "", kOmitEmpty, kSince<2>)
 struct GatewayFilters {
-  MESH_MESSAGE(GatewayFilters, MESH_GATEWAY_FILTERS_FIELDS)
+  MESH_VERSIONED_MESSAGE(GatewayFilters, MESH_GATEWAY_FILTERS_FIELDS)
 };
 
 #define MESH_RESPONSE_FILTERS_FIELDS(F)                                                                      \
-  F(1, ListOf<HeaderChanges>, headers, "Headers", "in order", kOmitEmpty)
+  F(1, ListOf<HeaderChanges>, headers, "Headers", "in order", kOmitEmpty, kSince<2>)
 struct ResponseFilters {
-  MESH_MESSAGE(ResponseFilters, MESH_RESPONSE_FILTERS_FIELDS)
+  MESH_VERSIONED_MESSAGE(ResponseFilters, MESH_RESPONSE_FILTERS_FIELDS)
 };
 
 #define MESH_GATEWAY_BACKEND_FIELDS(F)                                                                       \
-  F(1, std::string, name, "Name", "of the service", kShorthand)                                              \
-  F(2, std::uint32_t, weight, "Weight", "against those of the others; 0: 1", kOmitEmpty)                     \
-  F(3, GatewayFilters, filters, "Filters", "headers after those of the rule, all else instead of what that says", kOmitEmpty) \
-  F(4, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty)                                 \
-  F(20, std::string, ca_file, "CAFile", "terminating-gateway only, like the rest: enables TLS", kOmitEmpty)  \
-  F(21, std::string, cert_file, "CertFile", "client certificate", kOmitEmpty)                                \
-  F(22, std::string, key_file, "KeyFile", "client key", kOmitEmpty)                                          \
-  F(23, std::string, sni, "SNI", "server name; default: the instance's address", kOmitEmpty)                 \
-  F(24, bool, keep_host, "DisableAutoHostRewrite", "forward the caller's Host header", kOmitEmpty)           \
-  F(40, ListOf<ServiceConsumer>, consumers, "Consumers", "exported-services only", kOmitEmpty)
+  F(1, std::string, name, "Name", "of the service", kShorthand, kSince<2>)                                   \
+  F(2, std::uint32_t, weight, "Weight", "against those of the others; 0: 1", kOmitEmpty, kSince<2>)          \
+  F(3, GatewayFilters, filters, "Filters", "headers after those of the rule, all else instead of what that says", kOmitEmpty, kSince<2>) \
+  F(4, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty, kSince<2>)                      \
+  F(20, std::string, ca_file, "CAFile", "terminating-gateway only, like the rest: enables TLS", kOmitEmpty, kWithLevel3) \
+  F(21, std::string, cert_file, "CertFile", "client certificate", kOmitEmpty, kWithLevel3)                   \
+  F(22, std::string, key_file, "KeyFile", "client key", kOmitEmpty, kWithLevel3)                             \
+  F(23, std::string, sni, "SNI", "server name; default: the instance's address", kOmitEmpty, kWithLevel3)    \
+  F(24, bool, keep_host, "DisableAutoHostRewrite", "forward the caller's Host header", kOmitEmpty, kWithLevel3) \
+  F(40, ListOf<ServiceConsumer>, consumers, "Consumers", "exported-services only", kOmitEmpty, kWithLevel3)
 struct GatewayBackend {
-  MESH_MESSAGE(GatewayBackend, MESH_GATEWAY_BACKEND_FIELDS)
+  MESH_VERSIONED_MESSAGE(GatewayBackend, MESH_GATEWAY_BACKEND_FIELDS)
 };
 
 #define MESH_GATEWAY_RULE_FIELDS(F)                                                                          \
-  F(1, ListOf<GatewayMatch>, matches, "Matches", "one of them holds; none: every request", kOmitEmpty)       \
-  F(2, GatewayFilters, filters, "Filters", "", kOmitEmpty)                                                   \
-  F(3, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty)                                 \
-  F(4, ListOf<GatewayBackend>, services, "Services", "")
+  F(1, ListOf<GatewayMatch>, matches, "Matches", "one of them holds; none: every request", kOmitEmpty, kSince<2>) \
+  F(2, GatewayFilters, filters, "Filters", "", kOmitEmpty, kSince<2>)                                        \
+  F(3, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty, kSince<2>)                      \
+  F(4, ListOf<GatewayBackend>, services, "Services", "", 0, kSince<2>)
 struct GatewayRule {
-  MESH_MESSAGE(GatewayRule, MESH_GATEWAY_RULE_FIELDS)
+  MESH_VERSIONED_MESSAGE(GatewayRule, MESH_GATEWAY_RULE_FIELDS)
 };
 
 inline constexpr std::size_t kGatewayListenersMax = 64;
@@ -154,8 +154,10 @@ inline constexpr std::size_t kGatewayMatchesMax = 16;   // of a rule
 inline constexpr std::size_t kGatewayFiltersMax = 16;   // of headers, each way
 inline constexpr std::size_t kGatewayTlsHostsMax = 24;  // of an ingress-gateway: all stand in one certificate
 
-// Validates gateway, route and certificate entries; ignores other kinds.
-void gateway_entry_faults(const ConfigEntry& entry, Faults& faults);
+void listener_faults(const ConfigEntry& entry, Faults& faults);
+void gateway_route_faults(const ConfigEntry& entry, Faults& faults);
+void terminating_gateway_faults(const ConfigEntry& entry, Faults& faults);
+void inline_certificate_faults(const ConfigEntry& entry, Faults& faults);
 
 // The rule's matches; one for every request if it has none.
 [[nodiscard]] ListOf<GatewayMatch> matches_of(const GatewayRule& rule);

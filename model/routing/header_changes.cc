@@ -7,8 +7,6 @@
 
 namespace mesh::model {
 
-MESH_MESSAGE_TABLE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
-
 namespace {
 
 constexpr std::string_view kAddressVariable = "%DOWNSTREAM_REMOTE_ADDRESS%";
@@ -39,7 +37,20 @@ std::string_view unknown_variable(std::string_view value) {
   return {};
 }
 
+bool uses_templates(const void* /*entry*/, const void* changes) { return has_templates(*static_cast<const HeaderChanges*>(changes)); }
+
+bool was_rejected_at_level_3(const void* /*entry*/, const void* message) {
+  const auto rejected = [](const auto& header) { return header.second.size() > kServiceMetaValueMax || header.second.find('%') != header.second.rfind('%'); };
+  const auto& changes = *static_cast<const HeaderChanges*>(message);
+  return std::ranges::any_of(changes.set, rejected) || std::ranges::any_of(changes.add, rejected);
+}
+
+constexpr Feature kRelaxedHeaderValues{.level = 4, .applies = was_rejected_at_level_3};
+constexpr Feature kHeaderTemplates{4, OlderAgents::Excluded, "header variables or %%", 3, uses_templates, &kRelaxedHeaderValues};
+
 }  // namespace
+
+MESH_MESSAGE_TABLE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
 
 bool is_header_template(std::string_view value) {
   for (std::size_t at = value.find('%'); at != value.npos; at = value.find('%', at + 1))

@@ -13,11 +13,11 @@ class Faults;
 
 // What is done to the headers of a request or an answer, in this order.
 #define MESH_HEADER_CHANGES_FIELDS(F)                                                                        \
-  F(1, ListOf<std::string>, remove, "Remove", "names", kOmitEmpty)                                           \
-  F(2, MapOf<std::string>, set, "Set", "value by name, in place of what is there", kOmitEmpty)               \
-  F(3, MapOf<std::string>, add, "Add", "value by name, beside what is there", kOmitEmpty)
+  F(1, ListOf<std::string>, remove, "Remove", "names", kOmitEmpty, kSince<2>)                                \
+  F(2, MapOf<std::string>, set, "Set", "value by name, in place of what is there", kOmitEmpty, kHeaderTemplates) \
+  F(3, MapOf<std::string>, add, "Add", "value by name, beside what is there", kOmitEmpty, kHeaderTemplates)
 struct HeaderChanges {
-  MESH_MESSAGE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
+  MESH_VERSIONED_MESSAGE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
 };
 
 inline constexpr std::size_t kHeaderChangesMax = 64;  // of a route or split, each way

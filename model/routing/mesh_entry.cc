@@ -43,16 +43,16 @@ std::size_t count_dots(std::string_view segment) {
 
 }  // namespace
 
-void mesh_entry_faults(const ConfigEntry& entry, Faults& faults) {
+void misplaced_mesh_tls_faults(const ConfigEntry& entry, Faults& faults) {
   const auto is_directional = [](const GatewayTls& tls) {
     return tls.incoming != DirectionalTls{} || tls.outgoing != DirectionalTls{};
   };
-  if (entry.kind != ConfigKind::Mesh) {
-    if (is_directional(entry.tls) ||
-        std::ranges::any_of(entry.listeners, is_directional, &GatewayListener::tls))
-      faults.add("TLS.Incoming and TLS.Outgoing are valid only in the mesh entry");
-    return;
-  }
+  if (is_directional(entry.tls) ||
+      std::ranges::any_of(entry.listeners, is_directional, &GatewayListener::tls))
+    faults.add("TLS.Incoming and TLS.Outgoing are valid only in the mesh entry");
+}
+
+void mesh_entry_faults(const ConfigEntry& entry, Faults& faults) {
   if (!entry.name.empty() && entry.name != kMeshEntryName)
     faults.add("Name of the mesh entry must be {} or omitted", kMeshEntryName);
   if (entry.tls != GatewayTls{.incoming = entry.tls.incoming, .outgoing = entry.tls.outgoing})

@@ -34,8 +34,6 @@ Command with_body(CommandKind kind, OneOf body) {
 }
 
 bool has_level_3_policy(const Command& command) {
-  if (const auto* put = command.config_put())
-    return config_table(put->entry.kind) != kTableConfig || has_jwks_cluster(put->entry) || has_peer_fields(put->entry);
   if (const auto* put = command.intention_upsert())
     return put->cas || put->intention.all_nodes.value_or(false) || RuleSource::parse(put->intention.source).is_qualified();
   if (const auto* put = command.grant_put()) return put->grant.all_nodes || is_peer_key(put->grant.source);
@@ -61,7 +59,7 @@ Status status_of(const CommandResult& result) {
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
 std::uint32_t level_of(const Command& command) {
-  if (has_level_4_entry(command)) return kEntrySettingsLevel;
+  if (const std::uint32_t level = entries_level(command); level > kFrozenLevel || command.config_put()) return level;
   if (const auto* put = command.peering_put(); put && put->settings && !put->settings->capture_networks.empty()) return kCaptureNetworksLevel;
   if (has_level_3_policy(command)) return 3;
   switch (command.kind) {
@@ -73,7 +71,6 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::RootRevoke:
     case CommandKind::AclMode:
     case CommandKind::Txn:
-    case CommandKind::ConfigPut:
     case CommandKind::QueryPut:
     case CommandKind::QueryDelete:
     case CommandKind::AutopilotPut:
@@ -92,7 +89,7 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::ReplicationPut:
       return 3;
     case CommandKind::ConfigDelete:
-      return config_table(command.config_delete()->kind) == kTableConfig ? 2 : 3;
+      return feature_of(command.config_delete()->kind).level;
     case CommandKind::LeafIssued:
       return command.leaf_issued()->on_demand ? 3 : 1;
     case CommandKind::Kv:

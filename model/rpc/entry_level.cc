@@ -1,9 +1,11 @@
 #include "model/rpc/entry_level.h"
 
 #include <algorithm>
+#include <set>
 #include <type_traits>
 #include <vector>
 
+#include "base/schema/message_access.h"
 #include "model/routing/config_entry.h"
 
 namespace mesh::model {
@@ -20,93 +22,98 @@ auto written_entries(Cmd& command) {
   return entries;
 }
 
-template <class Predicate>
-bool any_header_value(const ConfigEntry& entry, Predicate test) {
-  const auto in_changes = [&test](const HeaderChanges& changes) {
-    const auto matches = [&test](const auto& header) { return test(header.second); };
-    return std::ranges::any_of(changes.set, matches) || std::ranges::any_of(changes.add, matches);
-  };
-  const auto in_headers = [&](const auto& owner) {
-    return in_changes(owner.request_headers) || in_changes(owner.response_headers);
-  };
-  const auto in_filters = [&](const auto& owner) {
-    return std::ranges::any_of(owner.filters.headers, in_changes) ||
-           std::ranges::any_of(owner.response_filters.headers, in_changes);
-  };
-  const auto in_listener = [&](const GatewayListener& listener) {
-    return std::ranges::any_of(listener.services, in_headers);
-  };
-  const auto in_rule = [&](const GatewayRule& rule) {
-    return in_filters(rule) || std::ranges::any_of(rule.services, in_filters);
-  };
-  return std::ranges::any_of(entry.routes, in_headers, &ServiceRoute::destination) ||
-         std::ranges::any_of(entry.splits, in_headers) || std::ranges::any_of(entry.listeners, in_listener) ||
-         std::ranges::any_of(entry.rules, in_rule);
+struct FeatureUse {
+  const Feature* feature;
+  const FieldRow* row;
+  const void* message;  // contains the field
+};
+
+void collect_features(const ConfigEntry& entry, const MessageTable& table, const void* message,
+                      std::vector<FeatureUse>& uses) {
+  for (const FieldRow& row : table.rows) {
+    if (is_empty_field(row, row.in(message))) continue;
+    const Feature* feature = row.feature;
+    while (feature && feature->applies && !feature->applies(&entry, message)) feature = feature->fallback;
+    if (feature && feature->level >= kFrozenLevel) uses.push_back({feature, &row, message});
+    if (row.kind != FieldKind::Message) continue;
+    each_element(row, row.in(message), [&](std::string_view, const void* element) {
+      collect_features(entry, row.element->message(), element, uses);
+    });
+  }
 }
 
-template <class Predicate>
-bool any_gateway_tls(const ConfigEntry& entry, Predicate test) {
-  return test(entry.tls) || std::ranges::any_of(entry.listeners, test, &GatewayListener::tls);
+// Omits levels 1 and 2, which every entry needs. A field precedes the fields nested in it.
+std::vector<FeatureUse> features_in(const ConfigEntry& entry,
+                                    const MessageTable& table = ConfigEntry::table()) {
+  std::vector<FeatureUse> uses;
+  collect_features(entry, table, &entry, uses);
+  return uses;
 }
 
-bool restricts_tls(const GatewayTls& tls) {
-  const bool capped = tls.max_version != EntryTlsVersion::Auto && tls.max_version != EntryTlsVersion::V13;
-  return tls.min_version == EntryTlsVersion::V13 || capped || !tls.cipher_suites.empty();
-}
-
-// A listener's harmless version matters if it overrides a restriction of the gateway.
-bool has_redundant_tls_versions(const ConfigEntry& entry) {
-  const auto has_version = [](const GatewayTls& tls) {
-    return tls.min_version != EntryTlsVersion::Auto || tls.max_version != EntryTlsVersion::Auto;
-  };
-  return any_gateway_tls(entry, has_version) && !any_gateway_tls(entry, restricts_tls);
-}
-
-bool mixes_catch_all_host(const GatewayListener& listener) {
-  return std::ranges::any_of(listener.services, [](const IngressService& service) {
-    return service.hosts.size() > 1 && std::ranges::count(service.hosts, "*") != 0;
+// A fallback stays if its feature is in use: a listener's harmless TLS version may override a restriction.
+std::vector<FeatureUse> optional_fields(const ConfigEntry& entry) {
+  std::vector<FeatureUse> uses = features_in(entry);
+  std::set<const Feature*> needed;
+  for (const FeatureUse& use : uses) needed.insert(use.feature->fallback);
+  std::erase_if(uses, [&needed](const FeatureUse& use) {
+    return use.feature->older_agents != OlderAgents::FieldDropped || needed.contains(use.feature);
   });
+  return uses;
 }
 
-bool is_level_4_entry(const ConfigEntry& entry) {
-  const auto was_rejected = [](std::string_view value) {
-    return value.size() > kServiceMetaValueMax || value.find('%') != value.rfind('%');
-  };
-  return has_optional_settings(entry) || !setting_needing_new_agents(entry).empty() ||
-         any_header_value(entry, was_rejected) || std::ranges::any_of(entry.listeners, mixes_catch_all_host);
-}
-
-// The state machine rejects rows that do not decode.
-bool restores_level_4_entry(const RestoreCommand& body) {
-  const auto changes = decode<ChangeSet>(body.rows);
-  return changes.ok() && std::ranges::any_of(changes->rows, [](const RowChange& row) {
-           if (row.table_id != kTableConfig || !row.value) return false;
-           const auto entry = decode<ConfigEntry>(*row.value);
-           return entry.ok() && is_level_4_entry(*entry);
-         });
+void clear_field(const FieldRow& row, void* message) {
+  void* member = row.in(message);
+  if (row.container != nullptr) return row.container->clear(member);
+  if (row.element->set_text != nullptr) return row.element->set_text(member, {});
+  if (row.kind != FieldKind::Message) return static_cast<void>(row.element->store(member, 0));
+  for (const FieldRow& nested : row.element->message().rows) clear_field(nested, member);
 }
 
 }  // namespace
 
-std::string_view setting_needing_new_agents(const ConfigEntry& entry) {
-  if (any_header_value(entry, is_header_template)) return "header variables or %%";
-  if (any_gateway_tls(entry, restricts_tls)) return "TLS versions or cipher suites";
-  const auto has_several = [](const GatewayTls& tls) { return tls.certificates.size() > 1; };
-  return any_gateway_tls(entry, has_several) ? "several certificates on a listener" : "";
+std::uint32_t entry_level(const ConfigEntry& entry, const MessageTable& table) {
+  std::uint32_t level = feature_of(entry.kind).level;
+  for (const FeatureUse& use : features_in(entry, table)) level = std::max(level, use.feature->level);
+  return level;
 }
 
-bool has_optional_settings(const ConfigEntry& entry) {
-  return entry.transparent_proxy.dialed_directly.has_value() || has_redundant_tls_versions(entry);
+std::string_view security_setting(const ConfigEntry& entry, std::uint32_t level, const MessageTable& table) {
+  const auto is_security = [level](const Feature& feature) {
+    return feature.level == level && feature.older_agents == OlderAgents::Excluded;
+  };
+  if (is_security(feature_of(entry.kind))) return "the settings";
+  std::vector<FeatureUse> uses = features_in(entry, table);
+  std::erase_if(uses, [&](const FeatureUse& use) { return !is_security(*use.feature); });
+  if (uses.empty()) return {};
+  const auto use = std::ranges::max(uses, {}, [](const FeatureUse& one) { return one.feature->priority; });
+  return use.feature->name.empty() ? use.row->json.substr(0, use.row->json.find('|')) : use.feature->name;
 }
+
+bool uses_feature(const ConfigEntry& entry, const Feature& feature) {
+  return std::ranges::count(features_in(entry), &feature, &FeatureUse::feature) != 0;
+}
+
+std::uint32_t entries_level(const Command& command) {
+  std::uint32_t level = 0;
+  const auto add = [&level](const ConfigEntry& entry) {
+    level = std::max(level, entry_level(entry, ConfigEntry::table()));
+  };
+  for (const ConfigEntry* entry : written_entries(command)) add(*entry);
+  if (!command.restore()) return level;
+  // The state machine rejects rows that do not decode.
+  if (const auto changes = decode<ChangeSet>(command.restore()->rows); changes.ok())
+    for (const RowChange& row : changes->rows)
+      if (row.value && (row.table_id == kTableConfig || row.table_id == kTableExtendedConfig))
+        if (const auto entry = decode<ConfigEntry>(*row.value); entry.ok()) add(*entry);
+  return level;
+}
+
+bool has_optional_settings(const ConfigEntry& entry) { return !optional_fields(entry).empty(); }
 
 void drop_optional_settings(Command& command) {
-  const auto clear = [](GatewayTls& tls) { tls.min_version = tls.max_version = EntryTlsVersion::Auto; };
-  for (ConfigEntry* entry : written_entries(command)) {
-    entry->transparent_proxy.dialed_directly.reset();
-    if (!has_redundant_tls_versions(*entry)) continue;
-    clear(entry->tls);
-    std::ranges::for_each(entry->listeners, clear, &GatewayListener::tls);
-  }
+  for (ConfigEntry* entry : written_entries(command))
+    for (auto uses = optional_fields(*entry); !uses.empty(); uses.pop_back())  // nested fields first
+      clear_field(*uses.back().row, const_cast<void*>(uses.back().message));
   command.level = level_of(command);
 }
 
@@ -114,12 +121,6 @@ bool enables_direct_dialing(const Command& command) {
   return std::ranges::any_of(written_entries(command), [](const ConfigEntry* entry) {
     return entry->transparent_proxy.dialed_directly.value_or(false);
   });
-}
-
-bool has_level_4_entry(const Command& command) {
-  if (command.restore()) return restores_level_4_entry(*command.restore());
-  return std::ranges::any_of(written_entries(command),
-                             [](const ConfigEntry* entry) { return is_level_4_entry(*entry); });
 }
 
 }  // namespace mesh::model

@@ -1,12 +1,7 @@
-// The settings of configuration entries that command level 4 added, by what an older agent does with them:
-//
-//   - It would misapply header variables, TLS restrictions and several certificates on a listener. The
-//     servers keep such entries and older agents apart (server/state/agent_levels.h).
-//   - It can do without DialedDirectly, and without TLS versions that hold anyway. But a field that it does
-//     not know invalidates its catalog cache, so the leader drops these optional settings.
-//   - It handles long header values, literal percent signs and `*` among other hosts. Only servers differ.
-//
-// Pure; any thread.
+// The command levels of configuration entries, derived from the Feature (base/schema/feature.h) of the kind
+// and of each field that is set, at any depth. server/state/agent_levels.h keeps older agents and security
+// fields apart. Optional fields are dropped instead, because an unknown field invalidates an agent's catalog
+// cache. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -16,20 +11,24 @@
 
 namespace mesh::model {
 
+inline constexpr std::uint32_t kFrozenLevel = 3;  // up to here, each check has its own order and wording
 inline constexpr std::uint32_t kEntrySettingsLevel = 4;
 inline constexpr std::string_view kDirectDialingTooEarly =
     "DialedDirectly has no effect yet and was not stored; write the entry again once the cluster uses "
     "command level 4 (see 'meshctl cluster status')";
 
-// Names a setting that an older agent would misapply. Empty if there is none.
-[[nodiscard]] std::string_view setting_needing_new_agents(const ConfigEntry& entry);
+// `table` describes ConfigEntry.
+[[nodiscard]] std::uint32_t entry_level(const ConfigEntry& entry, const MessageTable& table);
+// Names a setting of this level that an older agent would misapply. Empty if there is none.
+[[nodiscard]] std::string_view security_setting(const ConfigEntry& entry, std::uint32_t level,
+                                                const MessageTable& table);
+[[nodiscard]] bool uses_feature(const ConfigEntry& entry, const Feature& feature);
+// The highest level of the entries that the command writes or restores; 0 if there are none.
+[[nodiscard]] std::uint32_t entries_level(const Command& command);
 
 [[nodiscard]] bool has_optional_settings(const ConfigEntry& entry);
 // Applies to every entry that the command writes, and updates its level. REQUIRES is_whole().
 void drop_optional_settings(Command& command);
 [[nodiscard]] bool enables_direct_dialing(const Command& command);
-
-// Whether a server at level 3 would reject an entry of the command, or store it differently.
-[[nodiscard]] bool has_level_4_entry(const Command& command);
 
 }  // namespace mesh::model

@@ -139,10 +139,10 @@ struct Ingress {
 
 // Another instance is asked, too, when an answer takes long; the first answer counts. Requests that do no harm when made twice.
 #define MESH_HEDGE_FIELDS(F)                                                                                 \
-  F(1, std::uint32_t, percentile, "Percentile", "longer than so many of 100 requests took; 0: not looked at", kOmitEmpty) \
-  F(2, Duration, after, "After", "and longer than this", kOmitEmpty)
+  F(1, std::uint32_t, percentile, "Percentile", "longer than so many of 100 requests took; 0: not looked at", kOmitEmpty, kSince<2>) \
+  F(2, Duration, after, "After", "and longer than this", kOmitEmpty, kSince<2>)
 struct Hedge {
-  MESH_MESSAGE(Hedge, MESH_HEDGE_FIELDS)
+  MESH_VERSIONED_MESSAGE(Hedge, MESH_HEDGE_FIELDS)
 };
 // Empty: it can be used.
 [[nodiscard]] std::string hedge_fault(const Hedge& hedge);

@@ -1,4 +1,5 @@
 // Configuration entries: where requests to a service go.
+#include "model/rpc/entry_level.h"
 #include "server/fsm/apply.h"
 #include "server/state/agent_levels.h"
 
@@ -8,9 +9,8 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   const model::Catalog before = tx.catalog();
   model::ConfigEntry next = body.entry;
   if (next.kind == model::ConfigKind::Mesh) next.name = model::kMeshEntryName;
-  const bool is_group = next.kind == model::ConfigKind::SamenessGroup;
-  if (model::config_table(next.kind) != model::kTableConfig && !is_group && next.kind != model::ConfigKind::ExportedServices)
-    MESH_TRY_STATUS(check_agents_enforce(tx.state(), kExtendedCatalogLevel, fmt::format("{} entries", enum_text(next.kind))));
+  if (const Feature& kind = feature_of(next.kind); kind.older_agents == OlderAgents::Excluded)
+    MESH_TRY_STATUS(check_agents_enforce(tx.state(), kind.level, fmt::format("{} entries", enum_text(next.kind))));
   const Applied done{true, model::config_name(next.kind, next.name)};
   const model::ConfigEntry* existing = before.config_entry(next.kind, next.name);
   next.create_index = existing != nullptr ? existing->create_index : 0;
@@ -22,14 +22,14 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   if (body.cas && body.index != next.modify_index) return Applied{false, done.id};
   if (existing == nullptr && before.config_count() >= model::kConfigEntriesMax)
     return error(Code::Overloaded, "there are {} configuration entries: delete some", model::kConfigEntriesMax);
-  if (model::has_jwks_cluster(next)) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kJwksClusterLevel, "JWKSCluster or UseSNI"));
+  if (uses_feature(next, model::kJwksCluster)) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kJwksClusterLevel, model::kJwksCluster.name));
   if (!by_canary) MESH_TRY_STATUS(check_entry_rule(tx.state(), next));
   const std::size_t bytes = before.config_bytes() + encode(next).size() - (existing == nullptr ? 0 : encode(*existing).size());
   if (bytes > model::kConfigBytesMax && !by_canary) return error(Code::Overloaded, "the configuration entries have over {} MiB together: delete some", model::kConfigBytesMax >> 20);
   next.updated_by = body.entry.updated_by;
   tx.upsert(model::config_table(next.kind), model::config_key(next.kind, next.name), next, existing);
   MESH_TRY_STATUS(tx.check_chains());
-  if (is_group || has_peer_fields(next)) MESH_TRY_STATUS(check_peer_rules(tx.state()));
+  if (next.kind == model::ConfigKind::SamenessGroup || uses_feature(next, model::kPeerReference)) MESH_TRY_STATUS(check_peer_rules(tx.state()));
   update_mesh_name(tx, next.name);
   update_names_routed_to_peers(tx);
   return done;

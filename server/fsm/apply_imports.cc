@@ -114,8 +114,7 @@ Status check_imported_row(const model::Catalog& site, const model::RowChange& ro
   if (site.row(row.table_id, row.key) != row.value)
     return error(Code::Invalid, "an imported row is not canonically encoded");
   if (row.table_id == model::kTableConfig) {
-    for (const auto kind : {model::ConfigKind::ServiceResolver, model::ConfigKind::ServiceDefaults})
-      if (row.key.starts_with(config_key(kind, {}))) return {};
+    if (!row.key.empty() && has_trait(model::config_key_kind(row.key), model::kImportable)) return {};
     return error(Code::Invalid, "configuration entries of this kind cannot be imported");
   }
   const std::string_view node_id = model::node_of_key(row.key);

@@ -58,7 +58,7 @@ Status validate_import(const model::Check& check) {
 }
 
 Status validate_import(const model::ConfigEntry& entry) {
-  if (entry.kind != model::ConfigKind::ServiceResolver && entry.kind != model::ConfigKind::ServiceDefaults)
+  if (!has_trait(entry.kind, model::kImportable))
     return error(Code::Invalid, "this kind of configuration entry does not cross sites");
   if (entry.subsets.size() > model::kSubsetsMax) return error(Code::Invalid, "too many subsets");
   if (const auto faults = model::config_entry_faults(entry); !faults.empty())

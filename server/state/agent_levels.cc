@@ -15,8 +15,8 @@ namespace {
 
 std::string first_peer_rule(const model::Catalog& catalog) {
   for (const model::ConfigEntry* entry : catalog.config_entries())
-    if (has_peer_fields(*entry))
-      return fmt::format("Peer or SamenessGroup in {}", config_name(entry->kind, entry->name));
+    if (uses_feature(*entry, model::kPeerReference))
+      return fmt::format("{} in {}", model::kPeerReference.name, config_name(entry->kind, entry->name));
   for (const model::Intention* rule : catalog.intentions()) {
     const std::string_view group = model::RuleSource::parse(rule->source).sameness_group;
     if (!group.empty() && std::ranges::count(sameness_members(catalog, group), std::string()) != 0)
@@ -29,16 +29,22 @@ std::string first_peer_rule(const model::Catalog& catalog) {
   return found ? "Peer, SamenessGroup or Targets in a prepared query" : "";
 }
 
-std::string entry_rule(const model::ConfigEntry& entry) {
-  const std::string_view setting = model::setting_needing_new_agents(entry);
+std::string first_jwks_rule(const model::Catalog& catalog) {
+  for (const model::ConfigEntry* entry : catalog.config_entries(model::ConfigKind::JwtProvider))
+    if (uses_feature(*entry, model::kJwksCluster))
+      return fmt::format("{} in {}", model::kJwksCluster.name, entry->name);
+  return {};
+}
+
+std::string entry_rule(const State& state, const model::ConfigEntry& entry, std::uint32_t level) {
+  const std::string_view setting = security_setting(entry, level, state.entry_table());
   return setting.empty() ? "" : fmt::format("{} in {}", setting, config_name(entry.kind, entry.name));
 }
 
-// Empty below level 4, whose results must match those of older servers.
-std::string first_entry_rule(const State& state) {
-  if (level_in_force(state) < model::kEntrySettingsLevel) return {};
+// REQUIRES a level that is in force. Below it, the results must match those of older servers.
+std::string first_entry_rule(const State& state, std::uint32_t level) {
   for (const model::ConfigEntry* entry : state.catalog().config_entries())
-    if (std::string rule = entry_rule(*entry); !rule.empty()) return rule;
+    if (std::string rule = entry_rule(state, *entry, level); !rule.empty()) return rule;
   return {};
 }
 
@@ -68,8 +74,7 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
         return fmt::format("the grant node/* -> {}", grant->destination);
   }
   if (level < kJwksClusterLevel)
-    for (const model::ConfigEntry* entry : catalog.config_entries(model::ConfigKind::JwtProvider))
-      if (model::has_jwks_cluster(*entry)) return fmt::format("JWKSCluster or UseSNI in {}", entry->name);
+    if (std::string rule = first_jwks_rule(catalog); !rule.empty()) return rule;
   if (level < kRevocationLevel && catalog.revocations().size() != 0) return "certificate revocations";
   if (level < kExtendedCatalogLevel && !catalog.config_entries(model::ConfigKind::Mesh).empty())
     return "the mesh entry";
@@ -78,7 +83,9 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
   if (level < model::kCaptureNetworksLevel)
     for (const model::Peering* peering : catalog.peerings())
       if (!peering->settings.capture_networks.empty()) return "the capture networks of peer " + peering->name;
-  return level < model::kEntrySettingsLevel ? first_entry_rule(state) : std::string();
+  for (std::uint32_t since = level_in_force(state); since > level && since > model::kFrozenLevel; --since)
+    if (std::string rule = first_entry_rule(state, since); !rule.empty()) return rule;
+  return {};
 }
 
 Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule) {
@@ -106,12 +113,14 @@ Status check_peer_rules(const State& state) {
 }
 
 Status check_entry_rule(const State& state, const model::ConfigEntry& entry) {
-  const std::string rule = entry_rule(entry);
-  return rule.empty() ? Status() : check_agents_enforce(state, model::kEntrySettingsLevel, rule);
+  for (std::uint32_t level = model::kCommandLevel; level > model::kFrozenLevel; --level)
+    if (const std::string rule = entry_rule(state, entry, level); !rule.empty())
+      return check_agents_enforce(state, level, rule);
+  return {};
 }
 
 std::string drop_settings_for_older_hosts(const State& state, model::Command& command) {
-  if (command.restore() || !model::has_level_4_entry(command)) return {};
+  if (command.restore() || entries_level(command) < model::kEntrySettingsLevel) return {};
   std::string warning(model::kDirectDialingTooEarly);
   if (level_in_force(state) >= model::kEntrySettingsLevel) {
     const Status agents = check_agents_enforce(state, model::kEntrySettingsLevel, "it");
@@ -130,18 +139,17 @@ std::string drop_settings_for_older_hosts(const State& state, model::Command& co
 
 Status check_restored_rules(const State& state) {
   if (level_in_force(state) < kAgentLevelsSince) return {};
-  if (const std::string rule = first_entry_rule(state); !rule.empty())
-    MESH_TRY_STATUS(check_agents_enforce(state, model::kEntrySettingsLevel, "the snapshot's " + rule));
+  for (std::uint32_t level = level_in_force(state); level > model::kFrozenLevel; --level)
+    if (const std::string rule = first_entry_rule(state, level); !rule.empty())
+      MESH_TRY_STATUS(check_agents_enforce(state, level, "the snapshot's " + rule));
   MESH_TRY_STATUS(check_peer_rules(state));
   if (!state.catalog().config_entries(model::ConfigKind::Mesh).empty())
     MESH_TRY_STATUS(check_agents_enforce(state, kExtendedCatalogLevel, "the snapshot's mesh entry"));
   for (const model::Intention* rule : state.catalog().intentions())
     if (rule->all_nodes.value_or(false))
       return check_agents_enforce(state, kNodeWildcardLevel, "the snapshot's rules for node/*");
-  for (const model::ConfigEntry* entry : state.catalog().config_entries(model::ConfigKind::JwtProvider))
-    if (model::has_jwks_cluster(*entry))
-      return check_agents_enforce(state, kJwksClusterLevel, "the snapshot's JWKSCluster or UseSNI");
-  return {};
+  if (first_jwks_rule(state.catalog()).empty()) return {};
+  return check_agents_enforce(state, kJwksClusterLevel, "the snapshot's JWKSCluster or UseSNI");
 }
 
 Status check_agent_level(const State& state, std::string_view host, std::uint32_t level, WallTime now) {

@@ -9,7 +9,8 @@
 //   - while a rule is in effect, such a host cannot join, and a member that was downgraded gets no service
 //     certificates (check_agent_level).
 //
-// To add a kind of rule, call check_agents_enforce where it is applied and add it to rule_beyond().
+// The checks of configuration entries follow from their field tables (model/rpc/entry_level.h). For any other
+// kind of rule, call check_agents_enforce where it is applied and add it to rule_beyond().
 // Pure functions of the state; any thread.
 #pragma once
 
@@ -27,8 +28,8 @@ inline constexpr std::uint32_t kUnreportedAgentLevel = 2;
 inline constexpr std::uint32_t kAgentLevelsSince = 3;  // the command level from which members store theirs
 inline constexpr std::uint32_t kNodeWildcardLevel = 3;
 inline constexpr std::uint32_t kRevocationLevel = 3;
-inline constexpr std::uint32_t kJwksClusterLevel = 3;
-inline constexpr std::uint32_t kPeerFieldsLevel = 3;
+inline constexpr std::uint32_t kJwksClusterLevel = model::kJwksCluster.level;
+inline constexpr std::uint32_t kPeerFieldsLevel = model::kPeerReference.level;
 // Entries in kTableExtendedConfig, coordinates and IDs of external nodes, Proxy objects, on-demand leaves.
 inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 
@@ -44,7 +45,7 @@ inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 // intentions for remote callers are exempt, because that release accepts no remote caller.
 [[nodiscard]] Status check_peer_rules(const State& state);
 
-// The same check for the level 4 settings of an entry (model/rpc/entry_level.h).
+// The same check for the security fields of an entry, from level 4 (model/rpc/entry_level.h).
 [[nodiscard]] Status check_entry_rule(const State& state, const model::ConfigEntry& entry);
 
 // For the leader: removes the optional settings of the command's entries while a server or agent is too old

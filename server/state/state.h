@@ -62,6 +62,11 @@ struct StagedImport {
 
 class State {
  public:
+  State() = default;
+  // `entry_table` describes model::ConfigEntry for the version checks, and must outlive all copies.
+  explicit State(const MessageTable& entry_table) : entry_table_(&entry_table) {}
+  [[nodiscard]] const MessageTable& entry_table() const { return *entry_table_; }
+
   // One row of any table. Errors: Corrupt, or Unsupported (a table that this release does not know); the
   // state may be used no further then.
   [[nodiscard]] Status change(const model::RowChange& row, std::uint64_t index);
@@ -130,6 +135,7 @@ class State {
   Status change_catalog(const model::RowChange& row, std::uint64_t index);
   Status change_member(const model::RowChange& row);
 
+  const MessageTable* entry_table_ = &model::ConfigEntry::table();
   model::Catalog catalog_;
   KvTable kv_;
   SessionTable sessions_;

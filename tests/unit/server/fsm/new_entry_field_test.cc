@@ -1,0 +1,172 @@
+// One row in a field table is all that the version checks need to know about a security field.
+#include <set>
+
+#include "model/catalog/snapshot_file.h"
+#include "model/rpc/entry_level.h"
+#include "server/fsm/apply.h"
+#include "tests/test.h"
+#include "tests/unit/server/command_maker.h"
+
+namespace mesh::server::new_entry_field_test {
+
+using model::ConfigEntry;
+using model::ConfigKind;
+
+// The released rows and a new one. It borrows the member of ConnectTimeout, so that entries can store it.
+const MessageTable& extended_table() {
+  using MeshSelf = ConfigEntry;
+  static const std::vector<FieldRow> rows = [] {
+    std::vector<FieldRow> all = {
+        MESH_FIELD_ROW(999, Duration, connect_timeout, "MaxSessionAge", "", kOmitEmpty, kSecuritySince<4>)};
+    all.insert(all.begin(), ConfigEntry::table().rows.begin(), ConfigEntry::table().rows.end());
+    return all;
+  }();
+  static const MessageTable table{"ConfigEntry", rows};
+  return table;
+}
+
+ConfigEntry entry_with_field() {
+  return {.kind = ConfigKind::ServiceResolver, .name = "web", .connect_timeout = seconds(5)};
+}
+
+// Each operation returns its error message.
+class Cluster {
+ public:
+  explicit Cluster(const MessageTable& table) : state_(table) {
+    model::InitCommand init = first_init();
+    init.level = 4;
+    REQUIRE_EQ(run(init), "");
+    model::JoinTokenPutCommand put;
+    put.token.id = "token";
+    put.token.secret_hash = "hash";
+    put.token.uses_left = 9;
+    put.token.expires_at = WallTime(hours(24));
+    REQUIRE_EQ(run(put), "");
+  }
+
+  std::string join(std::uint32_t level) {
+    const model::NodeId id("00000002-0000-4000-8000-000000000000");
+    model::AdmitCommand body{.token_id = "token", .secret_hash = "hash", .command_level = level};
+    body.member.node_id = id;
+    body.member.name = "host";
+    body.leaf = {.serial = "f2", .node_id = id, .not_after = WallTime(hours(24))};
+    return run(body);
+  }
+
+  std::string write(const ConfigEntry& entry) { return run(model::ConfigPutCommand{.entry = entry}); }
+
+  std::string restore(const ConfigEntry& entry) {
+    model::ChangeSet saved;
+    saved.rows.push_back({model::kTableConfig, config_key(entry.kind, entry.name), encode(entry)});
+    model::RestoreCommand body{
+        .restore_id = "id", .rows = encode(saved), .cluster_id = state_.catalog().cluster()->id};
+    REQUIRE_EQ(run(body), "");
+    model::SnapshotTally tally;
+    tally.add(saved.rows.front());
+    body.op = model::RestoreOp::Commit;
+    body.sequence = 1;
+    body.hashes = {{model::kTableConfig, tally.end().tables.front().hash}};
+    return run(body);
+  }
+
+ private:
+  template <class Body>
+  std::string run(const Body& body) {
+    const Bytes random(model::kCommandRandomBytes, static_cast<char>(++index_));
+    Transaction tx(state_, {index_, WallTime(seconds(1000)), random});
+    if (const auto applied = server::apply(tx, body); !applied.ok()) return applied.error().message;
+    state_ = std::move(tx).finish().state;
+    return "";
+  }
+
+  State state_;
+  std::uint64_t index_ = 0;
+};
+
+TEST_CASE("a new security field raises the level of the entries that set it") {
+  EXPECT_EQ(entry_level(entry_with_field(), ConfigEntry::table()), 2U);
+  EXPECT_EQ(entry_level(entry_with_field(), extended_table()), 4U);
+  EXPECT_EQ(entry_level(ConfigEntry{.kind = ConfigKind::ServiceResolver}, extended_table()), 2U);
+}
+
+TEST_CASE("writes, restores and joins keep a new security field and an older agent apart") {
+  for (const bool has_row : {false, true}) {
+    for (const std::uint32_t agent_level : {3U, 4U}) {
+      CAPTURE(fmt::format("row: {}, agent level: {}", has_row, agent_level));
+      const MessageTable& table = has_row ? extended_table() : ConfigEntry::table();
+      Cluster joined(table);
+      REQUIRE_EQ(joined.join(agent_level), "");
+      Cluster written(table);
+      REQUIRE_EQ(written.write(entry_with_field()), "");
+      for (const std::string& error :
+           {Cluster(joined).write(entry_with_field()), Cluster(joined).restore(entry_with_field()),
+            written.join(agent_level)}) {
+        CAPTURE(error);
+        if (has_row && agent_level == 3) {
+          EXPECT(error.find("MaxSessionAge in service-resolver/web") != std::string::npos);
+        } else {
+          EXPECT(error.empty());
+        }
+      }
+    }
+  }
+}
+
+TEST_CASE("an error names the same setting wherever it is in the entry") {
+  ConfigEntry gateway{.kind = ConfigKind::ApiGateway, .listeners = {{}, {}, {}}};
+  gateway.listeners[0].tls.certificates.resize(2);
+  EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "several certificates on a listener");
+  gateway.listeners[1].tls.min_version = model::EntryTlsVersion::V13;
+  EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "TLS versions or cipher suites");
+  gateway.listeners[2].services.emplace_back().request_headers.set["x"] = "%%";
+  EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "header variables or %%");
+  gateway.listeners[2].tls.min_version = model::EntryTlsVersion::V12;
+  EXPECT_FALSE(has_optional_settings(gateway));
+}
+
+TEST_CASE("fields of other kinds are reported in the released order") {
+  ConfigEntry entry{.kind = ConfigKind::TcpRoute, .name = "web", .issuer = "a", .private_key = "b"};
+  entry.sealed_key = "c";
+  entry.include_local = true;
+  entry.transparent_proxy = {.mesh_destinations_only = true, .dialed_directly = false};
+  entry.config.protocol = model::Protocol::Http;
+  std::vector<std::string> names;
+  for (const std::string& fault : config_entry_faults(entry))
+    if (const std::size_t end = fault.find(" belongs to"); end != std::string::npos)
+      names.push_back(fault.substr(0, end));
+  const std::vector<std::string> expected = {"Config",         "Issuer",       "TransparentProxy",
+                                             "DialedDirectly", "IncludeLocal", "PrivateKey"};
+  EXPECT(names == expected);
+}
+
+std::size_t count_frozen_rows(const MessageTable& table, std::set<const MessageTable*>& seen) {
+  if (!seen.insert(&table).second) return 0;
+  std::size_t count = 0;
+  for (const FieldRow& row : table.rows) {
+    if (row.feature->level <= model::kFrozenLevel) ++count;
+    if (row.kind == FieldKind::Message) count += count_frozen_rows(row.element->message(), seen);
+  }
+  return count;
+}
+
+// A row that copies its neighbor's level would compile, and older agents would ignore the field.
+TEST_CASE("no new field claims a released level") {
+  std::set<const MessageTable*> seen;
+  EXPECT(count_frozen_rows(ConfigEntry::table(), seen) <= 307U);
+}
+
+struct Sample {
+  static constexpr bool kVersioned = true;
+  bool flag = false;
+  ListOf<model::HeaderChanges> versioned;
+  ListOf<model::Node> unversioned;
+};
+
+template <auto Member, const Feature& Since>
+concept Compiles = requires {
+  typename std::integral_constant<std::uint32_t, message_detail::row<Member>(1, "", "", "", 0, Since).number>;
+};
+static_assert(Compiles<&Sample::flag, kSince<4>> && Compiles<&Sample::versioned, kSince<4>>);
+static_assert(!Compiles<&Sample::flag, kUnversioned> && !Compiles<&Sample::unversioned, kSince<4>>);
+
+}  // namespace mesh::server::new_entry_field_test
