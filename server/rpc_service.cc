@@ -22,7 +22,27 @@ net::RpcPeer caller_in(const model::ForwardRequest& request, const std::string& 
   return {PeerKind::Joining, ""};
 }
 
+// A host that has not joined is rejected before any decoding work.
+Status decode_request_body(const AnyMethod& method, ByteView body, AnyRequest& request) {
+  if (!method.permission.unauthenticated && request.peer.kind == net::RpcPeer::Kind::Joining)
+    return not_joined();
+  const Status decoded = request.decode(body, method.limits);
+  // Agents match the start of this message.
+  if (!decoded.ok()) return error(Code::Invalid, "a bad request: {}", decoded.error().message);
+  return {};
+}
+
 }  // namespace
+
+AnyRequest::AnyRequest() = default;
+AnyRequest::~AnyRequest() = default;
+
+AnyPermission::AnyPermission(Wish wish, Freshness when)
+    : check([wish](const State& state, AnyRequest& request) {
+        return authorized(state, request.peer, request.token(), wish);
+      }),
+      freshness(when),
+      unauthenticated(wish == Wish::Join) {}
 
 struct PendingStream::Observer final : net::RpcServerStreamObserver {
   void on_writable() override {}
@@ -51,6 +71,48 @@ RpcService::RpcService(net::RpcServer& server, const StateMachine& machine, cons
     : server_(server), machine_(machine), host_(host), calls_(calls) {
   add<model::ForwardRequest>({model::kForwardPath, Wish::Forward, retry_unsafe, any_server()}, this,
                              &RpcService::forward);
+}
+
+// Returns the function that runs a method on this server.
+template <class Reply>
+auto RpcService::local_handler(const AnyMethod& method, RequestFactory factory, Invoker<Reply> invoke) {
+  struct Entry {
+    AnyMethod method;
+    Invoker<Reply> invoke;
+  };
+  const auto entry = std::make_shared<Entry>(Entry{method, std::move(invoke)});
+  return [this, entry, factory](net::RpcRequest raw, auto sink) {
+    std::unique_ptr<AnyRequest> owned = factory();
+    AnyRequest* const request = owned.get();
+    request->peer = std::move(raw.peer);
+    request->deadline = raw.deadline;
+    auto run = [entry, held = std::move(owned),
+                reply = Reply(std::move(sink))](const Status& allowed) mutable {
+      if (allowed.ok()) return entry->invoke(*held, std::move(reply));
+      const auto& on_rejected = entry->method.on_rejected;
+      reply.finish(on_rejected ? on_rejected(allowed.error()) : allowed.error());
+    };
+    const AnyPermission* const permission = &entry->method.permission;
+    const Status valid = decode_request_body(entry->method, raw.body, *request);
+    if (!valid.ok() || permission->unauthenticated) return run(valid);
+    const auto check = [permission, request](const State& state) -> Status {
+      MESH_TRY(caller, permission->check(state, *request));
+      request->caller = std::move(caller);
+      return {};
+    };
+    this->admit(permission->freshness, raw.deadline, check, std::move(run));
+  };
+}
+
+void RpcService::add_erased(const AnyMethod& method, RequestFactory factory, Invoker<net::RpcReply> invoke) {
+  server_.handle(
+      {method.path},
+      method.destination.route(method.path, local_handler(method, factory, std::move(invoke)), method.retry));
+}
+
+void RpcService::add_erased(const AnyMethod& method, RequestFactory factory, Invoker<PendingStream> invoke) {
+  CHECK(&method.destination == &any_server_, "stream {} cannot be forwarded", method.path);
+  server_.handle_stream({method.path}, local_handler(method, factory, std::move(invoke)));
 }
 
 void RpcService::admit(Freshness freshness, MonoTime deadline,

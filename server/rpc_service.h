@@ -40,34 +40,14 @@ class RpcService {
   //   void (Request<M>&, net::RpcReply)
   //   void (Request<M>&, PendingStream), which requires any_server()
   template <class M, class S, class H>
-  void add(Method<M> declaration, S* service, H handler) {
-    constexpr bool kStreaming = std::is_invocable_v<H, S*, Request<M>&, PendingStream>;
-    using Reply = std::conditional_t<kStreaming, PendingStream, net::RpcReply>;
-    const auto method = std::make_shared<const Method<M>>(std::move(declaration));
-    auto local = [this, method, service, handler](net::RpcRequest raw, auto sink) {
-      auto request = std::make_unique<Request<M>>(Request<M>{std::move(raw.peer), raw.deadline});
-      Request<M>* const parsed = request.get();  // owned by `run`
-      auto run = [method, service, handler, owned = std::move(request),
-                  reply = Reply(std::move(sink))](const Status& allowed) mutable {
-        if (allowed.ok()) return call_handler(service, handler, *owned, std::move(reply));
-        reply.finish(method->on_rejected ? method->on_rejected(allowed.error()) : allowed.error());
-      };
-      const Status valid = parse(*method, raw.body, *parsed);
-      if (!valid.ok() || method->permission.unauthenticated) return run(valid);
-      const auto check = [declared = method.get(), parsed](const State& state) -> Status {
-        MESH_TRY(caller, declared->permission.check(state, parsed->peer, parsed->message));
-        parsed->caller = std::move(caller);
-        return {};
-      };
-      this->admit(method->permission.freshness, raw.deadline, check, std::move(run));
-    };
-    if constexpr (kStreaming) {
-      CHECK(&method->destination == &any_server_, "stream {} cannot be forwarded", method->path);
-      server_.handle_stream({method->path}, std::move(local));
-    } else {
-      server_.handle({method->path},
-                     method->destination.route(method->path, std::move(local), method->retry));
-    }
+  void add(Method<M> method, S* service, H handler) {
+    using Reply = std::conditional_t<std::is_invocable_v<H, S*, Request<M>&, PendingStream>, PendingStream,
+                                     net::RpcReply>;
+    add_erased({method.path, std::move(method.permission), method.retry, method.destination, method.limits,
+                std::move(method.on_rejected)},
+               &new_request<M>, Invoker<Reply>([service, handler](AnyRequest& request, Reply reply) {
+                 call_handler(service, handler, static_cast<Request<M>&>(request), std::move(reply));
+               }));
   }
 
  private:
@@ -77,17 +57,13 @@ class RpcService {
     }
   };
 
-  // A host that has not joined is rejected before any decoding work.
+  using RequestFactory = std::unique_ptr<AnyRequest> (*)();
+  template <class Reply>
+  using Invoker = UniqueFunction<void(AnyRequest&, Reply)>;
+
   template <class M>
-  static Status parse(const Method<M>& method, [[maybe_unused]] ByteView body, Request<M>& request) {
-    if (!method.permission.unauthenticated && request.peer.kind == net::RpcPeer::Kind::Joining)
-      return not_joined();
-    if constexpr (!std::is_same_v<M, NoMessage>) {
-      const Status decoded = decode_message(body, M::table(), &request.message, method.limits);
-      // Agents match the start of this message.
-      if (!decoded.ok()) return error(Code::Invalid, "a bad request: {}", decoded.error().message);
-    }
-    return {};
+  static std::unique_ptr<AnyRequest> new_request() {
+    return std::unique_ptr<AnyRequest>(new Request<M>);
   }
 
   template <class S, class H, class M, class Reply>
@@ -103,6 +79,10 @@ class RpcService {
     }
   }
 
+  void add_erased(const AnyMethod& method, RequestFactory factory, Invoker<net::RpcReply> invoke);
+  void add_erased(const AnyMethod& method, RequestFactory factory, Invoker<PendingStream> invoke);
+  template <class Reply>
+  auto local_handler(const AnyMethod& method, RequestFactory factory, Invoker<Reply> invoke);
   void admit(Freshness freshness, MonoTime deadline, const std::function<Status(const State&)>& check,
              UniqueFunction<void(const Status&)> then);
   void forward(Request<model::ForwardRequest>& request, net::RpcReply reply);

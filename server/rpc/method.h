@@ -2,6 +2,7 @@
 // declaration that omits one does not compile. RpcService enforces all three.
 #pragma once
 
+#include <concepts>
 #include <functional>
 #include <string_view>
 
@@ -9,16 +10,35 @@
 
 namespace mesh::server {
 
-// A decoded and authorized request.
-template <class M>
-struct Request {
-  net::RpcPeer peer;
-  MonoTime deadline;
-  M message{};
+struct NoMessage {};  // for a method that ignores the request body
+
+// The part of a request that does not depend on the message type.
+struct AnyRequest {
+  AnyRequest();
+  AnyRequest(const AnyRequest&) = delete;
+  virtual ~AnyRequest();
+  virtual Status decode(ByteView body, const DecodeLimits& limits) = 0;
+  [[nodiscard]] virtual std::string_view token() const = 0;  // empty if the message has no such field
+
+  net::RpcPeer peer{};
+  MonoTime deadline{};
   Caller caller{};  // points into the state: valid only until the handler returns
 };
 
-struct NoMessage {};  // for a method that ignores the request body
+// A decoded and authorized request.
+template <class M>
+struct Request final : AnyRequest {
+  Status decode([[maybe_unused]] ByteView body, [[maybe_unused]] const DecodeLimits& limits) override {
+    if constexpr (!std::is_same_v<M, NoMessage>) return decode_message(body, M::table(), &message, limits);
+    return {};
+  }
+  [[nodiscard]] std::string_view token() const override {
+    if constexpr (requires { message.token; }) return message.token;
+    return {};
+  }
+
+  M message{};
+};
 
 // The state against which a permission is checked.
 enum class Freshness : std::uint8_t {
@@ -27,27 +47,30 @@ enum class Freshness : std::uint8_t {
   Current,  // after a default-mode read, which the handler can rely on too
 };
 
-template <class M>
-struct Permission {
-  using Check = std::function<Result<Caller>(const State&, const net::RpcPeer&, M&)>;
+struct AnyPermission {
+  using Check = std::function<Result<Caller>(const State&, AnyRequest&)>;
 
-  // If the message has a `token` field, that token must grant the permission.
-  Permission(Wish wish, Freshness when = Freshness::Local)  // NOLINT: implicit on purpose
-      : Permission(std::bind_front(require, wish), when) {
-    unauthenticated = wish == Wish::Join;
-  }
-  // For a permission that depends on the message. The check may normalize the message.
-  Permission(Check custom, Freshness when) : check(std::move(custom)), freshness(when) {}
-
-  static Result<Caller> require(Wish wish, const State& state, const net::RpcPeer& peer, const M& message) {
-    std::string_view token;
-    if constexpr (requires { message.token; }) token = message.token;
-    return authorized(state, peer, token, wish);
-  }
+  AnyPermission(Wish wish, Freshness when);
+  AnyPermission(Check custom, Freshness when) : check(std::move(custom)), freshness(when) {}
 
   Check check;
   Freshness freshness;
   bool unauthenticated = false;  // open to hosts that have not joined
+};
+
+template <class M>
+struct Permission : AnyPermission {
+  // If the message has a `token` field, that token must grant the permission.
+  Permission(Wish wish, Freshness when = Freshness::Local)  // NOLINT: implicit on purpose
+      : AnyPermission(wish, when) {}
+  // For a permission that depends on the message. The check may normalize the message.
+  template <std::invocable<const State&, const net::RpcPeer&, M&> F>
+  Permission(F custom, Freshness when)
+      : AnyPermission(
+            [custom](const State& state, AnyRequest& request) -> Result<Caller> {
+              return custom(state, request.peer, static_cast<Request<M>&>(request).message);
+            },
+            when) {}
 };
 
 // Whether a request whose outcome is unknown may be sent again.
@@ -66,15 +89,18 @@ class Destination {
   virtual Handler route(std::string_view path, Handler local, RetrySafety may_repeat) = 0;
 };
 
-template <class M>
-struct Method {
+template <class P>
+struct BasicMethod {
   std::string_view path;
-  Permission<M> permission;
+  P permission;
   RetrySafety retry;
   Destination& destination;
   DecodeLimits limits{.size_max = net::kRpcMessageBytesMax};
   // Called for a request that is rejected before it reaches the handler. Returns the error to send.
   std::function<Error(const Error&)> on_rejected{};
 };
+template <class M>
+using Method = BasicMethod<Permission<M>>;
+using AnyMethod = BasicMethod<AnyPermission>;
 
 }  // namespace mesh::server
