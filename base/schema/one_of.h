@@ -47,6 +47,9 @@ class OneOf {
     static bool equal(const void* a, const void* b) { return as(a) == as(b); }
     static const void* get(const void* self) { return static_cast<const OneOf*>(self)->find(&T::table); }
     static constexpr Type kType = {&T::table, copy, destroy, equal};
+    static void* emplace(void* self, std::string_view /*key*/) {
+      return static_cast<OneOf*>(self)->add(kType);
+    }
 
     using Element = T;
     static constexpr FieldShape kShape = FieldShape::Optional;
@@ -55,8 +58,7 @@ class OneOf {
         [](const void* self, void* context, ContainerOps::Visitor visit) {
           if (const void* value = get(self)) visit(context, {}, value);
         },
-        [](void* self, std::string_view) { return static_cast<OneOf*>(self)->add(kType); },
-        nullptr};  // only lists and maps are cleared
+        emplace, nullptr};  // only lists and maps are cleared
     static constexpr const ContainerOps* kOps = &kTable;
   };
 
