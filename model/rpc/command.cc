@@ -19,7 +19,7 @@ MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
 MESH_MESSAGE_TABLE(TxnError, MESH_TXN_ERROR_FIELDS)
 MESH_MESSAGE_TABLE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
 MESH_MESSAGE_TABLE(MigrationItem, MESH_MIGRATION_ITEM_FIELDS)
-#define MESH_BODY_TABLE(X, value, Kind, text, number, member, FIELDS) MESH_MESSAGE_TABLE(Kind##Command, FIELDS)
+#define MESH_BODY_TABLE(X, value, Kind, text, number, member, FIELDS, level) MESH_MESSAGE_TABLE(Kind##Command, FIELDS)
 MESH_COMMAND_BODIES(MESH_BODY_TABLE, )
 #undef MESH_BODY_TABLE
 MESH_ONEOF_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS, MESH_COMMAND_ALTERNATIVES)
@@ -33,16 +33,56 @@ Command with_body(CommandKind kind, OneOf body) {
   return command;
 }
 
-bool has_level_3_policy(const Command& command) {
-  if (const auto* put = command.intention_upsert())
-    return put->cas || put->intention.all_nodes.value_or(false) || RuleSource::parse(put->intention.source).is_qualified();
-  if (const auto* put = command.grant_put()) return put->grant.all_nodes || is_peer_key(put->grant.source);
-  return command.query_put() && has_peer_fields(command.query_put()->query);
+std::uint32_t kind_level(CommandKind kind) {
+  switch (kind) {
+#define MESH_KIND_LEVEL(X, value, Kind, text, number, member, FIELDS, level) case CommandKind::Kind: return level;
+    MESH_COMMAND_BODIES(MESH_KIND_LEVEL, )
+#undef MESH_KIND_LEVEL
+    case CommandKind::None: break;
+  }
+  return 1;
 }
 
-bool is_new(const Intention& intention) {
-  const auto& permissions = intention.permissions;
-  return intention.audit || !intention.updated_by.empty() || intention.jwt || std::any_of(permissions.begin(), permissions.end(), [](const Permission& one) { return one.jwt.has_value(); });
+std::uint32_t intention_level(const IntentionUpsertCommand& body) {
+  const Intention& rule = body.intention;
+  if (body.cas || rule.all_nodes.value_or(false) || RuleSource::parse(rule.source).is_qualified()) return 3;
+  const bool uses_jwt = rule.jwt || std::ranges::any_of(rule.permissions, [](const Permission& one) { return one.jwt.has_value(); });
+  return body.only_new || rule.audit || !rule.updated_by.empty() || uses_jwt ? 2 : 1;
+}
+
+std::uint32_t registration_level(const RegisterCommand& body) {
+  if (!body.node.coordinate.empty()) return 3;
+  const auto is_new = [](const ServiceInstance& one) {
+    return one.timeouts != Timeouts{} || one.limits != ServiceLimits{} || one.proxy_protocol != ProxyProtocol::None ||
+           one.exposure != Exposure::Open || !one.exposure_except.empty() || !one.ingress.empty() || one.tls != ServiceTls{} ||
+           one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{} ||
+           one.owner != Owner::Agent;
+  };
+  const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
+  return std::ranges::any_of(body.services, is_new) || std::ranges::any_of(body.checks, is_defined) ? 2 : 1;
+}
+
+// The level that the values in the body need, regardless of its kind.
+std::uint32_t content_level(const Command& command) {
+  if (const auto* body = command.kv()) {
+    if (body->op == KvOp::DeleteTree) return body->index == 0 ? 1 : 2;
+    return body->op == KvOp::Lock || body->op == KvOp::Unlock ? 2 : 1;
+  }
+  if (const auto* body = command.registration()) return registration_level(*body);
+  if (const auto* body = command.deregistration()) return body->withdraw ? 2 : 1;
+  if (const auto* body = command.intention_upsert()) return intention_level(*body);
+  if (const auto* body = command.intention_delete()) return body->cas ? 3 : 1;
+  if (const auto* body = command.acl_put()) return body->cas ? 3 : 1;
+  if (const auto* body = command.acl_delete()) return body->cas ? 3 : 1;
+  if (const auto* body = command.grant_put()) return body->grant.all_nodes || is_peer_key(body->grant.source) ? 3 : 1;
+  if (const auto* body = command.query_put()) return has_peer_fields(body->query) ? 3 : 1;
+  if (const auto* body = command.config_delete()) return feature_of(body->kind).level;
+  if (const auto* body = command.leaf_issued()) return body->on_demand ? 3 : 1;
+  if (const auto* body = command.join_token_put()) return body->token.ephemeral ? kReapLevel : 1;
+  if (const auto* body = command.init()) return body->level;
+  if (const auto* body = command.peering_put()) return body->settings && !body->settings->capture_networks.empty() ? kCaptureNetworksLevel : 1;
+  const std::uint32_t level = entries_level(command);
+  return command.restore() && level <= kFrozenLevel ? 1 : level;  // released servers restore any entry at level 1
 }
 
 }  // namespace
@@ -53,77 +93,9 @@ Status status_of(const CommandResult& result) {
   return Error(known ? static_cast<Code>(result.code) : Code::Internal, result.message);
 }
 
-// Level 2: sessions and locks, trees that are deleted in steps, timeouts, limits, proxy_protocol, exposure, ingress, tls and
-// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, access control, transactions, prepared queries, owners, and what an intention says of audits, tokens
-// and its author.
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
-std::uint32_t level_of(const Command& command) {
-  if (const std::uint32_t level = entries_level(command); level > kFrozenLevel || command.config_put()) return level;
-  if (const auto* put = command.peering_put(); put && put->settings && !put->settings->capture_networks.empty()) return kCaptureNetworksLevel;
-  if (has_level_3_policy(command)) return 3;
-  switch (command.kind) {
-    case CommandKind::SessionCreate:
-    case CommandKind::SessionEnd:
-    case CommandKind::GrantPut:
-    case CommandKind::GrantEnd:
-    case CommandKind::RootReplace:
-    case CommandKind::RootRevoke:
-    case CommandKind::AclMode:
-    case CommandKind::Txn:
-    case CommandKind::QueryPut:
-    case CommandKind::QueryDelete:
-    case CommandKind::AutopilotPut:
-      return 2;
-    case CommandKind::AclPut:
-      return command.acl_put()->cas ? 3 : 2;
-    case CommandKind::AclDelete:
-      return command.acl_delete()->cas ? 3 : 2;
-    case CommandKind::IntentionDelete:
-      return command.intention_delete()->cas ? 3 : 1;
-    case CommandKind::IntentionUpsert:
-      return is_new(command.intention_upsert()->intention) || command.intention_upsert()->only_new ? 2 : 1;
-    case CommandKind::IntentionDefault:
-    case CommandKind::CertificateRevoke:
-    case CommandKind::AgentLevel:
-    case CommandKind::ReplicationPut:
-      return 3;
-    case CommandKind::ConfigDelete:
-      return feature_of(command.config_delete()->kind).level;
-    case CommandKind::LeafIssued:
-      return command.leaf_issued()->on_demand ? 3 : 1;
-    case CommandKind::Kv:
-      if (command.kv()->op == KvOp::DeleteTree) return command.kv()->index == 0 ? 1 : 2;
-      return command.kv()->op == KvOp::Lock || command.kv()->op == KvOp::Unlock ? 2 : 1;
-    case CommandKind::Register: {
-      if (!command.registration()->node.coordinate.empty()) return 3;
-      const auto& services = command.registration()->services;
-      const auto is_new = [](const ServiceInstance& one) {
-        return one.timeouts != Timeouts{} || one.limits != ServiceLimits{} || one.proxy_protocol != ProxyProtocol::None ||
-               one.exposure != Exposure::Open || !one.exposure_except.empty() || !one.ingress.empty() || one.tls != ServiceTls{} ||
-               one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{} ||
-               one.owner != Owner::Agent;
-      };
-      const auto& checks = command.registration()->checks;
-      const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
-      return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
-    }
-    case CommandKind::Migrate:
-      return kMigrationLevel;
-    case CommandKind::TimeReset:
-      return kTimeResetLevel;
-    case CommandKind::Reap:
-      return kReapLevel;
-    case CommandKind::JoinTokenPut:
-      return command.join_token_put()->token.ephemeral ? kReapLevel : 1;
-    case CommandKind::Deregister:
-      return command.deregistration()->withdraw ? 2 : 1;
-    case CommandKind::Init:
-      return std::max(command.init()->level, std::uint32_t{1});
-    default:
-      return command.kind >= CommandKind::PeeringPut && command.kind <= CommandKind::MeshGatewayPut ? kPeeringLevel : 1;
-  }
-}
+std::uint32_t level_of(const Command& command) { return std::max(kind_level(command.kind), content_level(command)); }
 
 void set_owner(RegisterCommand& body, Owner owner) {
   for (ServiceInstance& instance : body.services) instance.owner = owner;

@@ -488,55 +488,55 @@ struct TimeResetCommand {
   MESH_MESSAGE(TimeResetCommand, MESH_TIME_RESET_FIELDS)
 };
 
-// One row per kind: its value, enumerator and text, then the field number, accessor and field list of its body.
-// The body of Kind has the type KindCommand and the JSON name "Kind". X is passed on to B.
-#define MESH_COMMAND_BODIES(B, X)                                                                           \
-  B(X, 1, Register, "register", 16, registration, MESH_REGISTER_FIELDS)                                     \
-  B(X, 2, Deregister, "deregister", 17, deregistration, MESH_DEREGISTER_FIELDS)                             \
-  B(X, 3, CheckUpdate, "check-update", 18, check_update, MESH_CHECK_UPDATE_FIELDS)                          \
-  B(X, 4, Kv, "kv", 19, kv, MESH_KV_COMMAND_FIELDS)                                                         \
-  B(X, 5, IntentionUpsert, "intention-upsert", 20, intention_upsert, MESH_INTENTION_UPSERT_FIELDS)          \
-  B(X, 6, IntentionDelete, "intention-delete", 21, intention_delete, MESH_INTENTION_DELETE_FIELDS)          \
-  B(X, 7, Init, "init", 22, init, MESH_INIT_FIELDS)                                                         \
-  B(X, 8, JoinTokenPut, "join-token-put", 23, join_token_put, MESH_JOIN_TOKEN_PUT_FIELDS)                   \
-  B(X, 9, JoinTokenDelete, "join-token-delete", 24, join_token_delete, MESH_JOIN_TOKEN_DELETE_FIELDS)       \
-  B(X, 10, Admit, "admit", 25, admit, MESH_ADMIT_FIELDS)                                                    \
-  B(X, 11, LeafIssued, "leaf-issued", 26, leaf_issued, MESH_LEAF_ISSUED_FIELDS)                             \
-  B(X, 12, MemberRevoke, "member-revoke", 27, member_revoke, MESH_MEMBER_REVOKE_FIELDS)                     \
-  B(X, 13, ServerUpdate, "server-update", 28, server_update, MESH_SERVER_UPDATE_FIELDS)                     \
-  B(X, 14, NodeHealth, "node-health", 29, node_health, MESH_NODE_HEALTH_FIELDS)                             \
-  B(X, 15, Restore, "restore", 30, restore, MESH_RESTORE_FIELDS)                                            \
-  B(X, 16, Recover, "recover", 31, recover, MESH_RECOVER_FIELDS)                                            \
-  B(X, 17, GossipKeys, "gossip-keys", 32, gossip_keys, MESH_GOSSIP_KEYS_FIELDS)                             \
-  B(X, 18, SessionCreate, "session-create", 33, session_create, MESH_SESSION_CREATE_FIELDS)                 \
-  B(X, 19, SessionEnd, "session-end", 34, session_end, MESH_SESSION_END_FIELDS)                             \
-  B(X, 20, LevelRaise, "level-raise", 35, level_raise, MESH_LEVEL_RAISE_FIELDS)                             \
-  B(X, 21, GrantPut, "grant-put", 36, grant_put, MESH_GRANT_PUT_FIELDS)                                     \
-  B(X, 22, GrantEnd, "grant-end", 37, grant_end, MESH_GRANT_END_FIELDS)                                     \
-  B(X, 23, RootReplace, "root-replace", 38, root_replace, MESH_ROOT_REPLACE_FIELDS)                         \
-  B(X, 24, RootRevoke, "root-revoke", 39, root_revoke, MESH_ROOT_REVOKE_FIELDS)                             \
-  B(X, 25, ConfigPut, "config-put", 40, config_put, MESH_CONFIG_PUT_FIELDS)                                 \
-  B(X, 26, ConfigDelete, "config-delete", 41, config_delete, MESH_CONFIG_DELETE_FIELDS)                     \
-  B(X, 27, AclPut, "acl-put", 42, acl_put, MESH_ACL_PUT_FIELDS)                                             \
-  B(X, 28, AclDelete, "acl-delete", 43, acl_delete, MESH_ACL_DELETE_FIELDS)                                 \
-  B(X, 29, AclMode, "acl-mode", 44, acl_mode, MESH_ACL_MODE_FIELDS)                                         \
-  B(X, 30, Txn, "txn", 45, txn, MESH_TXN_FIELDS)                                                            \
-  B(X, 31, QueryPut, "query-put", 46, query_put, MESH_QUERY_PUT_FIELDS)                                     \
-  B(X, 32, QueryDelete, "query-delete", 47, query_delete, MESH_QUERY_DELETE_FIELDS)                         \
-  B(X, 33, AutopilotPut, "autopilot-put", 48, autopilot_put, MESH_AUTOPILOT_PUT_FIELDS)                     \
-  B(X, 70, IntentionDefault, "intention-default", 70, intention_default, MESH_INTENTION_DEFAULT_FIELDS)     \
-  B(X, 71, CertificateRevoke, "certificate-revoke", 71, certificate_revoke, MESH_CERTIFICATE_REVOKE_FIELDS) \
-  B(X, 72, AgentLevel, "agent-level", 72, agent_level, MESH_AGENT_LEVEL_FIELDS)                             \
-  B(X, 82, Reap, "reap", 82, reap, MESH_REAP_FIELDS)                                                        \
-  B(X, 90, Migrate, "migrate", 90, migrate, MESH_MIGRATE_FIELDS)                                            \
-  B(X, 91, ReplicationPut, "replication-put", 91, replication_put, MESH_REPLICATION_PUT_FIELDS)             \
-  B(X, 92, TimeReset, "time-reset", 92, time_reset, MESH_TIME_RESET_FIELDS)                                 \
-  B(X, 100, PeeringPut, "peering-put", 100, peering_put, MESH_PEERING_PUT_FIELDS)                           \
-  B(X, 101, PeeringEstablish, "peering-establish", 101, peering_establish, MESH_PEERING_ESTABLISH_FIELDS)   \
-  B(X, 102, PeeringUpdate, "peering-update", 102, peering_update, MESH_PEERING_UPDATE_FIELDS)               \
-  B(X, 103, PeeringDelete, "peering-delete", 103, peering_delete, MESH_PEERING_DELETE_FIELDS)               \
-  B(X, 104, PeerImport, "peer-import", 104, peer_import, MESH_PEER_IMPORT_FIELDS)                           \
-  B(X, 105, MeshGatewayPut, "mesh-gateway-put", 105, mesh_gateway_put, MESH_MESH_GATEWAY_PUT_FIELDS)
+// One row per kind: its value, enumerator and text, the field number, accessor and field list of its body, and its
+// lowest level. The body of Kind has the type KindCommand and the JSON name "Kind". X is passed on to B.
+#define MESH_COMMAND_BODIES(B, X)                                                                            \
+  B(X, 1, Register, "register", 16, registration, MESH_REGISTER_FIELDS, 1)                                   \
+  B(X, 2, Deregister, "deregister", 17, deregistration, MESH_DEREGISTER_FIELDS, 1)                           \
+  B(X, 3, CheckUpdate, "check-update", 18, check_update, MESH_CHECK_UPDATE_FIELDS, 1)                        \
+  B(X, 4, Kv, "kv", 19, kv, MESH_KV_COMMAND_FIELDS, 1)                                                       \
+  B(X, 5, IntentionUpsert, "intention-upsert", 20, intention_upsert, MESH_INTENTION_UPSERT_FIELDS, 1)        \
+  B(X, 6, IntentionDelete, "intention-delete", 21, intention_delete, MESH_INTENTION_DELETE_FIELDS, 1)        \
+  B(X, 7, Init, "init", 22, init, MESH_INIT_FIELDS, 1)                                                       \
+  B(X, 8, JoinTokenPut, "join-token-put", 23, join_token_put, MESH_JOIN_TOKEN_PUT_FIELDS, 1)                 \
+  B(X, 9, JoinTokenDelete, "join-token-delete", 24, join_token_delete, MESH_JOIN_TOKEN_DELETE_FIELDS, 1)     \
+  B(X, 10, Admit, "admit", 25, admit, MESH_ADMIT_FIELDS, 1)                                                  \
+  B(X, 11, LeafIssued, "leaf-issued", 26, leaf_issued, MESH_LEAF_ISSUED_FIELDS, 1)                           \
+  B(X, 12, MemberRevoke, "member-revoke", 27, member_revoke, MESH_MEMBER_REVOKE_FIELDS, 1)                   \
+  B(X, 13, ServerUpdate, "server-update", 28, server_update, MESH_SERVER_UPDATE_FIELDS, 1)                   \
+  B(X, 14, NodeHealth, "node-health", 29, node_health, MESH_NODE_HEALTH_FIELDS, 1)                           \
+  B(X, 15, Restore, "restore", 30, restore, MESH_RESTORE_FIELDS, 1)                                          \
+  B(X, 16, Recover, "recover", 31, recover, MESH_RECOVER_FIELDS, 1)                                          \
+  B(X, 17, GossipKeys, "gossip-keys", 32, gossip_keys, MESH_GOSSIP_KEYS_FIELDS, 1)                           \
+  B(X, 18, SessionCreate, "session-create", 33, session_create, MESH_SESSION_CREATE_FIELDS, 2)               \
+  B(X, 19, SessionEnd, "session-end", 34, session_end, MESH_SESSION_END_FIELDS, 2)                           \
+  B(X, 20, LevelRaise, "level-raise", 35, level_raise, MESH_LEVEL_RAISE_FIELDS, 1)                           \
+  B(X, 21, GrantPut, "grant-put", 36, grant_put, MESH_GRANT_PUT_FIELDS, 2)                                   \
+  B(X, 22, GrantEnd, "grant-end", 37, grant_end, MESH_GRANT_END_FIELDS, 2)                                   \
+  B(X, 23, RootReplace, "root-replace", 38, root_replace, MESH_ROOT_REPLACE_FIELDS, 2)                       \
+  B(X, 24, RootRevoke, "root-revoke", 39, root_revoke, MESH_ROOT_REVOKE_FIELDS, 2)                           \
+  B(X, 25, ConfigPut, "config-put", 40, config_put, MESH_CONFIG_PUT_FIELDS, 2)                               \
+  B(X, 26, ConfigDelete, "config-delete", 41, config_delete, MESH_CONFIG_DELETE_FIELDS, 2)                   \
+  B(X, 27, AclPut, "acl-put", 42, acl_put, MESH_ACL_PUT_FIELDS, 2)                                           \
+  B(X, 28, AclDelete, "acl-delete", 43, acl_delete, MESH_ACL_DELETE_FIELDS, 2)                               \
+  B(X, 29, AclMode, "acl-mode", 44, acl_mode, MESH_ACL_MODE_FIELDS, 2)                                       \
+  B(X, 30, Txn, "txn", 45, txn, MESH_TXN_FIELDS, 2)                                                          \
+  B(X, 31, QueryPut, "query-put", 46, query_put, MESH_QUERY_PUT_FIELDS, 2)                                   \
+  B(X, 32, QueryDelete, "query-delete", 47, query_delete, MESH_QUERY_DELETE_FIELDS, 2)                       \
+  B(X, 33, AutopilotPut, "autopilot-put", 48, autopilot_put, MESH_AUTOPILOT_PUT_FIELDS, 2)                   \
+  B(X, 70, IntentionDefault, "intention-default", 70, intention_default, MESH_INTENTION_DEFAULT_FIELDS, 3)   \
+  B(X, 71, CertificateRevoke, "certificate-revoke", 71, certificate_revoke, MESH_CERTIFICATE_REVOKE_FIELDS, 3) \
+  B(X, 72, AgentLevel, "agent-level", 72, agent_level, MESH_AGENT_LEVEL_FIELDS, 3)                           \
+  B(X, 82, Reap, "reap", 82, reap, MESH_REAP_FIELDS, kReapLevel)                                             \
+  B(X, 90, Migrate, "migrate", 90, migrate, MESH_MIGRATE_FIELDS, kMigrationLevel)                            \
+  B(X, 91, ReplicationPut, "replication-put", 91, replication_put, MESH_REPLICATION_PUT_FIELDS, 3)           \
+  B(X, 92, TimeReset, "time-reset", 92, time_reset, MESH_TIME_RESET_FIELDS, kTimeResetLevel)                 \
+  B(X, 100, PeeringPut, "peering-put", 100, peering_put, MESH_PEERING_PUT_FIELDS, kPeeringLevel)             \
+  B(X, 101, PeeringEstablish, "peering-establish", 101, peering_establish, MESH_PEERING_ESTABLISH_FIELDS, kPeeringLevel) \
+  B(X, 102, PeeringUpdate, "peering-update", 102, peering_update, MESH_PEERING_UPDATE_FIELDS, kPeeringLevel) \
+  B(X, 103, PeeringDelete, "peering-delete", 103, peering_delete, MESH_PEERING_DELETE_FIELDS, kPeeringLevel) \
+  B(X, 104, PeerImport, "peer-import", 104, peer_import, MESH_PEER_IMPORT_FIELDS, kPeeringLevel)             \
+  B(X, 105, MeshGatewayPut, "mesh-gateway-put", 105, mesh_gateway_put, MESH_MESH_GATEWAY_PUT_FIELDS, kPeeringLevel)
 
 #define MESH_BODY_KIND(E, value, Kind, text, ...) E(value, Kind, text)
 #define MESH_COMMAND_KIND_VALUES(E) E(0, None, "none") MESH_COMMAND_BODIES(MESH_BODY_KIND, E)

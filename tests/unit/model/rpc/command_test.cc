@@ -15,55 +15,56 @@ struct KnownKind {
   std::string_view text;
   std::uint32_t field;
   std::string_view json;
+  std::uint32_t level;  // with an empty body
 };
 
 constexpr KnownKind kKnownKinds[] = {
-    {1, "register", 16, "Register"},
-    {2, "deregister", 17, "Deregister"},
-    {3, "check-update", 18, "CheckUpdate"},
-    {4, "kv", 19, "Kv"},
-    {5, "intention-upsert", 20, "IntentionUpsert"},
-    {6, "intention-delete", 21, "IntentionDelete"},
-    {7, "init", 22, "Init"},
-    {8, "join-token-put", 23, "JoinTokenPut"},
-    {9, "join-token-delete", 24, "JoinTokenDelete"},
-    {10, "admit", 25, "Admit"},
-    {11, "leaf-issued", 26, "LeafIssued"},
-    {12, "member-revoke", 27, "MemberRevoke"},
-    {13, "server-update", 28, "ServerUpdate"},
-    {14, "node-health", 29, "NodeHealth"},
-    {15, "restore", 30, "Restore"},
-    {16, "recover", 31, "Recover"},
-    {17, "gossip-keys", 32, "GossipKeys"},
-    {18, "session-create", 33, "SessionCreate"},
-    {19, "session-end", 34, "SessionEnd"},
-    {20, "level-raise", 35, "LevelRaise"},
-    {21, "grant-put", 36, "GrantPut"},
-    {22, "grant-end", 37, "GrantEnd"},
-    {23, "root-replace", 38, "RootReplace"},
-    {24, "root-revoke", 39, "RootRevoke"},
-    {25, "config-put", 40, "ConfigPut"},
-    {26, "config-delete", 41, "ConfigDelete"},
-    {27, "acl-put", 42, "AclPut"},
-    {28, "acl-delete", 43, "AclDelete"},
-    {29, "acl-mode", 44, "AclMode"},
-    {30, "txn", 45, "Txn"},
-    {31, "query-put", 46, "QueryPut"},
-    {32, "query-delete", 47, "QueryDelete"},
-    {33, "autopilot-put", 48, "AutopilotPut"},
-    {70, "intention-default", 70, "IntentionDefault"},
-    {71, "certificate-revoke", 71, "CertificateRevoke"},
-    {72, "agent-level", 72, "AgentLevel"},
-    {82, "reap", 82, "Reap"},
-    {90, "migrate", 90, "Migrate"},
-    {91, "replication-put", 91, "ReplicationPut"},
-    {92, "time-reset", 92, "TimeReset"},
-    {100, "peering-put", 100, "PeeringPut"},
-    {101, "peering-establish", 101, "PeeringEstablish"},
-    {102, "peering-update", 102, "PeeringUpdate"},
-    {103, "peering-delete", 103, "PeeringDelete"},
-    {104, "peer-import", 104, "PeerImport"},
-    {105, "mesh-gateway-put", 105, "MeshGatewayPut"},
+    {1, "register", 16, "Register", 1},
+    {2, "deregister", 17, "Deregister", 1},
+    {3, "check-update", 18, "CheckUpdate", 1},
+    {4, "kv", 19, "Kv", 1},
+    {5, "intention-upsert", 20, "IntentionUpsert", 1},
+    {6, "intention-delete", 21, "IntentionDelete", 1},
+    {7, "init", 22, "Init", 1},
+    {8, "join-token-put", 23, "JoinTokenPut", 1},
+    {9, "join-token-delete", 24, "JoinTokenDelete", 1},
+    {10, "admit", 25, "Admit", 1},
+    {11, "leaf-issued", 26, "LeafIssued", 1},
+    {12, "member-revoke", 27, "MemberRevoke", 1},
+    {13, "server-update", 28, "ServerUpdate", 1},
+    {14, "node-health", 29, "NodeHealth", 1},
+    {15, "restore", 30, "Restore", 1},
+    {16, "recover", 31, "Recover", 1},
+    {17, "gossip-keys", 32, "GossipKeys", 1},
+    {18, "session-create", 33, "SessionCreate", 2},
+    {19, "session-end", 34, "SessionEnd", 2},
+    {20, "level-raise", 35, "LevelRaise", 1},
+    {21, "grant-put", 36, "GrantPut", 2},
+    {22, "grant-end", 37, "GrantEnd", 2},
+    {23, "root-replace", 38, "RootReplace", 2},
+    {24, "root-revoke", 39, "RootRevoke", 2},
+    {25, "config-put", 40, "ConfigPut", 2},
+    {26, "config-delete", 41, "ConfigDelete", 2},
+    {27, "acl-put", 42, "AclPut", 2},
+    {28, "acl-delete", 43, "AclDelete", 2},
+    {29, "acl-mode", 44, "AclMode", 2},
+    {30, "txn", 45, "Txn", 2},
+    {31, "query-put", 46, "QueryPut", 2},
+    {32, "query-delete", 47, "QueryDelete", 2},
+    {33, "autopilot-put", 48, "AutopilotPut", 2},
+    {70, "intention-default", 70, "IntentionDefault", 3},
+    {71, "certificate-revoke", 71, "CertificateRevoke", 3},
+    {72, "agent-level", 72, "AgentLevel", 3},
+    {82, "reap", 82, "Reap", 3},
+    {90, "migrate", 90, "Migrate", 3},
+    {91, "replication-put", 91, "ReplicationPut", 3},
+    {92, "time-reset", 92, "TimeReset", 4},
+    {100, "peering-put", 100, "PeeringPut", 3},
+    {101, "peering-establish", 101, "PeeringEstablish", 3},
+    {102, "peering-update", 102, "PeeringUpdate", 3},
+    {103, "peering-delete", 103, "PeeringDelete", 3},
+    {104, "peer-import", 104, "PeerImport", 3},
+    {105, "mesh-gateway-put", 105, "MeshGatewayPut", 3},
 };
 
 // Part of the released layout, which can hold any combination of bodies.
@@ -94,13 +95,14 @@ Bytes kv_body(const KvCommand& body = {.key = "k"}) { return encode(ReleasedComm
 Bytes deregister_body() { return encode(ReleasedCommand{.deregistration = DeregisterCommand{.node = "n"}}); }
 Result<Command> from_log(const Bytes& message) { return decode_command("\x01" + message); }
 
-TEST_CASE("every kind keeps its value, text, field number and JSON name") {
+TEST_CASE("every kind keeps its value, text, field number, JSON name and level") {
   EXPECT_EQ(enum_table(CommandKind{}).rows.size(), std::size(kKnownKinds) + 1);
   for (const KnownKind& known : kKnownKinds) {
     const Bytes wire = header(static_cast<CommandKind>(known.value)) + field(known.field, "");
     const Command command = from_log(wire).value();
     EXPECT_EQ(enum_text(command.kind), known.text);
     EXPECT_EQ(encode(command), wire);
+    EXPECT_EQ(level_of(command), known.level);
     EXPECT(to_json(command).find(fmt::format("\"{}\":{{", known.json)) != std::string::npos);
     const auto type_name = [](const auto& body) { return std::string(body.table().name); };
     EXPECT_EQ(visit_body(command, type_name), std::string(known.json) + "Command");
