@@ -17,7 +17,6 @@ struct Feature {
   std::uint32_t level = 0;
   OlderAgents older_agents = OlderAgents::Compatible;
   std::string_view name = {};  // in errors; the default is the field's JSON name
-  int priority = 0;            // an error names the feature with the highest priority
   // For a feature that only some values use. `message` contains the field and is part of `root`.
   bool (*applies)(const void* root, const void* message) = nullptr;
   const Feature* fallback = nullptr;  // if `applies` returns false

@@ -1,4 +1,4 @@
-// For the codecs alone: walking over the elements of a field without knowing its type.
+// For codecs and version checks: walking over the elements of a field without knowing its type.
 #pragma once
 
 #include <string_view>

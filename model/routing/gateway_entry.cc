@@ -24,8 +24,8 @@ bool mixes_catch_all_host(const void* /*entry*/, const void* service) {
 }
 
 constexpr Feature kHarmlessTlsVersion{4, OlderAgents::FieldDropped};
-constexpr Feature kTlsRestriction{4, OlderAgents::Excluded, "TLS versions or cipher suites", 2, restricts_tls, &kHarmlessTlsVersion};
-constexpr Feature kSeveralCertificates{4, OlderAgents::Excluded, "several certificates on a listener", 1, has_several_certificates};
+constexpr Feature kTlsRestriction{4, OlderAgents::Excluded, "TLS versions or cipher suites", restricts_tls, &kHarmlessTlsVersion};
+constexpr Feature kSeveralCertificates{4, OlderAgents::Excluded, "several certificates on a listener", has_several_certificates};
 constexpr Feature kMixedCatchAllHost{.level = 4, .applies = mixes_catch_all_host};
 
 }  // namespace

@@ -46,7 +46,7 @@ bool was_rejected_at_level_3(const void* /*entry*/, const void* message) {
 }
 
 constexpr Feature kRelaxedHeaderValues{.level = 4, .applies = was_rejected_at_level_3};
-constexpr Feature kHeaderTemplates{4, OlderAgents::Excluded, "header variables or %%", 3, uses_templates, &kRelaxedHeaderValues};
+constexpr Feature kHeaderTemplates{4, OlderAgents::Excluded, "header variables or %%", uses_templates, &kRelaxedHeaderValues};
 
 }  // namespace
 

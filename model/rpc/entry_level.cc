@@ -82,11 +82,10 @@ std::string_view security_setting(const ConfigEntry& entry, std::uint32_t level,
     return feature.level == level && feature.older_agents == OlderAgents::Excluded;
   };
   if (is_security(feature_of(entry.kind))) return "the settings";
-  std::vector<FeatureUse> uses = features_in(entry, table);
-  std::erase_if(uses, [&](const FeatureUse& use) { return !is_security(*use.feature); });
-  if (uses.empty()) return {};
-  const auto use = std::ranges::max(uses, {}, [](const FeatureUse& one) { return one.feature->priority; });
-  return use.feature->name.empty() ? use.row->json.substr(0, use.row->json.find('|')) : use.feature->name;
+  for (const auto& [feature, row, message] : features_in(entry, table))
+    if (is_security(*feature))
+      return feature->name.empty() ? row->json.substr(0, row->json.find('|')) : feature->name;
+  return {};
 }
 
 bool uses_feature(const ConfigEntry& entry, const Feature& feature) {

@@ -19,7 +19,7 @@ inline constexpr std::string_view kDirectDialingTooEarly =
 
 // `table` describes ConfigEntry.
 [[nodiscard]] std::uint32_t entry_level(const ConfigEntry& entry, const MessageTable& table);
-// Names a setting of this level that an older agent would misapply. Empty if there is none.
+// Names the first setting of this level that an older agent would misapply. Empty if there is none.
 [[nodiscard]] std::string_view security_setting(const ConfigEntry& entry, std::uint32_t level,
                                                 const MessageTable& table);
 [[nodiscard]] bool uses_feature(const ConfigEntry& entry, const Feature& feature);

@@ -112,14 +112,14 @@ TEST_CASE("writes, restores and joins keep a new security field and an older age
   }
 }
 
-TEST_CASE("an error names the same setting wherever it is in the entry") {
+TEST_CASE("an error names the first security setting, at any depth") {
   ConfigEntry gateway{.kind = ConfigKind::ApiGateway, .listeners = {{}, {}, {}}};
-  gateway.listeners[0].tls.certificates.resize(2);
-  EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "several certificates on a listener");
-  gateway.listeners[1].tls.min_version = model::EntryTlsVersion::V13;
-  EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "TLS versions or cipher suites");
   gateway.listeners[2].services.emplace_back().request_headers.set["x"] = "%%";
   EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "header variables or %%");
+  gateway.listeners[1].tls.min_version = model::EntryTlsVersion::V13;
+  EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "TLS versions or cipher suites");
+  gateway.listeners[0].tls.certificates.resize(2);
+  EXPECT_EQ(security_setting(gateway, 4, ConfigEntry::table()), "several certificates on a listener");
   gateway.listeners[2].tls.min_version = model::EntryTlsVersion::V12;
   EXPECT_FALSE(has_optional_settings(gateway));
 }
