@@ -1,4 +1,5 @@
 // One row in a field table is all that the version checks need to know about a security field.
+#include <map>
 #include <set>
 
 #include "model/catalog/snapshot_file.h"
@@ -139,20 +140,86 @@ TEST_CASE("fields of other kinds are reported in the released order") {
   EXPECT(names == expected);
 }
 
-std::size_t count_frozen_rows(const MessageTable& table, std::set<const MessageTable*>& seen) {
-  if (!seen.insert(&table).second) return 0;
-  std::size_t count = 0;
-  for (const FieldRow& row : table.rows) {
-    if (row.feature->level <= model::kFrozenLevel) ++count;
-    if (row.kind == FieldKind::Message) count += count_frozen_rows(row.element->message(), seen);
-  }
-  return count;
+using RowSet = std::set<const FieldRow*>;
+
+// Adds the table's rows, and those nested in a row that `descend` accepts.
+void collect_rows(const MessageTable& table, bool (*descend)(const FieldRow&), RowSet& rows) {
+  for (const FieldRow& row : table.rows)
+    if (rows.insert(&row).second && row.kind == FieldKind::Message && descend(row))
+      collect_rows(row.element->message(), descend, rows);
 }
+
+RowSet rows_of(const MessageTable& table, bool (*descend)(const FieldRow&)) {
+  RowSet rows;
+  collect_rows(table, descend, rows);
+  return rows;
+}
+
+bool any_row(const FieldRow& /*row*/) { return true; }
+bool is_frozen(const FieldRow& row) { return row.feature->level <= model::kFrozenLevel; }
 
 // A row that copies its neighbor's level would compile, and older agents would ignore the field.
 TEST_CASE("no new field claims a released level") {
-  std::set<const MessageTable*> seen;
-  EXPECT(count_frozen_rows(ConfigEntry::table(), seen) <= 307U);
+  std::size_t count = 0;
+  for (const FieldRow* row : rows_of(ConfigEntry::table(), any_row))
+    if (is_frozen(*row)) ++count;
+  EXPECT_EQ(count, 307U);
+}
+
+TEST_CASE("a new field of a released message is either a security field or optional") {
+  for (const FieldRow* row : rows_of(ConfigEntry::table(), is_frozen)) {
+    CAPTURE(row->json);
+    if (is_frozen(*row) || row->feature->applies != nullptr) continue;
+    EXPECT(row->feature->older_agents != OlderAgents::Compatible);
+  }
+}
+
+TEST_CASE("no optional field contains a security field, which would be dropped with it") {
+  for (const FieldRow* row : rows_of(ConfigEntry::table(), any_row)) {
+    if (row->kind != FieldKind::Message || row->feature->older_agents != OlderAgents::FieldDropped) continue;
+    for (const FieldRow* nested : rows_of(row->element->message(), any_row)) {
+      CAPTURE(nested->json);
+      EXPECT(nested->feature->older_agents != OlderAgents::Excluded);
+    }
+  }
+}
+
+// Intentions share HttpMatch with entries, and services share Hedge, but only entries have derived checks.
+// Exempt a row here only after level_of() and server/state/agent_levels.cc handle it.
+TEST_CASE("no new field is reachable outside an entry") {
+  const auto outside_entry = [](const FieldRow& row) { return row.element->message != &ConfigEntry::table; };
+  for (const FieldRow* row : rows_of(model::Command::table(), outside_entry)) {
+    CAPTURE(row->json);
+    EXPECT(is_frozen(*row));
+  }
+}
+
+// Released agents cannot decode a new value. Raise a count only after every field of that enum has an
+// OlderAgents::Excluded feature whose predicate matches the value.
+TEST_CASE("the enums of entries have only their released values") {
+  const std::map<std::string_view, std::size_t> released = {
+      {"Balancer", 6},  {"CanaryState", 3}, {"EntryTlsVersion", 5}, {"EscapedSlashes", 5},
+      {"MatchKind", 6}, {"Priority", 3},    {"Protocol", 4},        {"UnderscoreHeaders", 3}};
+  std::map<std::string_view, std::size_t> found;
+  for (const FieldRow* row : rows_of(ConfigEntry::table(), is_frozen))
+    if (row->kind == FieldKind::Enum && is_frozen(*row))
+      found[row->element->enumeration().name] = row->element->enumeration().rows.size();
+  found.erase("ConfigKind");
+  EXPECT(found == released);
+}
+
+TEST_CASE("each kind's table follows from its level, and a new kind excludes older agents") {
+  std::int32_t position = 0;
+  for (const EnumRow& row : enum_table(ConfigKind{}).rows) {
+    CAPTURE(row.name);
+    REQUIRE_EQ(row.value, position);  // descriptors are looked up by position
+    ++position;
+    const auto kind = static_cast<ConfigKind>(row.value);
+    const Feature& feature = feature_of(kind);
+    EXPECT_EQ(config_table(kind) == model::kTableConfig, feature.level == 2);
+    if (kind <= ConfigKind::SamenessGroup) continue;
+    EXPECT((feature.level > model::kFrozenLevel && feature.older_agents == OlderAgents::Excluded));
+  }
 }
 
 struct Sample {
