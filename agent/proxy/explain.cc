@@ -109,13 +109,7 @@ class Explanation {
 
  private:
   void add(FindingLevel level, std::string_view check, std::string where, std::string what, std::string fix = {}) {
-    Finding finding;
-    finding.level = level;
-    finding.check = check;
-    finding.where = std::move(where);
-    finding.what = std::move(what);
-    finding.fix = std::move(fix);
-    out_.findings.push_back(std::move(finding));
+    out_.findings.push_back({level, std::string(check), std::move(where), std::move(what), std::move(fix)});
   }
 
   [[nodiscard]] bool runs_here(const std::string& service) const {

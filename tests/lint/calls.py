@@ -22,7 +22,7 @@ CORES = [
     "agent/state/catalog_format*", "agent/state/policy_log*",
     "agent/dns/answer*", "agent/dns/locate*", "agent/dns/message*", "agent/dns/name*", "agent/dns/resolve*",
     "agent/dns/reply_cache*", "agent/dns/writer*", "agent/dns/*zone*",
-    "agent/proxy/limits/retry*", "agent/proxy/limits/breaker*", "agent/proxy/http/request_terms*",
+    "agent/proxy/limits/retry*", "agent/proxy/limits/breaker*", "agent/proxy/http/request*", "agent/proxy/http/local_response*",
     "agent/proxy/auth/admission*", "agent/proxy/balancing/selector*", "agent/proxy/balancing/attempts*",
     "agent/proxy/balancing/outliers*", "agent/proxy/balancing/sticky*", "agent/proxy/telemetry/flow_tally*",
     "agent/proxy/balancing/candidates*", "agent/proxy/telemetry/mesh_tax*", "agent/proxy/auth/peer*", "agent/proxy/tcp/preface*", "agent/proxy/telemetry/trace_context*", "agent/proxy/telemetry/otlp*",

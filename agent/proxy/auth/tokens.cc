@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <optional>
 
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/local_response.h"
 #include "base/text/base64.h"
 #include "base/clock.h"
 #include "net/crypto/crypto.h"

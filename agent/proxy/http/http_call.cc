@@ -209,8 +209,9 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
   drop_payload_headers(*calls_.worker_.snapshot()->tokens, trailers);
   drop_forwarding({}, trailers);
   if (authorization()) authorization()->clean(trailers);
+  if (finished_) return;
   for (const auto& filter : stages_.filters) filter->on_request_end(trailers);
-  if (finished_ || (ends_ && status_ != kSwitchingStatus)) return;
+  if (ends_ && status_ != kSwitchingStatus) return;
   received_at_ = calls_.worker_.loop().turn_began();
   trailers_ = trailers;
   if (server_ == nullptr) return;
@@ -296,7 +297,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(0);
   if (grpc_only) count_grpc(*grpc_only);
   pass_on(answer.headers);
-  stages_.filters.on_response_headers(answer, nullptr);
+  for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, nullptr);
   if (!stages_.route.cookie().empty()) answer.headers.add("set-cookie", stages_.route.cookie());
   // The application's connection is not the client's, so its closing matters only to an upload or a login.
   if (answer.closes) answer.closes = !has_whole_request() || (current_.dedicated != nullptr && !single_use_login_);
@@ -341,19 +342,22 @@ void HttpCall::answer_data(ByteView data) {
   calls_.received(data.size());
   received_ += data.size();
   const std::size_t received = data.size();
-  if (!stages_.filters.empty()) {
-    if (Verdict verdict = stages_.filters.on_response_body(data)) {
-      if (answer_messages_) (void)answer_messages_->take(data);
-      client_->send(data);
-      return stop_by_filter(std::move(*verdict));
-    }
-  }
+  Verdict verdict = filter_response_body(data);
   if (answer_messages_) (void)answer_messages_->take(data);
   const GoingAway::Passing passing = going_away_ ? going_away_->pass(data) : GoingAway::Passing{data};
   const bool room = client_->send(passing.data);
   if (!passing.close.empty()) client_->send(passing.close);
+  if (verdict) return stop_by_filter(std::move(*verdict));
   if (room) server_->consume(received);
   else owed_to_server_ += received;
+}
+
+// Returns the first verdict. Every filter still sees the data that will be sent.
+Verdict HttpCall::filter_response_body(ByteView& data) const {
+  Verdict first;
+  for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at)
+    if (Verdict verdict = (*at)->on_response_body(data); !first) first = std::move(verdict);
+  return first;
 }
 
 void HttpCall::stop_by_filter(EndReport report) {
@@ -386,8 +390,13 @@ void HttpCall::end_with_grpc_status(int grpc, const EndReport& report) {
   net::HttpHeaders trailers;
   add_grpc_status(trailers, grpc, report);
   count_grpc(grpc);
-  client_->end(std::move(trailers));
+  end_response(std::move(trailers));
   finish(report);
+}
+
+void HttpCall::end_response(net::HttpHeaders trailers) {
+  for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_trailers(trailers);
+  client_->end(std::move(trailers));
 }
 
 // After an early response, the rest of the request is forwarded for as long as the application reads it.
@@ -395,7 +404,7 @@ void HttpCall::answer_complete(net::HttpHeaders trailers) {
   if (const auto grpc = grpc_status_in(trailers)) count_grpc(*grpc);
   answer_complete_ = true;
   going_away_.reset();
-  if (!std::exchange(answer_ended_, true)) client_->end(std::move(trailers));
+  if (!std::exchange(answer_ended_, true)) end_response(std::move(trailers));
   if (has_whole_request()) finish({ReasonCode::Connected, {}, {}});
 }
 
@@ -434,8 +443,8 @@ void HttpCall::refuse(const EndReport& report) {
   net::HttpResponse answer = local_response(report, grpc);
   const Bytes generated = std::exchange(answer.body, {});
   ByteView body = generated;
-  stages_.filters.on_response_headers(answer, &report);
-  if (!body.empty()) (void)stages_.filters.on_response_body(body);  // the request ends in any case
+  for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, &report);
+  if (!body.empty()) (void)filter_response_body(body);  // the request ends in any case
   status_ = answer.status;
   answer.headers.add("date", calls_.worker_.http().date());
   if (!body.empty()) answer.headers.add("content-length", std::to_string(body.size()));

@@ -164,7 +164,9 @@ class HttpCall : public Recycled {
   void switch_protocol(net::HttpResponse answer);
   void stay_for_upgrade();
   void answer_data(ByteView data);
+  [[nodiscard]] Verdict filter_response_body(ByteView& data) const;
   void answer_complete(net::HttpHeaders trailers);
+  void end_response(net::HttpHeaders trailers);
   void stop_by_filter(EndReport report);
   void break_off(EndReport report, Code for_grpc);
   void response_lost(const EndReport& report);

@@ -123,7 +123,7 @@ bool has_fault(const model::RouteWay& way) { return way.acts && way.acts->fault 
 
 Verdict inject_faults(FilterContext& context) {
   if (context.way != nullptr && has_fault(*context.way))
-    context.chain->attach(std::make_unique<FaultInjection>());
+    context.chain->push_back(std::make_unique<FaultInjection>());
   return std::nullopt;
 }
 

@@ -19,12 +19,10 @@ namespace mesh::proxy {
 MESH_HTTP_FILTERS(MESH_DECLARE_FILTER)
 constexpr const HttpFilter* kHttpFilters[] = {MESH_HTTP_FILTERS(MESH_FILTER_ADDRESS)};
 
-// Expanded to direct calls, so that a filter that is off costs only its own test.
 Verdict run_filters(FilterPhase phase, FilterContext context) {
-#define MESH_RUN_FILTER(name) \
-  if (name.phase == phase)    \
-    if (Verdict verdict = name.on_request_headers(context)) return verdict;
-  MESH_HTTP_FILTERS(MESH_RUN_FILTER)
+  for (const HttpFilter* filter : kHttpFilters)
+    if (filter->phase == phase)
+      if (Verdict verdict = filter->on_request_headers(context)) return verdict;
   return std::nullopt;
 }
 
@@ -34,13 +32,6 @@ std::vector<model::Finding> explain_filters(const model::RouteWay& way, const st
     if (auto finding = filter->explain != nullptr ? filter->explain(way, service) : std::nullopt)
       findings.push_back(std::move(*finding));
   return findings;
-}
-
-Verdict FilterChain::on_response_body(ByteView& data) const {
-  Verdict first;
-  for (auto at = end(); at != begin();)
-    if (Verdict verdict = (*--at)->on_response_body(data); !first) first = std::move(verdict);
-  return first;
 }
 
 bool in_sample(const std::optional<double>& percentage, Rng& rng) {

@@ -1,5 +1,6 @@
 // HTTP filters. A filter decides on the request headers without I/O, so `explain` runs it as the proxy does.
 // If it needs more, it attaches a StreamFilter to the request. CONTRIBUTING.md has the recipe.
+// No filter sees a request that ends before routing: a malformed one, or one whose Max-Forwards is 0.
 #pragma once
 
 #include <memory>
@@ -35,26 +36,14 @@ class StreamFilter : public Recycled {
   virtual void on_response_headers(net::HttpResponse&, const EndReport* /*local*/) {}
   // May replace the data with a view that is valid until the next hook. It is sent even with a verdict.
   virtual Verdict on_response_body(ByteView&) { return std::nullopt; }
-  // The request has ended, for any reason.
+  // At the end of a streamed body, even without trailers. A generated response has none.
+  virtual void on_response_trailers(net::HttpHeaders&) {}
+  // The request has ended, for any reason. No hook follows.
   virtual void on_finish() {}
 };
 
 // The filters attached to one request. An empty chain allocates nothing and costs one branch per hook.
-class FilterChain {
- public:
-  void attach(std::unique_ptr<StreamFilter> filter) { filters_.push_back(std::move(filter)); }
-  [[nodiscard]] bool empty() const { return filters_.empty(); }
-  [[nodiscard]] auto begin() const { return filters_.begin(); }
-  [[nodiscard]] auto end() const { return filters_.end(); }
-  void on_response_headers(net::HttpResponse& response, const EndReport* local) const {
-    for (auto at = end(); at != begin();) (*--at)->on_response_headers(response, local);
-  }
-  // The first verdict. Every filter still sees the data that will be sent.
-  [[nodiscard]] Verdict on_response_body(ByteView& data) const;
-
- private:
-  RecycledVector<std::unique_ptr<StreamFilter>> filters_;
-};
+using FilterChain = RecycledVector<std::unique_ptr<StreamFilter>>;
 
 enum class FilterPhase : std::uint8_t {
   Route,        // on the caller's host after routing, even if that rejected the request

@@ -80,7 +80,7 @@ Verdict change_headers(FilterContext& context) {
   if (way->has_templates) variables = header_variables(context.snapshot, context.from, headers);
   change(headers, way->request_headers, variables ? &*variables : nullptr);
   if (!way->response_headers.empty())
-    context.chain->attach(std::make_unique<ResponseHeaderChanges>(*way, std::move(variables)));
+    context.chain->push_back(std::make_unique<ResponseHeaderChanges>(*way, std::move(variables)));
   return std::nullopt;
 }
 

@@ -38,7 +38,7 @@ Verdict limit_message_size(FilterContext& context) {
   if (http == nullptr || http->max_message_bytes == 0) return std::nullopt;
   // On a gRPC port the limit applies to any content type, because some servers ignore that header.
   const bool grpc = context.settings->grpc_port || net::is_grpc(context.request.head.headers);
-  context.chain->attach(std::make_unique<MessageSizeCheck>(http->max_message_bytes, grpc));
+  context.chain->push_back(std::make_unique<MessageSizeCheck>(http->max_message_bytes, grpc));
   return std::nullopt;
 }
 

@@ -32,7 +32,7 @@ Verdict mirror_request(FilterContext& context) {
   if (way == nullptr || !way->mirror || !context.request.head.upgrade.empty()) return std::nullopt;
   // The mirror's own requests are not mirrored back to it.
   if (way->mirror->targets.front().key().text() != context.from.source.text())
-    context.chain->attach(std::make_unique<RequestCopy>());
+    context.chain->push_back(std::make_unique<RequestCopy>());
   return std::nullopt;
 }
 
