@@ -1,7 +1,10 @@
 // Sends generated requests through real proxies under generated configurations, and compares each outcome
 // with what `explain` predicts.
+#include <algorithm>
+#include <iterator>
 #include <set>
 
+#include "agent/proxy/auth/tokens.h"
 #include "agent/proxy/explain.h"
 #include "agent/proxy/http/local_response.h"
 #include "base/rng.h"
@@ -40,8 +43,34 @@ model::ServiceRoute random_route(Rng& rng) {
     if (rng.chance(1, 3)) to.request_headers.set[pick(rng, {"x-a", "x_a"})] = "1";
     if (rng.chance(1, 3)) to.request_headers.remove = {"x-a"};
     if (rng.chance(1, 10)) to.request_headers.set["x-big"] = std::string(net::kHttpFieldBytesMax + 1, 'x');
+    if (rng.chance(1, 8)) to.fault.abort.emplace();
+    if (rng.chance(1, 10)) to.fault.delay.emplace().fixed_delay = milliseconds(1);
+    if (rng.chance(1, 10)) to.fault.response_rate_limit.emplace().bytes_per_second = 1'000'000;
   }
   return route;
+}
+
+// Returns null if db has neither routes nor a splitter.
+std::shared_ptr<const model::RouteChain> random_chain(Rng& rng) {
+  model::Catalog catalog;
+  const auto store = [&catalog](model::ConfigKind kind, model::ConfigEntry& entry) {
+    entry.kind = kind;
+    entry.name = "db";
+    REQUIRE(catalog.change({model::kTableConfig, model::config_key(kind, "db"), encode(entry)}, 1).ok());
+  };
+  model::ConfigEntry router, splitter;
+  for (auto left = rng.below(4); left != 0; --left) router.routes.push_back(random_route(rng));
+  if (!router.routes.empty()) store(model::ConfigKind::ServiceRouter, router);
+  splitter.splits.resize(2);
+  for (model::ServiceSplit& split : splitter.splits) {
+    split.weight = 50;
+    split.service = pick(rng, {"db", "api"});
+    if (rng.chance(1, 2)) split.request_headers.set[pick(rng, {"x-a", "x_a"})] = "1";
+  }
+  if (rng.chance(1, 3)) store(model::ConfigKind::ServiceSplitter, splitter);
+  const auto chain = model::RouteChain::compile(catalog, "db");
+  REQUIRE(chain.ok());
+  return *chain;
 }
 
 model::Intention random_intention(Rng& rng, const std::string& service) {
@@ -50,6 +79,12 @@ model::Intention random_intention(Rng& rng, const std::string& service) {
   rule.audit = rng.chance(1, 6);
   for (auto left = rule.audit ? 0 : rng.below(3); left != 0; --left)
     rule.permissions.push_back({rng.chance(1, 2) ? Action::Allow : Action::Deny, random_match(rng)});
+  const auto require_token = [&rng](std::optional<model::JwtRequirement>& jwt) {
+    if (rng.chance(1, 8)) jwt.emplace().providers.emplace_back().name = "okta";
+  };
+  require_token(rule.jwt);
+  for (model::Permission& permission : rule.permissions)
+    if (permission.action == Action::Allow) require_token(permission.jwt);
   return rule;
 }
 
@@ -65,25 +100,60 @@ net::HttpRequest random_request(Rng& rng) {
   return head;
 }
 
+struct Outcome {
+  int status = 0;
+  std::string reason;      // empty unless a proxy rejected the request
+  std::string received{};  // by an application; see Site::arrival()
+};
+
+bool has(const std::string& text, std::string_view part) { return text.find(part) != std::string::npos; }
+
+bool is_route_response(const model::Finding& step) {
+  return has(step.what, "gets a direct ") || has(step.what, "is redirected by the route");
+}
+
+// Whether the step says how the request ends.
+bool is_prediction(const model::Finding& step) {
+  return step.check == "policy" || step.level == model::FindingLevel::Error ||
+         has(step.what, " gets status ") || is_route_response(step);
+}
+
+bool predicts(const model::Finding& step, const Outcome& outcome) {
+  const std::string& what = step.what;
+  const bool is_error = step.level == model::FindingLevel::Error;
+  if (has(what, "requires a token")) return outcome.reason == "TOKEN_REQUIRED";  // no request has one
+  if (step.check == "policy" && !is_error) return outcome.status == 200 && outcome.received == step.where;
+  if (!outcome.received.empty() || outcome.reason.empty() == is_error) return false;
+  if (is_route_response(step)) return outcome.status == (has(what, "gets a direct 418 ") ? 418 : 302);
+  // Explain reports a path that the authorizer or a rate limit would reject even with a token.
+  if (outcome.reason == "TOKEN_REQUIRED")
+    return has(what, "invalid path for rate limits") ||
+           (has(what, " is rejected: ") && !has(what, "intention"));
+  if (has(what, " gets status ") && !has(what, fmt::format(" gets status {} ", outcome.status))) return false;
+  if (has(what, "(NO_ROUTE)") || has(what, "denied by"))
+    return has(what, fmt::format("({})", outcome.reason));
+  return !is_error || outcome.status == 403;
+}
+
 // web calls db on another host. Routes may lead to api, which runs on web's host.
 struct Site : HttpSite {
   Site() {
     run_http(two.a, "api-1", api_program.where(), "api");
     two.a.endpoints_of("api", {two.a.endpoint("api-1")});
     speak_http(two.a, "api");
+    model::ConfigEntry declared;
+    declared.kind = model::ConfigKind::JwtProvider;
+    declared.name = "okta";
+    const auto provider = make_token_provider(std::make_shared<const model::ConfigEntry>(declared), "");
+    REQUIRE(provider.ok());
+    auto providers = std::make_shared<TokenProviders>();
+    providers->by_name.emplace("okta", *provider);
+    two.a.next.tokens = two.b.next.tokens = providers;
   }
 
   void configure(Host& host, Rng rng) const {
-    model::ConfigEntry router;
-    router.kind = model::ConfigKind::ServiceRouter;
-    router.name = "db";
-    for (auto left = rng.below(4); left != 0; --left) router.routes.push_back(random_route(rng));
-    model::Catalog catalog;
-    const auto key = model::config_key(router.kind, router.name);
-    if (!router.routes.empty()) REQUIRE(catalog.change({model::kTableConfig, key, encode(router)}, 1).ok());
-    const auto chain = model::RouteChain::compile(catalog, "db");
-    REQUIRE(chain.ok());
-    host.next.chains = std::make_shared<const ChainTable>(*chain ? ChainTable{{"db", *chain}} : ChainTable{});
+    const auto chain = random_chain(rng);
+    host.next.chains = std::make_shared<const ChainTable>(chain ? ChainTable{{"db", chain}} : ChainTable{});
     host.rules({random_intention(rng, "db"), random_intention(rng, "api")},
                rng.chance(3, 4) ? model::IntentionAction::Allow : model::IntentionAction::Deny);
 
@@ -98,8 +168,9 @@ struct Site : HttpSite {
     level.routes[0].path_exact = "/admin";
     level.routes[0].requests_per_second = 100'000;
     model::ExtAuthz authz;
-    authz.http_service.emplace().target.uri =
-        fmt::format("localhost:{}", authz_program.where().address().port);
+    model::AuthorizerTarget& target = authz.http_service.emplace().target;
+    target.uri = fmt::format("localhost:{}", authz_program.where().address().port);
+    target.timeout = net::kTestPatience;
     RequestLimitTable limits;
     AuthorizerTable authorizers;
     for (const char* service : {"db", "api"}) {
@@ -121,29 +192,29 @@ struct Site : HttpSite {
   int compare(const net::HttpRequest& head) {
     model::ExplainQuestion question{"web", "db", head.method_text, head.target};
     for (const auto& [name, value] : head.headers.fields()) question.headers.emplace_back(name, value);
-    std::string steps, error, allowed;
-    for (const model::Finding& step : explain(two.a.next, question).findings) {
+    const model::Diagnosis diagnosis = explain(two.a.next, question);
+    std::string steps;
+    for (const model::Finding& step : diagnosis.findings)
       steps += fmt::format("\n{} {}: {}", enum_text(step.level), step.where, step.what);
-      if (step.level == model::FindingLevel::Error && error.empty()) error = step.what;
-      if (step.level != model::FindingLevel::Error && step.check == "policy") allowed = step.where;
-    }
+
     const std::size_t at_db = server.requests.size(), at_api = api.requests.size();
     const auto call = ask(head);
     REQUIRE(two.until([&] { return call->over() && caller->free(); }));
-    const int status = call->answer.status;
-    INFO(fmt::format("{} {} got {} {}{}", head.method_text, head.target, status, call->body, steps));
+    Outcome outcome{call->answer.status, std::string(call->answer.headers.get(kReasonHeader).value_or(""))};
+    if (server.requests.size() != at_db) outcome.received = arrival("db", server);
+    if (api.requests.size() != at_api) outcome.received = arrival("api", api);
+    INFO(fmt::format("{} {} got {} {}{}", head.method_text, head.target, outcome.status, call->body, steps));
 
-    std::string received;
-    if (server.requests.size() != at_db) received = arrival("db", server);
-    if (api.requests.size() != at_api) received = arrival("api", api);
-    EXPECT_EQ(allowed, received);
-    const auto reason = call->answer.headers.get(kReasonHeader);
-    EXPECT_EQ(reason.has_value(), !error.empty());
-    if (reason && error.find("NO_ROUTE") != std::string::npos) EXPECT_EQ(*reason, "NO_ROUTE");
-    if (reason && error.starts_with("denied by")) EXPECT(error.ends_with(fmt::format("({})", *reason)));
-    if (steps.find(" gets status ") != std::string::npos)
-      EXPECT(steps.find(fmt::format(" gets status {} ", status)) != std::string::npos);
-    return status;
+    // An abort precedes every decision but the check of header sizes. Explain goes on to report the others.
+    const bool aborts = has(steps, "all requests fail (FAULT_INJECTED)") && !has(steps, " gets status 431 ");
+    EXPECT_EQ(outcome.reason == "FAULT_INJECTED", aborts);
+    if (aborts) return outcome.status;
+    std::vector<model::Finding> predictions;
+    std::ranges::copy_if(diagnosis.findings, std::back_inserter(predictions), is_prediction);
+    EXPECT(predictions.size() <= (has(steps, "50 % to ") ? 2U : 1U));  // one for each share of a split
+    const auto is_right = [&outcome](const model::Finding& step) { return predicts(step, outcome); };
+    EXPECT(std::ranges::any_of(predictions, is_right));
+    return outcome.status;
   }
 
   // The application's latest request, as the policy step names it.
@@ -180,7 +251,7 @@ TEST_CASE("explain and the proxy agree on generated requests and configurations"
     site.configure(site.two.b, configuration);
     for (int i = 0; i < 12; ++i) statuses.insert(site.compare(random_request(rng)));
   }
-  for (const int status : {200, 302, 400, 403, 418}) EXPECT_EQ(statuses.count(status), 1U);
+  for (const int status : {200, 302, 400, 401, 403, 418, 503}) EXPECT_EQ(statuses.count(status), 1U);
 }
 
 }  // namespace mesh::proxy::explain_agreement_test
