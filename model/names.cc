@@ -1,5 +1,7 @@
 #include "model/names.h"
 
+#include <arpa/inet.h>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -34,6 +36,12 @@ bool is_dns_name(std::string_view name) {
     if (dot == std::string_view::npos) return true;
     name.remove_prefix(dot + 1);
   }
+}
+
+bool is_ip(const std::string& text) {
+  in6_addr buffer{};
+  if (text.find('\0') != std::string::npos) return false;
+  return inet_pton(AF_INET, text.c_str(), &buffer) == 1 || inet_pton(AF_INET6, text.c_str(), &buffer) == 1;
 }
 
 bool is_reserved_name(std::string_view name) {

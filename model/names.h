@@ -15,6 +15,8 @@ inline constexpr std::size_t kServiceNameMax = 255;  // bytes, names that are no
 [[nodiscard]] bool is_dns_label(std::string_view name);
 // One or more such labels with dots between them, at most 253 letters.
 [[nodiscard]] bool is_dns_name(std::string_view name);
+// An IPv4 or IPv6 address, without brackets or a port.
+[[nodiscard]] bool is_ip(const std::string& text);
 // Labels that the DNS tree uses itself: service node query addr virtual connect ingress.
 [[nodiscard]] bool is_reserved_name(std::string_view name);
 // Whether a service of this name gets DNS answers and a mesh address; others live in the catalog only.

@@ -6,6 +6,8 @@
 #include <charconv>
 #include <cstring>
 
+#include "base/text/integer.h"
+
 namespace mesh::net {
 
 namespace {
@@ -80,11 +82,9 @@ std::uint32_t IpAddress::v4_value() const {
 }
 
 Result<std::uint16_t> parse_port(std::string_view text) {
-  std::uint16_t port = 0;
-  const char* end = text.data() + text.size();
-  auto [stop, failure] = std::from_chars(text.data(), end, port);
-  if (text.empty() || failure != std::errc{} || stop != end) return bad(text, "is not a port (0 to 65535)");
-  return port;
+  const auto port = parse_integer<std::uint16_t>(text);
+  if (!port) return bad(text, "is not a port (0 to 65535)");
+  return *port;
 }
 
 Result<Address> Address::parse(std::string_view text) {

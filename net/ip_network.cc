@@ -1,7 +1,8 @@
 #include "net/ip_network.h"
 
 #include <algorithm>
-#include <charconv>
+
+#include "base/text/integer.h"
 
 namespace mesh::net {
 
@@ -9,13 +10,9 @@ Result<IpNetwork> IpNetwork::parse(std::string_view text) {
   const std::size_t slash = text.find('/');
   MESH_TRY(ip, IpAddress::parse(text.substr(0, slash)));
   const unsigned bits_max = ip.is_v4() ? 32 : 128;
-  IpNetwork network{ip, bits_max};
-  if (slash == std::string_view::npos) return network;
-  const std::string_view number = text.substr(slash + 1);
-  const auto [end, failure] = std::from_chars(number.data(), number.data() + number.size(), network.bits);
-  if (failure != std::errc() || end != number.data() + number.size() || network.bits > bits_max)
-    return error(Code::Invalid, "'{}' is not a valid network: write it like 10.9.0.0/16 or fd00::/8", text);
-  return network;
+  const auto bits = slash == std::string_view::npos ? bits_max : parse_integer<unsigned>(text.substr(slash + 1));
+  if (!bits || *bits > bits_max) return error(Code::Invalid, "'{}' is not a valid network: write it like 10.9.0.0/16 or fd00::/8", text);
+  return IpNetwork{ip, *bits};
 }
 
 std::string IpNetwork::to_string() const { return fmt::format("{}/{}", ip.to_string(), bits); }

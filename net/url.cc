@@ -2,8 +2,7 @@
 
 #include <fmt/core.h>
 
-#include <charconv>
-
+#include "base/text/integer.h"
 #include "net/address.h"
 
 namespace mesh::net {
@@ -35,9 +34,8 @@ Result<std::string> decode(std::string_view text, Plus plus) {
 std::optional<char> escaped_byte(std::string_view text, std::size_t at) {
   const std::string_view escape = text.substr(at, 3);
   if (escape.size() != 3 || escape.front() != '%') return std::nullopt;
-  std::uint8_t byte = 0;
-  const auto [stop, failure] = std::from_chars(escape.data() + 1, escape.data() + escape.size(), byte, 16);
-  return failure == std::errc() && stop == escape.data() + escape.size() ? std::optional(static_cast<char>(byte)) : std::nullopt;
+  const auto byte = parse_integer<std::uint8_t>(escape.substr(1), 16);
+  return byte ? std::optional(static_cast<char>(*byte)) : std::nullopt;
 }
 
 Result<std::string> percent_decode(std::string_view text) { return decode(text, Plus::Literal); }

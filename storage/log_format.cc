@@ -1,9 +1,8 @@
 #include "storage/log_format.h"
 
-#include <charconv>
-
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/text/integer.h"
 #include "storage/base_format.h"
 
 namespace mesh::storage {
@@ -225,10 +224,8 @@ std::optional<std::uint64_t> parse_segment_file_name(std::string_view name) {
   if (name.size() != kSegmentPrefix.size() + kSegmentDigits + kSegmentSuffix.size()) return std::nullopt;
   if (!name.starts_with(kSegmentPrefix) || !name.ends_with(kSegmentSuffix)) return std::nullopt;
   const std::string_view digits = name.substr(kSegmentPrefix.size(), kSegmentDigits);
-  std::uint64_t segment = 0;
-  const auto [end, failure] = std::from_chars(digits.data(), digits.data() + digits.size(), segment);
-  if (failure != std::errc{} || end != digits.data() + digits.size() || segment == 0) return std::nullopt;
-  return segment;
+  const auto segment = parse_integer<std::uint64_t>(digits);
+  return segment == 0U ? std::nullopt : segment;
 }
 
 }  // namespace mesh::storage

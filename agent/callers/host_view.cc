@@ -3,10 +3,10 @@
 #include <grp.h>
 #include <pwd.h>
 
-#include <charconv>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/text/integer.h"
 #include "net/host/own_address.h"
 
 namespace mesh::agent {
@@ -37,11 +37,7 @@ Result<gid_t> ask_group_database(const std::string& name) {
 
 }  // namespace
 
-std::optional<id_t> numeric_id(const std::string& name) {
-  id_t number = 0;
-  const auto [end, failure] = std::from_chars(name.data(), name.data() + name.size(), number);
-  return failure == std::errc{} && end == name.data() + name.size() ? std::optional(number) : std::nullopt;
-}
+std::optional<id_t> numeric_id(const std::string& name) { return parse_integer<id_t>(name); }
 
 Result<uid_t> find_user(const std::string& name) {
   if (const auto number = numeric_id(name)) return *number;

@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "agent/http_api/access.h"
 #include "base/hash.h"
+#include "base/text/integer.h"
 
 namespace mesh::agent {
 
@@ -130,10 +130,6 @@ bool Reading::other_than(std::string_view text) { return other(xxh3_64(text)); }
 
 std::string content_hash_text(std::uint64_t hash) { return fmt::format("{:016x}", hash); }
 
-std::uint64_t content_hash_of(std::string_view text) {
-  std::uint64_t hash = 0;
-  const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), hash, 16);
-  return problem == std::errc() && end == text.data() + text.size() ? hash : 0;
-}
+std::uint64_t content_hash_of(std::string_view text) { return parse_integer<std::uint64_t>(text, 16).value_or(0); }
 
 }  // namespace mesh::agent

@@ -1,8 +1,8 @@
 #include "agent/http_api/target.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/text/integer.h"
 #include "base/text/time_text.h"
 #include "model/names.h"
 
@@ -22,12 +22,9 @@ Result<std::optional<std::uint64_t>> Target::number(std::string_view name) const
   const auto text = query.get(name);
   // An empty cas must not turn a conditional write into an unconditional one.
   if (!text || (text->empty() && name != "cas")) return std::optional<std::uint64_t>();
-  std::uint64_t value = 0;
-  const auto [end, problem] = std::from_chars(text->data(), text->data() + text->size(), value);
-  if (problem != std::errc() || end != text->data() + text->size()) {
-    return error(Code::Invalid, "{}: \"{}\" is not a whole number from 0 to 2^64-1", name, *text);
-  }
-  return std::optional(value);
+  const auto value = parse_integer<std::uint64_t>(*text);
+  if (!value) return error(Code::Invalid, "{}: \"{}\" is not a whole number from 0 to 2^64-1", name, *text);
+  return value;
 }
 
 Result<ReadOptions> read_options(const Target& target) {

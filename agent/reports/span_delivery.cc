@@ -1,10 +1,10 @@
 #include "agent/reports/span_delivery.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "base/check.h"
+#include "base/text/integer.h"
 #include "net/http1/writer.h"
 
 namespace mesh::agent {
@@ -16,10 +16,7 @@ bool may_come_later(int status) { return status == 0 || status == 429 || status 
 
 Duration retry_delay(std::string_view text, WallTime sent) {
   if (const auto date = net::parse_http_date(text)) return std::clamp<Duration>(*date - sent, {}, kSpanRetryAfterMax);
-  std::uint32_t number = 0;
-  const auto [end, fault] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (fault != std::errc{} || end != text.data() + text.size()) return {};
-  return std::min<Duration>(seconds(number), kSpanRetryAfterMax);
+  return std::min<Duration>(seconds(parse_integer<std::uint32_t>(text).value_or(0)), kSpanRetryAfterMax);
 }
 
 }  // namespace

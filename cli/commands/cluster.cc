@@ -1,5 +1,5 @@
-#include <charconv>
 
+#include "base/text/integer.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
@@ -121,9 +121,7 @@ Status remove_member(Invocation& run) {
 Result<std::uint64_t> uses_of(const Invocation& run) {
   if (!run.has("uses")) return std::uint64_t{0};
   const std::string text = run.flag("uses");
-  std::uint64_t uses = 0;
-  const auto [stop, fault] = std::from_chars(text.data(), text.data() + text.size(), uses);
-  if (fault == std::errc() && stop == text.data() + text.size() && uses > 0) return uses;
+  if (const std::uint64_t uses = parse_integer<std::uint64_t>(text).value_or(0); uses > 0) return uses;
   return error(Code::Invalid, "--uses: '{}' is not a positive integer", text);
 }
 

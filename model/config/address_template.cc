@@ -1,10 +1,10 @@
 #include "model/config/address_template.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <set>
 
+#include "base/text/integer.h"
 #include "base/text/json.h"
 #include "model/config/address_selectors.h"
 
@@ -108,11 +108,9 @@ class AddressPipeline {
   }
 
   Status limit(std::string_view text) {
-    std::size_t count = 0;
-    const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), count);
-    if (failure != std::errc{} || end != text.data() + text.size())
-      return error(Code::Invalid, "limit needs a number, not \"{}\"", text);
-    list_.resize(std::min(list_.size(), count));
+    const auto count = parse_integer<std::size_t>(text);
+    if (!count) return error(Code::Invalid, "limit needs a number, not \"{}\"", text);
+    list_.resize(std::min(list_.size(), *count));
     return {};
   }
 

@@ -10,6 +10,7 @@
 #include "base/schema/message_yaml.h"
 #include "base/near_miss.h"
 #include "base/text/document.h"
+#include "base/text/integer.h"
 #include "base/text/time_text.h"
 #include "model/config/config_addresses.h"
 #include "model/config/consul_config.h"
@@ -95,17 +96,7 @@ YamlNode tree_of(std::string_view path, std::string_view value) {
   return node;
 }
 
-bool is_address(const std::string& text) {
-  in6_addr buffer{};
-  if (text.find('\0') != std::string::npos) return false;
-  return inet_pton(AF_INET, text.c_str(), &buffer) == 1 || inet_pton(AF_INET6, text.c_str(), &buffer) == 1;
-}
-
-bool is_port_to_dial(std::string_view text) {
-  std::uint16_t port = 0;
-  const auto [end, fault] = std::from_chars(text.data(), text.data() + text.size(), port);
-  return fault == std::errc{} && end == text.data() + text.size() && port != 0;
-}
+bool is_port_to_dial(std::string_view text) { return parse_integer<std::uint16_t>(text).value_or(0) != 0; }
 
 // http://HOST[:PORT][/PATH]; what passes here net::HttpUrl takes, too.
 bool is_collector(std::string_view url) {
@@ -116,7 +107,7 @@ bool is_collector(std::string_view url) {
   const std::size_t host_end = std::min(where.starts_with('[') ? where.find(']') + 1 : where.find(':'), where.size());  // 0: there is none
   const std::string_view host = where.substr(0, host_end);
   const std::string_view port = where.substr(host_end);
-  if (host.empty() || (host.front() == '[' && !is_address(std::string(host.substr(1, host.size() - 2))))) return false;
+  if (host.empty() || (host.front() == '[' && !is_ip(std::string(host.substr(1, host.size() - 2))))) return false;
   return port.empty() || (port.front() == ':' && is_port_to_dial(port.substr(1)));
 }
 
@@ -341,7 +332,7 @@ class Checker {
       if (is_address_template(text) && expand_address_template(text, {}).ok()) continue;
       const auto colon = text.rfind(':');
       const bool with_port = colon != std::string::npos && text.find(':') == colon;
-      if (is_address(with_port ? text.substr(0, colon) : text) || text.starts_with('[')) continue;
+      if (is_ip(with_port ? text.substr(0, colon) : text) || text.starts_with('[')) continue;
       const YamlNode* item = list != nullptr && i < list->items.size() ? &list->items[i] : list;
       find(item, fmt::format("dns.recursors[{}]: \"{}\" is not an address", i, text), "write IP or IP:PORT");
     }

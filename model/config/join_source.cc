@@ -3,8 +3,8 @@
 #include <arpa/inet.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/text/integer.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -49,9 +49,8 @@ Result<JoinSource> parse_join_host(std::string_view text) {
   std::string_view host = text;
   if (const auto colon = text.rfind(':'); colon != std::string_view::npos && !text.ends_with(']')) {
     host = text.substr(0, colon);
-    const char* end = text.data() + text.size();
-    const auto parsed = std::from_chars(text.data() + colon + 1, end, source.port);
-    if (parsed.ec != std::errc() || parsed.ptr != end || source.port == 0) return invalid_join_host(text);
+    source.port = parse_integer<std::uint16_t>(text.substr(colon + 1)).value_or(0);
+    if (source.port == 0) return invalid_join_host(text);
   }
   const bool bracketed = host.starts_with('[') && host.ends_with(']');
   if (bracketed) host = host.substr(1, host.size() - 2);

@@ -1,8 +1,8 @@
 #include "model/policy/ext_authz.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/text/integer.h"
 #include "base/text/time_text.h"
 #include "model/routing/config_entry.h"
 #include "model/faults.h"
@@ -84,12 +84,10 @@ const ExtAuthz* ext_authz_of(const ConfigEntry& entry) {
 
 Result<std::uint16_t> authorizer_port(std::string_view uri) {
   std::string_view rest = uri.starts_with("http://") ? uri.substr(7) : uri;
-  std::uint16_t port = 0;
   for (const std::string_view host : {"localhost:", "127.0.0.1:"}) {
     if (!rest.starts_with(host)) continue;
     rest.remove_prefix(host.size());
-    const auto [end, fault] = std::from_chars(rest.data(), rest.data() + rest.size(), port);
-    if (fault == std::errc() && end == rest.data() + rest.size() && port != 0) return port;
+    if (const std::uint16_t port = parse_integer<std::uint16_t>(rest).value_or(0); port != 0) return port;
   }
   return error(Code::Invalid, "'{}' is not localhost:PORT or 127.0.0.1:PORT; use Service for an authorizer on another host", uri.substr(0, 64));
 }

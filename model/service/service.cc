@@ -1,13 +1,12 @@
 #include "model/service/service.h"
 
-#include <arpa/inet.h>
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 
 #include "base/ascii.h"
+#include "base/text/integer.h"
 #include "base/text/time_text.h"
 #include "model/faults.h"
 #include "model/routing/http_match.h"
@@ -87,17 +86,7 @@ void check_faults(const ServiceDefinition& definition, Faults& faults) {
   }
 }
 
-bool is_ip(const std::string& text) {
-  in6_addr buffer{};
-  if (text.find('\0') != std::string::npos) return false;
-  return inet_pton(AF_INET, text.c_str(), &buffer) == 1 || inet_pton(AF_INET6, text.c_str(), &buffer) == 1;
-}
-
-bool is_port(std::string_view text) {
-  unsigned port = 0;
-  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), port);
-  return failure == std::errc{} && end == text.data() + text.size() && port >= 1 && port <= 65535;
-}
+bool is_port(std::string_view text) { return parse_integer<std::uint16_t>(text).value_or(0) != 0; }
 
 // ADDRESS:PORT, with brackets around IPv6.
 bool is_socket_address(std::string_view text) {
@@ -391,10 +380,8 @@ std::string hedge_fault(const Hedge& hedge) {
 
 std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket) {
   if (socket.mode.empty()) return !socket.group.empty() ? 0660 : !socket.user.empty() ? 0600 : 0666;
-  std::uint32_t mode = 0;
-  const char* const last = socket.mode.data() + socket.mode.size();
-  const auto [end, failure] = std::from_chars(socket.mode.data(), last, mode, 8);
-  return failure == std::errc{} && end == last && socket.mode.size() <= 4 && mode <= 0777 ? std::optional(mode) : std::nullopt;
+  const auto mode = parse_integer<std::uint32_t>(socket.mode, 8);
+  return mode && socket.mode.size() <= 4 && *mode <= 0777 ? mode : std::nullopt;
 }
 
 std::vector<std::string> socket_permission_faults(std::string_view field, const UpstreamSocket& socket) {
@@ -413,9 +400,8 @@ bool is_network(const std::string& text) {
   const std::string ip = text.substr(0, slash);
   if (!is_ip(ip)) return false;
   if (slash == std::string::npos) return true;
-  unsigned bits = 0;
-  const auto [end, failure] = std::from_chars(text.data() + slash + 1, text.data() + text.size(), bits);
-  return failure == std::errc{} && end == text.data() + text.size() && bits <= (ip.find(':') == std::string::npos ? 32u : 128u);
+  const auto bits = parse_integer<unsigned>(std::string_view(text).substr(slash + 1));
+  return bits && *bits <= (ip.find(':') == std::string::npos ? 32u : 128u);
 }
 
 std::uint16_t mesh_port_of(const ServicePort& port) { return port.mesh_port != 0 ? port.mesh_port : port.port; }

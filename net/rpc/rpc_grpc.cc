@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
+#include "base/text/integer.h"
 #include "net/url.h"
 
 namespace mesh::net {
@@ -80,10 +80,8 @@ Code code_of_http_status(int status) {
 }
 
 Result<int> parse_grpc_status(std::string_view text) {
-  int status = -1;
-  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), status);
-  if (failure != std::errc() || end != text.data() + text.size() || status < 0 || status > kStatusMax)
-    return error(Code::Corrupt, "grpc-status must be a number from 0 to {}", kStatusMax);
+  const int status = parse_integer<int>(text).value_or(-1);
+  if (status < 0 || status > kStatusMax) return error(Code::Corrupt, "grpc-status must be a number from 0 to {}", kStatusMax);
   return status;
 }
 

@@ -5,6 +5,7 @@
 #include "base/text/base64.h"
 #include "base/hash.h"
 #include "base/rng.h"
+#include "base/text/integer.h"
 #include "base/text/utf8.h"
 #include "base/uuid.h"
 #include "tests/test.h"
@@ -97,6 +98,13 @@ TEST_CASE("the hash that is part of formats never changes") {
   EXPECT_EQ(xxh3_64(""), 0x2d06800538d394c2ULL);  // the algorithm's published empty-input value
   EXPECT_EQ(xxh3_64("mesh"), xxh3_64("mesh", 0));
   EXPECT_NE(xxh3_64("mesh"), xxh3_64("mesh", 1));
+}
+
+TEST_CASE("an integer is the entire text and fits its type") {
+  EXPECT(parse_integer<std::uint16_t>("65535") == 65535);
+  EXPECT(parse_integer<int>("-7") == -7);
+  EXPECT(parse_integer<int>("fF", 16) == 255);
+  for (const char* text : {"", "65536", "-1", "+1", " 1", "1 ", "0x1", "1.0"}) EXPECT_FALSE(parse_integer<std::uint16_t>(text).has_value());
 }
 
 }  // namespace mesh::text_forms_test
