@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
@@ -109,9 +110,10 @@ class Asker {
   Result<Answered> run(const model::JoinRequest& request) {
     const Bytes bytes = encode(request);
     const MonoTime end = ways_.caller.now() + patience_.time_max;
-    for (Duration pause = kJoinPauseMin;; pause = std::min(pause * 2, kJoinPauseMax)) {
+    for (Backoff backoff(kJoinPauseMin, kJoinPauseMax);;) {
       auto answered = round(request, bytes, end);
       if (answered) return std::move(*answered);
+      const Duration pause = backoff.next();
       const bool hopeless = strangers_ == asked_ && !patience_.discover;
       if (hopeless || ways_.caller.now() + pause >= end) return none_reached();
       if (patience_.on_retry) patience_.on_retry(reasons_, pause);

@@ -38,13 +38,12 @@ std::span<const proxy::EndedSpan> SpanDelivery::batch() const {
 
 SpanDelivery::Outcome SpanDelivery::answered(const Answer& answer, MonoTime now, Rng& rng) {
   if (may_come_later(answer.status)) {
-    not_before_ = now + std::max<Duration>(retry_delay(answer.retry_after, answer.date), rng.between(pause_ / 2, pause_));
-    pause_ = std::min<Duration>(2 * pause_, kSpanRetryMax);
+    not_before_ = now + std::max<Duration>(retry_delay(answer.retry_after, answer.date), backoff_.next_jittered(rng));
     return {.refused = ++tries_ == kSpanTriesMax ? pass() : 0};
   }
   const std::size_t count = pass();
   not_before_ = now;
-  pause_ = kSpanRetryFirst;
+  backoff_.reset();
   if (answer.status < 200 || answer.status > 299) return {.refused = count};
   const proxy::RejectedSpans rejected = proxy::rejected_spans(answer.body);
   const std::size_t refused = std::min<std::uint64_t>(rejected.count, count);

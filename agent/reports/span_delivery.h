@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "agent/proxy/telemetry/otlp.h"
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/rng.h"
 #include "base/time.h"
@@ -57,7 +58,7 @@ class SpanDelivery {
   std::size_t next_ = 0;
   std::uint32_t tries_ = 0;  // of the batch
   MonoTime not_before_{};
-  Duration pause_ = kSpanRetryFirst;
+  Backoff backoff_{kSpanRetryFirst, kSpanRetryMax};
 };
 
 }  // namespace mesh::agent

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "base/backoff.h"
 #include "model/peering/protocol.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
@@ -54,9 +55,8 @@ class ServerClient::Operation {
 
   void on_reply(Result<Bytes> reply) {
     const MonoTime now = client_.loop_.now();
-    const Duration pause = client_.rng_.between(backoff_ / 2, backoff_);
+    const Duration pause = backoff_.next_jittered(client_.rng_);
     if (!reply.ok() && may_retry(reply.error().code) && now + pause < deadline_) {
-      backoff_ = std::min(backoff_ * 2, kServerRetryMax);
       if (!timer_) timer_.emplace(client_.loop_, [this] { attempt(); });
       timer_->start_after(pause);
       last_refusal_ = std::move(reply).error();
@@ -78,7 +78,7 @@ class ServerClient::Operation {
   MonoTime deadline_;
   Done<Bytes> done_;
   MonoTime began_;
-  Duration backoff_ = kServerRetryMin;
+  Backoff backoff_{kServerRetryMin, kServerRetryMax};
   std::optional<Error> last_refusal_;
   std::optional<net::Timer> timer_;  // for a further try
   std::unique_ptr<net::RpcCall> call_;

@@ -202,7 +202,7 @@ std::vector<model::Command> Sync::compare(MonoTime now) {
   if (plan.empty() || plan.outputs_only) {
     state_ = State::Resting;
     synced_revision_ = local_.revision();
-    backoff_ = kSyncBackoffMin;
+    backoff_.reset();
     last_error_.reset();
     if (plan.empty()) return {};
     if (now < outputs_at_) {
@@ -221,8 +221,7 @@ void Sync::back_off(MonoTime now, Error why) {
   last_error_ = std::move(why);
   state_ = State::Backoff;
   failed_index_ = catalog_->index();
-  deadline_ = now + rng_.between(backoff_ / 2, backoff_);
-  backoff_ = std::min(backoff_ * 2, kSyncBackoffMax);
+  deadline_ = now + backoff_.next_jittered(rng_);
 }
 
 }  // namespace mesh::agent

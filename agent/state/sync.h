@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "agent/state/local_state.h"
+#include "base/backoff.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "base/time.h"
@@ -86,7 +87,7 @@ class Sync {
   std::uint64_t failed_index_ = 0;  // of the catalog when the last round failed
   std::optional<Error> round_error_;
   std::optional<Error> last_error_;
-  Duration backoff_ = kSyncBackoffMin;
+  Backoff backoff_{kSyncBackoffMin, kSyncBackoffMax};
   std::uint64_t synced_revision_ = 0;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <list>
 
+#include "base/backoff.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -70,7 +71,7 @@ struct Link {
 
 struct RpcRedialChannel::Core {
   Core(Loop& on_loop, RpcDialer& with_dialer, Rng with_rng, const RpcRedialOptions& with)
-      : loop(on_loop), dialer(with_dialer), rng(with_rng), options(with), pause(with.pause_min), timer(on_loop, [this] { dial(); }) {
+      : loop(on_loop), dialer(with_dialer), rng(with_rng), options(with), backoff(with.pause_min, with.pause_max), timer(on_loop, [this] { dial(); }) {
     state.since = loop.now();
     state.reason = "no server is known";
   }
@@ -98,7 +99,7 @@ struct RpcRedialChannel::Core {
   std::size_t failed_in_round = 0;
   std::size_t strangers_in_round = 0;  // of them, by what was shown
   bool refused = false;              // by all, in the last round
-  Duration pause;                    // after the next round of failures, before jitter
+  Backoff backoff;                   // between rounds of failures
   Timer timer;
   Endpoint dialling;
   std::unique_ptr<RpcDial> attempt;  // null: none under way
@@ -141,7 +142,7 @@ void RpcRedialChannel::Core::renew() {
 void RpcRedialChannel::Core::dial_now() {
   attempt.reset();
   failed_in_round = strangers_in_round = 0;
-  pause = options.pause_min;
+  backoff.reset();
   dial();
 }
 
@@ -172,8 +173,7 @@ void RpcRedialChannel::Core::attempt_failed(const Error& why) {
   if (++failed_in_round < endpoints.size()) return dial();
   refused = !state.connected && strangers_in_round == failed_in_round;
   failed_in_round = strangers_in_round = 0;
-  const MonoTime at = loop.now() + rng.between(pause / 2, pause);
-  pause = std::min(pause * 2, options.pause_max);
+  const MonoTime at = loop.now() + backoff.next_jittered(rng);
   state.next_attempt = at;
   timer.start_at(at);
 }

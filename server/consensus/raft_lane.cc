@@ -117,13 +117,13 @@ void RaftLaneSender::on_end(Status status) {
   const bool broken = !status.ok() && status.error().code == Code::Unavailable;
   close_stream();
   if (!redial_.state().connected) return;  // it breaks off with its connection
-  if (parts_.loop.now() - opened_at_ > kReopenMax) reopen_pause_ = kReopenMin;  // it was believed for long
+  if (parts_.loop.now() - opened_at_ > kReopenMax) reopen_backoff_.reset();  // it was believed for long
   if (why != refusal_ && !broken) {
     LOG_WARN("another server rejects this server's Raft messages", {"server", opening_.to}, {"lane", enum_text(opening_.lane)}, {"why", why});
     refusal_ = why;
   }
   if (!status.ok() && model::says_removed(status.error())) parts_.on_removed(status.error());
-  reopen_timer_.start_after(std::exchange(reopen_pause_, std::min(reopen_pause_ * 2, kReopenMax)));
+  reopen_timer_.start_after(reopen_backoff_.next());
 }
 
 // --- messages

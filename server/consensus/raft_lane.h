@@ -15,6 +15,7 @@
 #include <memory>
 #include <string>
 
+#include "base/backoff.h"
 #include "base/rng.h"
 #include "net/rpc/rpc.h"
 #include "net/rpc/rpc_redial.h"
@@ -87,7 +88,7 @@ class RaftLaneSender final : private net::RpcStreamObserver {
   RaftLaneOptions options_;
   Gauge connected_gauge_;
   std::string refusal_;      // why the other side ended the stream last
-  Duration reopen_pause_ = kReopenMin;
+  Backoff reopen_backoff_{kReopenMin, kReopenMax};
   MonoTime opened_at_{};
   bool room_ = false;        // the stream takes more
   std::deque<Queued> queue_;

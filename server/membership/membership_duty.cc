@@ -41,7 +41,7 @@ void MembershipDuty::on_role() {
   if (!automatic_) return;
   plan_.reset();
   held_back_.clear();
-  hand_over_pause_ = kHandOverPause;
+  hand_over_backoff_.reset();
   hand_over_after_ = {};
   led_since_ = parts_.loop.now();
   if (parts_.host.is_leader()) return timer_.start_after(Duration::zero());
@@ -125,8 +125,7 @@ void MembershipDuty::hand_over() {
 void MembershipDuty::on_handed_over(const Status& status) {
   under_way_ = false;
   if (!parts_.host.is_leader()) return;
-  hand_over_after_ = parts_.loop.now() + hand_over_pause_;
-  hand_over_pause_ = std::min(hand_over_pause_ * 2, kHandOverPauseMax);
+  hand_over_after_ = parts_.loop.now() + hand_over_backoff_.next();
   tell_held_back(status.ok() ? "it is the leader, and no other server took over" : status.error().message);
 }
 

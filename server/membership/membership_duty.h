@@ -10,6 +10,7 @@
 #include <memory>
 #include <string>
 
+#include "base/backoff.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
@@ -68,7 +69,7 @@ class MembershipDuty final : public Service {
   bool under_way_ = false;
   bool raising_ = false;
   MonoTime led_since_{};
-  Duration hand_over_pause_ = kHandOverPause;
+  Backoff hand_over_backoff_{kHandOverPause, kHandOverPauseMax};
   MonoTime hand_over_after_{};
   std::string held_back_;  // as it was logged last
   Gauge voters_;

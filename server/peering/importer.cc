@@ -50,8 +50,7 @@ void Importer::closed(const Error& why, MonoTime now) {
   received_ = {};
   site_.reset();  // it must not overwrite a newer site from a repeated join
   stream_error_ = model::printable_peer_text(why.message);
-  reopen_at_ = now + retry_;
-  retry_ = std::min(2 * retry_, kPeerRetryMax);
+  reopen_at_ = now + backoff_.next();
 }
 
 Status Importer::check(const model::Peering& peering, MonoTime now) {
@@ -134,7 +133,7 @@ Status Importer::apply_rows(const model::PeerUpdate& update) {
 
 void Importer::answered(MonoTime now) {
   probe_pending_ = false;
-  retry_ = kPeerRetryMin;
+  backoff_.reset();
   statistics_.last_heartbeat = now;
   // The first sample includes the handshake and the snapshot, so take another immediately.
   if (round_trips_.empty()) probe_at_ = now;

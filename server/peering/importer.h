@@ -4,6 +4,7 @@
 
 #include <deque>
 
+#include "base/backoff.h"
 #include "model/peering/peer_messages.h"
 #include "model/rpc/command.h"
 #include "server/peering/import_expansion.h"
@@ -78,7 +79,7 @@ class Importer {
   bool open_ = false;
   MonoTime active_at_{};  // the stream was opened or delivered a message
   MonoTime reopen_at_{};
-  Duration retry_ = kPeerRetryMin;
+  Backoff backoff_{kPeerRetryMin, kPeerRetryMax};
   SiteRows received_;
 
   std::uint64_t probe_ = 0;
