@@ -61,7 +61,6 @@ struct Counts {
   std::size_t rumors_queued = 0;
   std::size_t events_queued = 0;        // user events that are being spread
   std::size_t probes_open = 0;
-  std::size_t relays_open = 0;
 };
 
 class Core {

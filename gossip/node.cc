@@ -190,7 +190,6 @@ Counts Node::counts() const {
   out.rumors_queued = rumors_.size();
   out.events_queued = events_.size();
   out.probes_open = probes_.size();
-  out.relays_open = relays_.size();
   return out;
 }
 

@@ -7,9 +7,7 @@ constexpr std::uint8_t kPointerBits = 0xc0;
 
 bool read_opt(const Record& record, Query& query) {
   if (query.edns || record.owner.label_count() != 0) return false;
-  query.edns = Edns{.udp_size = record.klass,
-                    .version = static_cast<std::uint8_t>(record.ttl_s >> 16),
-                    .dnssec_ok = (record.ttl_s & 0x8000) != 0};
+  query.edns = Edns{.udp_size = record.klass, .version = static_cast<std::uint8_t>(record.ttl_s >> 16)};
   return true;
 }
 

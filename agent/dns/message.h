@@ -105,7 +105,6 @@ class Reader {
 struct Edns {
   std::uint16_t udp_size = 0;  // what the sender can receive
   std::uint8_t version = 0;
-  bool dnssec_ok = false;
 };
 
 // What to do with a packet that was read as a query.

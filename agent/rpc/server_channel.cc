@@ -81,6 +81,5 @@ void ServerChannel::set_trust(std::shared_ptr<const net::TrustBundle> trust) {
 
 const net::RpcLinkState& ServerChannel::state() const { return parts_->redial.state(); }
 std::string ServerChannel::describe() const { return parts_->redial.describe(); }
-void ServerChannel::set_on_change(UniqueFunction<void()> fn) { parts_->redial.set_on_change(std::move(fn)); }
 
 }  // namespace mesh::agent

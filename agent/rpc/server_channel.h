@@ -60,8 +60,6 @@ class ServerChannel final : public net::RpcChannel {
 
   [[nodiscard]] const net::RpcLinkState& state() const;
   [[nodiscard]] std::string describe() const;  // one line for people and `meshctl doctor`
-  // After each change between connected and not, on the loop; must not destroy the channel.
-  void set_on_change(UniqueFunction<void()> fn);
 
  private:
   struct Parts;

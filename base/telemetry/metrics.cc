@@ -351,12 +351,6 @@ HistogramScale HistogramScale::latency() {
   return scale;
 }
 
-HistogramScale HistogramScale::bytes() {
-  HistogramScale scale;
-  for (std::uint64_t bound = 64; bound <= 16 * 1024 * 1024; bound *= 4) scale.bounds.push_back(bound);
-  return scale;
-}
-
 void Counter::add(std::uint64_t n) const {
   if (series_ != nullptr) series_->add(0, n);
 }

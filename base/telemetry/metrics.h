@@ -57,7 +57,6 @@ struct HistogramScale {
   double raw_per_unit = 1.0;
 
   [[nodiscard]] static HistogramScale latency();  // raw nanoseconds, exported seconds, 50 us to 10 s
-  [[nodiscard]] static HistogramScale bytes();    // 64 B to 16 MiB
 };
 
 namespace metric_detail {

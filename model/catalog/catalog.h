@@ -283,7 +283,6 @@ class Catalog {
   [[nodiscard]] std::uint64_t service_index(std::string_view name) const;  // instances and their nodes
   [[nodiscard]] std::uint64_t service_health_index(std::string_view name) const;  // the same and all checks joined
   [[nodiscard]] std::uint64_t checks_index() const { return floor(checks_index_); }
-  [[nodiscard]] std::uint64_t mesh_names_index() const { return floor(names_index_); }
   [[nodiscard]] std::uint64_t intentions_index() const { return floor(intentions_index_); }
   [[nodiscard]] std::uint64_t grants_index() const { return floor(grants_index_); }
   [[nodiscard]] std::uint64_t instances_index() const { return floor(std::max(nodes_index_, instances_index_)); }  // any node or instance
@@ -451,7 +450,6 @@ class Catalog {
   std::uint64_t services_index_ = 0;
   std::uint64_t services_gone_index_ = 0;
   std::uint64_t checks_index_ = 0;
-  std::uint64_t names_index_ = 0;
   std::uint64_t intentions_index_ = 0;
   std::uint64_t roots_index_ = 0;
   std::uint64_t cluster_index_ = 0;

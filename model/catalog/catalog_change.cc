@@ -277,8 +277,7 @@ void Catalog::touch_service(std::string_view service, std::uint64_t index, bool 
 
 // --- names, intentions, roots
 
-void Catalog::on_change(const RowTable<Name>::Change& change, std::uint64_t index) {
-  names_index_ = index;
+void Catalog::on_change(const RowTable<Name>::Change& change, std::uint64_t /*index*/) {
   if (change.before) {
     const std::uint32_t address = *mesh_address_value(change.before->address);
     const auto* owner = by_address_.find(address);

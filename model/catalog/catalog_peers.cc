@@ -163,7 +163,7 @@ void Catalog::on_change(const RowTable<Peering>::Change& change, std::uint64_t i
   };
   const std::string& alias = (change.after ? change.after : change.before)->name;
   if (trusted_id(change.before) != trusted_id(change.after)) {
-    trust_index_ = names_index_ = index;
+    trust_index_ = index;
     open_import(alias, index).raise_index_floor(index);
   }
   drop_import_if_unused(alias);

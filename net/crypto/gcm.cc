@@ -25,9 +25,4 @@ std::unique_ptr<const GcmKey> make_gcm_key(ByteView key, GcmCode code) {
   return make_gcm_nettle(key);
 }
 
-const char* gcm_code_name() {
-  const Bytes key(16, '\0');
-  return make_gcm_ipsec_mb(key) != nullptr ? "libipsec-mb" : "nettle";
-}
-
 }  // namespace mesh::net

@@ -46,7 +46,5 @@ enum class GcmCode : std::uint8_t { Best, IpsecMb, Nettle };
 [[nodiscard]] std::unique_ptr<const GcmKey> make_gcm_key(ByteView key, GcmCode code = GcmCode::Best);
 // ChaCha20-Poly1305, which has the same nonce and tag sizes. REQUIRES a key of 32 bytes.
 [[nodiscard]] std::unique_ptr<const GcmKey> make_chacha20_key(ByteView key);
-// What Best means here; for logs and benchmarks.
-[[nodiscard]] const char* gcm_code_name();
 
 }  // namespace mesh::net

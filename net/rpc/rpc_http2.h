@@ -60,7 +60,6 @@ class RpcHttp2Channel final : public RpcChannel {
   void set_on_going_away(UniqueFunction<void()> fn);
   // No new calls; on_closed follows when the last has ended, forced at the deadline.
   void shut_down(MonoTime deadline);
-  [[nodiscard]] std::size_t open_calls() const;  // and streams
 
   struct Core;  // for rpc_http2_channel.cc
 

@@ -294,6 +294,5 @@ void RpcHttp2Channel::set_on_going_away(UniqueFunction<void()> fn) { core_->on_g
 void RpcHttp2Channel::shut_down(MonoTime deadline) {
   if (core_->session != nullptr) core_->session->shut_down(deadline);
 }
-std::size_t RpcHttp2Channel::open_calls() const { return core_->open.size(); }
 
 }  // namespace mesh::net

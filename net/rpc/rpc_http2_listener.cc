@@ -42,7 +42,6 @@ struct RpcHttp2Listener::Core {
   UnfinishedTotal unfinished = std::make_shared<std::size_t>(0);  // with options.single_client
   std::size_t open_calls = 0;
   bool stopping = false;
-  MonoTime stop_deadline = kNever;
   UniqueFunction<void()> on_stopped;
 };
 

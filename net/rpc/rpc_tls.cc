@@ -151,11 +151,6 @@ Result<std::unique_ptr<RpcTlsListener>> RpcTlsListener::listen(Loop& loop, const
 
 const Endpoint& RpcTlsListener::local() const { return core_->sockets->local(); }
 void RpcTlsListener::end_if(const std::function<bool(const RpcPeer&)>& untrusted) { core_->rpc.end_if(untrusted); }
-void RpcTlsListener::stop(MonoTime deadline, UniqueFunction<void()> on_stopped) {
-  core_->sockets->pause();
-  core_->handshakes.clear();
-  core_->rpc.stop(deadline, std::move(on_stopped));
-}
 std::size_t RpcTlsListener::connections() const { return core_->rpc.connections(); }
 std::size_t RpcTlsListener::handshakes() const { return core_->handshakes.size(); }
 

@@ -57,8 +57,6 @@ class RpcTlsListener {
   [[nodiscard]] const Endpoint& local() const;
   // Ends the connections of peers for which this is true: what proved them is believed no longer.
   void end_if(const std::function<bool(const RpcPeer&)>& untrusted);
-  // Stops accepting; else as RpcHttp2Listener::stop.
-  void stop(MonoTime deadline, UniqueFunction<void()> on_stopped);
   [[nodiscard]] std::size_t connections() const;
   [[nodiscard]] std::size_t handshakes() const;  // under way
 

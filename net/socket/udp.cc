@@ -95,7 +95,6 @@ void UdpSocket::Block::receive(ssize_t count, const uv_buf_t* data, const sockad
     owner->dropped_.add();
     return;
   }
-  ++owner->received_;
   const Endpoint sender = from_socket_name(from, 0);
   if (sender.is_unix()) return;
   // The callback may destroy the socket.

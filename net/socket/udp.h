@@ -55,7 +55,6 @@ class UdpSocket {
 
   [[nodiscard]] const Address& local() const { return local_; }
   [[nodiscard]] int descriptor() const;
-  [[nodiscard]] std::uint64_t received_total() const { return received_; }
 
  private:
   struct Block;
@@ -70,7 +69,6 @@ class UdpSocket {
   Address local_;
   UniqueFd raw_;  // see answer_through()
   std::uint16_t raw_port_ = 0;
-  std::uint64_t received_ = 0;
   Counter dropped_;
 };
 

@@ -456,7 +456,5 @@ const Endpoint& TlsStream::local() const { return parts_->below->local(); }
 const Endpoint& TlsStream::remote() const { return parts_->below->remote(); }
 Loop& TlsStream::loop() const { return parts_->below->loop(); }
 int TlsStream::descriptor() const { return parts_->below->descriptor(); }
-std::uint64_t TlsStream::bytes_read_total() const { return parts_->below->bytes_read_total(); }
-std::uint64_t TlsStream::bytes_written_total() const { return parts_->below->bytes_written_total(); }
 
 }  // namespace mesh::net

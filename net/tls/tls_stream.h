@@ -83,8 +83,6 @@ class TlsStream final : public ByteStream {
   [[nodiscard]] Loop& loop() const override;
 
   [[nodiscard]] int descriptor() const override;
-  [[nodiscard]] std::uint64_t bytes_read_total() const;     // on the wire, after the handshake
-  [[nodiscard]] std::uint64_t bytes_written_total() const;  // likewise
 
  private:
   struct Parts;

@@ -35,11 +35,6 @@ void write_config(JsonWriter& out, const AgentView& view) {
   out.end_object();
 }
 
-void write_port(JsonWriter& out, std::string_view key, std::int64_t port) {
-  out.key(key);
-  out.integer(port);
-}
-
 // Writes NAMEAddrs and NAMEPort, which is -1 without a TCP listener.
 void write_listeners(JsonWriter& out, std::string_view name, const std::vector<net::Endpoint>& endpoints) {
   std::int64_t port = -1;
@@ -52,7 +47,7 @@ void write_listeners(JsonWriter& out, std::string_view name, const std::vector<n
     if (port < 0 && !endpoint.is_unix()) port = endpoint.address().port;
   }
   out.end_list();
-  write_port(out, fmt::format("{}Port", name), port);
+  write_number(out, fmt::format("{}Port", name), port);
 }
 
 void write_debug_config(JsonWriter& out, const AgentView& view, const Member& own) {
@@ -65,7 +60,7 @@ void write_debug_config(JsonWriter& out, const AgentView& view, const Member& ow
   out.begin_object();
   out.key("ConnectEnabled");
   out.boolean(false);  // so that Nomad places no Envoy here
-  for (const char* unused : {"GRPCPort", "GRPCTLSPort", "SerfPortWAN"}) write_port(out, unused, -1);
+  for (const char* unused : {"GRPCPort", "GRPCTLSPort", "SerfPortWAN"}) write_number(out, unused, -1);
   write_text(out, "Datacenter", view.datacenter);
   write_text(out, "NodeName", node.name);
   write_text(out, "NodeID", node.id);
@@ -77,10 +72,10 @@ void write_debug_config(JsonWriter& out, const AgentView& view, const Member& ow
   write_text(out, "AdvertiseAddrWAN", node.address);
   write_text(out, "SerfBindAddrLAN", url(bind, own.port));
   write_text(out, "SerfAdvertiseAddrLAN", url(own.address, own.port));
-  write_port(out, "SerfPortLAN", own.port);
+  write_number(out, "SerfPortLAN", own.port);
   write_text(out, "RPCBindAddr", url(bind, listening.rpc_port));
   write_text(out, "RPCAdvertiseAddr", url(node.address, listening.rpc_port));
-  write_port(out, "ServerPort", listening.rpc_port);
+  write_number(out, "ServerPort", listening.rpc_port);
   write_listeners(out, "HTTP", listening.http);
   write_listeners(out, "HTTPS", listening.https);
   write_listeners(out, "DNS", listening.dns);

@@ -30,11 +30,6 @@ void write_peer_name(JsonWriter& out, const ImportLabel& peer) {
   if (!peer.alias.empty()) write_text(out, "PeerName", peer.alias);
 }
 
-void write_number(JsonWriter& out, std::string_view key, std::int64_t value) {
-  out.key(key);
-  out.integer(value);
-}
-
 template <class Row>
 Row with_local_indexes(Row row, const ImportLabel& peer) {
   if (peer.alias.empty()) return row;

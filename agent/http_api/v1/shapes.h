@@ -24,6 +24,12 @@ inline void write_text(JsonWriter& out, std::string_view key, std::string_view v
   out.string(value);
 }
 
+// "key": 7
+inline void write_number(JsonWriter& out, std::string_view key, std::int64_t value) {
+  out.key(key);
+  out.integer(value);
+}
+
 // How imported rows are shown. Their stored indexes are the peer's, which mean nothing in this cluster.
 struct ImportLabel {
   std::string_view alias{};  // empty for local rows

@@ -78,7 +78,7 @@ TEST_CASE("label values beyond the bound share one series and are counted") {
 TEST_CASE("a removed series makes room and its successor starts at zero") {
   MetricRegistry registry;
   const auto family = registry.histograms(
-      {.name = "meshd_h_bytes", .help = "H.", .labels = {"s"}, .series_max = 1}, HistogramScale::bytes());
+      {.name = "meshd_h_bytes", .help = "H.", .labels = {"s"}, .series_max = 1}, HistogramScale{.bounds = {64, 256}});
   family.with({"old"}).observe(std::uint64_t{70});
   EXPECT(family.remove({"old"}));
   EXPECT_FALSE(family.remove({"old"}));

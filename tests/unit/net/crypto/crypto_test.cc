@@ -92,7 +92,6 @@ TEST_CASE("AES-GCM gives the published answers, by each code that this machine h
       EXPECT_EQ(to_hex(opened), to_hex(plain));
     }
   }
-  EXPECT_EQ(std::string(gcm_code_name()), codes_here().back() == GcmCode::IpsecMb ? "libipsec-mb" : "nettle");
 }
 
 TEST_CASE("AES-GCM agrees with mbedTLS on random messages, also in place, and refuses changed ones") {

@@ -28,7 +28,6 @@ TEST_CASE("datagrams arrive whole with their sender") {
     EXPECT_EQ(sender, (*client)->local());
     EXPECT_EQ(got[39], "39");
     EXPECT_EQ(got[40], "");
-    EXPECT_EQ((*server)->received_total(), 41u);
   }
 }
 
