@@ -92,6 +92,20 @@ pch = '../base/pch/pch.h'
 # File-local names must therefore be unique within a target.
 together = get_option('batch') > 1 ? ['unity=on', 'unity_size=@0@'.format(get_option('batch'))] : []
 
+# Hot code runs for each request, query or write. Cold code does not, so it trades speed for compile time.
+cold_args = []
+if get_option('b_sanitize') == 'none' and get_option('optimization') in ['2', '3']
+  cold_args = ['-Os']
+  if cpp.get_id() == 'gcc'
+    cold_args += ['-fno-expensive-optimizations', '-fno-gcse', '-fno-schedule-insns2', '-fno-thread-jumps', '-fno-tree-pre',
+      '-fno-tree-pta', '-fno-tree-vrp']
+  endif
+elif get_option('b_sanitize').contains('address') and cpp.get_id() == 'gcc'
+  cold_args = ['--param=asan-instrumentation-with-call-threshold=0']  # the same checks, as function calls
+endif
+hot = {'include_directories': root, 'implicit_include_directories': false, 'override_options': together}
+cold = hot + {'cpp_args': cold_args}
+
 subdir('base')
 subdir('model')
 subdir('net')

@@ -1,4 +1,4 @@
-cli_parse = static_library('cli_parse', 'parse.cc', cpp_args: '-fexceptions',
+cli_parse = static_library('cli_parse', 'parse.cc', cpp_args: cold_args + '-fexceptions',
   include_directories: root, implicit_include_directories: false, dependencies: base)
 cli_lib = static_library('cli',
   'adopt/config_file.cc',
@@ -82,7 +82,7 @@ cli_lib = static_library('cli',
   'resolver/resolver_plan.cc',
   'self.cc',
   objects: cli_parse.extract_all_objects(recursive: false),
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base, model, net])
+  cpp_pch: pch, dependencies: [base, model, net], kwargs: cold)
 cli = declare_dependency(link_with: cli_lib, include_directories: root, dependencies: [base, model, net])
 
 meshctl = executable('meshctl', 'main.cc', dependencies: cli, install: true,

@@ -8,8 +8,7 @@ commit_lib = static_library('commit', include_directories: root, implicit_includ
 subdir('steer')
 subdir('netns')
 steering_lib = static_library('steering', 'steer/client/egress_log.cc', 'steer/client/steer_client.cc', 'steer/client/steering.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
-  dependencies: [base, net, steer_protocol])
+  cpp_pch: pch, dependencies: [base, net, steer_protocol], kwargs: cold)
 steering = declare_dependency(link_with: steering_lib, include_directories: root, dependencies: [base, net, steer_protocol])
 
 replace_sources = files('process/memory_file.cc', 'replace/drain_policy.cc', 'replace/drainer.cc', 'replace/handover.cc',
@@ -27,12 +26,15 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   'federation_part.cc', 'gateway_thread.cc',
   replace_sources,
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)
+  cpp_pch: pch, dependencies: daemon_deps, kwargs: cold)
 daemon = declare_dependency(link_with: [daemon_lib, commit_lib], dependencies: daemon_deps)
 
-meshd = executable('meshd', 'meshd_main.cc', dependencies: daemon, install_dir: get_option('sbindir'), kwargs: daemon_args)
+# The linker keeps the first copy of an inline function or template instance, so the hot libraries come first.
+hot_libs = [agent_proxy_lib, net_http_lib, net_protocols_lib, base_lib, model_lib, net_lib, agent_dns_lib, agent_http_api_lib, agent_lib]
+
+meshd = executable('meshd', 'meshd_main.cc', link_whole: hot_libs, dependencies: daemon, install_dir: get_option('sbindir'), kwargs: daemon_args)
 
 meshd_server = executable('meshd-server', 'commands/dev.cc', 'commands/init.cc', 'meshd_server_main.cc', 'commands/recover.cc', 'commands/run_server.cc', 'commands/server_folder.cc', 'server_part.cc',
   'commands/backup.cc', 'commands/first_server_files.cc',
-  dependencies: [daemon, server], override_options: together,
+  link_whole: hot_libs + [raft_lib, storage_lib, server_lib], dependencies: [daemon, server], override_options: together,
   install_dir: get_option('sbindir'), kwargs: daemon_args)

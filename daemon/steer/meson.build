@@ -25,8 +25,7 @@ steer_lib = static_library('steer', 'backend.cc', 'bpf/bpf_object.cc', 'capture.
   'checks.cc', 'bpf/egress_guard.cc', 'egress_watch.cc', 'bpf/exposure_guard.cc', 'network_key.cc',
   'bpf/namespace_steering.cc', 'loopback_address.cc', 'nft/netlink.cc', 'nft/nft_egress.cc', 'nft/nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
   'nft/nft_capture.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc', steer_built_in,
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
-  dependencies: [agent, base, cli, net, libbpf, steer_protocol])
+  cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, cli, net, libbpf, steer_protocol], kwargs: cold)
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 
 meshd_steer = executable('meshd-steer', 'main.cc', '../process/notify.cc', dependencies: [base, cli, steer],

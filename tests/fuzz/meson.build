@@ -64,7 +64,8 @@ else
     replay_dependencies += dependencies
   endforeach
   all_targets = custom_target(input: replay_sources, output: 'all_targets.cc', command: [find_program('combine.py'), '@OUTPUT@', '@INPUT@'])
-  replay = executable('replay', 'replay_main.cc', all_targets, dependencies: replay_dependencies, kwargs: fuzz_kwargs)
+  replay = executable('replay', 'replay_main.cc', all_targets, dependencies: replay_dependencies, cpp_args: cold_args,
+    kwargs: fuzz_kwargs)
   foreach name : fuzz_targets.keys()
     test('fuzz_corpus_' + name, replay, args: [name, meson.current_source_dir() / 'corpus' / name], suite: 'fuzz')
   endforeach

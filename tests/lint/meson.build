@@ -7,7 +7,7 @@ endforeach
 test('lint_finds_bad_examples', python, args: files('test_lint.py'), suite: 'lint', timeout: 120)
 foreach linter : ['clang-format', 'clang-tidy', 'flake8', 'mypy', 'shellcheck']
   test('lint_' + linter, python, args: [files('standard.py'), '--build', meson.project_build_root(), linter],
-    suite: 'lint', timeout: 600, priority: 2)
+    suite: 'lint', timeout: 600, priority: 2, env: {'GLIBC_TUNABLES': 'glibc.malloc.hugetlb=1'})  # fewer page faults
 endforeach
 test('lint_finds_planted_errors', requires, args: ['[lint]', '--', files('test_standard.py')], suite: 'lint', timeout: 120)
 test('release_is_hardened', find_program('hardening.sh'), suite: 'lint', timeout: 120)
