@@ -11,7 +11,6 @@ import os
 import re
 import signal
 import tarfile
-import time
 from pathlib import Path
 
 from echo_clients import CLIENT, connects, eventually
@@ -20,10 +19,20 @@ from manager import Adopted, Manager, become_subreaper
 from mesh import ECHO, MeshHost, run_steps
 
 PORT, UPSTREAM_PORT = 7000, 7001
-SETUP_SECONDS = 6  # setup_time: how long a caller's agent waits for the destination
 SERVICES = f"""services:
   - {{name: echo, port: {PORT}}}
   - {{name: app, port: 7002, upstreams: [{{name: echo, bind: "127.0.0.1:{UPSTREAM_PORT}"}}]}}
+"""
+
+# Another agent would give up when gossip declares the host failed, which a slow start can outlast. This
+# client waits, and is turned away by the proxy because it names no service.
+HANDSHAKE = """
+import socket, ssl, sys
+try:
+    connection = socket.create_connection((sys.argv[1], 8303))
+    ssl.create_default_context().wrap_socket(connection, server_hostname="a")
+except ssl.SSLError as failure:
+    print(failure.reason)
 """
 
 
@@ -86,21 +95,18 @@ class Crashes:
         expect(status == -signal.SIGABRT, f"the daemon exited with {status}")
         echo = ["python3", "-c", CLIENT]
         clients = {
-            "mesh": (self.server, [*echo, "echo.mesh", str(PORT)], "ping"),
+            "mesh": (self.server, ["python3", "-c", HANDSHAKE, self.agent.host.address], "UNRECOGNIZED_NAME"),
             "steered": (self.agent, [*echo, address, str(PORT)], "ping"),
             "upstream": (self.agent, [*echo, "127.0.0.1", str(UPSTREAM_PORT)], "ping"),
             "api": (self.agent, ["curl", "-sS", "-m", "30", "http://127.0.0.1:8500/v1/status/leader"], '"'),
             "dns": (self.agent, ["dig", "+short", "+tries=1", "+time=30", "echo.mesh"], address),
         }
-        began = time.monotonic()
         started = {name: host.host.start(command, name) for name, (host, command, _) in clients.items()}
         eventually("four queued connections", lambda: self.queued_connections() >= 4)
         self.manager.start()
         for name, client in started.items():
             output = client.process.communicate(timeout=40)[0].decode()
-            # On a busy machine, the start can take longer than the other host's agent waits.
-            timed_out = name == "mesh" and time.monotonic() - began >= SETUP_SECONDS
-            expect(clients[name][2] in output or timed_out, f"{name}: {output}{client.log_text()}")
+            expect(clients[name][2] in output, f"{name}: {output}{client.log_text()}")
         eventually("a call from the other host", lambda: connects(self.server, "echo", PORT))
         return ", ".join(clients)
 
