@@ -73,8 +73,8 @@ class Cluster {
  private:
   template <class Body>
   std::string run(const Body& body) {
-    const Bytes random(model::kCommandRandomBytes, static_cast<char>(++index_));
-    Transaction tx(state_, {index_, WallTime(seconds(1000)), random});
+    const Bytes drawn(model::kCommandRandomBytes, static_cast<char>(++index_));
+    Transaction tx(state_, {index_, WallTime(seconds(1000)), drawn});
     if (const auto applied = server::apply(tx, body); !applied.ok()) return applied.error().message;
     state_ = std::move(tx).finish().state;
     return "";
