@@ -1,7 +1,9 @@
 #include "agent/state/local_store.h"
 
 #include "agent/state/record_file.h"
+#include "agent/state/reserved_file.h"
 #include "base/clock.h"
+#include "base/hash.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "net/loop/work_queue.h"
@@ -23,6 +25,23 @@ struct LocalStoreHeader {
   MESH_MESSAGE(LocalStoreHeader, MESH_LOCAL_STORE_HEADER_FIELDS)
 };
 MESH_MESSAGE_TABLE(LocalStoreHeader, MESH_LOCAL_STORE_HEADER_FIELDS)
+
+constexpr RecordFileKind kStoreReserveKind{.magic = "meshlocr", .version = 1, .appendable = true};
+
+#define MESH_LOCAL_STORE_RESERVE_FIELDS(F)                                                \
+  F(1, std::uint64_t, generation, "Generation", "the slot with the higher one is newer")  \
+  F(2, std::uint64_t, replaces, "Replaces", "hash of the regular file that it overrides") \
+  F(3, std::string, file, "File", "what the regular file should contain", kBytes)
+struct LocalStoreReserve {
+  MESH_MESSAGE(LocalStoreReserve, MESH_LOCAL_STORE_RESERVE_FIELDS)
+};
+MESH_MESSAGE_TABLE(LocalStoreReserve, MESH_LOCAL_STORE_RESERVE_FIELDS)
+
+Result<LocalStoreReserve> parse_store_reserve(RecordSource slot) {
+  MESH_TRY(reader, RecordFileReader::stream(kStoreReserveKind, std::move(slot)));
+  MESH_TRY(record, reader.next());
+  return decode<LocalStoreReserve>(record.value_or(ByteView()));
+}
 
 // The inverse of instance_of.
 model::ServiceDefinition definition_of(const model::ServiceInstance& instance) {
@@ -93,17 +112,56 @@ class Restorer {
   std::vector<std::string> refused_;
 };
 
-// On the disk thread.
-Status write_store(const LocalState& local, const std::string& path) {
-  const Bytes bytes = encode_local_store(local, wall_now());
-  if (bytes.size() > kLocalStoreBytesMax)
-    return error(Code::Overloaded, "this node's services take {} MiB; the storage limit is {}", bytes.size() >> 20,
-                 kLocalStoreBytesMax >> 20);
-  MESH_TRY_STATUS(make_dirs(path.substr(0, path.rfind('/'))));
-  return write_file_atomic(path, bytes, {.mode = kStoreFileMode});
-}
-
 }  // namespace
+
+// Blocking. A reserved copy names the regular file that it overrides, so it lapses when any release replaces that.
+class LocalStore::Files {
+ public:
+  explicit Files(const std::string& directory)
+      : directory_(directory), path_(directory + "/local"), reserve_(directory, "reserve", ReservedFile::Kind::Durable) {}
+
+  [[nodiscard]] const std::string& path() const { return path_; }
+
+  Result<Bytes> read() {
+    auto bytes = read_file(path_, ByteCount{kLocalStoreBytesMax});
+    hash_ = bytes.ok() ? xxh3_64(*bytes) : 0;
+    reserve_.load([&](RecordSource slot) {
+      auto copy = parse_store_reserve(std::move(slot));
+      if (!copy.ok() || copy->replaces != hash_ || copy->generation <= generation_) return false;
+      generation_ = copy->generation;
+      bytes = std::move(copy->file);
+      return true;
+    });
+    (void)reserve_.reserve();
+    return bytes;
+  }
+
+  // Fails unless the regular file was written.
+  Status write(const LocalState& local) {
+    const Bytes bytes = encode_local_store(local, wall_now());
+    if (bytes.size() > kLocalStoreBytesMax)
+      return error(Code::Overloaded, "this node's services take {} MiB; the storage limit is {}", bytes.size() >> 20,
+                   kLocalStoreBytesMax >> 20);
+    Status status = make_dirs(directory_);
+    if (status.ok()) status = write_file_atomic(path_, bytes, {.mode = kStoreFileMode});
+    if (status.ok()) {
+      hash_ = xxh3_64(bytes);
+      (void)reserve_.reserve();
+    } else if (bytes.size() < kReservedSlotBytes) {
+      RecordFileWriter slot(kStoreReserveKind);
+      slot.add(encode(LocalStoreReserve{++generation_, hash_, bytes}));
+      (void)reserve_.write(generation_, slot.take());
+    }
+    return status;
+  }
+
+ private:
+  std::string directory_;
+  std::string path_;
+  ReservedFile reserve_;
+  std::uint64_t hash_ = 0;  // of the regular file
+  std::uint64_t generation_ = 0;
+};
 
 Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
   RecordFileWriter writer(kStoreKind);
@@ -158,16 +216,16 @@ std::vector<std::string> restore_local(const StoredLocal& stored, WallTime now, 
 LocalStore::LocalStore(net::Loop& loop, net::WorkQueue& disk, const std::string& data_dir,
                        UniqueFunction<void()> on_saved)
     : disk_(disk),
-      path_(data_dir + "/services/local"),
+      files_(std::make_shared<Files>(data_dir + "/services")),
       on_saved_(std::move(on_saved)),
       timer_(loop, [this] { write(); }) {}
 
 std::optional<StoredLocal> LocalStore::load(const model::NodeId& node_id) {
-  const auto bytes = read_file(path_, ByteCount{kLocalStoreBytesMax});
+  const auto bytes = files_->read();
   if (!bytes.ok() && bytes.error().code == Code::NotFound) return std::nullopt;
   auto stored = bytes.ok() ? parse_local_store(*bytes, node_id) : Result<StoredLocal>(bytes.error());
   if (stored.ok()) return std::move(stored).value();
-  LOG_WARN("cannot restore the services from the previous run; register them again", {"file", path_},
+  LOG_WARN("cannot restore the services from the previous run; register them again", {"file", files_->path()},
            {"why", stored.error()});
   return std::nullopt;
 }
@@ -191,22 +249,22 @@ void LocalStore::flush(LocalState local) {
 void LocalStore::write() {
   timer_.stop();
   LocalState local = *std::exchange(waiting_, std::nullopt);
-  const std::uint64_t revision = local.revision();
   urgent_ = false;
   writing_ = true;
-  disk_.run([local = std::move(local), path = path_] { return write_store(local, path); },
-            [this, revision](Status status) { written(revision, std::move(status)); });
+  disk_.run([local, files = files_] { return files->write(local); },
+            [this, local](Status status) { written(local, std::move(status)); });
 }
 
-void LocalStore::written(std::uint64_t revision, Status status) {
+void LocalStore::written(LocalState local, Status status) {
   writing_ = false;
-  saved_revision_ = revision;
+  saved_revision_ = local.revision();
   ++counts_.writes_total;
   if (!status.ok()) {
     ++counts_.failures_total;
-    if (!failing_) LOG_WARN("cannot save this node's services", {"file", path_}, {"why", status.error()});
+    if (!failing_) LOG_WARN("cannot save this node's services", {"file", files_->path()}, {"why", status.error()});
   }
   failing_ = !status.ok();
+  if (failing_ && !waiting_ && status.error().code != Code::Overloaded) waiting_ = std::move(local);
   if (waiting_ && urgent_) write();
   else if (waiting_) timer_.start_after(kLocalStoreStatusDelay);
   on_saved_();

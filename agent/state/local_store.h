@@ -5,11 +5,14 @@
 // encode, parse and restore are pure (any thread). LocalStore belongs to the agent loop; bytes are made and written on
 // the disk thread from a copy of the state, one write at a time: changes that come meanwhile share the next one.
 //
+// If the file cannot be replaced, as on a full disk, the state goes into preallocated space and the write is retried.
+//
 // Limits: kLocalStoreBytesMax; a larger state is not kept (warning), a larger file ignored.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -90,11 +93,13 @@ class LocalStore {
   [[nodiscard]] const Counts& counts() const { return counts_; }
 
  private:
+  class Files;
+
   void write();
-  void written(std::uint64_t revision, Status status);
+  void written(LocalState local, Status status);
 
   net::WorkQueue& disk_;
-  std::string path_;
+  std::shared_ptr<Files> files_;  // shared with the queue's jobs
   UniqueFunction<void()> on_saved_;
   std::optional<LocalState> waiting_;  // newer than what is on disk or on its way there
   bool urgent_ = false;                // waiting_ holds a registration

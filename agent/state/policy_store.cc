@@ -19,6 +19,19 @@ void mark_cache_outdated(const std::string& path) {
   if (auto marker = OpenFile::open(path, O_WRONLY | O_CREAT, 0600); marker.ok()) (void)marker->sync();
 }
 
+static_assert(kPolicyLogBytesMax <= kReservedSlotBytes);
+
+std::optional<PolicyEntry> load_policy(ReservedFile& file) {
+  std::optional<PolicyEntry> newest;
+  file.load([&newest](RecordSource slot) {
+    auto logged = parse_policy_log(std::move(slot));
+    if (!logged || (newest && logged->generation < newest->generation)) return false;
+    newest = std::move(logged);
+    return true;
+  });
+  return newest;
+}
+
 void note_policy_write(const Status& status, bool& failing) {
   if (!status.ok() && !failing) LOG_WARN("cannot write the policy log", {"why", status.error()});
   failing = !status.ok();
@@ -30,13 +43,13 @@ PolicyStore::PolicyStore(net::WorkQueue& disk, Options options)
     : disk_(disk),
       options_(std::move(options)),
       log_(options_.cluster_id, 0),
-      durable_(std::make_shared<PolicyFile>(options_.directory, PolicyFile::Kind::Durable)) {
-  if (!options_.run_dir.empty()) volatile_.emplace(options_.run_dir, PolicyFile::Kind::Volatile);
+      durable_(std::make_shared<ReservedFile>(options_.directory, "policy", ReservedFile::Kind::Durable)) {
+  if (!options_.run_dir.empty()) volatile_.emplace(options_.run_dir, "policy", ReservedFile::Kind::Volatile);
 }
 
 PolicyStore::Restored PolicyStore::restore(const model::Catalog* cached) {
-  std::optional<PolicyEntry> on_disk = durable_->load();
-  std::optional<PolicyEntry> in_memory = volatile_ ? volatile_->load() : std::nullopt;
+  std::optional<PolicyEntry> on_disk = load_policy(*durable_);
+  std::optional<PolicyEntry> in_memory = volatile_ ? load_policy(*volatile_) : std::nullopt;
   log_ = PolicyLog(options_.cluster_id,
                    std::max(on_disk ? on_disk->generation : 0, in_memory ? in_memory->generation : 0));
   if (on_disk && on_disk->cluster_id != options_.cluster_id) on_disk.reset();

@@ -10,8 +10,8 @@
 #include <optional>
 #include <string>
 
-#include "agent/state/policy_file.h"
 #include "agent/state/policy_log.h"
+#include "agent/state/reserved_file.h"
 
 namespace mesh::net {
 class WorkQueue;
@@ -54,8 +54,8 @@ class PolicyStore {
   net::WorkQueue& disk_;
   Options options_;
   PolicyLog log_;
-  std::optional<PolicyFile> volatile_;
-  std::shared_ptr<PolicyFile> durable_;  // shared with the queue's jobs
+  std::optional<ReservedFile> volatile_;
+  std::shared_ptr<ReservedFile> durable_;  // shared with the queue's jobs
   bool volatile_failing_ = false;
   std::shared_ptr<bool> durable_failing_ = std::make_shared<bool>();  // the queue may outlive this object
 };

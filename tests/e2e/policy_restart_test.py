@@ -144,7 +144,10 @@ class PolicyRestart:
 
     def reboot_on_a_full_disk(self):
         self.deny("rebooted")
+        self.fill_disk()
+        self.agent.http.put("/v1/agent/service/register", {"Name": "job", "Port": TCP_PORT})
         self.reboot()
+        expect("job" in self.agent.http.json("/v1/agent/services"), "the registration was lost")
         return "the host starts from the reserved space alone"
 
     def reboot(self):

@@ -217,6 +217,33 @@ TEST_CASE("a changed status is written later, with what else has changed by then
   EXPECT_EQ(stored->records[0].status, model::CheckStatus::Passing);
 }
 
+TEST_CASE("a registration survives a restart although its file could not be replaced") {
+  StoreRig rig;
+  LocalState local(node());
+  const auto add = [&](const char* name) {
+    REQUIRE(local.add_service(service(name), {}).ok());
+    rig.store->changed(local);
+    REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->saved_revision() == local.revision(); }));
+  };
+  const auto services_after_restart = [&] {
+    rig.open();
+    return rig.store->load(node().id).value_or(StoredLocal()).records.size();
+  };
+  add("a");
+  const std::string obstacle = rig.folder.file("services/local.tmp");
+  REQUIRE(make_dirs(obstacle + "/in-the-way").ok());
+  for (const char* name : {"b", "c", "d"}) {
+    add(name);
+    EXPECT_EQ(rig.store->counts().failures_total, 1);
+    EXPECT_EQ(services_after_restart(), local.services().size());
+  }
+
+  // An earlier release knows only the regular file.
+  REQUIRE(remove_tree(obstacle).ok());
+  REQUIRE(write_file_atomic(rig.folder.file("services/local"), encode_local_store(LocalState(node()), {})).ok());
+  EXPECT_EQ(services_after_restart(), 0);
+}
+
 TEST_CASE("a folder that cannot be written holds no registration up, and a damaged file counts as none") {
   StoreRig rig;
   const std::string folder = rig.folder.file("services");

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 
 #include "agent/state/catalog_cache.h"
-#include "agent/state/policy_file.h"
+#include "agent/state/reserved_file.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "net/loop/work_queue.h"
@@ -100,14 +100,19 @@ TEST_CASE("an interrupted write of a new generation leaves the previous one in t
   const TempDir folder = TempDir::make().value();
   const Catalog catalog = catalog_of(1, 10);
   PolicyLog log("c", 0);
-  PolicyFile file(folder.path(), PolicyFile::Kind::Durable);
+  ReservedFile file(folder.path(), "policy", ReservedFile::Kind::Durable);
   for (const std::uint64_t index : {11U, 12U, 13U}) {
     log.add(nullptr, catalog, index);
     const ByteView bytes = index == 13 ? log.bytes().substr(0, 24) : log.bytes();
     REQUIRE(file.write(log.generation(), bytes).ok());
   }
-  const auto logged = PolicyFile(folder.path(), PolicyFile::Kind::Durable).load();
-  EXPECT_EQ(logged.value_or(PolicyEntry()).index, 12);
+  std::vector<std::uint64_t> indexes;
+  ReservedFile(folder.path(), "policy", ReservedFile::Kind::Durable).load([&indexes](RecordSource slot) {
+    const auto logged = parse_policy_log(std::move(slot));
+    if (logged) indexes.push_back(logged->index);
+    return logged.has_value();
+  });
+  EXPECT(indexes == std::vector<std::uint64_t>{12});
   struct stat status{};
   REQUIRE(stat(file.path().c_str(), &status) == 0);
   EXPECT(static_cast<std::size_t>(status.st_blocks) * 512 >= 2 * kPolicyLogBytesMax);
