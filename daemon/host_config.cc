@@ -1,12 +1,10 @@
 #include "daemon/host_config.h"
 
 #include <fts.h>
-#include <ifaddrs.h>
-#include <net/if.h>
-#include <netinet/in.h>
 #include <pwd.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <memory>
@@ -16,7 +14,6 @@
 #include "model/names.h"
 #include "net/address.h"
 #include "net/host/own_address.h"
-#include "net/socket/sockets.h"
 
 namespace mesh::daemon {
 namespace {
@@ -25,15 +22,8 @@ constexpr const char* kUser = "meshd";
 
 // A host behind NAT may have its public address there, although packets arrive at another one.
 bool is_on_loopback_interface(const net::IpAddress& ip) {
-  ifaddrs* list = nullptr;
-  if (getifaddrs(&list) != 0) return true;
-  const socklen_t size = ip.is_v4() ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
-  bool found = false;
-  for (const ifaddrs* entry = list; entry != nullptr && !found; entry = entry->ifa_next)
-    found = (entry->ifa_flags & IFF_LOOPBACK) != 0 && entry->ifa_addr != nullptr && entry->ifa_addr->sa_family == (ip.is_v4() ? AF_INET : AF_INET6) &&
-            net::from_socket_name(entry->ifa_addr, size).address().ip == ip;
-  freeifaddrs(list);
-  return found;
+  const auto all = net::assigned_addresses();
+  return !all.ok() || std::ranges::any_of(*all, [&ip](const auto& own) { return own.ip == ip && own.on_loopback_interface; });
 }
 
 }  // namespace

@@ -1,6 +1,5 @@
 #include "agent/doctor/reachability.h"
 
-#include <ifaddrs.h>
 #include <netinet/in.h>
 #include <poll.h>
 
@@ -13,6 +12,7 @@
 #include "base/schema/wire.h"
 #include "gossip/envelope.h"
 #include "net/crypto/crypto.h"
+#include "net/host/own_address.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::agent::doctor {
@@ -141,16 +141,10 @@ void test_reachability(ReachabilityTest& test) {
 }
 
 std::string interface_with(const net::IpAddress& ip) {
-  ifaddrs* all = nullptr;
-  if (getifaddrs(&all) != 0) return {};
-  const std::unique_ptr<ifaddrs, void (*)(ifaddrs*)> owner(all, freeifaddrs);
-  const socklen_t size = ip.is_v4() ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
-  for (const ifaddrs* entry = all; entry != nullptr; entry = entry->ifa_next) {
-    if (entry->ifa_addr == nullptr || entry->ifa_addr->sa_family != (ip.is_v4() ? AF_INET : AF_INET6))
-      continue;
-    if (net::from_socket_name(entry->ifa_addr, size).address().ip == ip) return entry->ifa_name;
-  }
-  return {};
+  const auto all = net::assigned_addresses();
+  if (!all.ok()) return {};
+  const auto found = std::ranges::find(*all, ip, &net::AssignedAddress::ip);
+  return found == all->end() ? std::string() : found->interface;
 }
 
 }  // namespace mesh::agent::doctor

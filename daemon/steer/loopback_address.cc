@@ -1,6 +1,5 @@
 #include "daemon/steer/loopback_address.h"
 
-#include <ifaddrs.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 
@@ -10,6 +9,7 @@
 #include <cerrno>
 
 #include "daemon/steer/nft/netlink.h"
+#include "net/host/own_address.h"
 #include "net/mesh_range.h"
 
 namespace mesh::steer {
@@ -23,21 +23,16 @@ struct HostAddresses {
 };
 
 Result<HostAddresses> host_addresses() {
-  ifaddrs* list = nullptr;
-  if (getifaddrs(&list) != 0) return io_error("listing the host's addresses", errno);
+  MESH_TRY(all, net::assigned_addresses());
   HostAddresses found;
-  for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
-    const sockaddr* address = entry->ifa_addr;
-    if (address == nullptr) continue;
-    if (address->sa_family == AF_INET6) {
-      found.ipv6 |= !IN6_IS_ADDR_LOOPBACK(&reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr);
-    } else if (address->sa_family == AF_INET) {
-      const std::uint32_t ip = ntohl(reinterpret_cast<const sockaddr_in*>(address)->sin_addr.s_addr);
-      found.ours |= ip == net::kMeshNetwork;
-      found.ipv4 |= ip != net::kMeshNetwork && ip != INADDR_LOOPBACK;
-    }
+  for (const net::AssignedAddress& own : all) {
+    if (own.ip == net::IpAddress::v4(net::kMeshNetwork))
+      found.ours = true;
+    else if (own.ip.is_v4())
+      found.ipv4 |= own.ip != net::IpAddress::loopback();
+    else
+      found.ipv6 |= !own.ip.is_loopback();
   }
-  freeifaddrs(list);
   return found;
 }
 

@@ -1,9 +1,12 @@
 #include "net/host/own_address.h"
 
 #include <ifaddrs.h>
+#include <net/if.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include <algorithm>
+#include <cerrno>
 #include <string_view>
 
 #include "base/os/fd.h"
@@ -39,17 +42,24 @@ bool is_own_address(const IpAddress& ip) {
   return source.ok() && *source == ip;
 }
 
-bool is_assigned(const IpAddress& ip) {
+Result<std::vector<AssignedAddress>> assigned_addresses() {
   ifaddrs* list = nullptr;
-  if (is_own_address(ip) || getifaddrs(&list) != 0) return true;
-  const socklen_t size = ip.is_v4() ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
-  bool found = false;
-  for (const ifaddrs* entry = list; entry != nullptr && !found; entry = entry->ifa_next) {
-    if (entry->ifa_addr == nullptr || entry->ifa_addr->sa_family != (ip.is_v4() ? AF_INET : AF_INET6)) continue;
-    found = from_socket_name(entry->ifa_addr, size).address().ip == ip;
+  if (getifaddrs(&list) != 0) return io_error("listing the host's addresses", errno);
+  std::vector<AssignedAddress> all;
+  for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
+    const int family = entry->ifa_addr == nullptr ? AF_UNSPEC : entry->ifa_addr->sa_family;
+    if (family != AF_INET && family != AF_INET6) continue;
+    const socklen_t size = family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+    all.push_back({from_socket_name(entry->ifa_addr, size).address().ip, entry->ifa_name, (entry->ifa_flags & IFF_LOOPBACK) != 0});
   }
   freeifaddrs(list);
-  return found;
+  return all;
+}
+
+bool is_assigned(const IpAddress& ip) {
+  if (is_own_address(ip)) return true;
+  const auto all = assigned_addresses();
+  return !all.ok() || std::ranges::count(*all, ip, &AssignedAddress::ip) != 0;
 }
 
 }  // namespace mesh::net

@@ -1,6 +1,9 @@
 // The address by which other hosts most likely reach this one. Any thread; does not block and sends nothing.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "base/result.h"
 #include "net/address.h"
 
@@ -13,6 +16,14 @@ namespace mesh::net {
 
 // One of this host's addresses.
 [[nodiscard]] bool is_own_address(const IpAddress& ip);
+
+struct AssignedAddress {
+  IpAddress ip;
+  std::string interface;
+  bool on_loopback_interface = false;
+};
+// The addresses of all interfaces, including those that are down. Errors: Io.
+[[nodiscard]] Result<std::vector<AssignedAddress>> assigned_addresses();
 
 // Whether an interface has this address, even a secondary one or on a link that is down. True if that is unknown.
 [[nodiscard]] bool is_assigned(const IpAddress& ip);
