@@ -86,6 +86,9 @@ struct Parsed {
   std::string noun{};  // with help and no command: only the commands that begin with it; empty: the overview
 };
 
+// The value of a flag, the last one given.
+[[nodiscard]] std::string flag_of(const Parsed& parsed, std::string_view name, std::string_view otherwise = {});
+
 // Errors: Code::Invalid with a message that names the word and, where there is one, the near miss.
 [[nodiscard]] Result<Parsed> parse(std::span<const std::string> words, const Program& program);
 

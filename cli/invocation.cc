@@ -36,8 +36,7 @@ Result<std::string> read_token_file(const std::string& path, std::string_view fl
 }
 
 std::string Invocation::flag(std::string_view name, std::string_view otherwise) const {
-  const auto found = parsed_.flags.find(name);
-  return found == parsed_.flags.end() || found->second.empty() ? std::string(otherwise) : found->second.back();
+  return flag_of(parsed_, name, otherwise);
 }
 
 std::vector<std::string> Invocation::flags(std::string_view name) const {

@@ -185,6 +185,11 @@ Result<Parsed> parse_command(const Program& program, const Command& command, std
 
 }  // namespace
 
+std::string flag_of(const Parsed& parsed, std::string_view name, std::string_view otherwise) {
+  const auto given = parsed.flags.find(name);
+  return given == parsed.flags.end() || given->second.empty() ? std::string(otherwise) : given->second.back();
+}
+
 Result<Parsed> parse(std::span<const std::string> words, const Program& program) {
   if (auto help = help_of(words, program)) return std::move(*help);
   if (words.size() == 1 && words.front() == "--version" && is_noun("version", program)) return parse(std::vector<std::string>{"version"}, program);

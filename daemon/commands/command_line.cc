@@ -181,11 +181,6 @@ const cli::Program& meshd() {
   return program;
 }
 
-std::string flag_of(const cli::Parsed& parsed, std::string_view name, std::string_view otherwise) {
-  const auto given = parsed.flags.find(name);
-  return given == parsed.flags.end() ? std::string(otherwise) : given->second.back();
-}
-
 Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
   model::ConfigSources sources;
   sources.environment = variables(environment);

@@ -15,9 +15,6 @@ namespace mesh::daemon {
 // `meshd`: what one host runs. meshd-server has the same verbs.
 [[nodiscard]] const cli::Program& meshd();
 
-// The value of a flag, the last one given.
-[[nodiscard]] std::string flag_of(const cli::Parsed& parsed, std::string_view name, std::string_view otherwise = {});
-
 // Configuration from flags and environment; for verbs other than dev also from files: --config, which
 // must exist if given, and --conf-dir.
 [[nodiscard]] Result<model::Config> config_of(const cli::Parsed& parsed, char** environment);

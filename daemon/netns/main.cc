@@ -64,24 +64,19 @@ const cli::Program& program() {
   return kProgram;
 }
 
-std::string flag_or(const cli::Parsed& parsed, std::string_view name, const char* fallback) {
-  const auto found = parsed.flags.find(name);
-  return found == parsed.flags.end() ? fallback : found->second.back();
-}
-
 Status serve(const cli::Parsed& parsed) {
   constexpr const char* kMainFile = "/etc/meshd/meshd.yaml";
   model::ConfigSources sources;
-  sources.file = flag_or(parsed, "config", access(kMainFile, F_OK) == 0 ? kMainFile : "");
-  sources.directory = flag_or(parsed, "conf-dir", "/etc/meshd/conf.d");
-  const std::string user_name = flag_or(parsed, "user", "meshd");
+  sources.file = flag_of(parsed, "config", access(kMainFile, F_OK) == 0 ? kMainFile : "");
+  sources.directory = flag_of(parsed, "conf-dir", "/etc/meshd/conf.d");
+  const std::string user_name = flag_of(parsed, "user", "meshd");
   const auto number = agent::numeric_id(user_name);
   MESH_TRY(user, number ? Result<uid_t>(*number) : agent::find_user(user_name));
   MESH_TRY(host, Namespace::open("/proc/self/ns/net"));
 
   (void)std::signal(SIGPIPE, SIG_IGN);
   net::Loop loop("netns");
-  Helper helper(loop, std::move(host), std::move(sources), user, flag_or(parsed, "state-dir", kStateDir));
+  Helper helper(loop, std::move(host), std::move(sources), user, flag_of(parsed, "state-dir", kStateDir));
   const net::SignalWatcher terminate(loop, SIGTERM, [&] { loop.stop(); });
   const net::SignalWatcher interrupt(loop, SIGINT, [&] { loop.stop(); });
   const net::SignalWatcher hangup(loop, SIGHUP, [&] { helper.reload(); });
@@ -100,9 +95,9 @@ Status run(const std::vector<std::string>& arguments) {
   else if (parsed.command->path == "version")
     text = fmt::format("meshd-netns {}\n", version());
   else if (parsed.command->path == "completion")
-    text = cli::completion_text(program(), flag_or(parsed, "format", "bash"));
+    text = cli::completion_text(program(), flag_of(parsed, "format", "bash"));
   else if (parsed.command->path == "admit")
-    return ImageRecords::admit(flag_or(parsed, "state-dir", kStateDir), parsed.arguments.at(0));
+    return ImageRecords::admit(flag_of(parsed, "state-dir", kStateDir), parsed.arguments.at(0));
   else
     return serve(parsed);
   (void)std::fputs(text.c_str(), stdout);

@@ -108,33 +108,28 @@ int fail(const Error& error) {
   return error.code == Code::Invalid ? 2 : 1;
 }
 
-std::string text_flag(const cli::Parsed& parsed, std::string_view name, std::string otherwise) {
-  const auto given = parsed.flags.find(name);
-  return given == parsed.flags.end() || given->second.empty() ? otherwise : given->second.back();
-}
-
-std::string bpf_folder(const cli::Parsed& parsed) { return text_flag(parsed, "bpf-dir", "/sys/fs/bpf/meshd"); }
+std::string bpf_folder(const cli::Parsed& parsed) { return flag_of(parsed, "bpf-dir", "/sys/fs/bpf/meshd"); }
 std::string socket_path(const cli::Parsed& parsed) {
-  return text_flag(parsed, "socket", text_flag(parsed, "run-dir", "/run/meshd") + "/steer.sock");
+  return flag_of(parsed, "socket", flag_of(parsed, "run-dir", "/run/meshd") + "/steer.sock");
 }
 
 // A separate --bpf-dir usually means a separate network namespace, which must not share the host's rules.
 std::string state_folder(const cli::Parsed& parsed) {
   const char* from_unit = parsed.command->path == "serve" ? std::getenv("STATE_DIRECTORY") : nullptr;
-  if (from_unit != nullptr) return text_flag(parsed, "state-dir", from_unit);
-  return text_flag(parsed, "state-dir", parsed.flags.contains("bpf-dir") ? "" : "/var/lib/meshd-steer");
+  if (from_unit != nullptr) return flag_of(parsed, "state-dir", from_unit);
+  return flag_of(parsed, "state-dir", parsed.flags.contains("bpf-dir") ? "" : "/var/lib/meshd-steer");
 }
 
 CapturePlaces places_of(const cli::Parsed& parsed) {
   return {.bpf_folder = bpf_folder(parsed),
-          .run_folder = text_flag(parsed, "run-dir", "/run/meshd"),
-          .list_path = text_flag(parsed, "capture-file", kDefaultListPath),
-          .cgroup_root = text_flag(parsed, "cgroup-dir", net::CgroupTree::find_root().value_or("")),
+          .run_folder = flag_of(parsed, "run-dir", "/run/meshd"),
+          .list_path = flag_of(parsed, "capture-file", kDefaultListPath),
+          .cgroup_root = flag_of(parsed, "cgroup-dir", net::CgroupTree::find_root().value_or("")),
           .state_folder = state_folder(parsed)};
 }
 
 Result<uid_t> user_of(const cli::Parsed& parsed) {
-  const std::string name = text_flag(parsed, "user", "");
+  const std::string name = flag_of(parsed, "user", "");
   uid_t number = 0;
   const auto [end, failure] = std::from_chars(name.data(), name.data() + name.size(), number);
   if (!name.empty() && failure == std::errc() && end == name.data() + name.size()) return number;
@@ -171,7 +166,7 @@ std::string one_line(const Answer& answer) {
 }
 
 Status serve(const cli::Parsed& parsed) {
-  const std::string mode = text_flag(parsed, "mode", "auto");
+  const std::string mode = flag_of(parsed, "mode", "auto");
   MESH_TRY(user, user_of(parsed));
   MESH_TRY(stop, stop_signals());
   Backend backend({.bpf_folder = bpf_folder(parsed),
@@ -265,7 +260,7 @@ int run(int argc, char** argv) {
     return 0;
   }
   if (parsed->command->path == "completion") {
-    print(stdout, cli::completion_text(program(), text_flag(*parsed, "format", "bash")));
+    print(stdout, cli::completion_text(program(), flag_of(*parsed, "format", "bash")));
     return 0;
   }
   if (parsed->command->path.starts_with("capture ") || parsed->command->path.starts_with("egress ")) {
