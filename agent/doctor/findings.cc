@@ -27,8 +27,6 @@ constexpr std::string_view kResolvedStub = "127.0.0.53";
 constexpr Duration kAuthorityEndsWarning = hours(30 * 24);
 constexpr Duration kAuthorityEndsError = hours(7 * 24);  // from here on leaves are cut short
 
-std::string mebibytes(std::uint64_t bytes) { return fmt::format("{} MiB", bytes >> 20); }
-
 // --- one function for each check
 
 Finding of_port(const PortFact& port) {
@@ -164,11 +162,7 @@ Finding of_data_dir(const DataDirFact& data) {
   Place place{"data", data.path};
   if (!data.failure.empty()) return fault(std::move(place), data.failure, "repair the disk or the mount; the agent stores its state there");
   if (!data.trouble.empty()) return fault(std::move(place), data.trouble, fmt::format("run 'chmod o-rwx {}'", shell_word(data.path)));
-  const std::string space = fmt::format("{} of {} free", mebibytes(data.bytes_free), mebibytes(data.bytes_total));
-  const std::string fix = "free some disk space; on a full disk, writes and certificate renewals fail";
-  if (data.bytes_free < kDiskFreeError) return fault(std::move(place), space, fix);
-  if (data.bytes_free < kDiskFreeWarning + data.bytes_wanted) return warning(std::move(place), space, fix);
-  return ok(std::move(place), space);
+  return model::disk_space_finding(data.path, data.bytes_free, data.bytes_total, data.bytes_wanted);
 }
 
 Finding of_snapshots(const SnapshotsFact& kept, WallTime now) {

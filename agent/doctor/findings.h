@@ -8,8 +8,6 @@
 
 namespace mesh::agent {
 
-inline constexpr std::uint64_t kDiskFreeWarning = std::uint64_t{256} << 20;
-inline constexpr std::uint64_t kDiskFreeError = std::uint64_t{16} << 20;
 inline constexpr Duration kCatalogAgeWarning = seconds(30);
 inline constexpr Duration kStrangerTold = minutes(10);
 

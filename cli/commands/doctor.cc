@@ -21,7 +21,7 @@
 #include "cli/output.h"
 #include "cli/stopped_agent.h"
 #include "model/config/config.h"
-#include "model/config/crash_paths.h"
+#include "model/config/crash_report.h"
 #include "model/telemetry/finding.h"
 #include "net/host/own_address.h"
 #include "net/host/port_owner.h"
@@ -91,24 +91,11 @@ void add_taken_ports(std::vector<Finding>& findings, const model::Config& config
     if (port.port > 0 && port.at.ok()) add_taken(findings, {*port.at, static_cast<std::uint16_t>(port.port)}, port.key);
 }
 
-// The thresholds are those of the running agent (agent/doctor/findings.h).
 void add_low_disk_space(std::vector<Finding>& findings, const std::string& data_dir) {
-  constexpr std::uint64_t kWarningMib = 256, kErrorMib = 16;
   struct statvfs disk{};
   if (statvfs(data_dir.c_str(), &disk) != 0) return;  // the agent finding covers a missing directory
-  const auto mib = [&disk](std::uint64_t blocks) { return (blocks * disk.f_frsize) >> 20; };
-  const std::uint64_t available = mib(disk.f_bavail);
-  if (available >= kWarningMib) return;
-  findings.push_back({available < kErrorMib ? FindingLevel::Error : FindingLevel::Warning, "data", data_dir,
-                      fmt::format("{} MiB of {} MiB free", available, mib(disk.f_blocks)),
-                      "free some disk space; on a full disk, writes and certificate renewals fail"});
-}
-
-// The value of the first line "KEY: VALUE" in crash reports (docs/internals/formats/agent-files.md).
-std::string report_field(std::string_view reports, std::string_view key) {
-  const std::string text = fmt::format("\n{}\n", reports), label = fmt::format("\n{}: ", key);
-  const std::size_t line = text.find(label), start = line + label.size();
-  return line == std::string::npos ? "" : text.substr(start, text.find('\n', start) - start);
+  Finding space = model::disk_space_finding(data_dir, disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize);
+  if (space.level != FindingLevel::Ok) findings.push_back(std::move(space));
 }
 
 // Describes the crash of the last process, which only the next start adds to the log. Empty if there is none.
@@ -116,20 +103,12 @@ std::string unlogged_crash(std::string_view report, const std::string& run_dir) 
   struct stat file{};
   if (stat(model::running_path(run_dir).c_str(), &file) != 0) return {};
   const std::string written = format_time(WallTime(seconds(file.st_mtim.tv_sec)));
-  if (const std::string cause = report_field(report, "Cause"); !cause.empty()) return fmt::format("crashed at {} ({})", written, cause);
-  const std::string number = report_field(report, "PID");
+  if (const auto cause = model::crash_field(report, model::kCrashCauseKey); !cause.empty()) return fmt::format("crashed at {} ({})", written, cause);
+  const std::string_view number = model::crash_field(report, "PID: ");
   pid_t pid = 0;
   std::from_chars(number.data(), number.data() + number.size(), pid);
   if (pid <= 0 || kill(pid, 0) == 0 || errno != ESRCH) return {};  // it may be starting, or listen elsewhere
-  return fmt::format("crashed after {} (killed, for example by SIGKILL or for lack of memory)", written);
-}
-
-// Describes the newest crash in the log. Empty unless it happened in the last day.
-std::string logged_crash(std::string_view log) {
-  const std::string when = report_field(log, "Time");  // "TIME" or "before TIME"
-  const auto time = parse_time(when.substr(when.rfind(' ') + 1));
-  if (!time || wall_now() - *time > hours(24)) return {};
-  return fmt::format("crashed {}{} ({})", when.starts_with("before ") ? "" : "at ", when, report_field(log, "Cause"));
+  return fmt::format("crashed after {} ({})", written, model::kKilledCause);
 }
 
 void add_last_crash(std::vector<Finding>& findings, const std::string& run_dir) {
@@ -137,7 +116,8 @@ void add_last_crash(std::vector<Finding>& findings, const std::string& run_dir) 
   if (!reports.ok()) return findings.push_back(model::not_checked("crashes", "this daemon", reports.error().message));
   const std::size_t log_start = ("\n" + *reports).find("\nCrash: ");
   std::string what = unlogged_crash(reports->substr(0, log_start), run_dir);
-  if (what.empty() && log_start != std::string::npos) what = logged_crash(reports->substr(log_start));
+  const auto logged = log_start == std::string::npos ? std::nullopt : model::parse_crash_log(reports->substr(log_start));
+  if (what.empty() && logged && wall_now() - logged->time <= model::kCrashWarningTime) what = model::describe_crash(*logged);
   if (what.empty()) return;
   findings.push_back({FindingLevel::Warning, "crashes", "this daemon", what, "run 'meshctl debug' to collect the crash report and the log"});
 }

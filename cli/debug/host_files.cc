@@ -15,7 +15,7 @@
 #include "cli/output.h"
 #include "cli/program.h"
 #include "model/config/consul_settings.h"
-#include "model/config/crash_paths.h"
+#include "model/config/crash_report.h"
 
 namespace mesh::cli {
 namespace {

@@ -15,6 +15,7 @@
 
 #include "base/check_message.h"
 #include "base/os/signal_stack.h"
+#include "model/config/crash_report.h"
 
 namespace mesh::daemon {
 namespace {
@@ -38,7 +39,7 @@ void write_crash_report(int descriptor, int number, std::span<void* const> frame
   std::array<char, 16> thread{};
   prctl(PR_GET_NAME, thread.data());
   write_crash_text(descriptor,
-                   {kCrashCauseKey, "SIG", sigabbrev_np(number), "\nThread: ", thread.data(), "\n"});
+                   {model::kCrashCauseKey, "SIG", sigabbrev_np(number), "\nThread: ", thread.data(), "\n"});
   if (const std::string_view message = failed_check_message(); !message.empty())
     write_crash_text(descriptor, {"Message: ", message.substr(0, kCrashMessageBytesMax), "\n"});
   write_crash_text(descriptor, {"Backtrace:\n"});

@@ -2,12 +2,7 @@
 // effect. The report goes to standard error and to the file given here. Main thread.
 #pragma once
 
-#include <string_view>
-
 namespace mesh::daemon {
-
-// The report's first line begins with this.
-inline constexpr std::string_view kCrashCauseKey = "Cause: ";
 
 // Later calls do nothing.
 void install_crash_handler();

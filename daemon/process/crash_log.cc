@@ -5,39 +5,23 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <charconv>
 #include <utility>
 
 #include "agent/doctor/finding.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "base/text/time_text.h"
 #include "base/version.h"
 #include "daemon/commands/commit.h"
 #include "daemon/process/crash_handler.h"
-#include "model/config/crash_paths.h"
 
 namespace mesh::daemon {
 namespace {
 
-constexpr std::string_view kCrashCountKey = "Crash: ";
-constexpr std::string_view kCrashTimeKey = "Time: ";
-constexpr std::string_view kKilledCause = "killed, for example by SIGKILL or for lack of memory";
-constexpr std::string_view kUpperBoundPrefix = "before ";  // a killed process cannot record the time
+using model::LastCrash;
 
 Result<Bytes> read_crash_file(const std::string& path) {
   return read_file(path, ByteCount{model::kCrashLogBytesMax});
-}
-
-// The rest of the first line that begins with `key`.
-std::string_view crash_field(std::string_view text, std::string_view key) {
-  while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
-    if (line.starts_with(key)) return line.substr(key.size());
-    text.remove_prefix(std::min(text.size(), line.size() + 1));
-  }
-  return {};
 }
 
 // Adds the report that the previous process left, if any, to the log. Returns the newest crash.
@@ -49,17 +33,15 @@ std::optional<LastCrash> collect_crash(const std::string& run_dir) {
   if (!report.ok() || ::stat(running.c_str(), &status) != 0) return last;
   LastCrash crash{.count = (last ? last->count : 0) + 1,
                   .time = WallTime(seconds(status.st_mtim.tv_sec)),
-                  .cause = std::string(crash_field(*report, kCrashCauseKey))};
+                  .cause = std::string(model::crash_field(*report, model::kCrashCauseKey))};
   if (crash.cause.empty()) {  // the handler did not run, so only the time of this start is known
     crash.time = std::chrono::ceil<seconds>(wall_now());
-    crash.cause = kKilledCause;
-    *report += fmt::format("{}{}\n", kCrashCauseKey, crash.cause);
+    crash.cause = model::kKilledCause;
+    *report += fmt::format("{}{}\n", model::kCrashCauseKey, crash.cause);
   }
   const std::string path = model::crash_log_path(run_dir);
   LOG_WARN("the previous process crashed", {"cause", crash.cause}, {"report", path});
-  std::string text =
-      fmt::format("{}{}\n{}{}{}\n{}\n", kCrashCountKey, crash.count, kCrashTimeKey,
-                  crash.cause == kKilledCause ? kUpperBoundPrefix : "", format_time(crash.time), *report);
+  std::string text = model::crash_log_heading(crash) + *report + "\n";
   if (const auto older = read_crash_file(path); older.ok()) text += *older;
   if (text.size() > model::kCrashLogBytesMax) text.resize(text.rfind('\n', model::kCrashLogBytesMax - 1) + 1);
   if (const Status saved = write_file_atomic(path, text); !saved.ok())
@@ -81,23 +63,14 @@ Result<UniqueFd> mark_running(const std::string& run_dir) {
 
 std::optional<LastCrash> read_last_crash(const std::string& run_dir) {
   const auto text = read_crash_file(model::crash_log_path(run_dir));
-  if (!text.ok()) return std::nullopt;
-  std::string_view when = crash_field(*text, kCrashTimeKey);
-  if (when.starts_with(kUpperBoundPrefix)) when.remove_prefix(kUpperBoundPrefix.size());
-  const auto time = parse_time(when);
-  if (!time) return std::nullopt;
-  LastCrash crash{.time = *time, .cause = std::string(crash_field(*text, kCrashCauseKey))};
-  const std::string_view count = crash_field(*text, kCrashCountKey);
-  std::from_chars(count.data(), count.data() + count.size(), crash.count);
-  return crash;
+  return text.ok() ? model::parse_crash_log(*text) : std::nullopt;
 }
 
 model::Finding crash_finding(const LastCrash& crash, WallTime now) {
   const agent::doctor::Place place{"crashes", "this daemon"};
-  const std::string what = fmt::format(
-      "crashed {}{} ({}){}", crash.cause == kKilledCause ? kUpperBoundPrefix : "at ", format_time(crash.time),
-      crash.cause, crash.count > 1 ? fmt::format("; {} crashes since boot", crash.count) : "");
-  if (now - crash.time > kCrashWarningTime) return agent::doctor::ok(place, what);
+  std::string what = model::describe_crash(crash);
+  if (crash.count > 1) what += fmt::format("; {} crashes since boot", crash.count);
+  if (now - crash.time > model::kCrashWarningTime) return agent::doctor::ok(place, what);
   return agent::doctor::warning(
       place, what,
       "run 'meshctl debug' to collect the crash report and the log; this warning ends after a day");

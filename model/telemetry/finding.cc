@@ -22,6 +22,13 @@ std::optional<Finding> descriptor_finding(const DescriptorFacts& facts) {
                              facts.pid, wanted, facts.server ? "meshd-server" : "meshd")};
 }
 
+Finding disk_space_finding(std::string path, std::uint64_t available, std::uint64_t total, std::uint64_t wanted) {
+  const std::string space = fmt::format("{} MiB of {} MiB free", available >> 20, total >> 20);
+  if (available >= kDiskFreeWarning + wanted) return {FindingLevel::Ok, "data", std::move(path), space, {}};
+  return {available < kDiskFreeError ? FindingLevel::Error : FindingLevel::Warning, "data", std::move(path), space,
+          "free some disk space; on a full disk, writes and certificate renewals fail"};
+}
+
 Finding not_checked(std::string_view check, std::string where, std::string_view cause) {
   return {FindingLevel::Warning, std::string(check), std::move(where), fmt::format("not checked: {}", cause), {}};
 }

@@ -42,6 +42,11 @@ struct DescriptorFacts {
 // Empty unless the daemon is at or near its file descriptor limit.
 [[nodiscard]] std::optional<Finding> descriptor_finding(const DescriptorFacts& facts);
 
+inline constexpr std::uint64_t kDiskFreeWarning = std::uint64_t{256} << 20;
+inline constexpr std::uint64_t kDiskFreeError = std::uint64_t{16} << 20;
+// Sizes are in bytes. `wanted` raises the warning threshold.
+[[nodiscard]] Finding disk_space_finding(std::string path, std::uint64_t available, std::uint64_t total, std::uint64_t wanted = 0);
+
 // For a check that could not run. It has no fix, because nothing is known to be wrong.
 [[nodiscard]] Finding not_checked(std::string_view check, std::string where, std::string_view cause);
 

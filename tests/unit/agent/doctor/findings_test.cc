@@ -204,14 +204,14 @@ TEST_CASE("a steered host is told the command that wires its resolver") {
 
 TEST_CASE("the data directory: room, permissions, a disk that fails") {
   DoctorFacts facts;
-  facts.data_dir = DataDirFact{.path = "/var/lib/meshd", .bytes_free = kDiskFreeWarning, .bytes_total = kDiskFreeWarning * 4};
+  facts.data_dir = DataDirFact{.path = "/var/lib/meshd", .bytes_free = model::kDiskFreeWarning, .bytes_total = model::kDiskFreeWarning * 4};
   EXPECT_EQ(only(facts).level, FindingLevel::Ok);
   facts.data_dir->bytes_wanted = 1;
   EXPECT_EQ(only(facts).level, FindingLevel::Warning);
   facts.data_dir->bytes_wanted = 0;
-  facts.data_dir->bytes_free = kDiskFreeWarning - 1;
+  facts.data_dir->bytes_free = model::kDiskFreeWarning - 1;
   EXPECT_EQ(only(facts).level, FindingLevel::Warning);
-  facts.data_dir->bytes_free = kDiskFreeError - 1;
+  facts.data_dir->bytes_free = model::kDiskFreeError - 1;
   EXPECT_EQ(only(facts).level, FindingLevel::Error);
   facts.data_dir->trouble = "writable by all users";
   EXPECT(has(only(facts).what, "all users"));
