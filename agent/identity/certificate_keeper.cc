@@ -218,7 +218,7 @@ void CertificateKeeper::contribute(ProxyFeedInput& input, proxy::SourcedParts&) 
 
 void CertificateKeeper::add_facts(DoctorFacts& facts) const {
   facts.certificates = certificates();
-  facts.authority_ends = authority_ends();
+  facts.authority_ends = authority_ends_;
 }
 
 void CertificateKeeper::note_authority_end(WallTime end) {

@@ -102,8 +102,6 @@ class CertificateKeeper final : public SnapshotSource {
   void set_server_candidates(std::vector<std::string> servers) { server_candidates_ = std::move(servers); }
   // Of the node, then of each service, with what hinders its renewal.
   [[nodiscard]] std::vector<CertificateFact> certificates() const;
-  // Of the root that signs; until a catalog says which that is, of the trusted one that lasts longest.
-  [[nodiscard]] WallTime authority_ends() const { return authority_ends_; }
   // ADDRESS:PORT each, as last told.
   [[nodiscard]] const std::vector<std::string>& servers() const { return options_.node.record.servers; }
 
@@ -171,7 +169,7 @@ class CertificateKeeper final : public SnapshotSource {
   std::string signing_;                   // subject of the root that signs; empty: not told yet
   std::vector<std::string> server_candidates_;
   Duration renewal_spread_{};             // of certificates that are not of it
-  WallTime authority_ends_{};
+  WallTime authority_ends_{};  // of the root that signs; until a catalog says which, of the trusted one that lasts longest
   net::Grace grace_{};
   Duration clock_ahead_{};                // of the servers' time; zero without a connection
   bool connected_ = true;                 // as the last view said

@@ -2,7 +2,6 @@
 // need a CA file.
 #pragma once
 
-#include "agent/doctor/facts.h"
 #include "agent/proxy_config/snapshot_builder.h"
 #include "agent/proxy_config/tls_files.h"
 #include "agent/proxy_config/token_keys.h"
@@ -31,10 +30,7 @@ class CredentialSource final : public SnapshotSource {
     input.files = files_.contents();
     parts.tokens = previous_ != nullptr && keys_.first_look() ? previous_ : keys_.providers();
   }
-  void add_facts(DoctorFacts& facts) const override {
-    for (const TokenKeys::Fault& fault : keys_.faults())
-      facts.token_keys.push_back({fault.provider, fault.text, fault.has_keys});
-  }
+  void add_facts(DoctorFacts& facts) const override { facts.token_keys = keys_.faults(); }
 
  private:
   void update_keys(const AgentView& view) {

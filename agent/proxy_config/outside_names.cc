@@ -43,7 +43,7 @@ void OutsideNames::update(const LocalState& local) {
   tell_unknown();
 }
 
-bool OutsideNames::first_look() const {
+bool OutsideNames::loading() const {
   const bool waits = std::any_of(names_.begin(), names_.end(), [](const auto& name) { return !name.second->answered; });
   return waits && loop_.now() - began_ < kNameFirstWait;
 }

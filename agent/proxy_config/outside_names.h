@@ -29,7 +29,7 @@ inline constexpr std::size_t kNameAddressesMax = 16;    // used of one name
 
 class OutsideNames final : public SnapshotSource {
  public:
-  // on_change: after addresses() or first_look() has changed; never from inside update().
+  // on_change: after addresses() or loading() has changed; never from inside update().
   OutsideNames(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change);
   ~OutsideNames() override;
   OutsideNames(const OutsideNames&) = delete;
@@ -40,10 +40,9 @@ class OutsideNames final : public SnapshotSource {
   // Never null.
   [[nodiscard]] const std::shared_ptr<const NamedAddresses>& addresses() const { return addresses_; }
   // Just begun, and a name has not been answered yet.
-  [[nodiscard]] bool first_look() const;
+  [[nodiscard]] bool loading() const override;
 
   void update(const AgentView& view) override { update(view.local); }
-  [[nodiscard]] bool loading() const override { return first_look(); }
   void contribute(ProxyFeedInput& input, proxy::SourcedParts&) const override { input.names = addresses_; }
 
  private:

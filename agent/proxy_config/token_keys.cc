@@ -117,8 +117,8 @@ void TokenKeys::refresh(const std::string& name) {
   schedule();
 }
 
-std::vector<TokenKeys::Fault> TokenKeys::faults() const {
-  std::vector<Fault> out;
+std::vector<TokenKeysFact> TokenKeys::faults() const {
+  std::vector<TokenKeysFact> out;
   for (const auto& [name, source] : sources_)
     if (!source.fault.empty()) out.push_back({source.declared->name, source.fault, !source.text.empty()});
   return out;

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "agent/doctor/facts.h"
 #include "agent/state/local_state.h"
 #include "agent/proxy/auth/tokens.h"
 #include "agent/proxy_config/proxy_feed.h"
@@ -35,12 +36,6 @@ inline constexpr std::size_t kKeyFetchesMax = 8;            // at a time
 
 class TokenKeys {
  public:
-  struct Fault {
-    std::string provider;
-    std::string text;
-    bool has_keys = false;  // older ones
-  };
-
   // on_change: after providers() has changed or first_look() is over; never from inside update(). pool outlives this.
   TokenKeys(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change);
   TokenKeys(const TokenKeys&) = delete;
@@ -54,7 +49,7 @@ class TokenKeys {
   [[nodiscard]] std::set<TlsFileNames> ca_files() const;
   // Keys are being fetched for the first time, and that does not take long yet.
   [[nodiscard]] bool first_look() const { return waiting_; }
-  [[nodiscard]] std::vector<Fault> faults() const;
+  [[nodiscard]] std::vector<TokenKeysFact> faults() const;
 
  private:
   struct Source {

@@ -1,4 +1,6 @@
 // Handlers that change what is on this agent. The agent loop does it and answers when the catalog has it.
+#include <fmt/ranges.h>
+
 #include "agent/http_api/ignored_fields.h"
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"

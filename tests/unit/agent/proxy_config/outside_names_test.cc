@@ -13,7 +13,7 @@ TEST_CASE("host names of services are asked for; one that nobody knows is counte
   int changes = 0;
   OutsideNames names(loop, metrics, [&] { ++changes; });
   names.update(local);
-  EXPECT_FALSE(names.first_look());
+  EXPECT_FALSE(names.loading());
 
   model::ServiceDefinition legacy;
   legacy.name = "legacy";
@@ -21,9 +21,9 @@ TEST_CASE("host names of services are asked for; one that nobody knows is counte
   legacy.address = "db.localhost";  // answered without asking anybody
   REQUIRE(local.add_service(legacy, {}).ok());
   names.update(local);
-  EXPECT(names.first_look());
+  EXPECT(names.loading());
   REQUIRE(net::wait_for(loop, [&] { return changes == 1; }));
-  EXPECT_FALSE(names.first_look());
+  EXPECT_FALSE(names.loading());
   EXPECT(names.addresses()->at("db.localhost").front().is_loopback());
 
   legacy.address = "no..name";  // which no resolver is asked for

@@ -1,7 +1,5 @@
 #include "agent/proxy_config/snapshot_builder.h"
 
-#include <thread>
-
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::snapshot_builder_test {
@@ -14,11 +12,16 @@ struct RuleSource final : SnapshotSource {
   std::shared_ptr<const proxy::ProcessRules> rules;
 };
 
-// Makes publishing expensive enough to be throttled.
+// Makes the first publish last until a timer fires, so that the next one is throttled.
 struct SlowSource final : SnapshotSource {
   void contribute(ProxyFeedInput&, proxy::SourcedParts&) const override {
-    std::this_thread::sleep_for(milliseconds(20));
+    if (fired) return;
+    net::Loop loop("slow");
+    net::Timer timer(loop, [this] { fired = true; });
+    timer.start_after(milliseconds(20));
+    REQUIRE(net::wait_for(loop, [this] { return fired; }));
   }
+  mutable bool fired = false;
 };
 
 struct World {
