@@ -118,7 +118,10 @@ class SiteData:
         return "PUT", "/v1/catalog/register", {**node, "Service": {"Service": f"new-{n}", "Port": 8080}}
 
     def check(self, n: int) -> Request:
-        number = n % self.catalog.instances
+        """Changes services that have subsets at both sizes, because subsets double an agent's work."""
+        instance, service = divmod(n, SIZES["resolvers"])
+        per_service = self.catalog.instances // self.catalog.services
+        number = service + self.catalog.services * (instance % per_service)
         self.catalog.failing ^= {number}
         return "PUT", "/v1/txn", [self.catalog.check(number)]
 
