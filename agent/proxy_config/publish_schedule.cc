@@ -1,5 +1,7 @@
 #include "agent/proxy_config/publish_schedule.h"
 
+#include <algorithm>
+
 namespace mesh::agent {
 namespace {
 
@@ -11,10 +13,17 @@ constexpr int kUpdatePeriodFactor = 10;
 constexpr Duration kCheapPublish = milliseconds(1);
 constexpr int kPublishPeriodFactor = 5;
 
+// On a busy host, the measured cost includes waiting for a processor, which must not be multiplied.
+constexpr Duration kPublishPauseMax = milliseconds(250);
+
+MonoTime next_turn(MonoTime started, Duration cost, int factor) {
+  return started + std::min(factor * cost, cost + kPublishPauseMax);
+}
+
 }  // namespace
 
 void PublishSchedule::on_updated(MonoTime started, Duration cost, std::size_t instances) {
-  if (instances > kInstancesUnpaced) next_update_ = started + kUpdatePeriodFactor * cost;
+  if (instances > kInstancesUnpaced) next_update_ = next_turn(started, cost, kUpdatePeriodFactor);
 }
 
 MonoTime PublishSchedule::next_publish(const Sources& sources) const {
@@ -25,7 +34,7 @@ MonoTime PublishSchedule::next_publish(const Sources& sources) const {
 
 void PublishSchedule::on_published(MonoTime started, Duration cost) {
   published_ = true;
-  if (cost > kCheapPublish) next_publish_ = started + kPublishPeriodFactor * cost;
+  if (cost > kCheapPublish) next_publish_ = next_turn(started, cost, kPublishPeriodFactor);
 }
 
 MonoTime PublishSchedule::rebuild_time(MonoTime now, WallTime server_now, WallTime expiry) {

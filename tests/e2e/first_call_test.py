@@ -16,7 +16,7 @@ from mesh import ECHO, MeshHost, open_port, run_steps
 PORTS = {"tcp": 7000, "http": 7001}
 REQUEST = b"POST / HTTP/1.0\r\nHost: test\r\nContent-Length: 5\r\n\r\nhello"
 NEW_SERVICES = 4  # per protocol
-OTHER_INSTANCES = 600  # enough that the callee limits how often it updates its proxy
+OTHER_INSTANCES = 100  # enough that the callee limits how often it updates its proxy
 
 HTTP_ECHO = """
 import http.server

@@ -27,6 +27,14 @@ TEST_CASE("expensive snapshots and updates are throttled in proportion to their 
   EXPECT(schedule.next_update() == kStart + milliseconds(200));
 }
 
+TEST_CASE("a stall on a busy host does not delay the next snapshot by a multiple of it") {
+  PublishSchedule schedule;
+  schedule.on_published(kStart, seconds(1));
+  schedule.on_updated(kStart, seconds(1), 501);
+  EXPECT(schedule.next_publish(kLoaded) == kStart + milliseconds(1250));
+  EXPECT(schedule.next_update() == kStart + milliseconds(1250));
+}
+
 TEST_CASE("a snapshot is rebuilt when its rules expire") {
   const WallTime now{hours(1)};
   EXPECT(PublishSchedule::rebuild_time(kStart, now, now + seconds(7)) == kStart + seconds(7));
