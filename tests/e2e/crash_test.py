@@ -90,8 +90,9 @@ class Crashes:
     def clients_wait_after_an_abort(self):
         eventually("a call", lambda: connects(self.agent, "echo", PORT))
         address = self.agent.dig("echo.mesh")[0]
-        eventually("the stored sockets", lambda: self.manager.kept)
-        status = self.agent.daemon.stop(signal.SIGABRT, 30)
+        self.manager.freeze()
+        self.agent.daemon.process.send_signal(signal.SIGABRT)
+        status = self.agent.daemon.stop(signal.SIGCONT, 30)
         expect(status == -signal.SIGABRT, f"the daemon exited with {status}")
         echo = ["python3", "-c", CLIENT]
         clients = {

@@ -68,8 +68,26 @@ class Manager:
         meanwhile()
         self.start(inside)
 
+    def freeze(self):
+        """Stops the daemon while its sockets are stored. It replaces them with two messages."""
+        pid = self.host.daemon.pid
+
+        def stored():
+            os.kill(pid, signal.SIGSTOP)
+            os.waitid(os.P_PID, pid, os.WSTOPPED)
+            barrier, other_end = socket.socketpair()
+            with barrier, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+                sender.connect(self.path)
+                with other_end:
+                    socket.send_fds(sender, [b"BARRIER=1"], [other_end.fileno()])
+                barrier.recv(1)
+            if not self.kept:
+                os.kill(pid, signal.SIGCONT)
+            return self.kept
+        wait_until("it has left its sockets for a crash", stored, 30)
+
     def crash(self, meanwhile):
-        wait_until("it has left its sockets for a crash", lambda: self.kept, 5)
+        self.freeze()
         self.host.daemon.stop(signal.SIGKILL)
         meanwhile()
         self.start()
