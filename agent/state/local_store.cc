@@ -31,7 +31,7 @@ constexpr RecordFileKind kStoreReserveKind{.magic = "meshlocr", .version = 1, .a
 #define MESH_LOCAL_STORE_RESERVE_FIELDS(F)                                                \
   F(1, std::uint64_t, generation, "Generation", "the slot with the higher one is newer")  \
   F(2, std::uint64_t, replaces, "Replaces", "hash of the regular file that it overrides") \
-  F(3, std::string, file, "File", "what the regular file should contain", kBytes)
+  F(3, std::string, file, "File", "what the regular file should contain; empty: no override", kBytes)
 struct LocalStoreReserve {
   MESH_MESSAGE(LocalStoreReserve, MESH_LOCAL_STORE_RESERVE_FIELDS)
 };
@@ -125,13 +125,16 @@ class LocalStore::Files {
   Result<Bytes> read() {
     auto bytes = read_file(path_, ByteCount{kLocalStoreBytesMax});
     hash_ = bytes.ok() ? xxh3_64(*bytes) : 0;
-    reserve_.load([&](RecordSource slot) {
+    LocalStoreReserve newest;
+    reserve_.load([&newest](RecordSource slot) {
       auto copy = parse_store_reserve(std::move(slot));
-      if (!copy.ok() || copy->replaces != hash_ || copy->generation <= generation_) return false;
-      generation_ = copy->generation;
-      bytes = std::move(copy->file);
+      if (!copy.ok() || copy->generation <= newest.generation) return false;
+      newest = std::move(*copy);
       return true;
     });
+    generation_ = newest.generation;
+    has_copy_ = !newest.file.empty();
+    if (has_copy_ && newest.replaces == hash_) bytes = std::move(newest.file);
     (void)reserve_.reserve();
     return bytes;
   }
@@ -147,20 +150,29 @@ class LocalStore::Files {
     if (status.ok()) {
       hash_ = xxh3_64(bytes);
       (void)reserve_.reserve();
+      if (has_copy_) write_reserve({});  // a copy that overrides no file would apply again if the file were lost
     } else if (bytes.size() < kReservedSlotBytes) {
-      RecordFileWriter slot(kStoreReserveKind);
-      slot.add(encode(LocalStoreReserve{++generation_, hash_, bytes}));
-      (void)reserve_.write(generation_, slot.take());
+      // The write may have failed after the rename.
+      if (const auto present = read_file(path_, ByteCount{kLocalStoreBytesMax}); present.ok()) hash_ = xxh3_64(*present);
+      write_reserve(bytes);
     }
     return status;
   }
 
  private:
+  void write_reserve(const Bytes& file) {
+    RecordFileWriter slot(kStoreReserveKind);
+    slot.add(encode(LocalStoreReserve{++generation_, hash_, file}));
+    const bool written = reserve_.write(generation_, slot.take()).ok();
+    has_copy_ = !file.empty() || !written;
+  }
+
   std::string directory_;
   std::string path_;
   ReservedFile reserve_;
   std::uint64_t hash_ = 0;  // of the regular file
   std::uint64_t generation_ = 0;
+  bool has_copy_ = false;  // the newest slot may hold one
 };
 
 Bytes encode_local_store(const LocalState& local, WallTime saved_at) {

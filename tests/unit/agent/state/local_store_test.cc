@@ -244,6 +244,23 @@ TEST_CASE("a registration survives a restart although its file could not be repl
   EXPECT_EQ(services_after_restart(), 0);
 }
 
+TEST_CASE("an outdated reserved copy does not return when the regular file is lost") {
+  StoreRig rig;
+  LocalState local(node());
+  const std::string obstacle = rig.folder.file("services/local.tmp");
+  REQUIRE(make_dirs(obstacle + "/in-the-way").ok());
+  for (const char* name : {"a", "b"}) {
+    REQUIRE(local.add_service(service(name), {}).ok());
+    rig.store->changed(local);
+    REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->saved_revision() == local.revision(); }));
+    REQUIRE(remove_tree(obstacle).ok());
+  }
+  EXPECT_EQ(rig.store->counts().failures_total, 1);
+  REQUIRE(remove_tree(rig.folder.file("services/local")).ok());
+  rig.open();
+  EXPECT(!rig.store->load(node().id).has_value());
+}
+
 TEST_CASE("a folder that cannot be written holds no registration up, and a damaged file counts as none") {
   StoreRig rig;
   const std::string folder = rig.folder.file("services");
