@@ -4,6 +4,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include <array>
 #include <csignal>
 
 #include "base/check.h"
@@ -79,6 +80,13 @@ struct Loop::Handles {
 };
 
 int init_uv_loop(uv_loop_s& loop) {
+  // libuv aborts if its first loop gets an epoll descriptor but not the process's signal pipe.
+  std::array<UniqueFd, 3> room;
+  for (UniqueFd& probe : room) {
+    probe = UniqueFd(eventfd(0, EFD_CLOEXEC));
+    if (!probe) return -errno;
+  }
+  room = {};
   const int code = uv_loop_init(&loop);
   if (code != 0 && uv_backend_fd(&loop) > STDERR_FILENO) ::close(uv_backend_fd(&loop));
   return code;

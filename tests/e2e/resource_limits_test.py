@@ -63,7 +63,7 @@ class ResourceLimits(Lab):
                                 self.closing_connections_is_enough, self.probe_blames_the_agent],
                   "recovery": [self.health_check_keeps_its_status, self.open_connections_are_served,
                                self.graceful_restart_is_rejected, self.abandoned_restart_is_dropped,
-                               self.storage_waits,
+                               self.storage_waits, self.descriptor_limit_fails_the_start,
                                self.largest_rows_are_saved, self.peering_starts_later,
                                self.task_limit_fails_the_start, self.script_check_keeps_its_status]}
         chosen = [step for name in sys.argv[2:] or groups for step in groups[name]]
@@ -188,6 +188,13 @@ class ResourceLimits(Lab):
         status, _, body = self.a.http.call("POST", "/v1/peering/token", {"PeerName": "west"})
         expect(status == 200, f"{status}: {body!r}")
         expect(self.a.http.call("DELETE", "/v1/peering/west")[0] == 200, "the peering was not deleted")
+
+    def descriptor_limit_fails_the_start(self):
+        for limit in range(5, 10):
+            status, _, err = self.a.host.run(
+                ["env", "ASAN_OPTIONS=detect_leaks=0", "prlimit", f"--nofile={limit}", self.a.programs.meshd,
+                 "dev", "--http-port", "0", "--dns-port", "0"], check=False)
+            expect(status == 1 and "LimitNOFILE" in err, f"exit {status} with {limit} descriptors: {err}")
 
     def task_limit_fails_the_start(self):
         """Root is exempt from the limit, so this uses a user that has no other process."""
