@@ -11,7 +11,7 @@ namespace {
 Result<JsonValue> run_backup_verb(Invocation& run, std::string_view verb,
                                   std::initializer_list<std::string_view> flags) {
   std::vector<std::string> more;
-  for (const std::string_view name : {"stale", "as-new-cluster", "force"})
+  for (const std::string_view name : {"stale", "as-new-cluster", "force", "trust-clock"})
     if (run.has(name)) more.push_back(fmt::format("--{}", name));
   const std::string& file = run.argument(0);
   more.push_back(file.starts_with('-') ? "./" + file : file);
@@ -116,6 +116,7 @@ std::vector<Command> backup_commands() {
                  .value = "FILE",
                  .help = "an agent's gossip.key, if the key was rotated after the backup"},
                 {.name = "force", .help = "restore even if an old server's address accepts connections"},
+                {.name = "trust-clock", .help = "restore even if the backup is dated in the future"},
                 {.name = "yes", .help = "do not prompt for confirmation"}}),
            .examples = {{"meshctl backup restore mesh.backup --passphrase-file passphrase", "on a new host"}},
            .run = restore_backup}};

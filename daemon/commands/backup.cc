@@ -175,9 +175,10 @@ Status check_old_servers_down(const server::State& state) {
 
 Status prepare_same_cluster(VerifiedBackup& backup, const cli::Parsed& parsed) {
   // The new Raft index and the server's certificate both depend on the clock.
-  if (wall_now() + server::kBackdated < backup.manifest.created_at)
+  if (wall_now() + server::kBackdated < backup.manifest.created_at && !parsed.flags.contains("trust-clock"))
     return error(Code::Precondition,
-                 "this host's clock ({}) is earlier than the backup ({}); set the clock first",
+                 "this host's clock ({}) is earlier than the backup ({}); set the clock first, or add "
+                 "--trust-clock if the clock was wrong when the backup was saved",
                  format_time(wall_now()), format_time(backup.manifest.created_at));
   if (const std::string path = flag_of(parsed, "gossip-key-file"); !path.empty()) {
     MESH_TRY(contents, read_input_file(path, kSecretFileBytesMax));

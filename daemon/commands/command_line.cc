@@ -67,7 +67,8 @@ std::vector<cli::Command> with_backup_commands(std::vector<cli::Command> all) {
                  .flags = daemon_flags({passphrase,
                                         {.name = "as-new-cluster", .help = "create an independent copy"},
                                         {.name = "gossip-key-file", .value = "FILE", .help = "an agent's gossip.key"},
-                                        {.name = "force", .help = "do not check that the old servers are down"}}),
+                                        {.name = "force", .help = "do not check that the old servers are down"},
+                                        {.name = "trust-clock", .help = "accept a backup that is dated in the future"}}),
                  .examples = {{"meshd restore mesh.backup --passphrase-file passphrase", "on a new host"}}});
   return all;
 }

@@ -9,6 +9,7 @@
 import json
 import os
 import re
+import shutil
 import struct
 import sys
 import time
@@ -115,7 +116,8 @@ class OneServer(Clocks):
     def steps(self):
         return [self.start, self.clock_ahead, self.lifetimes_are_real, self.reset_time,
                 self.clock_corrected_while_stopped, self.clock_behind, self.rotation_under_a_wrong_clock,
-                self.agent_clock_ahead, self.peer_clock_ahead, self.extreme_clocks]
+                self.agent_clock_ahead, self.peer_clock_ahead, self.extreme_clocks,
+                self.backup_from_the_future]
 
     def start(self):
         self.server, self.agent, self.west = self.hosts
@@ -237,6 +239,28 @@ class OneServer(Clocks):
         self.server.ctl("cluster", "reset-time")
         await_current_certificates(self.server)
         write_key(self.agent)
+
+    def backup_from_the_future(self):
+        host = self.west
+        passphrase = Path(host.host.path("passphrase"))
+        passphrase.write_text("a long enough passphrase")
+
+        def backup(verb, *flags, check=True):
+            environment = [f"{name}={host.environment[name]}"
+                           for name in ("LD_PRELOAD", "ASAN_OPTIONS", "MESH_CLOCK_FILE")]
+            return host.host.run(["env", *environment, host.programs.meshctl, "backup", verb, *flags,
+                                  host.host.path("backup"), "--passphrase-file", str(passphrase),
+                                  *host.place], timeout=120, check=check)
+        self.set_clock(2 * DAY, host)
+        backup("save")
+        host.kill()
+        self.set_clock(0, host)
+        shutil.rmtree(host.host.path("data"))
+        status, _, err = backup("restore", "--yes", "--no-start", check=False)
+        expect(status != 0 and "--trust-clock" in err, f"exit {status}: {err}")
+        backup("restore", "--yes", "--no-start", "--trust-clock")
+        host.start_daemon("server")
+        await_current_certificates(host)
 
 
 class ThreeServers(Clocks, Servers):

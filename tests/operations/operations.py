@@ -355,8 +355,11 @@ def restore_backup(world, site):
     saved, (first, *others) = saved_ledger(site, "backup"), site.servers
     for server in site.servers:
         server.erase()
-    outcome, _ = first.command("backup", "restore", saved_file(site, "backup"), "--yes", "--no-start",
-                               *passphrase_flag(world), *first.place, timeout=60)
+    restore = ["backup", "restore", saved_file(site, "backup"), "--yes", "--no-start",
+               *passphrase_flag(world), *first.place]
+    outcome, _ = first.command(*restore, timeout=60)
+    if outcome is not ACKNOWLEDGED and "--trust-clock" in world.last_error:  # saved under a wrong clock
+        outcome, _ = first.command(*restore, "--trust-clock", timeout=60)
     if outcome is not ACKNOWLEDGED:
         raise Finding("lost change (backup)", f"{first.name} cannot restore its backup: {world.last_error}")
     site.ledger.rewind(saved, outcome)
