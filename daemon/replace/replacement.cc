@@ -48,7 +48,8 @@ Status Replacement::report_loaded() {
   return predecessor_ == nullptr ? Status() : predecessor_->report_loaded();
 }
 
-Status Replacement::serve(AgentServices& mesh, const model::Config& config, UniqueFunction<void()> on_commit) {
+Status Replacement::serve(AgentServices& mesh, const model::Config& config,
+                          UniqueFunction<void()> on_commit) {
   mesh_ = &mesh;
   config_ = config;
   on_commit_ = std::move(on_commit);

@@ -37,7 +37,8 @@ class Replacement {
   // Call when a server has loaded its state, before opening the agent.
   [[nodiscard]] Status report_loaded();
   // Opens main.sock. on_commit is called in a successor when it has become the main process.
-  [[nodiscard]] Status serve(AgentServices& mesh, const model::Config& config, UniqueFunction<void()> on_commit);
+  [[nodiscard]] Status serve(AgentServices& mesh, const model::Config& config,
+                             UniqueFunction<void()> on_commit);
   void on_reload(const model::Config& next);
   // The process is stopping for another reason: abandons a replacement and rejects new ones.
   void cancel();
@@ -56,8 +57,8 @@ class Replacement {
   Process& process_;
   net::HandshakePool& pool_;
   AgentServices* mesh_ = nullptr;  // from serve() to release_agent()
-  model::Config config_;      // in effect
-  PolicyState last_policy_;   // after release_agent()
+  model::Config config_;           // in effect
+  PolicyState last_policy_;        // after release_agent()
   UniqueFunction<void()> on_commit_;
   std::unique_ptr<Predecessor> predecessor_;  // until the commit
   net::Timer serving_timer_;

@@ -17,9 +17,10 @@ Status check_forwardable(const Command& command) {
   if (has_key || (command.query_put() && !command.query_put()->query.token_hash.empty()))
     return error(Code::Denied,
                  "private keys and tokens are never forwarded; write this in its own datacenter");
-  if (command.kv() || command.txn() || command.session_create() || command.session_end() || command.registration() ||
-      command.deregistration() || command.config_put() || command.config_delete() || command.intention_upsert() ||
-      command.intention_delete() || command.intention_default() || command.query_put() || command.query_delete())
+  if (command.kv() || command.txn() || command.session_create() || command.session_end() ||
+      command.registration() || command.deregistration() || command.config_put() || command.config_delete() ||
+      command.intention_upsert() || command.intention_delete() || command.intention_default() ||
+      command.query_put() || command.query_delete())
     return {};
   return error(Code::Denied, "commands of kind '{}' are never forwarded", enum_text(command.kind));
 }

@@ -177,7 +177,8 @@ TEST_CASE("a jittered backoff waits between half of the delay and all of it") {
   Backoff backoff(seconds(2), seconds(8));
   Rng rng(1);
   Rng same(1);
-  for (const int delay : {2, 4, 8, 8}) EXPECT(backoff.next_jittered(rng) == same.between(seconds(delay / 2), seconds(delay)));
+  for (const int delay : {2, 4, 8, 8})
+    EXPECT(backoff.next_jittered(rng) == same.between(seconds(delay / 2), seconds(delay)));
 }
 
 }  // namespace mesh::net::work_queue_test
