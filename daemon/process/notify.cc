@@ -96,7 +96,12 @@ UniqueFd Notifier::take_kept() const {
   return UniqueFd(kFirstKept);
 }
 
-Status Notifier::forget_kept(Duration patience) const { return tell(fmt::format("FDSTOREREMOVE=1\nFDNAME={}", kKeptName), {}, patience); }
+Status Notifier::forget_kept(Duration patience) const {
+  const std::string words = fmt::format("FDSTOREREMOVE=1\nFDNAME={}", kKeptName);
+  Status status = tell(words, {}, patience);
+  if (!status.ok()) send(words, "");  // needs no free descriptor
+  return status;
+}
 
 Status Notifier::keep_for_crash(int descriptor) const {
   MESH_TRY_STATUS(forget_kept());

@@ -1,6 +1,7 @@
 #include "net/socket/kept_sockets.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -49,6 +50,12 @@ bool is_bound(int descriptor) {
   return !local.is_unix() && local.address().port != 0 && ::getpeername(descriptor, reinterpret_cast<sockaddr*>(&peer), &size) != 0;
 }
 
+// A process that shuts down a unix listener also removes its file, so a file of that name is another socket's.
+bool is_abandoned(int descriptor, const Endpoint& local) {
+  pollfd state{.fd = descriptor, .events = 0, .revents = 0};
+  return local.is_unix() && ::poll(&state, 1, 0) == 1 && (state.revents & POLLHUP) != 0;
+}
+
 bool matches(const Kept& socket, const Endpoint& where, const BindOptions& options) {
   if (socket.options.type != options.type || socket.options.reuse_port != options.reuse_port) return false;
   if (where.is_unix()) return socket.local == where && ::access(where.unix_path().c_str(), F_OK) == 0;
@@ -87,7 +94,7 @@ void set_kept_sockets(std::vector<UniqueFd> sockets) {
     for (UniqueFd& fd : sockets) {
       const BindOptions options{option(fd.get(), SO_TYPE), option(fd.get(), SO_REUSEPORT) == 1};
       const Endpoint local = local_endpoint(fd.get());
-      all.push_back({std::move(fd), local, options});
+      if (!is_abandoned(fd.get(), local)) all.push_back({std::move(fd), local, options});
     }
   });
 }
@@ -95,7 +102,11 @@ void set_kept_sockets(std::vector<UniqueFd> sockets) {
 std::optional<UniqueFd> take_kept_socket(const Endpoint& where, const BindOptions& options) {
   return kept().change([&](std::vector<Kept>& all) -> std::optional<UniqueFd> {
     const auto found = std::find_if(all.begin(), all.end(), [&](const Kept& socket) { return matches(socket, where, options); });
-    if (found == all.end()) return std::nullopt;
+    if (found == all.end()) {
+      // The caller creates a new file, which a successor must not take for that of an old socket.
+      if (where.is_unix()) std::erase_if(all, [&](const Kept& socket) { return socket.local == where; });
+      return std::nullopt;
+    }
     UniqueFd fd = std::move(found->fd);
     all.erase(found);
     return fd;

@@ -5,6 +5,7 @@
 
 #include "base/os/file.h"
 #include "net/host/port_owner.h"
+#include "net/socket/kept_sockets.h"
 #include "net/socket/tcp.h"
 #include "net/socket/tcp_limits.h"
 #include "net/loop/timer.h"
@@ -321,6 +322,33 @@ TEST_CASE("a reset that arrives together with bytes is no orderly end") {
   REQUIRE(wait_for(loop, [&] { return pair.at_b.failure.has_value() || pair.at_b.ended; }));
   EXPECT_FALSE(pair.at_b.ended);
   EXPECT(pair.b->reset_by_peer());
+}
+
+TEST_CASE("an inherited unix listener that lost its file is not taken for a newer one at that path") {
+  Loop loop("test");
+  const TempDir dir = TempDir::make("net-test").value();
+  const Endpoint where = UnixPath{dir.file("s.sock")};
+  const auto listen = [&] { return StreamListener::listen(loop, where, {}, [](std::unique_ptr<Stream>) {}).value(); };
+  const auto inherit = [](UniqueFd socket) {
+    std::vector<UniqueFd> sockets;
+    sockets.push_back(std::move(socket));
+    set_kept_sockets(std::move(sockets));
+  };
+
+  auto listener = listen();
+  UniqueFd stored(::dup(listener->descriptor()));
+  listener.reset();
+  listener = listen();
+  inherit(std::move(stored));
+  EXPECT(!take_kept_socket(where, {.type = SOCK_STREAM}).has_value());
+
+  inherit(UniqueFd(::dup(listener->descriptor())));
+  EXPECT(take_kept_socket(where, {.type = SOCK_STREAM}).has_value());
+
+  inherit(UniqueFd(::dup(listener->descriptor())));
+  REQUIRE(::unlink(where.unix_path().c_str()) == 0);
+  const auto newer = listen();
+  EXPECT(drop_kept_sockets().empty());
 }
 
 }  // namespace mesh::net::stream_test
