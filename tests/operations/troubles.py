@@ -9,7 +9,7 @@ import time
 
 import checks
 import traffic
-from disks import fill, make_room
+from disks import fill
 from harness import run
 from operations import usable_node
 from plans import Draw, action
@@ -98,7 +98,8 @@ def fill_disk(world, host):
 
     def free():
         run(["mount", "-o", f"remount,size={DATA_SIZE}", data])
-        make_room([node])
+        with contextlib.suppress(FileNotFoundError):  # a host that joins again empties its disk
+            os.remove(node.host.path("data", "filler"))
     if "disk" not in node.troubles:
         usage = os.statvfs(data)
         used = (usage.f_blocks - usage.f_bfree) * usage.f_frsize
