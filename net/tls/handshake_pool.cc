@@ -110,7 +110,7 @@ void HandshakePool::Core::expire(Id id) {
 // ---- steps ----
 
 void HandshakePool::Core::stand_in() {
-  const Work work = state_.change([this](State& state) {
+  const Work work = state_.change([](State& state) {
     const bool at_once = state.steps_wanted() == 1 && state.steps_running < state.threads.size();
     return at_once ? pick(state, mono_now()) : Work{};
   }, Wake::Nobody);
