@@ -2,6 +2,8 @@
 // convert to them, and neither converts to the other. Plain values; any thread.
 #pragma once
 
+#include <fmt/core.h>
+
 #include <fmt/format.h>
 
 #include <concepts>
