@@ -41,7 +41,7 @@ std::string entry_rule(const State& state, const model::ConfigEntry& entry, std:
   return setting.empty() ? "" : fmt::format("{} in {}", setting, config_name(entry.kind, entry.name));
 }
 
-// REQUIRES a level that is in force. Below it, the results must match those of older servers.
+// REQUIRES a level that is in effect. Below it, the results must match those of older servers.
 std::string first_entry_rule(const State& state, std::uint32_t level) {
   for (const model::ConfigEntry* entry : state.catalog().config_entries())
     if (std::string rule = entry_rule(state, *entry, level); !rule.empty()) return rule;
