@@ -93,6 +93,33 @@ Status confirm(const Invocation& run, std::string_view question) {
   return error(Code::Cancelled, "nothing was changed");
 }
 
+const JsonValue& json_at(const JsonValue& object, std::string_view name) {
+  static const JsonValue missing;
+  const JsonValue* found = object.find(name);
+  return found == nullptr ? missing : *found;
+}
+
+std::string string_at(const JsonValue& object, std::string_view name) {
+  return std::string(json_at(object, name).string().value_or(""));
+}
+
+std::uint64_t number_at(const JsonValue& object, std::string_view name) {
+  return json_at(object, name).unsigned_integer().value_or(0);
+}
+
+JsonValue json_list(const std::vector<std::string>& strings) {
+  return JsonValue(JsonList(strings.begin(), strings.end()));
+}
+
+std::string joined(const JsonValue& list, std::string_view separator) {
+  std::string out;
+  for (const JsonValue& item : list.items()) {
+    if (!out.empty()) out += separator;
+    out += item.string().value_or("");
+  }
+  return out;
+}
+
 std::string json_text(const JsonValue& value) {
   std::string text;
   JsonWriter writer(text);

@@ -116,8 +116,8 @@ Status show_acl_token(Invocation& run) {
   MESH_TRY(json, client->get_json(acl_path(AclKind::Token, run.argument(0)) + "?expanded"));
   MESH_TRY(token, from_json<AclObject>(json));
   std::string text = fmt::format("{}  {}\nhas: {}\n", token.id, printable(token.description), rights_cell(token));
-  if (const JsonValue* policies = json.find("ExpandedPolicies"))
-    for (const JsonValue& policy : policies->items()) text += fmt::format("\n# {}\n{}\n", cell(policy, "Name"), cell(policy, "Rules"));
+  for (const JsonValue& policy : json_at(json, "ExpandedPolicies").items())
+    text += fmt::format("\n# {}\n{}\n", cell(policy, "Name"), cell(policy, "Rules"));
   run.show(json, text);
   return {};
 }

@@ -96,8 +96,8 @@ class Applying {
   void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
     const std::string_view what = change.word();
     const std::vector<std::string>& lines = change.lines;
-    JsonMembers row{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))},
-                    {"Effects", JsonValue(JsonList(effects.begin(), effects.end()))}};
+    JsonMembers row{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", json_list(lines)},
+                    {"Effects", json_list(effects)}};
     if (run_.has("dc")) row.emplace_back("Datacenter", JsonValue(client_.datacenter()));
     told_.emplace_back(std::move(row));
     if (run_.json()) return;

@@ -11,17 +11,6 @@ namespace {
 
 constexpr Duration kSilenceMax = seconds(3);  // a leader hears everybody twenty times a second
 
-std::string joined(const JsonValue& object, std::string_view name) {
-  const JsonValue* list = object.find(name);
-  std::string out;
-  if (list == nullptr) return out;
-  for (const JsonValue& item : list->items()) {
-    out += out.empty() ? "" : ", ";
-    out += item.string().value_or("");
-  }
-  return out;
-}
-
 // As exactly as a person wants to know.
 std::string rounded(Duration time) {
   const Duration unit = time < seconds(1) ? Duration(milliseconds(1)) : Duration(seconds(1));
@@ -29,10 +18,10 @@ std::string rounded(Duration time) {
 }
 
 void print_servers(Invocation& run, const JsonValue& cluster) {
-  const JsonValue* servers = cluster.find("Servers");
-  if (servers == nullptr || servers->items().empty()) return;
+  const JsonList& servers = json_at(cluster, "Servers").items();
+  if (servers.empty()) return;
   Table table({"SERVER", "NAME", "ADDRESS", "ROLE", "HEARD", "LAG", "TROUBLE"});
-  for (const JsonValue& server : servers->items()) {
+  for (const JsonValue& server : servers) {
     table.add({cell(server, "ID"), cell(server, "Name"), cell(server, "Address"), cell(server, "Role"), heard_cell(server), cell(server, "Lag"),
                trouble_cell(server)});
   }
@@ -41,11 +30,7 @@ void print_servers(Invocation& run, const JsonValue& cluster) {
 
 // Empty: a server of an older release does not tell.
 std::string size_of_keys(const JsonValue& cluster) {
-  const auto bytes_in = [&](std::string_view name) {
-    const JsonValue* value = cluster.find(name);
-    return value == nullptr ? 0 : value->unsigned_integer().value_or(0);
-  };
-  const std::uint64_t bytes = bytes_in("KVBytes"), bytes_max = bytes_in("KVBytesMax");
+  const std::uint64_t bytes = number_at(cluster, "KVBytes"), bytes_max = number_at(cluster, "KVBytesMax");
   if (bytes_max == 0) return {};
   return fmt::format("keys             {} of {} MiB{}\n", bytes >> 20, bytes_max >> 20,
                      model::is_nearly_full(bytes, bytes_max) ? ": nearly full; run 'meshctl doctor'" : "");
@@ -76,12 +61,11 @@ Status cluster_status(Invocation& run) {
   run.print(fmt::format("cluster          {}\ndatacenter       {}\ndefault action   {}\nleader           {}\n"
                         "voters           {}\n{}term             {}\ncommitted        {}\ncommand level    {}\n{}",
                         cell(cluster, "ClusterID"), cell(cluster, "Datacenter"), cell(cluster, "DefaultAction"),
-                        leader.empty() ? "unknown" : leader, joined(cluster, "Voters"),
+                        leader.empty() ? "unknown" : leader, joined(json_at(cluster, "Voters"), ", "),
                         leader.empty() ? std::string() : failures_left(*client), cell(cluster, "Term"), cell(cluster, "CommitIndex"),
                         cell(cluster, "CommandLevel"),
                         size_of_keys(cluster)));
-  const JsonValue* partial = cluster.find("PartialCatalog");
-  const bool is_partial = partial != nullptr && partial->boolean().value_or(false);
+  const bool is_partial = json_at(cluster, "PartialCatalog").boolean().value_or(false);
   run.print(is_partial ? fmt::format("local catalog    partial, {} subscriptions\n", cell(cluster, "Subscriptions")) : "local catalog    complete\n");
   print_servers(run, cluster);
   return {};
@@ -90,11 +74,8 @@ Status cluster_status(Invocation& run) {
 // Who leads now: the answer waits until somebody does.
 Result<std::string> leader_name(Client& client) {
   MESH_TRY(cluster, client.get_json("/v1/mesh/cluster"));
-  const JsonValue* servers = cluster.find("Servers");
-  if (servers != nullptr) {
-    for (const JsonValue& server : servers->items())
-      if (cell(server, "Role") == "leader") return cell(server, "Name");
-  }
+  for (const JsonValue& server : json_at(cluster, "Servers").items())
+    if (cell(server, "Role") == "leader") return cell(server, "Name");
   return error(Code::Unavailable, "the leader stepped down, but no new leader has been elected yet; check 'meshctl cluster status'");
 }
 
@@ -197,8 +178,7 @@ Status token_join(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/mesh/join-tokens", join_token_body(run, uses)));
   MESH_TRY(made, parse_json(answer.body).context("while reading the agent's response"));
-  const JsonValue* token = made.find("Token");
-  if (run.has("ephemeral") && (token == nullptr || cell(*token, "Ephemeral") != "true"))
+  if (run.has("ephemeral") && cell(json_at(made, "Token"), "Ephemeral") != "true")
     return error(Code::Unsupported, "--ephemeral is not supported by this agent or the servers; upgrade them first");
   run.show(made, cell(made, "Text") + "\n");
   return {};

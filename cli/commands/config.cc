@@ -90,7 +90,7 @@ Status import_config(Invocation& run) {
   std::string text;
   for (const std::string& warning : warnings) text += fmt::format("# {}\n", printable(warning));
   const std::string yaml = tree_yaml(root, "").substr(1);
-  run.show(JsonValue(JsonMembers{{"YAML", JsonValue(yaml)}, {"Warnings", JsonValue(JsonList(warnings.begin(), warnings.end()))}}), text + yaml);
+  run.show(JsonValue(JsonMembers{{"YAML", JsonValue(yaml)}, {"Warnings", json_list(warnings)}}), text + yaml);
   return {};
 }
 

@@ -96,14 +96,8 @@ Status wire_all(const std::vector<Change>& changes, const OwnName& own) {
   return error(Code::Internal, "{} {} after the change (run 'meshctl doctor')", own.name, address.empty() ? "does not resolve" : "resolves to " + address);
 }
 
-JsonValue list_of(const std::vector<std::string>& texts) {
-  JsonList list;
-  for (const std::string& text : texts) list.emplace_back(text);
-  return JsonValue(std::move(list));
-}
-
 void show_resolver(Invocation& run, const std::vector<std::string>& changed, const std::string& text) {
-  run.show(JsonValue(JsonMembers{{"Changed", list_of(changed)}}), text + "\n");
+  run.show(JsonValue(JsonMembers{{"Changed", json_list(changed)}}), text + "\n");
 }
 
 Status enable(Invocation& run) {
@@ -174,7 +168,7 @@ Status dns_status(Invocation& run) {
   const Verdict verdict = judge(own, address, ruler);
   run.set_exit(verdict.exit);
   if (run.json()) {
-    run.print_json(JsonValue(JsonMembers{{"RuledBy", JsonValue(ruled_by)}, {"Servers", list_of(servers)}, {"Enabled", JsonValue(!ours.empty())}, {"Changed", list_of(ours)},
+    run.print_json(JsonValue(JsonMembers{{"RuledBy", JsonValue(ruled_by)}, {"Servers", json_list(servers)}, {"Enabled", JsonValue(!ours.empty())}, {"Changed", json_list(ours)},
                                          {"Resolves", JsonValue(verdict.exit == Exit::Ok)}, {"Name", JsonValue(own.ok() ? own->name : std::string())},
                                          {"Address", JsonValue(address)}, {"Fix", JsonValue(verdict.fix)}}));
     return {};

@@ -12,9 +12,8 @@ namespace mesh::cli {
 namespace {
 
 bool takes_calls(const JsonValue& instance, const model::ServiceSubset& subset) {
-  const JsonValue* checks = instance.find("Checks");
   const auto bars = [&subset](const JsonValue& check) { return subset.only_passing ? cell(check, "Status") != "passing" : cell(check, "Status") == "critical"; };
-  return checks == nullptr || std::none_of(checks->items().begin(), checks->items().end(), bars);
+  return std::ranges::none_of(json_at(instance, "Checks").items(), bars);
 }
 
 Result<model::SubsetHealth> subset_health(Client& client, const std::string& service, const model::ServiceSubset& subset) {

@@ -32,9 +32,7 @@ void collect_leaves(const JsonValue& value, const std::string& path, Leaves& lea
 // One leaf per service and consumer. By list position, a withdrawn export would seem to rename all later ones.
 void collect_exports(const JsonValue& services, Leaves& leaves) {
   for (const JsonValue& service : services.items()) {
-    const JsonValue* consumers = service.find("Consumers");
-    if (consumers == nullptr) continue;
-    for (const JsonValue& consumer : consumers->items()) {
+    for (const JsonValue& consumer : json_at(service, "Consumers").items()) {
       const std::string peer = cell(consumer, "Peer");
       leaves[fmt::format("{} to {}", cell(service, "Name"), peer.empty() ? "group " + cell(consumer, "SamenessGroup") : peer)] = "exported";
     }
@@ -43,10 +41,9 @@ void collect_exports(const JsonValue& services, Leaves& leaves) {
 
 Leaves leaves_of(const JsonValue& entry, std::string_view side) {
   Leaves leaves;
-  const JsonValue* row = entry.find(side);
-  if (row == nullptr) return leaves;
-  collect_leaves(*row, {}, leaves);
-  if (const JsonValue* services = row->find("Services"); services != nullptr && cell(entry, "Kind") == "exported-services") {
+  const JsonValue& row = json_at(entry, side);
+  collect_leaves(row, {}, leaves);
+  if (const JsonValue* services = row.find("Services"); services != nullptr && cell(entry, "Kind") == "exported-services") {
     std::erase_if(leaves, [](const auto& leaf) { return leaf.first.starts_with("Services["); });
     collect_exports(*services, leaves);
   }

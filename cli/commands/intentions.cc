@@ -248,8 +248,7 @@ Status remove_intention(Invocation& run) {
 Status check(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(decision, client->get_json("/v1/connect/intentions/check?" + pair_query(run)));
-  const JsonValue* allowed = decision.find("Allowed");
-  const bool yes = allowed != nullptr && allowed->boolean().value_or(false);
+  const bool yes = json_at(decision, "Allowed").boolean().value_or(false);
   const std::string rule = cell(decision, "Rule");
   const std::string_view word = !yes ? "denied" : decision.find("Audited") == nullptr ? "allowed" : "allowed in audit mode; it would be denied";
   run.show(decision, fmt::format("{} -> {}: {} ({})\n", run.argument(0), run.argument(1), word, rule.empty() ? "the default" : "rule " + rule));

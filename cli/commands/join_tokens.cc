@@ -84,9 +84,7 @@ Status revoke_join_token(Invocation& run) {
         "Remove any that you do not recognize with 'meshctl cluster remove NODE'.\n",
         printable(fmt::format("{}", fmt::join(hosts, ", "))));
   }
-  JsonList names;
-  for (const std::string& host : hosts) names.emplace_back(host);
-  run.show(JsonValue(JsonMembers{{"Revoked", JsonValue(id)}, {"Hosts", JsonValue(std::move(names))}}), text);
+  run.show(JsonValue(JsonMembers{{"Revoked", JsonValue(id)}, {"Hosts", json_list(hosts)}}), text);
   return {};
 }
 

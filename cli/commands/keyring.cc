@@ -33,8 +33,7 @@ Result<JsonValue> change_pool(Invocation& run, net::HttpMethod method, const std
 }
 
 std::string count_of(const JsonValue& pool, std::string_view list, const std::string& key) {
-  const JsonValue* counts = pool.find(list);
-  const std::string count = counts == nullptr ? std::string() : cell(*counts, key);
+  const std::string count = cell(json_at(pool, list), key);
   return (count.empty() ? "0" : count) + " of " + cell(pool, "NumNodes");
 }
 
@@ -42,16 +41,13 @@ void show_pool(Invocation& run, const JsonValue& pool) {
   if (run.json()) return run.print_json(pool);
   Table table({"KEY", "ON", "USED BY", ""});
   const std::string primary = cell(pool, "PrimaryKeyID");
-  if (const JsonValue* ids = pool.find("KeyIDs")) {
-    for (const auto& [key, id] : ids->members()) {
-      const std::string name(id.string().value_or(""));
-      table.add({name, count_of(pool, "Keys", key), count_of(pool, "PrimaryKeys", key), name == primary ? "in use" : ""});
-    }
+  for (const auto& [key, id] : json_at(pool, "KeyIDs").members()) {
+    const std::string name(id.string().value_or(""));
+    table.add({name, count_of(pool, "Keys", key), count_of(pool, "PrimaryKeys", key), name == primary ? "in use" : ""});
   }
   run.print(table.text());
-  if (const JsonValue* messages = pool.find("Messages")) {
-    for (const auto& [node, text] : messages->members()) run.print(printable(fmt::format("{} {}", node, text.string().value_or(""))) + "\n");
-  }
+  for (const auto& [node, text] : json_at(pool, "Messages").members())
+    run.print(printable(fmt::format("{} {}", node, text.string().value_or(""))) + "\n");
 }
 
 std::string new_key() { return base64_encode(net::random_bytes(model::kGossipKeyBytes)); }
@@ -98,12 +94,10 @@ Status rotate_gossip_key(Invocation& run) {
   MESH_TRY(installed, rotation_step(run, net::HttpMethod::Post, key).context("while installing a new key"));
   MESH_TRY(pool, rotation_step(run, net::HttpMethod::Put, key).context("while activating the new key; check 'meshctl keyring list' and resume "
                                                                      "with 'keyring use'"));
-  if (const JsonValue* keys = installed.find("Keys")) {
-    for (const auto& [old, nodes] : keys->members()) {
-      if (old == key) continue;
-      MESH_TRY(left, rotation_step(run, net::HttpMethod::Delete, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
-      pool = std::move(left);
-    }
+  for (const auto& [old, nodes] : json_at(installed, "Keys").members()) {
+    if (old == key) continue;
+    MESH_TRY(left, rotation_step(run, net::HttpMethod::Delete, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
+    pool = std::move(left);
   }
   show_pool(run, pool);
   return {};

@@ -17,19 +17,13 @@ Status nodes(Invocation& run) {
 // serf's member states, which Consul's API shows as numbers.
 std::string member_status(const JsonValue& member) {
   static constexpr std::string_view kNames[] = {"none", "alive", "leaving", "left", "failed"};
-  const JsonValue* status = member.find("Status");
-  const auto number = status == nullptr ? std::nullopt : status->unsigned_integer();
+  const auto number = json_at(member, "Status").unsigned_integer();
   return std::string(number && *number < std::size(kNames) ? kNames[*number] : "unknown");
 }
 
 std::string member_address(const JsonValue& member) {
   const std::string ip = cell(member, "Addr");
   return (ip.find(':') == std::string::npos ? ip : '[' + ip + ']') + ':' + cell(member, "Port");
-}
-
-std::string tag(const JsonValue& member, std::string_view name) {
-  const JsonValue* tags = member.find("Tags");
-  return tags == nullptr ? std::string() : cell(*tags, name);
 }
 
 }  // namespace
@@ -39,9 +33,10 @@ Status list_members(Invocation& run) {
   MESH_TRY(list, client->get_json("/v1/agent/members"));
   Table table({"NAME", "ADDRESS", "STATUS", "TYPE", "DC"});
   for (const JsonValue& member : list.items()) {
-    const std::string type = tag(member, "role") == "consul" ? "server" : "agent";
+    const JsonValue& tags = json_at(member, "Tags");
+    const std::string type = cell(tags, "role") == "consul" ? "server" : "agent";
     table.add({cell(member, "Name"), member_address(member), member_status(member), type,
-               tag(member, "dc")});
+               cell(tags, "dc")});
   }
   run.show(list, table.text());
   return {};

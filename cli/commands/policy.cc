@@ -29,8 +29,8 @@ Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kind
 
 Result<model::ConfigEntry> read_back(const JsonValue& entry) {
   MESH_TRY(read, from_json<model::ConfigEntry>(entry).context("while reading the agent's response"));
-  for (const auto& [name, to] : {std::pair("CreateIndex", &read.create_index), std::pair("ModifyIndex", &read.modify_index)})
-    if (const JsonValue* index = entry.find(name)) *to = index->unsigned_integer().value_or(0);
+  read.create_index = number_at(entry, "CreateIndex");
+  read.modify_index = number_at(entry, "ModifyIndex");
   if (const JsonValue* status = entry.find("CanaryStatus")) {
     MESH_TRY(canary, from_json<model::CanaryStatus>(*status).context("while reading the agent's response"));
     read.canary_status = std::move(canary);
@@ -46,8 +46,7 @@ Result<PresentEntries> present_entries(Client& client) {
     out.entries.push_back(std::move(read));
   }
   MESH_TRY(self, client.get_json("/v1/agent/self"));
-  const JsonValue* config = self.find("Config");
-  const std::string local = config == nullptr ? std::string() : cell(*config, "Datacenter");
+  const std::string local = cell(json_at(self, "Config"), "Datacenter");
   out.catalog = catalog_of(out.entries, client.datacenter().empty() ? local : client.datacenter());
   return out;
 }

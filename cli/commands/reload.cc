@@ -69,9 +69,7 @@ Status request_reload(Invocation& run, Client& client) {
   if (!keys.empty())
     text +=
         fmt::format("warning: these changes take effect only after a restart: {}\n", fmt::join(keys, ", "));
-  run.show(JsonValue(JsonMembers{{"Reloaded", JsonValue(true)},
-                                 {"RestartRequired", JsonValue(JsonList(keys.begin(), keys.end()))}}),
-           text);
+  run.show(JsonValue(JsonMembers{{"Reloaded", JsonValue(true)}, {"RestartRequired", json_list(keys)}}), text);
   return {};
 }
 

@@ -23,9 +23,7 @@ struct Look {
 };
 
 const JsonValue* find_server(const JsonValue& cluster, std::string_view wanted) {
-  const JsonValue* servers = cluster.find("Servers");
-  if (servers == nullptr) return nullptr;
-  for (const JsonValue& server : servers->items())
+  for (const JsonValue& server : json_at(cluster, "Servers").items())
     if (cell(server, "Name") == wanted || cell(server, "NodeID") == wanted || cell(server, "ID") == wanted) return &server;
   return nullptr;
 }
@@ -47,10 +45,8 @@ bool may_pass(const Error& why) { return why.code == Code::Unavailable || why.co
 Status check_was_member(Client& client, const JsonValue& cluster, const std::string& before) {
   if (find_server(cluster, before) != nullptr) return {};
   MESH_TRY(members, client.get_json("/v1/agent/members"));
-  for (const JsonValue& member : members.items()) {
-    const JsonValue* tags = member.find("Tags");
-    if (cell(member, "Name") == before || (tags != nullptr && cell(*tags, "id") == before)) return {};
-  }
+  for (const JsonValue& member : members.items())
+    if (cell(member, "Name") == before || cell(json_at(member, "Tags"), "id") == before) return {};
   return error(Code::NotFound, "{} is not a current or recently removed server; see 'meshctl cluster status'", before);
 }
 

@@ -98,7 +98,7 @@ void show_shares(Invocation& run, const RouteChain& chain, const RouteChain::Rul
     for (const auto& [name, value] : headers) lines.push_back(fmt::format("{}: {}", name, value));
     table.add({fmt::format("{:.4g} %", percent), describe(way.targets), sent, fmt::format("{}", fmt::join(lines, ", ")), way.told.empty() ? "no route" : way.told});
     list.push_back(JsonValue(JsonMembers{{"Percent", JsonValue(percent)}, {"To", JsonValue(way.targets.front().text())}, {"Request", JsonValue(sent)},
-                                         {"Headers", JsonValue(JsonList(lines.begin(), lines.end()))}, {"By", JsonValue(way.told)}}));
+                                         {"Headers", json_list(lines)}, {"By", JsonValue(way.told)}}));
   }
   run.show(JsonValue(JsonMembers{{"Shares", JsonValue(std::move(list))}}), table.text());
 }

@@ -12,24 +12,11 @@ namespace {
 
 constexpr ByteCount kDefinitionBytesMax{4 * 1024 * 1024};
 
-std::string joined(const JsonValue* list) {
-  std::string out;
-  if (list == nullptr) return out;
-  for (const JsonValue& item : list->items()) {
-    if (!out.empty()) out += ',';
-    out += item.string().value_or("");
-  }
-  return out;
-}
-
 // The worst status of an instance's checks, as Consul's aggregate has it.
-std::string_view worst_of(const JsonValue* checks) {
-  static constexpr std::string_view kOrder[] = {"critical", "warning", "passing"};
-  for (const std::string_view status : kOrder) {
-    if (checks == nullptr) break;
-    for (const JsonValue& check : checks->items())
+std::string_view worst_of(const JsonValue& checks) {
+  for (const std::string_view status : {"critical", "warning"})
+    for (const JsonValue& check : checks.items())
       if (cell(check, "Status") == status) return status;
-  }
   return "passing";
 }
 
@@ -39,7 +26,7 @@ Status list_services(Invocation& run) {
   JsonList rows;
   Table table({"NAME", "TAGS"});
   for (const auto& [name, tags] : services.members()) {
-    table.add({name, joined(&tags)});
+    table.add({name, joined(tags, ",")});
     rows.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Tags", tags}}));
   }
   run.show(JsonValue(std::move(rows)), table.text());
@@ -48,8 +35,7 @@ Status list_services(Invocation& run) {
 
 std::string instance_address(const JsonValue& entry, const JsonValue& service) {
   const std::string own = cell(service, "Address");
-  const JsonValue* node = entry.find("Node");
-  return own.empty() && node != nullptr ? cell(*node, "Address") : own;
+  return own.empty() ? cell(json_at(entry, "Node"), "Address") : own;
 }
 
 Status show_service(Invocation& run) {
@@ -69,7 +55,7 @@ Status show_service(Invocation& run) {
     const JsonValue* node = entry.find("Node");
     if (service == nullptr || node == nullptr) return error(Code::Internal, "the agent's response has no Service or Node");
     table.add({cell(*service, "ID"), cell(*node, "Node"), instance_address(entry, *service), cell(*service, "Port"),
-               std::string(worst_of(entry.find("Checks"))), cell(*service, "Owner"), joined(service->find("Tags"))});
+               std::string(worst_of(json_at(entry, "Checks"))), cell(*service, "Owner"), joined(json_at(*service, "Tags"), ",")});
   }
   run.print(table.text());
   return {};

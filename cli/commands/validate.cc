@@ -15,7 +15,7 @@ Status validate(Invocation& run) {
   if (run.json()) {
     run.print_json(JsonValue(JsonMembers{{"Valid", JsonValue(true)},
                                          {"Services", JsonValue(static_cast<std::int64_t>(services))},
-                                         {"Warnings", JsonValue(JsonList(warnings.begin(), warnings.end()))}}));
+                                         {"Warnings", json_list(warnings)}}));
   } else {
     for (const std::string& warning : warnings) run.print(fmt::format("warning: {}\n", warning));
     run.print(fmt::format("{} is valid; {} service{}\n", path, services, services == 1 ? "" : "s"));

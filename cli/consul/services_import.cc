@@ -42,17 +42,11 @@ Result<ConsulRecords> read_consul_records(const std::string& folder) {
   return records;
 }
 
-JsonValue record_part(const JsonValue& record, std::string_view name) {
-  const JsonValue* part = record.find(name);
-  return part == nullptr ? JsonValue() : *part;
-}
-
 // Consul stores a sidecar as a separate service.
 bool is_sidecar_record(const JsonValue& record) {
-  const JsonValue service = record_part(record, "Service");
+  const JsonValue& service = json_at(record, "Service");
   return cell(service, "Kind") == "connect-proxy" &&
-         cell(service, "ID") ==
-             cell(record_part(service, "Proxy"), "DestinationServiceID") + "-sidecar-proxy";
+         cell(service, "ID") == cell(json_at(service, "Proxy"), "DestinationServiceID") + "-sidecar-proxy";
 }
 
 class ImportPlan {
@@ -63,7 +57,7 @@ class ImportPlan {
     MESH_TRY(states, read_consul_records(data_dir + "/checks/state"));
     for (const auto& [path, state] : states) states_[cell(state, "CheckID")] = state;
     for (const auto& [path, record] : services) {
-      const JsonValue service = record_part(record, "Service");
+      const JsonValue& service = json_at(record, "Service");
       if (cell(service, "ID").empty()) return error(Code::Invalid, "{} is not a Consul service record", path);
       (is_sidecar_record(record) ? sidecars_ : services_)[cell(service, "ID")] = service;
     }
@@ -77,8 +71,8 @@ class ImportPlan {
 
  private:
   Status add_check(const JsonValue& record) {
-    const JsonValue row = record_part(record, "Check");
-    MESH_TRY(check, from_json<model::CheckDefinition>(record_part(record, "ChkType"), {.allow_idle = true}));
+    const JsonValue& row = json_at(record, "Check");
+    MESH_TRY(check, from_json<model::CheckDefinition>(json_at(record, "ChkType"), {.allow_idle = true}));
     check.check_id = cell(row, "CheckID");
     check.name = cell(row, "Name");
     check.notes = cell(row, "Notes");
@@ -105,7 +99,7 @@ class ImportPlan {
   std::optional<model::CheckStatus> saved_status(const std::string& check_id) {
     const JsonValue& state = states_[check_id];
     const auto now = duration_cast<seconds>(wall_now().time_since_epoch()).count();
-    if (record_part(state, "Expires").integer().value_or(0) <= now) return std::nullopt;
+    if (json_at(state, "Expires").integer().value_or(0) <= now) return std::nullopt;
     return enum_from_text<model::CheckStatus>(cell(state, "Status"));
   }
 

@@ -4,20 +4,6 @@
 
 namespace mesh::cli {
 
-const JsonValue& json_at(const JsonValue& object, std::string_view name) {
-  static const JsonValue missing;
-  const JsonValue* found = object.find(name);
-  return found == nullptr ? missing : *found;
-}
-
-std::string string_at(const JsonValue& object, std::string_view name) {
-  return std::string(json_at(object, name).string().value_or(""));
-}
-
-std::uint64_t number_at(const JsonValue& object, std::string_view name) {
-  return json_at(object, name).unsigned_integer().value_or(0);
-}
-
 JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names) {
   JsonMembers members;
   for (const auto& member : object.members())

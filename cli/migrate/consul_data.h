@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/text/json.h"
+#include "cli/invocation.h"
 #include "model/acl/acl.h"
 #include "model/kv/kv.h"
 
@@ -43,11 +44,6 @@ struct ConsulData {
   std::map<std::string, ConsulNode> nodes;
   std::map<std::string, std::uint64_t> skipped;  // snapshot records by kind
 };
-
-// A missing member is null, empty or zero.
-[[nodiscard]] const JsonValue& json_at(const JsonValue& object, std::string_view name);
-[[nodiscard]] std::string string_at(const JsonValue& object, std::string_view name);
-[[nodiscard]] std::uint64_t number_at(const JsonValue& object, std::string_view name);
 
 [[nodiscard]] JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names);
 [[nodiscard]] JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue value);

@@ -42,7 +42,7 @@ Result<JsonMembers> peering_settings(const Invocation& run) {
                                     {"capture-network", "CaptureNetworks"}}) {
     std::vector<std::string> addresses = run.flags(flag);
     std::erase(addresses, "");
-    if (run.has(flag)) body.emplace_back(field, JsonValue(JsonList(addresses.begin(), addresses.end())));
+    if (run.has(flag)) body.emplace_back(field, json_list(addresses));
   }
   if (run.has("max-rows")) {
     const auto rows = parse_json(run.flag("max-rows"));
@@ -266,8 +266,8 @@ Status change_peer_exports(Invocation& run, bool exported) {
       fmt::format("{} to {}: {}\n", exported ? "Exported" : "Not exported", peer, fmt::join(services, ", "));
   if (exported)
     text += fmt::format("To allow a caller, run 'meshctl intentions allow peer/{}/CALLER SERVICE'.\n", peer);
-  const JsonValue names(JsonList(services.begin(), services.end()));
-  run.show(JsonValue(JsonMembers{{"Peer", JsonValue(peer)}, {exported ? "Exported" : "Unexported", names}}),
+  run.show(JsonValue(JsonMembers{{"Peer", JsonValue(peer)},
+                                 {exported ? "Exported" : "Unexported", json_list(services)}}),
            text);
   return {};
 }
