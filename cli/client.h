@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "base/function.h"
+#include "base/schema/message_json.h"
 #include "base/text/json.h"
 #include "base/result.h"
 #include "base/time.h"
@@ -101,6 +102,12 @@ class Client {
   std::unique_ptr<net::Loop> loop_;
   std::unique_ptr<net::Http1Client> http_;
 };
+
+// Reads an agent's JSON response as a message.
+template <Message M>
+[[nodiscard]] Result<M> read_response(const JsonValue& json) {
+  return from_json<M>(json).context("while reading the agent's response");
+}
 
 // For a path segment or a query value: everything but RFC 3986's unreserved characters is escaped; '/' is kept if asked.
 [[nodiscard]] std::string url_escape(std::string_view text, std::string_view keep = {});

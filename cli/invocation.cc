@@ -72,6 +72,21 @@ Result<Client*> Invocation::client(Duration patience) {
   return client_.get();
 }
 
+Result<JsonValue> Invocation::get_json(std::string_view path) {
+  MESH_TRY(agent, client());
+  return agent->get_json(path);
+}
+
+Result<net::HttpResponse> Invocation::call(net::HttpMethod method, std::string_view path, Bytes body) {
+  MESH_TRY(agent, client());
+  return agent->call(method, path, std::move(body));
+}
+
+Result<JsonValue> Invocation::call_json(net::HttpMethod method, std::string_view path, Bytes body) {
+  MESH_TRY(response, call(method, path, std::move(body)));
+  return parse_json(response.body).context("while reading the agent's response");
+}
+
 void Invocation::print_json(const JsonValue& value) {
   JsonWriter writer(out_, {.pretty = true});
   write_json(writer, value);

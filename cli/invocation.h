@@ -33,6 +33,10 @@ class Invocation {
 
   // Connects on first use, by --address, --timeout and the environment. `patience`: without --timeout.
   [[nodiscard]] Result<Client*> client(Duration patience = seconds(10));
+  // One request through client(). call_json() also parses the response.
+  [[nodiscard]] Result<JsonValue> get_json(std::string_view path);
+  [[nodiscard]] Result<net::HttpResponse> call(net::HttpMethod method, std::string_view path, Bytes body = {});
+  [[nodiscard]] Result<JsonValue> call_json(net::HttpMethod method, std::string_view path, Bytes body = {});
 
   // Output is collected and written at the end, so that an error leaves no half table.
   void print(std::string_view text) { out_ += text; }
@@ -40,6 +44,13 @@ class Invocation {
   void print_json(const JsonValue& value);
   // What --json decides on.
   void show(const JsonValue& value, std::string_view text) { json() ? print_json(value) : print(text); }
+  // The same for an agent's response, which is read as a message only if it is shown as text.
+  template <Message M>
+  [[nodiscard]] Status show_response(const JsonValue& response, std::string (*text_of)(const M&)) {
+    MESH_TRY(message, json() ? M() : read_response<M>(response));
+    show(response, text_of(message));
+    return {};
+  }
   [[nodiscard]] const std::string& out() const { return out_; }
   [[nodiscard]] std::string take_out() { return std::exchange(out_, {}); }
 

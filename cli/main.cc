@@ -14,11 +14,8 @@ void print(std::FILE* to, std::string_view text) { std::fwrite(text.data(), 1, t
 
 Exit fail(const Error& failure, bool json, Exit status) {
   if (json) {
-    std::string text;
-    JsonWriter writer(text);
-    write_json(writer, JsonValue(JsonMembers{{"Error", JsonValue(failure.message)},
-                                             {"Code", JsonValue(std::string(code_name(failure.code)))}}));
-    print(stderr, text + '\n');
+    const JsonMembers report{{"Error", JsonValue(failure.message)}, {"Code", JsonValue(std::string(code_name(failure.code)))}};
+    print(stderr, json_text(JsonValue(report)) + '\n');
   } else {
     print(stderr, fmt::format("meshctl: {}\n", failure.message));
   }

@@ -239,6 +239,10 @@ void append_quoted(std::string& out, std::string_view text) {
 
 }  // namespace
 
+JsonValue::JsonValue(std::uint64_t value) : state_(value) {
+  if (value <= INT64_MAX) state_ = static_cast<std::int64_t>(value);
+}
+
 std::optional<bool> JsonValue::boolean() const {
   const bool* value = std::get_if<bool>(&state_);
   return value != nullptr ? std::optional<bool>(*value) : std::nullopt;

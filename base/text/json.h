@@ -26,7 +26,7 @@ class JsonValue {
   JsonValue() = default;
   explicit JsonValue(bool value) : state_(value) {}
   explicit JsonValue(std::int64_t value) : state_(value) {}
-  explicit JsonValue(std::uint64_t value) : state_(value) {}  // REQUIRES above int64 (parse_json uses int64 below)
+  explicit JsonValue(std::uint64_t value);
   explicit JsonValue(double value) : state_(value) {}
   explicit JsonValue(std::string value) : state_(std::move(value)) {}
   explicit JsonValue(JsonList value) : state_(std::move(value)) {}

@@ -25,8 +25,7 @@ std::string acl_path(AclKind kind, std::string_view word) {
 }
 
 Result<AclObject> read_acl(Invocation& run, AclKind kind, std::string_view word) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(json, client->get_json(acl_path(kind, word)));
+  MESH_TRY(json, run.get_json(acl_path(kind, word)));
   return from_json<AclObject>(json);
 }
 
@@ -40,8 +39,7 @@ Result<JsonValue> write_acl(Invocation& run, AclKind kind, const AclObject& obje
   out.key("ExpirationTTL");
   out.string(life);
   out.end_object();
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Put, fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id), std::move(body)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Put, fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id), std::move(body)));
   return parse_json(answer.body);
 }
 
@@ -74,8 +72,7 @@ std::string rights_cell(const AclObject& object) {
 
 template <AclKind kind>
 Status list_acl(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(all, client->get_json(kind == AclKind::Policy ? "/v1/acl/policies" : fmt::format("/v1/acl/{}s", enum_text(kind))));
+  MESH_TRY(all, run.get_json(kind == AclKind::Policy ? "/v1/acl/policies" : fmt::format("/v1/acl/{}s", enum_text(kind))));
   Table table({"ID", kind == AclKind::Token ? "EXPIRES" : "NAME", "DESCRIPTION", kind == AclKind::Policy ? "" : "RIGHTS"});
   for (const JsonValue& json : all.items()) {
     MESH_TRY(one, from_json<AclObject>(json));
@@ -88,8 +85,7 @@ Status list_acl(Invocation& run) {
 template <AclKind kind>
 Status delete_acl(Invocation& run) {
   MESH_TRY(present, read_acl(run, kind, run.argument(0)));
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Delete, acl_path(kind, present.id)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Delete, acl_path(kind, present.id)));
   run.show(JsonValue(true), fmt::format("deleted {} {}\n", enum_text(kind), run.argument(0)));
   return {};
 }
@@ -112,8 +108,7 @@ Status update_acl_token(Invocation& run) {
 }
 
 Status show_acl_token(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(json, client->get_json(acl_path(AclKind::Token, run.argument(0)) + "?expanded"));
+  MESH_TRY(json, run.get_json(acl_path(AclKind::Token, run.argument(0)) + "?expanded"));
   MESH_TRY(token, from_json<AclObject>(json));
   std::string text = fmt::format("{}  {}\nhas: {}\n", token.id, printable(token.description), rights_cell(token));
   for (const JsonValue& policy : json_at(json, "ExpandedPolicies").items())
@@ -133,8 +128,7 @@ Status set_acl_policy(Invocation& run) {
 }
 
 Status show_acl_policy(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(policy, client->get_json(acl_path(AclKind::Policy, run.argument(0))));
+  MESH_TRY(policy, run.get_json(acl_path(AclKind::Policy, run.argument(0))));
   const std::string rules = cell(policy, "Rules");
   run.show(policy, rules.ends_with('\n') ? rules : rules + "\n");
   return {};
@@ -181,9 +175,8 @@ Status grant_acl(Invocation& run) {
 }
 
 Status acl_mode(Invocation& run) {
-  MESH_TRY(client, run.client());
-  if (run.argument_count() > 0) MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/mesh/acl", fmt::format(R"({{"Mode":"{}"}})", url_escape(run.argument(0)))));
-  MESH_TRY(now, client->get_json("/v1/mesh/acl"));
+  if (run.argument_count() > 0) MESH_TRY_STATUS(run.call(net::HttpMethod::Put, "/v1/mesh/acl", fmt::format(R"({{"Mode":"{}"}})", url_escape(run.argument(0)))));
+  MESH_TRY(now, run.get_json("/v1/mesh/acl"));
   run.show(now, cell(now, "Mode") + "\n");
   return {};
 }

@@ -20,34 +20,23 @@ constexpr ByteCount kAuthorityFileBytesMax{24 * 1024};
 
 std::string short_id(const std::string& id) { return id.substr(0, kIdShown); }
 
-// None: printed as JSON.
-Result<std::optional<model::CaResponse>> fetch(Invocation& run, net::HttpMethod method, const std::string& path, Bytes body = {}) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(method, path, std::move(body)));
-  MESH_TRY(json, parse_json(answer.body).context("while reading the agent's response"));
-  if (run.json()) {
-    run.print_json(json);
-    return std::optional<model::CaResponse>();
-  }
-  MESH_TRY(use, from_json<model::CaResponse>(json).context("while reading the agent's response"));
-  return std::optional(std::move(use));
-}
-
-Status ask(Invocation& run, net::HttpMethod method, const std::string& path, Bytes body = {}) {
-  MESH_TRY(told, fetch(run, method, path, std::move(body)));
-  if (!told) return {};
-  const model::CaResponse& use = *told;
+std::string roots_text(const model::CaResponse& use) {
   Table roots({"ROOT", "SUBJECT", "STATE", "VALID UNTIL", "TRUSTED UNTIL", "NODES", "SERVICES"});
   for (const model::RootUse& root : use.roots)
     roots.add({short_id(root.id), root.subject, std::string(enum_text(root.state)), format_time(root.not_after),
                format_time(root.trusted_until.value_or(root.not_after)), std::to_string(root.nodes), std::to_string(root.services)});
-  run.print(roots.text());
+  std::string text = roots.text();
   for (const model::RootUse& root : use.roots)
-    if (!root.issuer.empty()) run.print(printable(fmt::format("{} was issued by {}", short_id(root.id), root.issuer)) + "\n");
+    if (!root.issuer.empty()) text += printable(fmt::format("{} was issued by {}", short_id(root.id), root.issuer)) + "\n";
   for (const model::RootLaggard& each : use.behind)
-    run.print(printable(fmt::format("{} has not switched to the new root; certificates from the previous root: {}, valid until {}", each.name, each.certificates,
-                                    format_time(each.until))) + "\n");
-  return {};
+    text += printable(fmt::format("{} has not switched to the new root; certificates from the previous root: {}, valid until {}",
+                                  each.name, each.certificates, format_time(each.until))) + "\n";
+  return text;
+}
+
+Status ask(Invocation& run, net::HttpMethod method, const std::string& path, Bytes body = {}) {
+  MESH_TRY(json, run.call_json(method, path, std::move(body)));
+  return run.show_response(json, roots_text);
 }
 
 Status ca_status(Invocation& run) { return ask(run, net::HttpMethod::Get, std::string(kCaPath)); }
@@ -68,22 +57,24 @@ Status request_authority(Invocation& run) {
   const std::string& path = run.argument(0);
   if (std::error_code ignored; std::filesystem::exists(path, ignored))
     return error(Code::Conflict, "{} already exists and may hold the key of an earlier request; choose another file name", path);
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Post, std::string(kCaPath) + "/request"));
-  MESH_TRY(json, parse_json(answer.body).context("while reading the agent's response"));
-  MESH_TRY(made, from_json<model::CaResponse>(json).context("while reading the agent's response"));
+  MESH_TRY(json, run.call_json(net::HttpMethod::Post, std::string(kCaPath) + "/request"));
+  MESH_TRY(made, read_response<model::CaResponse>(json));
   MESH_TRY_STATUS(write_file_atomic(path, made.sealed_key, {.mode = 0600}));
   run.show(json, made.csr);
   return {};
 }
 
+std::string drill_text(const model::CaResponse& result) {
+  std::string text = "A test root was created and cross-signed, and its certificates verify against both roots. Nothing was changed.\n";
+  if (result.risks.empty()) text += "All hosts are ready for a rotation.\n";
+  for (const model::RootRisk& each : result.risks)
+    text += printable(fmt::format("{} is not ready for a rotation: {}", each.name, each.why)) + "\n";
+  return text;
+}
+
 Status drill(Invocation& run) {
-  MESH_TRY(told, fetch(run, net::HttpMethod::Post, std::string(kCaPath) + "?drill"));
-  if (!told) return {};
-  run.print("A test root was created and cross-signed, and its certificates verify against both roots. Nothing was changed.\n");
-  if (told->risks.empty()) run.print("All hosts are ready for a rotation.\n");
-  for (const model::RootRisk& each : told->risks) run.print(printable(fmt::format("{} is not ready for a rotation: {}", each.name, each.why)) + "\n");
-  return {};
+  MESH_TRY(json, run.call_json(net::HttpMethod::Post, std::string(kCaPath) + "?drill"));
+  return run.show_response(json, drill_text);
 }
 Status revoke_root(Invocation& run) {
   return ask(run, net::HttpMethod::Delete, fmt::format("{}/{}{}", kCaPath, url_escape(run.argument(0)), run.has("force") ? "?force" : ""));

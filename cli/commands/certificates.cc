@@ -10,11 +10,10 @@ namespace mesh::cli {
 namespace {
 
 Status list_certificates(Invocation& run) {
-  MESH_TRY(client, run.client());
   const std::string path =
       fmt::format("/v1/mesh/certificates?service={}&node={}{}", url_escape(run.flag("service")),
                   url_escape(run.flag("node")), run.has("revoked") ? "&revoked" : "");
-  MESH_TRY(json, client->get_json(path));
+  MESH_TRY(json, run.get_json(path));
   MESH_TRY(response, from_json<model::CertificatesResponse>(json));
   Table table({"SERIAL", "NODE", "SERVICE", "EXPIRES", "REVOKED", "REASON"});
   for (const model::ListedCertificate& one : response.certificates)
@@ -29,10 +28,9 @@ Status list_certificates(Invocation& run) {
 
 Status revoke_certificate(Invocation& run) {
   MESH_TRY(serial, model::parse_serial(run.argument(0)));
-  MESH_TRY(client, run.client());
   const std::string path =
       fmt::format("/v1/mesh/certificates/{}?reason={}", serial, url_escape(run.flag("reason")));
-  MESH_TRY_STATUS(client->call(net::HttpMethod::Delete, path));
+  MESH_TRY_STATUS(run.call(net::HttpMethod::Delete, path));
   run.show(JsonValue(true),
            fmt::format("Revoked {}. 'meshctl rollout --wait' returns when every running host enforces it.\n",
                        serial));

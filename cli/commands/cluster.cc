@@ -38,13 +38,8 @@ std::string size_of_keys(const JsonValue& cluster) {
 
 // By the leader's word. Where a server is not well it comes with status 429, which is no failure here. Empty: not known.
 std::string failures_left(Client& client) {
-  std::string body;
-  const auto keep = [&body](ByteView piece) -> Status {
-    body += piece;
-    return {};
-  };
-  (void)client.fetch("/v1/operator/autopilot/health", keep);
-  const auto health = parse_json(body);
+  const auto response = client.call(net::HttpMethod::Get, "/v1/operator/autopilot/health");
+  const auto health = parse_json(response.ok() ? response->body : client.error_body());
   const std::string count = health.ok() ? cell(*health, "FailureTolerance") : std::string();
   if (count.empty()) return {};
   return fmt::format("fault tolerance  {} server{}\n", count, count == "1" ? "" : "s");
@@ -72,19 +67,17 @@ Status cluster_status(Invocation& run) {
 }
 
 // Who leads now: the answer waits until somebody does.
-Result<std::string> leader_name(Client& client) {
-  MESH_TRY(cluster, client.get_json("/v1/mesh/cluster"));
+Result<std::string> leader_name(Invocation& run) {
+  MESH_TRY(cluster, run.get_json("/v1/mesh/cluster"));
   for (const JsonValue& server : json_at(cluster, "Servers").items())
     if (cell(server, "Role") == "leader") return cell(server, "Name");
   return error(Code::Unavailable, "the leader stepped down, but no new leader has been elected yet; check 'meshctl cluster status'");
 }
 
 Status transfer(Invocation& run) {
-  MESH_TRY(client, run.client());
   const std::string target = run.argument_count() == 0 ? std::string() : "?id=" + url_escape(run.argument(0));
-  MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/operator/raft/transfer-leader" + target));
-  MESH_TRY(done, parse_json(answer.body).context("while reading the agent's response"));
-  MESH_TRY(leader, leader_name(*client));
+  MESH_TRY(done, run.call_json(net::HttpMethod::Post, "/v1/operator/raft/transfer-leader" + target));
+  MESH_TRY(leader, leader_name(run));
   const std::string before = cell(done, "Before");
   run.show(JsonValue(JsonMembers{{"Before", JsonValue(before)}, {"Leader", JsonValue(leader)}}),
            before == leader ? fmt::format("{} is already the leader\n", leader) : fmt::format("{} is now the leader, replacing {}\n", leader, before));
@@ -93,8 +86,7 @@ Status transfer(Invocation& run) {
 
 Status remove_member(Invocation& run) {
   const std::string& node = run.argument(0);
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Delete, "/v1/mesh/members/" + url_escape(node)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Delete, "/v1/mesh/members/" + url_escape(node)));
   run.show(JsonValue(JsonMembers{{"Removed", JsonValue(node)}}), fmt::format("{} was removed from the mesh\n", node));
   return {};
 }
@@ -107,50 +99,29 @@ Result<std::uint64_t> uses_of(const Invocation& run) {
 }
 
 std::string join_token_body(const Invocation& run, std::uint64_t uses) {
-  std::string body;
-  JsonWriter out(body);
-  out.begin_object();
-  out.key("Kind");
-  out.string(run.has("server") ? "server" : "agent");
+  JsonMembers body{{"Kind", JsonValue(std::string(run.has("server") ? "server" : "agent"))}};
   if (run.has("services")) {
-    out.key("Services");
-    out.begin_list();
+    JsonList services;
     const std::string patterns = run.flag("services");
     for (std::size_t from = 0; from <= patterns.size();) {
       const auto comma = std::min(patterns.find(',', from), patterns.size());
-      out.string(patterns.substr(from, comma - from));
+      services.emplace_back(patterns.substr(from, comma - from));
       from = comma + 1;
     }
-    out.end_list();
+    body.emplace_back("Services", std::move(services));
   }
-  if (run.has("ephemeral")) {
-    out.key("Ephemeral");
-    out.boolean(true);
-  }
-  if (uses != 0) {
-    out.key("Uses");
-    out.unsigned_integer(uses);
-  }
-  if (run.has("server-address")) {
-    out.key("ServerAddresses");
-    out.begin_list();
-    for (const std::string& address : run.flags("server-address")) out.string(address);
-    out.end_list();
-  }
-  for (const auto& [flag, name] : {std::pair{"life", "Life"}, std::pair{"description", "Description"}}) {
-    if (!run.has(flag)) continue;
-    out.key(name);
-    out.string(run.flag(flag));
-  }
-  out.end_object();
-  return body;
+  if (run.has("ephemeral")) body.emplace_back("Ephemeral", true);
+  if (uses != 0) body.emplace_back("Uses", uses);
+  if (run.has("server-address")) body.emplace_back("ServerAddresses", json_list(run.flags("server-address")));
+  if (run.has("life")) body.emplace_back("Life", run.flag("life"));
+  if (run.has("description")) body.emplace_back("Description", run.flag("description"));
+  return json_text(JsonValue(std::move(body)));
 }
 
 Status cluster_replication(Invocation& run) {
   constexpr const char* kRoute = "/v1/operator/replication";
-  MESH_TRY(client, run.client());
   if (run.argument_count() == 0) {
-    MESH_TRY(current, client->get_json(kRoute));
+    MESH_TRY(current, run.get_json(kRoute));
     run.show(current, cell(current, "Replication") + "\n");
     return {};
   }
@@ -158,15 +129,13 @@ Status cluster_replication(Invocation& run) {
   if (!mode)
     return error(Code::Invalid, "\"{}\" is not a valid mode; specify full, auto or subscriptions", run.argument(0));
   const std::string word(enum_text(*mode));
-  MESH_TRY_STATUS(client->call(net::HttpMethod::Put, kRoute, fmt::format(R"({{"Replication":"{}"}})", word)));
+  MESH_TRY_STATUS(run.call(net::HttpMethod::Put, kRoute, fmt::format(R"({{"Replication":"{}"}})", word)));
   run.show(JsonValue(JsonMembers{{"Replication", JsonValue(word)}}), fmt::format("Replication is set to {}.\n", word));
   return {};
 }
 
 Status cluster_reset_time(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/operator/reset-time"));
-  MESH_TRY(result, parse_json(answer.body).context("while reading the agent's response"));
+  MESH_TRY(result, run.call_json(net::HttpMethod::Post, "/v1/operator/reset-time"));
   run.show(JsonValue(JsonMembers{{"Reset", result}}), result.boolean().value_or(false)
                                                           ? "The cluster's time was reset to the servers' clocks.\n"
                                                           : "The cluster's time is not in the future; nothing was changed.\n");
@@ -175,9 +144,7 @@ Status cluster_reset_time(Invocation& run) {
 
 Status token_join(Invocation& run) {
   MESH_TRY(uses, uses_of(run));
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/mesh/join-tokens", join_token_body(run, uses)));
-  MESH_TRY(made, parse_json(answer.body).context("while reading the agent's response"));
+  MESH_TRY(made, run.call_json(net::HttpMethod::Post, "/v1/mesh/join-tokens", join_token_body(run, uses)));
   if (run.has("ephemeral") && cell(json_at(made, "Token"), "Ephemeral") != "true")
     return error(Code::Unsupported, "--ephemeral is not supported by this agent or the servers; upgrade them first");
   run.show(made, cell(made, "Text") + "\n");

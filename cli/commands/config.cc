@@ -30,17 +30,15 @@ Status list_entries(Invocation& run) {
 }
 
 Status show_entry(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(entry, client->get_json(entry_path(run)));
+  MESH_TRY(entry, run.get_json(entry_path(run)));
   run.print_json(entry);
   return {};
 }
 
 // The servers do not mind if there is none; who mistypes a name does.
 Status remove_entry(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(entry, client->get_json(entry_path(run)));
-  MESH_TRY(answer, client->call(net::HttpMethod::Delete, entry_path(run)));
+  MESH_TRY(entry, run.get_json(entry_path(run)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Delete, entry_path(run)));
   run.show(JsonValue(true), fmt::format("deleted {}/{}\n", cell(entry, "Kind"), cell(entry, "Name")));
   return {};
 }

@@ -16,7 +16,7 @@
 namespace mesh::cli {
 namespace {
 
-std::string text_of(const model::LiveConnections& found) {
+std::string connections_text(const model::LiveConnections& found) {
   Table table({"SOURCE", "DESTINATION", "FROM", "TO", "HOST", "SENT", "RECEIVED", "AGE", "RULE"});
   for (const model::LiveConnection& one : found.connections) {
     const std::string age = format_duration(duration_cast<seconds>(one.age));
@@ -31,13 +31,7 @@ Status connections(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(node, remote_node_query(run, *client));
   MESH_TRY(answer, client->get_json(fmt::format("/v1/mesh/connections?source={}&destination={}", url_escape(run.flag("from")), url_escape(run.flag("to"))) + node));
-  if (run.json()) {
-    run.print_json(answer);
-    return {};
-  }
-  MESH_TRY(found, from_json<model::LiveConnections>(answer).context("while reading the agent's response"));
-  run.print(text_of(found));
-  return {};
+  return run.show_response(answer, connections_text);
 }
 
 // The user that its sockets have: the last of the four in the line "Uid:" (proc(5)).
@@ -60,19 +54,16 @@ std::string cgroup_query(const std::string& pid) {
   return fmt::format("&cgroup={}", found.st_ino);
 }
 
+std::string identity_text(const model::ProcessIdentity& who) {
+  return fmt::format("{}\nprocess  {}\nbecause  {}\n", who.identity.empty() ? "nobody" : who.identity, who.process, who.reason);
+}
+
 Status whoami(Invocation& run) {
   const std::string pid = run.flag("pid", "self");
   if (pid != "self" && pid.find_first_not_of("0123456789") != std::string::npos) return error(Code::Invalid, "--pid: '{}' is not a process ID", pid);
   MESH_TRY(uid, socket_user_of(pid));
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->get_json(fmt::format("/v1/mesh/whoami?uid={}{}", uid, cgroup_query(pid))));
-  if (run.json()) {
-    run.print_json(answer);
-    return {};
-  }
-  MESH_TRY(who, from_json<model::ProcessIdentity>(answer).context("while reading the agent's response"));
-  run.print(fmt::format("{}\nprocess  {}\nbecause  {}\n", who.identity.empty() ? "nobody" : who.identity, who.process, who.reason));
-  return {};
+  MESH_TRY(answer, run.get_json(fmt::format("/v1/mesh/whoami?uid={}{}", uid, cgroup_query(pid))));
+  return run.show_response(answer, identity_text);
 }
 
 }  // namespace

@@ -38,9 +38,7 @@ constexpr std::string_view kConfigFolder = "/etc/meshd/conf.d";
 std::string counted(std::size_t count, std::string_view one) { return fmt::format("{} {}{}", count, one, count == 1 ? "" : "s"); }
 
 std::size_t count(const model::Diagnosis& diagnosis, FindingLevel level) {
-  std::size_t found = 0;
-  for (const Finding& finding : diagnosis.findings) found += finding.level == level ? 1 : 0;
-  return found;
+  return static_cast<std::size_t>(std::ranges::count(diagnosis.findings, level, &Finding::level));
 }
 
 // A line for each finding, its fix below it.
@@ -60,13 +58,7 @@ void show_findings(Invocation& run, const model::Diagnosis& diagnosis) {
 }
 
 Finding fault(std::string_view check, std::string where, std::string what, std::string fix) {
-  Finding finding;
-  finding.level = FindingLevel::Error;
-  finding.check = check;
-  finding.where = std::move(where);
-  finding.what = std::move(what);
-  finding.fix = std::move(fix);
-  return finding;
+  return {FindingLevel::Error, std::string(check), std::move(where), std::move(what), std::move(fix)};
 }
 
 void add_taken(std::vector<Finding>& findings, const net::Address& where, std::string_view key) {
@@ -203,28 +195,27 @@ Status doctor(Invocation& run) {
     run.set_exit(Exit::Unreachable);
     return {};
   }
-  MESH_TRY(diagnosis, from_json<model::Diagnosis>(*answer).context("while reading the agent's response"));
+  MESH_TRY(diagnosis, read_response<model::Diagnosis>(*answer));
   show_findings(run, diagnosis);
   if (count(diagnosis, FindingLevel::Error) > 0) run.set_exit(Exit::Error);
   return {};
 }
 
-Result<model::Diagnosis> request_explanation(Client& client, const std::string& query) {
-  MESH_TRY(response, client.get_json("/v1/mesh/explain?" + query));
-  return from_json<model::Diagnosis>(response).context("while reading the agent's response");
+Result<model::Diagnosis> request_explanation(Invocation& run, const std::string& query) {
+  MESH_TRY(response, run.get_json("/v1/mesh/explain?" + query));
+  return read_response<model::Diagnosis>(response);
 }
 
-Result<model::Diagnosis> request_probe(Client& client, const std::string& query) {
-  const auto response = client.call(net::HttpMethod::Post, "/v1/mesh/probe?" + query);
+Result<model::Diagnosis> request_probe(Invocation& run, const std::string& query) {
+  const auto response = run.call_json(net::HttpMethod::Post, "/v1/mesh/probe?" + query);
   if (!response.ok() && response.error().code == Code::NotFound) {
-    MESH_TRY(steps, request_explanation(client, query));
+    MESH_TRY(steps, request_explanation(run, query));
     steps.findings.push_back(fault("probe", "this host", "not probed: the agent does not support probes",
                                    "upgrade meshd on this host and restart the agent"));
     return steps;
   }
   if (!response.ok()) return response.error();
-  MESH_TRY(json, parse_json(response->body).context("while reading the agent's response"));
-  return from_json<model::Diagnosis>(json).context("while reading the agent's response");
+  return read_response<model::Diagnosis>(*response);
 }
 
 // Scripts ask by the exit status, as of 'intentions check'.
@@ -236,7 +227,7 @@ Status explain(Invocation& run) {
   for (const std::string& header : run.flags("header")) query += "&header=" + url_escape(header);
   MESH_TRY(node, remote_node_query(run, *client));
   query += node;
-  MESH_TRY(diagnosis, run.has("probe") ? request_probe(*client, query) : request_explanation(*client, query));
+  MESH_TRY(diagnosis, run.has("probe") ? request_probe(run, query) : request_explanation(run, query));
   show_findings(run, diagnosis);
   const auto is_denial = [](const Finding& finding) { return finding.level == FindingLevel::Error && finding.check == "policy"; };
   if (std::any_of(diagnosis.findings.begin(), diagnosis.findings.end(), is_denial)) run.set_exit(Exit::Denied);

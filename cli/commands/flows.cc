@@ -96,9 +96,8 @@ Flag since_flag() { return {.name = "since", .value = "TIME", .help = "only traf
 
 Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service) {
   MESH_TRY(time, since(run));
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->get_json(fmt::format("/v1/mesh/flows?service={}&since={}", url_escape(service), format_duration(time))));
-  return from_json<model::FlowsResponse>(answer).context("while reading the agent's response");
+  MESH_TRY(answer, run.get_json(fmt::format("/v1/mesh/flows?service={}&since={}", url_escape(service), format_duration(time))));
+  return read_response<model::FlowsResponse>(answer);
 }
 
 std::vector<Command> flow_commands() {

@@ -105,8 +105,7 @@ Result<JsonValue> read_history(Invocation& run, std::string query) {
   warn_of_unknown_kind(run);
   for (const std::string_view flag : {"service", "node", "kind", "since", "limit"})
     if (run.has(flag)) query += fmt::format("&{}={}", flag, url_escape(run.flag(flag)));
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->get_json("/v1/mesh/history" + query));
+  MESH_TRY(answer, run.get_json("/v1/mesh/history" + query));
   if (answer.find("Entries") == nullptr) return error(Code::Corrupt, "the agent's response has no entries");
   return answer;
 }

@@ -24,7 +24,7 @@ Result<std::vector<model::Grant>> grants_from(Client& client) {
   MESH_TRY(answer, client.get_json("/v1/mesh/grants"));
   std::vector<model::Grant> out;
   for (const JsonValue& one : answer.items()) {
-    MESH_TRY(grant, from_json<model::Grant>(one).context("while reading the agent's response"));
+    MESH_TRY(grant, read_response<model::Grant>(one));
     out.push_back(std::move(grant));
   }
   std::sort(out.begin(), out.end(), [](const model::Grant& a, const model::Grant& b) { return a.created_at < b.created_at; });
@@ -55,29 +55,23 @@ Status list_intentions(Invocation& run) {
 }
 
 Status show_intention(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(one, client->get_json("/v1/connect/intentions/exact?" + pair_query(run)));
+  MESH_TRY(one, run.get_json("/v1/connect/intentions/exact?" + pair_query(run)));
   run.print_json(one);
   return {};
 }
 
 // One permission for each path, or one for the methods alone.
-void add_permissions(JsonWriter& out, std::string_view action, const std::vector<std::string>& methods, std::vector<std::string> paths) {
+JsonList permissions_of(const Invocation& run, std::string_view action) {
+  std::vector<std::string> paths = run.flags("path");
   if (paths.empty()) paths.emplace_back();
-  out.key("Permissions");
-  out.begin_list();
+  JsonList permissions;
   for (const std::string& path : paths) {
-    out.begin_object();
-    out.key("Action"), out.string(action);
-    out.key("HTTP"), out.begin_object();
-    if (!path.empty()) out.key("PathPrefix"), out.string(path);
-    out.key("Methods"), out.begin_list();
-    for (const std::string& method : methods) out.string(method);
-    out.end_list();
-    out.end_object();
-    out.end_object();
+    JsonMembers http;
+    if (!path.empty()) http.emplace_back("PathPrefix", path);
+    http.emplace_back("Methods", json_list(run.flags("method")));
+    permissions.emplace_back(JsonMembers{{"Action", JsonValue(std::string(action))}, {"HTTP", JsonValue(std::move(http))}});
   }
-  out.end_list();
+  return permissions;
 }
 
 // "realm.team=blue"
@@ -93,15 +87,14 @@ Result<JsonValue> claim_of(std::string_view text) {
   return JsonValue(JsonMembers{{"Path", JsonValue(std::move(path))}, {"Value", JsonValue(std::string(text.substr(equals + 1)))}});
 }
 
-Status add_tokens(JsonWriter& out, const Invocation& run) {
+Status add_tokens(JsonMembers& rule, const Invocation& run) {
   JsonList claims, providers;
   for (const std::string& text : run.flags("claim")) {
     MESH_TRY(claim, claim_of(text));
     claims.push_back(std::move(claim));
   }
   for (const std::string& name : run.flags("jwt")) providers.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"VerifyClaims", JsonValue(claims)}}));
-  out.key("JWT");
-  write_json(out, JsonValue(JsonMembers{{"Providers", JsonValue(std::move(providers))}}));
+  rule.emplace_back("JWT", JsonMembers{{"Providers", JsonValue(std::move(providers))}});
   return {};
 }
 
@@ -140,21 +133,14 @@ Status set(Invocation& run, std::string_view action) {
   MESH_TRY_STATUS(reject_empty_flag(run, "path"));
   if (run.has("claim") && !run.has("jwt")) return error(Code::Invalid, "--claim needs --jwt PROVIDER to identify the token issuer");
   MESH_TRY(client, run.client());
-  std::string body;
-  JsonWriter out(body);
   const bool requests = run.has("path") || run.has("method");
-  out.begin_object();
-  if (requests) {
-    add_permissions(out, action, run.flags("method"), run.flags("path"));
-  } else {
-    out.key("Action");
-    out.string(action);
-  }
-  if (run.has("jwt")) MESH_TRY_STATUS(add_tokens(out, run));
-  if (run.argument(0) == model::kAnyNode) out.key("AllNodes"), out.boolean(true);
-  out.key("Description");
-  out.string(run.flag("description"));
-  out.end_object();
+  JsonMembers rule;
+  if (requests) rule.emplace_back("Permissions", permissions_of(run, action));
+  else rule.emplace_back("Action", std::string(action));
+  if (run.has("jwt")) MESH_TRY_STATUS(add_tokens(rule, run));
+  if (run.argument(0) == model::kAnyNode) rule.emplace_back("AllNodes", true);
+  rule.emplace_back("Description", run.flag("description"));
+  std::string body = json_text(JsonValue(std::move(rule)));
   MESH_TRY_STATUS(check_peers_of_pair(run, *client));
   MESH_TRY_STATUS(check_replaces(run, *client, body));
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
@@ -171,15 +157,8 @@ Status grant(Invocation& run) {
   if (run.has("path") || run.has("method") || run.has("jwt")) return error(Code::Invalid, "--for temporarily allows all traffic and cannot be combined with --path, --method or --jwt");
   MESH_TRY(client, run.client());
   MESH_TRY_STATUS(check_peers_of_pair(run, *client));
-  std::string body;
-  JsonWriter out(body);
-  out.begin_object();
-  out.key("For");
-  out.string(life);
-  out.key("Why");
-  out.string(run.flag("why"));
-  out.end_object();
-  MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/mesh/grants?" + pair_query(run), std::move(body)));
+  const JsonValue body(JsonMembers{{"For", JsonValue(life)}, {"Why", JsonValue(run.flag("why"))}});
+  MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/mesh/grants?" + pair_query(run), json_text(body)));
   run.show(JsonValue(true), fmt::format("{} -> {}: allowed for {}, then intentions apply again\n", run.argument(0), run.argument(1), life));
   return {};
 }
@@ -213,8 +192,7 @@ Status deny(Invocation& run) {
 Status audit(Invocation& run) { return set(run, "audit"); }
 
 Status revoke_grant(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Delete, "/v1/mesh/grants?" + pair_query(run)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Delete, "/v1/mesh/grants?" + pair_query(run)));
   run.show(JsonValue(true), fmt::format("{} -> {}: grant revoked; intentions apply again\n", run.argument(0), run.argument(1)));
   return {};
 }
@@ -238,16 +216,14 @@ Status grants(Invocation& run) {
 }
 
 Status remove_intention(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Delete, "/v1/connect/intentions/exact?" + pair_query(run)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Delete, "/v1/connect/intentions/exact?" + pair_query(run)));
   run.show(JsonValue(true), fmt::format("{} -> {}: intention deleted\n", run.argument(0), run.argument(1)));
   return {};
 }
 
 // The exit status tells too: scripts ask by it.
 Status check(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(decision, client->get_json("/v1/connect/intentions/check?" + pair_query(run)));
+  MESH_TRY(decision, run.get_json("/v1/connect/intentions/check?" + pair_query(run)));
   const bool yes = json_at(decision, "Allowed").boolean().value_or(false);
   const std::string rule = cell(decision, "Rule");
   const std::string_view word = !yes ? "denied" : decision.find("Audited") == nullptr ? "allowed" : "allowed in audit mode; it would be denied";

@@ -20,7 +20,7 @@ namespace {
 
 Result<model::JoinTokenListResponse> read_join_tokens(Client& client) {
   MESH_TRY(json, client.get_json("/v1/mesh/join-tokens"));
-  return from_json<model::JoinTokenListResponse>(json).context("while reading the agent's response");
+  return read_response<model::JoinTokenListResponse>(json);
 }
 
 std::vector<std::string> hosts_admitted_by(const model::JoinTokenListResponse& list, std::string_view id) {

@@ -14,22 +14,15 @@ constexpr Duration kRotationStepTimeout = seconds(30);
 constexpr Duration kRotationRetryPause = milliseconds(200);
 
 // The one pool of the answer.
-Result<JsonValue> pool_of(const net::HttpResponse& answer) {
-  MESH_TRY(list, parse_json(answer.body).context("while reading the agent's response"));
+Result<JsonValue> request_pool(Invocation& run, net::HttpMethod method, std::string_view path, Bytes body = {}) {
+  MESH_TRY(list, run.call_json(method, path, std::move(body)));
   if (list.items().empty()) return error(Code::Internal, "the agent's response has no gossip keyring");
   return list.items().front();
 }
 
 Result<JsonValue> change_pool(Invocation& run, net::HttpMethod method, const std::string& key) {
-  MESH_TRY(client, run.client());
-  std::string body;
-  JsonWriter out(body);
-  out.begin_object();
-  out.key("Key");
-  out.string(key);
-  out.end_object();
-  MESH_TRY(answer, client->call(method, std::string(kKeyringPath) + (run.has("force") ? "?force" : ""), std::move(body)));
-  return pool_of(answer);
+  return request_pool(run, method, std::string(kKeyringPath) + (run.has("force") ? "?force" : ""),
+                      json_text(JsonValue(JsonMembers{{"Key", JsonValue(key)}})));
 }
 
 std::string count_of(const JsonValue& pool, std::string_view list, const std::string& key) {
@@ -37,46 +30,32 @@ std::string count_of(const JsonValue& pool, std::string_view list, const std::st
   return (count.empty() ? "0" : count) + " of " + cell(pool, "NumNodes");
 }
 
-void show_pool(Invocation& run, const JsonValue& pool) {
-  if (run.json()) return run.print_json(pool);
+Status show_pool(Invocation& run, const Result<JsonValue>& response) {
+  MESH_TRY(pool, response);
   Table table({"KEY", "ON", "USED BY", ""});
   const std::string primary = cell(pool, "PrimaryKeyID");
   for (const auto& [key, id] : json_at(pool, "KeyIDs").members()) {
     const std::string name(id.string().value_or(""));
     table.add({name, count_of(pool, "Keys", key), count_of(pool, "PrimaryKeys", key), name == primary ? "in use" : ""});
   }
-  run.print(table.text());
-  for (const auto& [node, text] : json_at(pool, "Messages").members())
-    run.print(printable(fmt::format("{} {}", node, text.string().value_or(""))) + "\n");
+  std::string text = table.text();
+  for (const auto& [node, message] : json_at(pool, "Messages").members())
+    text += printable(fmt::format("{} {}", node, message.string().value_or(""))) + "\n";
+  run.show(pool, text);
+  return {};
 }
 
 std::string new_key() { return base64_encode(net::random_bytes(model::kGossipKeyBytes)); }
 
-Status list_gossip_keys(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->call(net::HttpMethod::Get, kKeyringPath));
-  MESH_TRY(pool, pool_of(answer));
-  show_pool(run, pool);
-  return {};
-}
+Status list_gossip_keys(Invocation& run) { return show_pool(run, request_pool(run, net::HttpMethod::Get, kKeyringPath)); }
 
 Status install(Invocation& run) {
-  MESH_TRY(pool, change_pool(run, net::HttpMethod::Post, run.argument_count() > 0 ? run.argument(0) : new_key()));
-  show_pool(run, pool);
-  return {};
+  return show_pool(run, change_pool(run, net::HttpMethod::Post, run.argument_count() > 0 ? run.argument(0) : new_key()));
 }
 
-Status use(Invocation& run) {
-  MESH_TRY(pool, change_pool(run, net::HttpMethod::Put, run.argument(0)));
-  show_pool(run, pool);
-  return {};
-}
+Status use(Invocation& run) { return show_pool(run, change_pool(run, net::HttpMethod::Put, run.argument(0))); }
 
-Status remove_gossip_key(Invocation& run) {
-  MESH_TRY(pool, change_pool(run, net::HttpMethod::Delete, run.argument(0)));
-  show_pool(run, pool);
-  return {};
-}
+Status remove_gossip_key(Invocation& run) { return show_pool(run, change_pool(run, net::HttpMethod::Delete, run.argument(0))); }
 
 // The leader waits only a few seconds for the hosts, and one that has just joined or reconnected can take longer.
 Result<JsonValue> rotation_step(Invocation& run, net::HttpMethod method, const std::string& key) {
@@ -99,8 +78,7 @@ Status rotate_gossip_key(Invocation& run) {
     MESH_TRY(left, rotation_step(run, net::HttpMethod::Delete, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
     pool = std::move(left);
   }
-  show_pool(run, pool);
-  return {};
+  return show_pool(run, pool);
 }
 
 }  // namespace

@@ -56,20 +56,18 @@ Status check_done(const net::HttpResponse& answer, std::string_view key) {
 
 Status put_key(Invocation& run) {
   MESH_TRY(value, value_to_put(run));
-  MESH_TRY(client, run.client());
   const std::string& key = run.argument(0);
   std::string path = key_path(key);
   if (run.has("cas")) path += "?cas=" + url_escape(run.flag("cas"));
-  MESH_TRY(answer, client->call(net::HttpMethod::Put, path, std::move(value)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Put, path, std::move(value)));
   MESH_TRY_STATUS(check_done(answer, key));
   if (run.json()) run.print_json(JsonValue(true));
   return {};
 }
 
 Status remove_key(Invocation& run) {
-  MESH_TRY(client, run.client());
   const std::string& key = run.argument(0);
-  MESH_TRY(answer, client->call(net::HttpMethod::Delete, key_path(key) + (run.has("recurse") ? "?recurse" : "")));
+  MESH_TRY(answer, run.call(net::HttpMethod::Delete, key_path(key) + (run.has("recurse") ? "?recurse" : "")));
   MESH_TRY_STATUS(check_done(answer, key));
   if (run.json()) run.print_json(JsonValue(true));
   return {};

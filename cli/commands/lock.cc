@@ -209,8 +209,7 @@ Status run_with_lock(Invocation& run) {
 // --- sessions
 
 Status list_sessions(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(sessions, client->get_json(run.has("node") ? "/v1/session/node/" + url_escape(run.flag("node")) : "/v1/session/list"));
+  MESH_TRY(sessions, run.get_json(run.has("node") ? "/v1/session/node/" + url_escape(run.flag("node")) : "/v1/session/list"));
   Table table({"ID", "NODE", "TTL", "BEHAVIOR", "NAME"});
   for (const JsonValue& each : sessions.items()) table.add({cell(each, "ID"), cell(each, "Node"), cell(each, "TTL"), cell(each, "Behavior"), cell(each, "Name")});
   run.show(sessions, table.text());
@@ -218,8 +217,7 @@ Status list_sessions(Invocation& run) {
 }
 
 Status destroy_session(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/session/destroy/" + url_escape(run.argument(0))));
+  MESH_TRY_STATUS(run.call(net::HttpMethod::Put, "/v1/session/destroy/" + url_escape(run.argument(0))));
   if (run.json()) run.print_json(JsonValue(true));
   return {};
 }

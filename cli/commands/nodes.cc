@@ -6,8 +6,7 @@ namespace mesh::cli {
 namespace {
 
 Status nodes(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(list, client->get_json("/v1/catalog/nodes"));
+  MESH_TRY(list, run.get_json("/v1/catalog/nodes"));
   Table table({"NAME", "ADDRESS", "ID"});
   for (const JsonValue& node : list.items()) table.add({cell(node, "Node"), cell(node, "Address"), cell(node, "ID")});
   run.show(list, table.text());
@@ -29,8 +28,7 @@ std::string member_address(const JsonValue& member) {
 }  // namespace
 
 Status list_members(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(list, client->get_json("/v1/agent/members"));
+  MESH_TRY(list, run.get_json("/v1/agent/members"));
   Table table({"NAME", "ADDRESS", "STATUS", "TYPE", "DC"});
   for (const JsonValue& member : list.items()) {
     const JsonValue& tags = json_at(member, "Tags");
@@ -45,9 +43,8 @@ Status list_members(Invocation& run) {
 namespace {
 
 Status health(Invocation& run) {
-  MESH_TRY(client, run.client());
   const std::string state = run.flag("state", "any");
-  MESH_TRY(list, client->get_json("/v1/health/state/" + state));
+  MESH_TRY(list, run.get_json("/v1/health/state/" + state));
   Table table({"STATUS", "NODE", "SERVICE", "CHECK", "OUTPUT"});
   for (const JsonValue& check : list.items())
     table.add({cell(check, "Status"), cell(check, "Node"), cell(check, "ServiceName"), cell(check, "Name"),

@@ -20,10 +20,9 @@ std::string counts_table(const char* heading, const std::vector<Counts>& rows) {
 }
 
 Status show_health_summary(Invocation& run) {
-  MESH_TRY(client, run.client());
   const bool by_node = run.has("nodes");
-  MESH_TRY(json, client->get_json(fmt::format("/v1/mesh/summary?only={}", by_node ? "nodes" : "services")));
-  MESH_TRY(summary, from_json<model::HealthSummary>(json).context("while reading the agent's response"));
+  MESH_TRY(json, run.get_json(fmt::format("/v1/mesh/summary?only={}", by_node ? "nodes" : "services")));
+  MESH_TRY(summary, read_response<model::HealthSummary>(json));
   std::string text =
       by_node ? counts_table("NODE", summary.nodes) : counts_table("SERVICE", summary.services);
   if (summary.stale)
@@ -33,8 +32,7 @@ Status show_health_summary(Invocation& run) {
 }
 
 Status print_ui_link(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(settings, client->get_json("/v1/mesh/ui"));
+  MESH_TRY(settings, run.get_json("/v1/mesh/ui"));
   std::string url = run.flag("url", cell(settings, "URL"));
   if (url.empty())
     return error(Code::Precondition, "the agent has no HTTP port; set ports.http, or specify --url");
@@ -42,8 +40,7 @@ Status print_ui_link(Invocation& run) {
     return error(Code::Invalid, "--url: '{}' must start with http:// or https://", url);
   if (!url.ends_with('/')) url += '/';
   if (!url.ends_with("/ui/")) url += "ui/";
-  MESH_TRY(response, client->call(net::HttpMethod::Post, "/v1/mesh/ui/codes"));
-  MESH_TRY(created, parse_json(response.body).context("while reading the agent's response"));
+  MESH_TRY(created, run.call_json(net::HttpMethod::Post, "/v1/mesh/ui/codes"));
   const std::string code = cell(created, "Code");
   if (!code.empty()) url += "#code=" + code;
   run.show(JsonValue(JsonMembers{{"URL", JsonValue(url)}}), printable(url) + "\n");

@@ -28,11 +28,11 @@ Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kind
 }
 
 Result<model::ConfigEntry> read_back(const JsonValue& entry) {
-  MESH_TRY(read, from_json<model::ConfigEntry>(entry).context("while reading the agent's response"));
+  MESH_TRY(read, read_response<model::ConfigEntry>(entry));
   read.create_index = number_at(entry, "CreateIndex");
   read.modify_index = number_at(entry, "ModifyIndex");
   if (const JsonValue* status = entry.find("CanaryStatus")) {
-    MESH_TRY(canary, from_json<model::CanaryStatus>(*status).context("while reading the agent's response"));
+    MESH_TRY(canary, read_response<model::CanaryStatus>(*status));
     read.canary_status = std::move(canary);
   }
   return read;
@@ -55,7 +55,7 @@ Result<std::vector<model::Intention>> present_intentions(Client& client) {
   MESH_TRY(answer, client.get_json("/v1/connect/intentions"));
   std::vector<model::Intention> out;
   for (const JsonValue& one : answer.items()) {
-    MESH_TRY(intention, from_json<model::Intention>(one).context("while reading the agent's response"));
+    MESH_TRY(intention, read_response<model::Intention>(one));
     out.push_back(std::move(intention));
   }
   return out;

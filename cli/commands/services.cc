@@ -21,8 +21,7 @@ std::string_view worst_of(const JsonValue& checks) {
 }
 
 Status list_services(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(services, client->get_json("/v1/catalog/services?registered"));
+  MESH_TRY(services, run.get_json("/v1/catalog/services?registered"));
   JsonList rows;
   Table table({"NAME", "TAGS"});
   for (const auto& [name, tags] : services.members()) {
@@ -86,9 +85,8 @@ Status register_file(Invocation& run) {
 }
 
 Status deregister(Invocation& run) {
-  MESH_TRY(client, run.client());
   const std::string& id = run.argument(0);
-  MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/agent/service/deregister/" + url_escape(id)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Put, "/v1/agent/service/deregister/" + url_escape(id)));
   run.show(JsonValue(id), fmt::format("deregistered {}\n", id));
   return {};
 }

@@ -68,22 +68,20 @@ Status check_piece(model::SnapshotReader& reader, ByteView bytes) {
   }
 }
 
-JsonValue number(std::uint64_t value) { return JsonValue(static_cast<std::int64_t>(value)); }
-
 JsonValue describe(const model::SnapshotReader& reader, const std::string& file, std::uint64_t bytes) {
   JsonList tables;
   for (const model::SnapshotTable& table : reader.end().tables) {
     tables.push_back(JsonValue(JsonMembers{{"Table", JsonValue(std::string(model::table_name(table.table_id)))},
-                                           {"Rows", number(table.rows)},
+                                           {"Rows", JsonValue(table.rows)},
                                            {"Hash", JsonValue(fmt::format("{:016x}", table.hash))}}));
   }
   const model::SnapshotHead& head = reader.head();
   return JsonValue(JsonMembers{{"File", JsonValue(file)},
-                               {"Bytes", number(bytes)},
+                               {"Bytes", JsonValue(bytes)},
                                {"ClusterID", JsonValue(head.cluster_id)},
                                {"Datacenter", JsonValue(head.datacenter)},
-                               {"Generation", number(head.generation)},
-                               {"Index", number(head.index)},
+                               {"Generation", JsonValue(head.generation)},
+                               {"Index", JsonValue(head.index)},
                                {"Time", JsonValue(format_time(head.time))},
                                {"Release", JsonValue(head.release)},
                                {"Tables", JsonValue(std::move(tables))}});

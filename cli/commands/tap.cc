@@ -49,7 +49,7 @@ class Lines {
  private:
   [[nodiscard]] Status show(std::string_view line) const {
     MESH_TRY(json, parse_json(line));  // a refusal is none, and told by who asked
-    MESH_TRY(one, from_json<model::Tapped>(json).context("while reading the agent's response"));
+    MESH_TRY(one, read_response<model::Tapped>(json));
     fmt::print("{}", json_ ? std::string(line) : line_of(one));
     return {};
   }

@@ -95,15 +95,14 @@ Status show_remote_sample(Invocation& run, std::string path) {
   MESH_TRY(node, remote_node_query(run, *client));
   if (run.has("for")) path += "&for=" + url_escape(run.flag("for"));
   MESH_TRY(json, client->get_json(path + node));
-  MESH_TRY(sample, from_json<M>(json).context("while reading the agent's response"));
+  MESH_TRY(sample, read_response<M>(json));
   return show_traffic(run, sample);
 }
 
 Status show_mesh_traffic(Invocation& run) {
   if (run.has("node")) return error(Code::Invalid, "--all and --node are mutually exclusive; specify only one");
-  MESH_TRY(client, run.client());
-  MESH_TRY(json, client->get_json("/v1/mesh/traffic/history?since=" + url_escape(run.flag("for", "1m"))));
-  MESH_TRY(history, from_json<model::TrafficHistory>(json).context("while reading the agent's response"));
+  MESH_TRY(json, run.get_json("/v1/mesh/traffic/history?since=" + url_escape(run.flag("for", "1m"))));
+  MESH_TRY(history, read_response<model::TrafficHistory>(json));
   model::Traffic traffic;
   for (const model::TrafficRates& row : history.pairs)
     traffic.pairs.push_back({"outbound", row.source, row.destination, row.connections, row.refused, row.requests,

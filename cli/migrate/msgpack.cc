@@ -36,7 +36,7 @@ class MsgpackReader {
     if (tag <= 0xc9) return bytes(n + 1);  // an extension with its type
     if (tag == 0xca) return float_value(std::bit_cast<float>(static_cast<std::uint32_t>(n)));
     if (tag == 0xcb) return JsonValue(std::bit_cast<double>(n));
-    if (tag <= 0xcf) return n > INT64_MAX ? JsonValue(n) : JsonValue(static_cast<std::int64_t>(n));
+    if (tag <= 0xcf) return JsonValue(n);
     if (tag <= 0xd3) return signed_value(n, width);
     if (tag <= 0xd8) return bytes(std::uint64_t{1} << (tag - 0xd4));  // a fixed-size extension
     if (tag <= 0xdb) return bytes(n);

@@ -166,8 +166,7 @@ std::string peer_link_text(const model::PeeringInfo& peer) {
 }
 
 Status list_peers(Invocation& run) {
-  MESH_TRY(client, run.client());
-  MESH_TRY(list, client->get_json(run.has("stale") ? "/v1/peerings?stale" : "/v1/peerings"));
+  MESH_TRY(list, run.get_json(run.has("stale") ? "/v1/peerings?stale" : "/v1/peerings"));
   Table table({"NAME", "STATE", "MODE", "NETWORK", "LINK", "IMPORTED", "EXPORTED"});
   for (const JsonValue& json : list.items()) {
     MESH_TRY(peer, from_json<model::PeeringInfo>(json));
@@ -239,8 +238,7 @@ Status delete_peer(Invocation& run) {
   MESH_TRY(peering, read_peering(run));
   const std::string name = cell(peering, "Name");
   MESH_TRY_STATUS(confirm(run, fmt::format("Delete the peer {} and close all connections with it?", name)));
-  MESH_TRY(client, run.client());
-  MESH_TRY_STATUS(client->call(net::HttpMethod::Delete, peering_path(run)));
+  MESH_TRY_STATUS(run.call(net::HttpMethod::Delete, peering_path(run)));
   run.show(JsonValue(JsonMembers{{"Deleted", JsonValue(name)}}),
            fmt::format("Deleted the peer {}.\n"
                        "Its exports and intentions remain, and apply to any new peer with that name.\n",
