@@ -59,14 +59,10 @@ Result<Duration> Invocation::timeout(Duration otherwise) const {
 Result<Client*> Invocation::client(Duration patience) {
   if (client_ != nullptr) return client_.get();
   const char* address = std::getenv("MESHD_HTTP_ADDR");
-  ClientOptions options;
-  options.address = flag("address", address == nullptr ? "" : address);
   MESH_TRY(limit, timeout(patience));
-  options.timeout = limit;
   MESH_TRY(token, token_of(*this));
-  options.token = std::move(token);
   MESH_TRY_STATUS(reject_empty_flag(*this, "dc"));
-  MESH_TRY(made, Client::make(options));
+  MESH_TRY(made, Client::make({flag("address", address == nullptr ? "" : address), limit, std::move(token)}));
   made->set_datacenter(flag("dc"));
   client_ = std::move(made);
   return client_.get();

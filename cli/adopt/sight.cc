@@ -80,17 +80,8 @@ Sight SocketSorter::sight() const {
     for (const net::IpAddress& address : addresses) seen.addresses.push_back(address.to_string());
     sight.ports.push_back(std::move(seen));
   }
-  for (const auto& [address, unit] : calls_) {
-    SeenCall call;
-    call.address = address.to_string();
-    call.unit = unit;
-    sight.calls.push_back(std::move(call));
-  }
-  for (const net::IpAddress& address : callers_) {
-    SeenCaller caller;
-    caller.address = address.to_string();
-    sight.callers.push_back(std::move(caller));
-  }
+  for (const auto& [address, unit] : calls_) sight.calls.push_back({.address = address.to_string(), .unit = unit});
+  for (const net::IpAddress& address : callers_) sight.callers.push_back({.address = address.to_string()});
   return sight;
 }
 

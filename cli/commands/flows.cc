@@ -24,26 +24,23 @@ Result<Duration> since(const Invocation& run) {
 std::string or_dash(std::uint64_t count) { return count == 0 ? "-" : std::to_string(count); }
 std::string time_of(WallTime time) { return format_time(floor<seconds>(time)); }
 
-void print_json(Invocation& run, const std::vector<model::Flow>& flows) {
+JsonValue flows_json(const std::vector<model::Flow>& flows) {
   JsonList list;
   for (const model::Flow& flow : flows)
     if (auto json = parse_json(to_json(flow)); json.ok()) list.push_back(std::move(*json));
-  run.print_json(JsonValue(std::move(list)));
+  return JsonValue(std::move(list));
 }
 
 Status flows(Invocation& run) {
   MESH_TRY(answer, read_flows(run, run.flag("service")));
   const auto& seen = answer.flows;
-  if (run.json()) {
-    print_json(run, seen);
-    return {};
-  }
   Table table({"SOURCE", "DESTINATION", "PROTOCOL", "METHOD", "PATH", "COUNT", "REFUSED", "AUDITED", "GRANTED", "FIRST", "LAST"});
   for (const model::Flow& flow : seen)
     table.add({flow.source, flow.destination, std::string(enum_text(flow.protocol)), flow.method, flow.path, std::to_string(flow.count), or_dash(flow.refused), or_dash(flow.audited), or_dash(flow.granted),
                time_of(flow.first_seen), time_of(flow.last_seen)});
-  run.print(table.text());
-  if (answer.left_out != 0) run.print(fmt::format("{} more rows; filter with --service NAME\n", answer.left_out));
+  std::string text = table.text();
+  if (answer.left_out != 0) text += fmt::format("{} more rows; filter with --service NAME\n", answer.left_out);
+  run.show(flows_json(seen), text);
   return {};
 }
 
@@ -85,8 +82,7 @@ std::string text_of(std::vector<model::Flow> pairs) {
 Status graph(Invocation& run) {
   MESH_TRY(seen, read_flows(run, run.flag("service")));
   const std::vector<model::Flow> pairs = model::pairs_of(seen.flows);
-  if (run.json()) print_json(run, pairs);
-  else run.print(run.flag("format") == "dot" ? dot_of(pairs) : text_of(pairs));
+  run.show(flows_json(pairs), run.flag("format") == "dot" ? dot_of(pairs) : text_of(pairs));
   return {};
 }
 

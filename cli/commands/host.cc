@@ -31,27 +31,6 @@ const std::vector<Flag>& place_flags() {
   return flags;
 }
 
-std::vector<Flag> with_place(std::vector<Flag> own) {
-  own.insert(own.end(), place_flags().begin(), place_flags().end());
-  return own;
-}
-
-// The daemon's words: the verb, and each flag given here that it has too.
-std::vector<std::string> daemon_words(const Invocation& run, std::string_view verb,
-                                      std::initializer_list<std::string_view> flags) {
-  std::vector<std::string> words{std::string(verb)};
-  const auto pass = [&](std::string_view flag) {
-    for (const std::string& value : run.flags(flag)) {
-      words.push_back(fmt::format("--{}", flag));
-      words.push_back(value);
-    }
-  };
-  for (const Flag& flag : place_flags())
-    if (!flag.value.empty()) pass(flag.name);
-  for (const std::string_view flag : flags) pass(flag);
-  return words;
-}
-
 bool systemd_runs() {
   struct stat info{};
   return stat("/run/systemd/system", &info) == 0;
@@ -86,11 +65,6 @@ Status stop_units() {
   return {};
 }
 
-Result<JsonValue> ask_daemon(Invocation& run, const std::vector<std::string>& words) {
-  MESH_TRY(text, run_daemon(run, words));
-  return parse_json(text).context("while reading the output of 'meshd {}'", words.front());
-}
-
 bool manages_units(const Invocation& run) { return !run.has("no-start") && systemd_runs(); }
 
 // An invalid configuration is reported by the daemon's half of the command.
@@ -113,7 +87,7 @@ Result<std::string> bring_up(Invocation& run, std::string_view unit) {
 
 // The management token is printed even if the server fails to start, because it cannot be retrieved later.
 Status cluster_init(Invocation& run) {
-  MESH_TRY(made, ask_daemon(run, daemon_words(run, "init", {"default", "datacenter"})));
+  MESH_TRY(made, run_host_verb(run, "init", {"default", "datacenter"}));
   const auto started = bring_up(run, kServerUnit);
   const std::string unit = started.ok() ? *started : "The cluster was created, but its server is not ready.";
   run.show(made, fmt::format("cluster            {}\n"
@@ -145,17 +119,15 @@ std::string text_of_plan(const JsonValue& plan) {
 }
 
 Result<JsonValue> recover_offline(Invocation& run) {
-  std::vector<std::string> words = daemon_words(run, "recover", {"snapshot"});
-  MESH_TRY(plan, ask_daemon(run, words));
+  MESH_TRY(plan, run_host_verb(run, "recover", {"snapshot"}));
   MESH_TRY_STATUS(confirm(run, text_of_plan(plan) + "Writes stored only on the other servers will be lost, and those "
                                                     "servers must join again to return. Continue?"));
-  words.emplace_back("--commit");
-  return ask_daemon(run, words);
+  return run_host_verb(run, "recover", {"snapshot"}, {"--commit"});
 }
 
 Status cluster_recover(Invocation& run) {
   MESH_TRY_STATUS(check_no_leader(run));
-  if (!run.has("no-start") && systemd_runs()) MESH_TRY_STATUS(systemctl({"stop", std::string(kServerUnit)}));
+  if (manages_units(run)) MESH_TRY_STATUS(systemctl({"stop", std::string(kServerUnit)}));
   const auto done = recover_offline(run);
   const auto unit = start_unit(run, kServerUnit);
   if (!done.ok()) return done.error();
@@ -168,7 +140,7 @@ Status cluster_recover(Invocation& run) {
 
 Status join(Invocation& run) {
   if (!run.has("token-file")) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
-  MESH_TRY(joined, ask_daemon(run, daemon_words(run, "join", {"token-file", "timeout", "server-address"})));
+  MESH_TRY(joined, run_host_verb(run, "join", {"token-file", "timeout", "server-address"}));
   const std::string unit(cell(joined, "Kind") == "server" ? kServerUnit : kAgentUnit);
   const bool starts = manages_units(run) && !(systemctl({"is-enabled", unit}).ok() && systemctl({"is-active", unit}).ok());
   const bool changed = starts || cell(joined, "Changed") == "true";
@@ -185,7 +157,7 @@ Status join(Invocation& run) {
 // Runs `meshd leave` or `meshd reset`. Neither contacts the cluster.
 Result<JsonValue> clean_host(Invocation& run, std::string_view verb) {
   if (manages_units(run)) MESH_TRY_STATUS(stop_units());
-  MESH_TRY(result, ask_daemon(run, daemon_words(run, verb, {})));
+  MESH_TRY(result, run_host_verb(run, verb, {}));
   MESH_TRY_STATUS(restore_resolver());
   return result;
 }
@@ -204,7 +176,7 @@ Status reset_identity(Invocation& run) {
 }
 
 Status claim_identity(Invocation& run) {
-  MESH_TRY(result, ask_daemon(run, daemon_words(run, "claim", {})));
+  MESH_TRY(result, run_host_verb(run, "claim", {}));
   if (manages_units(run)) MESH_TRY_STATUS(bring_up(run, cell(result, "Kind") == "server" ? kServerUnit : kAgentUnit));
   run.show(result, fmt::format("The identity of node {} now belongs to this machine\n", cell(result, "Node")));
   return {};
@@ -230,14 +202,24 @@ Status leave(Invocation& run) {
 
 }  // namespace
 
-std::vector<Flag> with_host_flags(std::vector<Flag> own) { return with_place(std::move(own)); }
+std::vector<Flag> with_host_flags(std::vector<Flag> own) {
+  own.insert(own.end(), place_flags().begin(), place_flags().end());
+  return own;
+}
 
 Result<JsonValue> run_host_verb(Invocation& run, std::string_view verb,
                                 std::initializer_list<std::string_view> flags,
                                 const std::vector<std::string>& more) {
-  std::vector<std::string> words = daemon_words(run, verb, flags);
+  std::vector<std::string> words{std::string(verb)};
+  const auto pass = [&](std::string_view flag) {
+    for (const std::string& value : run.flags(flag)) words.insert(words.end(), {fmt::format("--{}", flag), value});
+  };
+  for (const Flag& flag : place_flags())
+    if (!flag.value.empty()) pass(flag.name);
+  for (const std::string_view flag : flags) pass(flag);
   words.insert(words.end(), more.begin(), more.end());
-  return ask_daemon(run, words);
+  MESH_TRY(text, run_daemon(run, words));
+  return parse_json(text).context("while reading the output of 'meshd {}'", verb);
 }
 
 std::string peering_lines(const JsonValue& report, std::string_view label) {
@@ -261,11 +243,11 @@ Command cluster_init_command() {
        .details = "Creates the CA, this server's identity and the management token, which is shown\n"
                   "only once. With the default action deny, traffic requires an intention and API\n"
                   "writes require a token.",
-       .flags = with_place({{.name = "default",
-                             .value = "ACTION",
-                             .help = "action when no intention matches; deny by default",
-                             .choices = {"deny", "allow"}},
-                            {.name = "datacenter", .value = "NAME", .help = "datacenter name, which is permanent (default: as configured, or dc1)"}}),
+       .flags = with_host_flags({{.name = "default",
+                                  .value = "ACTION",
+                                  .help = "action when no intention matches; deny by default",
+                                  .choices = {"deny", "allow"}},
+                                 {.name = "datacenter", .value = "NAME", .help = "datacenter name, which is permanent (default: as configured, or dc1)"}}),
        .examples = {{"meshctl cluster init", "on the first server, as root"}},
        .run = cluster_init};
 }
@@ -278,8 +260,8 @@ Command cluster_recover_command() {
                      "Agents keep serving and reconnect automatically. The lost servers are rejected\n"
                      "if they return.\n\n"
                      "If no server survives, use 'meshctl backup restore'. See docs/backup.md.",
-          .flags = with_place({{.name = "yes", .help = "do not prompt for confirmation"},
-                              {.name = "snapshot", .value = "FILE", .help = "recover from this snapshot instead of the server's own state"}}),
+          .flags = with_host_flags({{.name = "yes", .help = "do not prompt for confirmation"},
+                                    {.name = "snapshot", .value = "FILE", .help = "recover from this snapshot instead of the server's own state"}}),
           .examples = {{"meshctl cluster recover", "as root, on the surviving server"}},
           .run = cluster_recover};
 }
@@ -292,8 +274,8 @@ std::vector<Command> host_commands() {
                   "'meshctl token join --server'. Unreachable servers are retried for 30 s, or for\n"
                   "--timeout; retries do not use up the token. Under systemd, the command returns\n"
                   "when the host is ready (see 'meshctl wait'). Repeating it changes nothing.",
-       .flags = with_place({{.name = "token-file", .value = "FILE", .help = "file containing the join token, or - for standard input"},
-                            {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true}}),
+       .flags = with_host_flags({{.name = "token-file", .value = "FILE", .help = "file containing the join token, or - for standard input"},
+                                 {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true}}),
        .examples = {{"meshctl join --token-file -", "paste the output of 'meshctl token join'"}},
        .run = join},
       wait_command(),
@@ -302,7 +284,7 @@ std::vector<Command> host_commands() {
        .details = "A server first leaves Raft, which fails if it is the last server or the rest\n"
                   "would have no quorum. Under systemd, the command stops the daemons. Otherwise,\n"
                   "stop meshd afterwards and finish with 'meshctl leave --force'.",
-       .flags = with_place({{.name = "force", .help = "leave even if the agent is unreachable; the catalog is updated later"}}),
+       .flags = with_host_flags({{.name = "force", .help = "leave even if the agent is unreachable; the catalog is updated later"}}),
        .examples = {{"meshctl leave", "deregisters the host, stops its units, removes its keys and state"}},
        .run = leave},
       {.path = "identity reset",
@@ -310,14 +292,14 @@ std::vector<Command> host_commands() {
        .details = "Use it on a clone, or before capturing a machine image. Stops the daemons,\n"
                   "deletes keys and state, and undoes 'dns enable'. Keeps /etc/meshd. The node\n"
                   "remains a member of the cluster; 'meshctl leave' also removes it.",
-       .flags = with_place({{.name = "yes", .help = "do not prompt for confirmation"}, {.name = "force", .help = "allow it on a server that is not fenced"}}),
+       .flags = with_host_flags({{.name = "yes", .help = "do not prompt for confirmation"}, {.name = "force", .help = "allow it on a server that is not fenced"}}),
        .examples = {{"meshctl identity reset --yes", "the last step of building an image"}},
        .run = reset_identity},
       {.path = "identity claim",
        .summary = "Keep a node's identity on this machine after a move to new hardware",
        .details = "Lifts a fence and starts the daemon. Fails while another host is using the\n"
                   "identity. If the previous machine returns, it is fenced as a clone.",
-       .flags = with_place({}),
+       .flags = with_host_flags({}),
        .examples = {{"meshctl identity claim", "after restoring a VM whose original is gone"}},
        .run = claim_identity},
   };

@@ -17,7 +17,7 @@ namespace mesh::cli {
 // Runs `meshd VERB` with the host flags, the given value flags and `more`, and parses its output.
 [[nodiscard]] Result<JsonValue> run_host_verb(Invocation& run, std::string_view verb,
                                               std::initializer_list<std::string_view> flags,
-                                              const std::vector<std::string>& more);
+                                              const std::vector<std::string>& more = {});
 
 // One line for each of the report's `Peerings`, after `label`.
 [[nodiscard]] std::string peering_lines(const JsonValue& report, std::string_view label);

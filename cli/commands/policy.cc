@@ -38,17 +38,21 @@ Result<model::ConfigEntry> read_back(const JsonValue& entry) {
   return read;
 }
 
-Result<PresentEntries> present_entries(Client& client) {
-  MESH_TRY(all, entries_of(client, model::config_kinds()));
-  PresentEntries out;
-  for (const JsonValue& entry : all) {
-    MESH_TRY(read, read_back(entry));
-    out.entries.push_back(std::move(read));
+Result<std::vector<model::ConfigEntry>> read_entries(Client& client, const std::vector<std::string>& kinds) {
+  MESH_TRY(all, entries_of(client, kinds));
+  std::vector<model::ConfigEntry> entries;
+  for (const JsonValue& json : all) {
+    MESH_TRY(entry, read_back(json));
+    entries.push_back(std::move(entry));
   }
+  return entries;
+}
+
+Result<PresentEntries> present_entries(Client& client) {
+  MESH_TRY(entries, read_entries(client, model::config_kinds()));
   MESH_TRY(self, client.get_json("/v1/agent/self"));
   const std::string local = cell(json_at(self, "Config"), "Datacenter");
-  out.catalog = catalog_of(out.entries, client.datacenter().empty() ? local : client.datacenter());
-  return out;
+  return PresentEntries{entries, catalog_of(entries, client.datacenter().empty() ? local : client.datacenter())};
 }
 
 Result<std::vector<model::Intention>> present_intentions(Client& client) {
@@ -86,11 +90,9 @@ Result<model::Catalog> present_sites(Client& client, const std::vector<model::In
   const auto is_qualified = [](const auto& one) { return model::RuleSource::parse(one.source).is_qualified(); };
   model::Catalog sites;
   if (std::ranges::none_of(rules, is_qualified) && std::ranges::none_of(flows, is_qualified)) return sites;
-  MESH_TRY(entries, entries_of(client, {"exported-services", "sameness-group"}));
-  for (const JsonValue& json : entries) {
-    MESH_TRY(entry, read_back(json));
+  MESH_TRY(entries, read_entries(client, {"exported-services", "sameness-group"}));
+  for (const model::ConfigEntry& entry : entries)
     MESH_TRY_STATUS(sites.change({config_table(entry.kind), config_key(entry.kind, entry.name), encode(entry)}, 1));
-  }
   MESH_TRY(peerings, present_peerings(client));
   for (const model::Peering& peering : peerings)
     MESH_TRY_STATUS(sites.change({model::kTablePeerings, peering.name, encode(peering)}, 1));

@@ -18,6 +18,9 @@ namespace mesh::cli {
 // With its indexes and the status of its canary.
 [[nodiscard]] Result<model::ConfigEntry> read_back(const JsonValue& entry);
 
+// entries_of(), each as read_back() returns it.
+[[nodiscard]] Result<std::vector<model::ConfigEntry>> read_entries(Client& client, const std::vector<std::string>& kinds);
+
 struct PresentEntries {
   std::vector<model::ConfigEntry> entries;
   model::Catalog catalog;  // of these

@@ -71,15 +71,11 @@ Result<TwoReadings> read_twice(Invocation& run, std::string_view usual) {
   if (!look || *look < kLookMin || *look > kLookMax)
     return error(Code::Invalid, "--for: '{}' is not a duration such as 2s or 5m, from {} to {}", run.flag("for"), format_duration(kLookMin), format_duration(kLookMax));
   MESH_TRY(client, run.client());
-  TwoReadings read;
   MESH_TRY(before, read_metrics(*client));
-  read.before = std::move(before);
   const MonoTime read_at = mono_now();
   client->pause(*look);
   MESH_TRY(after, read_metrics(*client));
-  read.after = std::move(after);
-  read.apart = mono_now() - read_at;
-  return read;
+  return TwoReadings{std::move(before), std::move(after), mono_now() - read_at};
 }
 
 template <Message M>

@@ -12,14 +12,10 @@ Status validate(Invocation& run) {
   MESH_TRY(config, load_config({.file = path, .directory = run.flag("conf-dir"), .environment = {}, .flags = {}, .may_be_pipe = true}));
   const std::size_t services = config.services.size();
   MESH_TRY(warnings, validation_warnings(config));
-  if (run.json()) {
-    run.print_json(JsonValue(JsonMembers{{"Valid", JsonValue(true)},
-                                         {"Services", JsonValue(static_cast<std::int64_t>(services))},
-                                         {"Warnings", json_list(warnings)}}));
-  } else {
-    for (const std::string& warning : warnings) run.print(fmt::format("warning: {}\n", warning));
-    run.print(fmt::format("{} is valid; {} service{}\n", path, services, services == 1 ? "" : "s"));
-  }
+  std::string text;
+  for (const std::string& warning : warnings) text += fmt::format("warning: {}\n", warning);
+  run.show(JsonValue(JsonMembers{{"Valid", JsonValue(true)}, {"Services", JsonValue(services)}, {"Warnings", json_list(warnings)}}),
+           fmt::format("{}{} is valid; {} service{}\n", text, path, services, services == 1 ? "" : "s"));
   return {};
 }
 

@@ -146,7 +146,7 @@ Status import_keys(Invocation& run) {
                         .context("after importing {} of {} keys", done, entries.size()));
     done += count;
   }
-  run.show(JsonValue(JsonMembers{{"Imported", JsonValue(static_cast<std::int64_t>(entries.size()))}}),
+  run.show(JsonValue(JsonMembers{{"Imported", JsonValue(entries.size())}}),
            fmt::format("imported {} {}\n", entries.size(), entries.size() == 1 ? "key" : "keys"));
   return {};
 }

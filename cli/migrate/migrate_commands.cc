@@ -232,8 +232,7 @@ Status MigrateRun::hold() {
       return error(Code::Timeout,
                    "the hold has not reached the mesh; start 'meshctl migrate sync' and try again");
   }
-  run_.show(JsonValue(JsonMembers{{"Instances", JsonValue(static_cast<std::int64_t>(count))},
-                                  {"Until", JsonValue(format_time(until))}}),
+  run_.show(JsonValue(JsonMembers{{"Instances", JsonValue(count)}, {"Until", JsonValue(format_time(until))}}),
             fmt::format("Instances held until {}: {}. You can stop Consul on {} now\n", format_time(until),
                         count, run_.argument(0)));
   return {};

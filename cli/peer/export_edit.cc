@@ -14,12 +14,7 @@ constexpr int kExportEditAttempts = 16;
 
 // The sameness groups, followed by the exported-services entry, which is empty if none is stored.
 Result<std::vector<model::ConfigEntry>> read_export_entries(Client& client) {
-  MESH_TRY(stored, entries_of(client, {"sameness-group", "exported-services"}));
-  std::vector<model::ConfigEntry> entries;
-  for (const JsonValue& json : stored) {
-    MESH_TRY(entry, read_back(json));
-    entries.push_back(std::move(entry));
-  }
+  MESH_TRY(entries, read_entries(client, {"sameness-group", "exported-services"}));
   if (entries.empty() || entries.back().kind != model::ConfigKind::ExportedServices)
     entries.push_back(
         {.kind = model::ConfigKind::ExportedServices, .name = std::string(model::kExportedServicesName)});
