@@ -23,7 +23,7 @@ net::RpcPeer caller_in(const model::ForwardRequest& request, const std::string& 
 }
 
 // A host that has not joined is rejected before any decoding work.
-Status decode_request_body(const AnyMethod& method, ByteView body, AnyRequest& request) {
+Status decode_request_body(const Method& method, ByteView body, AnyRequest& request) {
   if (!method.permission.unauthenticated && request.peer.kind == net::RpcPeer::Kind::Joining)
     return not_joined();
   const Status decoded = request.decode(body, method.limits);
@@ -37,7 +37,7 @@ Status decode_request_body(const AnyMethod& method, ByteView body, AnyRequest& r
 AnyRequest::AnyRequest() = default;
 AnyRequest::~AnyRequest() = default;
 
-AnyPermission::AnyPermission(Wish wish, Freshness when)
+Permission::Permission(Wish wish, Freshness when)
     : check([wish](const State& state, AnyRequest& request) {
         return authorized(state, request.peer, request.token(), wish);
       }),
@@ -75,9 +75,11 @@ RpcService::RpcService(net::RpcServer& server, const StateMachine& machine, cons
 
 // Returns the function that runs a method on this server.
 template <class Reply>
-auto RpcService::local_handler(const AnyMethod& method, RequestFactory factory, Invoker<Reply> invoke) {
+auto RpcService::local_handler(const Method& method, RequestFactory factory, Invoker<Reply> invoke) {
+  CHECK(method.permission.request_type == nullptr || method.permission.request_type == factory,
+        "the permission of {} is for another message type", method.path);
   struct Entry {
-    AnyMethod method;
+    Method method;
     Invoker<Reply> invoke;
   };
   const auto entry = std::make_shared<Entry>(Entry{method, std::move(invoke)});
@@ -92,7 +94,7 @@ auto RpcService::local_handler(const AnyMethod& method, RequestFactory factory, 
       const auto& on_rejected = entry->method.on_rejected;
       reply.finish(on_rejected ? on_rejected(allowed.error()) : allowed.error());
     };
-    const AnyPermission* const permission = &entry->method.permission;
+    const Permission* const permission = &entry->method.permission;
     const Status valid = decode_request_body(entry->method, raw.body, *request);
     if (!valid.ok() || permission->unauthenticated) return run(valid);
     const auto check = [permission, request](const State& state) -> Status {
@@ -104,13 +106,13 @@ auto RpcService::local_handler(const AnyMethod& method, RequestFactory factory, 
   };
 }
 
-void RpcService::add_erased(const AnyMethod& method, RequestFactory factory, Invoker<net::RpcReply> invoke) {
+void RpcService::add_erased(const Method& method, RequestFactory factory, Invoker<net::RpcReply> invoke) {
   server_.handle(
       {method.path},
       method.destination.route(method.path, local_handler(method, factory, std::move(invoke)), method.retry));
 }
 
-void RpcService::add_erased(const AnyMethod& method, RequestFactory factory, Invoker<PendingStream> invoke) {
+void RpcService::add_erased(const Method& method, RequestFactory factory, Invoker<PendingStream> invoke) {
   CHECK(&method.destination == &any_server_, "stream {} cannot be forwarded", method.path);
   server_.handle_stream({method.path}, local_handler(method, factory, std::move(invoke)));
 }

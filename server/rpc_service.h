@@ -40,12 +40,10 @@ class RpcService {
   //   void (Request<M>&, net::RpcReply)
   //   void (Request<M>&, PendingStream), which requires any_server()
   template <class M, class S, class H>
-  void add(Method<M> method, S* service, H handler) {
+  void add(const Method& method, S* service, H handler) {
     using Reply = std::conditional_t<std::is_invocable_v<H, S*, Request<M>&, PendingStream>, PendingStream,
                                      net::RpcReply>;
-    add_erased({method.path, std::move(method.permission), method.retry, method.destination, method.limits,
-                std::move(method.on_rejected)},
-               &new_request<M>, Invoker<Reply>([service, handler](AnyRequest& request, Reply reply) {
+    add_erased(method, &new_request<M>, Invoker<Reply>([service, handler](AnyRequest& request, Reply reply) {
                  call_handler(service, handler, static_cast<Request<M>&>(request), std::move(reply));
                }));
   }
@@ -57,14 +55,8 @@ class RpcService {
     }
   };
 
-  using RequestFactory = std::unique_ptr<AnyRequest> (*)();
   template <class Reply>
   using Invoker = UniqueFunction<void(AnyRequest&, Reply)>;
-
-  template <class M>
-  static std::unique_ptr<AnyRequest> new_request() {
-    return std::unique_ptr<AnyRequest>(new Request<M>);
-  }
 
   template <class S, class H, class M, class Reply>
   static void call_handler(S* service, H handler, Request<M>& request, Reply reply) {
@@ -79,10 +71,10 @@ class RpcService {
     }
   }
 
-  void add_erased(const AnyMethod& method, RequestFactory factory, Invoker<net::RpcReply> invoke);
-  void add_erased(const AnyMethod& method, RequestFactory factory, Invoker<PendingStream> invoke);
+  void add_erased(const Method& method, RequestFactory factory, Invoker<net::RpcReply> invoke);
+  void add_erased(const Method& method, RequestFactory factory, Invoker<PendingStream> invoke);
   template <class Reply>
-  auto local_handler(const AnyMethod& method, RequestFactory factory, Invoker<Reply> invoke);
+  auto local_handler(const Method& method, RequestFactory factory, Invoker<Reply> invoke);
   void admit(Freshness freshness, MonoTime deadline, const std::function<Status(const State&)>& check,
              UniqueFunction<void(const Status&)> then);
   void forward(Request<model::ForwardRequest>& request, net::RpcReply reply);

@@ -49,8 +49,8 @@ void IdentityService::serve(RpcService& rpc) {
     };
   };
   // The token in a TokenCheck is the subject of the request, not the caller's credential.
-  const auto any_member = [](const State& current, const net::RpcPeer& peer, model::TokenCheckRequest&) {
-    return authorized(current, peer, {}, Wish::CheckToken);
+  const auto any_member = [](const State& current, const AnyRequest& request) {
+    return authorized(current, request.peer, {}, Wish::CheckToken);
   };
   rpc.add<model::JoinRequest>(
       {model::kJoinPath, Wish::Join, retry_safe, rpc.leader(), kJoinMax, counted("join")},

@@ -9,10 +9,11 @@ namespace mesh::server {
 
 void ClusterService::serve(RpcService& rpc) {
   // A removed member may call, but learns only that it was removed.
-  const auto check = [this](const State& state, const net::RpcPeer& peer, const model::StatusRequest&) {
-    return removed(peer) ? Result<Caller>(Caller()) : authorized(state, peer, {}, Wish::ReadCatalog);
+  const auto check = [this](const State& state, const AnyRequest& request) {
+    return removed(request.peer) ? Result<Caller>(Caller())
+                                 : authorized(state, request.peer, {}, Wish::ReadCatalog);
   };
-  const Permission<model::StatusRequest> member(check, Freshness::Local);
+  const Permission member(check, Freshness::Local);
   rpc.add<model::StatusRequest>({model::kStatusPath, member, retry_safe, rpc.any_server()}, this,
                                 &ClusterService::status);
   rpc.add<model::StatusRequest>({model::kLeaderStatusPath, member, retry_safe, rpc.leader()}, this,

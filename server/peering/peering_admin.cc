@@ -21,10 +21,9 @@ constexpr Duration kFirstGatewayWait = seconds(3);
 // A deletion ends trust in the peer, so it is announced first. An unreachable peer delays it this long.
 constexpr Duration kGoodbyeTimeout = milliseconds(400);
 
-template <class M>
-Permission<M> peering_permission(Wish wish, model::Need need) {
-  return {[wish, need](const State& state, const net::RpcPeer& peer, M& message) -> Result<Caller> {
-            MESH_TRY(caller, authorized(state, peer, message.token, wish));
+Permission peering_permission(Wish wish, model::Need need) {
+  return {[wish, need](const State& state, const AnyRequest& request) -> Result<Caller> {
+            MESH_TRY(caller, authorized(state, request.peer, request.token(), wish));
             MESH_TRY_STATUS(caller.rights.require(need));
             return caller;
           },
@@ -51,9 +50,9 @@ void PeeringAdmin::serve(RpcService& rpc) {
   using W = model::PeeringWriteRequest;
   using R = model::PeeringReadRequest;
   const model::Need change = by_rule(to_write(model::AclResource::Peering));
-  const auto may_trust = peering_permission<W>(Wish::ManageTokens, change);
-  const auto may_write = peering_permission<W>(Wish::ReadCatalog, change);
-  const auto may_read = peering_permission<R>(Wish::ReadCatalog, to_read(model::AclResource::Peering));
+  const auto may_trust = peering_permission(Wish::ManageTokens, change);
+  const auto may_write = peering_permission(Wish::ReadCatalog, change);
+  const auto may_read = peering_permission(Wish::ReadCatalog, to_read(model::AclResource::Peering));
   Destination& leader = rpc.leader();
   const DecodeLimits limits = model::kPeerDecodeLimits;
   rpc.add<W>({model::kPeeringTokenPath, may_trust, retry_safe, leader, limits}, this,

@@ -2,8 +2,8 @@
 // declaration that omits one does not compile. RpcService enforces all three.
 #pragma once
 
-#include <concepts>
 #include <functional>
+#include <memory>
 #include <string_view>
 
 #include "server/rpc/authorize.h"
@@ -16,6 +16,7 @@ struct NoMessage {};  // for a method that ignores the request body
 struct AnyRequest {
   AnyRequest();
   AnyRequest(const AnyRequest&) = delete;
+  AnyRequest& operator=(const AnyRequest&) = delete;
   virtual ~AnyRequest();
   virtual Status decode(ByteView body, const DecodeLimits& limits) = 0;
   [[nodiscard]] virtual std::string_view token() const = 0;  // empty if the message has no such field
@@ -40,6 +41,12 @@ struct Request final : AnyRequest {
   M message{};
 };
 
+using RequestFactory = std::unique_ptr<AnyRequest> (*)();
+template <class M>
+std::unique_ptr<AnyRequest> new_request() {
+  return std::unique_ptr<AnyRequest>(new Request<M>);
+}
+
 // The state against which a permission is checked.
 enum class Freshness : std::uint8_t {
   Local,    // this server's state as it is
@@ -47,30 +54,25 @@ enum class Freshness : std::uint8_t {
   Current,  // after a default-mode read, which the handler can rely on too
 };
 
-struct AnyPermission {
+struct Permission {
   using Check = std::function<Result<Caller>(const State&, AnyRequest&)>;
 
-  AnyPermission(Wish wish, Freshness when);
-  AnyPermission(Check custom, Freshness when) : check(std::move(custom)), freshness(when) {}
+  // If the message has a `token` field, that token must grant the permission.
+  Permission(Wish wish, Freshness when = Freshness::Local);  // NOLINT: implicit on purpose
+  Permission(Check custom, Freshness when) : check(std::move(custom)), freshness(when) {}
+  // For a permission that depends on the message. The check may normalize the message.
+  template <class M>
+  Permission(Result<Caller> (*custom)(const State&, const net::RpcPeer&, M&), Freshness when)
+      : check([custom](const State& state, AnyRequest& request) {
+          return custom(state, request.peer, static_cast<Request<std::remove_const_t<M>>&>(request).message);
+        }),
+        freshness(when),
+        request_type(&new_request<std::remove_const_t<M>>) {}
 
   Check check;
   Freshness freshness;
-  bool unauthenticated = false;  // open to hosts that have not joined
-};
-
-template <class M>
-struct Permission : AnyPermission {
-  // If the message has a `token` field, that token must grant the permission.
-  Permission(Wish wish, Freshness when = Freshness::Local)  // NOLINT: implicit on purpose
-      : AnyPermission(wish, when) {}
-  // For a permission that depends on the message. The check may normalize the message.
-  template <std::invocable<const State&, const net::RpcPeer&, M&> F>
-  Permission(F custom, Freshness when)
-      : AnyPermission(
-            [custom](const State& state, AnyRequest& request) -> Result<Caller> {
-              return custom(state, request.peer, static_cast<Request<M>&>(request).message);
-            },
-            when) {}
+  bool unauthenticated = false;           // open to hosts that have not joined
+  RequestFactory request_type = nullptr;  // null if `check` accepts any request
 };
 
 // Whether a request whose outcome is unknown may be sent again.
@@ -89,18 +91,14 @@ class Destination {
   virtual Handler route(std::string_view path, Handler local, RetrySafety may_repeat) = 0;
 };
 
-template <class P>
-struct BasicMethod {
+struct Method {
   std::string_view path;
-  P permission;
+  Permission permission;
   RetrySafety retry;
   Destination& destination;
   DecodeLimits limits{.size_max = net::kRpcMessageBytesMax};
   // Called for a request that is rejected before it reaches the handler. Returns the error to send.
   std::function<Error(const Error&)> on_rejected{};
 };
-template <class M>
-using Method = BasicMethod<Permission<M>>;
-using AnyMethod = BasicMethod<AnyPermission>;
 
 }  // namespace mesh::server

@@ -11,9 +11,8 @@ namespace {
 constexpr Duration kSaveBeginTime = seconds(7);  // to obtain the read index
 
 // Any member may send a read. KvReads checks the token for each key.
-Result<Caller> authorize_kv_read(const State& state, const net::RpcPeer& peer,
-                                 const model::KvReadRequest& /*message*/) {
-  return authorized(state, peer, {}, Wish::ReadCatalog);
+Result<Caller> authorize_kv_read(const State& state, const AnyRequest& request) {
+  return authorized(state, request.peer, {}, Wish::ReadCatalog);
 }
 
 }  // namespace

@@ -20,10 +20,10 @@ using Query = model::TransferRequest;    // a name and a token
 using Answer = model::TransferResponse;  // a name
 
 template <class... Args>
-constexpr bool kDeclarable = requires(Args... args) { Method<Query>{"", args...}; };
+constexpr bool kDeclarable = requires(Args... args) { Method{"", args...}; };
 static_assert(kDeclarable<Wish, RetrySafety, Destination&>);
 static_assert(!kDeclarable<RetrySafety, Destination&>);
-static_assert(!std::is_default_constructible_v<Permission<Query>>);
+static_assert(!std::is_default_constructible_v<Permission>);
 
 // Returns the node ID of the server that runs the method. As a destination, it sends queries for "dc2" to
 // another cluster.
