@@ -22,6 +22,7 @@
 #include "server/forwarding/forward_service.h"
 #include "server/forwarding/policy_read_service.h"
 #include "server/kv/session_service.h"
+#include "server/membership/own_row.h"
 #include "server/membership/reap_duty.h"
 #include "server/rpc/read_service.h"
 #include "server/rpc/write_service.h"
@@ -85,10 +86,6 @@ Result<std::unique_ptr<Server>> Server::open(net::Loop& loop, const ServerOption
   MESH_TRY_STATUS(server->check_damage());
   server->ca_ = std::make_unique<Ca>(loop.ref(), std::move(ca_key));
   server->make_services(options);
-  server->own_row_ = std::make_unique<OwnRow>(
-      OwnRow::Parts{loop, server->rpc_, server->machine_}, server->identity_, options.rpc_address, options.seed + 3);
-  server->snapshots_ = std::make_unique<SnapshotDuty>(
-      SnapshotDuty::Parts{loop, *server->host_, server->machine_, options.metrics}, options.snapshots);
   return server;
 }
 
@@ -154,6 +151,8 @@ void Server::make_services(const ServerOptions& options) {
   add_service<PeeringAdmin>(*peering_, reads.watches());
   add_service<ForwardService>(*peering_, rpc_);
   add_service<PolicyReadService>();
+  add_service<SnapshotDuty>(options.snapshots);
+  add_service<OwnRow>(rpc_, options.rpc_address, options.seed + 3);
 }
 
 ServiceParts Server::service_parts() {
@@ -168,7 +167,6 @@ Service& Server::install(std::unique_ptr<Service> service) {
 }
 
 Server::~Server() {
-  own_row_.reset();  // a client of the services
   while (!services_.empty()) services_.pop_back();
 }
 

@@ -24,7 +24,6 @@
 #include "net/tls/identity.h"
 #include "server/ca/ca.h"
 #include "server/bootstrap/identity.h"
-#include "server/membership/own_row.h"
 #include "server/consensus/raft_host.h"
 #include "server/consensus/raft_peers.h"
 #include "server/auth/keyring_service.h"
@@ -164,8 +163,6 @@ class Server final : private RaftHostObserver, private StateObserver {
   ClusterService* cluster_ = nullptr;  // in services_
   HealthDuty* health_ = nullptr;       // in services_
   PeeringService* peering_ = nullptr;  // in services_
-  std::unique_ptr<OwnRow> own_row_;
-  std::unique_ptr<SnapshotDuty> snapshots_;
   net::Timer drain_timer_;
   MonoTime drain_until_ = kNever;
   bool failed_ = false;  // nothing here hears of a next leader any more

@@ -8,7 +8,7 @@
 
 namespace mesh::server {
 
-SnapshotDuty::SnapshotDuty(Parts parts, Options options)
+SnapshotDuty::SnapshotDuty(ServiceParts parts, Options options)
     : parts_(std::move(parts)), options_(std::move(options)), timer_(parts_.loop, [this] { begin(); }) {
   if (options_.interval <= Duration::zero()) return;
   if (parts_.metrics != nullptr) {

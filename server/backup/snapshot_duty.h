@@ -2,24 +2,19 @@
 //
 //   due -> a read that a leader confirms, so that the state is not an old one -> the file, on a thread of its own -> due again
 //
-// Thread: the raft loop. Ownership: loop, host and machine outlive it. A failure is logged, counted and
-// tried again after kRetry. The first one comes kFirst after the start.
+// Thread: the raft loop. A failure is logged, counted and tried again after kRetry. The first one comes kFirst after the start.
 #pragma once
 
 #include <memory>
 
-#include "base/telemetry/metrics.h"
-#include "base/time.h"
 #include "net/loop/work_queue.h"
-#include "net/loop/loop.h"
 #include "net/loop/timer.h"
-#include "server/consensus/raft_host.h"
 #include "server/backup/snapshot_folder.h"
-#include "server/fsm/state_machine.h"
+#include "server/rpc/service_parts.h"
 
 namespace mesh::server {
 
-class SnapshotDuty {
+class SnapshotDuty final : public Service {
  public:
   static constexpr Duration kFirst = seconds(20);
   static constexpr Duration kRetry = minutes(1);
@@ -29,22 +24,14 @@ class SnapshotDuty {
     SnapshotFolder folder{};
     Duration first = kFirst;
   };
-  struct Parts {
-    net::Loop& loop;
-    RaftHost& host;
-    const StateMachine& machine;
-    MetricRegistry* metrics = nullptr;
-  };
-  SnapshotDuty(Parts parts, Options options);
-  SnapshotDuty(const SnapshotDuty&) = delete;
-  SnapshotDuty& operator=(const SnapshotDuty&) = delete;
+  SnapshotDuty(ServiceParts parts, Options options);
 
  private:
   void begin();
   void write();
   void on_written(const Result<KeptState>& kept);
 
-  Parts parts_;
+  ServiceParts parts_;
   Options options_;
   Gauge last_success_;
   Gauge bytes_;

@@ -24,31 +24,26 @@ class OwnRow::Sink final : public net::RpcReplySink {
   std::weak_ptr<char> alive_;
 };
 
-OwnRow::OwnRow(Parts parts, const ServerIdentity& identity, std::string address, std::uint64_t seed)
-    : parts_(std::move(parts)), identity_(identity), address_(std::move(address)), rng_(seed), timer_(parts_.loop, [this] { look(); }) {
+OwnRow::OwnRow(ServiceParts parts, net::RpcServer& rpc, std::string address, std::uint64_t seed)
+    : parts_(std::move(parts)), rpc_(rpc), address_(std::move(address)), rng_(seed), timer_(parts_.loop, [this] { look(); }) {
   timer_.start_after(kLookEvery);
 }
 
 void OwnRow::look() {
   timer_.start_after(kLookEvery);
-  const model::Server* row = parts_.machine.state().servers().find(model::server_key(identity_.server_id));
+  const std::uint64_t server_id = parts_.host.core().self().value();
+  const model::Server* row = parts_.state().catalog().server(server_id);
   if (row == nullptr || row->address == address_ || under_way_ || address_.empty()) return;
-  tell();
+  tell(server_id);
 }
 
-void OwnRow::tell() {
+void OwnRow::tell(std::uint64_t server_id) {
   under_way_ = true;
-  model::ServerUpdateCommand body;
-  body.server_id = identity_.server_id;
-  body.node_id = model::NodeId(identity_.node_id);
-  body.address = address_;
   model::ApplyRequest request;
-  request.command = model::make_command(std::move(body));
+  request.command = model::make_command(model::ServerUpdateCommand{server_id, model::NodeId(parts_.node_id), address_});
   while (request.command.request_id.size() < model::kRequestIdBytes) append_be64(request.command.request_id, rng_.next());
-  net::RpcPeer self;
-  self.kind = net::RpcPeer::Kind::Server;
-  self.id = identity_.node_id;
-  parts_.rpc.dispatch(model::kApplyPath, {self, encode(request), parts_.loop.now() + kTellTimeout}, std::make_unique<Sink>(*this));
+  const net::RpcPeer self{net::RpcPeer::Kind::Server, parts_.node_id};
+  rpc_.dispatch(model::kApplyPath, {self, encode(request), parts_.loop.now() + kTellTimeout}, std::make_unique<Sink>(*this));
 }
 
 }  // namespace mesh::server
