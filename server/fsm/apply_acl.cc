@@ -116,7 +116,7 @@ void move_management_tokens(Transaction& tx) {
     model::AclObject token{.id = old.id, .description = old.description, .policies = {{.id = std::string(model::kManagementPolicyId)}}};
     token.secret_hash = old.secret_hash;
     token.created_at = old.created_at;
-    tx.upsert(model::kTableAcl, model::acl_key(token.kind, token.id), token, static_cast<const model::AclObject*>(nullptr));
+    tx.insert(model::kTableAcl, model::acl_key(token.kind, token.id), token);
     tx.erase(model::kTableManagementTokens, key);
   });
 }

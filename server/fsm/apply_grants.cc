@@ -32,7 +32,7 @@ Result<Applied> apply(Transaction& tx, const model::GrantPutCommand& body) {
   model::Grant grant = body.grant;
   grant.id = tx.next_uuid().to_string();
   const std::string id = grant.id;
-  tx.upsert(model::kTableGrants, id, std::move(grant), static_cast<const model::Grant*>(nullptr));
+  tx.insert(model::kTableGrants, id, std::move(grant));
   return Applied{true, id};
 }
 

@@ -52,8 +52,8 @@ void put_leaf(Transaction& tx, model::Leaf leaf) {
   drop_ended_roots(tx);
   drop_expired_revocations(tx);
   Bytes key = model::leaf_key(leaf.not_after, leaf.serial);
-  const std::shared_ptr<const model::Leaf> existing = tx.state().leaf(key);
-  tx.upsert(model::kTableLeaves, std::move(key), std::move(leaf), existing.get());
+  const model::Leaf* existing = tx.state().leaves().find(key);
+  tx.upsert(model::kTableLeaves, std::move(key), std::move(leaf), existing);
 }
 
 // A certificate that was issued under a wrong clock can outlast the usual period.
@@ -78,25 +78,19 @@ void put_removal(Transaction& tx, const model::Member& member) {
   row.name = member.name;
   row.removed_at = *member.revoked_at;
   row.until = until;
-  const model::Removal* const none = nullptr;
-  tx.upsert(model::kTableRemovals, Bytes(member.node_id.text()), std::move(row), none);
+  tx.insert(model::kTableRemovals, member.node_id.text(), std::move(row));
 }
 
 void put_member(Transaction& tx, model::Member member) {
-  const std::shared_ptr<const model::Member> existing = tx.state().share_member(member.node_id);
+  const model::Member* existing = tx.state().member(member.node_id);
   Bytes key = member.node_id.text();
-  tx.upsert(model::kTableMembers, std::move(key), std::move(member), existing.get());
+  tx.upsert(model::kTableMembers, std::move(key), std::move(member), existing);
 }
 
 void put_token(Transaction& tx, model::JoinToken token) {
-  const std::shared_ptr<const model::JoinToken> existing = tx.state().share_join_token(token.id);
+  const model::JoinToken* existing = tx.state().join_token(token.id);
   Bytes key = token.id;
-  tx.upsert(model::kTableJoinTokens, std::move(key), std::move(token), existing.get());
-}
-
-std::shared_ptr<const model::Server> share_server(Transaction& tx, const model::NodeId& node_id) {
-  const model::Server* found = tx.catalog().server_on(node_id);
-  return found == nullptr ? nullptr : tx.state().servers().share(model::server_key(found->server_id));
+  tx.upsert(model::kTableJoinTokens, std::move(key), std::move(token), existing);
 }
 
 model::Member admitted(Transaction& tx, const model::AdmitCommand& body) {
@@ -131,13 +125,13 @@ std::uint64_t take_server_id(Transaction& tx) {
 }
 
 void admit_server(Transaction& tx, const model::AdmitCommand& body) {
-  const std::shared_ptr<const model::Server> existing = share_server(tx, body.member.node_id);
+  const model::Server* existing = tx.catalog().server_on(body.member.node_id);
   model::Server server;
   server.server_id = existing != nullptr ? existing->server_id : take_server_id(tx);
   server.node_id = body.member.node_id;
   server.name = body.member.name;
   server.address = body.server_address;
-  put_server(tx, std::move(server), existing.get());
+  put_server(tx, std::move(server), existing);
 }
 
 void revoke(Transaction& tx, model::Member member) {
@@ -196,7 +190,7 @@ Result<Applied> apply(Transaction& tx, const model::LeafIssuedCommand& body) {
 void revoke_member(Transaction& tx, const model::NodeId& node_id) {
   if (const model::Member* existing = tx.state().member(node_id)) revoke(tx, *existing);
   else erase_node(tx, node_id);
-  if (const auto server = share_server(tx, node_id)) tx.erase(model::kTableServers, model::server_key(server->server_id));
+  if (const model::Server* server = tx.catalog().server_on(node_id)) tx.erase(model::kTableServers, model::server_key(server->server_id));
 }
 
 Result<Applied> apply(Transaction& tx, const model::MemberRevokeCommand& body) {
@@ -207,21 +201,21 @@ Result<Applied> apply(Transaction& tx, const model::MemberRevokeCommand& body) {
 }
 
 Result<Applied> apply(Transaction& tx, const model::ServerUpdateCommand& body) {
-  const std::shared_ptr<const model::Server> existing = tx.state().servers().share(model::server_key(body.server_id));
+  const model::Server* existing = tx.catalog().server(body.server_id);
   if (existing == nullptr || existing->node_id != body.node_id)
     return error(Code::NotFound, "no server {} on node {}", body.server_id, body.node_id.text());
   model::Server server = *existing;
   server.address = body.address;
-  put_server(tx, std::move(server), existing.get());
+  put_server(tx, std::move(server), existing);
   return Applied{true, body.node_id.text()};
 }
 
 void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level) {
-  const std::shared_ptr<const model::Member> existing = tx.state().share_member(node_id);
+  const model::Member* existing = tx.state().member(node_id);
   if (existing == nullptr || level_in_force(tx.state()) < kAgentLevelsSince) return;
   model::Member member = *existing;
   member.agent_level = level;
-  tx.upsert(model::kTableMembers, node_id.text(), std::move(member), existing.get());
+  put_member(tx, std::move(member));
   if (level < kExtendedCatalogLevel) clear_extended_fields(tx);
   if (level >= kNodeWildcardLevel) return;
   // Release 0.1 discards a catalog cache in which a row had an unknown field, and expired grants stay on

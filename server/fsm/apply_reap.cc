@@ -25,7 +25,7 @@ void prune_ephemeral_members(Transaction& tx) {
 
 void set_down_since(Transaction& tx, const model::NodeId& node_id, std::optional<WallTime> since) {
   if (level_in_force(tx.state()) < model::kReapLevel) return;
-  const std::shared_ptr<const model::Member> existing = tx.state().share_member(node_id);
+  const model::Member* existing = tx.state().member(node_id);
   if (existing->down_since == since) return;
   // The modify index stays: this is not a change of membership, and the history does not record it.
   model::Member member = *existing;
@@ -35,7 +35,7 @@ void set_down_since(Transaction& tx, const model::NodeId& node_id, std::optional
 
 Result<Applied> apply(Transaction& tx, const model::ReapCommand& body) {
   for (const model::NodeId& id : body.node_ids) {
-    const std::shared_ptr<const model::Member> member = tx.state().share_member(id);
+    const model::Member* member = tx.state().member(id);
     if (member == nullptr || !is_reapable(tx.state(), *member)) continue;
     if (member->ephemeral) {
       revoke_member(tx, id);

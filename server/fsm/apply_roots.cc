@@ -30,8 +30,8 @@ Result<Applied> apply(Transaction& tx, const model::RootReplaceCommand& body) {
   retiring.trusted_until = tx.highest_time() + kRootKept;
   tx.upsert(model::kTableRoots, before.id, std::move(retiring), &before);
   tx.erase(model::kTableSealedKeys, before.id);
-  tx.upsert(model::kTableRoots, body.root.id, body.root, static_cast<const model::CaRoot*>(nullptr));
-  tx.upsert(model::kTableSealedKeys, body.sealed_key.root_id, body.sealed_key, static_cast<const model::SealedKey*>(nullptr));
+  tx.insert(model::kTableRoots, body.root.id, body.root);
+  tx.insert(model::kTableSealedKeys, body.sealed_key.root_id, body.sealed_key);
   return Applied{true, body.root.id};
 }
 

@@ -30,8 +30,7 @@ void put_lock_delay(Transaction& tx, const Bytes& key, Duration delay) {
   model::LockDelay row;
   row.key = key;
   row.delay = delay;
-  const model::LockDelay* const none = nullptr;  // a key with a delay is not locked
-  tx.upsert(model::kTableLockDelays, key, std::move(row), none);
+  tx.insert(model::kTableLockDelays, key, std::move(row));  // a key with a delay is not locked
 }
 
 void release(Transaction& tx, const model::Session& session, const Bytes& key) {
@@ -69,8 +68,7 @@ Result<Applied> apply(Transaction& tx, const model::SessionCreateCommand& body) 
   session.node_id = node->id;
   session.node.clear();
   const Bytes key = session.id;
-  const model::Session* const none = nullptr;
-  tx.upsert(model::kTableSessions, key, std::move(session), none);
+  tx.insert(model::kTableSessions, key, std::move(session));
   return Applied{true, key};
 }
 

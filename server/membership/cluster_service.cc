@@ -62,7 +62,7 @@ void ClusterService::transfer(const Request<model::TransferRequest>& request, ne
     return reply.finish(
         error(Code::Precondition, "cannot transfer leadership: this server is the only voter"));
   model::TransferResponse response;
-  const model::Server* self = state.servers().find(model::server_key(parts_.host.core().self().value()));
+  const model::Server* self = state.catalog().server(parts_.host.core().self().value());
   if (self != nullptr) response.before = self->name;
   if (*target == parts_.host.core().self()) return reply.finish(encode(response));  // it leads already
   parts_.host.hand_over_to(*target, [response, reply = std::move(reply)](const Status& done) mutable {

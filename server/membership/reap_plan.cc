@@ -59,7 +59,7 @@ const model::Server* dead_server_to_remove(const MembershipView& view, const Sta
   if (static_cast<std::uint64_t>(live) < std::max(kLiveVotersMin, autopilot.min_quorum)) return nullptr;
   for (const raft::FollowerView& peer : view.followers) {
     const Duration silence = view.now - std::max(peer.heard, view.led_since);
-    const model::Server* server = state.servers().find(model::server_key(peer.id.value()));
+    const model::Server* server = state.catalog().server(peer.id.value());
     if (server == nullptr || silence < options.remove_dead_after || is_live(view, peer.id)) continue;
     if (is_down(state, server->node_id) && check_may_leave(view, peer.id).ok()) return server;
   }

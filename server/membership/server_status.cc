@@ -51,7 +51,7 @@ std::vector<std::string> voter_addresses(const State& state, const raft::Configu
 }
 
 std::string server_address(const State& state, raft::ServerId server) {
-  const model::Server* row = state.servers().find(model::server_key(server.value()));
+  const model::Server* row = state.catalog().server(server.value());
   return row == nullptr ? std::string() : row->address;
 }
 

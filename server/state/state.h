@@ -89,17 +89,11 @@ class State {
 
   // --- identity; null: there is none
   [[nodiscard]] const model::JoinToken* join_token(std::string_view id) const { return join_tokens_.find(id); }
-  [[nodiscard]] std::shared_ptr<const model::JoinToken> share_join_token(std::string_view id) const {
-    return join_tokens_.share(id);
-  }
   [[nodiscard]] const model::RowTable<model::JoinToken>& join_tokens() const { return join_tokens_; }
   [[nodiscard]] const model::RowTable<model::ManagementToken>& management_tokens() const {
     return management_tokens_;
   }
   [[nodiscard]] const model::Member* member(std::string_view node_id) const { return members_.find(node_id); }
-  [[nodiscard]] std::shared_ptr<const model::Member> share_member(std::string_view node_id) const {
-    return members_.share(node_id);
-  }
   [[nodiscard]] const model::RowTable<model::Member>& members() const { return members_; }
   // Who holds the name, in any case, among those that are not revoked.
   [[nodiscard]] const model::NodeId* member_named(std::string_view name) const;
