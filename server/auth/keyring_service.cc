@@ -10,6 +10,7 @@
 #include "gossip/driver_key.h"
 #include "model/cluster/gossip_keys.h"
 #include "net/crypto/crypto.h"
+#include "server/state/members.h"
 
 namespace mesh::server {
 
@@ -103,15 +104,9 @@ Result<model::GossipKeysResponse> KeyringService::gossip_keys(Request<model::Gos
   return response;
 }
 
-bool KeyringService::lives(const model::NodeId& node_id) const {
-  const model::Catalog& catalog = parts_.state().catalog();
-  const model::Check* health = catalog.check(node_id, model::kSerfHealth);
-  return catalog.node(node_id) != nullptr && (health == nullptr || health->status != model::CheckStatus::Critical);
-}
-
 std::string KeyringService::fault_of(const model::Member& member, const KeyIds& wanted) const {
   const auto told = told_.find(member.node_id.text());
-  const std::string_view away = lives(member.node_id) ? "" : "is unreachable; it will fetch the keys when it reconnects";
+  const std::string_view away = is_down(parts_.state(), member.node_id) ? "is unreachable; it will fetch the keys when it reconnects" : "";
   if (!away.empty()) return std::string(away);
   if (told == told_.end() || told->second.empty()) return "has not reported its keys yet";
   const KeyIds& held = told->second;
@@ -127,11 +122,7 @@ std::string KeyringService::fault_of(const model::Member& member, const KeyIds& 
 std::vector<model::KeyringNode> KeyringService::nodes(const KeyIds& wanted) const {
   std::vector<model::KeyringNode> out;
   parts_.state().members().each({}, [&](const Bytes&, const model::Member& member) {
-    if (member.revoked_at) return;
-    model::KeyringNode& node = out.emplace_back();
-    node.name = member.name;
-    node.id = member.node_id;
-    node.fault = fault_of(member, wanted);
+    if (!member.revoked_at) out.push_back({member.name, member.node_id, fault_of(member, wanted)});
   });
   std::sort(out.begin(), out.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
   return out;
@@ -143,7 +134,7 @@ std::vector<std::string> KeyringService::behind() const {
   const Result<Bytes> all = keys();
   if (!all.ok()) return {all.error().message};
   for (const model::KeyringNode& node : nodes(ids_of(*all))) {
-    if (!node.fault.empty() && lives(node.id)) out.push_back(node.name + " " + node.fault);
+    if (!node.fault.empty() && !is_down(parts_.state(), node.id)) out.push_back(node.name + " " + node.fault);
   }
   return out;
 }
@@ -230,7 +221,7 @@ void KeyringService::answer(Work work) {
     row.key = base64_encode(key_as_installed(key));
     for (const model::KeyringNode& node : response.nodes) {
       const auto told = told_.find(node.id.text());
-      if (told == told_.end() || !lives(node.id)) continue;
+      if (told == told_.end() || is_down(parts_.state(), node.id)) continue;
       row.nodes += has(told->second, id) ? 1 : 0;
       row.users += !told->second.empty() && told->second.front() == id ? 1 : 0;
     }

@@ -56,7 +56,6 @@ class KeyringService final : public Service {
   [[nodiscard]] Result<Bytes> changed(const model::KeyringRequest& asked, const Bytes& keys) const;
   [[nodiscard]] std::vector<model::KeyringNode> nodes(const KeyIds& wanted) const;
   [[nodiscard]] std::string fault_of(const model::Member& member, const KeyIds& wanted) const;
-  [[nodiscard]] bool lives(const model::NodeId& node_id) const;
   [[nodiscard]] std::vector<std::string> behind() const;
 
   ServiceParts parts_;

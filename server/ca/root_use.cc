@@ -98,11 +98,7 @@ std::vector<model::RootRisk> root_risks(const State& state, WallTime now) {
   state.members().each({}, [&](const Bytes& node_id, const model::Member& member) {
     const auto leaf = own.find(node_id);
     std::string why = member.revoked_at ? "" : risk_of(state, member, leaf == own.end() ? nullptr : leaf->second, now);
-    if (why.empty()) return;
-    model::RootRisk& risk = out.emplace_back();
-    risk.name = member.name;
-    risk.id = member.node_id;
-    risk.why = std::move(why);
+    if (!why.empty()) out.push_back({member.name, member.node_id, std::move(why)});
   });
   std::sort(out.begin(), out.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
   return out;

@@ -65,9 +65,7 @@ std::optional<model::SessionEndCommand> SessionTimers::due(MonoTime now, const S
   command.ids = sessions_.over(now, kSessionEndsMax);
   for (Bytes& key : delays_.over(now, kDelayEndsMax)) {
     const std::uint64_t index = state.lock_delays().find(key)->create_index;
-    model::DelayOver& over = command.delays.emplace_back();
-    over.key = std::move(key);
-    over.index = index;
+    command.delays.push_back({std::move(key), index});
   }
   under_way_ = true;
   ending_ = {command.ids.begin(), command.ids.end()};

@@ -13,14 +13,6 @@ constexpr std::string_view kWell = "Agent alive and reachable";  // these two in
 constexpr std::string_view kGone = "Agent not live or unreachable";
 constexpr std::string_view kStopped = "Agent was stopped";
 
-model::NodeVerdict make_verdict(const std::string& node_id, model::CheckStatus status, std::string_view output) {
-  model::NodeVerdict out;
-  out.node_id = model::NodeId(node_id);
-  out.status = status;
-  out.output = std::string(output);
-  return out;
-}
-
 }  // namespace
 
 void NodeHealth::on_member(const gossip::MemberEvent& event) {
@@ -48,7 +40,7 @@ std::vector<model::NodeVerdict> NodeHealth::decide(MonoTime now, const State& st
     std::string_view output = kWell;
     if (*status != model::CheckStatus::Passing) output = node.standing == Standing::Left ? kStopped : kGone;
     if (node.check != nullptr && node.check->status == *status && node.check->output == output) continue;
-    out.push_back(make_verdict(*node.id, *status, output));
+    out.push_back({model::NodeId(*node.id), *status, std::string(output)});
   }
   return out;
 }
