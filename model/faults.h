@@ -26,6 +26,11 @@ class Faults {
   void name(std::string_view field, std::string_view value) {
     if (const std::string_view fault = name_fault(value); !fault.empty()) add("{} {}", field, fault);
   }
+  // Zero stands for the default and is always valid.
+  void duration(std::string_view field, Duration value, Duration min, Duration max) {
+    if (value != Duration{} && (value < min || value > max))
+      add("{} {} is out of range; use {} to {}", field, format_duration(value), format_duration(min), format_duration(max));
+  }
   void meta(std::string_view field, const std::map<std::string, std::string>& pairs) {
     at_most(field, pairs.size(), kServiceMetaMax);
     for (const auto& [key, value] : pairs) {

@@ -13,14 +13,6 @@ namespace {
 
 Bytes node_prefix(std::string_view node_id) { return key_on_node(node_id, {}); }
 
-// Those whose key begins with `prefix`, in its order.
-template <class T>
-std::vector<const T*> rows_of(const RowTable<T>& table, ByteView prefix = {}) {
-  std::vector<const T*> out;
-  table.each(prefix, [&out](const Bytes&, const T& row) { out.push_back(&row); });
-  return out;
-}
-
 }  // namespace
 
 CheckStatus worst_status(std::span<const Check* const> checks) {

@@ -30,17 +30,9 @@ const Peering* Catalog::peering_of_cluster(std::string_view cluster_id) const {
   return nullptr;
 }
 
-std::vector<const Peering*> Catalog::peerings() const {
-  std::vector<const Peering*> out;
-  for (const auto& [alias, stored] : peerings_.rows()) out.push_back(stored.value.get());
-  return out;
-}
+std::vector<const Peering*> Catalog::peerings() const { return rows_of(peerings_); }
 
-std::vector<const MeshGateway*> Catalog::mesh_gateways() const {
-  std::vector<const MeshGateway*> out;
-  for (const auto& [id, stored] : gateways_.rows()) out.push_back(stored.value.get());
-  return out;
-}
+std::vector<const MeshGateway*> Catalog::mesh_gateways() const { return rows_of(gateways_); }
 
 std::vector<const MeshGateway*> Catalog::relay_gateways() const { return prefer_dedicated(mesh_gateways()); }
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "base/text/utf8.h"
+
 namespace mesh::model {
 
 MESH_MESSAGE_TABLE(SummaryRequest, MESH_SUMMARY_REQUEST_FIELDS)
@@ -21,13 +23,6 @@ void count_instance(Counts& counts, CheckStatus status) {
   if (status == CheckStatus::Critical) ++counts.critical;
 }
 
-std::string summary_output(std::string_view output) {
-  std::size_t size = std::min(output.size(), kSummaryOutputBytesMax);
-  const auto continues_character = [](char c) { return (static_cast<unsigned char>(c) & 0xC0U) == 0x80U; };
-  while (size > 0 && size < output.size() && continues_character(output[size])) --size;
-  return std::string(output.substr(0, size));
-}
-
 void add_failing_checks(HealthSummary& summary, const Catalog& catalog, Rights& rights, CheckStatus status) {
   for (const Check* check : catalog.checks_in(status)) {
     const Node* node = catalog.node(check->node_id);
@@ -36,7 +31,8 @@ void add_failing_checks(HealthSummary& summary, const Catalog& catalog, Rights& 
       continue;
     if (++summary.failing_total > kSummaryChecksMax) continue;
     summary.failing.push_back({node->name, check->service_name, check->service_id, check->check_id,
-                               check->name, status, summary_output(check->output)});
+                               check->name, status,
+                               std::string(cut_text(check->output, kSummaryOutputBytesMax))});
   }
 }
 

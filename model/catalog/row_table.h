@@ -100,6 +100,14 @@ class RowTable {
   PersistentMap<Bytes, Row> rows_;
 };
 
+// The rows whose key begins with `prefix`, in key order.
+template <class T>
+[[nodiscard]] std::vector<const T*> rows_of(const RowTable<T>& table, ByteView prefix = {}) {
+  std::vector<const T*> out;
+  table.each(prefix, [&out](const Bytes&, const T& row) { out.push_back(&row); });
+  return out;
+}
+
 // Where a walk over the rows of several tables stands. Start with a default one.
 struct RowCursor {
   TableId table = kTableNodes;

@@ -142,8 +142,7 @@ std::vector<std::string> tokens_gone(const std::vector<Intention>& present,
   std::vector<std::string> out;
   for (const Intention& one : file) {
     const Intention* const before = rule_for(present, one.source, one.destination);
-    const bool denies = one.permissions.empty() && one.action == IntentionAction::Deny;
-    if (before != nullptr && asks_for_tokens(*before) && !asks_for_tokens(one) && !denies)
+    if (before != nullptr && asks_for_tokens(*before) && !asks_for_tokens(one) && !denies_everything(one))
       out.push_back(fmt::format("{} -> {}", one.source, one.destination));
   }
   return out;

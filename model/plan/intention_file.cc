@@ -13,7 +13,12 @@ namespace mesh::model {
 
 namespace {
 
-bool same_pair(const model::Intention& a, const model::Intention& b) { return model::same_name(a.source, b.source) && model::same_name(a.destination, b.destination); }
+// The rule with the same source and destination as `rule`, or null.
+const model::Intention* same_pair_in(const std::vector<model::Intention>& rules, const model::Intention& rule) {
+  for (const model::Intention& other : rules)
+    if (model::same_name(rule.source, other.source) && model::same_name(rule.destination, other.destination)) return &other;
+  return nullptr;
+}
 
 std::string yaml_of(const model::Permission& permission) {
   const model::HttpMatch& http = permission.http;
@@ -48,24 +53,21 @@ std::string yaml_of(const std::vector<model::Intention>& intentions) {
 
 Result<std::vector<model::Intention>> prepared_rules(std::vector<model::Intention> file,
                                                      const std::vector<model::Intention>& present) {
-  for (model::Intention& rule : file) {
-    const auto stored = std::ranges::find_if(present, [&](const auto& other) { return same_pair(rule, other); });
-    MESH_TRY_STATUS(model::prepare_write(rule, stored == present.end() ? nullptr : &*stored));
-  }
+  for (model::Intention& rule : file) MESH_TRY_STATUS(model::prepare_write(rule, same_pair_in(present, rule)));
   return file;
 }
 
 std::vector<model::Intention> laid_over(const std::vector<model::Intention>& present, const std::vector<model::Intention>& file) {
   std::vector<model::Intention> out = file;
   for (const model::Intention& one : present)
-    if (std::none_of(file.begin(), file.end(), [&](const model::Intention& other) { return same_pair(one, other); })) out.push_back(one);
+    if (same_pair_in(file, one) == nullptr) out.push_back(one);
   return out;
 }
 
 std::vector<model::Intention> to_write(std::vector<model::Intention> file, const std::vector<model::Intention>& present) {
   for (model::Intention& one : file) {
-    const auto before = std::find_if(present.begin(), present.end(), [&](const model::Intention& other) { return same_pair(one, other); });
-    if (before == present.end()) continue;
+    const model::Intention* before = same_pair_in(present, one);
+    if (before == nullptr) continue;
     if (one.description.empty()) one.description = before->description;
     if (one.meta.empty()) one.meta = before->meta;
   }
@@ -91,10 +93,10 @@ PolicyChange change_of(const model::Intention& wanted, const std::vector<model::
     if (one.permissions.empty()) out.action = one.action;
     return to_json(out);
   };
-  const auto before = std::find_if(present.begin(), present.end(), [&](const model::Intention& other) { return same_pair(wanted, other); });
-  std::vector<std::string> lines = differences(before == present.end() ? "{}" : what_it_says(*before), what_it_says(wanted));
+  const model::Intention* before = same_pair_in(present, wanted);
+  std::vector<std::string> lines = differences(before == nullptr ? "{}" : what_it_says(*before), what_it_says(wanted));
   std::erase_if(lines, [](const std::string& line) { return line.ends_with(" Action: null"); });  // beside permissions
-  return {before == present.end() ? PolicyChange::Kind::New : lines.empty() ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed, std::move(lines)};
+  return {before == nullptr ? PolicyChange::Kind::New : lines.empty() ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed, std::move(lines)};
 }
 
 }  // namespace mesh::model

@@ -41,8 +41,7 @@ void target_faults(const ConfigEntry& entry, const AuthorizerTarget& target, Fau
   if (target.uri.empty()) faults.name(fmt::format("{}.Target.Service.Name", kHttpService), target.service.name);
   else if (const auto port = authorizer_port(target.uri); !port.ok()) faults.add("{}.Target.URI: {}", kHttpService, port.error().message);
   if (same_name(target.service.name, entry.name)) faults.add("{}.Target.Service: {} cannot authorize requests to itself", kHttpService, entry.name.substr(0, 64));
-  if (target.timeout != Duration{} && (target.timeout < kHttpTimeoutMin || target.timeout > kAuthorizerTimeMax))
-    faults.add("{}.Target.Timeout {} is out of range; use {} to {}", kHttpService, format_duration(target.timeout), format_duration(kHttpTimeoutMin), format_duration(kAuthorizerTimeMax));
+  faults.duration(fmt::format("{}.Target.Timeout", kHttpService), target.timeout, kHttpTimeoutMin, kAuthorizerTimeMax);
 }
 
 void http_faults(const ConfigEntry& entry, const HttpAuthorizer& http, Faults& faults) {

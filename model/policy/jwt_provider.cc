@@ -61,8 +61,7 @@ void remote_faults(const RemoteKeySet& remote, Faults& faults) {
   const bool known = remote.uri.starts_with("https://") || remote.uri.starts_with("http://");
   if (!known || remote.uri.size() > kServiceMetaValueMax) faults.add("{}.URI '{}' is not an https:// or http:// URL", kAt, remote.uri.substr(0, 64));
   const auto check = [&](std::string_view name, Duration declared, Duration least) {
-    if (declared != Duration{} && (declared < least || declared > kKeySetPauseMax))
-      faults.add("{}.{} {} is out of range; use {} to {}", kAt, name, format_duration(declared), format_duration(least), format_duration(kKeySetPauseMax));
+    faults.duration(fmt::format("{}.{}", kAt, name), declared, least, kKeySetPauseMax);
   };
   if (remote.cluster.tls_certificates) trusted_ca_faults(remote.cluster.tls_certificates->trusted_ca, remote.uri, faults);
   const KeySetBackOff& back_off = remote.retry_policy.retry_policy_back_off;

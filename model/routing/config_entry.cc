@@ -88,11 +88,6 @@ void service_faults(std::string_view field, const std::string& service, const st
   if (!subset.empty() && !is_dns_label(subset)) faults.add("{}.ServiceSubset {} is not a valid subset name", field, subset.substr(0, 64));
 }
 
-void timeout_faults(std::string_view field, Duration time, Faults& faults) {
-  if (time == Duration{} || (time >= kHttpTimeoutMin && time <= kHttpTimeoutMax)) return;
-  faults.add("{} {} is out of range; use {} to {}", field, format_duration(time), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
-}
-
 void percentage_faults(std::string_view at, const std::optional<double>& percentage, Faults& faults) {
   if (percentage && !(*percentage >= 0 && *percentage <= kPercent)) faults.add("{}.Percentage {} is out of range; use 0 to 100", at, *percentage);
 }
@@ -201,8 +196,7 @@ void canary_faults(const ConfigEntry& entry, Faults& faults) {
     if (!(step >= before + kWeightStep && step <= kPercent)) faults.add("Canary.Steps: {} after {} is invalid; steps must be increasing percentages", step, before);
     before = step;
   }
-  if (canary.interval != Duration{} && (canary.interval < kCanaryIntervalMin || canary.interval > kCanaryIntervalMax))
-    faults.add("Canary.Interval {} is out of range; use {} to {}", format_duration(canary.interval), format_duration(kCanaryIntervalMin), format_duration(kCanaryIntervalMax));
+  faults.duration("Canary.Interval", canary.interval, kCanaryIntervalMin, kCanaryIntervalMax);
   if (const double increase = canary.max_error_increase.value_or(0); !(increase >= 0 && increase <= kPercent)) faults.add("Canary.MaxErrorIncrease {} is not a valid percentage", increase);
   if (canary.max_latency_ratio != 0 && !(canary.max_latency_ratio >= 1 && canary.max_latency_ratio <= kLatencyRatioMax))
     faults.add("Canary.MaxLatencyRatio {} is out of range; use 1 to {}", canary.max_latency_ratio, kLatencyRatioMax);
@@ -247,9 +241,8 @@ void upstream_faults(std::string_view at, const UpstreamSettings& settings, Faul
   const PassiveHealthCheck& check = *settings.passive_health_check;
   for (const auto& [field, percent] : {std::pair("EnforcingConsecutive5xx", check.enforcing_consecutive_5xx), std::pair("MaxEjectionPercent", check.max_ejection_percent)})
     if (percent.value_or(0) > kPercent) faults.add("{}.PassiveHealthCheck.{} {} is not a valid percentage", at, field, *percent);
-  for (const auto& [field, time] : {std::pair("Interval", check.interval), std::pair("BaseEjectionTime", check.base_ejection_time)})
-    if (time != Duration{} && (time < kPassiveTimeMin || time > kPassiveTimeMax))
-      faults.add("{}.PassiveHealthCheck.{} {} is out of range; use {} to {}", at, field, format_duration(time), format_duration(kPassiveTimeMin), format_duration(kPassiveTimeMax));
+  faults.duration(fmt::format("{}.PassiveHealthCheck.Interval", at), check.interval, kPassiveTimeMin, kPassiveTimeMax);
+  faults.duration(fmt::format("{}.PassiveHealthCheck.BaseEjectionTime", at), check.base_ejection_time, kPassiveTimeMin, kPassiveTimeMax);
 }
 
 void upstreams_faults(const UpstreamConfig& config, Faults& faults) {
@@ -288,7 +281,7 @@ void resolver_faults(const ConfigEntry& entry, Faults& faults) {
     const bool one = !failover.service.empty() || !failover.service_subset.empty() || !failover.datacenters.empty() || !failover.sameness_group.empty();
     if (one == !failover.targets.empty()) faults.add("{} needs either Targets, or one or more of Service, ServiceSubset and Datacenters or SamenessGroup", at);
   }
-  timeout_faults("RequestTimeout", entry.request_timeout, faults);
+  faults.duration("RequestTimeout", entry.request_timeout, kHttpTimeoutMin, kHttpTimeoutMax);
   balancer_faults(entry.load_balancer, faults);
 }
 
@@ -339,8 +332,8 @@ void path_faults(std::string_view at, const std::string& path, Faults& faults) {
 }
 
 void time_faults(const std::string& at, const RouteDestination& to, Faults& faults) {
-  timeout_faults(at + ".RequestTimeout", to.request_timeout, faults);
-  timeout_faults(at + ".IdleTimeout", to.idle_timeout, faults);
+  faults.duration(at + ".RequestTimeout", to.request_timeout, kHttpTimeoutMin, kHttpTimeoutMax);
+  faults.duration(at + ".IdleTimeout", to.idle_timeout, kHttpTimeoutMin, kHttpTimeoutMax);
 }
 
 void retry_faults(const std::string& at, const RouteDestination& to, Faults& faults) {

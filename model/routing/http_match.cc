@@ -49,6 +49,12 @@ bool equal(std::string_view a, std::string_view b, bool ignore_case) {
   return ignore_case ? same_name(a, b) : a == b;
 }
 
+Result<std::optional<Regex>> optional_regex(const std::string& pattern) {
+  if (pattern.empty()) return std::optional<Regex>();
+  MESH_TRY(regex, Regex::compile(pattern));
+  return std::optional(std::move(regex));
+}
+
 bool value_matches(const HeaderMatch& want, const std::optional<Regex>& regex, std::string_view value) {
   const auto has = [&](std::string_view part, std::size_t at) { return value.size() >= at + part.size() && equal(value.substr(at, part.size()), part, want.ignore_case); };
   if (want.present) return true;
@@ -106,10 +112,9 @@ bool host_matches(std::string_view pattern, std::string_view host) {
 std::string decode_form(std::string_view text) {
   std::string out;
   for (std::size_t at = 0; at < text.size(); ++at) {
-    const int high = text[at] == '%' && at + 2 < text.size() ? hex_value(text[at + 1]) : -1;
-    const int low = high >= 0 ? hex_value(text[at + 2]) : -1;
-    if (low >= 0) at += 2;
-    out += low >= 0 ? static_cast<char>(high * 16 + low) : text[at] == '+' ? ' ' : text[at];
+    const auto escaped = escape_at(text, at);
+    out += escaped.value_or(text[at] == '+' ? ' ' : text[at]);
+    if (escaped) at += 2;
   }
   return out;
 }
@@ -230,25 +235,15 @@ std::string describe(const HttpMatch& match) {
 Result<HttpMatcher> HttpMatcher::compile(const HttpMatch& match) {
   HttpMatcher out;
   out.match_ = match;
-  if (!match.path_regex.empty()) {
-    MESH_TRY(regex, Regex::compile(match.path_regex).context("PathRegex"));
-    out.path_ = std::move(regex);
-  }
+  MESH_TRY(path, optional_regex(match.path_regex).context("PathRegex"));
+  out.path_ = std::move(path);
   for (const HeaderMatch& header : match.header) {
-    Header made{header};
-    if (!header.regex.empty()) {
-      MESH_TRY(regex, Regex::compile(header.regex).context("Header {}", header.name));
-      made.regex = std::move(regex);
-    }
-    out.headers_.push_back(std::move(made));
+    MESH_TRY(regex, optional_regex(header.regex).context("Header {}", header.name));
+    out.headers_.push_back({header, std::move(regex)});
   }
   for (const QueryMatch& parameter : match.query_param) {
-    Parameter made{parameter};
-    if (!parameter.regex.empty()) {
-      MESH_TRY(regex, Regex::compile(parameter.regex).context("QueryParam {}", parameter.name));
-      made.regex = std::move(regex);
-    }
-    out.parameters_.push_back(std::move(made));
+    MESH_TRY(regex, optional_regex(parameter.regex).context("QueryParam {}", parameter.name));
+    out.parameters_.push_back({parameter, std::move(regex)});
   }
   return out;
 }

@@ -1,10 +1,10 @@
 #include "model/routing/normalize_entry.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <utility>
 
+#include "base/text/integer.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -14,10 +14,7 @@ namespace {
 std::string_view strip_host_port(std::string_view host) {
   const std::size_t colon = host.find(':');
   if (colon == std::string_view::npos) return host;
-  const std::string_view digits = host.substr(colon + 1);
-  std::uint16_t port = 0;
-  const auto [end, failure] = std::from_chars(digits.begin(), digits.end(), port);
-  return failure == std::errc() && end == digits.end() && port != 0 ? host.substr(0, colon) : host;
+  return parse_integer<std::uint16_t>(host.substr(colon + 1)).value_or(0) != 0 ? host.substr(0, colon) : host;
 }
 
 void strip_host_ports(IngressService& service) {

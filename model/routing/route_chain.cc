@@ -291,12 +291,9 @@ Result<std::size_t> checked_shares(const Catalog& catalog, const Walk& walk, con
     return error(Code::Invalid, "the sameness groups {} and {} both set DefaultForFailover; only one can",
                  default_failover_group(catalog)->name, entry.name);
   if (entry.kind == ConfigKind::ServiceResolver) {
-    const auto targets = walk.resolve(RouteTarget{service});
-    if (!targets.ok()) return Error(targets.error()).context("the resolver of {}", entry.name);
-    for (const auto& [subset, unused] : entry.subsets) {
-      const auto some = walk.resolve(RouteTarget{service, subset});
-      if (!some.ok()) return Error(some.error()).context("the subset {} of {}", subset, entry.name);
-    }
+    MESH_TRY_STATUS(walk.resolve(RouteTarget{service}).context("the resolver of {}", entry.name));
+    for (const auto& [subset, unused] : entry.subsets)
+      MESH_TRY_STATUS(walk.resolve(RouteTarget{service, subset}).context("the subset {} of {}", subset, entry.name));
   }
   if (entry.kind == ConfigKind::ServiceDefaults) MESH_TRY_STATUS(check_authorizer(walk, entry));
   std::vector<Walk::Part> parts;
@@ -305,7 +302,7 @@ Result<std::size_t> checked_shares(const Catalog& catalog, const Walk& walk, con
   for (std::size_t i = 0; i < entry.routes.size(); ++i) {
     parts.clear();
     MESH_TRY_STATUS(walk.route(service, entry.routes[i].destination, {}, parts).context("route {} of {}", i + 1, entry.name));
-    if (const auto mirror = walk.mirror(service, entry.routes[i].destination); !mirror.ok()) return Error(mirror.error()).context("the mirror of route {} of {}", i + 1, entry.name);
+    MESH_TRY_STATUS(walk.mirror(service, entry.routes[i].destination).context("the mirror of route {} of {}", i + 1, entry.name));
     shares += parts.size();
   }
   MESH_TRY(of_gateways, entry.kind == ConfigKind::HttpRoute ? http_route_shares(catalog, walk, entry) : ingress_gateway_shares(walk, entry));

@@ -283,9 +283,9 @@ void http_faults(const ServiceDefinition& definition, Faults& faults) {
   const auto speaks_http = [](const ServicePort& port) { return port.protocol != Protocol::Tcp; };
   if (definition.protocol == Protocol::Tcp && std::none_of(definition.ports.begin(), definition.ports.end(), speaks_http))
     faults.add("http is set, but no port uses HTTP; set protocol to http, http2 or grpc");
-  for (const auto& [name, value] : {std::pair("timeout", http.timeout), std::pair("try_timeout", http.try_timeout), std::pair("idle_timeout", http.idle_timeout)})
-    if (value != Duration{} && (value < kHttpTimeoutMin || value > kHttpTimeoutMax))
-      faults.add("http.{} {} is out of range; use {} to {}", name, format_duration(value), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
+  faults.duration("http.timeout", http.timeout, kHttpTimeoutMin, kHttpTimeoutMax);
+  faults.duration("http.try_timeout", http.try_timeout, kHttpTimeoutMin, kHttpTimeoutMax);
+  faults.duration("http.idle_timeout", http.idle_timeout, kHttpTimeoutMin, kHttpTimeoutMax);
   if (http.timeout != Duration{} && http.try_timeout > http.timeout)
     faults.add("http.try_timeout {} exceeds http.timeout {}, which covers all attempts", format_duration(http.try_timeout), format_duration(http.timeout));
   if (const std::string fault = hedge_fault(http.hedge); !fault.empty()) faults.add("http.hedge: {}", fault);
