@@ -26,16 +26,13 @@ Error disk_error(std::string_view what, const std::string& path, int errno_value
 
 class PosixFile final : public File {
  public:
-  PosixFile(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}
-  PosixFile(const PosixFile&) = delete;
-  PosixFile& operator=(const PosixFile&) = delete;
-  ~PosixFile() override { ::close(fd_); }
+  PosixFile(std::string path, UniqueFd fd) : path_(std::move(path)), fd_(std::move(fd)) {}
 
   Result<Bytes> read_at(std::uint64_t offset, std::size_t length) override {
     Bytes out(length, '\0');
     std::size_t done = 0;
     while (done < length) {
-      const ssize_t n = ::pread(fd_, out.data() + done, length - done, static_cast<off_t>(offset + done));
+      const ssize_t n = ::pread(fd_.get(), out.data() + done, length - done, static_cast<off_t>(offset + done));
       if (n < 0 && errno == EINTR) continue;
       if (n < 0) return disk_error("cannot read", path_, errno);
       if (n == 0) break;
@@ -47,7 +44,7 @@ class PosixFile final : public File {
 
   Status write_at(std::uint64_t offset, ByteView data) override {
     while (!data.empty()) {
-      const ssize_t n = ::pwrite(fd_, data.data(), data.size(), static_cast<off_t>(offset));
+      const ssize_t n = ::pwrite(fd_.get(), data.data(), data.size(), static_cast<off_t>(offset));
       if (n < 0 && errno == EINTR) continue;
       if (n < 0) return disk_error("cannot write", path_, errno);
       offset += static_cast<std::uint64_t>(n);
@@ -58,19 +55,19 @@ class PosixFile final : public File {
 
   Status sync_data() override {
     // Whatever errno says, ENOSPC included: what was not synced is lost, so this is never "try again later".
-    if (::fdatasync(fd_) != 0) return error(Code::Io, "cannot sync {}: {}", path_, std::generic_category().message(errno));
+    if (::fdatasync(fd_.get()) != 0) return error(Code::Io, "cannot sync {}: {}", path_, std::generic_category().message(errno));
     return {};
   }
 
   Result<std::uint64_t> size() override {
     struct stat st {};
-    if (::fstat(fd_, &st) != 0) return disk_error("cannot stat", path_, errno);
+    if (::fstat(fd_.get(), &st) != 0) return disk_error("cannot stat", path_, errno);
     return static_cast<std::uint64_t>(st.st_size);
   }
 
  private:
   const std::string path_;
-  const int fd_;
+  const UniqueFd fd_;
 };
 
 int open_flags(OpenMode mode) {
@@ -97,9 +94,9 @@ int open_waiting(const std::string& path, int flags) {
 }  // namespace
 
 Result<std::unique_ptr<File>> PosixDisk::open(const std::string& path, OpenMode mode) {
-  const int fd = open_waiting(path, open_flags(mode));
-  if (fd < 0) return disk_error("cannot open", path, errno);
-  return std::unique_ptr<File>(std::make_unique<PosixFile>(path, fd));
+  UniqueFd fd(open_waiting(path, open_flags(mode)));
+  if (!fd) return disk_error("cannot open", path, errno);
+  return std::unique_ptr<File>(std::make_unique<PosixFile>(path, std::move(fd)));
 }
 
 Status PosixDisk::rename(const std::string& from, const std::string& to) {
@@ -136,12 +133,9 @@ Status PosixDisk::make_dir(const std::string& folder) {
 }
 
 Status PosixDisk::sync_dir(const std::string& folder) {
-  const int fd = open_waiting(folder, O_RDONLY | O_DIRECTORY);
-  if (fd < 0) return disk_error("cannot open directory", folder, errno);
-  const int outcome = ::fsync(fd);
-  const int errno_value = errno;
-  ::close(fd);
-  if (outcome != 0) return disk_error("cannot sync directory", folder, errno_value);
+  const UniqueFd fd(open_waiting(folder, O_RDONLY | O_DIRECTORY));
+  if (!fd) return disk_error("cannot open directory", folder, errno);
+  if (::fsync(fd.get()) != 0) return disk_error("cannot sync directory", folder, errno);
   return {};
 }
 

@@ -70,26 +70,25 @@ std::uint64_t SegmentLog::record_bytes_of(const raft::PersistBatch& batch) const
 
 Status SegmentLog::write_steps(const raft::PersistBatch& batch) {
   const std::uint64_t bytes = record_bytes_of(batch);
-  MESH_TRY_STATUS(batch.reset ? reset(batch, bytes) : make_room(batch, bytes));
+  MESH_TRY_STATUS(make_room(batch, bytes));
   if (bytes > 0) MESH_TRY_STATUS(append_records(batch));
   return finish_control(batch);
 }
 
-// Hard state and, if the records do not fit into the current segment, a new one.
+// Saves the hard state, and starts a new segment after a reset or if the records do not fit into the current one.
 Status SegmentLog::make_room(const raft::PersistBatch& batch, std::uint64_t bytes) {
   ControlRecord next = control();
   if (batch.hard_state) next.hard_state = *batch.hard_state;
   if (batch.mark_damage) next.damaged_through = std::max({next.damaged_through, end_.last.index, raft::Index(1)});
+  if (batch.reset) {
+    next.base = *batch.reset;
+    return restart_at_base(std::move(next), end_.batch + 1, bytes);
+  }
   if (MESH_MUTANT(RepairEndsUnsynced) && batch.clear_damage) next.damaged_through = raft::Index(0);
   std::optional<NewSegment> fresh;
   const bool fits = !segments_.empty() && segments_.back().content.data_end + bytes <= segments_.back().content.bytes;
   if (bytes > 0 && !fits) {
-    SegmentHeader header;
-    header.first_batch = end_.batch + 1;
-    header.previous_batch = end_.batch;
-    header.previous_checksum = end_.checksum;
-    header.previous = end_.last;
-    MESH_TRY(made, make_segment(header, bytes));
+    MESH_TRY(made, make_segment(end_.batch + 1, end_, bytes));
     next.last_segment = made.header.segment;
     fresh = std::move(made);
   }
@@ -98,28 +97,15 @@ Status SegmentLog::make_room(const raft::PersistBatch& batch, std::uint64_t byte
   return {};
 }
 
-Status SegmentLog::reset(const raft::PersistBatch& batch, std::uint64_t bytes) {
-  SegmentHeader header;
-  header.first_batch = end_.batch + 1;
-  header.previous_batch = end_.batch;
-  header.previous = batch.reset->position;
-  MESH_TRY(fresh, make_segment(header, bytes));
-  ControlRecord next = control();
-  if (batch.hard_state) next.hard_state = *batch.hard_state;
-  if (batch.mark_damage) next.damaged_through = std::max({next.damaged_through, end_.last.index, raft::Index(1)});
-  next.base = *batch.reset;
-  const std::uint64_t first_before = next.first_segment;
-  next.first_segment = next.last_segment = fresh.header.segment;
-  MESH_TRY_STATUS(control_->save(next));
-  segments_.clear();
-  adopt_segment(std::move(fresh));
-  return remove_segments(first_before, control().first_segment);
-}
-
 // The file exists durably under its name when this returns, with a header that continues the log as given.
-Result<SegmentLog::NewSegment> SegmentLog::make_segment(SegmentHeader header, std::uint64_t bytes) {
+Result<SegmentLog::NewSegment> SegmentLog::make_segment(std::uint64_t first_batch, const LogEnd& previous, std::uint64_t bytes) {
+  SegmentHeader header;
   header.cluster_id = options_.cluster_id;
   header.segment = control().last_segment + 1;
+  header.first_batch = first_batch;
+  header.previous_batch = previous.batch;
+  header.previous_checksum = previous.checksum;
+  header.previous = previous.last;
   MESH_TRY_STATUS(marker_->sync_data());
   const Bytes page = encode_segment_header(header);
   const std::uint64_t needed = (kSegmentDataOffset + bytes + kLogPageBytes - 1) / kLogPageBytes * kLogPageBytes;

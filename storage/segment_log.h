@@ -95,7 +95,7 @@ class SegmentLog final : public raft::LogStore {
   Status zero_tail(File& file, const TornTail& torn);
   Status repair(const LogDamage& damage, bool reaches_base);
   Status repair_behind_prefix(ControlRecord next, std::uint64_t first_batch);
-  Status restart_at_base(ControlRecord next, std::uint64_t first_batch);
+  Status restart_at_base(ControlRecord next, std::uint64_t first_batch, std::uint64_t bytes);
 
   // write_durably(), in order
   Status write_steps(const raft::PersistBatch& batch);
@@ -103,7 +103,6 @@ class SegmentLog final : public raft::LogStore {
   [[nodiscard]] std::uint64_t record_bytes_of(const raft::PersistBatch& batch) const;
   [[nodiscard]] bool truncates(const raft::PersistBatch& batch) const;
   Status make_room(const raft::PersistBatch& batch, std::uint64_t bytes);
-  Status reset(const raft::PersistBatch& batch, std::uint64_t bytes);
   Status append_records(const raft::PersistBatch& batch);
   Result<EncodedBatch> encode(const raft::PersistBatch& batch);
   void apply_to_index(const raft::PersistBatch& batch, const EncodedBatch& encoded);
@@ -111,7 +110,7 @@ class SegmentLog final : public raft::LogStore {
   Status finish_control(const raft::PersistBatch& batch);
   void reserve_ahead(std::uint64_t bytes);
 
-  Result<NewSegment> make_segment(SegmentHeader header, std::uint64_t bytes);
+  Result<NewSegment> make_segment(std::uint64_t first_batch, const LogEnd& previous, std::uint64_t bytes);
   void adopt_segment(NewSegment fresh);
   Status remove_segments(std::uint64_t first, std::uint64_t end);
   void drop_places_behind(raft::Index last);

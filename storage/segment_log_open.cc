@@ -178,7 +178,7 @@ Status SegmentLog::repair(const LogDamage& damage, bool reaches_base) {
   ControlRecord next = control();
   next.damaged_through = std::max(next.damaged_through, damage.durable_through);
   return reaches_base && !segments_.empty() ? repair_behind_prefix(std::move(next), damage.batch_seen + 1)
-                                            : restart_at_base(std::move(next), damage.batch_seen + 1);
+                                            : restart_at_base(std::move(next), damage.batch_seen + 1, 0);
 }
 
 // Keeps what was whole and goes on in a new segment, whose header tells where the damaged one ends.
@@ -187,25 +187,16 @@ Status SegmentLog::repair_behind_prefix(ControlRecord next, std::uint64_t first_
   next.last_segment = segments_.back().content.number;
   MESH_TRY_STATUS(control_->save(next));
   MESH_TRY_STATUS(remove_segments(next.last_segment + 1, end_before));
-  SegmentHeader header;
-  header.first_batch = first_batch;
-  header.previous_batch = end_.batch;
-  header.previous_checksum = end_.checksum;
-  header.previous = end_.last;
-  MESH_TRY(fresh, make_segment(header, 0));
+  MESH_TRY(fresh, make_segment(first_batch, end_, 0));
   next.last_segment = fresh.header.segment;
   MESH_TRY_STATUS(control_->save(next));
   adopt_segment(std::move(fresh));
   return {};
 }
 
-// Nothing that is left is of use: an empty log behind the base.
-Status SegmentLog::restart_at_base(ControlRecord next, std::uint64_t first_batch) {
-  SegmentHeader header;
-  header.first_batch = first_batch;
-  header.previous_batch = first_batch - 1;
-  header.previous = next.base.position;
-  MESH_TRY(fresh, make_segment(header, 0));
+// Replaces all segments with an empty log behind the base, which has room for `bytes`.
+Status SegmentLog::restart_at_base(ControlRecord next, std::uint64_t first_batch, std::uint64_t bytes) {
+  MESH_TRY(fresh, make_segment(first_batch, {.batch = first_batch - 1, .last = next.base.position}, bytes));
   const std::uint64_t first_before = next.first_segment;
   next.first_segment = next.last_segment = fresh.header.segment;
   MESH_TRY_STATUS(control_->save(next));
