@@ -131,13 +131,6 @@ std::string joined(const JsonValue& list, std::string_view separator) {
   return out;
 }
 
-std::string json_text(const JsonValue& value) {
-  std::string text;
-  JsonWriter writer(text);
-  write_json(writer, value);
-  return text;
-}
-
 std::string cell(const JsonValue& object, std::string_view name) {
   const JsonValue* value = object.find(name);
   if (value == nullptr || value->is_null()) return {};

@@ -19,10 +19,7 @@ constexpr std::string_view kNameBytes = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklm
 bool equals(const JsonValue& value, std::string_view text) {
   if (const auto own = value.string()) return *own == text;
   if (value.is_null() || value.is_list() || value.is_object()) return false;
-  std::string written;
-  JsonWriter out(written);
-  write_json(out, value);
-  return written == text;
+  return json_text(value) == text;
 }
 
 bool contains(const JsonValue& value, std::string_view text) {

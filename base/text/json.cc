@@ -426,4 +426,11 @@ void write_json(JsonWriter& out, const JsonValue& value) {
   }
 }
 
+std::string json_text(const JsonValue& value) {
+  std::string text;
+  JsonWriter out(text);
+  write_json(out, value);
+  return text;
+}
+
 }  // namespace mesh

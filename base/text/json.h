@@ -110,5 +110,6 @@ class JsonWriter {
 
 // Writes a tree.
 void write_json(JsonWriter& out, const JsonValue& value);
+[[nodiscard]] std::string json_text(const JsonValue& value);  // on one line
 
 }  // namespace mesh

@@ -18,7 +18,7 @@ void print_identity(const agent::NodeRecord& record, bool changed) {
   const JsonValue result(JsonMembers{{"Node", JsonValue(record.name)},
                                      {"Kind", JsonValue(std::string(enum_text(record.kind)))},
                                      {"Changed", JsonValue(changed)}});
-  std::printf("%s\n", cli::json_text(result).c_str());
+  std::printf("%s\n", json_text(result).c_str());
 }
 
 }  // namespace

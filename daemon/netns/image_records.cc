@@ -12,13 +12,6 @@ namespace {
 
 constexpr ByteCount kImageRecordBytesMax{std::size_t{1} << 20};
 
-std::string json_text(const JsonValue& value) {
-  std::string text;
-  JsonWriter writer(text);
-  write_json(writer, value);
-  return text;
-}
-
 Status write_record(const std::string& folder, const std::string& id, ByteView summary) {
   MESH_TRY_STATUS(make_dirs(folder, 0700));
   return write_file_atomic(folder + "/" + id, summary, {.mode = 0600});

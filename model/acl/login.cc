@@ -70,11 +70,7 @@ const JsonValue* claim_at(const JsonValue& claims, std::string_view path) {
 // Numbers and booleans count as JSON writes them; anything else is empty.
 JsonValue claim_text(const JsonValue* claim) {
   if (claim == nullptr || claim->is_null() || claim->is_list() || claim->is_object()) return JsonValue(std::string());
-  if (claim->string()) return *claim;
-  std::string text;
-  JsonWriter out(text);
-  write_json(out, *claim);
-  return JsonValue(std::move(text));
+  return claim->is_string() ? *claim : JsonValue(json_text(*claim));
 }
 
 // What selectors see.

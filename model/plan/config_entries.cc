@@ -22,10 +22,7 @@ void flatten(const JsonValue& value, const std::string& path, std::map<std::stri
   for (const auto& [name, member] : value.members()) flatten(member, path.empty() ? name : fmt::format("{}.{}", path, name), out);
   for (std::size_t i = 0; i < value.items().size(); ++i) flatten(value.items()[i], fmt::format("{}[{}]", path, i), out);
   if (!value.members().empty() || !value.items().empty()) return;
-  std::string text(value.string().value_or(""));
-  JsonWriter writer(text);
-  if (!value.is_string()) write_json(writer, value);
-  out[path] = std::move(text);
+  out[path] = value.is_string() ? std::string(*value.string()) : json_text(value);
 }
 
 // "Services[db].Consumers[Peer=west]" -> "exported". By list position, removing an export would change all later ones.

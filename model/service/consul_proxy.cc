@@ -85,12 +85,7 @@ JsonValue canonical_proxy(const JsonValue& object) {
   return JsonValue(std::move(out));
 }
 
-std::string object_text(const JsonValue& object) {
-  std::string text;
-  JsonWriter out(text);
-  if (!object.members().empty()) write_json(out, object);
-  return text;
-}
+std::string object_text(const JsonValue& object) { return object.members().empty() ? "" : json_text(object); }
 
 JsonValue parsed_or_null(std::string_view text) {
   auto value = parse_json(text);
