@@ -85,7 +85,6 @@ class Invocation {
 // The strings of a JSON list as a table cell.
 [[nodiscard]] std::string joined(const JsonValue& list, std::string_view separator);
 
-
 // Text of a member of a JSON object as a table cell: "" for what is missing, numbers and booleans as they read.
 [[nodiscard]] std::string cell(const JsonValue& object, std::string_view name);
 

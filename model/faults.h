@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/text/time_text.h"
 #include "model/names.h"
 #include "model/service/service.h"
 

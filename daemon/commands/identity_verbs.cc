@@ -4,8 +4,8 @@
 #include <cstdio>
 
 #include "base/os/file.h"
+#include "base/text/json.h"
 #include "cli/fence.h"
-#include "cli/invocation.h"
 #include "daemon/clone_guard.h"
 #include "daemon/commands/membership.h"
 #include "daemon/host_config.h"

@@ -105,9 +105,8 @@ Result<model::GossipKeysResponse> KeyringService::gossip_keys(Request<model::Gos
 }
 
 std::string KeyringService::fault_of(const model::Member& member, const KeyIds& wanted) const {
+  if (is_down(parts_.state(), member.node_id)) return "is unreachable; it will fetch the keys when it reconnects";
   const auto told = told_.find(member.node_id.text());
-  const std::string_view away = is_down(parts_.state(), member.node_id) ? "is unreachable; it will fetch the keys when it reconnects" : "";
-  if (!away.empty()) return std::string(away);
   if (told == told_.end() || told->second.empty()) return "has not reported its keys yet";
   const KeyIds& held = told->second;
   for (const std::uint32_t id : wanted) {
