@@ -116,16 +116,19 @@ void Doctor::run_checks() {
   if (!has_leader || input.view->catalog.peerings().empty()) {
     report->set(Outdated, {});
   } else {
-    input.servers->rollout(now + kLeaderStatusTimeout, [report](const Result<model::Rollout>& result) {
-      report->set(Outdated,
-                  result.ok() ? doctor::outdated_host_findings(result->outdated) : doctor::Findings());
-    });
+    input.servers->ask<model::Rollout>(
+        {model::kRolloutPath}, {}, now + kLeaderStatusTimeout,
+        [report](const Result<model::Rollout>& result) {
+          report->set(Outdated,
+                      result.ok() ? doctor::outdated_host_findings(result->outdated) : doctor::Findings());
+        });
   }
   if (!has_leader) {
     report->set(Servers, {});
   } else {
-    input.servers->leader_status(
-        now + kLeaderStatusTimeout, [report](const Result<model::StatusResponse>& status) {
+    input.servers->ask<model::StatusResponse>(
+        {model::kLeaderStatusPath}, encode(model::StatusRequest{}), now + kLeaderStatusTimeout,
+        [report](const Result<model::StatusResponse>& status) {
           if (status.ok()) {
             doctor::Findings findings = doctor::server_findings(*status);
             doctor::append(findings, doctor::cluster_time_findings(*status));

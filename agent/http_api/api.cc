@@ -164,9 +164,9 @@ void HttpApi::identify(Request&& request) {
   const auto known = request.caller.trusted ? Bearer{} : bearer_of(*view_, request.caller.token);
   if (known) request.target.bearer.accessor = known->accessor;
   if (known || !must_be_known(*request.route, view_->catalog)) return route(std::move(request));
-  std::string token = request.caller.token;
-  parts_.servers.check_token(std::move(token), parts_.loop.now() + kReadTime,
-                             [this, request = std::move(request)](const auto& told) mutable { on_token(std::move(request), told); });
+  Bytes question = encode(model::TokenCheckRequest{request.caller.token});
+  auto then = [this, request = std::move(request)](const auto& told) mutable { on_token(std::move(request), told); };
+  parts_.servers.ask<model::TokenCheckResponse>({model::kTokenCheckPath}, std::move(question), parts_.loop.now() + kReadTime, std::move(then));
 }
 
 void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>& known) {

@@ -231,6 +231,15 @@ void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& resu
   });
 }
 
+void request_from_servers(std::unique_ptr<Call> call, std::string_view path, Bytes body, Duration timeout,
+                          UniqueFunction<void(std::unique_ptr<Call>, Result<Bytes>)> then) {
+  ServerClient& servers = call->servers();
+  const MonoTime deadline = call->deadline(timeout);
+  servers.request({path}, std::move(body), deadline, [call = std::move(call), then = std::move(then)](Result<Bytes> reply) mutable {
+    then(std::move(call), std::move(reply));
+  });
+}
+
 Result<model::KvReadRequest> stored_request(const Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY(options, read_options(call.target()));

@@ -206,6 +206,24 @@ void apply_and_show(std::unique_ptr<Call> call, model::Command command, ShowWrit
 // Its second half.
 void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& result, ShowWritten answer);
 
+// Sends a request that is safe to retry to the call's servers, and continues with the outcome.
+void request_from_servers(std::unique_ptr<Call> call, std::string_view path, Bytes body, Duration timeout,
+                          UniqueFunction<void(std::unique_ptr<Call>, Result<Bytes>)> then);
+// The same, but an error ends the call. Otherwise `then` gets the call and the decoded response.
+template <Message Response, class Continuation>
+void ask_servers(std::unique_ptr<Call> call, std::string_view path, Bytes body, Duration timeout, Continuation then) {
+  request_from_servers(std::move(call), path, std::move(body), timeout, [then](std::unique_ptr<Call> done, const Result<Bytes>& reply) {
+    auto response = reply.ok() ? decode<Response>(*reply) : reply.error();
+    response.ok() ? then(std::move(done), std::move(*response)) : done->fail(response.error());
+  });
+}
+// Responds with the servers' response.
+template <Message Response>
+void ask_servers(std::unique_ptr<Call> call, std::string_view path, Bytes body, Duration timeout) {
+  const auto respond = [](std::unique_ptr<Call> done, const Response& response) { done->reply_message(response); };
+  ask_servers<Response>(std::move(call), path, std::move(body), timeout, respond);
+}
+
 // Runs a read that `start` sends. A blocking query, which has a `wait`, counts against the client's quota.
 using StartRead = UniqueFunction<std::optional<ServerClient::CallId>(ServerClient&, MonoTime, ServerClient::Done<Bytes>)>;
 void read_from_servers(std::unique_ptr<Call> call, std::optional<Duration> wait, StartRead start,

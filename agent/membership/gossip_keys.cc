@@ -31,7 +31,8 @@ void GossipKeys::ask() {
   model::GossipKeysRequest request;
   request.node_id = options_.node_id;
   for (const Bytes& key : model::split_gossip_keys(options_.keys)) request.held.push_back(gossip::key_id(key).value());
-  servers_.gossip_keys(request, loop_.now() + kGossipKeysTime, [this](const Result<model::GossipKeysResponse>& answer) { answered(answer); });
+  servers_.ask<model::GossipKeysResponse>({model::kGossipKeysPath}, encode(request), loop_.now() + kGossipKeysTime,
+                                          [this](const Result<model::GossipKeysResponse>& answer) { answered(answer); });
 }
 
 void GossipKeys::answered(const Result<model::GossipKeysResponse>& answer) {

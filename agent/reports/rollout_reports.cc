@@ -18,7 +18,7 @@ void RolloutReports::set_term(std::uint64_t term) {
 void RolloutReports::tell() {
   constexpr Duration kTime = seconds(5);
   if (!held_ || told_ == std::pair(term_, held_->hash) || std::exchange(telling_, true)) return;
-  servers_.report_rollout(*held_, loop_.now() + kTime, [this, news = std::pair(term_, held_->hash)](const Result<Bytes>& answer) {
+  servers_.request({model::kRolloutReportPath}, encode(*held_), loop_.now() + kTime, [this, news = std::pair(term_, held_->hash)](const Result<Bytes>& answer) {
     telling_ = false;
     if (!answer.ok()) return;
     told_ = news;

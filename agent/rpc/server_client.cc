@@ -16,11 +16,6 @@ bool may_retry(Code code) { return code == Code::Unavailable || code == Code::Ov
 
 constexpr std::size_t kSharersOfKeyMax = 64;  // each has a copy of the value made, all in one turn of the loop
 
-template <class Response>
-ServerClient::Done<Bytes> decoding(ServerClient::Done<Response> done) {
-  return [done = std::move(done)](Result<Bytes> reply) mutable { reply.ok() ? done(decode<Response>(*reply)) : done(std::move(reply).error()); };
-}
-
 }  // namespace
 
 // One call with its tries. Owned by the client; removed before its completion runs, so that the completion may do
@@ -88,11 +83,11 @@ ServerClient::ServerClient(net::Loop& loop, net::RpcChannel& channel, Rng rng) :
 
 ServerClient::~ServerClient() = default;
 
-void ServerClient::start(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done) {
+void ServerClient::request(net::RpcMethod method, Bytes body, MonoTime deadline, Done<Bytes> done) {
   const std::size_t calls = operations_.size() - waits_;
   if (calls >= kServerCallsMax || call_bytes_ >= kServerCallBytesMax)
     return refuse(error(Code::Overloaded, "too many server requests in flight on this agent ({} requests, {} bytes); try again later", calls, call_bytes_), std::move(done));
-  begin(method, std::move(request), deadline, false, std::move(done));
+  begin(method, std::move(body), deadline, false, std::move(done));
 }
 
 ServerClient::CallId ServerClient::begin(net::RpcMethod method, Bytes request, MonoTime deadline, bool waits, Done<Bytes> done) {
@@ -120,15 +115,10 @@ std::unique_ptr<ServerClient::Operation> ServerClient::take(CallId id) {
 
 void ServerClient::cancel(CallId id) { take(id).reset(); }
 
-template <class Response>
-void ServerClient::start_typed(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Response> done) {
-  start(method, std::move(request), deadline, decoding(std::move(done)));
-}
-
 // The call that is under way began before this one was asked for, so its answer may be too old: it is the next one that is shared.
 void ServerClient::share(Question question, std::size_t sharers_max, MonoTime deadline, Done<Bytes> done) {
   const auto [next, is_first] = next_calls_.try_emplace(std::move(question));
-  if (next->second.sharers.size() >= sharers_max) return start({next->first.first}, next->first.second, deadline, std::move(done));
+  if (next->second.sharers.size() >= sharers_max) return request({next->first.first}, next->first.second, deadline, std::move(done));
   next->second.sharers.push_back(std::move(done));
   next->second.deadline = std::max(next->second.deadline, deadline);
   if (is_first) start_shared(next);
@@ -137,7 +127,7 @@ void ServerClient::share(Question question, std::size_t sharers_max, MonoTime de
 void ServerClient::start_shared(NextCalls::iterator next) {
   if (next->second.sharers.empty()) return (void)next_calls_.erase(next);
   SharedCall call = std::exchange(next->second, {});
-  start({next->first.first}, next->first.second, call.deadline, [this, next, sharers = std::move(call.sharers)](const Result<Bytes>& reply) mutable {
+  request({next->first.first}, next->first.second, call.deadline, [this, next, sharers = std::move(call.sharers)](const Result<Bytes>& reply) mutable {
     start_shared(next);
     for (Done<Bytes>& done : sharers) done(reply);
   });
@@ -150,12 +140,12 @@ void ServerClient::apply(model::Command command, std::string token, MonoTime dea
   model::ApplyRequest request;
   request.command = std::move(command);
   request.token = std::move(token);
-  start_typed<model::CommandResult>({model::kApplyPath}, encode(request), deadline,
-                                    [done = std::move(done)](Result<model::CommandResult> result) mutable {
-                                      const Status said = result.ok() ? model::status_of(*result) : Status();
-                                      if (said.ok()) done(std::move(result));
-                                      else done(said.error());
-                                    });
+  ask<model::CommandResult>({model::kApplyPath}, encode(request), deadline,
+                            [done = std::move(done)](Result<model::CommandResult> result) mutable {
+                              const Status said = result.ok() ? model::status_of(*result) : Status();
+                              if (said.ok()) done(std::move(result));
+                              else done(said.error());
+                            });
 }
 
 void ServerClient::peer_barrier(const std::string& peer, MonoTime deadline, Done<std::uint64_t> done) {
@@ -188,77 +178,16 @@ std::optional<ServerClient::CallId> ServerClient::kv_read_encoded(const model::K
 std::optional<ServerClient::CallId> ServerClient::read(net::RpcMethod method, Bytes body, bool waits, MonoTime deadline, Done<Bytes> on_reply) {
   if (waits && waits_ < kServerWaitsMax) return begin(method, std::move(body), deadline, true, std::move(on_reply));
   if (waits) refuse(error(Code::Overloaded, "too many pending KV and session reads on this agent ({}); try again later", waits_), std::move(on_reply));
-  else start(method, std::move(body), deadline, std::move(on_reply));
+  else request(method, std::move(body), deadline, std::move(on_reply));
   return std::nullopt;
 }
 
-void ServerClient::renew_session(const model::SessionRenewRequest& request, MonoTime deadline, Done<model::SessionRenewResponse> done) {
-  start_typed<model::SessionRenewResponse>({model::kSessionRenewPath}, encode(request), deadline, std::move(done));
-}
-
 void ServerClient::sign(model::SignRequest request, MonoTime deadline, Done<model::SignResponse> done) {
-  start_typed<model::SignResponse>({model::kSignPath}, encode(request), deadline, std::move(done));
+  ask<model::SignResponse>({model::kSignPath}, encode(request), deadline, std::move(done));
 }
 
 void ServerClient::status(MonoTime deadline, Done<model::StatusResponse> done) {
-  start_typed<model::StatusResponse>({model::kStatusPath}, encode(model::StatusRequest{}), deadline, std::move(done));
-}
-
-void ServerClient::leader_status(MonoTime deadline, Done<model::StatusResponse> done) {
-  start_typed<model::StatusResponse>({model::kLeaderStatusPath}, encode(model::StatusRequest{}), deadline, std::move(done));
-}
-
-void ServerClient::transfer_leadership(const model::TransferRequest& request, MonoTime deadline, Done<model::TransferResponse> done) {
-  start_typed<model::TransferResponse>({model::kTransferPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::history(const model::HistoryRequest& request, MonoTime deadline, Done<model::HistoryResponse> done) {
-  start_typed<model::HistoryResponse>({model::kHistoryPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::report_rollout(const model::RolloutReport& report, MonoTime deadline, Done<Bytes> done) {
-  start({model::kRolloutReportPath}, encode(report), deadline, std::move(done));
-}
-
-void ServerClient::rollout(MonoTime deadline, Done<model::Rollout> done) { start_typed<model::Rollout>({model::kRolloutPath}, {}, deadline, std::move(done)); }
-
-void ServerClient::flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done) {
-  start_typed<model::FlowsResponse>({model::kFlowsPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::login(const model::LoginRequest& request, MonoTime deadline, Done<model::CommandResult> done) {
-  start_typed<model::CommandResult>({model::kLoginPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done) {
-  start_typed<model::TokenCheckResponse>({model::kTokenCheckPath}, encode(model::TokenCheckRequest{std::move(token)}), deadline, std::move(done));
-}
-
-void ServerClient::create_join_token(const model::JoinTokenCreateRequest& request, MonoTime deadline,
-                                     Done<model::JoinTokenCreateResponse> done) {
-  start_typed<model::JoinTokenCreateResponse>({model::kJoinTokenCreatePath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::list_join_tokens(const model::JoinTokenListRequest& request, MonoTime deadline,
-                                    Done<model::JoinTokenListResponse> done) {
-  start_typed({model::kJoinTokenListPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::gossip_keys(const model::GossipKeysRequest& request, MonoTime deadline, Done<model::GossipKeysResponse> done) {
-  start_typed<model::GossipKeysResponse>({model::kGossipKeysPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::keyring(const model::KeyringRequest& request, MonoTime deadline, Done<model::KeyringResponse> done) {
-  start_typed<model::KeyringResponse>({model::kKeyringPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::certificates(const model::CertificatesRequest& request, MonoTime deadline,
-                                Done<model::CertificatesResponse> done) {
-  start_typed<model::CertificatesResponse>({model::kCertificatesPath}, encode(request), deadline, std::move(done));
-}
-
-void ServerClient::ca(const model::CaRequest& request, MonoTime deadline, Done<model::CaResponse> done) {
-  start_typed<model::CaResponse>({model::kCaPath}, encode(request), deadline, std::move(done));
+  ask<model::StatusResponse>({model::kStatusPath}, encode(model::StatusRequest{}), deadline, std::move(done));
 }
 
 }  // namespace mesh::agent

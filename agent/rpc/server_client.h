@@ -70,44 +70,22 @@ class ServerClient {
   std::optional<CallId> kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply);
   // Its completion is destroyed without a call; nothing happens if it has fired.
   void cancel(CallId id);
-  // NotFound: it has ended.
-  void renew_session(const model::SessionRenewRequest& request, MonoTime deadline, Done<model::SessionRenewResponse> done);
   void sign(model::SignRequest request, MonoTime deadline, Done<model::SignResponse> done);
-  // Of the server that answers, or of the leader: Unavailable without one.
+  // Of the server that answers.
   void status(MonoTime deadline, Done<model::StatusResponse> done);
-  void leader_status(MonoTime deadline, Done<model::StatusResponse> done);
-
-  void transfer_leadership(const model::TransferRequest& request, MonoTime deadline, Done<model::TransferResponse> done);
 
   // The whole state: a model::SaveOpening, then the bytes of the file. Once and not again: who asked sees why it broke.
   [[nodiscard]] std::unique_ptr<net::RpcStream> save(const model::SaveRequest& request, net::RpcStreamObserver& observer) {
     return channel_.open({model::kSavePath}, encode(request), observer);
   }
 
-  void history(const model::HistoryRequest& request, MonoTime deadline, Done<model::HistoryResponse> done);
-  // Which node has which policy: what this one tells the leader, and what that knows.
-  void report_rollout(const model::RolloutReport& report, MonoTime deadline, Done<Bytes> done);
-  void rollout(MonoTime deadline, Done<model::Rollout> done);
-  void certificates(const model::CertificatesRequest& request, MonoTime deadline, Done<model::CertificatesResponse> done);
-  // Who calls whom, as the leader knows it.
-  void flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done);
-
-  // The result is that of the command that makes the token, not looked at.
-  void login(const model::LoginRequest& request, MonoTime deadline, Done<model::CommandResult> done);
-  // Denied: the servers do not know the token.
-  void check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done);
-  void create_join_token(const model::JoinTokenCreateRequest& request, MonoTime deadline,
-                         Done<model::JoinTokenCreateResponse> done);
-  void list_join_tokens(const model::JoinTokenListRequest& request, MonoTime deadline,
-                        Done<model::JoinTokenListResponse> done);
-
-  // Of gossip: what this host is to have; what an operator sees and changes.
-  void gossip_keys(const model::GossipKeysRequest& request, MonoTime deadline, Done<model::GossipKeysResponse> done);
-  void keyring(const model::KeyringRequest& request, MonoTime deadline, Done<model::KeyringResponse> done);
-  void ca(const model::CaRequest& request, MonoTime deadline, Done<model::CaResponse> done);
-
-  // Any method that is safe to retry.
-  void request(net::RpcMethod method, Bytes body, MonoTime deadline, Done<Bytes> done) { start(method, std::move(body), deadline, std::move(done)); }
+  // Any method that is safe to retry; model/rpc/protocol.h lists them with their messages.
+  void request(net::RpcMethod method, Bytes body, MonoTime deadline, Done<Bytes> done);
+  // The same, with the response decoded.
+  template <Message Response>
+  void ask(net::RpcMethod method, Bytes body, MonoTime deadline, Done<Response> done) {
+    request(method, std::move(body), deadline, decoding(std::move(done)));
+  }
   // Any read. If it is a blocking query, the result is for cancel().
   std::optional<CallId> read(net::RpcMethod method, Bytes body, bool waits, MonoTime deadline, Done<Bytes> on_reply);
   // For streams, and for calls that must not be retried.
@@ -124,15 +102,16 @@ class ServerClient {
   };
   using NextCalls = std::map<Question, SharedCall>;
 
-  void start(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done);
   CallId begin(net::RpcMethod method, Bytes request, MonoTime deadline, bool waits, Done<Bytes> done);
   void refuse(Error why, Done<Bytes> done);
   [[nodiscard]] std::unique_ptr<Operation> take(CallId id);
   void share(Question question, std::size_t sharers_max, MonoTime deadline, Done<Bytes> done);
   void start_shared(NextCalls::iterator next);
 
-  template <class Response>
-  void start_typed(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Response> done);
+  template <Message Response>
+  static Done<Bytes> decoding(Done<Response> done) {
+    return [done = std::move(done)](Result<Bytes> reply) mutable { reply.ok() ? done(decode<Response>(*reply)) : done(std::move(reply).error()); };
+  }
 
   net::Loop& loop_;
   net::RpcChannel& channel_;

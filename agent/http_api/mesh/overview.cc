@@ -61,16 +61,15 @@ void handlers::mesh_summary(std::unique_ptr<Call> call) {
     return reply_cached_summary(std::move(call), request, "no server is reachable");
   const FairQuota::Slot slot = admit_query(*call);
   if (slot == nullptr) return;
-  ServerClient& servers = call->parts().servers;
   const bool has_fallback = !call->view().catalog.is_partial();
-  const MonoTime deadline = call->deadline(has_fallback ? kSummaryTimeout : kReadTime);
-  auto on_reply = [call = std::move(call), request, slot](Result<Bytes> reply) mutable {
-    if (reply.ok()) return reply_decoded<model::HealthSummary>(std::move(call), std::move(*reply));
+  auto on_reply = [request, slot](std::unique_ptr<Call> done, Result<Bytes> reply) {
+    if (reply.ok()) return reply_decoded<model::HealthSummary>(std::move(done), std::move(*reply));
     std::string reason = reply.error().code == Code::Unsupported ? "" : reply.error().message;
-    if (call->view().leader.empty()) reason = "the servers have no leader";
-    reply_cached_summary(std::move(call), request, reason);
+    if (done->view().leader.empty()) reason = "the servers have no leader";
+    reply_cached_summary(std::move(done), request, reason);
   };
-  servers.request({model::kSummaryPath}, encode(request), deadline, std::move(on_reply));
+  request_from_servers(std::move(call), model::kSummaryPath, encode(request),
+                       has_fallback ? kSummaryTimeout : kReadTime, std::move(on_reply));
 }
 
 Status handlers::mesh_changes(Reading& reading) {
@@ -114,14 +113,13 @@ void handlers::mesh_traffic_history(std::unique_ptr<Call> call) {
   const auto name = [&query](std::string_view key) { return model::fold_name(query.get(key).value_or("")); };
   const model::TrafficQuery request{viewer_of(*call), *since, name("service"), name("source"),
                                     name("destination")};
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  auto on_reply = [call = std::move(call), slot](Result<Bytes> reply) mutable {
-    if (reply.ok()) return reply_decoded<model::TrafficHistory>(std::move(call), std::move(*reply));
-    if (reply.error().code != Code::Unsupported) return call->fail(reply.error());
-    call->fail(error(Code::Unsupported, "the servers do not record traffic yet; upgrade every server"));
+  auto on_reply = [slot](std::unique_ptr<Call> done, Result<Bytes> reply) {
+    if (reply.ok()) return reply_decoded<model::TrafficHistory>(std::move(done), std::move(*reply));
+    if (reply.error().code != Code::Unsupported) return done->fail(reply.error());
+    done->fail(error(Code::Unsupported, "the servers do not record traffic yet; upgrade every server"));
   };
-  servers.request({model::kTrafficHistoryPath}, encode(request), deadline, std::move(on_reply));
+  request_from_servers(std::move(call), model::kTrafficHistoryPath, encode(request), kReadTime,
+                       std::move(on_reply));
 }
 
 }  // namespace mesh::agent

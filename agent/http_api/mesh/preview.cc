@@ -31,7 +31,8 @@ void run_policy_job(std::unique_ptr<Call> call, PolicyJob job) {
                          });
   };
   if (!available.ok()) return on_flows(available.error());
-  parts.servers.flows(*request, deadline, std::move(on_flows));
+  parts.servers.ask<model::FlowsResponse>({model::kFlowsPath}, encode(*request), deadline,
+                                          std::move(on_flows));
 }
 
 // Intentions are read exactly as their own routes read them.

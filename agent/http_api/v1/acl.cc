@@ -259,12 +259,11 @@ void handlers::acl_login(std::unique_ptr<Call> call) {
   if (request->bearer.size() > kJwtBytesMax) return call->fail(error(Code::Invalid, "BearerToken: over {} bytes", kJwtBytesMax));
   const std::string secret = net::random_uuid();
   request->secret_hash = net::sha256(secret);
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kWriteTime);
-  servers.login(*request, deadline, [secret, call = std::move(call)](const Result<model::CommandResult>& result) mutable {
-    const Status made = result.ok() ? model::status_of(*result) : result.error();
-    made.ok() ? show_when_held(std::move(call), *result, show_written_acl(AclKind::Token, secret)) : call->fail(made.error());
-  });
+  const auto show = [secret](std::unique_ptr<Call> done, const model::CommandResult& result) {
+    const Status made = model::status_of(result);
+    made.ok() ? show_when_held(std::move(done), result, show_written_acl(AclKind::Token, secret)) : done->fail(made.error());
+  };
+  ask_servers<model::CommandResult>(std::move(call), model::kLoginPath, encode(*request), kWriteTime, show);
 }
 
 void handlers::acl_logout(std::unique_ptr<Call> call) {

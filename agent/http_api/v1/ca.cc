@@ -44,9 +44,7 @@ Result<CaSettings> ca_settings(const Call& call) {
 
 void ask(std::unique_ptr<Call> call, model::CaRequest request) {
   request.token = call->caller().token;
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kWriteTime);
-  servers.ca(request, deadline, answer_with_message(std::move(call)));
+  ask_servers<model::CaResponse>(std::move(call), model::kCaPath, encode(request), kWriteTime);
 }
 
 }  // namespace

@@ -10,18 +10,16 @@ void handlers::certificates_list(std::unique_ptr<Call> call) {
   request.service = call->target().query.get("service").value_or("");
   request.node = call->target().query.get("node").value_or("");
   request.revoked_only = call->target().flag("revoked");
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.certificates(request, deadline,
-                       [call = std::move(call)](Result<model::CertificatesResponse> response) {
-                         if (!response.ok()) return call->fail(response.error());
-                         std::erase_if(response->certificates, [&call](const model::ListedCertificate& one) {
-                           return !call->rights().shows(to_read(model::AclResource::Node, one.node)) ||
-                                  (!one.service.empty() &&
-                                   !call->rights().shows(to_read(model::AclResource::Service, one.service)));
-                         });
-                         call->reply_message(*response);
-                       });
+  const auto respond = [](std::unique_ptr<Call> done, model::CertificatesResponse response) {
+    std::erase_if(response.certificates, [&done](const model::ListedCertificate& one) {
+      return !done->rights().shows(to_read(model::AclResource::Node, one.node)) ||
+             (!one.service.empty() &&
+              !done->rights().shows(to_read(model::AclResource::Service, one.service)));
+    });
+    done->reply_message(response);
+  };
+  ask_servers<model::CertificatesResponse>(std::move(call), model::kCertificatesPath, encode(request),
+                                           kReadTime, respond);
 }
 
 void handlers::certificate_revoke(std::unique_ptr<Call> call) {

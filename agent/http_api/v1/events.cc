@@ -32,12 +32,7 @@ Result<gossip::UserEvent> event_of(Call& call) {
 
 void fire_in_sibling(std::unique_ptr<Call> call, const gossip::UserEvent& event) {
   const model::FireEventRequest request{call->caller().token, event.name, encode(event)};
-  ServerClient& servers = call->servers();
-  const MonoTime deadline = call->deadline(kWriteTime);
-  servers.request({model::kFireEventPath}, encode(request), deadline,
-                  [respond = answer_with_message(std::move(call))](const Result<Bytes>& fired) {
-                    respond(fired.ok() ? decode<gossip::UserEvent>(*fired) : fired.error());
-                  });
+  ask_servers<gossip::UserEvent>(std::move(call), model::kFireEventPath, encode(request), kWriteTime);
 }
 
 }  // namespace

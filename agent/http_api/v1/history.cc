@@ -44,7 +44,7 @@ struct HistoryRead {
   static void ask(HistoryRead read, model::HistoryRequest request) {
     ServerClient& servers = read.call->parts().servers;
     const MonoTime deadline = read.call->deadline(kReadTime);
-    servers.history(request, deadline, [read = std::move(read), part = request.part](Result<model::HistoryResponse> page) mutable {
+    servers.ask<model::HistoryResponse>({model::kHistoryPath}, encode(request), deadline, [read = std::move(read), part = request.part](Result<model::HistoryResponse> page) mutable {
       page.ok() ? on_page(std::move(read), part, std::move(*page)) : read.call->fail(page.error());
     });
   }

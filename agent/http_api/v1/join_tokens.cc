@@ -9,9 +9,8 @@ namespace mesh::agent {
 void handlers::mesh_join_token_list(std::unique_ptr<Call> call) {
   model::JoinTokenListRequest request;
   request.token = call->caller().token;
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.list_join_tokens(request, deadline, answer_with_message(std::move(call)));
+  ask_servers<model::JoinTokenListResponse>(std::move(call), model::kJoinTokenListPath, encode(request),
+                                            kReadTime);
 }
 
 void handlers::mesh_join_token_delete(std::unique_ptr<Call> call) {

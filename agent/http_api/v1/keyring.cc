@@ -25,16 +25,14 @@ KeyringAnswer answer_of(const AgentView& view, const model::KeyringResponse& res
 
 void ask(std::unique_ptr<Call> call, model::KeyringRequest request) {
   request.token = call->caller().token;
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kWriteTime);
-  servers.keyring(request, deadline, [call = std::move(call)](const Result<model::KeyringResponse>& response) {
-    if (!response.ok()) return call->fail(response.error());
-    call->reply(call->json([&](JsonWriter& out) {
+  const auto respond = [](std::unique_ptr<Call> done, const model::KeyringResponse& response) {
+    done->reply(done->json([&](JsonWriter& out) {
       out.begin_list();
-      write_json(out, answer_of(call->view(), *response));
+      write_json(out, answer_of(done->view(), response));
       out.end_list();
     }));
-  });
+  };
+  ask_servers<model::KeyringResponse>(std::move(call), model::kKeyringPath, encode(request), kWriteTime, respond);
 }
 
 void change(std::unique_ptr<Call> call, model::KeyringOp op) {

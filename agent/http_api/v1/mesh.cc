@@ -46,13 +46,12 @@ ClusterAnswer cluster_of(const AgentView& view, model::StatusResponse status) {
   return out;
 }
 
+void answer_cluster(std::unique_ptr<Call> call, model::StatusResponse status) {
+  call->reply_message(cluster_of(call->view(), std::move(status)));
+}
+
 void answer_any_server(std::unique_ptr<Call> call) {
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.status(deadline, [call = std::move(call)](Result<model::StatusResponse> any) {
-    if (!any.ok()) return call->fail(any.error());
-    call->reply_message(cluster_of(call->view(), std::move(any).value()));
-  });
+  ask_servers<model::StatusResponse>(std::move(call), model::kStatusPath, encode(model::StatusRequest{}), kReadTime, answer_cluster);
 }
 
 constexpr Duration kLeaderTime = seconds(2);
@@ -87,12 +86,11 @@ void answer_explain(std::unique_ptr<Call> call, Explain& explain) {
 // The leader knows how the others are; without one, or with `stale`, a server says what it knows itself.
 void handlers::mesh_cluster(std::unique_ptr<Call> call) {
   if (call->target().flag("stale")) return answer_any_server(std::move(call));
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kLeaderTime);
-  servers.leader_status(deadline, [call = std::move(call)](Result<model::StatusResponse> status) mutable {
-    if (!status.ok()) return answer_any_server(std::move(call));
-    call->reply_message(cluster_of(call->view(), std::move(status).value()));
-  });
+  const auto respond = [](std::unique_ptr<Call> done, const Result<Bytes>& reply) {
+    auto status = reply.ok() ? decode<model::StatusResponse>(*reply) : reply.error();
+    status.ok() ? answer_cluster(std::move(done), std::move(*status)) : answer_any_server(std::move(done));
+  };
+  request_from_servers(std::move(call), model::kLeaderStatusPath, encode(model::StatusRequest{}), kLeaderTime, respond);
 }
 
 void handlers::mesh_doctor(std::unique_ptr<Call> call) {
@@ -131,9 +129,7 @@ Result<model::FlowsRequest> flows_request(const Call& call) {
 void handlers::mesh_flows(std::unique_ptr<Call> call) {
   const auto request = flows_request(*call);
   if (!request.ok()) return call->fail(request.error());
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.flows(*request, deadline, answer_with_message(std::move(call)));
+  ask_servers<model::FlowsResponse>(std::move(call), model::kFlowsPath, encode(*request), kReadTime);
 }
 
 void handlers::mesh_explain(std::unique_ptr<Call> call) {
@@ -167,30 +163,25 @@ void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
   request.life = body->life;
   request.ephemeral = body->ephemeral;
   request.description = std::move(body->description);
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kWriteTime);
-  servers.create_join_token(request, deadline, [call = std::move(call), names = body->server_names](Result<model::JoinTokenCreateResponse> made) {
-    if (!made.ok()) return call->fail(made.error());
+  const auto respond = [names = body->server_names](std::unique_ptr<Call> done, model::JoinTokenCreateResponse made) {
     JoinTokenAnswer out;
-    out.text = std::move(made->text);
+    out.text = std::move(made.text);
     if (!names.empty()) {  // added here, so that it works with servers of any release
       auto ticket = model::JoinTicket::parse(out.text);
-      if (!ticket.ok()) return call->fail(ticket.error());
+      if (!ticket.ok()) return done->fail(ticket.error());
       ticket->server_names = names;
       out.text = ticket->text();
     }
-    out.token = std::move(made->token);
-    call->reply_message(out);
-  });
+    out.token = std::move(made.token);
+    done->reply_message(out);
+  };
+  ask_servers<model::JoinTokenCreateResponse>(std::move(call), model::kJoinTokenCreatePath, encode(request), kWriteTime, respond);
 }
 
 void handlers::mesh_rollout(std::unique_ptr<Call> call) {
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.rollout(deadline, [call = std::move(call)](Result<model::Rollout> rollout) {
-    if (!rollout.ok()) return call->fail(rollout.error());
-    if (!call->rights().allows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All})) rollout->entries.clear();
-    call->reply_message(*rollout);
+  ask_servers<model::Rollout>(std::move(call), model::kRolloutPath, {}, kReadTime, [](std::unique_ptr<Call> done, model::Rollout rollout) {
+    if (!done->rights().allows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All})) rollout.entries.clear();
+    done->reply_message(rollout);
   });
 }
 

@@ -91,13 +91,12 @@ void send_peering_write(std::unique_ptr<Call> call, std::string_view method,
                         model::PeeringWriteRequest request) {
   request.token = call->caller().token;
   request.by = user_of(*call);
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline =
-      call->deadline(method == model::kPeeringEstablishPath ? model::kPeeringEstablishTimeout : kWriteTime);
-  servers.request({method}, encode(request), deadline,
-                  [call = std::move(call), method](const Result<Bytes>& encoded) mutable {
-                    finish_peering_write(std::move(call), method, encoded);
-                  });
+  const Duration timeout =
+      method == model::kPeeringEstablishPath ? model::kPeeringEstablishTimeout : kWriteTime;
+  request_from_servers(std::move(call), method, encode(request), timeout,
+                       [method](std::unique_ptr<Call> done, const Result<Bytes>& encoded) {
+                         finish_peering_write(std::move(done), method, encoded);
+                       });
 }
 
 void write_peering(std::unique_ptr<Call> call, std::string_view method) {

@@ -100,11 +100,8 @@ void handlers::session_renew(std::unique_ptr<Call> call) {
   model::SessionRenewRequest request;
   request.id = call->argument(0);
   request.token = call->caller().token;
-  ServerClient& servers = call->servers();
-  const MonoTime deadline = call->deadline(kWriteTime);
-  servers.renew_session(request, deadline, [call = std::move(call)](const Result<model::SessionRenewResponse>& renewed) {
-    renewed.ok() ? call->reply(list_of(*call, {renewed->session})) : call->fail(renewed.error());
-  });
+  const auto respond = [](std::unique_ptr<Call> done, const model::SessionRenewResponse& renewed) { done->reply(list_of(*done, {renewed.session})); };
+  ask_servers<model::SessionRenewResponse>(std::move(call), model::kSessionRenewPath, encode(request), kWriteTime, respond);
 }
 
 void handlers::session_info(std::unique_ptr<Call> call) { read_sessions(std::move(call), model::KvSubject::Session); }

@@ -14,12 +14,6 @@ namespace {
 
 constexpr std::uint16_t kGossipPort = 8301;
 
-void write_texts(JsonWriter& out, const std::vector<std::string>& texts) {
-  out.begin_list();
-  for (const std::string& text : texts) out.string(text);
-  out.end_list();
-}
-
 void write_pairs(JsonWriter& out, const std::map<std::string, std::string>& pairs) {
   out.begin_object();
   for (const auto& [key, value] : pairs) write_text(out, key, value);

@@ -30,6 +30,13 @@ inline void write_number(JsonWriter& out, std::string_view key, std::int64_t val
   out.integer(value);
 }
 
+// ["a", "b"]
+void write_texts(JsonWriter& out, const auto& texts) {
+  out.begin_list();
+  for (const std::string_view text : texts) out.string(text);
+  out.end_list();
+}
+
 // How imported rows are shown. Their stored indexes are the peer's, which mean nothing in this cluster.
 struct ImportLabel {
   std::string_view alias{};  // empty for local rows

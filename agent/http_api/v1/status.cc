@@ -3,30 +3,15 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
 
 namespace mesh::agent {
 namespace {
 
-// Answers with one fact that the servers tell.
-template <class Write>
-void ask_status(std::unique_ptr<Call> call, Write write) {
+// `path` selects any server or the leader.
+void ask_status(std::unique_ptr<Call> call, std::string_view path, void (*answer)(std::unique_ptr<Call>, const model::StatusResponse&)) {
   if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.status(deadline, [call = std::move(call), write](const Result<model::StatusResponse>& status) {
-    if (!status.ok()) return call->fail(status.error());
-    call->reply(call->json([&](JsonWriter& out) { write(out, *status); }));
-  });
-}
-
-// Likewise what the leader alone knows.
-void ask_leader(std::unique_ptr<Call> call, void (*answer)(Call&, const model::StatusResponse&)) {
-  if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.leader_status(deadline, [call = std::move(call), answer](const Result<model::StatusResponse>& status) {
-    status.ok() ? answer(*call, *status) : call->fail(status.error());
-  });
+  ask_servers<model::StatusResponse>(std::move(call), path, encode(model::StatusRequest{}), kReadTime, answer);
 }
 
 std::string version_of(const model::Catalog& catalog, const std::string& node_id) {
@@ -46,20 +31,19 @@ Result<model::AutopilotPutCommand> autopilot_command(const Call& call) {
 }  // namespace
 
 void handlers::status_leader(std::unique_ptr<Call> call) {
-  ask_status(std::move(call),
-             [](JsonWriter& out, const model::StatusResponse& status) { out.string(status.leader); });
+  ask_status(std::move(call), model::kStatusPath, [](std::unique_ptr<Call> done, const model::StatusResponse& status) {
+    done->reply(done->json([&status](JsonWriter& out) { out.string(status.leader); }));
+  });
 }
 
 void handlers::status_peers(std::unique_ptr<Call> call) {
-  ask_status(std::move(call), [](JsonWriter& out, const model::StatusResponse& status) {
-    out.begin_list();
-    for (const std::string& peer : status.peers) out.string(peer);
-    out.end_list();
+  ask_status(std::move(call), model::kStatusPath, [](std::unique_ptr<Call> done, const model::StatusResponse& status) {
+    done->reply(done->json([&status](JsonWriter& out) { write_texts(out, status.peers); }));
   });
 }
 
 void handlers::raft_configuration(std::unique_ptr<Call> call) {
-  ask_status(std::move(call), [](JsonWriter& out, const model::StatusResponse& status) {
+  ask_status(std::move(call), model::kStatusPath, [](std::unique_ptr<Call> done, const model::StatusResponse& status) {
     RaftConfiguration configuration;
     for (const model::ServerStatus& server : status.servers) {
       if (server.role == model::ServerRole::None) continue;
@@ -72,33 +56,32 @@ void handlers::raft_configuration(std::unique_ptr<Call> call) {
       row.voter = server.role >= model::ServerRole::Voter;
     }
     configuration.index = status.commit_index;
-    write_json(out, configuration);
+    done->reply_message(configuration);
   });
 }
 
 // 429 when a server is not well, as Consul answers.
 void handlers::autopilot_health(std::unique_ptr<Call> call) {
-  ask_leader(std::move(call), [](Call& done, const model::StatusResponse& status) {
+  ask_status(std::move(call), model::kLeaderStatusPath, [](std::unique_ptr<Call> done, const model::StatusResponse& status) {
     AutopilotHealth health = agent::autopilot_health(status);
-    for (ServerHealth& server : health.servers) server.version = version_of(done.view().catalog, server.id);
-    net::HttpResponse response = done.json([&health](JsonWriter& out) { write_json(out, health); });
+    for (ServerHealth& server : health.servers) server.version = version_of(done->view().catalog, server.id);
+    net::HttpResponse response = done->json([&health](JsonWriter& out) { write_json(out, health); });
     response.status = health.healthy ? 200 : 429;
-    done.reply(std::move(response));
+    done->reply(std::move(response));
   });
 }
 
 void handlers::autopilot_state(std::unique_ptr<Call> call) {
-  ask_leader(std::move(call), [](Call& done, const model::StatusResponse& status) {
+  ask_status(std::move(call), model::kLeaderStatusPath, [](std::unique_ptr<Call> done, const model::StatusResponse& status) {
     AutopilotState state = agent::autopilot_state(status);
-    for (auto& [id, server] : state.servers) server.version = version_of(done.view().catalog, id);
-    done.reply_message(state);
+    for (auto& [id, server] : state.servers) server.version = version_of(done->view().catalog, id);
+    done->reply_message(state);
   });
 }
 
 void handlers::autopilot_configuration(std::unique_ptr<Call> call) {
-  if (call->target().flag("stale"))
-    return ask_status(std::move(call), [](JsonWriter& out, const model::StatusResponse& status) { write_json(out, autopilot_of(status)); });
-  ask_leader(std::move(call), [](Call& done, const model::StatusResponse& status) { done.reply_message(autopilot_of(status)); });
+  const std::string_view path = call->target().flag("stale") ? model::kStatusPath : model::kLeaderStatusPath;
+  ask_status(std::move(call), path, [](std::unique_ptr<Call> done, const model::StatusResponse& status) { done->reply_message(autopilot_of(status)); });
 }
 
 void handlers::autopilot_configuration_put(std::unique_ptr<Call> call) {
@@ -129,15 +112,13 @@ void handlers::raft_transfer_leader(std::unique_ptr<Call> call) {
   model::TransferRequest request;
   request.server = std::string(call->target().query.get("id").value_or(""));
   request.token = call->caller().token;
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kWriteTime);
-  servers.transfer_leadership(request, deadline, [call = std::move(call)](const Result<model::TransferResponse>& done) {
-    if (!done.ok()) return call->fail(done.error());
+  const auto respond = [](std::unique_ptr<Call> done, const model::TransferResponse& transferred) {
     TransferAnswer answer;
     answer.success = true;
-    answer.before = done->before;
-    call->reply_message(answer);
-  });
+    answer.before = transferred.before;
+    done->reply_message(answer);
+  };
+  ask_servers<model::TransferResponse>(std::move(call), model::kTransferPath, encode(request), kWriteTime, respond);
 }
 
 }  // namespace mesh::agent
