@@ -426,32 +426,4 @@ void Agent::arm_timer() {
   waiter_timer_.start_at(first);
 }
 
-AgentHandle::AgentHandle(net::Loop& own, net::Loop& agent_loop, Agent& agent) : call_(own, agent_loop), agent_(agent) {}
-
-void AgentHandle::register_service(ServiceRegistration registration, Done done) {
-  call_(agent_, &Agent::register_service, std::move(registration), std::move(done));
-}
-
-void AgentHandle::deregister_service(std::string service_id, Done done) {
-  call_(agent_, &Agent::deregister_service, std::move(service_id), std::move(done));
-}
-
-void AgentHandle::register_check(model::CheckDefinition definition, Done done) {
-  call_(agent_, &Agent::register_check, std::move(definition), std::move(done));
-}
-
-void AgentHandle::deregister_check(std::string check_id, Done done) {
-  call_(agent_, &Agent::deregister_check, std::move(check_id), std::move(done));
-}
-
-void AgentHandle::report_check(CheckReport report, Done done) {
-  call_(agent_, &Agent::report_check, std::move(report), std::move(done));
-}
-
-void AgentHandle::maintain(Maintenance maintenance, Done done) {
-  call_(agent_, &Agent::maintain, std::move(maintenance), std::move(done));
-}
-
-void AgentHandle::leave(Done done) { call_(agent_, &Agent::leave, std::move(done)); }
-
 }  // namespace mesh::agent

@@ -1,5 +1,5 @@
 // The agent loop's part of a node: local state, its sync with the catalog, the replica, and the views that other loops
-// read. AgentHandle is how another loop changes local state.
+// read. AgentControl is how another loop changes local state.
 //
 // With a data directory it starts from what it kept there: services registered through the API, what checks found, and
 // the last known catalog, so that it serves before and without any server.
@@ -31,7 +31,6 @@
 #include "agent/rpc/server_client.h"
 #include "agent/view.h"
 #include "base/rng.h"
-#include "net/loop/loop_call.h"
 #include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
@@ -168,24 +167,6 @@ class Agent {
   std::deque<Waiter> waiters_;
   net::Timer waiter_timer_;
   net::Timer status_timer_;
-};
-
-// AgentControl for another loop. Belongs to that loop; both loops must outlive it, the agent until both have drained.
-class AgentHandle final : public AgentControl {
- public:
-  AgentHandle(net::Loop& own, net::Loop& agent_loop, Agent& agent);
-
-  void register_service(ServiceRegistration registration, Done done) override;
-  void deregister_service(std::string service_id, Done done) override;
-  void register_check(model::CheckDefinition definition, Done done) override;
-  void deregister_check(std::string check_id, Done done) override;
-  void report_check(CheckReport report, Done done) override;
-  void maintain(Maintenance maintenance, Done done) override;
-  void leave(Done done) override;
-
- private:
-  net::LoopCall call_;
-  Agent& agent_;
 };
 
 }  // namespace mesh::agent

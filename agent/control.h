@@ -1,5 +1,5 @@
-// What other loops may ask of the agent loop: changes of this node's local state. An abstract seam, so that the HTTP
-// API is tested without an agent.
+// What other loops may ask of the agent loop: changes of this node's local state. Each member is a net::LoopCall, or a
+// stand-in where the HTTP API is tested without an agent.
 //
 // Called on the caller's loop; done fires once on that loop, never from inside the call. Success means: the change is
 // in the local state (a registration also on disk, if the agent has a data directory), in the catalog, and in a published
@@ -19,8 +19,7 @@ namespace mesh::agent {
 
 inline constexpr Duration kControlSyncWait = seconds(2);
 
-class AgentControl {
- public:
+struct AgentControl {
   using Done = UniqueFunction<void(Status)>;
 
   struct ServiceRegistration {
@@ -40,16 +39,15 @@ class AgentControl {
     std::string reason = {};
   };
 
-  virtual ~AgentControl() = default;
-  virtual void register_service(ServiceRegistration registration, Done done) = 0;
-  virtual void deregister_service(std::string service_id, Done done) = 0;
-  virtual void register_check(model::CheckDefinition definition, Done done) = 0;
-  virtual void deregister_check(std::string check_id, Done done) = 0;
+  UniqueFunction<void(ServiceRegistration, Done)> register_service;
+  UniqueFunction<void(std::string service_id, Done)> deregister_service;
+  UniqueFunction<void(model::CheckDefinition, Done)> register_check;
+  UniqueFunction<void(std::string check_id, Done)> deregister_check;
   // Of a TTL check; Precondition for a check that the agent runs itself.
-  virtual void report_check(CheckReport report, Done done) = 0;
-  virtual void maintain(Maintenance maintenance, Done done) = 0;
+  UniqueFunction<void(CheckReport, Done)> report_check;
+  UniqueFunction<void(Maintenance, Done)> maintain;
   // Takes this node and all that is on it out of the catalog; nothing is written for it any more. Errors: the servers'.
-  virtual void leave(Done done) = 0;
+  UniqueFunction<void(Done)> leave;
 };
 
 }  // namespace mesh::agent

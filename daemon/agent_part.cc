@@ -12,6 +12,7 @@
 #include "base/telemetry/log.h"
 #include "daemon/readiness.h"
 #include "model/identity/token.h"
+#include "net/loop/loop_call.h"
 
 namespace mesh::daemon {
 

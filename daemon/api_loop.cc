@@ -9,6 +9,7 @@
 #include "base/mailbox.h"
 #include "daemon/host_config.h"
 #include "net/host/resolv_conf.h"
+#include "net/loop/loop_call.h"
 
 namespace mesh::daemon {
 namespace {
@@ -68,6 +69,16 @@ std::string bound_ui_url(model::Config config, const std::vector<net::Endpoint>&
   return model::ui_url(config);
 }
 
+agent::AgentControl control_of(agent::Agent& target, const net::LoopCall& call) {
+  return {.register_service = call.bind(target, &agent::Agent::register_service),
+          .deregister_service = call.bind(target, &agent::Agent::deregister_service),
+          .register_check = call.bind(target, &agent::Agent::register_check),
+          .deregister_check = call.bind(target, &agent::Agent::deregister_check),
+          .report_check = call.bind(target, &agent::Agent::report_check),
+          .maintain = call.bind(target, &agent::Agent::maintain),
+          .leave = call.bind(target, &agent::Agent::leave)};
+}
+
 Result<net::Address> recursor(const std::string& text) {
   if (auto address = net::Address::parse(text); address.ok()) return address;
   MESH_TRY(ip, net::IpAddress::parse(text).context("dns.recursors"));
@@ -85,12 +96,11 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   if (config.io_uring) (void)loop().batch_sends();  // the proxy's loops tell if the kernel does not let them
   channel_ = std::move(servers);
   servers_ = std::make_unique<agent::ServerClient>(loop(), *channel_, rng.fork());
-  control_ = std::make_unique<agent::AgentHandle>(loop(), agent_loop, agent);
   host.on_dns_token = [this] { show_zone(); };
   const bool audits = !config.log_audit_to.empty();
   if (audits && config.log_audit_to != model::kAuditToLog) audit_ = std::make_unique<LineLog>("audit", config.log_audit_to);
   api_ = std::make_unique<agent::HttpApi>(
-      loop(), *control_, *servers_, rng.fork(),
+      loop(), control_of(agent, net::LoopCall(loop(), agent_loop)), *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
                         .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens, .restrictions = config.http_config,
                                    .ui = config.ui},
@@ -316,7 +326,6 @@ void ApiLoop::stop() {
   http_.reset();
   https_files_.reset();
   api_.reset();
-  control_.reset();
   servers_.reset();
   channel_.reset();
 }

@@ -100,7 +100,6 @@ class ApiLoop {
   std::unique_ptr<LineLog> audit_;  // null: no file or socket
   std::unique_ptr<net::RpcChannel> channel_;
   std::unique_ptr<agent::ServerClient> servers_;
-  std::unique_ptr<agent::AgentHandle> control_;
   std::unique_ptr<agent::HttpApi> api_;
   agent::AgentViewPtr view_;
   std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS

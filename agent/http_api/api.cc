@@ -78,8 +78,8 @@ class ExchangeResponder final : public Responder {
 
 }  // namespace
 
-HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options)
-    : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), Leaves(loop, servers), std::move(options.access)},
+HttpApi::HttpApi(net::Loop& loop, AgentControl control, ServerClient& servers, Rng rng, ApiOptions options)
+    : parts_{loop, std::move(control), servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), Leaves(loop, servers), std::move(options.access)},
       audit_(options.audit),
       static_routes_(parts_.access.ui.is_enabled() ? options.static_files : std::span<const StaticFile>()),
       reads_(loop, servers, std::move(rng), options.metrics) {

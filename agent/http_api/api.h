@@ -34,7 +34,7 @@ struct ApiOptions {
 
 class HttpApi final : public net::HttpHandler {
  public:
-  HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options);
+  HttpApi(net::Loop& loop, AgentControl control, ServerClient& servers, Rng rng, ApiOptions options);
 
   // A newer view; REQUIRED once before the first request is answered with other than 500. Wakes blocking reads.
   void publish(AgentViewPtr view);

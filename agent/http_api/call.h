@@ -72,7 +72,7 @@ class Siblings;
 // What handlers may use; all of it outlives every call.
 struct ApiParts {
   net::Loop& loop;
-  AgentControl& control;
+  AgentControl control;
   ServerClient& servers;
   const MetricRegistry* metrics;  // may be null
   HostParts host;

@@ -98,7 +98,9 @@ struct ChunkChecker final : net::RpcStreamObserver {
   bool ended = false;
 };
 
-class Site final : agent::AgentControl, server::StateObserver {
+class Site final : server::StateObserver {
+  using Done = agent::AgentControl::Done;
+
  public:
   Site(net::Loop& loop, const Holdings& first) : loop_(loop), machine_(first.machine), local_(first.local) {
     machine_.set_observer(this);
@@ -185,13 +187,17 @@ class Site final : agent::AgentControl, server::StateObserver {
     if (status.ok()) changed();
     loop_.defer([status = std::move(status), done = std::move(done)]() mutable { done(std::move(status)); });
   }
-  void register_service(ServiceRegistration one, Done done) override { finish(local_.add_service(one.definition, {.replace_existing_checks = one.replace_existing_checks}), std::move(done)); }
-  void deregister_service(std::string id, Done done) override { finish(local_.remove_service(id), std::move(done)); }
-  void register_check(model::CheckDefinition one, Done done) override { finish(local_.add_check(one, agent::Source::Api), std::move(done)); }
-  void deregister_check(std::string id, Done done) override { finish(local_.remove_check(id), std::move(done)); }
-  void report_check(CheckReport one, Done done) override { finish(local_.report_check(one.check_id, one.status, one.output).ok() ? Status() : error(Code::NotFound, "none"), std::move(done)); }
-  void maintain(Maintenance one, Done done) override { finish(one.begins ? local_.begin_maintenance(one.service_id, one.reason) : local_.end_maintenance(one.service_id), std::move(done)); }
-  void leave(Done done) override { finish({}, std::move(done)); }
+  agent::AgentControl control() {
+    agent::AgentControl out;
+    out.register_service = [this](const agent::AgentControl::ServiceRegistration& one, Done done) { finish(local_.add_service(one.definition, {.replace_existing_checks = one.replace_existing_checks}), std::move(done)); };
+    out.deregister_service = [this](std::string id, Done done) { finish(local_.remove_service(id), std::move(done)); };
+    out.register_check = [this](model::CheckDefinition one, Done done) { finish(local_.add_check(one, agent::Source::Api), std::move(done)); };
+    out.deregister_check = [this](std::string id, Done done) { finish(local_.remove_check(id), std::move(done)); };
+    out.report_check = [this](const agent::AgentControl::CheckReport& one, Done done) { finish(local_.report_check(one.check_id, one.status, one.output).ok() ? Status() : error(Code::NotFound, "none"), std::move(done)); };
+    out.maintain = [this](const agent::AgentControl::Maintenance& one, Done done) { finish(one.begins ? local_.begin_maintenance(one.service_id, one.reason) : local_.end_maintenance(one.service_id), std::move(done)); };
+    out.leave = [this](Done done) { finish({}, std::move(done)); };
+    return out;
+  }
 
   net::Loop& loop_;
   bool changed_ = false;
@@ -203,7 +209,7 @@ class Site final : agent::AgentControl, server::StateObserver {
   net::LocalRpcListener listener_{loop_, rpc_};
   std::unique_ptr<net::RpcChannel> channel_ = listener_.connect(loop_);
   agent::ServerClient servers_{loop_, *channel_, Rng(machine_.state().catalog().index())};
-  agent::HttpApi api_{loop_, *this, servers_, Rng(2), {}};
+  agent::HttpApi api_{loop_, control(), servers_, Rng(2), {}};
   std::unique_ptr<net::RpcChannel> forwarded_;
 };
 

@@ -24,7 +24,7 @@ ApiFixture::ApiFixture() : local(node_of(kHostA, "host-a", "10.0.0.1")) {
   servers_ = std::make_unique<ServerClient>(loop, *channel_, Rng(1));
   static constexpr StaticFile kFiles[] = {{"/page.html", "text/html", "<p>hello</p>"}};
   api_ = std::make_unique<HttpApi>(
-      loop, *this, *servers_, Rng(2),
+      loop, control(), *servers_, Rng(2),
       ApiOptions{.metrics = &metrics,
                  .host = {.fire =
                               [this](gossip::UserEvent event, UniqueFunction<void(Result<gossip::UserEvent>)> done) {
@@ -203,37 +203,29 @@ void ApiFixture::put_example() {
   publish();
 }
 
-void ApiFixture::register_service(ServiceRegistration registration, Done done) {
-  finish(local.add_service(registration.definition, {.replace_existing_checks = registration.replace_existing_checks}),
-         std::move(done));
-}
-
-void ApiFixture::leave(Done done) {
-  left = true;
-  finish({}, std::move(done));
-}
-
-void ApiFixture::deregister_service(std::string service_id, Done done) {
-  finish(local.remove_service(service_id), std::move(done));
-}
-
-void ApiFixture::register_check(model::CheckDefinition definition, Done done) {
-  finish(local.add_check(definition, Source::Api), std::move(done));
-}
-
-void ApiFixture::deregister_check(std::string check_id, Done done) {
-  finish(local.remove_check(check_id), std::move(done));
-}
-
-void ApiFixture::report_check(CheckReport report, Done done) {
-  const auto changed = local.report_check(report.check_id, report.status, report.output);
-  finish(changed.ok() ? Status() : Status(changed.error()), std::move(done));
-}
-
-void ApiFixture::maintain(Maintenance maintenance, Done done) {
-  finish(maintenance.begins ? local.begin_maintenance(maintenance.service_id, maintenance.reason)
-                            : local.end_maintenance(maintenance.service_id),
-         std::move(done));
+AgentControl ApiFixture::control() {
+  AgentControl out;
+  out.register_service = [this](const AgentControl::ServiceRegistration& registration, Done done) {
+    finish(local.add_service(registration.definition, {.replace_existing_checks = registration.replace_existing_checks}),
+           std::move(done));
+  };
+  out.deregister_service = [this](const std::string& id, Done done) { finish(local.remove_service(id), std::move(done)); };
+  out.register_check = [this](const model::CheckDefinition& check, Done done) { finish(local.add_check(check, Source::Api), std::move(done)); };
+  out.deregister_check = [this](const std::string& id, Done done) { finish(local.remove_check(id), std::move(done)); };
+  out.report_check = [this](const AgentControl::CheckReport& report, Done done) {
+    const auto changed = local.report_check(report.check_id, report.status, report.output);
+    finish(changed.ok() ? Status() : Status(changed.error()), std::move(done));
+  };
+  out.maintain = [this](const AgentControl::Maintenance& maintenance, Done done) {
+    finish(maintenance.begins ? local.begin_maintenance(maintenance.service_id, maintenance.reason)
+                              : local.end_maintenance(maintenance.service_id),
+           std::move(done));
+  };
+  out.leave = [this](Done done) {
+    left = true;
+    finish({}, std::move(done));
+  };
+  return out;
 }
 
 void ApiFixture::finish(Status status, Done done) {

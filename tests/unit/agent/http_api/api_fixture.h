@@ -26,12 +26,12 @@ inline constexpr std::string_view kHostB = "4b1c0000-0000-4000-8000-00000000000b
 
 inline constexpr std::string_view kGoodToken = "9c1b0000-0000-4000-8000-000000000001";  // that the servers know
 
-class ApiFixture final : public AgentControl {
+class ApiFixture {
  public:
   ApiFixture();
   // As `meshd dev` is until its first token: everything is allowed.
   void open_like_dev();
-  ~ApiFixture() override;
+  ~ApiFixture();
 
   struct Ask {
     net::HttpMethod method = net::HttpMethod::Get;
@@ -106,13 +106,8 @@ class ApiFixture final : public AgentControl {
 
  private:
   TempDir folder_ = TempDir::make().value();
-  void register_service(ServiceRegistration registration, Done done) override;
-  void deregister_service(std::string service_id, Done done) override;
-  void register_check(model::CheckDefinition definition, Done done) override;
-  void deregister_check(std::string check_id, Done done) override;
-  void report_check(CheckReport report, Done done) override;
-  void maintain(Maintenance maintenance, Done done) override;
-  void leave(Done done) override;
+  using Done = AgentControl::Done;
+  AgentControl control();
   void finish(Status status, Done done);
   void change(model::RowChange row);
   template <class Request>
