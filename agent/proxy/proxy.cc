@@ -66,19 +66,19 @@ Result<std::uint16_t> Proxy::listen_ipv6() {
   return shared;
 }
 
+void Proxy::post(const std::shared_ptr<Worker>& worker, UniqueFunction<void(Worker&)> task) {
+  worker->loop().post([weak = std::weak_ptr(worker), task = std::move(task)]() mutable {
+    if (const auto alive = weak.lock()) task(*alive);
+  });
+}
+
 void Proxy::forget_metric_handles() const {
-  for (const auto& worker : workers_)
-    worker->loop().post([weak = std::weak_ptr(worker)] {
-      if (const auto alive = weak.lock()) alive->metrics().forget_handles();
-    });
+  for (const auto& worker : workers_) post(worker, [](Worker& each) { each.metrics().forget_handles(); });
 }
 
 void Proxy::publish(ProxySnapshotPtr snapshot) {
   CHECK(snapshot != nullptr);
-  for (const auto& worker : workers_)
-    worker->loop().post([weak = std::weak_ptr(worker), snapshot] {
-      if (const auto alive = weak.lock()) alive->take(snapshot);
-    });
+  for (const auto& worker : workers_) post(worker, [snapshot](Worker& each) { each.take(snapshot); });
 }
 
 void Proxy::stop_serving(MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained) {
@@ -99,10 +99,8 @@ void Proxy::drain_workers(Drain how, MonoTime deadline, net::LoopRef where, Uniq
   };
   auto rest = std::make_shared<Rest>(workers_.size(), std::move(where), std::move(on_drained));
   for (const auto& worker : workers_)
-    worker->loop().post([weak = std::weak_ptr(worker), rest, how, deadline] {
-      const auto alive = weak.lock();
-      if (alive == nullptr) return;
-      ((*alive).*how)(deadline, [rest] {
+    post(worker, [rest, how, deadline](Worker& each) {
+      (each.*how)(deadline, [rest] {
         if (--rest->workers == 0) (void)rest->where.post(std::move(rest->on_drained));
       });
     });
@@ -116,10 +114,8 @@ void Proxy::hand_over(MonoTime deadline, net::LoopRef where, UniqueFunction<void
   };
   auto all = std::make_shared<All>(All{workers_.size(), std::move(done)});
   for (const auto& worker : workers_)
-    worker->loop().post([weak = std::weak_ptr(worker), all, where, deadline] {
-      const auto alive = weak.lock();
-      if (alive == nullptr) return;
-      alive->hand_over(deadline, [all, where](std::vector<HandedConnection> handed) {
+    post(worker, [all, where, deadline](Worker& each) {
+      each.hand_over(deadline, [all, where](std::vector<HandedConnection> handed) {
         (void)where.post([all, handed = std::move(handed)]() mutable {
           std::move(handed.begin(), handed.end(), std::back_inserter(all->handed));
           if (--all->workers == 0) all->done(std::move(all->handed));
@@ -141,9 +137,8 @@ model::CanaryReport Proxy::take_canary_report() { return budgets_->canaries.take
 void Proxy::take_flows(const net::LoopRef& where, const std::function<void(FlowTally::Taken)>& take) const {
   for (const auto& worker : workers_) {
     if (!worker->admission().flows().has_more()) continue;
-    worker->loop().post([weak = std::weak_ptr(worker), where, take] {
-      const auto alive = weak.lock();
-      if (alive != nullptr) (void)where.post([take, taken = alive->admission().flows().take(wall_now())]() mutable { take(std::move(taken)); });
+    post(worker, [where, take](Worker& each) {
+      (void)where.post([take, taken = each.admission().flows().take(wall_now())]() mutable { take(std::move(taken)); });
     });
   }
 }
@@ -183,9 +178,8 @@ void Proxy::probe(std::vector<ProbeTarget> targets, net::LoopRef where, ProbesDo
   ProbesDone reply = [where = std::move(where), done = std::move(done)](std::vector<ProbeResult> results) mutable {
     (void)where.post([done = std::move(done), results = std::move(results)]() mutable { done(std::move(results)); });
   };
-  const auto& worker = workers_.back();
-  worker->loop().post([weak = std::weak_ptr(worker), targets = std::move(targets), reply = std::move(reply)]() mutable {
-    if (const auto alive = weak.lock()) alive->probes().run(std::move(targets), std::move(reply));
+  post(workers_.back(), [targets = std::move(targets), reply = std::move(reply)](Worker& worker) mutable {
+    worker.probes().run(std::move(targets), std::move(reply));
   });
 }
 

@@ -166,6 +166,8 @@ class Proxy {
   [[nodiscard]] const net::Endpoint& inbound_address() const { return inbound_; }
 
  private:
+  // Runs the task on the worker's loop, unless the worker is gone by then.
+  static void post(const std::shared_ptr<Worker>& worker, UniqueFunction<void(Worker&)> task);
   using Drain = void (Worker::*)(MonoTime, UniqueFunction<void()>);
   void drain_workers(Drain how, MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained);
   struct Listing;

@@ -28,17 +28,11 @@ void Proxy::retire(const net::LoopRef& where, UniqueFunction<void(std::vector<Ha
       if (last && --progress->busy_workers == 0) progress->on_empty();
     });
   };
-  for (const auto& worker : workers_)
-    worker->loop().post([weak = std::weak_ptr(worker), forward] {
-      if (const auto alive = weak.lock()) alive->retire(forward);
-    });
+  for (const auto& worker : workers_) post(worker, [forward](Worker& each) { each.retire(forward); });
 }
 
 void Proxy::retire_by(MonoTime deadline) {
-  for (const auto& worker : workers_)
-    worker->loop().post([weak = std::weak_ptr(worker), deadline] {
-      if (const auto alive = weak.lock()) alive->hold_all(deadline);
-    });
+  for (const auto& worker : workers_) post(worker, [deadline](Worker& each) { each.hold_all(deadline); });
 }
 
 void Proxy::adopt(std::vector<HandedConnection> connections) {
@@ -46,10 +40,8 @@ void Proxy::adopt(std::vector<HandedConnection> connections) {
   for (HandedConnection& connection : connections)
     shares[adopted_++ % shares.size()].push_back(std::move(connection));
   for (std::size_t n = 0; n < shares.size(); ++n)
-    workers_[n]->loop().post([weak = std::weak_ptr(workers_[n]), share = std::move(shares[n])]() mutable {
-      const auto alive = weak.lock();
-      if (alive == nullptr) return;
-      for (HandedConnection& connection : share) alive->take_over(std::move(connection));
+    post(workers_[n], [share = std::move(shares[n])](Worker& worker) mutable {
+      for (HandedConnection& connection : share) worker.take_over(std::move(connection));
     });
 }
 
