@@ -49,7 +49,7 @@ void write_acl_members(JsonWriter& out, const model::Catalog& catalog, const Acl
   if (object.kind == AclKind::Token) {
     write_text(out, "AccessorID", std::exchange(object.id, {}));
     write_text(out, "SecretID", stored.id == model::kAnonymousAccessor ? model::kAnonymousSecret : secret);
-    if (!object.local) out.key("Local"), out.boolean(false);
+    if (!object.local) write_bool(out, "Local", false);
   }
   if (object.kind == AclKind::Policy && object.text.empty()) write_text(out, "Rules", "");
   Bytes hash;

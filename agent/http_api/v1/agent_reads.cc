@@ -28,8 +28,7 @@ void write_config(JsonWriter& out, const AgentView& view) {
   write_text(out, "PrimaryDatacenter", view.datacenter);
   write_text(out, "NodeName", view.local.node().name);
   write_text(out, "NodeID", view.local.node().id);
-  out.key("Server");
-  out.boolean(is_server(view));
+  write_bool(out, "Server", is_server(view));
   write_text(out, "Revision", fmt::format("meshd {}", version()));
   write_text(out, "Version", kConsulVersion);
   out.end_object();
@@ -58,15 +57,13 @@ void write_debug_config(JsonWriter& out, const AgentView& view, const Member& ow
   const model::Node& node = view.local.node();
   const std::string& bind = listening.bind.empty() ? node.address : listening.bind;
   out.begin_object();
-  out.key("ConnectEnabled");
-  out.boolean(false);  // so that Nomad places no Envoy here
+  write_bool(out, "ConnectEnabled", false);  // so that Nomad places no Envoy here
   for (const char* unused : {"GRPCPort", "GRPCTLSPort", "SerfPortWAN"}) write_number(out, unused, -1);
   write_text(out, "Datacenter", view.datacenter);
   write_text(out, "NodeName", node.name);
   write_text(out, "NodeID", node.id);
   write_text(out, "DNSDomain", view.domain + ".");
-  out.key("ServerMode");
-  out.boolean(is_server(view));
+  write_bool(out, "ServerMode", is_server(view));
   write_text(out, "BindAddr", bind);
   write_text(out, "AdvertiseAddrLAN", node.address);
   write_text(out, "AdvertiseAddrWAN", node.address);
@@ -135,10 +132,7 @@ Status handlers::agent_self(Reading& reading) {
   write_member(out, own, view.datacenter);
   out.key("Stats");
   write_stats(out, view);
-  out.key("Meta");
-  out.begin_object();
-  for (const auto& [key, value] : view.local.node().meta) write_text(out, key, value);
-  out.end_object();
+  write_pairs(out, "Meta", view.local.node().meta);
   out.end_object();
   return {};
 }

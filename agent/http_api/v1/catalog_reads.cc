@@ -16,9 +16,7 @@ namespace {
 
 void write_tags(JsonWriter& out, const std::string& service, const auto& tags) {
   out.key(service);
-  out.begin_list();
-  for (const std::string& tag : tags) out.string(tag);
-  out.end_list();
+  write_texts(out, tags);
 }
 
 // Names and tags of the instances that are selected by what the catalog's own list does not know.
@@ -64,8 +62,7 @@ void write_linked_services(Reading& reading, const model::ConfigEntry& gateway) 
     write_text(out, "CertFile", link.cert_file);
     write_text(out, "KeyFile", link.key_file);
     write_text(out, "SNI", link.sni);
-    out.key("FromWildcard");
-    out.boolean(link.name == model::kAnyService);
+    write_bool(out, "FromWildcard", link.name == model::kAnyService);
     out.end_object();
   }
 }
@@ -87,8 +84,7 @@ void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, c
   out.begin_object();
   write_gateway_pair(out, gateway, service.name);
   write_text(out, "Protocol", enum_text(listener.protocol));
-  out.key("Port");
-  out.unsigned_integer(listener.port);
+  write_unsigned(out, "Port", listener.port);
   write_tags(out, "Hosts", service.hosts);
   out.end_object();
 }
@@ -257,29 +253,25 @@ Status handlers::operator_usage(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
   if (!reading.newer(catalog.instances_index())) return {};
   JsonWriter& out = reading.json();
-  const auto count = [&out](std::string_view name, std::size_t number) {
-    out.key(name);
-    out.unsigned_integer(number);
-  };
   out.begin_object();
   out.key("Usage");
   out.begin_object();
   out.key(reading.view().datacenter);
   out.begin_object();
-  count("Nodes", catalog.node_count());
-  count("Services", catalog.services().size());
-  count("ServiceInstances", catalog.instance_count());
+  write_unsigned(out, "Nodes", catalog.node_count());
+  write_unsigned(out, "Services", catalog.services().size());
+  write_unsigned(out, "ServiceInstances", catalog.instance_count());
   std::map<std::string_view, std::size_t> kinds;
   for (const model::Node* node : catalog.nodes())
     for (const model::ServiceInstance* one : catalog.instances_on(node->id)) ++kinds[enum_text(one->kind)], kinds["connect-native"] += one->connect->native;
-  count("BillableServiceInstances", kinds[""]);
+  write_unsigned(out, "BillableServiceInstances", kinds[""]);
   out.key("ConnectServiceInstances");
   out.begin_object();
-  for (const char* kind : {"api-gateway", "connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"}) count(kind, kinds[kind]);
+  for (const char* kind : {"api-gateway", "connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"}) write_unsigned(out, kind, kinds[kind]);
   out.end_object();
   out.end_object();
   out.end_object();
-  count("Index", reading.index());
+  write_unsigned(out, "Index", reading.index());
   out.end_object();
   return {};
 }

@@ -69,8 +69,7 @@ Status handlers::connect_ca_roots(Reading& reading) {
     out.key("IntermediateCerts");
     out.null();
     write_text(out, "PrivateKeyType", "ec");
-    out.key("PrivateKeyBits");
-    out.integer(256);
+    write_number(out, "PrivateKeyBits", 256);
     out.end_object();
   }
   out.end_list();

@@ -24,8 +24,7 @@ class Graph {
     write_text(out, "ServiceName", service_);
     place(out, datacenter_);
     write_text(out, "Protocol", enum_text(protocol()));
-    out.key("Default");
-    out.boolean(chain == nullptr);
+    write_bool(out, "Default", chain == nullptr);
     write_text(out, "StartNode", start);
     parts(out, "Nodes", nodes_);
     parts(out, "Targets", targets_);
@@ -109,8 +108,7 @@ class Graph {
       write_text(out, "Name", first);
       out.key("Resolver");
       out.begin_object();
-      out.key("Default");
-      out.boolean(catalog_.config_entry(model::ConfigKind::ServiceResolver, ways.front().service) == nullptr);
+      write_bool(out, "Default", catalog_.config_entry(model::ConfigKind::ServiceResolver, ways.front().service) == nullptr);
       write_text(out, "Target", first);
       if (ways.size() > 1) {
         out.key("Failover");

@@ -138,8 +138,7 @@ void write_history_change(JsonWriter& out, model::Rights& rights, const HistoryE
   for (const std::string& line : model::differences(json(entry.before), json(entry.after)))
     if (std::ranges::count(kBookkeeping, line.substr(2, line.find(':') - 2)) == 0) out.string(line);
   out.end_list();
-  out.key("Undoable");
-  out.boolean(is_undoable(entry, kind));
+  write_bool(out, "Undoable", is_undoable(entry, kind));
 }
 
 // The last `most` of those that are wanted.

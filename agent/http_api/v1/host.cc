@@ -18,11 +18,6 @@ namespace {
 
 constexpr ByteCount kProcFileMax{4 << 20};  // cpuinfo has some 1.5 KB for each of up to a thousand processors
 
-void write_size(JsonWriter& out, std::string_view key, std::uint64_t value) {
-  out.key(key);
-  out.unsigned_integer(value);
-}
-
 void write_share(JsonWriter& out, std::string_view key, std::uint64_t part, std::uint64_t whole) {
   out.key(key);
   out.real(whole == 0 ? 0.0 : 100.0 * static_cast<double>(part) / static_cast<double>(whole));
@@ -61,15 +56,15 @@ void write_memory(JsonWriter& out) {
   const std::uint64_t total = of("MemTotal"), unused = of("MemFree") + of("Buffers") + of("Cached");
   const std::uint64_t used = total - std::min(total, unused);
   out.begin_object();
-  write_size(out, "total", total);
-  write_size(out, "available", of("MemAvailable"));
-  write_size(out, "used", used);
+  write_unsigned(out, "total", total);
+  write_unsigned(out, "available", of("MemAvailable"));
+  write_unsigned(out, "used", used);
   write_share(out, "usedPercent", used, total);
-  write_size(out, "free", of("MemFree"));
-  write_size(out, "buffers", of("Buffers"));
-  write_size(out, "cached", of("Cached"));
-  write_size(out, "swapTotal", of("SwapTotal"));
-  write_size(out, "swapFree", of("SwapFree"));
+  write_unsigned(out, "free", of("MemFree"));
+  write_unsigned(out, "buffers", of("Buffers"));
+  write_unsigned(out, "cached", of("Cached"));
+  write_unsigned(out, "swapTotal", of("SwapTotal"));
+  write_unsigned(out, "swapFree", of("SwapFree"));
   out.end_object();
 }
 
@@ -81,10 +76,8 @@ void write_processors(JsonWriter& out) {
     each_line(*text, [&](std::string_view line) {
       if (!line.starts_with("processor")) return;
       out.begin_object();
-      out.key("cpu");
-      out.integer(number++);
-      out.key("cores");
-      out.integer(1);
+      write_number(out, "cpu", number++);
+      write_number(out, "cores", 1);
       out.end_object();
     });
   }
@@ -100,9 +93,9 @@ void write_system(JsonWriter& out) {
   const auto now = static_cast<std::uint64_t>(duration_cast<seconds>(wall_now().time_since_epoch()).count());
   out.begin_object();
   write_text(out, "hostname", name.nodename);
-  write_size(out, "uptime", uptime);
-  write_size(out, "bootTime", now - std::min(now, uptime));
-  write_size(out, "procs", info.procs);
+  write_unsigned(out, "uptime", uptime);
+  write_unsigned(out, "bootTime", now - std::min(now, uptime));
+  write_unsigned(out, "procs", info.procs);
   write_text(out, "os", "linux");
   write_text(out, "kernelVersion", name.release);
   write_text(out, "kernelArch", name.machine);
@@ -115,12 +108,12 @@ void write_disk(JsonWriter& out) {
   const std::uint64_t total = disk.f_blocks * disk.f_frsize, used = total - disk.f_bfree * disk.f_frsize;
   out.begin_object();
   write_text(out, "path", "/");
-  write_size(out, "total", total);
-  write_size(out, "free", disk.f_bavail * disk.f_frsize);
-  write_size(out, "used", used);
+  write_unsigned(out, "total", total);
+  write_unsigned(out, "free", disk.f_bavail * disk.f_frsize);
+  write_unsigned(out, "used", used);
   write_share(out, "usedPercent", used, total);
-  write_size(out, "inodesTotal", disk.f_files);
-  write_size(out, "inodesFree", disk.f_ffree);
+  write_unsigned(out, "inodesTotal", disk.f_files);
+  write_unsigned(out, "inodesFree", disk.f_ffree);
   out.end_object();
 }
 
@@ -137,7 +130,7 @@ void handlers::agent_host(std::unique_ptr<Call> call) {
     write_system(out);
     out.key("Disk");
     write_disk(out);
-    write_size(out, "CollectionTime", static_cast<std::uint64_t>(wall_now().time_since_epoch().count()));
+    write_unsigned(out, "CollectionTime", static_cast<std::uint64_t>(wall_now().time_since_epoch().count()));
     out.key("Errors");
     out.null();
     out.end_object();

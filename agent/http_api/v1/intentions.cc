@@ -215,11 +215,9 @@ Status handlers::intention_check(Reading& reading) {
   const model::Decision decision = model::rules_for(reading.catalog(), pair.destination, reading.view().made_at).decide(pair.source, pair.destination);
   JsonWriter& out = reading.json();
   out.begin_object();
-  out.key("Allowed");
-  out.boolean(decision.allowed);
+  write_bool(out, "Allowed", decision.allowed);
   if (decision.audited()) {
-    out.key("Audited");
-    out.boolean(true);
+    write_bool(out, "Audited", true);
   }
   write_text(out, "Reason", enum_text(decision.reason));
   write_text(out, "Rule", decision.rule);

@@ -46,8 +46,7 @@ void write_sample(JsonWriter& out, const MetricSample& sample) {
     out.real(sample.value);
   } else {
     const bool counter = sample.kind == MetricKind::Counter;
-    out.key("Count");
-    out.unsigned_integer(counter ? static_cast<std::uint64_t>(std::max(sample.value, 0.0)) : sample.count);
+    write_unsigned(out, "Count", counter ? static_cast<std::uint64_t>(std::max(sample.value, 0.0)) : sample.count);
     out.key("Sum");
     out.real(sample.value);
     if (!counter && sample.count != 0) {
@@ -55,10 +54,7 @@ void write_sample(JsonWriter& out, const MetricSample& sample) {
       out.real(sample.value / static_cast<double>(sample.count));
     }
   }
-  out.key("Labels");
-  out.begin_object();
-  for (const auto& [label, value] : sample.labels) write_text(out, label, value);
-  out.end_object();
+  write_pairs(out, "Labels", sample.labels);
   out.end_object();
 }
 
@@ -73,8 +69,7 @@ void write_metrics(JsonWriter& out, const MetricRegistry* metrics) {
     });
   }
   out.begin_object();
-  out.key("Timestamp");
-  out.string(go_time(wall_now()));
+  write_text(out, "Timestamp", go_time(wall_now()));
   out.key("Points");
   out.raw("[]");
   for (const auto& [name, kind] : {std::pair("Gauges", MetricKind::Gauge), std::pair("Counters", MetricKind::Counter),

@@ -99,9 +99,7 @@ Status handlers::exported_services(Reading& reading) {
     out.key("Consumers");
     out.begin_object();
     out.key("Peers");
-    out.begin_list();
-    for (const std::string_view peer : peers) out.string(peer);
-    out.end_list();
+    write_texts(out, peers);
     out.end_object();
     out.end_object();
   }

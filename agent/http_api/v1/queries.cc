@@ -62,8 +62,7 @@ void write_query_result(Reading& reading, const model::PreparedQuery& query,
   write_json(out, query.dns);
   write_text(out, "Datacenter", peer.empty() ? std::string_view(reading.view().datacenter) : peer);
   if (!peer.empty()) write_text(out, "PeerName", peer);
-  out.key("Failovers");
-  out.unsigned_integer(failovers);
+  write_unsigned(out, "Failovers", failovers);
   out.end_object();
 }
 

@@ -14,12 +14,6 @@ namespace {
 
 constexpr std::uint16_t kGossipPort = 8301;
 
-void write_pairs(JsonWriter& out, const std::map<std::string, std::string>& pairs) {
-  out.begin_object();
-  for (const auto& [key, value] : pairs) write_text(out, key, value);
-  out.end_object();
-}
-
 void write_peer_name(JsonWriter& out, const ImportLabel& peer) {
   if (!peer.alias.empty()) write_text(out, "PeerName", peer.alias);
 }
@@ -123,10 +117,8 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view, con
   write_text(out, "Address", node.address);
   write_text(out, "Datacenter", peer.alias.empty() ? std::string_view(node.datacenter) : peer.alias);
   write_peer_name(out, peer);
-  out.key("TaggedAddresses");
-  write_pairs(out, node.tagged_addresses);
-  out.key("NodeMeta");
-  write_pairs(out, node.meta);
+  write_pairs(out, "TaggedAddresses", node.tagged_addresses);
+  write_pairs(out, "NodeMeta", node.meta);
   write_text(out, "ServiceKind", enum_text(instance.kind));
   write_text(out, "ServiceID", instance.id);
   write_text(out, "ServiceName", instance.name);
@@ -142,20 +134,16 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view, con
   out.end_object();
   out.key("ServiceWeights");
   write_json(out, instance.weights);
-  out.key("ServiceMeta");
-  write_pairs(out, instance.meta);
+  write_pairs(out, "ServiceMeta", instance.meta);
   write_number(out, "ServicePort", instance.port);
-  out.key("ServiceEnableTagOverride");
-  out.boolean(instance.enable_tag_override);
+  write_bool(out, "ServiceEnableTagOverride", instance.enable_tag_override);
   out.key("ServiceProxy");
   model::write_proxy(out, instance.proxy);
   out.key("ServiceConnect");
   write_json(out, *instance.connect);
   write_text(out, "ServiceOwner", enum_text(instance.owner));
-  out.key("CreateIndex");
-  out.unsigned_integer(peer.alias.empty() ? instance.create_index : peer.create_index);
-  out.key("ModifyIndex");
-  out.unsigned_integer(peer.alias.empty() ? instance.modify_index : peer.modify_index);
+  write_unsigned(out, "CreateIndex", peer.alias.empty() ? instance.create_index : peer.create_index);
+  write_unsigned(out, "ModifyIndex", peer.alias.empty() ? instance.modify_index : peer.modify_index);
   out.end_object();
 }
 

@@ -30,6 +30,24 @@ inline void write_number(JsonWriter& out, std::string_view key, std::int64_t val
   out.integer(value);
 }
 
+inline void write_unsigned(JsonWriter& out, std::string_view key, std::uint64_t value) {
+  out.key(key);
+  out.unsigned_integer(value);
+}
+
+inline void write_bool(JsonWriter& out, std::string_view key, bool value) {
+  out.key(key);
+  out.boolean(value);
+}
+
+// "key": {"a": "1"}
+void write_pairs(JsonWriter& out, std::string_view key, const auto& pairs) {
+  out.key(key);
+  out.begin_object();
+  for (const auto& [name, value] : pairs) write_text(out, name, value);
+  out.end_object();
+}
+
 // ["a", "b"]
 void write_texts(JsonWriter& out, const auto& texts) {
   out.begin_list();
