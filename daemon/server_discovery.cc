@@ -2,7 +2,6 @@
 
 #include <fmt/ranges.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "base/telemetry/log.h"
@@ -24,14 +23,13 @@ void ServerDiscovery::set_connected(bool connected) {
   if (!connected) return schedule();
   timer_.stop();
   errors_.clear();
-  interval_ = kDiscoveryIntervalMin;
+  backoff_.reset();
 }
 
 // The jitter keeps a fleet that loses its servers from calling a cloud API in step.
 void ServerDiscovery::schedule() {
   if (sources_.empty()) return;
-  timer_.start_after(rng_.between(interval_ / 2, interval_));
-  interval_ = std::min(interval_ * 2, kDiscoveryIntervalMax);
+  timer_.start_after(backoff_.next_jittered(rng_));
 }
 
 void ServerDiscovery::start_round() {

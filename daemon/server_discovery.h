@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "agent/identity/server_lookup.h"
+#include "base/backoff.h"
 #include "base/rng.h"
 #include "net/loop/timer.h"
 
@@ -38,7 +39,7 @@ class ServerDiscovery {
   Rng rng_;
   OnFound on_found_;
   bool connected_ = false;
-  Duration interval_ = kDiscoveryIntervalMin;
+  Backoff backoff_{kDiscoveryIntervalMin, kDiscoveryIntervalMax};
   std::vector<std::string> errors_;
   agent::Killed killed_;
   std::unique_ptr<agent::ServerLookup> lookup_;

@@ -8,12 +8,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <filesystem>
 
 #include "base/clock.h"
 #include "base/os/fd.h"
 #include "base/os/file.h"
+#include "base/text/integer.h"
 #include "daemon/steer/bpf/egress_guard.h"
 #include "daemon/steer/nft/nft_capture.h"
 #include "daemon/steer/nft/nft_egress.h"
@@ -44,9 +44,7 @@ Result<UniqueFd> lock_folder(const std::string& folder) {
 }
 
 std::optional<std::uint32_t> user_number(const std::string& name) {
-  std::uint32_t number = 0;
-  const auto [end, failure] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (failure == std::errc() && end == name.data() + name.size()) return number;
+  if (const auto number = parse_integer<std::uint32_t>(name)) return number;
   const passwd* entry = getpwnam(name.c_str());
   return entry == nullptr ? std::nullopt : std::optional<std::uint32_t>(entry->pw_uid);
 }

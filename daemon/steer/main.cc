@@ -3,7 +3,6 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include <charconv>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "agent/capture/registered.h"
+#include "base/text/integer.h"
 #include "base/text/json.h"
 #include "base/telemetry/log.h"
 #include "base/version.h"
@@ -130,9 +130,7 @@ CapturePlaces places_of(const cli::Parsed& parsed) {
 
 Result<uid_t> user_of(const cli::Parsed& parsed) {
   const std::string name = flag_of(parsed, "user", "");
-  uid_t number = 0;
-  const auto [end, failure] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (!name.empty() && failure == std::errc() && end == name.data() + name.size()) return number;
+  if (const auto number = parse_integer<uid_t>(name)) return *number;
   const passwd* entry = getpwnam(name.empty() ? "meshd" : name.c_str());
   if (entry != nullptr) return entry->pw_uid;
   if (name.empty()) return uid_t{0};

@@ -37,8 +37,7 @@ Bytes framed(const FrameRule& rule, const Bytes& body) {
   Bytes out;
   out.push_back(static_cast<char>(kVersion));
   out.push_back(static_cast<char>(rule.kind));
-  out.push_back(static_cast<char>(body.size() >> 8));
-  out.push_back(static_cast<char>(body.size() & 0xff));
+  append_be16(out, body.size());
   return out + body;
 }
 

@@ -1,9 +1,9 @@
 #include "agent/proxy/http/request_terms.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 
+#include "base/text/integer.h"
 #include "net/http/grpc_web.h"
 #include "net/rpc/rpc_grpc.h"
 
@@ -15,10 +15,7 @@ constexpr Duration kAsGoodAsNever = hours(24 * 365);
 
 std::optional<std::uint32_t> number_in(const net::HttpHeaders& headers, std::string_view name) {
   const auto text = headers.get(name);
-  if (!text) return std::nullopt;
-  std::uint32_t number = 0;
-  const auto [end, failure] = std::from_chars(text->data(), text->data() + text->size(), number);
-  return failure == std::errc() && end == text->data() + text->size() ? std::optional(number) : std::nullopt;
+  return text ? parse_integer<std::uint32_t>(*text) : std::nullopt;
 }
 
 std::optional<Duration> grpc_time_in(const net::HttpHeaders& headers) {

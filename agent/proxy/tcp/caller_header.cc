@@ -13,11 +13,6 @@ Bytes text_header(const net::Address& from, const net::Address& to) {
   return fmt::format("PROXY {} {} {} {} {}\r\n", to.ip.is_v6() ? "TCP6" : "TCP4", from.ip.to_string(), to.ip.to_string(), from.port, to.port);
 }
 
-void append_u16(Bytes& out, std::size_t value) {
-  out.push_back(static_cast<char>(value >> 8));
-  out.push_back(static_cast<char>(value));
-}
-
 void append_ip(Bytes& out, const net::IpAddress& ip) { out.append(reinterpret_cast<const char*>(ip.bytes().data()), ip.is_v6() ? 16 : 4); }
 
 Bytes binary_header(char family, ByteView addresses, std::string_view caller) {
@@ -25,10 +20,10 @@ Bytes binary_header(char family, ByteView addresses, std::string_view caller) {
   Bytes out(kSignature);
   out.push_back(kProxied);
   out.push_back(family);
-  append_u16(out, addresses.size() + 3 + caller.size());
+  append_be16(out, addresses.size() + 3 + caller.size());
   out.append(addresses);
   out.push_back(static_cast<char>(kCallerNameTlv));
-  append_u16(out, caller.size());
+  append_be16(out, caller.size());
   out.append(caller);
   return out;
 }
@@ -47,8 +42,8 @@ Bytes caller_header(model::ProxyProtocol version, const net::Endpoint& from, con
   Bytes addresses;
   append_ip(addresses, source.ip);
   append_ip(addresses, target.ip);
-  append_u16(addresses, source.port);
-  append_u16(addresses, target.port);
+  append_be16(addresses, source.port);
+  append_be16(addresses, target.port);
   return binary_header(target.ip.is_v6() ? kTcp6 : kTcp4, addresses, caller);
 }
 
