@@ -59,6 +59,8 @@ class HttpCalls final : net::HttpServerObserver {
   HttpCalls(const HttpCalls&) = delete;
   HttpCalls& operator=(const HttpCalls&) = delete;
 
+  // The caller starts the request.
+  HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends);
   // One request by this way, without retries. timeout: of all of it. on_end may be called from inside.
   void ask_once(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends, std::shared_ptr<const model::RouteWay> way, Duration timeout);
   // Policy or instances have changed.
@@ -89,7 +91,6 @@ class HttpCalls final : net::HttpServerObserver {
   friend class HttpCall;
   friend class HttpHedge;
 
-  HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends);
   void on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) override;
   void on_closed(const Status& why) override;
   [[nodiscard]] std::vector<HttpCall*> running() const;
