@@ -105,7 +105,10 @@ void Agent::leave_out_forbidden() {
 // Behind the configuration, whose services win over those that were kept.
 void Agent::restore() {
   (void)remove_tree(options_.data_dir + kRemovedMarker);  // written again if the removal still holds
-  store_ = std::make_unique<LocalStore>(loop_, *disk_, options_.data_dir, [this] { release_waiters(); });
+  store_ = std::make_unique<LocalStore>(loop_, *disk_, options_.data_dir, [this] {
+    release_waiters();
+    arm_timer();
+  });
   cache_ = std::make_unique<CatalogCache>(loop_, *disk_,
                                           CatalogCache::Options{.data_dir = options_.data_dir,
                                                                 .cluster_id = options_.cluster_id,
@@ -274,9 +277,9 @@ void Agent::registered(Status status, AgentControl::Done done) {
 
 void Agent::changed(std::uint64_t saved_revision, AgentControl::Done done) {
   if (waiters_.size() >= kControlWaitersMax) {
-    done({});
+    done(save_status(saved_revision));
   } else {
-    waiters_.push_back({local_.revision(), saved_revision, loop_.now() + kControlSyncWait, std::move(done)});
+    waiters_.push_back({local_.revision(), saved_revision, loop_.now(), std::move(done)});
   }
   local_changed();
 }
@@ -408,21 +411,33 @@ void Agent::publish() {
   on_view_(view_);
 }
 
+// The change is not rolled back: the service keeps its traffic, and the store retries the write.
+Status Agent::save_status(std::uint64_t revision) const {
+  const std::optional<Status> saved = store_ ? store_->outcome(revision) : Status();
+  if (saved && saved->ok()) return {};
+  return error(Code::Io, "the change is in effect but not saved, so a restart may undo it: {}; check the disk of {} and retry",
+               saved ? saved->error().message : "the write has not completed", options_.data_dir);
+}
+
+MonoTime Agent::deadline_of(const Waiter& waiter) const {
+  return waiter.since + (store_ && !store_->outcome(waiter.saved_revision) ? kControlSaveWait : kControlSyncWait);
+}
+
 void Agent::release_waiters() {
   const MonoTime now = loop_.now();
-  std::vector<AgentControl::Done> released;
+  std::vector<Waiter> released;
   std::erase_if(waiters_, [&](Waiter& waiter) {
-    const bool held = waiter.revision > link_.sync().synced_revision() || (store_ && waiter.saved_revision > store_->saved_revision());
-    if (held && waiter.deadline > now) return false;
-    released.push_back(std::move(waiter.done));
+    const bool held = waiter.revision > link_.sync().synced_revision() || (store_ && !store_->outcome(waiter.saved_revision));
+    if (held && deadline_of(waiter) > now) return false;
+    released.push_back(std::move(waiter));
     return true;
   });
-  for (auto& done : released) done({});
+  for (Waiter& waiter : released) waiter.done(save_status(waiter.saved_revision));
 }
 
 void Agent::arm_timer() {
   MonoTime first = kNever;
-  for (const Waiter& waiter : waiters_) first = std::min(first, waiter.deadline);
+  for (const Waiter& waiter : waiters_) first = std::min(first, deadline_of(waiter));
   waiter_timer_.start_at(first);
 }
 

@@ -7,7 +7,7 @@
 // Thread: the agent loop, and a disk thread of its own. Ownership: the channel must outlive the agent. Destroying it
 // writes what is to be kept. Completions: control.h.
 //
-// Limits: kControlWaitersMax callers may wait for a sync; more are answered at once (their change is kept).
+// Limits: kControlWaitersMax callers may wait for a sync; more are answered at once (their change is kept, but an unsaved one is an error).
 #pragma once
 
 #include <deque>
@@ -109,7 +109,7 @@ class Agent {
   struct Waiter {
     std::uint64_t revision;        // to be in the catalog
     std::uint64_t saved_revision;  // to be on disk
-    MonoTime deadline;
+    MonoTime since;
     AgentControl::Done done;
   };
 
@@ -133,6 +133,8 @@ class Agent {
   void take_clock(WallTime servers, Duration took);
   void refresh();
   void publish();
+  [[nodiscard]] Status save_status(std::uint64_t revision) const;
+  [[nodiscard]] MonoTime deadline_of(const Waiter& waiter) const;
   void release_waiters();
   void arm_timer();
 

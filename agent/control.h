@@ -4,7 +4,7 @@
 // Called on the caller's loop; done fires once on that loop, never from inside the call. Success means: the change is
 // in the local state (a registration also on disk, if the agent has a data directory), in the catalog, and in a published
 // view; when no server answers within kControlSyncWait, it means only the first (the change is synced later, as Consul's
-// agent does). Errors as LocalState's.
+// agent does). Errors as LocalState's, and Io: the change is in effect, but its write failed or exceeded kControlSaveWait.
 #pragma once
 
 #include <string>
@@ -18,6 +18,7 @@
 namespace mesh::agent {
 
 inline constexpr Duration kControlSyncWait = seconds(2);
+inline constexpr Duration kControlSaveWait = seconds(8);  // less than meshctl's default timeout
 
 struct AgentControl {
   using Done = UniqueFunction<void(Status)>;

@@ -139,12 +139,11 @@ class LocalStore::Files {
     return bytes;
   }
 
-  // Fails unless the regular file was written.
-  Status write(const LocalState& local) {
+  Written write(const LocalState& local) {
     const Bytes bytes = encode_local_store(local, wall_now());
     if (bytes.size() > kLocalStoreBytesMax)
-      return error(Code::Overloaded, "this node's services take {} MiB; the storage limit is {}", bytes.size() >> 20,
-                   kLocalStoreBytesMax >> 20);
+      return {error(Code::Overloaded, "this node's services take {} MiB; the storage limit is {}", bytes.size() >> 20,
+                    kLocalStoreBytesMax >> 20)};
     Status status = make_dirs(directory_);
     if (status.ok()) status = write_file_atomic(path_, bytes, {.mode = kStoreFileMode});
     if (status.ok()) {
@@ -154,17 +153,18 @@ class LocalStore::Files {
     } else if (bytes.size() < kReservedSlotBytes) {
       // The write may have failed after the rename.
       if (const auto present = read_file(path_, ByteCount{kLocalStoreBytesMax}); present.ok()) hash_ = xxh3_64(*present);
-      write_reserve(bytes);
+      return {status, write_reserve(bytes)};
     }
-    return status;
+    return {status};
   }
 
  private:
-  void write_reserve(const Bytes& file) {
+  bool write_reserve(const Bytes& file) {
     RecordFileWriter slot(kStoreReserveKind);
     slot.add(encode(LocalStoreReserve{++generation_, hash_, file}));
     const bool written = reserve_.write(generation_, slot.take()).ok();
     has_copy_ = !file.empty() || !written;
+    return written;
   }
 
   std::string directory_;
@@ -245,6 +245,7 @@ std::optional<StoredLocal> LocalStore::load(const model::NodeId& node_id) {
 void LocalStore::changed(LocalState local) {
   waiting_ = std::move(local);
   urgent_ = true;
+  attempted_revision_ = 0;  // a repeated request has the same revision, and gets a new attempt
   if (!writing_) write();
 }
 
@@ -258,25 +259,32 @@ void LocalStore::flush(LocalState local) {
   write();
 }
 
+std::optional<Status> LocalStore::outcome(std::uint64_t revision) const {
+  if (revision <= saved_revision_) return Status();
+  return revision <= attempted_revision_ ? std::optional(last_write_) : std::nullopt;
+}
+
 void LocalStore::write() {
   timer_.stop();
   LocalState local = *std::exchange(waiting_, std::nullopt);
   urgent_ = false;
   writing_ = true;
   disk_.run([local, files = files_] { return files->write(local); },
-            [this, local](Status status) { written(local, std::move(status)); });
+            [this, local](Written result) { written(local, std::move(result)); });
 }
 
-void LocalStore::written(LocalState local, Status status) {
+void LocalStore::written(LocalState local, Written result) {
+  const Status& status = result.file;
   writing_ = false;
-  saved_revision_ = local.revision();
+  attempted_revision_ = local.revision();
+  if (status.ok() || result.reserved) saved_revision_ = local.revision();
   ++counts_.writes_total;
   if (!status.ok()) {
     ++counts_.failures_total;
-    if (!failing_) LOG_WARN("cannot save this node's services", {"file", files_->path()}, {"why", status.error()});
+    if (last_write_.ok()) LOG_WARN("cannot save this node's services", {"file", files_->path()}, {"why", status.error()});
   }
-  failing_ = !status.ok();
-  if (failing_ && !waiting_ && status.error().code != Code::Overloaded) waiting_ = std::move(local);
+  last_write_ = status;
+  if (!status.ok() && !waiting_ && status.error().code != Code::Overloaded) waiting_ = std::move(local);
   if (waiting_ && urgent_) write();
   else if (waiting_) timer_.start_after(kLocalStoreStatusDelay);
   on_saved_();

@@ -7,7 +7,7 @@
 //
 // If the file cannot be replaced, as on a full disk, the state goes into preallocated space and the write is retried.
 //
-// Limits: kLocalStoreBytesMax; a larger state is not kept (warning), a larger file ignored.
+// Limits: kLocalStoreBytesMax; a larger state fails to be saved, a larger file ignored.
 #pragma once
 
 #include <cstddef>
@@ -71,7 +71,7 @@ class LocalStore {
     std::uint64_t failures_total = 0;
   };
 
-  // on_saved: on the loop, after each write, also one that failed (then logged): saved_revision() has moved.
+  // on_saved: on the loop, after each write, also one that failed (then logged): outcome() may have changed.
   LocalStore(net::Loop& loop, net::WorkQueue& disk, const std::string& data_dir, UniqueFunction<void()> on_saved);
   // Does not write: call flush() before.
   ~LocalStore() = default;
@@ -88,15 +88,19 @@ class LocalStore {
   // Hands the newest state to the disk thread. For the end: the caller waits for the disk thread.
   void flush(LocalState local);
 
-  // Local revisions up to this one are on disk (or cannot be written, which is logged).
-  [[nodiscard]] std::uint64_t saved_revision() const { return saved_revision_; }
+  // Ok if this local revision would survive a restart, or the error of its write. None while that is pending.
+  [[nodiscard]] std::optional<Status> outcome(std::uint64_t revision) const;
   [[nodiscard]] const Counts& counts() const { return counts_; }
 
  private:
   class Files;
+  struct Written {
+    Status file;
+    bool reserved = false;  // the file failed, but the reserve has the state
+  };
 
   void write();
-  void written(LocalState local, Status status);
+  void written(LocalState local, Written result);
 
   net::WorkQueue& disk_;
   std::shared_ptr<Files> files_;  // shared with the queue's jobs
@@ -104,8 +108,9 @@ class LocalStore {
   std::optional<LocalState> waiting_;  // newer than what is on disk or on its way there
   bool urgent_ = false;                // waiting_ holds a registration
   bool writing_ = false;
-  bool failing_ = false;
+  Status last_write_;  // of the regular file
   std::uint64_t saved_revision_ = 0;
+  std::uint64_t attempted_revision_ = 0;
   Counts counts_;
   net::Timer timer_;
 };

@@ -70,6 +70,8 @@ class ManyServices:
         for name in ("db", "new-0", f"new-{COUNT - 1}"):
             eventually(f"{name} responds", lambda: connects(self.server, name, PORT))
         expect(self.saved() & self.names == {"db"}, "the disk was not stalled")
+        status, _, body = self.agent.http.call("PUT", "/v1/agent/check/register", {"Name": "c", "TTL": "1h"})
+        expect(status == 500 and b"not saved" in body, f"an unsaved check returned {status}: {body!r}")
         return f"{COUNT} services have certificates"
 
     def files_follow(self):

@@ -143,6 +143,31 @@ TEST_CASE("a service registered through the API is on disk when the call returns
   EXPECT(last.view->local.services().empty());
 }
 
+TEST_CASE("a registration that cannot be saved fails but stays in effect, and a retry saves it") {
+  auto folder = TempDir::make();
+  REQUIRE(folder.ok());
+  REQUIRE(write_file_atomic(folder->file("services"), "a file in the way").ok());
+  Fixture f(folder->path());
+  REQUIRE(f.agent.start({}).ok());
+  model::CheckDefinition check;
+  check.ttl = seconds(60);
+  std::optional<Status> response;
+  const auto registers = [&] {
+    response.reset();
+    f.agent.register_service({.definition = web_with(check)}, [&](Status status) { response = std::move(status); });
+    REQUIRE(net::wait_for(f.loop, [&] { return response.has_value(); }));
+    return response->ok();
+  };
+  REQUIRE(!registers());
+  EXPECT_EQ(response->error().code, Code::Io);
+  EXPECT_EQ(f.view->local.services().size(), 1u);
+  REQUIRE(remove_tree(folder->file("services")).ok());
+  EXPECT(registers());
+  Fixture next(folder->path());
+  REQUIRE(next.agent.start({}).ok());
+  EXPECT_EQ(next.view->local.services().size(), 1u);
+}
+
 TEST_CASE("an agent in no mesh refuses to leave one, and goes on") {
   net::Loop loop{"test"};
   SilentChannel channel;

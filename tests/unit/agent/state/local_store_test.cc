@@ -193,7 +193,7 @@ TEST_CASE("registrations that come while one is written share the next write") {
     REQUIRE(local.add_service(service(name), {}).ok());
     rig.store->changed(local);
   }
-  REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->saved_revision() == local.revision(); }));
+  REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->outcome(local.revision()).has_value(); }));
   EXPECT_EQ(rig.saved, 2);
   rig.open();
   const auto stored = rig.store->load(node().id);
@@ -223,7 +223,7 @@ TEST_CASE("a registration survives a restart although its file could not be repl
   const auto add = [&](const char* name) {
     REQUIRE(local.add_service(service(name), {}).ok());
     rig.store->changed(local);
-    REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->saved_revision() == local.revision(); }));
+    REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->outcome(local.revision()).has_value(); }));
   };
   const auto services_after_restart = [&] {
     rig.open();
@@ -234,6 +234,7 @@ TEST_CASE("a registration survives a restart although its file could not be repl
   REQUIRE(make_dirs(obstacle + "/in-the-way").ok());
   for (const char* name : {"b", "c", "d"}) {
     add(name);
+    EXPECT(rig.store->outcome(local.revision())->ok());
     EXPECT_EQ(rig.store->counts().failures_total, 1);
     EXPECT_EQ(services_after_restart(), local.services().size());
   }
@@ -252,7 +253,7 @@ TEST_CASE("an outdated reserved copy does not return when the regular file is lo
   for (const char* name : {"a", "b"}) {
     REQUIRE(local.add_service(service(name), {}).ok());
     rig.store->changed(local);
-    REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->saved_revision() == local.revision(); }));
+    REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->outcome(local.revision()).has_value(); }));
     REQUIRE(remove_tree(obstacle).ok());
   }
   EXPECT_EQ(rig.store->counts().failures_total, 1);
@@ -261,15 +262,16 @@ TEST_CASE("an outdated reserved copy does not return when the regular file is lo
   EXPECT(!rig.store->load(node().id).has_value());
 }
 
-TEST_CASE("a folder that cannot be written holds no registration up, and a damaged file counts as none") {
+TEST_CASE("a folder that cannot be written is an error, and a damaged file counts as none") {
   StoreRig rig;
   const std::string folder = rig.folder.file("services");
   REQUIRE(write_file_atomic(folder, "a file in the way").ok());
   LocalState local(node());
   REQUIRE(local.add_service(service("web"), {}).ok());
   rig.store->changed(local);
-  REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->saved_revision() == local.revision(); }));
+  REQUIRE(net::wait_for(rig.loop, [&] { return rig.store->outcome(local.revision()).has_value(); }));
   EXPECT_EQ(rig.store->counts().failures_total, 1);
+  EXPECT(!rig.store->outcome(local.revision())->ok());
   REQUIRE(remove_tree(folder).ok());
   REQUIRE(make_dirs(folder).ok());
   REQUIRE(write_file_atomic(folder + "/local", "meshlocl\1garbage").ok());
