@@ -12,6 +12,7 @@
 namespace mesh::agent {
 
 MESH_MESSAGE_TABLE(LocalRecord, MESH_LOCAL_RECORD_FIELDS)
+MESH_MESSAGE_TABLE(LocalStoreReserve, MESH_LOCAL_STORE_RESERVE_FIELDS)
 
 namespace {
 
@@ -27,21 +28,6 @@ struct LocalStoreHeader {
 MESH_MESSAGE_TABLE(LocalStoreHeader, MESH_LOCAL_STORE_HEADER_FIELDS)
 
 constexpr RecordFileKind kStoreReserveKind{.magic = "meshlocr", .version = 1, .appendable = true};
-
-#define MESH_LOCAL_STORE_RESERVE_FIELDS(F)                                                \
-  F(1, std::uint64_t, generation, "Generation", "the slot with the higher one is newer")  \
-  F(2, std::uint64_t, replaces, "Replaces", "hash of the regular file that it overrides") \
-  F(3, std::string, file, "File", "what the regular file should contain; empty: no override", kBytes)
-struct LocalStoreReserve {
-  MESH_MESSAGE(LocalStoreReserve, MESH_LOCAL_STORE_RESERVE_FIELDS)
-};
-MESH_MESSAGE_TABLE(LocalStoreReserve, MESH_LOCAL_STORE_RESERVE_FIELDS)
-
-Result<LocalStoreReserve> parse_store_reserve(RecordSource slot) {
-  MESH_TRY(reader, RecordFileReader::stream(kStoreReserveKind, std::move(slot)));
-  MESH_TRY(record, reader.next());
-  return decode<LocalStoreReserve>(record.value_or(ByteView()));
-}
 
 // The inverse of instance_of.
 model::ServiceDefinition definition_of(const model::ServiceInstance& instance) {
@@ -219,6 +205,12 @@ Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_i
     MESH_TRY(record, decode<LocalRecord>(*bytes));
     stored.records.push_back(std::move(record));
   }
+}
+
+Result<LocalStoreReserve> parse_store_reserve(RecordSource slot) {
+  MESH_TRY(reader, RecordFileReader::stream(kStoreReserveKind, std::move(slot)));
+  MESH_TRY(record, reader.next());
+  return decode<LocalStoreReserve>(record.value_or(ByteView()));
 }
 
 std::vector<std::string> restore_local(const StoredLocal& stored, WallTime now, LocalState& local) {

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "agent/state/local_state.h"
+#include "agent/state/record_file.h"
 #include "base/bytes.h"
 #include "base/function.h"
 #include "base/schema/message.h"
@@ -51,6 +52,14 @@ struct LocalRecord {
   MESH_MESSAGE(LocalRecord, MESH_LOCAL_RECORD_FIELDS)
 };
 
+#define MESH_LOCAL_STORE_RESERVE_FIELDS(F)                                                \
+  F(1, std::uint64_t, generation, "Generation", "the slot with the higher one is newer")  \
+  F(2, std::uint64_t, replaces, "Replaces", "hash of the regular file that it overrides") \
+  F(3, std::string, file, "File", "what the regular file should contain; empty: no override", kBytes)
+struct LocalStoreReserve {
+  MESH_MESSAGE(LocalStoreReserve, MESH_LOCAL_STORE_RESERVE_FIELDS)
+};
+
 struct StoredLocal {
   WallTime saved_at{};
   std::vector<LocalRecord> records;
@@ -59,6 +68,8 @@ struct StoredLocal {
 [[nodiscard]] Bytes encode_local_store(const LocalState& local, WallTime saved_at);
 // Errors: Corrupt, Unsupported (another layout), Precondition (of another node).
 [[nodiscard]] Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id);
+// Reads one slot of the reserve. Errors: Corrupt, Unsupported, and those of the source.
+[[nodiscard]] Result<LocalStoreReserve> parse_store_reserve(RecordSource slot);
 
 // Adds to what the configuration has put into `local`, which wins where ids are equal. What cannot be added any more is
 // left out and returned, each as "service web: why".

@@ -66,6 +66,19 @@ void read_local(ByteView file) {
   CHECK(second.services().size() == local.services().size() && second.checks().size() == local.checks().size());
 }
 
+void read_reserve(ByteView slot) {
+  const auto copy = parse_store_reserve(memory_source(slot));
+  if (!copy.ok()) return;
+  read_local(copy->file);
+  RecordFileWriter writer({.magic = "meshlocr", .appendable = true});
+  const Bytes record = encode(*copy);
+  if (record.empty()) return;
+  writer.add(record);
+  const Bytes rewritten = writer.take() + Bytes(slot);  // the leftover of an older generation
+  const auto again = parse_store_reserve(memory_source(rewritten));
+  CHECK(again.ok() && *again == *copy);
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -78,5 +91,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   read_policy(file_of("meshplcy", bytes));
   read_catalog(file_of("meshcatl", bytes));
   read_local(file_of("meshlocl", bytes));
+  read_reserve(bytes);
+  read_reserve(file_of("meshlocr", bytes));
   return 0;
 }
