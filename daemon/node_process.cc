@@ -37,7 +37,7 @@ NodeProcess::NodeProcess(ConfigReader read_config, Reexec& reexec)
 
 // After a failed start, clients should be refused rather than wait for a daemon that may never serve.
 NodeProcess::~NodeProcess() {
-  if (starting_with_kept_sockets_) (void)process_.notifier().forget_kept();
+  if (starting_with_kept_sockets_) process_.notifier().forget_kept();
 }
 
 Status NodeProcess::prepare() {
@@ -116,7 +116,13 @@ void NodeProcess::prepare_for_crash() {
   else LOG_DEBUG("cannot store the listening sockets with the service manager; retrying", {"why", kept.error()});
 }
 
+Status NodeProcess::store_spare_sockets() {
+  MESH_TRY(packed, pack({net::bound_sockets(), {}}));
+  return process_.notifier().keep_spare(packed.get());
+}
+
 Status NodeProcess::store_sockets() {
+  MESH_TRY_STATUS(store_spare_sockets());
   MESH_TRY(packed, pack({net::bound_sockets(), {}}));
   return process_.notifier().keep_for_crash(packed.get());
 }
@@ -131,6 +137,7 @@ void NodeProcess::hand_over() {
   replacement_.cancel();
   process_.notifier().stopping();
   crash_.stop();
+  (void)store_spare_sockets();
   net::leave_bound_sockets();
   auto sockets = net::bound_sockets();
   agent_.hand_over(process_.loop().now() + kHandOverMax, [this, sockets = std::move(sockets)](std::vector<proxy::HandedConnection> connections) mutable {
@@ -282,7 +289,7 @@ void NodeProcess::drain() {
   replacement_.cancel();
   LOG_INFO("shutting down; draining open connections", {"at_most", kDrainMax});
   crash_.stop();
-  (void)process_.notifier().forget_kept();
+  process_.notifier().forget_kept();
   agent_.drain(process_.loop().now() + kDrainMax, [this] { process_.end(); });
 }
 

@@ -76,6 +76,7 @@ class NodeProcess {
   void take_over();
   void on_main_process();
   void prepare_for_crash();
+  [[nodiscard]] Status store_spare_sockets();
   [[nodiscard]] Status store_sockets();
   void hand_over();
   void give(Parcel parcel);

@@ -29,9 +29,16 @@ std::string take_variable(const char* name) {
 }
 
 constexpr int kFirstKept = 3;  // as sd_listen_fds(3) has it
-constexpr std::string_view kKeptName = "successor";
+constexpr std::string_view kKeptName = "successor";  // the only name that releases up to 0.2.0 remove
+constexpr std::string_view kSpareName = "spare";
 
-std::string keep_words() { return fmt::format("FDSTORE=1\nFDPOLL=0\nFDNAME={}", kKeptName); }
+std::string keep_words(std::string_view name) { return fmt::format("FDSTORE=1\nFDPOLL=0\nFDNAME={}", name); }
+
+// The position of kKeptName in LISTEN_FDNAMES, or 0.
+int kept_position(const std::string& names) {
+  const std::size_t at = fmt::format(":{}:", names).find(fmt::format(":{}:", kKeptName));
+  return at == std::string::npos ? 0 : static_cast<int>(std::ranges::count(std::string_view(names).substr(0, at), ':'));
+}
 
 std::optional<std::int64_t> number(const std::string& text) {
   std::int64_t value = 0;
@@ -72,7 +79,7 @@ Notifier::Notifier() {
   watchdog_interval_ = watchdog_of(interval, take_variable("WATCHDOG_PID"));
   const std::string kept = take_variable("LISTEN_FDS");
   if (take_variable("LISTEN_PID") == std::to_string(getpid())) kept_ = static_cast<int>(number(kept).value_or(0));
-  (void)take_variable("LISTEN_FDNAMES");
+  chosen_ = kept_position(take_variable("LISTEN_FDNAMES"));
   for (int n = 0; n < kept_; ++n) (void)fcntl(kFirstKept + n, F_SETFD, FD_CLOEXEC);
   if (address_.empty() || address_.size() >= sizeof(sockaddr_un::sun_path)) return;
   environment_.push_back("NOTIFY_SOCKET=" + address_);
@@ -91,27 +98,35 @@ void Notifier::reloading() const {
 }
 
 UniqueFd Notifier::take_kept() const {
-  if (kept_ == 0) return {};
-  (void)forget_kept();
-  return UniqueFd(kFirstKept);
+  if (chosen_ >= kept_) return {};
+  forget_kept();
+  for (int n = 0; n < kept_; ++n)
+    if (n != chosen_) close(kFirstKept + n);
+  return UniqueFd(kFirstKept + chosen_);
 }
 
-Status Notifier::forget_kept(Duration patience) const {
-  const std::string words = fmt::format("FDSTOREREMOVE=1\nFDNAME={}", kKeptName);
+void Notifier::forget_kept() const {
+  for (const std::string_view name : {kKeptName, kSpareName}) (void)forget(name, Duration(0));
+}
+
+Status Notifier::forget(std::string_view name, Duration patience) const {
+  const std::string words = fmt::format("FDSTOREREMOVE=1\nFDNAME={}", name);
   Status status = tell(words, {}, patience);
   if (!status.ok()) send(words, "");  // needs no free descriptor
   return status;
 }
 
-Status Notifier::keep_for_crash(int descriptor) const {
-  MESH_TRY_STATUS(forget_kept());
-  return tell(keep_words(), std::span(&descriptor, 1), Duration(0));
+Status Notifier::keep_spare(int descriptor) const { return tell(keep_words(kSpareName), std::span(&descriptor, 1), Duration(0)); }
+
+Status Notifier::replace_kept(int descriptor, Duration patience) const {
+  MESH_TRY_STATUS(forget(kKeptName, patience));
+  MESH_TRY_STATUS(tell(keep_words(kKeptName), std::span(&descriptor, 1), patience));
+  return forget(kSpareName, patience);
 }
 
 Status Notifier::keep(int descriptor) const {
   if (!has_manager()) return error(Code::Precondition, "no service manager started this process");
-  MESH_TRY_STATUS(forget_kept(kKeepTimeMax));
-  MESH_TRY_STATUS(tell(keep_words(), std::span(&descriptor, 1), kKeepTimeMax));
+  MESH_TRY_STATUS(replace_kept(descriptor, kKeepTimeMax));
   return wait_until_read();
 }
 

@@ -43,8 +43,11 @@ class Notifier {
   // manager), Timeout, Io.
   [[nodiscard]] Status keep(int descriptor) const;
   // The same in case that this process crashes; does not wait. Errors: Io, also when the manager is behind.
-  [[nodiscard]] Status keep_for_crash(int descriptor) const;
-  Status forget_kept() const { return forget_kept(Duration(0)); }
+  [[nodiscard]] Status keep_for_crash(int descriptor) const { return replace_kept(descriptor, Duration(0)); }
+  // Both of these remove before they store. Call this first, with a different descriptor, which the manager holds until
+  // they finish. The next process gets it only if there is no other. Does not wait.
+  [[nodiscard]] Status keep_spare(int descriptor) const;
+  void forget_kept() const;
   [[nodiscard]] bool has_manager() const { return socket_ >= 0; }
 
   // The manager accepts messages only from the main process, so any other process sends none.
@@ -56,7 +59,8 @@ class Notifier {
 
  private:
   void send(std::string_view assignment, std::string_view status) const;
-  [[nodiscard]] Status forget_kept(Duration patience) const;
+  [[nodiscard]] Status forget(std::string_view name, Duration patience) const;
+  [[nodiscard]] Status replace_kept(int descriptor, Duration patience) const;
   [[nodiscard]] Status tell(std::string_view assignments, std::span<const int> descriptors, Duration patience) const;
   [[nodiscard]] Status wait_until_read() const;
 
@@ -66,6 +70,7 @@ class Notifier {
   std::string address_;  // as in sockaddr_un: an abstract one begins with NUL
   std::optional<Duration> watchdog_interval_;
   int kept_ = 0;  // descriptors from kFirstKept on
+  int chosen_ = 0;  // the one of them that take_kept() returns
 };
 
 }  // namespace mesh::daemon

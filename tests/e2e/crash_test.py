@@ -43,7 +43,8 @@ class Crashes:
 
     def steps(self):
         return [self.mesh, self.orderly_restarts, self.clients_wait_after_an_abort, self.abort_is_reported,
-                self.fault_in_a_worker, self.kill, self.stopped_on_a_full_disk]
+                self.fault_in_a_worker, self.kill, self.crash_while_storing_sockets,
+                self.stopped_on_a_full_disk]
 
     def metric(self, name):
         lines = self.agent.http.call("GET", "/metrics")[2].decode().splitlines()
@@ -90,9 +91,8 @@ class Crashes:
     def clients_wait_after_an_abort(self):
         eventually("a call", lambda: connects(self.agent, "echo", PORT))
         address = self.agent.dig("echo.mesh")[0]
-        self.manager.freeze()
-        self.agent.daemon.process.send_signal(signal.SIGABRT)
-        status = self.agent.daemon.stop(signal.SIGCONT, 30)
+        eventually("the stored sockets", lambda: self.manager.kept)
+        status = self.agent.daemon.stop(signal.SIGABRT, 30)
         expect(status == -signal.SIGABRT, f"the daemon exited with {status}")
         echo = ["python3", "-c", CLIENT]
         clients = {
@@ -145,6 +145,28 @@ class Crashes:
         expect(finding["What"].startswith("crashed before "), finding)
         expect(self.bundled_reports().count("Backtrace:") == 2, "an earlier backtrace was lost")
         return finding["What"]
+
+    def crash_while_storing_sockets(self):
+        """A new listener makes the daemon replace the stored sockets, with four messages."""
+        def is_idle():
+            self.manager.catch_up()
+            return [name for name, _ in self.manager.kept] == ["successor"]
+
+        for messages in (1, 2, 3):
+            eventually("a call", lambda: connects(self.agent, "echo", PORT))
+            eventually("one stored descriptor", is_idle)
+            self.manager.updates_left = messages
+            upstream = f'{{name: echo, bind: "127.0.0.1:{7010 + messages}"}}'
+            self.agent.add_service_file("job", f"services: [{{name: job, port: 9, upstreams: [{upstream}]}}]")
+            self.agent.ctl("reload")
+            eventually("the update", lambda: self.manager.updates_left == 0)
+            self.agent.daemon.stop(signal.SIGKILL)
+            client = self.agent.host.start(["python3", "-c", CLIENT, "127.0.0.1", str(UPSTREAM_PORT)], "call")
+            eventually("a queued connection",
+                       lambda: self.agent.host.run(["ss", "-Htn", f"sport = :{UPSTREAM_PORT}"])[1])
+            self.manager.start()
+            expect(client.process.communicate(timeout=40)[0] == b"ping\n", client.log_text())
+        return "a client waits and is served, whichever message was the last"
 
     def stopped_on_a_full_disk(self):
         self.agent.daemon.stop(signal.SIGTERM, 60)

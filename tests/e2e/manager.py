@@ -1,6 +1,8 @@
 """The service manager of a test: a daemon that is started anew leaves its sockets and connections to the next process."""
 
+import contextlib
 import ctypes
+import fcntl
 import os
 import signal
 import socket
@@ -32,7 +34,8 @@ class Manager:
         self.host = host
         self.path = host.host.path("run", "notify")
         host.environment = {**os.environ, "NOTIFY_SOCKET": self.path}
-        self.kept = []
+        self.kept = []  # pairs of a name and a descriptor, newest first
+        self.updates_left = None  # a number: later store messages are lost, as if the daemon had crashed
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(self.path)
         os.chmod(self.path, 0o666)
@@ -42,18 +45,45 @@ class Manager:
         while True:
             text, descriptors, _, _ = socket.recv_fds(self.socket, 4096, 16)
             words = text.decode().split("\n")
-            if "FDSTORE=1" in words:
-                self.kept += descriptors
-            else:
-                for descriptor in descriptors:
-                    os.close(descriptor)
-            if "FDSTOREREMOVE=1" in words:
-                self.drop()
+            name = next((word.removeprefix("FDNAME=") for word in words if word.startswith("FDNAME=")), None)
+            if name and self.updates_left != 0:
+                if "FDSTOREREMOVE=1" in words:
+                    self.drop(name)
+                else:
+                    self.kept = [(name, descriptors.pop()), *self.kept]
+                self.updates_left = self.updates_left and self.updates_left - 1
+            for descriptor in descriptors:
+                os.close(descriptor)
 
-    def drop(self):
-        for descriptor in self.kept:
+    def drop(self, name=None):
+        dropped = [entry for entry in self.kept if name in (None, entry[0])]
+        self.kept = [entry for entry in self.kept if entry not in dropped]
+        for _, descriptor in dropped:
             os.close(descriptor)
-        self.kept = []
+
+    def catch_up(self):
+        """Waits until the messages that were sent so far have been handled."""
+        barrier, other_end = socket.socketpair()
+        with barrier, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+            sender.connect(self.path)
+            with other_end:
+                socket.send_fds(sender, [b"BARRIER=1"], [other_end.fileno()])
+            barrier.recv(1)
+
+    @contextlib.contextmanager
+    def passing(self):
+        """Yields a command prefix that passes the stored descriptors on, and the descriptors for it."""
+        self.catch_up()
+        self.updates_left = None
+        names = ":".join(name for name, _ in self.kept)
+        copies = [fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, 100) for _, descriptor in self.kept]
+        moves = " ".join(f"{number}<&{copy} {copy}<&-" for number, copy in enumerate(copies, 3))
+        script = f'exec {moves}; LISTEN_FDS={len(copies)} LISTEN_FDNAMES={names} LISTEN_PID=$$ exec "$@"'
+        try:
+            yield ["bash", "-c", script, "bash"] if copies else [], copies
+        finally:
+            for copy in copies:
+                os.close(copy)
 
     def replace(self, inside=lambda words: words, meanwhile=lambda: None):
         """systemctl restart: the next process starts when the last one has ended, and meanwhile() has been called. inside: puts it into
@@ -65,37 +95,18 @@ class Manager:
         status = host.daemon.process.wait(20)
         # SIGTERM ends a process that is done and at its very end; for systemd that is in order, too.
         expect(status in (0, -signal.SIGTERM), f"{host.name}'s daemon ended with {status}: {host.daemon.log_tail()}")
+        expect([name for name, _ in self.kept] == ["successor"], f"{host.name}'s daemon left {self.kept}")
         meanwhile()
         self.start(inside)
 
-    def freeze(self):
-        """Stops the daemon while its sockets are stored. It replaces them with two messages."""
-        pid = self.host.daemon.pid
-
-        def stored():
-            os.kill(pid, signal.SIGSTOP)
-            os.waitid(os.P_PID, pid, os.WSTOPPED)
-            barrier, other_end = socket.socketpair()
-            with barrier, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
-                sender.connect(self.path)
-                with other_end:
-                    socket.send_fds(sender, [b"BARRIER=1"], [other_end.fileno()])
-                barrier.recv(1)
-            if not self.kept:
-                os.kill(pid, signal.SIGCONT)
-            return self.kept
-        wait_until("it has left its sockets for a crash", stored, 30)
-
     def crash(self, meanwhile):
-        self.freeze()
+        wait_until("it has left its sockets for a crash", lambda: self.kept, 5)
         self.host.daemon.stop(signal.SIGKILL)
         meanwhile()
         self.start()
 
     def start(self, inside=lambda words: words):
         host = self.host
-        expect(len(self.kept) == 1, f"{host.name}'s daemon left {len(self.kept)} descriptors: {host.daemon.log_tail()}")
-        kept = os.dup(self.kept[0])
-        through = ["bash", "-c", f'exec 3<&{kept}; LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"', "bash"]
-        host.start_daemon(host.verb, inside(through), pass_fds=(kept,))
-        os.close(kept)
+        with self.passing() as (through, kept):
+            expect(kept, f"{host.name}'s daemon left no descriptor: {host.daemon.log_tail()}")
+            host.start_daemon(host.verb, inside(through), pass_fds=kept)

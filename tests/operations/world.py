@@ -98,16 +98,12 @@ class Node(MeshHost):
 
     def launch(self):
         """Starts the daemon with the descriptors that its predecessor left with the service manager."""
-        kept = [os.dup(descriptor) for descriptor in self.manager.kept[-1:]]
-        through = ["bash", "-c", f'exec 3<&{kept[0]}; LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"', "bash"] if kept \
-            else []
-        self.daemon = self.host.start([*through, self.programs.meshd, self.verb, *self.place],
-                                      f"meshd-{self.verb}", env=self.environment, pass_fds=kept)
+        with self.manager.passing() as (through, kept):
+            self.daemon = self.host.start([*through, self.programs.meshd, self.verb, *self.place],
+                                          f"meshd-{self.verb}", env=self.environment, pass_fds=kept)
         self.known_pids.add(self.daemon.pid)
         self.restart_due = False
         self.next_start = time.monotonic() + 1
-        for descriptor in kept:
-            os.close(descriptor)
 
     def await_api(self, seconds=15):
         """A daemon in trouble may never respond. Recovery is checked later."""
