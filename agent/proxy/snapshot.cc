@@ -26,6 +26,7 @@ ProxySnapshot::ProxySnapshot()
       cluster_limits(empty<RequestLimitTable>()),
       authorizers(empty<AuthorizerTable>()),
       upstreams(empty<UpstreamTable>()),
+      protocols(empty<ProtocolTable>()),
       instances(empty<LocalInstances>()),
       binds(empty<std::vector<ServiceBind>>()),
       rules(empty<model::IntentionRules>()),
@@ -78,6 +79,25 @@ bool leads_to_http(const ProxySnapshot& snapshot, const Route& route) {
   if (endpoints == nullptr || !endpoints->ports.contains(route.port))
     return route.protocol != model::Protocol::Tcp || resolves_to_remote_http(snapshot, route);
   return endpoints->http_ports.contains(route.port);
+}
+
+bool has_instances(const ProxySnapshot& snapshot, const std::string& service) {
+  const auto has_ports = [&snapshot](const std::string& key) {
+    if (const auto endpoints = find_endpoints(snapshot, key)) return !endpoints->ports.empty();
+    const auto* name = snapshot.unloaded->find(key);
+    return name != nullptr && !(*name)->ports.empty();
+  };
+  if (has_ports(service)) return true;
+  const auto chain = find_chain(snapshot, service);
+  return chain != nullptr && std::ranges::any_of(chain->targets(), [&](const auto& target) { return has_ports(target.key().text()); });
+}
+
+model::Protocol protocol_without_instances(const ProxySnapshot& snapshot, const Route& route) {
+  const std::string& service = route.service;
+  const bool is_main = route.port.empty() || route.port == model::kMainPort;
+  if (!is_main || model::is_peer_key(service) || has_instances(snapshot, service)) return model::Protocol::Tcp;
+  const model::Protocol* own = snapshot.protocols->find(service);
+  return own != nullptr ? *own : snapshot.default_protocol;
 }
 
 std::shared_ptr<const ServiceEndpoints> find_endpoints(const ProxySnapshot& snapshot, const std::string& service) {

@@ -107,6 +107,7 @@ using ChainTable = PersistentMap<std::string, std::shared_ptr<const model::Route
 
 using RequestLimitTable = PersistentMap<std::string, RequestLimits>;  // by service; most have none
 
+using ProtocolTable = PersistentMap<std::string, model::Protocol>;  // from service-defaults, by service
 using AuthorizerTable = PersistentMap<std::string, std::shared_ptr<const model::ExtAuthz>>;  // by service; most have none
 
 // A program that is called by TLS, and by which certificate it is known.
@@ -232,6 +233,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const RequestLimitTable> cluster_limits;  // of all of a service together
   std::shared_ptr<const AuthorizerTable> authorizers;
   std::shared_ptr<const UpstreamTable> upstreams;
+  std::shared_ptr<const ProtocolTable> protocols;
   std::shared_ptr<const LocalInstances> instances;
   std::shared_ptr<const std::vector<ServiceBind>> binds;
   std::shared_ptr<const model::IntentionRules> rules;
@@ -240,6 +242,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const RevokedCertificates> revoked;
   std::shared_ptr<const Identities> identities;
   std::shared_ptr<const RemoteSites> sites = std::make_shared<RemoteSites>();
+  model::Protocol default_protocol = model::Protocol::Tcp;  // from proxy-defaults
   model::MeshHttp mesh_http{};  // from the mesh entry
   bool incoming_tls13 = false;  // the mesh entry requires TLS 1.3 from other agents
   bool outgoing_tls13 = false;  // and to other agents
@@ -257,6 +260,10 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] bool is_loaded(const ProxySnapshot& snapshot, const std::string& service);
 // Whether HTTP is spoken where the route leads to. Meaningful only for a loaded service.
 [[nodiscard]] bool leads_to_http(const ProxySnapshot& snapshot, const Route& route);
+// Whether the service or a target of its resolver has an instance, which then declares the protocol.
+[[nodiscard]] bool has_instances(const ProxySnapshot& snapshot, const std::string& service);
+// The protocol that configuration entries give a local service's main port while it has no instances. Otherwise Tcp.
+[[nodiscard]] model::Protocol protocol_without_instances(const ProxySnapshot& snapshot, const Route& route);
 // Whether an instance of the target has this port. If it is not loaded, its mesh name decides.
 [[nodiscard]] bool offers_port(const ProxySnapshot& snapshot, const model::RouteTarget& target, const std::string& port);
 // Null: no such service, or it is not loaded.

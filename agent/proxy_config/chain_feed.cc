@@ -47,6 +47,8 @@ bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string
   ChainCache::Stale stale = cache_.update(catalog);
   const bool other_ports = update_gateways(catalog, gateways, stale);
   for (const model::ConfigChange& change : config_.update(catalog)) {
+    if (change.kind == model::ConfigKind::ProxyDefaults)
+      next.default_protocol = model::default_protocol(catalog, {});
     if (change.kind != model::ConfigKind::ServiceDefaults) continue;
     update_defaults(change);
     stale.services.insert(change.name);
@@ -70,6 +72,7 @@ bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string
   share_table(cluster_limits_, next.cluster_limits);
   share_table(authorizers_, next.authorizers);
   share_table(upstreams_, next.upstreams);
+  share_table(protocols_, next.protocols);
   return other_ports || stale.settings;
 }
 
@@ -133,6 +136,12 @@ void ChainFeed::update_defaults(const model::ConfigChange& change) {
   set_shared(authorizers_, change.name, ext_authz_of(entry));
   const bool has_upstreams = entry.upstream_config != model::UpstreamConfig{};
   set_shared(upstreams_, change.name, has_upstreams ? &entry.upstream_config : nullptr);
+  const model::Protocol* present = protocols_.find(change.name);
+  if (!entry.protocol) {
+    protocols_.erase(change.name);
+  } else if (present == nullptr || *present != *entry.protocol) {
+    protocols_.set(change.name, *entry.protocol);
+  }
 }
 
 }  // namespace mesh::agent

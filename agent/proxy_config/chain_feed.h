@@ -1,6 +1,6 @@
 // Keeps the parts of a snapshot that come from configuration entries in step with the catalog: route chains,
-// rate limits, authorizers and upstream settings. It redoes only what a change affects. No I/O; part of
-// ProxyFeed.
+// rate limits, authorizers, protocols and upstream settings. It redoes only what a change affects. No I/O;
+// part of ProxyFeed.
 #pragma once
 
 #include <map>
@@ -55,6 +55,7 @@ class ChainFeed {
   proxy::RequestLimitTable cluster_limits_;
   proxy::AuthorizerTable authorizers_;
   proxy::UpstreamTable upstreams_;
+  proxy::ProtocolTable protocols_;
 };
 
 }  // namespace mesh::agent

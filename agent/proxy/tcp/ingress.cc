@@ -25,14 +25,7 @@ bool is_in(const std::vector<net::IpNetwork>& networks, const net::IpAddress& cl
 // Instances declare the protocol, so it is unknown while neither the service nor its resolver's targets have
 // any, as after a peer has withdrawn its export. A gateway entry declares the protocol of its listeners.
 bool has_unknown_protocol(const ProxySnapshot& snapshot, const ServiceBind& bind, const std::string& service) {
-  const auto has_ports = [&snapshot](const std::string& key) {
-    if (const auto endpoints = find_endpoints(snapshot, key)) return !endpoints->ports.empty();
-    const auto* name = snapshot.unloaded->find(key);
-    return name != nullptr && !(*name)->ports.empty();
-  };
-  if (bind.ingress->by_entry || bind.to.protocol != model::Protocol::Tcp || has_ports(service)) return false;
-  const auto chain = find_chain(snapshot, service);
-  return chain == nullptr || std::ranges::none_of(chain->targets(), [&](const auto& target) { return has_ports(target.key().text()); });
+  return !bind.ingress->by_entry && bind.to.protocol == model::Protocol::Tcp && !has_instances(snapshot, service);
 }
 
 // The protocol is agreed on before the server name is looked at.

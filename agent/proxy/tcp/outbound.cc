@@ -61,6 +61,8 @@ void OutboundConnection::call(const std::string& client) {
     return;
   }
   if (auto why_not = pin_instance()) return refuse(std::move(*why_not));
+  const bool is_upstream = bind_ && bind_->ingress == nullptr && !bind_->to.service.empty();
+  if (is_upstream && declared_protocol_ == model::Protocol::Tcp) declared_protocol_ = protocol_without_instances(*snapshot_, bind_->to);
   Status place = admit(destination_, client);
   if (place.ok() && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
     snapshot_.reset();

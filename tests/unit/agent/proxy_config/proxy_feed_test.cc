@@ -178,6 +178,35 @@ TEST_CASE("an upstream that is redirected to a peer uses the imported service's 
   }
 }
 
+TEST_CASE("configuration entries give the protocol of a service only while it has no instances") {
+  World world;
+  const auto put = [&](const model::ConfigEntry& entry) {
+    world.apply({{model::kTableConfig, model::config_key(entry.kind, entry.name), encode(entry)}});
+  };
+  const auto protocol = [&](const proxy::Route& route) { return protocol_without_instances(*world.update(), route); };
+  const proxy::Route shop{"shop", {}, model::Protocol::Tcp};
+  EXPECT_EQ(protocol(shop), model::Protocol::Tcp);
+  model::ConfigEntry all;
+  all.kind = model::ConfigKind::ProxyDefaults;
+  all.name = model::kProxyDefaultsName;
+  all.config.protocol = model::Protocol::Http;
+  put(all);
+  EXPECT_EQ(protocol(shop), model::Protocol::Http);
+  EXPECT_EQ(protocol({"shop", "admin", model::Protocol::Tcp}), model::Protocol::Tcp);
+  EXPECT_EQ(protocol({"db", {}, model::Protocol::Tcp}), model::Protocol::Tcp);
+  model::ConfigEntry own;
+  own.kind = model::ConfigKind::ServiceDefaults;
+  own.name = "shop";
+  for (const auto declared : {model::Protocol::Tcp, model::Protocol::Grpc}) {
+    own.protocol = declared;
+    put(own);
+    EXPECT_EQ(protocol(shop), declared);
+  }
+  own.protocol.reset();
+  put(own);
+  EXPECT_EQ(protocol(shop), model::Protocol::Http);
+}
+
 TEST_CASE("the first snapshot has a peer's expired roots") {
   World world;
   model::Peering west = west_peering();

@@ -296,6 +296,24 @@ TEST_CASE("an upstream's own address leads to its service, for that service's pr
   EXPECT_FALSE(std::filesystem::exists(socket.unix_path()));
 }
 
+TEST_CASE("an upstream without instances responds with 503 if its protocol is HTTP, and otherwise resets") {
+  OneHost one;
+  auto folder = TempDir::make("proxy");
+  REQUIRE(folder.ok());
+  const net::Endpoint socket = *net::Endpoint::parse("unix:" + folder->file("shop.sock"));
+  one.host.next.binds = std::make_shared<const std::vector<ServiceBind>>(
+      std::vector<ServiceBind>{{socket, "web", Route{"shop", {}, model::Protocol::Tcp}}});
+  one.host.publish();
+  const CallingProgram unknown(one.loop, socket);
+  REQUIRE(wait_for(one.loop, [&] { return one.host.closed("outbound", "NO_HEALTHY_INSTANCE") == 1; }));
+  one.host.next.protocols = std::make_shared<const ProtocolTable>(ProtocolTable{{"shop", model::Protocol::Http}});
+  one.host.publish();
+  CallingProgram client(one.loop, socket);
+  client.stream->write("GET / HTTP/1.1\r\nHost: shop\r\n\r\n");
+  REQUIRE(wait_for(one.loop, [&] { return client.seen.received.find("NO_HEALTHY_INSTANCE") != Bytes::npos; }));
+  EXPECT(client.seen.received.starts_with("HTTP/1.1 503"));
+}
+
 TEST_CASE("an upstream's address that is taken is counted and tried again until it is free") {
   OneHost one({.bind_retry = milliseconds(5)});
   Program taken(one.loop);
