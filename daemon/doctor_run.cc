@@ -59,7 +59,8 @@ std::vector<agent::ServiceFact> merge_fallback_addresses(const std::vector<agent
 }
 
 doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) {
-  doctor::Findings out = agent::look_at_host(input.facts);
+  doctor::Findings out = doctor::task_limit_findings(input.files && input.files->server);
+  doctor::append(out, agent::look_at_host(input.facts));
   input.facts.services = merge_fallback_addresses(input.facts.services);
   doctor::append(out, agent::findings_of(input.facts));
   if (input.files) doctor::append(out, check_files(*input.files));

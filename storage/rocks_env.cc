@@ -2,13 +2,12 @@
 
 #include <rocksdb/env.h>
 #include <rocksdb/file_system.h>
+#include <rocksdb/listener.h>
 
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
-#include "base/monitor.h"
 #include "base/os/resources.h"
 #include "base/os/thread.h"
 
@@ -60,6 +59,14 @@ class WaitingFileSystem final : public rocksdb::FileSystemWrapper {
   }
 };
 
+class RecoveryGuard final : public rocksdb::EventListener {
+ public:
+  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason /*reason*/, rocksdb::Status /*cause*/,
+                            bool* automatic) override {
+    if (!check_room_for_rocks_threads().ok()) *automatic = false;
+  }
+};
+
 }  // namespace
 
 rocksdb::Env* descriptor_waiting_env() {
@@ -68,23 +75,11 @@ rocksdb::Env* descriptor_waiting_env() {
   return env;
 }
 
+std::shared_ptr<rocksdb::EventListener> make_recovery_guard() { return std::make_shared<RecoveryGuard>(); }
+
 Status check_room_for_rocks_threads() {
   constexpr int kThreads = 4;  // flushes, compactions, timers, and one to spare
-  Monitor<bool> released(false);
-  const auto hold = [&released] {
-    released.wait([](bool done, MonoTime) { return done ? std::nullopt : std::optional(kNever); });
-  };
-  std::vector<Thread> threads;
-  Status status;
-  for (int count = 0; count < kThreads && status.ok(); ++count) {
-    Result<Thread> thread = Thread::start("rocksdb", hold);
-    if (thread.ok())
-      threads.push_back(std::move(*thread));
-    else
-      status = thread.error();
-  }
-  released.change([](bool& done) { done = true; });
-  return status;
+  return check_room_for_threads("rocksdb", kThreads);
 }
 
 }  // namespace mesh::storage

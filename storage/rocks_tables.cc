@@ -83,6 +83,7 @@ rocksdb::Options database_options(const RocksTablesOptions& ours) {
   rocksdb::Options options;
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   options.env = descriptor_waiting_env();
+  options.listeners = {make_recovery_guard()};
   options.create_if_missing = true;
   options.write_buffer_size = ours.memtable_bytes;
   // Rows are read at a start and by who copies all of them, never one by one: appending beats a sorted list.
@@ -251,7 +252,9 @@ Status RocksTables::Database::drop_generations(std::uint32_t first, std::uint32_
 
 Status RocksTables::Database::apply(rocksdb::WriteBatch& batch) {
   if (!failure_.ok()) return failure_;
-  return keep(to_status(rocks_->Write(without_wal(), &batch)));
+  rocksdb::Status status = rocks_->Write(without_wal(), &batch);
+  if (status.IsNoSpace() && rocks_->Resume().ok()) status = rocks_->Write(without_wal(), &batch);
+  return keep(to_status(status));
 }
 
 Status RocksTables::Database::write(const raft::TableBatch& batch) {

@@ -1,11 +1,8 @@
 #include "agent/checks/runner.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 
 #include "agent/checks/delegated_run.h"
@@ -38,33 +35,16 @@ bool lacked_descriptors(const CheckResult& result) {
   return usage.open + kRunDescriptorsMax > usage.limit;
 }
 
-// Tries it, because the limit can be the user's, the system's or that of any enclosing control group.
-bool has_spare_tasks() {
-  constexpr std::size_t kRunTasksMax = 8;
-  std::array<int, 2> ends{};
-  if (pipe2(ends.data(), O_CLOEXEC) != 0) return false;
-  const UniqueFd reader(ends[0]);
-  std::array<Thread, kRunTasksMax> threads;
-  const UniqueFd writer(ends[1]);  // closed first, which ends the threads
-  for (Thread& thread : threads) {
-    auto started = Thread::start("task-probe", [&reader] {
-      char byte = 0;
-      [[maybe_unused]] const ssize_t size = read(reader.get(), &byte, 1);
-    });
-    if (!started.ok()) return false;
-    thread = std::move(*started);
-  }
-  return true;
-}
-
 // Whether the check's program could not start, or could not fork. Its own output alone proves nothing.
 bool lacked_tasks(const model::CheckDefinition& definition, const CheckResult& result) {
+  constexpr int kRunTasksMax = 8;
   if (result.status == model::CheckStatus::Passing || (definition.args.empty() && definition.os_service.empty())) return false;
   const std::string program = !definition.os_service.empty() ? "systemctl" : !definition.container.empty() ? "docker" : definition.args.front();
   if (result.output == io_error(fmt::format("while starting '{}'", program), EAGAIN).message) return true;
   const auto mentions = [&result](std::string_view text) { return result.output.find(text) != std::string::npos; };
   // EAGAIN in either case, and the messages of dash and Python, which omit it.
-  return (mentions("esource temporarily unavailable") || mentions("Cannot fork") || mentions("can't start new thread")) && !has_spare_tasks();
+  return (mentions("esource temporarily unavailable") || mentions("Cannot fork") || mentions("can't start new thread")) &&
+         !check_room_for_threads("task-probe", kRunTasksMax).ok();
 }
 
 // Checks that are due at about the same time run together: to wake costs more than a check does.

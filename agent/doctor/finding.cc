@@ -7,6 +7,7 @@
 #include <cstring>
 #include <iterator>
 
+#include "base/os/thread.h"
 #include "base/text/time_text.h"
 
 namespace mesh::agent::doctor {
@@ -54,6 +55,18 @@ void account_for_shortage(Findings& findings, const DescriptorUsage& before, boo
     if (caused) finding.fix.clear();
   }
   if (limit) findings.insert(findings.begin(), *limit);
+}
+
+Findings task_limit_findings(bool server) {
+  constexpr int kSpareMin = 8;
+  const bool at_limit = !check_room_for_threads("task-probe", 1).ok();
+  if (!at_limit && check_room_for_threads("task-probe", kSpareMin).ok()) return {};
+  const Place place{"tasks", "this host"};
+  const std::string fix = fmt::format(
+      "raise TasksMax= with 'systemctl edit {}', or the user's process limit (LimitNPROC=, ulimit -u)",
+      server ? "meshd-server" : "meshd");
+  if (at_limit) return {fault(place, "the daemon is at its task limit: no thread or script can start", fix)};
+  return {warning(place, fmt::format("the daemon can start fewer than {} more tasks", kSpareMin), fix)};
 }
 
 std::string rounded(Duration duration) {

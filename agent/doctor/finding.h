@@ -32,6 +32,9 @@ void append(Findings& to, Findings more);
 // finding that a resource shortage caused. `before` is the usage when the checks started.
 void account_for_shortage(Findings& findings, const DescriptorUsage& before, bool server);
 
+// Reports that this process is at or near its task limit. Starts a few threads to find out.
+[[nodiscard]] Findings task_limit_findings(bool server);
+
 // In whole seconds.
 [[nodiscard]] std::string rounded(Duration duration);
 // The fix for a path that drops large packets. `interface` is empty if it is unknown.

@@ -6,7 +6,9 @@
 #include <cstring>
 #include <memory>
 #include <utility>
+#include <vector>
 
+#include "base/monitor.h"
 #include "base/os/resources.h"
 #include "base/os/signal_stack.h"
 
@@ -80,6 +82,24 @@ void Thread::join() {
   const int rc = pthread_join(*thread_, nullptr);
   CHECK(rc == 0, "pthread_join: {}", std::strerror(rc));
   thread_.reset();
+}
+
+Status check_room_for_threads(const std::string& name, int count) {
+  Monitor<bool> released(false);
+  const auto hold = [&released] {
+    released.wait([](bool done, MonoTime) { return done ? std::nullopt : std::optional(kNever); });
+  };
+  std::vector<Thread> threads;
+  Status status;
+  for (int started = 0; started < count && status.ok(); ++started) {
+    Result<Thread> thread = Thread::start(name, hold);
+    if (thread.ok())
+      threads.push_back(std::move(*thread));
+    else
+      status = thread.error();
+  }
+  released.change([](bool& done) { done = true; });
+  return status;
 }
 
 }  // namespace mesh

@@ -37,4 +37,8 @@ class Thread {
   std::optional<pthread_t> thread_;
 };
 
+// Starts `count` threads and ends them. Only trying shows the room, because the limit can be the user's, the system's or
+// that of any enclosing control group. Errors: as Thread::start.
+[[nodiscard]] Status check_room_for_threads(const std::string& name, int count);
+
 }  // namespace mesh

@@ -232,6 +232,16 @@ class ResourceLimits(Lab):
         def limit_tasks(count):
             host.run(["prlimit", "--pid", str(daemon.pid), f"--nproc={count}:"], user=user)
 
+        def task_levels():
+            report = json.loads(host.run(["curl", "-sSf", "http://127.0.0.1:18500/v1/mesh/doctor"])[1])
+            return [finding["Level"] for finding in report["Findings"] if finding["Check"] == "tasks"]
+
+        expect(not task_levels(), "doctor reports the task limit without cause")
+        for room, level in ((-3, "error"), (4, "warning")):
+            limit_tasks(len(os.listdir(f"/proc/{daemon.pid}/task")) + room)
+            expect(task_levels() == [level], f"doctor reports no {level} with room for {room} tasks")
+        limit_tasks(1000)
+
         register("/bin/true && echo fine")
         for free in (0, 1):
             expect(status_with("fine") == "passing", "the check does not pass")

@@ -1,12 +1,12 @@
 // Loops, listeners, lookups and threads in a process that has run out of descriptors or tasks.
 #include <fcntl.h>
-#include <pthread.h>
 #include <sys/resource.h>
 
 #include "base/os/resources.h"
 #include "base/os/thread.h"
 #include "net/socket/resolver.h"
 #include "tests/unit/net/tls/tls_fixture.h"
+#include "tests/unit/task_shortage.h"
 
 namespace mesh::net::resource_limits_test {
 
@@ -27,28 +27,6 @@ class DescriptorShortage {
  private:
   rlimit before_{};
   std::vector<UniqueFd> held_;
-};
-
-// Root is exempt from RLIMIT_NPROC, but a stack that cannot be mapped fails with the same error.
-class TaskShortage {
- public:
-  TaskShortage() {
-    REQUIRE_EQ(pthread_getattr_default_np(&before_), 0);
-    pthread_attr_t huge;
-    pthread_attr_init(&huge);
-    pthread_attr_setstacksize(&huge, std::size_t{1} << 60);
-    REQUIRE_EQ(pthread_setattr_default_np(&huge), 0);
-    pthread_attr_destroy(&huge);
-  }
-  ~TaskShortage() {
-    pthread_setattr_default_np(&before_);
-    pthread_attr_destroy(&before_);
-  }
-  TaskShortage(const TaskShortage&) = delete;
-  TaskShortage& operator=(const TaskShortage&) = delete;
-
- private:
-  pthread_attr_t before_{};
 };
 
 TEST_CASE("a loop or lookup that lacks descriptors fails, and leaks none") {

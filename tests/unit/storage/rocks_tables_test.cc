@@ -7,6 +7,7 @@
 #include "base/os/file.h"
 #include "tests/sim/sim_tables.h"
 #include "tests/test.h"
+#include "tests/unit/task_shortage.h"
 
 namespace mesh::storage::rocks_tables_test {
 
@@ -375,6 +376,31 @@ TEST_CASE("RocksDB keeps no log file of its own, whose writes would end the proc
   REQUIRE(tables.open().ok());
   EXPECT(std::filesystem::exists(dir->file("tables/CURRENT")));
   EXPECT(!std::filesystem::exists(dir->file("tables/LOG")));
+}
+
+TEST_CASE("a full disk at the task limit does not abort, and writes resume") {
+  auto dir = TempDir::make();
+  REQUIRE(dir.ok());
+  RocksTables tables({dir->file("tables"), cluster(1)});
+  REQUIRE(tables.open().ok());
+  const auto write = [&](std::uint64_t index) {
+    raft::TableBatch batch;
+    batch.applied = raft::Index(index);
+    batch.rows.push_back({0, std::to_string(index), "value"});
+    return tables.write(batch);
+  };
+  REQUIRE(write(1).ok());
+  const auto table_file = [&](int number) { return dir->file(fmt::format("tables/{:06}.sst", number)); };
+  constexpr int kFiles = 50;
+  for (int number = 0; number < kFiles; ++number) std::filesystem::create_symlink("/dev/full", table_file(number));
+  const TaskShortage shortage;
+  const auto flushed = tables.flush();  // RocksDB deletes stray files, so the second attempt may succeed
+  EXPECT((flushed.ok() || flushed.error().code == Code::Unavailable));
+  for (int number = 0; number < kFiles; ++number)
+    if (std::filesystem::is_symlink(table_file(number))) std::filesystem::remove(table_file(number));
+  REQUIRE(write(2).ok());
+  EXPECT_EQ(tables.flush().value().value(), 2);
+  EXPECT_EQ(rows_of(tables).size(), 2u);
 }
 
 }  // namespace mesh::storage::rocks_tables_test
