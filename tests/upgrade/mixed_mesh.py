@@ -8,7 +8,7 @@ from pathlib import Path
 import dataset
 import http_features
 from echo_clients import OpenConnection, connects, eventually
-from harness import PYTHON, expect, run
+from harness import PYTHON, expect, run, wait_until
 from hosts import Load, failures_text
 from manager import Adopted, become_subreaper
 from mesh import ECHO, MeshHost, Servers
@@ -83,6 +83,11 @@ class MixedMesh(Servers):
             {host.http.json("/v1/mesh/cluster?stale")["StateHash"] for host in self.servers}) == 1)
 
     def make_leader(self, leader):
+        """A server whose disk was slow in the last minute hands leadership on, unless all are slow."""
+        def stays_leader():
+            slow = {row["Name"] for row in self.cluster()["Servers"] if row.get("Trouble") == "slow disk"}
+            return leader.name not in slow or len(slow) == len(self.servers)
+        wait_until(f"{leader.name}'s disk is fast enough to lead", stays_leader, 300, pause=0.5)
         if self.leader() is not leader:
             self.server.ctl("cluster", "transfer", leader.name)
         eventually(f"{leader.name} leads", lambda: self.leader() is leader)
