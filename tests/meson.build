@@ -145,7 +145,8 @@ endforeach
 test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtures_test.py'), build_root],
   depends: e2e_programs, suite: 'e2e', timeout: 300)
 
-test('e2e_operations', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--seed', '19', '--actions', '20',
+# This seed denies a call on a host with a full disk, cuts that host off from the servers and crashes it twice.
+test('e2e_operations', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--seed', '30798', '--actions', '18',
   '--small', '--quick', '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300, priority: 1)
 test('operations_model', find_program('operations/model_test.py'))
 
