@@ -23,9 +23,7 @@ Outcome only_header(const Query& query, Rcode rcode, Note note, Bytes& reply) {
 void add_negative_soa(Lookup& lookup) {
   if (lookup.location.domain == nullptr) return;
   const Soa soa = soa_of(lookup);
-  if (!lookup.writer.add_soa(Section::Authority, *lookup.location.domain, soa.negative_ttl_s, soa)) {
-    lookup.truncated = true;
-  }
+  lookup.writer.add_soa(Section::Authority, *lookup.location.domain, soa.negative_ttl_s, soa);
 }
 
 class Answering {
@@ -63,14 +61,12 @@ class Answering {
   }
 
   Outcome inside(const Location& location, const Zone& zone, Rng& rng) {
-    bool truncated = false;
-    Lookup lookup{query_.question, location, zone, settings_, rng, writer_, kQuestionName, 0, truncated};
+    Lookup lookup{query_.question, location, zone, settings_, rng, writer_, kQuestionName, 0};
     const Found found = resolve(lookup);
     if (const Miss miss = zone.take_miss(); miss != Miss::None) return not_loaded(location, miss);
     if (found == Found::NoName && place_ == Place::Reverse && !is_mesh_address(location.address)) return outside();
     authoritative_ = true;
-    if (writer_.records() == 0 && !truncated) add_negative_soa(lookup);
-    truncated_ = truncated;
+    if (writer_.records() == 0 && !writer_.truncated()) add_negative_soa(lookup);
     return finish(found == Found::NoName ? Rcode::NxDomain : Rcode::NoError,
                   place_ == Place::OtherDatacenter ? Note::OtherDatacenter : Note::None);
   }
@@ -90,12 +86,9 @@ class Answering {
 
   Outcome finish(Rcode rcode, Note note) {
     writer_.finish(query_.header,
-                   {.authoritative = authoritative_,
-                    .truncated = truncated_,
-                    .recursion_available = recursion_,
-                    .rcode = rcode},
+                   {.authoritative = authoritative_, .recursion_available = recursion_, .rcode = rcode},
                    static_cast<std::uint16_t>(kUdpPayloadMax));
-    return {.step = Step::Reply, .rcode = rcode, .note = note, .place = place_, .truncated = truncated_};
+    return {.step = Step::Reply, .rcode = rcode, .note = note, .place = place_, .truncated = writer_.truncated()};
   }
 
   const Query& query_;
@@ -105,7 +98,6 @@ class Answering {
   Writer writer_;
   Place place_ = Place::Outside;
   bool authoritative_ = false;
-  bool truncated_ = false;
 };
 
 }  // namespace

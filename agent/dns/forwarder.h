@@ -76,7 +76,6 @@ class Forwarder {
   void ask(ByteView query, bool over_tcp, OnReply on_reply);
 
   [[nodiscard]] const ForwarderOptions& options() const { return options_; }
-  [[nodiscard]] std::size_t in_flight() const { return relays_.size(); }
 
  private:
   friend class Relay;

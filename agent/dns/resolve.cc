@@ -39,18 +39,15 @@ Found add_cname(Lookup& lookup, std::string_view host, std::uint32_t ttl_s) {
   const auto target = Name::from_text(host);
   if (!target.ok() || target->label_count() == 0) return Found::NoData;
   const auto place = lookup.writer.add_name(Section::Answer, lookup.owner, Type::Cname, ttl_s, *target);
-  if (!place) {
-    lookup.truncated = true;
-    return Found::Alias;
-  }
+  if (!place) return Found::Alias;
   const Question next{*target, lookup.question.type, lookup.question.klass};
   const Location location = locate(next.name, lookup.settings, &lookup.zone);
   // CNAME itself was asked for; or ANY, for which any part of the truth will do (RFC 8482).
   const bool enough = lookup.wants(Type::Cname) || target->equals(lookup.question.name);
   if (location.domain == nullptr || enough || lookup.cname_depth + 1 >= kCnameChainMax) return Found::Alias;
   const Owner owner = *place != 0 ? Owner(*place) : Owner(next.name);
-  Lookup inner{next,          location, lookup.zone,            lookup.settings, lookup.rng,
-               lookup.writer, owner,    lookup.cname_depth + 1, lookup.truncated};
+  Lookup inner{next,       location,      lookup.zone, lookup.settings,
+               lookup.rng, lookup.writer, owner,       lookup.cname_depth + 1};
   (void)resolve(inner);  // a dangling CNAME is still an answer
   return Found::Alias;
 }
@@ -94,20 +91,17 @@ Found resolve_apex(Lookup& lookup) {
   if (lookup.wants(Type::Soa)) {
     const Soa soa = soa_of(lookup);
     any = true;
-    if (!lookup.writer.add_soa(Section::Answer, lookup.owner, ttl_seconds(lookup.settings.node_ttl), soa)) {
-      lookup.truncated = true;
-    }
+    lookup.writer.add_soa(Section::Answer, lookup.owner, ttl_seconds(lookup.settings.node_ttl), soa);
   }
   if (lookup.wants(Type::Ns)) {
     const Soa soa = soa_of(lookup);
     const std::uint32_t ttl_s = ttl_seconds(lookup.settings.node_ttl);
     const auto place = lookup.writer.add_name(Section::Answer, lookup.owner, Type::Ns, ttl_s, soa.primary);
     any = true;
-    if (!place) lookup.truncated = true;
     const auto self = lookup.zone.node(lookup.settings.node);
     const std::string address = self ? ip_bytes(self->address) : std::string();
     if (place && !address.empty()) {
-      (void)lookup.writer.add_address(Section::Additional, soa.primary, ttl_s, address);
+      lookup.writer.add_address(Section::Additional, soa.primary, ttl_s, address);
     }
   }
   return any ? Found::Records : Found::NoData;
@@ -144,7 +138,7 @@ Found resolve_address(Lookup& lookup) {
   const std::string& bytes = lookup.location.address;
   if (!lookup.wants(bytes.size() == 4 ? Type::A : Type::Aaaa)) return Found::NoData;
   const std::uint32_t ttl_s = ttl_seconds(lookup.settings.node_ttl);
-  if (!lookup.writer.add_address(Section::Answer, lookup.owner, ttl_s, bytes)) lookup.truncated = true;
+  lookup.writer.add_address(Section::Answer, lookup.owner, ttl_s, bytes);
   return Found::Records;
 }
 
@@ -159,10 +153,7 @@ Found resolve_reverse(Lookup& lookup) {
     auto name = Name::from_text(text);
     if (!name.ok() || !name->append(lookup.settings.domains[0])) continue;
     const std::uint32_t ttl_s = ttl_seconds(lookup.settings.node_ttl);
-    if (!lookup.writer.add_name(Section::Answer, lookup.owner, Type::Ptr, ttl_s, *name)) {
-      lookup.truncated = true;
-      break;
-    }
+    if (!lookup.writer.add_name(Section::Answer, lookup.owner, Type::Ptr, ttl_s, *name)) break;
   }
   return Found::Records;
 }
@@ -178,10 +169,7 @@ Found add_hosts(Lookup& lookup, std::span<std::string_view> hosts, std::uint32_t
     sorted.addresses.resize(lookup.settings.a_record_limit);
   }
   for (const std::string& address : sorted.addresses) {
-    if (!lookup.writer.add_address(Section::Answer, lookup.owner, ttl_s, address)) {
-      lookup.truncated = true;
-      break;
-    }
+    if (!lookup.writer.add_address(Section::Answer, lookup.owner, ttl_s, address)) break;
   }
   return sorted.addresses.empty() ? Found::NoData : Found::Records;
 }
@@ -190,10 +178,7 @@ Found add_meta(Lookup& lookup, const Node& node, std::uint32_t ttl_s) {
   constexpr std::string_view kValueOnly = "rfc1035-";
   for (const auto& [key, value] : *node.meta) {
     const std::string text = key.starts_with(kValueOnly) ? value : key + "=" + value;
-    if (!lookup.writer.add_txt(Section::Answer, lookup.owner, ttl_s, text)) {
-      lookup.truncated = true;
-      break;
-    }
+    if (!lookup.writer.add_txt(Section::Answer, lookup.owner, ttl_s, text)) break;
   }
   return node.meta->empty() ? Found::NoData : Found::Records;
 }

@@ -32,7 +32,6 @@ struct Lookup {
   Writer& writer;
   Owner owner;             // of the records of this name
   unsigned cname_depth;
-  bool& truncated;         // set when an answer did not fit
 
   [[nodiscard]] bool wants(Type type) const {
     return question.type == static_cast<std::uint16_t>(type) || question.type == static_cast<std::uint16_t>(Type::Any);

@@ -108,10 +108,7 @@ std::vector<Written> add_srv_records(Lookup& lookup, std::vector<Instance>& inst
     if (!target) continue;
     const Srv srv{.priority = 1, .weight = instance.weight, .port = instance.port};
     const auto place = lookup.writer.add_srv(lookup.owner, ttl_s, srv, target->name);
-    if (!place) {
-      lookup.truncated = true;
-      break;
-    }
+    if (!place) break;
     written.push_back({&instance, *place});
   }
   return written;
@@ -127,7 +124,7 @@ Found add_node_meta(Lookup& lookup, const std::vector<Instance>& instances, std:
   for (std::string_view name : nodes) {
     const auto node = peer.empty() ? lookup.zone.node(name) : lookup.zone.peer_node(peer, name);
     if (node && add_meta(lookup, *node, ttl_s) == Found::Records) found = Found::Records;
-    if (lookup.truncated) break;
+    if (lookup.writer.truncated()) break;
   }
   return found;
 }
@@ -150,9 +147,9 @@ Found resolve_service(Lookup& lookup) {
   Found found = Found::NoData;
   if (!lookup.wants(Type::Srv) || lookup.wants(Type::A)) found = add_hosts(lookup, hosts, ttl_s);
   if (found == Found::Alias) return found;
-  if (lookup.wants(Type::Srv) && !lookup.truncated) {
+  if (lookup.wants(Type::Srv) && !lookup.writer.truncated()) {
     const auto written = add_srv_records(lookup, instances, ttl_s);
-    if (!written.empty() || lookup.truncated) found = Found::Records;
+    if (!written.empty() || lookup.writer.truncated()) found = Found::Records;
     add_target_addresses(lookup, written, ttl_s);
   }
   return found;

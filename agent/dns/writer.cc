@@ -27,40 +27,32 @@ void Writer::question(const Question& question) {
 
 bool Writer::add_address(Section section, Owner owner, std::uint32_t ttl_s, ByteView address) {
   CHECK(address.size() == 4 || address.size() == 16, "address of {} bytes", address.size());
-  const Mark start = mark();
-  begin(owner, address.size() == 4 ? Type::A : Type::Aaaa, ttl_s);
-  const std::size_t data = out_.size();
+  const Mark start = begin(owner, address.size() == 4 ? Type::A : Type::Aaaa, ttl_s);
   out_.append(address);
-  return end(start, section, data);
+  return end(start, section);
 }
 
 std::optional<std::uint16_t> Writer::add_srv(Owner owner, std::uint32_t ttl_s, const Srv& srv, const Name& target) {
-  const Mark start = mark();
-  begin(owner, Type::Srv, ttl_s);
-  const std::size_t data = out_.size();
+  const Mark start = begin(owner, Type::Srv, ttl_s);
   append_be16(out_, srv.priority);
   append_be16(out_, srv.weight);
   append_be16(out_, srv.port);
   const std::size_t target_at = out_.size();
   put_name(target, false);
-  if (!end(start, Section::Answer, data)) return std::nullopt;
+  if (!end(start, Section::Answer)) return std::nullopt;
   return pointable(target_at);
 }
 
 std::optional<std::uint16_t> Writer::add_name(Section section, Owner owner, Type type, std::uint32_t ttl_s,
                                               const Name& target) {
-  const Mark start = mark();
-  begin(owner, type, ttl_s);
-  const std::size_t data = out_.size();
+  const Mark start = begin(owner, type, ttl_s);
   put_name(target, true);
-  if (!end(start, section, data)) return std::nullopt;
-  return pointable(data);
+  if (!end(start, section)) return std::nullopt;
+  return pointable(start.data);
 }
 
 bool Writer::add_txt(Section section, Owner owner, std::uint32_t ttl_s, std::string_view text) {
-  const Mark start = mark();
-  begin(owner, Type::Txt, ttl_s);
-  const std::size_t data = out_.size();
+  const Mark start = begin(owner, Type::Txt, ttl_s);
   text = text.substr(0, kTxtMax);
   do {
     const std::string_view piece = text.substr(0, kTxtStringMax);
@@ -68,19 +60,17 @@ bool Writer::add_txt(Section section, Owner owner, std::uint32_t ttl_s, std::str
     out_.append(piece);
     text.remove_prefix(piece.size());
   } while (!text.empty());
-  return end(start, section, data);
+  return end(start, section);
 }
 
 bool Writer::add_soa(Section section, Owner owner, std::uint32_t ttl_s, const Soa& soa) {
-  const Mark start = mark();
-  begin(owner, Type::Soa, ttl_s);
-  const std::size_t data = out_.size();
+  const Mark start = begin(owner, Type::Soa, ttl_s);
   put_name(soa.primary, true);
   put_name(soa.mailbox, true);
   for (std::uint32_t value : {soa.serial, soa.refresh_s, soa.retry_s, soa.expire_s, soa.negative_ttl_s}) {
     append_be32(out_, value);
   }
-  return end(start, section, data);
+  return end(start, section);
 }
 
 void Writer::finish(const Header& query, const ReplyFlags& flags, std::uint16_t udp_size) {
@@ -97,7 +87,7 @@ void Writer::finish(const Header& query, const ReplyFlags& flags, std::uint16_t 
   // QR, and from the query: opcode, RD, CD.
   unsigned word = 0x8000U | (query.flags & 0x7910U) | (rcode & 0xfU);
   if (flags.authoritative) word |= 0x0400U;
-  if (flags.truncated) word |= 0x0200U;
+  if (truncated_) word |= 0x0200U;
   if (flags.recursion_available) word |= 0x0080U;
   store_be16(&out_[0], query.id);
   store_be16(&out_[2], word);
@@ -107,7 +97,9 @@ void Writer::finish(const Header& query, const ReplyFlags& flags, std::uint16_t 
   store_be16(&out_[10], counts_[2] + (with_edns_ ? 1 : 0));
 }
 
-void Writer::begin(Owner owner, Type type, std::uint32_t ttl_s) {
+Writer::Mark Writer::begin(Owner owner, Type type, std::uint32_t ttl_s) {
+  const std::size_t size = out_.size();
+  const std::size_t targets = target_count_;
   if (owner.name_ != nullptr) {
     put_name(*owner.name_, true);
   } else {
@@ -118,9 +110,10 @@ void Writer::begin(Owner owner, Type type, std::uint32_t ttl_s) {
   append_be16(out_, kClassIn);
   append_be32(out_, ttl_s);
   append_be16(out_, 0);  // the length of the data, known in end()
+  return {.size = size, .targets = targets, .data = out_.size()};
 }
 
-bool Writer::end(const Mark& start, Section section, std::size_t data_start) {
+bool Writer::end(const Mark& start, Section section) {
   constexpr std::size_t kCountMax = 0xffff - 1;  // OPT counts too
   const auto index = static_cast<std::size_t>(section);
   std::size_t& count = counts_[index];
@@ -129,9 +122,10 @@ bool Writer::end(const Mark& start, Section section, std::size_t data_start) {
   if (out_.size() > limit_ || count >= kCountMax) {
     out_.resize(start.size);
     target_count_ = start.targets;
+    if (section != Section::Additional) truncated_ = true;
     return false;
   }
-  store_be16(&out_[data_start - 2], out_.size() - data_start);
+  store_be16(&out_[start.data - 2], out_.size() - start.data);
   ++count;
   return true;
 }

@@ -56,7 +56,6 @@ struct Soa {
 
 struct ReplyFlags {
   bool authoritative = false;
-  bool truncated = false;
   bool recursion_available = false;
   Rcode rcode = Rcode::NoError;
 };
@@ -73,7 +72,7 @@ class Writer {
   void question(const Question& question);
 
   // Address records: 4 bytes make A, 16 bytes AAAA. REQUIRES one of these sizes.
-  [[nodiscard]] bool add_address(Section section, Owner owner, std::uint32_t ttl_s, ByteView address);
+  bool add_address(Section section, Owner owner, std::uint32_t ttl_s, ByteView address);
   // The place of the target in the message if later records can point to it, else 0; empty if it did not fit.
   [[nodiscard]] std::optional<std::uint16_t> add_srv(Owner owner, std::uint32_t ttl_s, const Srv& srv,
                                                      const Name& target);
@@ -82,10 +81,12 @@ class Writer {
                                                       const Name& target);
   // Text is cut into strings of 255 bytes; at most 4,080 bytes of it are used.
   [[nodiscard]] bool add_txt(Section section, Owner owner, std::uint32_t ttl_s, std::string_view text);
-  [[nodiscard]] bool add_soa(Section section, Owner owner, std::uint32_t ttl_s, const Soa& soa);
+  bool add_soa(Section section, Owner owner, std::uint32_t ttl_s, const Soa& soa);
 
   [[nodiscard]] std::size_t records() const { return counts_[0] + counts_[1] + counts_[2]; }
   [[nodiscard]] std::size_t records(Section section) const { return counts_[static_cast<std::size_t>(section)]; }
+  // Whether a record outside the additional section did not fit. finish() then sets TC.
+  [[nodiscard]] bool truncated() const { return truncated_; }
 
   // Writes the header (id, opcode, RD and CD of the query come back, RFC 1035 section 4.1.1) and OPT. `udp_size` is
   // what we can receive. Without EDNS an extended rcode degrades to its low bits' neighbour FORMERR.
@@ -95,10 +96,10 @@ class Writer {
   struct Mark {
     std::size_t size;
     std::size_t targets;
+    std::size_t data;  // where the record's data starts
   };
-  [[nodiscard]] Mark mark() const { return {out_.size(), target_count_}; }
-  void begin(Owner owner, Type type, std::uint32_t ttl_s);
-  bool end(const Mark& start, Section section, std::size_t data_start);
+  [[nodiscard]] Mark begin(Owner owner, Type type, std::uint32_t ttl_s);
+  bool end(const Mark& start, Section section);
   [[nodiscard]] std::uint16_t pointable(std::size_t offset) const;
   void put_name(const Name& name, bool compress);
   void remember(const Name& name, std::size_t labels, std::size_t start);
@@ -108,6 +109,7 @@ class Writer {
   Bytes& out_;
   std::size_t limit_;
   bool with_edns_;
+  bool truncated_ = false;
   std::uint16_t question_count_ = 0;
   std::array<std::size_t, 3> counts_{};
   std::array<std::uint16_t, kCompressionTargets> targets_{};

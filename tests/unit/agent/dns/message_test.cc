@@ -136,7 +136,7 @@ TEST_CASE("a record that does not fit leaves no trace") {
   EXPECT_EQ(writer.records(Section::Answer), 1U);
   writer.finish(Header{}, {}, 1232);
   EXPECT_LE(out.size(), 512U);
-  EXPECT(describe_reply(out).starts_with("NOERROR no-rd | other.example. 0 TXT \"xxx"));
+  EXPECT(describe_reply(out).starts_with("NOERROR tc no-rd | other.example. 0 TXT \"xxx"));
 }
 
 }  // namespace mesh::dns::message_test

@@ -14,7 +14,8 @@ Bytes reply(Rcode rcode, std::optional<std::uint32_t> ttl_s, bool truncated = fa
   writer.question({Name::from_text("a.example").value(), 1, kClassIn});
   if (ttl_s) REQUIRE(writer.add_address(Section::Answer, kQuestionName, *ttl_s, "abcd"));
   else REQUIRE(writer.add_soa(Section::Authority, kQuestionName, 900, {.primary = {}, .mailbox = {}, .negative_ttl_s = 20}));
-  writer.finish({}, {.truncated = truncated, .rcode = rcode}, 1232);
+  writer.finish({}, {.rcode = rcode}, 1232);
+  if (truncated) out[2] |= 0x02;  // TC
   return out;
 }
 

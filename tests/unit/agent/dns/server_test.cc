@@ -46,7 +46,8 @@ Bytes recursor_reply(ByteView query, bool truncated = false, Rcode rcode = Rcode
   if (rcode == Rcode::NoError && !truncated) {
     EXPECT(writer.add_address(Section::Answer, kQuestionName, 60, Bytes("\x01\x02\x03\x04", 4)));
   }
-  writer.finish(parsed.header, {.truncated = truncated, .recursion_available = true, .rcode = rcode}, 1232);
+  writer.finish(parsed.header, {.recursion_available = true, .rcode = rcode}, 1232);
+  if (truncated) out[2] |= 0x02;  // TC
   return out;
 }
 
