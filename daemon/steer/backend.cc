@@ -17,17 +17,18 @@ namespace mesh::steer {
 
 namespace {
 
-Answer base_answer() {
+Answer answer_with(const Trouble& trouble) {
   Answer answer;
   answer.version = std::string(version());
+  answer.fault = trouble.fault;
+  answer.message = trouble.message;
+  answer.hint = trouble.hint;
   return answer;
 }
 
-Answer failed(Fault fault, std::string message, std::string hint) {
-  Answer answer = base_answer();
-  answer.fault = fault;
-  answer.message = std::move(message);
-  answer.hint = std::move(hint);
+Answer steered_by(const SkLookup& program) {
+  Answer answer = answer_with({Fault::None, fmt::format("pinned under {}", program.folder()), ""});
+  answer.mode = Mode::SkLookup;
   return answer;
 }
 
@@ -66,7 +67,7 @@ Result<RedirectPorts> redirect_ports(const Sockets& sockets) {
 
 // Both reasons in one answer: why not sk_lookup, and why nftables did not do instead.
 Answer neither(const Trouble& why, const Error& nft) {
-  Answer answer = failed(why.fault, why.message, why.hint);
+  Answer answer = answer_with(why);
   answer.message += fmt::format("; nftables fallback: {}", nft.message);
   if (answer.hint.empty() && nft.code == Code::NotFound) answer.hint = "install nftables for the fallback";
   return answer;
@@ -77,25 +78,21 @@ Answer neither(const Trouble& why, const Error& nft) {
 Answer Backend::start() {
   if (choice_ == Choice::Nftables) return redirect({}, {Fault::None, "selected by --mode", ""});
   const Trouble why = sk_lookup_.attach();
-  if (!why.any()) {
-    Answer answer = base_answer();
-    answer.mode = Mode::SkLookup;
-    if (const auto now = sk_lookup_.status(); now.ok()) {
-      answer.listeners = now->listeners;
-      answer.dns_udp = now->dns_udp;
-      answer.dns_tcp = now->dns_tcp;
-    }
-    answer.message = fmt::format("pinned under {}", sk_lookup_.folder());
-    return answer;
+  if (why.any()) return choice_ == Choice::Auto ? redirect({}, why) : answer_with(why);
+  Answer answer = steered_by(sk_lookup_);
+  if (const auto now = sk_lookup_.status(); now.ok()) {
+    answer.listeners = now->listeners;
+    answer.dns_udp = now->dns_udp;
+    answer.dns_tcp = now->dns_tcp;
   }
-  return choice_ == Choice::Auto ? redirect({}, why) : failed(why.fault, why.message, why.hint);
+  return answer;
 }
 
 Backend::Outcome Backend::hand_over(const HandOver& message, std::vector<UniqueFd> descriptors) {
   Outcome outcome;
   const auto sockets = check_sockets(message, std::move(descriptors));
   if (!sockets.ok()) {
-    outcome.answer = failed(Fault::BadSocket, sockets.error().message, "");
+    outcome.answer = answer_with({Fault::BadSocket, sockets.error().message, ""});
     return outcome;
   }
   outcome.answer = steer(*sockets);
@@ -106,10 +103,8 @@ Backend::Outcome Backend::hand_over(const HandOver& message, std::vector<UniqueF
 Answer Backend::steer(const Sockets& sockets) {
   if (choice_ == Choice::Nftables) return redirect(sockets, {Fault::None, "selected by --mode", ""});
   const Trouble why = sk_lookup_.put(sockets);
-  if (why.any()) return choice_ == Choice::Auto ? redirect(sockets, why) : failed(why.fault, why.message, why.hint);
-  Answer answer = base_answer();
-  answer.mode = Mode::SkLookup;
-  answer.message = fmt::format("pinned under {}", sk_lookup_.folder());
+  if (why.any()) return choice_ == Choice::Auto ? redirect(sockets, why) : answer_with(why);
+  Answer answer = steered_by(sk_lookup_);
   tell_what(answer, sockets);
   redirected_.reset();
   // A redirect left by a helper that could not do better would send connections past the program.
@@ -120,10 +115,10 @@ Answer Backend::steer(const Sockets& sockets) {
 
 Answer Backend::redirect(const Sockets& sockets, const Trouble& why) {
   const auto ports = redirect_ports(sockets);
-  if (!ports.ok()) return failed(Fault::BadSocket, ports.error().message, "bind listeners to 127.0.0.1");
+  if (!ports.ok()) return answer_with({Fault::BadSocket, ports.error().message, "bind listeners to 127.0.0.1"});
   if (const Status applied = nft_apply(*ports); !applied.ok()) return neither(why, applied.error());
   redirected_ = *ports;
-  Answer answer = failed(why.fault, why.message, why.hint);
+  Answer answer = answer_with(why);
   answer.mode = Mode::Nftables;
   tell_what(answer, sockets);
   return answer;

@@ -31,56 +31,12 @@ constexpr std::size_t kMessageBytesMax = 2000;
 constexpr const char* kNft = "/usr/sbin/nft";
 
 // The text may be cut at kOutputBytesMax.
-struct NftOutcome {
-  int status = -1;
-  std::string output{};
-};
-
-void read_output(int fd, std::string& out) {
+std::string read_output(int fd) {
+  std::string out;
   std::array<char, 512> buffer;
   for (ssize_t size = 0; (size = ::read(fd, buffer.data(), buffer.size())) > 0;)
     if (out.size() < kOutputBytesMax) out.append(buffer.data(), static_cast<std::size_t>(size));
-}
-
-Result<NftOutcome> run_nft(std::vector<std::string> words, const std::string& input) {
-  // A file, not a pipe: nft may print while much of its input is still unread.
-  const UniqueFd commands(memfd_create("nft", MFD_CLOEXEC));
-  if (!commands || ::pwrite(commands.get(), input.data(), input.size(), 0) != static_cast<ssize_t>(input.size()))
-    return io_error("writing the rules for nft", errno);
-  int from[2];
-  if (pipe2(from, O_CLOEXEC) != 0) return io_error("pipe", errno);
-  const UniqueFd from_read(from[0]);
-  UniqueFd from_write(from[1]);
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, commands.get(), STDIN_FILENO);
-  posix_spawn_file_actions_adddup2(&actions, from_write.get(), STDOUT_FILENO);
-  posix_spawn_file_actions_adddup2(&actions, from_write.get(), STDERR_FILENO);
-  std::vector<char*> arguments{const_cast<char*>(kNft)};
-  for (std::string& word : words) arguments.push_back(word.data());
-  arguments.push_back(nullptr);
-  std::string language = "LC_ALL=C";
-  char* environment[] = {language.data(), nullptr};
-  pid_t child = -1;
-  const int failure = posix_spawn(&child, kNft, &actions, nullptr, arguments.data(), environment);
-  posix_spawn_file_actions_destroy(&actions);
-  if (failure == ENOENT) return error(Code::NotFound, "{} is not installed", kNft);
-  if (failure != 0) return io_error(kNft, failure);
-  from_write.reset();
-  NftOutcome outcome;
-  read_output(from_read.get(), outcome.output);
-  int status = 0;
-  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  outcome.status = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-  return outcome;
-}
-
-Status failure_of(const NftOutcome& outcome) {
-  if (outcome.status == 0) return {};
-  const bool denied = outcome.output.find("not permitted") != std::string::npos;
-  std::string text = outcome.output.substr(0, std::min(outcome.output.find('\n'), kMessageBytesMax));
-  return error(denied ? Code::Denied : Code::Io, "nft: {}", text.empty() ? "failed" : text);
+  return out;
 }
 
 std::string dnat_to_listeners(const std::vector<std::uint16_t>& ports) {
@@ -168,9 +124,36 @@ Status nft_apply(const RedirectPorts& ports) {
 }
 
 Result<std::string> nft_run(const std::string& commands) {
-  MESH_TRY(outcome, run_nft({"-f", "-"}, commands));
-  MESH_TRY_STATUS(failure_of(outcome));
-  return std::move(outcome.output);
+  // A file, not a pipe: nft may print while much of its input is still unread.
+  const UniqueFd input(memfd_create("nft", MFD_CLOEXEC));
+  if (!input || ::pwrite(input.get(), commands.data(), commands.size(), 0) != static_cast<ssize_t>(commands.size()))
+    return io_error("writing the rules for nft", errno);
+  int from[2];
+  if (pipe2(from, O_CLOEXEC) != 0) return io_error("pipe", errno);
+  const UniqueFd from_read(from[0]);
+  UniqueFd from_write(from[1]);
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  posix_spawn_file_actions_adddup2(&actions, input.get(), STDIN_FILENO);
+  posix_spawn_file_actions_adddup2(&actions, from_write.get(), STDOUT_FILENO);
+  posix_spawn_file_actions_adddup2(&actions, from_write.get(), STDERR_FILENO);
+  const char* arguments[] = {kNft, "-f", "-", nullptr};
+  const char* environment[] = {"LC_ALL=C", nullptr};
+  pid_t child = -1;
+  const int failure = posix_spawn(&child, kNft, &actions, nullptr, const_cast<char**>(arguments),
+                                  const_cast<char**>(environment));
+  posix_spawn_file_actions_destroy(&actions);
+  if (failure == ENOENT) return error(Code::NotFound, "{} is not installed", kNft);
+  if (failure != 0) return io_error(kNft, failure);
+  from_write.reset();
+  std::string output = read_output(from_read.get());
+  int status = 0;
+  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return output;
+  const bool denied = output.find("not permitted") != std::string::npos;
+  const std::string text = output.substr(0, std::min(output.find('\n'), kMessageBytesMax));
+  return error(denied ? Code::Denied : Code::Io, "nft: {}", text.empty() ? "failed" : text);
 }
 
 Status nft_remove() {
