@@ -3,7 +3,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 
 #include "base/os/descriptor_channel.h"
@@ -26,19 +25,14 @@ SteerClient::~SteerClient() = default;
 void SteerClient::hand_over(SteerSockets sockets) {
   CHECK(sockets.listeners.size() <= steer::kListenersMax);
   sockets_ = std::move(sockets);
-  retry_ = kSteerRetryMin;
+  retry_.reset();
   // One message at a time: an answer that is on its way belongs to the one before, so begin anew.
   readable_.reset();
   connection_.reset();
   timer_->start_after(Duration::zero());
 }
 
-void SteerClient::connect() {
-  if (Status connected = try_connect(); !connected.ok()) return lost(Link::NoHelper, connected.error());
-  if (Status sent = send(); !sent.ok()) return lost(Link::NoHelper, sent.error());
-}
-
-Status SteerClient::try_connect() {
+Status SteerClient::connect() {
   const std::string& path = options_.socket_path;
   if (path.empty() || path.size() > net::kUnixPathBytesMax) return error(Code::Invalid, "the path '{}' is empty or too long", path);
   UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
@@ -73,9 +67,7 @@ Status SteerClient::send() {
   if (sockets_->dns_tcp) descriptors.push_back(*sockets_->dns_tcp);
   MESH_TRY_STATUS(send_frame(connection_.get(), steer::frame_of(message), descriptors));
   timer_->start_after(kSteerAnswerMax);
-  SteerState next = state_;
-  next.link = Link::Waiting;
-  state_ = std::move(next);  // not worth telling: the answer comes at once
+  state_.link = Link::Waiting;  // not worth telling: the answer comes at once
   return {};
 }
 
@@ -105,38 +97,35 @@ Status SteerClient::read_some() {
 }
 
 void SteerClient::on_answer(steer::Answer answer) {
-  retry_ = kSteerRetryMin;
+  retry_.reset();
   if (answer.mode == steer::Mode::SkLookup && answer.fault == steer::Fault::None) timer_->stop();
   else timer_->start_after(kSteerAgainAfter);
   std::vector<UniqueFd> received = std::exchange(received_, {});
   if (answer.dns_answers && received.size() == 1 && options_.on_dns_answers) options_.on_dns_answers(std::move(received.front()));
-  SteerState next = state_;
-  next.link = Link::Answered;
-  next.failure.clear();
-  next.answer = std::move(answer);
-  change(std::move(next));
+  state_.link = Link::Answered;
+  state_.failure.clear();
+  state_.answer = std::move(answer);
+  report_change();
 }
 
 void SteerClient::lost(Link link, const Error& cause) {
   readable_.reset();
   connection_.reset();
-  timer_->start_after(retry_);
-  retry_ = std::min(2 * retry_, kSteerRetryMax);
-  SteerState next = state_;
-  next.link = link;
-  next.failure = cause.message;
-  change(std::move(next));
+  timer_->start_after(retry_.next());
+  state_.link = link;
+  state_.failure = cause.message;
+  report_change();
 }
 
 void SteerClient::on_timer() {
   if (connection_ && state_.link == Link::Waiting) return lost(Link::NoHelper, error(Code::Timeout, "meshd-steer does not respond"));
   if (!sockets_) return;
-  if (!connection_) return connect();
-  if (Status sent = send(); !sent.ok()) lost(Link::NoHelper, sent.error());
+  Status status = connection_ ? Status() : connect();
+  if (status.ok()) status = send();
+  if (!status.ok()) lost(Link::NoHelper, status.error());
 }
 
-void SteerClient::change(SteerState next) {
-  state_ = std::move(next);
+void SteerClient::report_change() {
   if (told_ == state_) return;
   told_ = state_;
   const Steering now = decide_steering(state_);

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "base/backoff.h"
 #include "base/os/fd.h"
 #include "base/function.h"
 #include "base/time.h"
@@ -67,15 +68,14 @@ class SteerClient {
   [[nodiscard]] const SteerState& state() const { return state_; }
 
  private:
-  void connect();
-  [[nodiscard]] Status try_connect();
+  [[nodiscard]] Status connect();
   [[nodiscard]] Status send();
   void on_readable();
   [[nodiscard]] Status read_some();
   void on_answer(steer::Answer answer);
   void lost(SteerState::Link link, const Error& cause);
   void on_timer();
-  void change(SteerState next);
+  void report_change();
 
   net::Loop& loop_;
   Options options_;
@@ -88,7 +88,7 @@ class SteerClient {
   std::unique_ptr<net::Timer> timer_;  // the next attempt, or the end of the wait for an answer
   Bytes input_;
   std::vector<UniqueFd> received_;
-  Duration retry_ = kSteerRetryMin;
+  Backoff retry_{kSteerRetryMin, kSteerRetryMax};
 };
 
 }  // namespace mesh::daemon
