@@ -37,15 +37,13 @@ Result<gid_t> ask_group_database(const std::string& name) {
 
 }  // namespace
 
-std::optional<id_t> numeric_id(const std::string& name) { return parse_integer<id_t>(name); }
-
 Result<uid_t> find_user(const std::string& name) {
-  if (const auto number = numeric_id(name)) return *number;
+  if (const auto number = parse_integer<id_t>(name)) return *number;
   return ask_user_database(name);
 }
 
 Result<gid_t> find_group(const std::string& name) {
-  if (const auto number = numeric_id(name)) return *number;
+  if (const auto number = parse_integer<id_t>(name)) return *number;
   return ask_group_database(name);
 }
 

@@ -15,8 +15,6 @@
 
 namespace mesh::agent {
 
-// The ID, if a user or group is given as a number.
-[[nodiscard]] std::optional<id_t> numeric_id(const std::string& name);
 // Uncached lookups by name or number. Errors: NotFound; Io.
 [[nodiscard]] Result<uid_t> find_user(const std::string& name);
 [[nodiscard]] Result<gid_t> find_group(const std::string& name);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "base/text/integer.h"
 #include "model/service/shared_unit.h"
 #include "net/host/own_address.h"
 
@@ -32,12 +33,12 @@ bool matches(const proxy::ProcessRule& rule, const net::SocketFacts& socket) {
 }
 
 Result<uid_t> uid_of(HostView& host, const std::string& user) {
-  if (const auto number = numeric_id(user)) return *number;
+  if (const auto number = parse_integer<id_t>(user)) return *number;
   return host.uid_of(user);
 }
 
 Result<gid_t> gid_of(HostView& host, const std::string& group) {
-  if (const auto number = numeric_id(group)) return *number;
+  if (const auto number = parse_integer<id_t>(group)) return *number;
   return host.gid_of(group);
 }
 

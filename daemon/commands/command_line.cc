@@ -145,9 +145,8 @@ std::vector<cli::Command> commands() {
 void print(std::FILE* to, const std::string& text) { std::fwrite(text.data(), 1, text.size(), to); }
 
 int validate(const cli::Parsed& parsed) {
-  const auto dir = parsed.flags.find("conf-dir");
   const auto config = cli::load_config({.file = parsed.arguments.front(),
-                                          .directory = dir == parsed.flags.end() ? "" : dir->second.back(),
+                                          .directory = flag_of(parsed, "conf-dir"),
                                           .environment = {},
                                           .flags = {},
                                           .may_be_pipe = true});

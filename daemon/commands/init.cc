@@ -12,16 +12,14 @@ namespace mesh::daemon {
 namespace {
 
 void print(const server::CreatedCluster& made, const model::Config& config, const std::string& default_action) {
-  std::string text;
-  JsonWriter out(text);
-  write_json(out, JsonValue(JsonMembers{{"ClusterID", JsonValue(made.cluster_id)},
-                                        {"Datacenter", JsonValue(made.datacenter)},
-                                        {"Node", JsonValue(made.node_name)},
-                                        {"NodeID", JsonValue(made.node_id)},
-                                        {"Address", JsonValue(config.advertise)},
-                                        {"DefaultAction", JsonValue(default_action)},
-                                        {"ManagementToken", JsonValue(made.management_token)}}));
-  std::printf("%s\n", text.c_str());
+  const JsonValue result(JsonMembers{{"ClusterID", JsonValue(made.cluster_id)},
+                                     {"Datacenter", JsonValue(made.datacenter)},
+                                     {"Node", JsonValue(made.node_name)},
+                                     {"NodeID", JsonValue(made.node_id)},
+                                     {"Address", JsonValue(config.advertise)},
+                                     {"DefaultAction", JsonValue(default_action)},
+                                     {"ManagementToken", JsonValue(made.management_token)}});
+  std::printf("%s\n", json_text(result).c_str());
 }
 
 }  // namespace

@@ -42,14 +42,12 @@ Result<std::string> read_input() {
 enum class Outcome : std::uint8_t { Changed, Unchanged };
 
 void print(const agent::NodeRecord& record, Outcome outcome = Outcome::Changed) {
-  std::string text;
-  JsonWriter out(text);
-  write_json(out, JsonValue(JsonMembers{{"ClusterID", JsonValue(record.cluster_id)},
-                                        {"Node", JsonValue(record.name)},
-                                        {"NodeID", JsonValue(record.node_id)},
-                                        {"Kind", JsonValue(std::string(enum_text(record.kind)))},
-                                        {"Changed", JsonValue(outcome == Outcome::Changed)}}));
-  std::printf("%s\n", text.c_str());
+  const JsonValue result(JsonMembers{{"ClusterID", JsonValue(record.cluster_id)},
+                                     {"Node", JsonValue(record.name)},
+                                     {"NodeID", JsonValue(record.node_id)},
+                                     {"Kind", JsonValue(std::string(enum_text(record.kind)))},
+                                     {"Changed", JsonValue(outcome == Outcome::Changed)}});
+  std::printf("%s\n", json_text(result).c_str());
 }
 
 Error needs_server_program(std::string_view why) {

@@ -69,9 +69,7 @@ Status serve(const cli::Parsed& parsed) {
   model::ConfigSources sources;
   sources.file = flag_of(parsed, "config", access(kMainFile, F_OK) == 0 ? kMainFile : "");
   sources.directory = flag_of(parsed, "conf-dir", "/etc/meshd/conf.d");
-  const std::string user_name = flag_of(parsed, "user", "meshd");
-  const auto number = agent::numeric_id(user_name);
-  MESH_TRY(user, number ? Result<uid_t>(*number) : agent::find_user(user_name));
+  MESH_TRY(user, agent::find_user(flag_of(parsed, "user", "meshd")));
   MESH_TRY(host, Namespace::open("/proc/self/ns/net"));
 
   (void)std::signal(SIGPIPE, SIG_IGN);

@@ -10,13 +10,13 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
 
 #include "base/clock.h"
 #include "base/os/descriptor_channel.h"
+#include "base/text/integer.h"
 
 namespace mesh::daemon {
 namespace {
@@ -40,17 +40,10 @@ int kept_position(const std::string& names) {
   return at == std::string::npos ? 0 : static_cast<int>(std::ranges::count(std::string_view(names).substr(0, at), ':'));
 }
 
-std::optional<std::int64_t> number(const std::string& text) {
-  std::int64_t value = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, fault] = std::from_chars(text.data(), end, value);
-  return fault == std::errc() && stop == end ? std::optional(value) : std::nullopt;
-}
-
 // Half of WATCHDOG_USEC, if it is meant for this process.
 std::optional<Duration> watchdog_of(const std::string& microseconds_text, const std::string& pid) {
   if (!pid.empty() && pid != std::to_string(getpid())) return std::nullopt;
-  const auto count = number(microseconds_text);
+  const auto count = parse_integer<std::int64_t>(microseconds_text);
   if (!count || *count <= 0) return std::nullopt;
   return microseconds(*count) / 2;
 }
@@ -78,18 +71,14 @@ Notifier::Notifier() {
   const std::string interval = take_variable("WATCHDOG_USEC");
   watchdog_interval_ = watchdog_of(interval, take_variable("WATCHDOG_PID"));
   const std::string kept = take_variable("LISTEN_FDS");
-  if (take_variable("LISTEN_PID") == std::to_string(getpid())) kept_ = static_cast<int>(number(kept).value_or(0));
+  if (take_variable("LISTEN_PID") == std::to_string(getpid())) kept_ = parse_integer<int>(kept).value_or(0);
   chosen_ = kept_position(take_variable("LISTEN_FDNAMES"));
   for (int n = 0; n < kept_; ++n) (void)fcntl(kFirstKept + n, F_SETFD, FD_CLOEXEC);
   if (address_.empty() || address_.size() >= sizeof(sockaddr_un::sun_path)) return;
   environment_.push_back("NOTIFY_SOCKET=" + address_);
   if (watchdog_interval_) environment_.push_back("WATCHDOG_USEC=" + interval);
   if (address_.front() == '@') address_.front() = '\0';
-  socket_ = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-}
-
-Notifier::~Notifier() {
-  if (socket_ >= 0) close(socket_);
+  socket_ = UniqueFd(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
 }
 
 void Notifier::reloading() const {
@@ -162,12 +151,12 @@ Status Notifier::tell(std::string_view assignments, std::span<const int> descrip
 }
 
 void Notifier::send(std::string_view assignment, std::string_view status) const {
-  if (socket_ < 0 || !main_) return;
+  if (!socket_ || !main_) return;
   std::string text(assignment);
   if (!status.empty()) text += fmt::format("{}STATUS={}", text.empty() ? "" : "\n", status);
   sockaddr_un to{};
   const socklen_t size = name_of(address_, to);
-  (void)sendto(socket_, text.data(), text.size(), MSG_NOSIGNAL, reinterpret_cast<const sockaddr*>(&to), size);
+  (void)sendto(socket_.get(), text.data(), text.size(), MSG_NOSIGNAL, reinterpret_cast<const sockaddr*>(&to), size);
 }
 
 }  // namespace mesh::daemon

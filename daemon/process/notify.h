@@ -24,7 +24,6 @@ class Notifier {
  public:
   // Takes NOTIFY_SOCKET and WATCHDOG_USEC out of the environment, so that programs started from here do not inherit them.
   Notifier();
-  ~Notifier();
   Notifier(const Notifier&) = delete;
   Notifier& operator=(const Notifier&) = delete;
 
@@ -48,7 +47,7 @@ class Notifier {
   // they finish. The next process gets it only if there is no other. Does not wait.
   [[nodiscard]] Status keep_spare(int descriptor) const;
   void forget_kept() const;
-  [[nodiscard]] bool has_manager() const { return socket_ >= 0; }
+  [[nodiscard]] bool has_manager() const { return static_cast<bool>(socket_); }
 
   // The manager accepts messages only from the main process, so any other process sends none.
   void set_main(bool is_main) { main_ = is_main; }
@@ -66,7 +65,7 @@ class Notifier {
 
   std::atomic<bool> main_{true};
   std::vector<std::string> environment_;
-  int socket_ = -1;
+  UniqueFd socket_;
   std::string address_;  // as in sockaddr_un: an abstract one begins with NUL
   std::optional<Duration> watchdog_interval_;
   int kept_ = 0;  // descriptors from kFirstKept on

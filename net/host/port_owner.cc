@@ -1,17 +1,18 @@
 #include "net/host/port_owner.h"
 
+#include <arpa/inet.h>
 #include <fmt/core.h>
 
+#include <bit>
 #include <cerrno>
-#include <charconv>
 #include <cstdint>
-#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <string_view>
 #include <vector>
 
 #include "base/os/resources.h"
+#include "base/text/integer.h"
 
 namespace mesh::net {
 
@@ -27,13 +28,6 @@ struct SocketLine {
   std::uint64_t inode = 0;
 };
 
-template <class Int>
-bool parse_number(std::string_view text, Int& out, int base) {
-  const char* end = text.data() + text.size();
-  auto [stop, failure] = std::from_chars(text.data(), end, out, base);
-  return failure == std::errc{} && stop == end;
-}
-
 std::vector<std::string_view> words_of(std::string_view line) {
   std::vector<std::string_view> words;
   for (std::size_t at = line.find_first_not_of(' '); at != line.npos;) {
@@ -45,27 +39,31 @@ std::vector<std::string_view> words_of(std::string_view line) {
 }
 
 // The kernel prints an address as 32-bit words of the machine's byte order.
-bool parse_hex_address(std::string_view text, Address& out) {
+std::optional<Address> parse_hex_address(std::string_view text) {
   const auto colon = text.find(':');
-  if (colon != 8 && colon != 32) return false;
-  std::array<std::uint8_t, 16> bytes{};
-  for (std::size_t word = 0; word * 8 < colon; ++word) {
-    std::uint32_t value = 0;
-    if (!parse_number(text.substr(word * 8, 8), value, 16)) return false;
-    std::memcpy(bytes.data() + word * 4, &value, 4);
+  if (colon != 8 && colon != 32) return std::nullopt;
+  std::array<std::uint32_t, 4> words{};
+  for (std::size_t n = 0; n * 8 < colon; ++n) {
+    const auto word = parse_integer<std::uint32_t>(text.substr(n * 8, 8), 16);
+    if (!word) return std::nullopt;
+    words[n] = *word;
   }
-  if (!parse_number(text.substr(colon + 1), out.port, 16)) return false;
-  out.ip = colon == 32 ? IpAddress::v6(bytes)
-                       : IpAddress::v4((std::uint32_t{bytes[0]} << 24) | (std::uint32_t{bytes[1]} << 16) |
-                                       (std::uint32_t{bytes[2]} << 8) | bytes[3]);
-  return true;
+  const auto port = parse_integer<std::uint16_t>(text.substr(colon + 1), 16);
+  if (!port) return std::nullopt;
+  if (colon == 8) return Address{IpAddress::v4(ntohl(words[0])), *port};
+  return Address{IpAddress::v6(std::bit_cast<std::array<std::uint8_t, 16>>(words)), *port};
 }
 
 // proc(5): sl local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode ...
-bool parse_line(const std::string& line, SocketLine& out) {
+std::optional<SocketLine> parse_line(const std::string& line) {
   const auto words = words_of(line);
-  return words.size() >= 10 && parse_hex_address(words[1], out.local) && parse_number(words[3], out.state, 16) &&
-         parse_number(words[7], out.uid, 10) && parse_number(words[9], out.inode, 10);
+  if (words.size() < 10) return std::nullopt;
+  const auto local = parse_hex_address(words[1]);
+  const auto state = parse_integer<unsigned>(words[3], 16);
+  const auto uid = parse_integer<std::uint32_t>(words[7]);
+  const auto inode = parse_integer<std::uint64_t>(words[9]);
+  if (!local || !state || !uid || !inode) return std::nullopt;
+  return SocketLine{*local, *state, *uid, *inode};
 }
 
 bool in_the_way(const Address& held, const Address& wanted) {
@@ -79,9 +77,9 @@ Result<std::optional<SocketLine>> find_socket(PortProtocol protocol, const Addre
     if (!in && is_resource_shortage(errno)) return io_error(table, errno);
     std::string line;
     for (std::size_t n = 0; n < kSocketLinesMax && std::getline(in, line); ++n) {
-      SocketLine socket;
-      if (!parse_line(line, socket) || (tcp && socket.state != kTcpListen)) continue;
-      if (in_the_way(socket.local, where)) return std::optional(socket);
+      const auto socket = parse_line(line);
+      if (!socket || (tcp && socket->state != kTcpListen)) continue;
+      if (in_the_way(socket->local, where)) return socket;
     }
   }
   return std::optional<SocketLine>();
@@ -104,14 +102,14 @@ Result<PortHolder> find_process(const SocketLine& socket) {
   for (std::filesystem::directory_iterator entry("/proc", failure), end; !failure && entry != end;
        entry.increment(failure)) {
     const std::string pid = entry->path().filename().string();
-    int number = 0;
-    if (!parse_number(pid, number, 10)) continue;
+    const auto number = parse_integer<int>(pid);
+    if (!number) continue;
     MESH_TRY(held, holds(entry->path(), link));
     if (!held) continue;
     std::ifstream in(entry->path() / "comm");
     std::string name;
     std::getline(in, name);
-    return PortHolder{fmt::format("{} (pid {})", name.empty() ? "a process" : name, pid), number};
+    return PortHolder{fmt::format("{} (pid {})", name.empty() ? "a process" : name, pid), *number};
   }
   if (is_resource_shortage(failure.value())) return io_error("/proc", failure.value());
   return PortHolder{fmt::format("a process of uid {}", socket.uid)};

@@ -97,14 +97,11 @@ Result<Duration> parse_grpc_timeout(std::string_view text) {
   const auto refuse = [] { return error(Code::Invalid, "grpc-timeout must be up to eight digits and a unit"); };
   constexpr std::size_t kDigitsMax = 8;
   if (text.size() < 2 || text.size() > kDigitsMax + 1) return refuse();
-  std::int64_t count = 0;
-  for (const char c : text.substr(0, text.size() - 1)) {
-    if (c < '0' || c > '9') return refuse();
-    count = count * 10 + (c - '0');
-  }
+  const auto count = parse_integer<std::uint32_t>(text.substr(0, text.size() - 1));
+  if (!count) return refuse();
   for (const auto& [name, unit] : kUnits) {
     if (name != text.back()) continue;
-    return count > Duration::max() / unit ? Duration::max() : unit * count;
+    return *count > Duration::max() / unit ? Duration::max() : unit * *count;
   }
   return refuse();
 }

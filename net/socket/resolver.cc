@@ -8,6 +8,7 @@
 #include <map>
 #include <string_view>
 
+#include "base/ascii.h"
 #include "base/monitor.h"
 #include "base/os/resources.h"
 #include "net/loop/loop.h"
@@ -33,12 +34,7 @@ using AddressList = std::unique_ptr<addrinfo, AddressListDelete>;
 
 bool is_localhost(std::string_view name) {
   if (name.ends_with('.')) name.remove_suffix(1);
-  constexpr std::string_view kLocalhost = "localhost";
-  if (name.size() < kLocalhost.size()) return false;
-  const std::string_view end = name.substr(name.size() - kLocalhost.size());
-  const auto same = [](char a, char b) { return (a >= 'A' && a <= 'Z' ? a - 'A' + 'a' : a) == b; };
-  return std::equal(end.begin(), end.end(), kLocalhost.begin(), same) &&
-         (name.size() == kLocalhost.size() || name[name.size() - kLocalhost.size() - 1] == '.');
+  return same_text(name.substr(name.rfind('.') + 1), "localhost");
 }
 
 Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status, const addrinfo* list) {
