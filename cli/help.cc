@@ -230,4 +230,13 @@ std::string completion_text(const Program& program, std::string_view format) {
   return bash_completion(program);
 }
 
+std::optional<std::string> builtin_text(const Program& program, const Parsed& parsed,
+                                        std::string_view version) {
+  if (parsed.command == nullptr) return overview_text(program);
+  if (parsed.help) return command_text(program, *parsed.command);
+  if (parsed.command->path == "version") return fmt::format("{} {}\n", program.name, version);
+  if (parsed.command->path == "completion") return completion_text(program, flag_of(parsed, "format"));
+  return std::nullopt;
+}
+
 }  // namespace mesh::cli

@@ -1,6 +1,7 @@
 // Texts made from the command table: help, man page, bash completion and docs/reference/cli.md. Pure functions; any thread.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "cli/command.h"
@@ -16,6 +17,10 @@ namespace mesh::cli {
 // For `PROGRAM completion`: its flag, and what it prints for the flag's value.
 [[nodiscard]] Flag completion_format();
 [[nodiscard]] std::string completion_text(const Program& program, std::string_view format);
+
+// What a daemon or helper prints for --help, `version` and `completion`. Nothing for any other command.
+[[nodiscard]] std::optional<std::string> builtin_text(const Program& program, const Parsed& parsed,
+                                                      std::string_view version);
 
 // "meshctl services register FILE [--json]"
 [[nodiscard]] std::string usage_line(const Program& program, const Command& command);

@@ -24,7 +24,7 @@ std::string own_folder() {
 
 int main(int argc, char** argv) {
   const auto line = mesh::daemon::read_command_line(argc, argv);
-  if (line.done) return line.exit_status;
+  if (line.exit_status) return *line.exit_status;
   const std::string sibling = own_folder() + "/meshd-server";
   // Whether a host joins or leaves as a server is known only on the way.
   const std::string_view verb = line.parsed.command->path;

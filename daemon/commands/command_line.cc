@@ -212,25 +212,15 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
 
 CommandLine read_command_line(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
-  CommandLine line;
   auto parsed = cli::parse(words, meshd());
-  line.done = true;
-  if (!parsed.ok()) {
-    line.exit_status = fail(parsed.error());
-  } else if (parsed->help) {
-    print(stdout, parsed->command == nullptr ? cli::overview_text(meshd())
-                                             : cli::command_text(meshd(), *parsed->command));
-  } else if (parsed->command->path == "version") {
-    print(stdout, fmt::format("meshd {} (commit {}, {})\n", version(), build_commit(), net::tls_library_version()));
-  } else if (parsed->command->path == "completion") {
-    print(stdout, cli::completion_text(meshd(), flag_of(*parsed, "format")));
-  } else if (parsed->command->path == "validate") {
-    line.exit_status = validate(*parsed);
-  } else {
-    line.parsed = std::move(parsed).value();
-    line.done = false;
+  if (!parsed.ok()) return {.exit_status = fail(parsed.error())};
+  const std::string build = fmt::format("{} (commit {}, {})", version(), build_commit(), net::tls_library_version());
+  if (const auto text = cli::builtin_text(meshd(), *parsed, build)) {
+    print(stdout, *text);
+    return {.exit_status = 0};
   }
-  return line;
+  if (parsed->command->path == "validate") return {.exit_status = validate(*parsed)};
+  return {.parsed = std::move(parsed).value()};
 }
 
 int fail(const Error& error) {

@@ -1,6 +1,7 @@
 // The command tables of the daemons, and what their flags mean for the configuration.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,9 +23,8 @@ namespace mesh::daemon {
 // Parses the words and runs what needs no loop: help, version, validate. Gives the parsed line if there is more to do,
 // else the exit status.
 struct CommandLine {
-  cli::Parsed parsed;
-  int exit_status = 0;
-  bool done = false;
+  cli::Parsed parsed{};
+  std::optional<int> exit_status{};
 };
 [[nodiscard]] CommandLine read_command_line(int argc, char** argv);
 

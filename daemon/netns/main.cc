@@ -86,20 +86,12 @@ Status serve(const cli::Parsed& parsed) {
 
 Status run(const std::vector<std::string>& arguments) {
   MESH_TRY(parsed, cli::parse(arguments, program()));
-  std::string text;
-  if (parsed.help)
-    text = parsed.command == nullptr ? cli::overview_text(program())
-                                     : cli::command_text(program(), *parsed.command);
-  else if (parsed.command->path == "version")
-    text = fmt::format("meshd-netns {}\n", version());
-  else if (parsed.command->path == "completion")
-    text = cli::completion_text(program(), flag_of(parsed, "format", "bash"));
-  else if (parsed.command->path == "admit")
-    return ImageRecords::admit(flag_of(parsed, "state-dir", kStateDir), parsed.arguments.at(0));
-  else
-    return serve(parsed);
-  (void)std::fputs(text.c_str(), stdout);
-  return {};
+  if (const auto text = cli::builtin_text(program(), parsed, version())) {
+    (void)std::fputs(text->c_str(), stdout);
+    return {};
+  }
+  if (parsed.command->path == "serve") return serve(parsed);
+  return ImageRecords::admit(flag_of(parsed, "state-dir", kStateDir), parsed.arguments.at(0));
 }
 
 }  // namespace

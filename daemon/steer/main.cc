@@ -249,16 +249,8 @@ int run(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
   const auto parsed = cli::parse(words, program());
   if (!parsed.ok()) return fail(parsed.error());
-  if (parsed->help) {
-    print(stdout, parsed->command == nullptr ? cli::overview_text(program()) : cli::command_text(program(), *parsed->command));
-    return 0;
-  }
-  if (parsed->command->path == "version") {
-    print(stdout, fmt::format("meshd-steer {}\n", version()));
-    return 0;
-  }
-  if (parsed->command->path == "completion") {
-    print(stdout, cli::completion_text(program(), flag_of(*parsed, "format", "bash")));
+  if (const auto text = cli::builtin_text(program(), *parsed, version())) {
+    print(stdout, *text);
     return 0;
   }
   if (parsed->command->path.starts_with("capture ") || parsed->command->path.starts_with("egress ")) {
