@@ -39,7 +39,6 @@ class HttpServerConnection::Transport final : public ByteStream {
     return room;
   }
   bool write_owned(Bytes data) override { return socket().write_owned(std::move(data)); }
-  bool write_shared(SharedBytes data) override { return socket().write_shared(std::move(data)); }
   void shutdown_write() override { socket().shutdown_write(); }
   void reset() override { socket().reset(); }
   std::size_t queued_bytes() const override { return socket().queued_bytes(); }

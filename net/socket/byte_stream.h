@@ -14,7 +14,6 @@
 #include "base/time.h"
 #include "net/address.h"
 #include "net/socket/handed_stream.h"
-#include "net/shared_bytes.h"
 
 namespace mesh::net {
 
@@ -75,8 +74,7 @@ class ByteStream {
   // shutdown_write() or a failure the bytes are dropped.
   virtual bool write(std::span<const ByteView> pieces) = 0;
   bool write(ByteView data) { return write(std::span<const ByteView>(&data, 1)); }
-  virtual bool write_owned(Bytes data) = 0;         // not copied when queued
-  virtual bool write_shared(SharedBytes data) = 0;  // not copied; for bytes sent to many
+  virtual bool write_owned(Bytes data) = 0;  // not copied when queued
 
   // Half-close: the end (FIN; TLS: close_notify, then FIN) follows the queued output. Reading goes on.
   virtual void shutdown_write() = 0;

@@ -192,7 +192,6 @@ void Stream::resume_reading() {
 void Stream::pause_reading() {
   if (!reading_) return;
   reading_ = false;
-  ++read_pauses_;
   if (write_failure_) fail_later(*std::exchange(write_failure_, std::nullopt));
 }
 
@@ -251,14 +250,11 @@ bool Stream::write_owned(Bytes data) {
   if (failed_ || shutdown_wanted_ || write_failure_) return true;
   const ByteView whole = data;
   const std::size_t sent = try_write(std::span<const ByteView>(&whole, 1));
-  return queue_whole(std::move(data), nullptr, sent);
-}
-
-bool Stream::write_shared(SharedBytes data) {
-  if (failed_ || shutdown_wanted_ || write_failure_) return true;
-  const ByteView whole = *data;
-  const std::size_t sent = try_write(std::span<const ByteView>(&whole, 1));
-  return queue_whole({}, std::move(data), sent);
+  if (failed_ || write_failure_) return true;
+  const std::size_t waiting = data.size() - sent;
+  if (waiting == 0) return !above_high_mark();
+  block_->chunks.push_back({std::move(data), sent});
+  return queued_more(waiting);
 }
 
 // How many bytes need not be queued: the kernel has them, or the loop's batch. Whatever does not join the batch lets it leave
@@ -316,8 +312,7 @@ bool Stream::queue_rest(std::span<const ByteView> pieces, std::size_t sent) {
   const std::size_t waiting = size_of(pieces) - sent;
   if (waiting == 0) return !above_high_mark();
   auto& chunks = block_->chunks;
-  const bool joins = chunks.size() > block_->chunks_submitted && !chunks.back().shared &&
-                     chunks.back().owned.size() + waiting <= kCoalesceBytes;
+  const bool joins = chunks.size() > block_->chunks_submitted && chunks.back().owned.size() + waiting <= kCoalesceBytes;
   if (!joins) chunks.emplace_back();
   Bytes& into = chunks.back().owned;
   into.reserve(into.size() + waiting);
@@ -326,15 +321,6 @@ bool Stream::queue_rest(std::span<const ByteView> pieces, std::size_t sent) {
     sent -= skip;
     into.append(piece.substr(skip));
   }
-  return queued_more(waiting);
-}
-
-bool Stream::queue_whole(Bytes owned, SharedBytes shared, std::size_t sent) {
-  if (failed_ || write_failure_) return true;
-  Block::Chunk chunk{std::move(owned), std::move(shared), sent};
-  const std::size_t waiting = chunk.rest().size();
-  if (waiting == 0) return !above_high_mark();
-  block_->chunks.push_back(std::move(chunk));
   return queued_more(waiting);
 }
 

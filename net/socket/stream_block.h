@@ -14,9 +14,8 @@ struct Stream::Block {
   // Output that the kernel has not taken yet. Addresses of chunks are stable while they wait.
   struct Chunk {
     Bytes owned;
-    SharedBytes shared;  // if set, instead of owned
     std::size_t offset = 0;
-    [[nodiscard]] ByteView rest() const { return ByteView(shared ? *shared : owned).substr(offset); }
+    [[nodiscard]] ByteView rest() const { return ByteView(owned).substr(offset); }
   };
 
   union {

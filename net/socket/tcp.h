@@ -28,7 +28,6 @@
 #include "net/address.h"
 #include "net/socket/byte_stream.h"
 #include "net/loop/send_batch.h"
-#include "net/shared_bytes.h"
 #include "net/socket/socket_access.h"
 #include "net/socket/stream_share.h"
 
@@ -58,7 +57,6 @@ class Stream final : public ByteStream {
   using ByteStream::write;
   bool write(std::span<const ByteView> pieces) override;
   bool write_owned(Bytes data) override;
-  bool write_shared(SharedBytes data) override;
   void shutdown_write() override;
   void reset() override;
   // Sends batched output now. Whatever is still queued afterwards is followed by on_sent().
@@ -83,7 +81,6 @@ class Stream final : public ByteStream {
 
   [[nodiscard]] std::uint64_t bytes_read_total() const { return bytes_read_; }
   [[nodiscard]] std::uint64_t bytes_written_total() const { return bytes_written_; }
-  [[nodiscard]] std::uint64_t read_pauses_total() const { return read_pauses_; }
 
   // A connected, non-blocking socket of either kind becomes a stream, which owns it from here, also on error. Its options stay
   // as they are. ended: the peer's end was read already.
@@ -102,7 +99,6 @@ class Stream final : public ByteStream {
   void on_batch_sent(int result);
   [[nodiscard]] bool may_send() const { return queued_bytes_ == 0 && !failed_ && !write_failure_; }
   bool queue_rest(std::span<const ByteView> pieces, std::size_t sent);
-  bool queue_whole(Bytes owned, SharedBytes shared, std::size_t sent);
   bool queued_more(std::size_t bytes);
   void count_sent(std::size_t bytes);
   void submit();
@@ -132,7 +128,6 @@ class Stream final : public ByteStream {
   std::size_t queued_bytes_ = 0;
   std::uint64_t bytes_read_ = 0;
   std::uint64_t bytes_written_ = 0;
-  std::uint64_t read_pauses_ = 0;
   int errno_ = 0;  // of the failure, if the kernel said one
   std::unique_ptr<Timer> stall_;           // made when output first has to wait
   std::size_t stall_mark_ = 0;             // what libuv had left when the stall timer started

@@ -426,7 +426,6 @@ bool TlsStream::reading() const { return parts_->reading; }
 bool TlsStream::write(std::span<const ByteView> pieces) { return parts_->write(pieces); }
 // Encryption is a copy, so owned and shared bytes gain nothing.
 bool TlsStream::write_owned(Bytes data) { return write(data); }
-bool TlsStream::write_shared(SharedBytes data) { return write(ByteView(*data)); }
 
 void TlsStream::shutdown_write() { parts_->shut_down(); }
 void TlsStream::reset() {

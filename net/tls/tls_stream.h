@@ -68,7 +68,6 @@ class TlsStream final : public ByteStream {
   using ByteStream::write;
   bool write(std::span<const ByteView> pieces) override;
   bool write_owned(Bytes data) override;
-  bool write_shared(SharedBytes data) override;
   void shutdown_write() override;
   void reset() override;
   [[nodiscard]] std::size_t queued_bytes() const override;

@@ -11,11 +11,11 @@ bool fails_with(const Result<StreamPtr>& result, std::string_view text) {
 
 // Keeps the writer's queue filled until the condition holds.
 bool flood_until(Ends& ends, const std::function<bool()>& condition) {
-  const auto chunk = net::share(Bytes(1024 * 1024, 'x'));
+  const Bytes chunk(1024 * 1024, 'x');
   return wait_for(ends.loop, [&] {
     while (!ends.a->failed() && ends.a->queued_bytes() == 0) {
       const std::uint64_t before = ends.a->bytes_written_total();
-      ends.a->write_shared(chunk);
+      ends.a->write(chunk);
       if (ends.a->bytes_written_total() == before) break;
     }
     return condition();

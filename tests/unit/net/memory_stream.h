@@ -36,7 +36,6 @@ class MemoryStream final : public ByteStream {
     return true;
   }
   bool write_owned(Bytes data) override { return write(ByteView(data)); }
-  bool write_shared(SharedBytes data) override { return write(ByteView(*data)); }
   void shutdown_write() override {}
   void reset() override {}
   [[nodiscard]] std::size_t queued_bytes() const override { return blocked ? 1 : 0; }

@@ -82,14 +82,12 @@ TEST_CASE("nothing is read while paused and the writer is told to wait and to go
   }
   EXPECT(pair.at_b.received.empty());
   pair.a->write_owned("owned");
-  pair.a->write_shared(share("shared"));
+  pair.a->write("copied");
   pair.b->resume_reading();
   REQUIRE(wait_for(loop, [&] { return pair.at_b.received.size() == written + 11; }));
-  EXPECT(pair.at_b.received.ends_with("xownedshared"));
+  EXPECT(pair.at_b.received.ends_with("xownedcopied"));
   REQUIRE(wait_for(loop, [&] { return pair.a->queued_bytes() == 0; }));
   EXPECT_EQ(pair.at_a.writable, told + 1);
-  pair.b->pause_reading();
-  EXPECT_EQ(pair.b->read_pauses_total(), 1u);
 }
 
 TEST_CASE("output over the queue's limit fails the stream after the call") {
