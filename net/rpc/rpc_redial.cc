@@ -14,21 +14,15 @@ namespace {
 // A call that had no connection: fails on the next turn.
 class FailedCall final : public RpcCall {
  public:
-  FailedCall(Loop& loop, Error why, RpcChannel::OnReply on_reply) : state_(std::make_shared<State>()) {
-    state_->on_reply = std::move(on_reply);
-    loop.defer([weak = std::weak_ptr(state_), why = std::move(why)]() mutable {
-      const auto state = weak.lock();
-      if (state == nullptr) return;
-      RpcChannel::OnReply fn = std::move(state->on_reply);
-      fn(std::move(why));
+  FailedCall(Loop& loop, Error why, RpcChannel::OnReply on_reply)
+      : on_reply_(std::make_shared<RpcChannel::OnReply>(std::move(on_reply))) {
+    loop.defer([weak = std::weak_ptr(on_reply_), why = std::move(why)]() mutable {
+      if (const auto fn = weak.lock()) std::exchange(*fn, nullptr)(std::move(why));
     });
   }
 
  private:
-  struct State {
-    RpcChannel::OnReply on_reply;
-  };
-  std::shared_ptr<State> state_;
+  std::shared_ptr<RpcChannel::OnReply> on_reply_;
 };
 
 class FailedStream final : public RpcStream {
@@ -86,7 +80,7 @@ struct RpcRedialChannel::Core {
   void closed(Link* link, const Status& why);
   void going_away(Link* link);
   void drain(std::unique_ptr<Link> link);
-  void lost_server(const Endpoint& server, const Error& why, bool stable);
+  void lost_server(const Link& link, const Error& why);
   void tell();
   [[nodiscard]] Error not_connected() const { return error(Code::Unavailable, "not connected to a server: {}", state.reason); }
 
@@ -158,7 +152,6 @@ void RpcRedialChannel::Core::dial() {
 
 void RpcRedialChannel::Core::dialled(Result<std::unique_ptr<ByteStream>> result) {
   loop.destroy_later(std::move(attempt));
-  attempt = nullptr;
   if (result.ok()) connected(std::move(*result));
   else attempt_failed(result.error());
 }
@@ -199,38 +192,31 @@ void RpcRedialChannel::Core::closed(Link* link, const Status& why) {
     draining.erase(found);
     return;
   }
-  const Error reason = why.ok() ? error(Code::Unavailable, "the server closed the connection") : why.error();
-  const bool stable = loop.now() >= link->since + options.stable_time;
-  const Endpoint server = link->server;
   loop.destroy_later(std::move(current));
-  current = nullptr;
-  lost_server(server, reason, stable);
+  lost_server(*link, why.ok() ? error(Code::Unavailable, "the server closed the connection") : why.error());
 }
 
 void RpcRedialChannel::Core::going_away(Link* link) {
   if (link != current.get()) return;
-  const bool stable = loop.now() >= link->since + options.stable_time;
-  Link& left = *link;
   drain(std::move(current));
-  lost_server(left.server, error(Code::Unavailable, "the server is going away"), stable);
+  lost_server(*link, error(Code::Unavailable, "the server is going away"));
 }
 
 // New calls have no connection from here; another one is sought unless that is under way.
-void RpcRedialChannel::Core::lost_server(const Endpoint& server, const Error& why, bool stable) {
+void RpcRedialChannel::Core::lost_server(const Link& link, const Error& why) {
   state.connected = false;
   state.since = loop.now();
-  state.server = server;
-  state.reason = fmt::format("{}: {}", server.to_string(), why.message);
+  state.server = link.server;
+  state.reason = fmt::format("{}: {}", link.server.to_string(), why.message);
   if (attempt == nullptr) {
-    dialling = server;
-    if (stable) dial_now();
+    dialling = link.server;
+    if (loop.now() >= link.since + options.stable_time) dial_now();
     else attempt_failed(why);
   }
   tell();
 }
 
 void RpcRedialChannel::Core::drain(std::unique_ptr<Link> link) {
-  current = nullptr;
   link->channel->shut_down(loop.now() + options.drain_time_max);
   draining.push_back(std::move(link));
   if (draining.size() <= options.draining_max) return;
