@@ -17,32 +17,9 @@ namespace {
 
 constexpr std::size_t kCsrBytesMax = 4096;
 
-class X509Csr {
- public:
-  X509Csr() {
-    init_mbedtls();
-    mbedtls_x509_csr_init(&raw_);
-  }
-  ~X509Csr() { mbedtls_x509_csr_free(&raw_); }
-  X509Csr(const X509Csr&) = delete;
-  X509Csr& operator=(const X509Csr&) = delete;
-  [[nodiscard]] mbedtls_x509_csr* get() { return &raw_; }
-
- private:
-  mbedtls_x509_csr raw_;
-};
-
-class X509CsrWriter {
- public:
-  X509CsrWriter() { mbedtls_x509write_csr_init(&raw_); }
-  ~X509CsrWriter() { mbedtls_x509write_csr_free(&raw_); }
-  X509CsrWriter(const X509CsrWriter&) = delete;
-  X509CsrWriter& operator=(const X509CsrWriter&) = delete;
-  [[nodiscard]] mbedtls_x509write_csr* get() { return &raw_; }
-
- private:
-  mbedtls_x509write_csr raw_;
-};
+using X509Csr = MbedtlsObject<mbedtls_x509_csr, mbedtls_x509_csr_init, mbedtls_x509_csr_free>;
+using X509CsrWriter =
+    MbedtlsObject<mbedtls_x509write_csr, mbedtls_x509write_csr_init, mbedtls_x509write_csr_free>;
 
 }  // namespace
 

@@ -33,18 +33,7 @@ std::optional<std::uint8_t> last_alert(ByteView records) {
   return alert;
 }
 
-// mbedTLS's session, with an owner.
-class SslSession {
- public:
-  SslSession() { mbedtls_ssl_session_init(&raw_); }
-  ~SslSession() { mbedtls_ssl_session_free(&raw_); }
-  SslSession(const SslSession&) = delete;
-  SslSession& operator=(const SslSession&) = delete;
-  [[nodiscard]] mbedtls_ssl_session* get() { return &raw_; }
-
- private:
-  mbedtls_ssl_session raw_;
-};
+using SslSession = MbedtlsObject<mbedtls_ssl_session, mbedtls_ssl_session_init, mbedtls_ssl_session_free>;
 
 Alert alert_for_certificate(std::uint32_t flags) {
   if ((flags & MBEDTLS_X509_BADCERT_OTHER) != 0) return Alert::AccessDenied;

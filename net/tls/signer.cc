@@ -200,20 +200,16 @@ Status check_leaf(const LeafSpec& spec) {
   return {};
 }
 
-ByteView oid(const char* text, std::size_t size) { return {text, size}; }
-
-#define MESH_OID(name) oid(name, MBEDTLS_OID_SIZE(name))
-
 // What the certificate of a root says, whoever signs it.
 Status set_root(CertificateWriter& writer, const std::string& uri, const Validity& validity) {
   Bytes serial = random_bytes(16);
   serial[0] = static_cast<char>((serial[0] & 0x3f) | 0x40);
   MESH_TRY_STATUS(writer.set_serial(serial));
   MESH_TRY_STATUS(writer.set_validity(validity));
-  writer.extension(MESH_OID(MBEDTLS_OID_BASIC_CONSTRAINTS), true, kIsAuthority);
+  writer.extension(MBEDTLS_OID_BASIC_CONSTRAINTS, true, kIsAuthority);
   writer.set(mbedtls_x509write_crt_set_key_usage,
              static_cast<unsigned>(MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN));
-  writer.extension(MESH_OID(MBEDTLS_OID_SUBJECT_ALT_NAME), false, subject_alt_name(uri, {}));
+  writer.extension(MBEDTLS_OID_SUBJECT_ALT_NAME, false, subject_alt_name(uri, {}));
   return {};
 }
 
@@ -309,13 +305,13 @@ Result<Bytes> Signer::sign_leaf(const LeafSpec& spec) const {
   MESH_TRY_STATUS(writer.set_issuer(parts_->root.get()->subject));
   MESH_TRY_STATUS(writer.set_serial(spec.serial));
   MESH_TRY_STATUS(writer.set_validity(spec.validity));
-  writer.extension(MESH_OID(MBEDTLS_OID_BASIC_CONSTRAINTS), true, ByteView("\x30\x00", 2));
+  writer.extension(MBEDTLS_OID_BASIC_CONSTRAINTS, true, ByteView("\x30\x00", 2));
   writer.set(mbedtls_x509write_crt_set_key_usage, static_cast<unsigned>(MBEDTLS_X509_KU_DIGITAL_SIGNATURE));
-  writer.extension(MESH_OID(MBEDTLS_OID_EXTENDED_KEY_USAGE), false, ByteView(kServerAndClient, sizeof kServerAndClient - 1));
+  writer.extension(MBEDTLS_OID_EXTENDED_KEY_USAGE, false, ByteView(kServerAndClient, sizeof kServerAndClient - 1));
   writer.set(mbedtls_x509write_crt_set_subject_key_identifier);
   writer.set_authority_key_identifier(parts_->key_identifier);
   // Critical, since the subject is empty (RFC 5280, 4.2.1.6).
-  writer.extension(MESH_OID(MBEDTLS_OID_SUBJECT_ALT_NAME), true, subject_alt_name(spec.uri, spec.dns_names));
+  writer.extension(MBEDTLS_OID_SUBJECT_ALT_NAME, true, subject_alt_name(spec.uri, spec.dns_names));
   return writer.pem();
 }
 
@@ -332,7 +328,5 @@ Result<Bytes> Signer::cross_sign(ByteView root_pem) const {
   writer.set_authority_key_identifier(parts_->key_identifier);
   return writer.pem();
 }
-
-#undef MESH_OID
 
 }  // namespace mesh::net

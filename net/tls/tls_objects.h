@@ -17,21 +17,25 @@
 
 namespace mesh::net {
 
-// A list of certificates. mbedTLS takes non-const pointers to what it only reads.
-class X509List {
+// Owns an mbedTLS object.
+template <class Raw, void (*init)(Raw*), void (*destroy)(Raw*)>
+class MbedtlsObject {
  public:
-  X509List() {
+  MbedtlsObject() {
     init_mbedtls();
-    mbedtls_x509_crt_init(&raw_);
+    init(&raw_);
   }
-  ~X509List() { mbedtls_x509_crt_free(&raw_); }
-  X509List(const X509List&) = delete;
-  X509List& operator=(const X509List&) = delete;
-  [[nodiscard]] mbedtls_x509_crt* get() const { return const_cast<mbedtls_x509_crt*>(&raw_); }
+  ~MbedtlsObject() { destroy(&raw_); }
+  MbedtlsObject(const MbedtlsObject&) = delete;
+  MbedtlsObject& operator=(const MbedtlsObject&) = delete;
+  [[nodiscard]] Raw* get() const { return const_cast<Raw*>(&raw_); }
 
  private:
-  mbedtls_x509_crt raw_;
+  Raw raw_;
 };
+
+// A list of certificates. mbedTLS takes non-const pointers to what it only reads.
+using X509List = MbedtlsObject<mbedtls_x509_crt, mbedtls_x509_crt_init, mbedtls_x509_crt_free>;
 
 struct TlsIdentity::Parts {
   X509List chain;
