@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include "base/ascii.h"
 #include "base/text/integer.h"
 #include "net/address.h"
 
@@ -43,8 +44,8 @@ Result<std::string> percent_decode(std::string_view text) { return decode(text, 
 std::string percent_encode(std::string_view text, Slash slash) {
   std::string out;
   for (const char c : text) {
-    const bool plain = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '.' ||
-                       c == '_' || c == '~' || (c == '/' && slash == Slash::Keep);
+    const bool plain = is_letter(c) || is_digit(c) || c == '-' || c == '.' || c == '_' || c == '~' ||
+                       (c == '/' && slash == Slash::Keep);
     if (plain)
       out.push_back(c);
     else

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "base/ascii.h"
 #include "net/tls/record.h"
 
 namespace mesh::net {
@@ -49,7 +50,7 @@ class Fields {
 
 // Hosts with an underscore are asked for, too.
 bool is_host_name(ByteView name) {
-  const auto good = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.'; };
+  const auto good = [](char c) { return is_letter(c) || is_digit(c) || c == '-' || c == '_' || c == '.'; };
   return !name.empty() && name.size() <= kHostNameBytesMax && std::all_of(name.begin(), name.end(), good);
 }
 

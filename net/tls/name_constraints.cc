@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/ascii.h"
 #include "net/tls/tls_objects.h"
 
 namespace mesh::net {
@@ -30,11 +31,6 @@ Overlap overlap_if(bool within) { return within ? Overlap::Complete : Overlap::N
 // mbedTLS identifies a name's type by the tag's number alone.
 bool same_name_type(int a, int b) { return ((a ^ b) & MBEDTLS_ASN1_TAG_VALUE_MASK) == 0; }
 
-bool same_ignoring_case(ByteView a, ByteView b) {
-  const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c; };
-  return std::ranges::equal(a, b, {}, lower, lower);
-}
-
 // A base with a leading dot matches only subdomains.
 bool host_within(ByteView host, ByteView base, bool with_subdomains) {
   if (host.ends_with('.')) host.remove_suffix(1);
@@ -42,7 +38,7 @@ bool host_within(ByteView host, ByteView base, bool with_subdomains) {
   if (base.empty()) return true;
   if (host.size() < base.size()) return false;
   const std::size_t extra = host.size() - base.size();
-  if (!same_ignoring_case(host.substr(extra), base)) return false;
+  if (!same_text(host.substr(extra), base)) return false;
   return extra == 0 || base[0] == '.' || (with_subdomains && host[extra - 1] == '.');
 }
 
@@ -55,7 +51,7 @@ Overlap dns_overlap(ByteView name, ByteView base) {
 }
 
 Overlap email_overlap(ByteView name, ByteView base) {
-  if (base.find('@') != ByteView::npos) return overlap_if(same_ignoring_case(name, base));
+  if (base.find('@') != ByteView::npos) return overlap_if(same_text(name, base));
   const std::size_t at = name.rfind('@');
   return at == ByteView::npos ? Overlap::Possible : overlap_if(host_within(name.substr(at + 1), base, false));
 }
@@ -84,7 +80,7 @@ bool same_rdn(ByteView a, ByteView b) {
     if (!left || !right || take_der(*left, MBEDTLS_ASN1_OID) != take_der(*right, MBEDTLS_ASN1_OID))
       return false;
     const auto first = take_der(*left), second = take_der(*right);
-    if (!first || !second || !same_ignoring_case(first->content, second->content)) return false;
+    if (!first || !second || !same_text(first->content, second->content)) return false;
   }
   return true;
 }
