@@ -2,6 +2,10 @@
 
 namespace mesh::net {
 
+Error rpc_message_too_large(std::size_t bytes) {
+  return error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", bytes, kRpcMessageBytesMax);
+}
+
 RpcReply::~RpcReply() {
   if (sink_ != nullptr) finish(error(Code::Unavailable, "the server did not respond"));
 }

@@ -157,6 +157,9 @@ class RpcServerStreamObserver {
   virtual void on_closed() = 0;
 };
 
+// For transports: the error for a message above kRpcMessageBytesMax.
+[[nodiscard]] Error rpc_message_too_large(std::size_t bytes);
+
 // What a transport implements for one server stream; RpcServerStream forwards to it.
 class RpcStreamSink {
  public:

@@ -13,10 +13,6 @@ namespace mesh::net {
 namespace {
 class ClientEnd;
 
-Error too_large(std::size_t bytes) {
-  return error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", bytes, kRpcMessageBytesMax);
-}
-
 Http2Options client_options(const RpcHttp2ChannelOptions& options, const RpcMetrics& metrics) {
   Http2Options http2;
   http2.stream_window_bytes = kRpcStreamWindowBytes;
@@ -54,7 +50,7 @@ struct RpcHttp2Channel::Core final : Http2SessionObserver, std::enable_shared_fr
     metrics.connections.add(-1);
   }
   [[nodiscard]] Status admit(const Bytes& request) const {
-    if (request.size() > kRpcMessageBytesMax) return too_large(request.size());
+    if (request.size() > kRpcMessageBytesMax) return rpc_message_too_large(request.size());
     if (session == nullptr) return error(Code::Unavailable, "{}", reason);
     if (!session->accepting()) return error(Code::Unavailable, "the server is going away");
     if (open.size() > kRpcCallsPendingMax)
@@ -250,7 +246,7 @@ bool Http2RpcStream::send(SharedBytes message) {
   if (stream_ == nullptr) return true;
   CHECK(!sending_ended_, "a message behind the half-close of an RPC stream");
   const std::size_t queued = stream_->queued_bytes() + message->size();
-  if (message->size() > kRpcMessageBytesMax) return fail_later(too_large(message->size())), true;
+  if (message->size() > kRpcMessageBytesMax) return fail_later(rpc_message_too_large(message->size())), true;
   if (queued > kRpcStreamQueueBytesMax) {
     fail_later(error(Code::Overloaded, "the other side is {} bytes behind, the limit is {}", queued, kRpcStreamQueueBytesMax));
     return true;

@@ -304,8 +304,7 @@ class ServerStream final : public ServerEnd {
 
 bool ServerStream::send(SharedBytes message) {
   if (over()) return true;
-  if (message->size() > kRpcMessageBytesMax)
-    return give_up(error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", message->size(), kRpcMessageBytesMax));
+  if (message->size() > kRpcMessageBytesMax) return give_up(rpc_message_too_large(message->size()));
   const std::size_t queued = stream_->queued_bytes() + message->size();
   if (queued > kRpcStreamQueueBytesMax)
     return give_up(error(Code::Overloaded, "the client is {} bytes behind, the limit is {}", queued, kRpcStreamQueueBytesMax));

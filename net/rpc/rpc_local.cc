@@ -21,16 +21,12 @@ std::size_t cost_of(ByteView message) { return message.size() + kMessageCostByte
 
 Error server_gone() { return error(Code::Unavailable, "the server is not running"); }
 
-Error local_too_large(std::size_t bytes) {
-  return error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", bytes, kRpcMessageBytesMax);
-}
-
 // One direction of a stream, the sender's side: what was sent and is not yet consumed.
 class Window {
  public:
   // Error: the message must not be sent; the stream ends with it. Else whether there is room for more.
   Result<bool> take(ByteView message) {
-    if (message.size() > kRpcMessageBytesMax) return local_too_large(message.size());
+    if (message.size() > kRpcMessageBytesMax) return rpc_message_too_large(message.size());
     outstanding_ += cost_of(message);
     if (outstanding_ > kRpcStreamQueueBytesMax)
       return error(Code::Overloaded, "the other side is {} bytes behind, the limit is {}", outstanding_,
@@ -513,7 +509,7 @@ class LocalChannel final : public RpcChannel {
 
  private:
   Status admit(const Bytes& request) const {
-    if (request.size() > kRpcMessageBytesMax) return local_too_large(request.size());
+    if (request.size() > kRpcMessageBytesMax) return rpc_message_too_large(request.size());
     if (calls_->pending > kRpcCallsPendingMax)
       return error(Code::Overloaded, "{} calls are pending, the limit is {}", calls_->pending, kRpcCallsPendingMax);
     return {};
