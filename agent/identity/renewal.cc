@@ -69,12 +69,14 @@ Duration RenewalPlan::time_until_due(const Entry& entry, TwoClocks now) {
 }
 
 std::vector<std::string> RenewalPlan::take_due(TwoClocks now) {
-  std::vector<std::pair<std::optional<WallTime>, std::string>> due;  // what has no certificate comes first
+  const std::size_t room = kAsksMax - std::min(kAsksMax, asking());
+  std::multimap<std::optional<WallTime>, std::string> due;  // what has no certificate comes first
   for (const auto& [subject, entry] : entries_) {
-    if (!entry.asking && time_until_due(entry, now) <= Duration{}) due.emplace_back(entry.renew_at, subject);
+    if (due.size() == room && (room == 0 || !due.rbegin()->first)) break;
+    if (entry.asking || time_until_due(entry, now) > Duration{}) continue;
+    due.emplace(entry.renew_at, subject);
+    if (due.size() > room) due.erase(std::prev(due.end()));
   }
-  std::sort(due.begin(), due.end());
-  due.resize(std::min(due.size(), kAsksMax - std::min(kAsksMax, asking())));
   std::vector<std::string> taken;
   for (auto& [renew_at, subject] : due) {
     entries_.find(subject)->second.asking = true;
@@ -89,6 +91,7 @@ MonoTime RenewalPlan::next_deadline(TwoClocks now) const {
   for (const auto& [subject, entry] : entries_) {
     if (entry.asking) continue;
     next = std::min(next, now.mono + std::clamp(time_until_due(entry, now), Duration{}, kRenewalLookInterval));
+    if (next == now.mono) break;
   }
   return next;
 }

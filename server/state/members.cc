@@ -55,10 +55,10 @@ Status check_service(const State& state, const model::Member& member, std::strin
   if (!model::service_allowed(member.services, service)) {
     return error(Code::Denied, "the join token of node {} does not allow service {}", member.name, service);
   }
-  const auto placed = state.catalog().instances_on(member.node_id);
-  const bool found = std::any_of(placed.begin(), placed.end(), [&](const model::ServiceInstance* instance) {
-    return model::same_name(instance->name, service);
-  });
+  const auto matches = [&](const model::ServiceInstance* instance) { return instance != nullptr && model::same_name(instance->name, service); };
+  // Most instances have the service's name as their ID, which avoids a scan of the node.
+  const bool found = matches(state.catalog().instance(member.node_id, service)) ||
+                     std::ranges::any_of(state.catalog().instances_on(member.node_id), matches);
   if (found || on_demand || model::terminates_service(state.catalog(), member.node_id, service)) return {};
   return error(Code::NotFound, "service {} is not registered on node {}", service, member.name);
 }

@@ -9,6 +9,7 @@ import json
 import os
 import re
 import sys
+import time
 from pathlib import Path
 
 from echo_clients import OpenConnection, connects, eventually
@@ -47,10 +48,17 @@ class ManyServices:
         return {file.stem for file in Path(self.agent.host.path("data", "certs")).glob("*.pem")}
 
     def await_certificates(self):
-        def complete():
+        """Waits for as long as the agent makes progress."""
+        def progressed():
+            nonlocal wrong
             expect(self.connection.works(), "the open connection to db was closed")
-            return self.certified() == self.names
-        wait_until("a certificate for each service", complete, 120 + COUNT / 4, pause=1)
+            before, wrong = wrong, min(wrong, len(self.certified() ^ self.names))
+            return wrong < before
+
+        wrong = float("inf")
+        while wrong:
+            time.sleep(COUNT / 1000)  # each reading of the metrics costs the agent time
+            wait_until(f"progress on the {wrong} missing or stale certificates", progressed, 180, pause=1)
 
     def start(self):
         self.server.be_first("allow")
