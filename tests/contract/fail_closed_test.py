@@ -136,17 +136,24 @@ def watch_quota(host):
         path = "kv/watched?index=999999&wait="
         request = f"GET /v1/{path}5m&token={agent.kept['root']} HTTP/1.1\r\nHost: localhost\r\n\r\n"
         with contextlib.ExitStack() as stack:
+            def catch_up():
+                get("", "kv/watched", status=404)(agent)
+
             def watch(_):
                 watcher = stack.enter_context(socket.create_connection((host.address, PORTS["http"])))
                 watcher.sendall(request.encode())
 
-            for _ in range(WATCH_SHARE):
+            # Watches open and close in groups, so that no request waits behind all of them.
+            for number in range(WATCH_SHARE):
                 watch(agent)
+                if number % 250 == 0:
+                    catch_up()
+                    stack.callback(catch_up)
             full = get("", path + "1ms", Text(rf"uid \d+ \({WATCH_SHARE}\)"), 429)
             # A probe holds a slot briefly and can displace a watcher, so each attempt adds one.
             soon(story("", Case("", watch), full), 60)(agent)
             full(host.socket)
-            get("", "kv/watched", status=404)(agent)
+            catch_up()
         return soon(get("", path + "1ms", status=404), 60)(agent)
     return Case("one user gets half of the KV watches, and gets them back", check)
 
