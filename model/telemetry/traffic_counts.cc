@@ -74,7 +74,9 @@ TrafficRates traffic_rates(const TrafficCounts& counts, Duration period) {
           .median = quantile(latency, 0.5),
           .p99 = quantile(latency, 0.99),
           .sent = ratio_or_zero(counts[TrafficColumn::Sent], time),
-          .received = ratio_or_zero(counts[TrafficColumn::Received], time)};
+          .received = ratio_or_zero(counts[TrafficColumn::Received], time),
+          .calls = ratio_or_zero(counts[TrafficColumn::Calls], time),
+          .errors = ratio_or_zero(counts[TrafficColumn::Errors], counts[TrafficColumn::Calls])};
 }
 
 }  // namespace mesh::model

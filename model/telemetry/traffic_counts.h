@@ -23,8 +23,10 @@ struct TrafficColumn {
     Denied,  // by intentions
     Sent,
     Received,
-    Latency,  // the first bucket
-    End = Latency + kTrafficLatencyBounds.size() + 1,
+    Latency,                                             // the first bucket
+    Calls = Latency + kTrafficLatencyBounds.size() + 1,  // requests, and connections that do not carry HTTP
+    Errors,                                              // calls that failed or that the mesh rejected
+    End,
   };
 };
 using TrafficCounts = std::array<double, TrafficColumn::End>;
@@ -41,7 +43,9 @@ using TrafficCounts = std::array<double, TrafficColumn::End>;
   F(9, double, median, "Median", "seconds")                     \
   F(10, double, p99, "P99", "seconds")                          \
   F(11, double, sent, "Sent", "bytes per second")               \
-  F(12, double, received, "Received", "bytes per second")
+  F(12, double, received, "Received", "bytes per second")       \
+  F(13, double, calls, "Calls", "per second")                   \
+  F(14, double, errors, "Errors", "share of calls")
 struct TrafficRates {
   MESH_MESSAGE(TrafficRates, MESH_TRAFFIC_RATES_FIELDS)
 };

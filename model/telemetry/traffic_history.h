@@ -2,7 +2,7 @@
 #pragma once
 
 #include "model/acl/viewer.h"
-#include "model/telemetry/traffic_counts.h"
+#include "model/telemetry/traffic_slice.h"
 
 namespace mesh::model {
 
@@ -17,13 +17,23 @@ inline constexpr std::size_t kTrafficPairsMax = 8192;         // each takes up t
 inline constexpr std::size_t kTrafficReportPairsMax = 4096;
 inline constexpr std::string_view kHiddenEndpoint = "(hidden)";
 
-#define MESH_PAIR_COUNTS_FIELDS(F)                  \
-  F(1, std::string, source, "Source", "")           \
-  F(2, std::string, destination, "Destination", "") \
-  F(3, ListOf<std::uint64_t>, counts, "Counts", "by TrafficColumn")
+#define MESH_PAIR_COUNTS_FIELDS(F)                                  \
+  F(1, std::string, source, "Source", "")                           \
+  F(2, std::string, destination, "Destination", "")                 \
+  F(3, ListOf<std::uint64_t>, counts, "Counts", "by TrafficColumn") \
+  F(4, ListOf<TrafficSlice>, slices, "Slices", "none from released agents")
 struct PairCounts {
   MESH_MESSAGE(PairCounts, MESH_PAIR_COUNTS_FIELDS)
 };
+
+// The traffic of the whole mesh in one step of kTrafficStep. A step that no leader recorded does not exist.
+#define MESH_TRAFFIC_STEP_FIELDS(F)  \
+  F(1, WallTime, start, "Start", "") \
+  F(2, ListOf<PairCounts>, pairs, "Pairs", "each pair once, with every column")
+struct TrafficStep {
+  MESH_MESSAGE(TrafficStep, MESH_TRAFFIC_STEP_FIELDS)
+};
+using TrafficStepPtr = std::shared_ptr<const TrafficStep>;
 
 #define MESH_TRAFFIC_REPORT_FIELDS(F) \
   F(1, ListOf<PairCounts>, pairs, "Pairs", "growth since the previous report")

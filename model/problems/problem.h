@@ -1,0 +1,90 @@
+// An entry of /v1/mesh/problems: one cause of trouble, its evidence and the next action. Plain values; any
+// thread.
+#pragma once
+
+#include "model/telemetry/traffic_slice.h"
+
+namespace mesh::model {
+
+#define MESH_PROBLEM_SEVERITY_VALUES(E) E(0, Warning, "warning") E(1, Critical, "critical")
+MESH_ENUM(ProblemSeverity, std::uint8_t, MESH_PROBLEM_SEVERITY_VALUES)
+
+#define MESH_AFFECTED_CALLER_FIELDS(F)                                                 \
+  F(1, std::string, name, "Name", "")                                                  \
+  F(2, std::string, via, "Via", "the service that it calls on the way to the problem") \
+  F(3, double, errors, "Errors", "share of those calls")                               \
+  F(4, double, p99, "P99", "seconds")
+struct AffectedCaller {
+  MESH_MESSAGE(AffectedCaller, MESH_AFFECTED_CALLER_FIELDS)
+};
+
+#define MESH_COMMON_FACTOR_FIELDS(F)                                          \
+  F(1, std::string, dimension, "Dimension", "the name of a TrafficDimension") \
+  F(2, std::string, value, "Value", "")                                       \
+  F(3, double, share, "Share", "of the failed or slow calls")                 \
+  F(4, double, call_share, "CallShare", "of all calls")
+struct CommonFactor {
+  MESH_MESSAGE(CommonFactor, MESH_COMMON_FACTOR_FIELDS)
+};
+
+// Something that happened in the mesh and may have caused a problem.
+#define MESH_PROBLEM_EVENT_FIELDS(F)                                             \
+  F(1, WallTime, time, "Time", "")                                               \
+  F(2, std::string, kind, "Kind",                                                \
+    "a history kind, such as intention, service-router or service; or restart")  \
+  F(3, std::string, name, "Name", "of the object; an instance is NODE/ID")       \
+  F(4, std::string, action, "Action", "created, changed, deleted or restarted")  \
+  F(5, ListOf<std::string>, services, "Services", "that it concerns; * for all") \
+  F(6, std::string, node, "Node", "", kOmitEmpty)                                \
+  F(7, std::string, summary, "Summary", "one sentence")                          \
+  F(8, std::uint64_t, change, "Change", "its index in the history", kOmitEmpty)  \
+  F(9, bool, undoable, "Undoable", "an undo would succeed now")
+struct ProblemEvent {
+  MESH_MESSAGE(ProblemEvent, MESH_PROBLEM_EVENT_FIELDS)
+};
+
+#define MESH_PROBLEM_ACTION_FIELDS(F)                                                         \
+  F(1, std::string, kind, "Kind", "probe, undo, command or advice")                           \
+  F(2, std::string, text, "Text", "one sentence")                                             \
+  F(3, std::string, command, "Command", "a shell command that works on any host", kOmitEmpty) \
+  F(4, std::string, source, "Source", "of a probe", kOmitEmpty)                               \
+  F(5, std::string, destination, "Destination", "of a probe", kOmitEmpty)                     \
+  F(6, std::uint64_t, change, "Change", "to undo", kOmitEmpty)
+struct ProblemAction {
+  MESH_MESSAGE(ProblemAction, MESH_PROBLEM_ACTION_FIELDS)
+};
+
+// Kinds are text, so that an agent can show those of a newer server.
+#define MESH_PROBLEM_FIELDS(F)                                                                   \
+  F(1, std::string, id, "ID", "the same for as long as the problem lasts")                       \
+  F(2, ProblemSeverity, severity, "Severity", "")                                                \
+  F(3, std::string, kind, "Kind", "errors, slow, check, host or cluster")                        \
+  F(4, std::string, title, "Title", "the symptom")                                               \
+  F(5, std::string, cause, "Cause", "one or two sentences; says so if the cause is unknown")     \
+  F(6, std::string, rule, "Rule", "the rule that named the cause; unknown if none did")          \
+  F(7, std::string, service, "Service", "the deepest affected service", kOmitEmpty)              \
+  F(8, std::string, node, "Node", "the host at fault", kOmitEmpty)                               \
+  F(9, WallTime, since, "Since", "")                                                             \
+  F(10, ListOf<std::string>, services, "Services", "every affected service, callers included")   \
+  F(11, ListOf<AffectedCaller>, callers, "Callers", "nearest first")                             \
+  F(12, ListOf<CommonFactor>, common, "Common", "most specific first")                           \
+  F(13, ListOf<std::string>, evidence, "Evidence", "sentences with the figures")                 \
+  F(14, ListOf<ProblemEvent>, events, "Events", "just before it began; most likely cause first") \
+  F(15, ListOf<ProblemAction>, actions, "Actions", "best first")
+struct Problem {
+  MESH_MESSAGE(Problem, MESH_PROBLEM_FIELDS)
+};
+
+#define MESH_PROBLEM_LIST_FIELDS(F)                                                                   \
+  F(1, ListOf<Problem>, problems, "Problems", "worst first")                                          \
+  F(2, WallTime, time, "Time", "of the newest data")                                                  \
+  F(3, bool, stale, "Stale", "problems may be missing")                                               \
+  F(4, std::string, stale_reason, "StaleReason", "")                                                  \
+  F(5, bool, filtered, "Filtered", "ACLs hid problems or details")                                    \
+  F(6, ListOf<std::string>, unreported_nodes, "UnreportedNodes", "hosts whose calls are not counted") \
+  F(7, std::string, hash, "Hash", "changes when a problem begins, ends or gets another cause")
+struct ProblemList {
+  MESH_MESSAGE(ProblemList, MESH_PROBLEM_LIST_FIELDS)
+};
+
+}  // namespace mesh::model

@@ -1,0 +1,38 @@
+// One part of a service pair's calls, such as those that went to one instance. Plain values; any thread.
+#pragma once
+
+#include "model/telemetry/traffic_counts.h"
+
+namespace mesh::model {
+
+// Host and Zone are those of the instance. Reports carry these numbers, so only append.
+#define MESH_TRAFFIC_DIMENSION_VALUES(E) \
+  E(0, Instance, "instance")             \
+  E(1, Host, "host")                     \
+  E(2, Zone, "zone")                     \
+  E(3, Subset, "subset")                 \
+  E(4, Path, "path")                     \
+  E(5, Status, "status")                 \
+  E(6, Reason, "reason")                 \
+  E(7, CallerHost, "caller-host")
+MESH_ENUM(TrafficDimension, std::uint8_t, MESH_TRAFFIC_DIMENSION_VALUES)
+
+// Stands for the values of a dimension that exceeded its limit.
+inline constexpr std::string_view kOtherSlices = "(other)";
+
+// A call that has no value in a dimension, such as one for which no instance was chosen, is in none of its
+// slices. Values: an instance is NODE/ID, a path is a template (path_template.h), a status is "503" or
+// "grpc-14", and a reason is a reason code other than CONNECTED.
+#define MESH_TRAFFIC_SLICE_FIELDS(F)                                                                         \
+  F(1, std::uint32_t, dimension, "Dimension", "a TrafficDimension; readers skip one that they do not know")  \
+  F(2, std::string, value, "Value", "")                                                                      \
+  F(3, std::uint64_t, calls, "Calls", "")                                                                    \
+  F(4, std::uint64_t, errors, "Errors", "calls that failed or that the mesh rejected")                       \
+  F(5, std::uint64_t, retried, "Retried", "failed attempts that were repeated elsewhere; not part of Calls") \
+  F(6, ListOf<std::uint64_t>, latencies, "Latencies",                                                        \
+    "requests by kTrafficLatencyBounds, without trailing zeros")
+struct TrafficSlice {
+  MESH_MESSAGE(TrafficSlice, MESH_TRAFFIC_SLICE_FIELDS)
+};
+
+}  // namespace mesh::model

@@ -1,0 +1,49 @@
+// Turns traffic, health checks and hosts' findings into one problem per cause (docs/reference/problems.md).
+// No I/O; one thread at a time.
+#pragma once
+
+#include <memory>
+#include <span>
+
+#include "model/acl/rights.h"
+#include "model/catalog/catalog.h"
+#include "model/problems/problem.h"
+#include "model/telemetry/finding.h"
+#include "model/telemetry/traffic_history.h"
+
+namespace mesh::server {
+
+// A current warning or error from one host's doctor.
+struct HostFinding {
+  std::string node;
+  model::Finding finding;
+  WallTime since;
+};
+
+struct ProblemInput {
+  const model::Catalog& catalog;
+  std::span<const HostFinding> findings;
+  std::span<const model::ProblemEvent> events;  // recent changes, registrations and restarts, oldest first
+  WallTime now;
+};
+
+class ProblemFinder {
+ public:
+  ProblemFinder();
+  ~ProblemFinder();
+
+  // Steps arrive in order, and some may be missing.
+  void add_step(model::TrafficStepPtr step);
+  // Worst first. Call it after each step and at least every few seconds: it times the failing checks.
+  [[nodiscard]] std::vector<model::Problem> evaluate(const ProblemInput& input);
+
+ private:
+  struct State;
+  std::unique_ptr<State> state_;
+};
+
+// Removes the problems and details that `rights` may not read.
+[[nodiscard]] std::vector<model::Problem> visible_problems(std::vector<model::Problem> problems,
+                                                           model::Rights& rights);
+
+}  // namespace mesh::server
