@@ -31,6 +31,7 @@
 #include "server/traffic/overview_service.h"
 #include "server/traffic/rate_duty.h"
 #include "server/traffic/rollout_service.h"
+#include "server/traffic/traffic_service.h"
 #include "storage/rocks_tables.h"
 #include "storage/segment_log.h"
 
@@ -142,6 +143,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<SessionService>();
   add_service<CanaryDuty>();
   add_service<FlowService>();
+  add_service<TrafficService>();
   add_service<OverviewService>();
   add_service<RelayService>();
   add_service<LookupService>();
