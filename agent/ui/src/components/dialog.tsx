@@ -1,20 +1,64 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { useAction } from "../api/query";
-import { Store } from "../store";
+import { Store, useStore } from "../store";
 import { Form, WriteButton } from "./controls";
+import { hasDraft } from "./draft";
 import { Icon } from "./icon";
 import { Notice } from "./layout";
 
 /** The open dialog. It lives outside the screens, so that live updates cannot discard a draft. */
 export const dialog = new Store<VNode | null>(null);
 
+const confirming = new Store(false);
+dialog.subscribe(() => confirming.set(false));
+
 export function closeDialog() {
   // Closing the element first restores the keyboard focus.
   document.querySelector("dialog")?.close();
   dialog.set(null);
 }
-addEventListener("hashchange", closeDialog);
+
+/** Closes the dialog, after a confirmation if it holds a draft. */
+function dismissDialog() {
+  if (hasDraft()) confirming.set(true);
+  else closeDialog();
+}
+addEventListener("hashchange", dismissDialog);
+
+function ConfirmDiscard() {
+  const element = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => element.current?.showModal(), []);
+  const keep = () => element.current?.close();
+  return (
+    <dialog
+      ref={element}
+      class="narrow"
+      role="alertdialog"
+      aria-label="Discard your changes?"
+      onClose={() => confirming.set(false)}
+      onKeyDown={(event) => event.stopPropagation()}
+    >
+      <h2>Discard your changes?</h2>
+      <p>They have not been saved.</p>
+      <div class="buttons">
+        <button type="button" class="button" onClick={keep}>
+          Keep editing
+        </button>
+        <button
+          type="button"
+          class="button danger"
+          onClick={() => {
+            keep();
+            closeDialog();
+          }}
+        >
+          Discard
+        </button>
+      </div>
+    </dialog>
+  );
+}
 
 export function Dialog({
   title,
@@ -27,13 +71,26 @@ export function Dialog({
 }) {
   const element = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => element.current?.showModal(), []);
+  const isConfirming = useStore(confirming);
+  function dismiss(event: Event) {
+    event.preventDefault();
+    dismissDialog();
+  }
   return (
-    <dialog ref={element} class={wide ? "wide" : ""} aria-label={title} onCancel={closeDialog}>
+    <dialog
+      ref={element}
+      class={wide ? "wide" : ""}
+      aria-label={title}
+      onCancel={(event) => (event.target === element.current ? dismiss(event) : undefined)}
+      // Browsers let a page prevent only the first of several cancel events, so Esc must not cause one.
+      onKeyDown={(event) => (event.key === "Escape" && hasDraft() ? dismiss(event) : undefined)}
+    >
       <h2>{title}</h2>
       <div class="stack">{children}</div>
-      <button class="close" aria-label="Close" onClick={closeDialog}>
+      <button class="close" aria-label="Close" onClick={dismissDialog}>
         <Icon name="close" />
       </button>
+      {isConfirming && <ConfirmDiscard />}
     </dialog>
   );
 }
@@ -46,7 +103,7 @@ export const DialogButtons = ({
   children?: ComponentChildren;
 }) => (
   <div class="buttons">
-    <button type="button" class="button" onClick={closeDialog}>
+    <button type="button" class="button" onClick={dismissDialog}>
       {cancel}
     </button>
     {children}
