@@ -150,6 +150,16 @@ test('e2e_operations', requires, args: [needs_bpf, '--', files('operations/fuzz.
   '--small', '--quick', '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300, priority: 1)
 test('operations_model', find_program('operations/model_test.py'))
 
+incidents = [needs_bpf, '--', files('incidents/incidents_test.py'), build_root]
+test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without a check'], depends: e2e_programs, suite: 'e2e',
+  timeout: 300, priority: 1)
+foreach part : ['1', '2', '3']
+  test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/3'], depends: e2e_programs, suite: ['e2e', 'full'],
+    timeout: 1200, priority: 1)
+endforeach
+test('e2e_no_false_alarms', requires, args: [incidents, '--healthy-minutes', '3'], depends: e2e_programs, suite: ['e2e', 'full'],
+  timeout: 600, priority: 1)
+
 test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e2e', timeout: 60)
 
 subdir('contract')

@@ -1,0 +1,142 @@
+#!/usr/bin/env python3
+"""Plants incidents in a mesh with three tiers of services, and checks what the mesh says about them."""
+
+import argparse
+import itertools
+import json
+import re
+import time
+
+from incidents import INCIDENTS
+from tiers import SERVICES, running_tiers
+from harness import Failed, Steps, expect, wait_until
+
+PROMPT_SECONDS = 30
+PATIENCE_SECONDS = 90
+BASELINE_SECONDS = 40  # of healthy traffic, before a service can be called slow
+# A diagnostic command may report a failure (1) or a denial (4), and `timeout` ends one that streams (124).
+COMMAND_STATUSES = (0, 1, 4, 124)
+
+
+def summary(problems):
+    return " | ".join(f"{problem['Title']}: {problem['Cause']}" for problem in problems) or "no problem"
+
+
+def names_causes(problems, causes):
+    texts = [f"{problem['Title']} {problem['Cause']}" for problem in problems[:len(causes)]]
+    return len(texts) == len(causes) and any(
+        all(re.search(pattern, text, re.IGNORECASE) for patterns, text in zip(order, texts) for pattern in patterns)
+        for order in itertools.permutations(causes))
+
+
+class Investigation:
+    def __init__(self, mesh, verbose):
+        self.mesh, self.verbose, self.times = mesh, verbose, []
+
+    def await_calm(self):
+        def calm():
+            found = self.mesh.problems()
+            return not found["Problems"] and not found["Stale"] and set(self.mesh.statuses().values()) == {"passing"}
+        try:
+            wait_until("calm", calm, 2 * PATIENCE_SECONDS, 1)
+        except Failed:
+            raise Failed(f"the list does not clear: {summary(self.mesh.problems()['Problems'])}") from None
+
+    def await_diagnosis(self, incident):
+        began = time.monotonic()
+        while True:
+            problems, statuses = self.mesh.problems()["Problems"], self.mesh.statuses()
+            healthy = [name for name in incident.affected.split() if statuses[name] == "passing"]
+            took = time.monotonic() - began
+            if names_causes(problems, incident.causes) and not healthy:
+                return problems, took
+            if took > PATIENCE_SECONDS:
+                self.show(problems)
+                raise Failed(f"{summary(problems)}; shown as healthy: {healthy}")
+            time.sleep(1)
+
+    def show(self, problems):
+        if self.verbose:
+            print(json.dumps(problems), flush=True)
+
+    def run_commands(self, problems):
+        """Changes run last, because they end the incident."""
+        commands = {action["Command"] for problem in problems for action in problem["Actions"] if "Command" in action}
+        for command in sorted(commands, key=lambda text: bool(re.search(" (undo|allow) ", text))):
+            status, output = self.mesh.shell(command, 3 if " tap " in command else 60)
+            if self.verbose:
+                print(f"$ {command}\n{output}", flush=True)
+            expect(status in COMMAND_STATUSES and not re.search(r"(?m)^meshctl: ", output),
+                   f"`{command}` ended with {status}: {output}")
+
+    def investigate(self, incident):
+        try:
+            incident.plant(self.mesh)
+            problems, took = self.await_diagnosis(incident)
+            self.times.append(took)
+            self.show(problems)
+            expect(problems[0]["Actions"], f"no action for {summary(problems)}")
+            listing = self.mesh.shell("meshctl problems", 30)[1]
+            expect(problems[0].get("Service", "") in listing, f"meshctl shows something else: {listing}")
+            self.run_commands(problems[:len(incident.causes)])
+        finally:
+            self.mesh.repair()
+            self.await_calm()
+        return f"{took:.0f} s, {summary(problems)}"
+
+    def mostly_prompt(self, count):
+        prompt = sum(took <= PROMPT_SECONDS for took in self.times)
+        expect(prompt >= 0.9 * count, f"only {prompt} of {count} causes were named within {PROMPT_SECONDS} s")
+        return f"{prompt} of {count}"
+
+    def stay_calm(self, seconds):
+        for _ in range(seconds):
+            problems = self.mesh.problems()["Problems"]
+            expect(not problems, f"a false alarm: {json.dumps(problems)}")
+            time.sleep(1)
+
+    def rolling_restarts(self, minutes):
+        """Restarts each instance that has a sibling, and the agent of a host that has only such instances."""
+        instances = [f"{name}-{letter}" for name, (_, letters, *_) in SERVICES.items() if len(letters) > 1
+                     for letter in letters]
+        end, count = time.monotonic() + 60 * minutes, 0
+        for count, target in enumerate(itertools.cycle([*instances, "c"]), 1):
+            if target in instances:
+                self.mesh.misbehave(target, down=True)
+                self.stay_calm(5)
+                self.mesh.repair()
+            else:
+                self.mesh.restart_agent(target)
+            self.stay_calm(10)
+            if time.monotonic() > end:
+                return f"{count} restarts"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build")
+    parser.add_argument("--part", default="1/1", help="I/N runs every Nth incident, from the Ith")
+    parser.add_argument("--only", default="", help="a regular expression for the names of incidents")
+    parser.add_argument("--timed", action="store_true", help=f"require 90%% of causes within {PROMPT_SECONDS} s")
+    parser.add_argument("--healthy-minutes", type=float, help="run healthy traffic and rolling restarts instead")
+    parser.add_argument("--verbose", action="store_true", help="print the problems and the output of their commands")
+    options = parser.parse_args()
+    first, stride = map(int, options.part.split("/"))
+    incidents = [incident for incident in INCIDENTS if re.search(options.only, incident.name)][first - 1::stride]
+    steps = Steps()
+    with running_tiers(options.build) as mesh:
+        test = Investigation(mesh, options.verbose)
+        if steps.step("a healthy mesh has no problem", test.await_calm) and options.healthy_minutes:
+            steps.step("rolling restarts raise no problem", lambda: test.rolling_restarts(options.healthy_minutes))
+        elif not steps.failed:
+            for incident in incidents:
+                if "slow" in incident.name:
+                    time.sleep(BASELINE_SECONDS)
+                steps.step(incident.name, lambda: test.investigate(incident))
+            if options.timed:
+                steps.step("causes are named promptly", lambda: test.mostly_prompt(len(incidents)))
+    steps.finish()
+
+
+if __name__ == "__main__":
+    main()

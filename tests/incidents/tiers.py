@@ -1,0 +1,198 @@
+"""A four-host mesh with three tiers of services, and the faults that can be planted in it.
+
+client -> web -> orders  -> payments, postgres (TCP)
+              -> catalog -> redis (TCP)
+client -> search
+"""
+
+import contextlib
+import json
+import os
+import signal
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
+from harness import PYTHON, expect, wait_until  # noqa: E402
+from hosts import Network  # noqa: E402
+from mesh import MeshHost, Programs  # noqa: E402
+
+ZONES = {"a": "north", "b": "north", "c": "south", "d": "south"}
+# name: tier, hosts, protocol, whether it has a check, and the calls that each path makes
+SERVICES = {
+    "client": (0, "a", "http", False, {"/": [
+        ("web", "/orders/{}"), ("web", "/refunds"), ("web", "/products/{}"), ("web", "/favicon.ico"),
+        ("search", "/search")]}),
+    "web": (1, "a", "http", True, {"/orders": [("orders", "/orders/{}")], "/refunds": [("orders", "/refunds")],
+                                   "/products": [("catalog", "/products/{}")]}),
+    "orders": (2, "cd", "http", True, {"/orders": [("postgres", None)], "/refunds": [("payments", "/charges")]}),
+    "catalog": (2, "ab", "http", True, {"/products": [("redis", None)]}),
+    "payments": (3, "cd", "http", True, {"/charges": []}),
+    "postgres": (3, "d", "tcp", True, {}),
+    "redis": (3, "b", "tcp", False, {}),
+    "search": (3, "bcd", "http", False, {"/search": []}),
+}
+PORTS = {name: port for port, name in enumerate(SERVICES, 7000)}
+PAIRS = sorted({(name, callee) for name, (*_, paths) in SERVICES.items()
+                for calls in paths.values() for callee, _ in calls})
+RATE = 3  # requests per second for each of the client's calls
+
+
+def upstream_port(source, destination):
+    return 9000 + PAIRS.index((source, destination))
+
+
+def definition(name, letter):
+    _, _, protocol, checked, _ = SERVICES[name]
+    port = PORTS[name]
+    target = {"tcp": f"127.0.0.1:{port}"} if protocol == "tcp" else {"http": f"http://127.0.0.1:{port}/health"}
+    return {"name": name, "id": f"{name}-{letter}", "port": port, "protocol": protocol,
+            "meta": {"version": "2" if letter in "bd" else "1"}, "process": {"user": str(50000 + port)},
+            "checks": [{**target, "interval": "2s", "flap": {"off": True}}] if checked else [],
+            "upstreams": [{"name": callee, "bind": f"127.0.0.1:{upstream_port(name, callee)}"}
+                          for caller, callee in PAIRS if caller == name]}
+
+
+def plan(name, letter):
+    tier, _, protocol, _, paths = SERVICES[name]
+    return {"id": f"{name}-{letter}", "uid": 50000 + PORTS[name], "port": PORTS[name], "protocol": protocol,
+            "tier": tier, "rate": 0 if tier else RATE,
+            "calls": {path: [[upstream_port(name, callee), target] for callee, target in calls]
+                      for path, calls in paths.items()}}
+
+
+class Tiers:
+    """Each method that plants a fault also registers its repair."""
+
+    def __init__(self, network, programs):
+        self.network, self.programs = network, programs
+        self.hosts = [MeshHost(host, programs) for host in network.hosts]
+        self.on = dict(zip(ZONES, self.hosts))
+        self.server = self.on["a"]
+        self.api = self.server.http
+        self.faults, self.faults_file = {}, os.path.join(network.folder, "faults.json")
+        self.repairs = contextlib.ExitStack()
+        self.token = ""
+
+    def start(self):
+        self.write_faults()
+        for letter, host in self.on.items():
+            with open(host.config, "a") as config:
+                config.write(f"zone: {ZONES[letter]}\n")
+        self.token = self.server.be_first()["ManagementToken"]
+        for pair in PAIRS:
+            self.set_intention(*pair, "allow")
+        self.api.put("/v1/config", {"Kind": "service-resolver", "Name": "catalog", "Subsets": {
+            f"v{number}": {"Filter": f"Service.Meta.version == {number}"} for number in (1, 2, 3)}})
+        for letter, host in reversed(self.on.items()):  # the client starts last
+            names = [name for name, (_, letters, *_) in SERVICES.items() if letter in letters]
+            for name in names:
+                host.add_service_file(name, json.dumps({"services": [definition(name, letter)]}))
+            plans = json.dumps([plan(name, letter) for name in names])
+            host.host.start([PYTHON, os.path.join(HERE, "tiers_app.py"), self.faults_file, plans], "tiers")
+            if host is self.server:
+                host.ctl("reload")
+            else:
+                host.enter(self.server)
+        wait_until("every pair has traffic", lambda: set(PAIRS) <= {
+            (row["Source"], row["Destination"]) for row in self.api.json("/v1/mesh/traffic/history")["Pairs"]
+            if row["Errors"] < 1}, 120, 1)
+
+    def problems(self):
+        return self.api.json("/v1/mesh/problems")
+
+    def statuses(self):
+        return {row["Name"]: row["Status"] for row in self.api.json("/v1/mesh/summary")["Services"]}
+
+    def shell(self, command, seconds):
+        """Runs a command as an operator on the server would. Returns its status and output."""
+        path = os.path.dirname(self.programs.meshctl) + os.pathsep + os.environ["PATH"]
+        environment = ["env", f"PATH={path}", f"MESHD_HTTP_ADDR={self.server.socket}"]
+        status, out, errors = self.server.host.run([*environment, "timeout", str(seconds), "sh", "-c", command],
+                                                   seconds + 30, check=False)
+        return status, out + errors
+
+    def write_faults(self):
+        with open(self.faults_file + ".new", "w") as out:
+            json.dump(self.faults, out)
+        os.replace(out.name, self.faults_file)
+
+    def set_intention(self, source, destination, action):
+        self.api.put(f"/v1/connect/intentions/exact?source={source}&destination={destination}", {"Action": action})
+
+    def repair(self):
+        self.repairs.close()
+
+    def misbehave(self, target, **fault):
+        """`target` is an instance or a whole service."""
+        instances = [f"{target}-{letter}" for letter in SERVICES[target][1]] if target in SERVICES else [target]
+        self.faults.update({instance: fault for instance in instances})
+        self.write_faults()
+        self.repairs.callback(self.write_faults)
+        self.repairs.callback(self.faults.clear)
+
+    def configure(self, kind, name, **fields):
+        status, _, before = self.api.call("GET", f"/v1/config/{kind}/{name}")
+        self.api.put("/v1/config", {"Kind": kind, "Name": name, **fields})
+        if status == 200:
+            self.repairs.callback(self.api.put, "/v1/config", json.loads(before))
+        else:
+            self.repairs.callback(self.api.call, "DELETE", f"/v1/config/{kind}/{name}")
+
+    def route(self, name, match=None, **destination):
+        rule = {"Destination": destination, **({"Match": {"HTTP": match}} if match else {})}
+        self.configure("service-router", name, Routes=[rule])
+
+    def deny(self, source, destination, delete=False):
+        if delete:
+            self.server.ctl("intentions", "delete", source, destination)
+        else:
+            self.set_intention(source, destination, "deny")
+        self.repairs.callback(self.set_intention, source, destination, "allow")
+
+    def redefine(self, name, letter, **fields):
+        """Changes an instance's definition, or removes the instance if there are no fields."""
+        def write(services):
+            self.on[letter].add_service_file(name, json.dumps({"services": services}))
+            self.on[letter].ctl("reload")
+        write([{**definition(name, letter), **fields}] if fields else [])
+        self.repairs.callback(write, [definition(name, letter)])
+
+    def maintain(self, name, letter):
+        path = f"/v1/agent/service/maintenance/{name}-{letter}?enable="
+        self.on[letter].http.put(path + "true&reason=patching")
+        self.repairs.callback(self.on[letter].http.put, path + "false")
+
+    def firewall(self, letter, hook, rule):
+        host = self.on[letter].host
+        host.run(["nft", f"table inet planted {{ chain planted {{ type filter hook {hook} priority 0; {rule}; }}; }}"])
+        self.repairs.callback(host.run, ["nft", "delete table inet planted"])
+
+    def kill_agent(self, letter):
+        self.on[letter].kill()
+        self.repairs.callback(self.on[letter].start_daemon, "agent")
+
+    def pause_agent(self, letter):
+        self.on[letter].daemon.process.send_signal(signal.SIGSTOP)
+        self.repairs.callback(self.on[letter].daemon.process.send_signal, signal.SIGCONT)
+
+    def unplug(self, letter):
+        self.network.partition(self.on[letter].host, True)
+        self.repairs.callback(self.network.partition, self.on[letter].host, False)
+
+    def restart_agent(self, letter):
+        host = self.on[letter]
+        expect(host.daemon.stop(signal.SIGTERM, 60) == 0, f"{host.name} did not stop cleanly")
+        host.start_daemon("agent")
+
+
+@contextlib.contextmanager
+def running_tiers(build):
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with Network("host", len(ZONES)) as network:
+        mesh = Tiers(network, Programs(build))
+        mesh.start()
+        try:
+            yield mesh
+        finally:
+            mesh.repair()
