@@ -9,6 +9,7 @@ namespace {
 
 constexpr std::array kParameters = {
     Parameter{"acquire", "lock the key with this session; false if another session holds it or a lock delay applies"},
+    Parameter{"action", "promote, pause, resume or abort"},
     Parameter{"address", "the server's RPC address, ADDRESS:PORT"},
     Parameter{"at", "a timestamp, or a duration before now"},
     Parameter{"authmethod", "filter by auth method"},
@@ -31,6 +32,7 @@ constexpr std::array kParameters = {
     Parameter{"force", "proceed even if a live host would be cut off until it reaches a server"},
     Parameter{"format", "`text` for health, `prometheus` for metrics"},
     Parameter{"from", "start of the period: a timestamp, or a duration before now"},
+    Parameter{"full", "skip all remaining steps"},
     Parameter{"global", "no effect"},
     Parameter{"hash", "block until ContentHash differs from this value"},
     Parameter{"header", "an HTTP request header, NAME:VALUE; may be repeated"},

@@ -313,6 +313,10 @@
       "Lists the names of all configuration entries")                                                                  \
   READ(Policy, Named, Get, "/v1/mesh/config/:kind/:name", mesh_config_yaml, "",                                        \
       "Returns a configuration entry as YAML")                                                                         \
+  ACT(Named, Get, "/v1/mesh/canaries/:service", canary_get, "",                                                        \
+      "Returns a canary's step and its figures next to the baseline's")                                                \
+  ACT(Named, Post, "/v1/mesh/canaries/:service", canary_control, "action full cas",                                    \
+      "Promotes, pauses, resumes or aborts a canary; requires write access to its splitter")                           \
   ACT(Rows, Get, "/v1/mesh/rights", mesh_rights, "check",                                                              \
       "Tests the caller's permissions and names each missing rule")                                                    \
   ACT(Free, Get, "/v1/mesh/ui", ui_settings, "",                                                                       \

@@ -48,6 +48,7 @@ class Client;
 [[nodiscard]] std::vector<Command> apply_commands();
 [[nodiscard]] std::vector<Command> config_commands();
 [[nodiscard]] std::vector<Command> history_commands();
+[[nodiscard]] std::vector<Command> canary_commands();
 [[nodiscard]] std::vector<Command> rollout_commands();
 [[nodiscard]] std::vector<Command> restart_commands();
 [[nodiscard]] std::vector<Command> watch_commands();

@@ -39,10 +39,15 @@ void collect_exports(const JsonValue& services, Leaves& leaves) {
   }
 }
 
+// With permissions, an intention's stored action does not decide requests.
+bool has_http_rules(const JsonValue& row) { return !json_at(row, "Permissions").items().empty() && row.find("Audit") == nullptr; }
+
 Leaves leaves_of(const JsonValue& entry, std::string_view side) {
   Leaves leaves;
   const JsonValue& row = json_at(entry, side);
   collect_leaves(row, {}, leaves);
+  std::erase_if(leaves, [](const auto& leaf) { return leaf.first.starts_with("CanaryStatus.History"); });
+  if (has_http_rules(row)) leaves["Action"] = "HTTP rules";
   if (const JsonValue* services = row.find("Services"); services != nullptr && cell(entry, "Kind") == "exported-services") {
     std::erase_if(leaves, [](const auto& leaf) { return leaf.first.starts_with("Services["); });
     collect_exports(*services, leaves);
@@ -52,6 +57,7 @@ Leaves leaves_of(const JsonValue& entry, std::string_view side) {
 
 // "Path: before -> after" for each that differs.
 std::vector<std::string> entry_differences(const JsonValue& entry) {
+  if (const std::string summary = cell(entry, "Summary"); !summary.empty()) return {summary};
   Leaves before = leaves_of(entry, "Before"), after = leaves_of(entry, "After");
   for (const auto& [path, text] : before) after.try_emplace(path);
   std::vector<std::string> lines;
@@ -62,6 +68,7 @@ std::vector<std::string> entry_differences(const JsonValue& entry) {
 
 // What is first asked of such a row; empty: nothing.
 std::string gist_of(const JsonValue& row) {
+  if (has_http_rules(row)) return "HTTP rules";
   for (const std::string_view name : {"Status", "Action", "Mode", "Port", "Address"})
     if (const std::string text = cell(row, name); !text.empty() && text != "0") return name == "Port" ? "port " + text : text;
   return {};
@@ -165,7 +172,7 @@ Status roll_back(Invocation& run) {
   MESH_TRY(written, parse_json(answer->body));
   MESH_TRY(history, read_history(run, "?change=" + cell(written, "Index")));
   const std::string text = changes_text(history);
-  run.show(history, text.empty() ? "nothing to change\n" : text);
+  run.show(history, text.empty() ? "nothing to change: the object is already in that state\n" : text);
   return {};
 }
 

@@ -51,7 +51,7 @@ Result<model::InitCommand> make_init(const NewCluster& cluster, CreatedCluster& 
   init.bootstrap_open = cluster.bootstrap_open;
   if (!cluster.bootstrap_open) {
     made.management_token = net::random_uuid();
-    init.management_token = {.id = net::random_uuid(), .secret_hash = net::sha256(made.management_token), .description = "made with the cluster"};
+    init.management_token = {.id = net::random_uuid(), .secret_hash = net::sha256(made.management_token), .description = "Initial management token"};
   }
   init.member = std::move(node.member);
   init.leaf = std::move(node.leaf);

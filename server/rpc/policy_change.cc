@@ -13,11 +13,14 @@ constexpr std::uint32_t kAuthorLevel = 2;  // from which on rows tell who made t
 
 std::string action_of(const model::Intention& intention) {
   const std::string action(enum_text(intention.audit ? model::IntentionAction::Audit : intention.action));
-  return intention.permissions.empty() || intention.audit ? action : "by request";
+  return intention.permissions.empty() || intention.audit ? action : "HTTP rules";
 }
 
-PolicyChange change_of(const model::IntentionUpsertCommand& body) {
-  return {action_of(body.intention), body.intention.source, body.intention.destination, {}, {}};
+PolicyChange change_of(const State& state, const model::IntentionUpsertCommand& body) {
+  const model::Intention& rule = body.intention;
+  const model::Intention* before = state.catalog().intention_between(rule.source, rule.destination);
+  const bool gains_rules = before != nullptr && before->permissions.empty() && !rule.permissions.empty();
+  return {gains_rules ? fmt::format("{} -> {}", action_of(*before), action_of(rule)) : action_of(rule), rule.source, rule.destination, {}, {}};
 }
 
 PolicyChange change_of(const State& state, const model::IntentionDeleteCommand& body) {
@@ -61,7 +64,7 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
   PolicyChange change;
   if (command.intention_upsert()) {
     model::IntentionUpsertCommand& body = *command.intention_upsert();
-    change = change_of(body);
+    change = change_of(state, body);
     change.by = who(std::exchange(body.by, {}));
     body.intention.updated_by = level_in_force(state) >= kAuthorLevel ? change.by : std::string();
   } else if (command.intention_delete()) {

@@ -16,7 +16,7 @@
 namespace mesh::server {
 
 struct PolicyChange {
-  std::string what;  // allow, deny, audit, by request, delete, grant, end of grant; set or delete service-router, ...
+  std::string what;  // allow, deny, audit, HTTP rules, delete, grant, end of grant; set or delete service-router, ...
   std::string source;
   std::string destination;
   std::string by;

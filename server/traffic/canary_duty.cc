@@ -5,15 +5,41 @@
 
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "model/acl/permit.h"
 #include "model/names.h"
+#include "server/rpc/policy_change.h"
+#include "server/state/levels.h"
 
 namespace mesh::server {
 
 namespace {
 
 constexpr DecodeLimits kReportMax{.size_max = 1 << 20, .memory_max = 16 << 20};
+constexpr DecodeLimits kCanaryRequestMax{.size_max = 16 << 10};
+constexpr std::size_t kCanaryUserBytesMax = 256;
 
 bool moves(const model::ConfigEntry& splitter) { return splitter.canary && (!splitter.canary_status || splitter.canary_status->state == model::CanaryState::Running); }
+
+Result<Caller> authorize_canary_request(const State& state, const net::RpcPeer& peer, const model::CanaryRequest& request) {
+  MESH_TRY(caller, authorized(state, peer, request.token, Wish::ReadCatalog));
+  const auto access = request.action == model::CanaryAction::None ? model::AclAccess::Read : model::AclAccess::Write;
+  MESH_TRY_STATUS(caller.rights.require(model::need_of(model::ConfigKind::ServiceSplitter, request.service, access)));
+  return caller;
+}
+
+model::Command canary_status_command(const model::ConfigEntry& splitter, model::CanaryStatus status) {
+  model::ConfigPutCommand body;
+  body.entry = splitter;
+  body.entry.canary_status = std::move(status);
+  body.cas = true;
+  body.index = splitter.modify_index;
+  return model::make_command(std::move(body));
+}
+
+Error canary_changed_error(const model::CanaryRequest& request) {
+  return error(Code::Conflict, "cannot {0} the canary of {1}: it has changed in the meantime; check 'meshctl canary status {1}'",
+               enum_text(request.action), request.service);
+}
 
 }  // namespace
 
@@ -31,6 +57,10 @@ void CanaryDuty::serve(RpcService& rpc) {
   rpc.add<model::CanaryReport>(
       {model::kCanaryReportPath, Wish::ReportTraffic, retry_unsafe, rpc.leader(), kReportMax},
       this, &CanaryDuty::take);
+  // A promotion carries an index, and the other actions are idempotent.
+  rpc.add<model::CanaryRequest>(
+      {model::kCanaryControlPath, {authorize_canary_request, Freshness::Current}, retry_safe, rpc.leader(), kCanaryRequestMax},
+      this, &CanaryDuty::control);
 }
 
 Status CanaryDuty::take(const Request<model::CanaryReport>& request) {
@@ -45,6 +75,63 @@ Status CanaryDuty::take(const Request<model::CanaryReport>& request) {
     }
   }
   return {};
+}
+
+// ---- progress and manual actions
+
+void CanaryDuty::control(Request<model::CanaryRequest>& request, net::RpcReply reply) {
+  model::CanaryRequest& message = request.message;
+  if (message.action == model::CanaryAction::None) return reply.finish(encoded_progress(message.service));
+  if (message.by.size() > kCanaryUserBytesMax)
+    return reply.finish(error(Code::Invalid, "the caller's name has {} bytes; the limit is {}", message.by.size(), kCanaryUserBytesMax));
+  if (message.action == model::CanaryAction::Pause && level_in_force(parts_.state()) < model::kCanaryPauseLevel)
+    return reply.finish(error(Code::Unsupported, "pausing a canary needs command level {}; upgrade every server first", model::kCanaryPauseLevel));
+  message.by = change_author(parts_.state(), request.caller, parts_.node_id, message.by);
+  apply_action(std::move(message), kActionAttempts, std::move(reply));
+}
+
+void CanaryDuty::apply_action(model::CanaryRequest request, int attempts_left, net::RpcReply reply) {
+  const auto found = splitter_with_canary(request.service);
+  if (!found.ok()) return reply.finish(found.error());
+  const model::ConfigEntry& splitter = **found;
+  if (attempts_left == 0 || (request.cas && *request.cas != splitter.modify_index)) return reply.finish(canary_changed_error(request));
+  auto status = controlled_status(model::with_defaults(*splitter.canary), splitter.canary_status, request, wall_now());
+  if (!status.ok()) return reply.finish(status.error());
+  if (splitter.canary_status == *status) return reply.finish(encoded_progress(request.service));
+  const model::CanaryState state = status->state;
+  model::Command command = canary_status_command(splitter, std::move(*status));
+  command.by = request.by;
+  parts_.propose(std::move(command), [this, state, attempts_left, name = splitter.name, request = std::move(request),
+                                      reply = std::move(reply)](const Result<Bytes>& result) mutable {
+    if (const Status done = status_of(result); !done.ok()) return reply.finish(done.error());
+    const auto applied = decode<model::CommandResult>(*result);
+    if (!applied.ok() || !applied->applied) return apply_action(std::move(request), attempts_left - 1, std::move(reply));
+    if (request.action == model::CanaryAction::Promote || request.action == model::CanaryAction::Abort) changes_.with({name, enum_text(state)}).add();
+    LOG_INFO("canary changed manually", {"service", name}, {"action", enum_text(request.action)}, {"by", request.by});
+    reply.finish(encoded_progress(name));
+  });
+}
+
+Result<const model::ConfigEntry*> CanaryDuty::splitter_with_canary(const std::string& service) const {
+  const model::ConfigEntry* splitter = parts_.state().catalog().config_entry(model::ConfigKind::ServiceSplitter, service);
+  if (splitter != nullptr && splitter->canary) return splitter;
+  return error(Code::NotFound, "{} has no canary; add one to its service-splitter", service);
+}
+
+Result<Bytes> CanaryDuty::encoded_progress(const std::string& service) const {
+  MESH_TRY(splitter, splitter_with_canary(service));
+  model::CanaryProgress progress = model::stored_progress(*splitter);
+  if (!splitter->canary_status || !moves(*splitter)) return encode(progress);
+  const auto found = steps_.find(model::fold_name(service));
+  const bool followed = found != steps_.end() && found->second.counts.index == splitter->modify_index;
+  const model::CanaryCounts counts = followed ? found->second.counts : model::CanaryCounts{};
+  const Duration since = followed ? parts_.loop.now() - found->second.began : Duration{};
+  const model::Canary plan = model::with_defaults(*splitter->canary);
+  const CanaryDecision decision = model::is_paused(*splitter->canary_status) ? judge_paused(plan, counts) : judge_canary(plan, counts, since);
+  if (decision.verdict == CanaryVerdict::Wait) progress.waiting_for = decision.reason;
+  progress.canary = figures_of(counts.canary);
+  progress.baseline = figures_of(counts.others);
+  return encode(progress);
 }
 
 // ---- which there are
@@ -103,7 +190,7 @@ void CanaryDuty::consider(const std::string& service, Step& step) {
 }
 
 CanaryDecision CanaryDuty::decide(const model::ConfigEntry& splitter, Step& step) const {
-  if (!splitter.canary_status) return {CanaryVerdict::Advance, "it begins"};
+  if (!splitter.canary_status) return {CanaryVerdict::Advance, std::string(model::kCanaryStarted)};
   const model::Canary plan = model::with_defaults(*splitter.canary);
   const Duration since = parts_.loop.now() - step.began;
   if (parts_.loop.now() - step.recent_since > kRecent) {
@@ -111,20 +198,19 @@ CanaryDecision CanaryDuty::decide(const model::ConfigEntry& splitter, Step& step
     step.recent_since = parts_.loop.now();
   }
   if (CanaryDecision now = judge_errors(plan, step.recent); now.verdict != CanaryVerdict::Wait) return now;
+  if (model::is_paused(*splitter.canary_status)) return judge_paused(plan, step.counts);
   CanaryDecision decision = judge_canary(plan, step.counts, since);
   if (decision.verdict == CanaryVerdict::Wait && since >= plan.interval && !std::exchange(step.told, true))
-    LOG_INFO("canary step delayed", {"service", splitter.name}, {"weight", splitter.canary_status->weight}, {"why", decision.reason});
+    LOG_INFO("canary step delayed", {"service", splitter.name}, {"weight", splitter.canary_status->weight}, {"why", "waiting for " + decision.reason});
   return decision;
 }
 
 void CanaryDuty::move(const model::ConfigEntry& splitter, const CanaryDecision& decision) {
-  model::ConfigPutCommand command;
-  command.entry = splitter;
-  command.entry.canary_status = next_status(model::with_defaults(*splitter.canary), splitter.canary_status.value_or(model::CanaryStatus{}), decision, wall_now());
-  command.cas = true;
-  command.index = splitter.modify_index;
+  model::Command command = canary_status_command(
+      splitter, next_status(model::with_defaults(*splitter.canary), splitter.canary_status.value_or(model::CanaryStatus{}), decision, wall_now()));
+  model::ConfigEntry next = command.config_put()->entry;
   proposing_ = true;
-  parts_.propose(model::make_command(command), [this, term = term_, entry = command.entry](const Result<Bytes>& result) {
+  parts_.propose(std::move(command), [this, term = term_, entry = std::move(next)](const Result<Bytes>& result) {
     if (leads_ && term == term_) written(entry, result);
   });
 }

@@ -2,8 +2,9 @@
 // step into the splitter, unless somebody else has written it meanwhile: then the canary begins anew, or there is none.
 //
 // Figures are remembered by the leader alone, in memory, for the present step of each canary: who leads next begins that step anew.
+// It also reports a canary's progress and applies manual actions (model/routing/canary_control.h).
 //
-// Thread: the raft loop. Everything that it is given outlives it. Limits: one command at a time.
+// Thread: the raft loop. Everything that it is given outlives it. Limits: one automatic step at a time.
 #pragma once
 
 #include <cstdint>
@@ -23,6 +24,7 @@ class CanaryDuty final : public Service {
   static constexpr Duration kLook = seconds(1);
   static constexpr Duration kRetry = seconds(10);  // after a command that failed
   static constexpr Duration kRecent = minutes(1);
+  static constexpr int kActionAttempts = 3;  // a manual action can lose its compare-and-set to an automatic step
 
   explicit CanaryDuty(ServiceParts parts);
 
@@ -43,6 +45,10 @@ class CanaryDuty final : public Service {
   };
 
   [[nodiscard]] Status take(const Request<model::CanaryReport>& request);
+  void control(Request<model::CanaryRequest>& request, net::RpcReply reply);
+  void apply_action(model::CanaryRequest request, int attempts_left, net::RpcReply reply);
+  [[nodiscard]] Result<const model::ConfigEntry*> splitter_with_canary(const std::string& service) const;
+  [[nodiscard]] Result<Bytes> encoded_progress(const std::string& service) const;
   void find_canaries();
   void follow(const std::string& service);
   void look();

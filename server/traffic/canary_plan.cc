@@ -6,6 +6,8 @@
 #include <cmath>
 #include <numeric>
 
+#include "base/text/time_text.h"
+
 namespace mesh::server {
 
 namespace {
@@ -47,9 +49,13 @@ double increase_at_least(const Share& share, const Share& other, double deviatio
 
 Share failures(const model::CanarySide& side) { return {side.failed, side.requests}; }
 
-std::string text(const Share& share) { return fmt::format("{} of {} ({:.3g} %)", share.some, share.all, 100 * share.measured()); }
+std::string text(const Share& share) { return fmt::format("{} of {} ({:.3g}%)", share.some, share.all, 100 * share.measured()); }
 
-std::string errors_text(const model::CanaryCounts& counts) { return fmt::format("{} requests failed, of the others {}", text(failures(counts.canary)), text(failures(counts.others))); }
+std::string errors_text(const model::CanaryCounts& counts) { return fmt::format("{} canary requests failed, compared with {} on the baseline", text(failures(counts.canary)), text(failures(counts.others))); }
+
+double bucket_limit_ms(std::size_t bucket) {
+  return std::exp2(static_cast<double>(bucket) / model::kLatencyBucketsPerDouble) * static_cast<double>(model::kLatencyFloor.count()) / 1e6;
+}
 
 // The requests of the canary that take longer than nearly all of the others' may; a 20th of them would be as good.
 struct Latency {
@@ -66,8 +72,25 @@ Latency latency_of(const model::Canary& plan, const model::CanaryCounts& counts)
   for (std::uint64_t below = 0; bucket < others.size(); ++bucket)
     if (below += others[bucket]; static_cast<double>(below) >= quantile * static_cast<double>(answered)) break;
   bucket += static_cast<std::size_t>(std::ceil(std::log2(plan.max_latency_ratio) * model::kLatencyBucketsPerDouble));
-  const double limit = std::exp2(static_cast<double>(bucket) / model::kLatencyBucketsPerDouble) * static_cast<double>(model::kLatencyFloor.count()) / 1e6;
-  return {{sum(counts.canary.latencies, bucket + 1), sum(counts.canary.latencies, 0)}, limit};
+  return {{sum(counts.canary.latencies, bucket + 1), sum(counts.canary.latencies, 0)}, bucket_limit_ms(bucket)};
+}
+
+double canary_quantile_ms(const model::CanarySide& side, double quantile) {
+  const std::uint64_t total = std::accumulate(side.latencies.begin(), side.latencies.end(), std::uint64_t{0});
+  std::uint64_t below = 0;
+  for (std::size_t bucket = 0; total != 0 && bucket < side.latencies.size(); ++bucket) {
+    below += side.latencies[bucket];
+    if (static_cast<double>(below) >= quantile * static_cast<double>(total)) return std::round(10 * bucket_limit_ms(bucket)) / 10;
+  }
+  return 0;
+}
+
+void record_canary_change(model::CanaryStatus& status, std::string_view reason, WallTime now) {
+  if (status.history.size() >= model::kCanaryHistoryMax) status.history.erase(status.history.begin());
+  model::CanaryChange& change = status.history.emplace_back();
+  change.at = now;
+  change.weight = status.weight;
+  change.reason = reason;
 }
 
 }  // namespace
@@ -75,7 +98,7 @@ Latency latency_of(const model::Canary& plan, const model::CanaryCounts& counts)
 CanaryDecision judge_errors(const model::Canary& plan, const model::CanaryCounts& counts) {
   const Share canary = failures(counts.canary);
   const bool clearly = canary.some >= kFailuresMin && increase_at_least(canary, failures(counts.others), kClearly) > plan.max_error_increase.value_or(0) / 100;
-  return clearly ? CanaryDecision{CanaryVerdict::RollBack, errors_text(counts)} : CanaryDecision{CanaryVerdict::Wait, "nothing is clear yet"};
+  return clearly ? CanaryDecision{CanaryVerdict::RollBack, errors_text(counts)} : CanaryDecision{CanaryVerdict::Wait, "more requests"};
 }
 
 CanaryDecision judge_canary(const model::Canary& plan, const model::CanaryCounts& counts, Duration since) {
@@ -83,19 +106,19 @@ CanaryDecision judge_canary(const model::Canary& plan, const model::CanaryCounts
   const double increase_max = plan.max_error_increase.value_or(0) / 100;
   const auto errors = [&] { return errors_text(counts); };
   if (CanaryDecision decision = judge_errors(plan, counts); decision.verdict != CanaryVerdict::Wait) return decision;
-  if (since < plan.interval) return {CanaryVerdict::Wait, "the step is not over"};
+  if (since < plan.interval) return {CanaryVerdict::Wait, fmt::format("the step to end in {}", format_duration(std::chrono::ceil<seconds>(plan.interval - since)))};
   // Clients may all stick to one side.
   if (canary.all >= plan.min_requests && others.all < plan.min_requests && canary.measured() > kHopeless) return {CanaryVerdict::RollBack, errors()};
   if (std::min(canary.all, others.all) < plan.min_requests)
-    return {CanaryVerdict::Wait, fmt::format("{} requests so far, {} of the others; it takes {} of each", canary.all, others.all, plan.min_requests)};
+    return {CanaryVerdict::Wait, fmt::format("more requests: the canary has {} and the baseline {}, but each needs {}", canary.all, others.all, plan.min_requests)};
   if (increase_at_least(canary, others, kLikely) > increase_max) return {CanaryVerdict::RollBack, errors()};
-  if (canary.measured() - others.measured() > increase_max) return {CanaryVerdict::Wait, errors() + ": that may be chance"};
-  if (canary.measured() >= kHopeless) return {CanaryVerdict::Wait, errors() + ": that says nothing of the canary"};
+  if (canary.measured() - others.measured() > increase_max) return {CanaryVerdict::Wait, "more requests to rule out chance: " + errors()};
+  if (canary.measured() >= kHopeless) return {CanaryVerdict::Wait, "both sides to recover: " + errors()};
   if (others.all - others.some < plan.min_requests) return {CanaryVerdict::Advance, errors()};  // there is nobody to be as fast as
   const auto [slow, limit_ms] = latency_of(plan, counts);
-  const std::string latency = fmt::format("{} requests took over {:.3g} ms, {:.3g} times what 95 % of the others need", text(slow), limit_ms, plan.max_latency_ratio);
+  const std::string latency = fmt::format("{} canary requests took over {:.3g} ms, {:.3g} times the baseline's 95th percentile", text(slow), limit_ms, plan.max_latency_ratio);
   if (bounds_of(slow, kLatencyLikely).low > 1 - kQuantile) return {CanaryVerdict::RollBack, latency};
-  if (slow.measured() > 1 - kQuantile) return {CanaryVerdict::Wait, latency + ": that may be chance"};
+  if (slow.measured() > 1 - kQuantile) return {CanaryVerdict::Wait, "more requests to rule out chance: " + latency};
   return {CanaryVerdict::Advance, errors()};
 }
 
@@ -110,11 +133,40 @@ model::CanaryStatus next_status(const model::Canary& plan, model::CanaryStatus s
     status.weight = *next;
     status.state = *next == 100 ? model::CanaryState::Done : model::CanaryState::Running;  // nobody is left to compare it with
   }
-  model::CanaryChange& change = status.history.emplace_back();
-  change.at = now;
-  change.weight = status.weight;
-  change.reason = decision.reason;
+  record_canary_change(status, decision.reason, now);
   return status;
+}
+
+CanaryDecision judge_paused(const model::Canary& plan, const model::CanaryCounts& counts) {
+  CanaryDecision decision = judge_errors(plan, counts);
+  if (decision.verdict == CanaryVerdict::Wait) decision.reason = "an operator to resume, promote or abort it";
+  return decision;
+}
+
+Result<model::CanaryStatus> controlled_status(const model::Canary& plan, const std::optional<model::CanaryStatus>& current,
+                                              const model::CanaryRequest& request, WallTime now) {
+  using model::CanaryAction;
+  model::CanaryStatus status = current.value_or(model::CanaryStatus{});
+  if (request.action == CanaryAction::Abort) {
+    if (status.state == model::CanaryState::RolledBack) return status;
+    return next_status(plan, std::move(status), {CanaryVerdict::RollBack, std::string(model::kCanaryAborted)}, now);
+  }
+  const std::string failure = fmt::format("cannot {} the canary of {}", enum_text(request.action), request.service);
+  if (!current) return error(Code::Conflict, "{}: it has not started yet; retry", failure);
+  if (status.state == model::CanaryState::Done) return error(Code::Conflict, "{}: it has finished", failure);
+  if (status.state == model::CanaryState::RolledBack)
+    return error(Code::Conflict, "{}: it was rolled back; change the canary's version to start again", failure);
+  if (request.action == CanaryAction::Promote) {
+    if (request.full) status.weight = plan.steps.back();
+    return next_status(plan, std::move(status), {CanaryVerdict::Advance, std::string(model::kCanaryPromoted)}, now);
+  }
+  const bool pause = request.action == CanaryAction::Pause;
+  if (pause != model::is_paused(status)) record_canary_change(status, pause ? model::kCanaryPaused : model::kCanaryResumed, now);
+  return status;
+}
+
+model::CanaryFigures figures_of(const model::CanarySide& side) {
+  return {.calls = side.requests, .failed = side.failed, .median_ms = canary_quantile_ms(side, 0.5), .p95_ms = canary_quantile_ms(side, kQuantile)};
 }
 
 void add_counts(model::CanarySide& to, const model::CanarySide& from) {

@@ -6,7 +6,7 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 from cases import MESHCTL, Case, Suite, ctl, delete, expect, get, post, put, run, soon, story, wait_until
-from patterns import All, AnyOrder, Has, Keep, Not, Text
+from patterns import ABSENT, All, AnyOrder, Has, Keep, Not, Text
 
 RULE = "connect/intentions/exact?source=web&destination=db"
 HISTORY = "mesh/history"
@@ -169,6 +169,31 @@ LATER_CHANGES = [
           get("", "config/service-intentions/vault", {"Sources": AnyOrder({"Name": "a", "Action": "deny"}, {"Name": "b", "Action": "deny"})})),
 ]
 
+SPLITTER = "config/service-splitter/shop"
+CANARY = "mesh/canaries/shop"
+PLAIN = {"Kind": "service-splitter", "Name": "shop", "Splits": [{"Weight": 100, "ServiceSubset": "v1"}, {"Weight": 0, "ServiceSubset": "v2"}]}
+CANARIES = [
+    story("HTTP permissions are not shown as a denial", put("", SHOP, {"Action": "allow"}),
+          changed("intention", "first", SHOP, {"Permissions": [{"Action": "allow", "HTTP": {"PathPrefix": "/a"}}]}),
+          ctl("", "history show @first", Text('Action: "allow" -> HTTP rules')),
+          ctl("", "history --kind intention --limit 1", Text("allow -> HTTP rules"))),
+    story("a canary starts", put("", "config", {"Kind": "service-resolver", "Name": "shop", "Subsets": {"v1": {}, "v2": {}}}),
+          put("", "config", PLAIN), ctl("", "canary status shop", Text("has no canary"), status=3),
+          put("", "config", {**PLAIN, "Canary": {"ServiceSubset": "v2", "Interval": "1h"}}),
+          soon(last("service-splitter", Summary="canary v2 started at 5%", Undoable=False, Index=Keep("step"))),
+          ctl("", "canary status shop", Text("running, 5% of requests, step 1 of 4", "Waiting for the step to end", "baseline +95%"))),
+    story("manual actions have an author", ctl("", "canary pause shop", Text("paused")),
+          last("service-splitter", Summary="canary v2 was paused at 5%", By=Text("n1")),
+          post("", f"{CANARY}?action=promote&cas=@step", status=409), post("", f"{CANARY}?action=stop", status=400),
+          ctl("", "canary resume shop", Text("running")), ctl("", "canary promote shop", Text("25% of requests")),
+          ctl("", "history --service shop --limit 1", Text("canary v2 was promoted to 25%"))),
+    story("undo reverts the write that started a canary, not its steps", back("step", status=400, want=Text("canary step")),
+          get("", f"{HISTORY}?kind=service-splitter&undoable&limit=1", {"Entries": [{"Index": Keep("first")}]}), back("first"),
+          get("", SPLITTER, {"Canary": ABSENT, "CanaryStatus": ABSENT}), back("first", want={"Index": 0})),
+    story("an aborted canary gets no requests", back("first", undo=False), soon(get("", CANARY, {"State": "running"})),
+          ctl("", "canary abort shop", Text("rolled-back, 0%")), get("", SPLITTER, {"CanaryStatus": {"State": "rolled-back", "Weight": 0}})),
+]
+
 READS = 'operator = "read" service_prefix "" { policy = "read" } acl = "read"'
 RIGHTS = [
     put("the mesh gets a token", "acl/bootstrap", None, {"SecretID": Keep("root"), "AccessorID": Keep("root_id")}),
@@ -187,9 +212,11 @@ RIGHTS = [
             get("", "acl/roles", status=403, token="@reader"),
             get("", f"{HISTORY}?kind={kind}&limit=1", {"Entries": [{"Index": Keep("gone")}]}, token="@root"), back("gone", token="@root"),
             get("", "acl/roles", token="@reader")) for kind in ("policy", "role")],
+    story("controlling a canary needs write access to its splitter", get("", CANARY, token="@reader"),
+          post("", f"{CANARY}?action=abort", status=403, token="@reader"), post("", f"{CANARY}?action=abort", token="@root")),
     Case("a token is not brought back", back("token", status=400, token="@root")),
     *[Case(f"going back to {change} needs the right to write", back(change, status=403, token="@reader")) for change in ("gone", "denied", "grpc")],
 ]
 
 with Suite() as suite:
-    suite.run(suite.dev(), [*CHANGES, *TIMES, *WAY_BACK, *LATER_CHANGES, *RIGHTS])
+    suite.run(suite.dev(), [*CHANGES, *TIMES, *WAY_BACK, *LATER_CHANGES, *CANARIES, *RIGHTS])

@@ -16,6 +16,7 @@
 #include "model/peering/history_records.h"
 #include "model/plan/config_entries.h"
 #include "model/plan/undo.h"
+#include "model/routing/canary_control.h"
 
 namespace mesh::agent {
 namespace {
@@ -89,7 +90,16 @@ Result<WallTime> time_asked(const Call& call, std::string_view parameter, WallTi
   return error(Code::Invalid, "{}: \"{}\" is neither a time such as 2024-05-01T12:00:00Z nor a duration such as 1h30m", parameter, text);
 }
 
+// Empty unless the entry records only a canary's progress.
+std::string canary_step_of(const HistoryEntry& entry) {
+  if (entry.table_id != model::kTableConfig || !entry.before || !entry.after) return {};
+  if (!entry.key.starts_with(model::config_key(model::ConfigKind::ServiceSplitter, {}))) return {};
+  const auto before = decode<model::ConfigEntry>(*entry.before), after = decode<model::ConfigEntry>(*entry.after);
+  return before.ok() && after.ok() ? model::describe_canary_step(*before, *after) : std::string();
+}
+
 bool is_undoable(const HistoryEntry& entry, std::string_view kind) {
+  if (!canary_step_of(entry).empty()) return false;
   return entry.table_id == model::kTableIntentions || entry.table_id == model::kTableConfig || entry.table_id == model::kTableExtendedConfig ||
          (entry.table_id == model::kTableAcl && kind != "token");
 }
@@ -133,6 +143,7 @@ void write_history_change(JsonWriter& out, model::Rights& rights, const HistoryE
     return text;
   };
   constexpr auto kBookkeeping = std::to_array<std::string_view>({"CreatedAt", "UpdatedAt", "UpdatedBy", "Precedence"});
+  if (const std::string step = canary_step_of(entry); !step.empty()) write_text(out, "Summary", step);
   out.key("Lines");
   out.begin_list();
   for (const std::string& line : model::differences(json(entry.before), json(entry.after)))
@@ -291,6 +302,8 @@ void roll_back(std::unique_ptr<Call> call, const model::Catalog& catalog, const 
   const auto cas = call->target().number("cas");
   if (!entry.ok() || !cas.ok()) return call->fail(entry.ok() ? cas.error() : entry.error());
   const bool undo = call->target().flag("undo");
+  if (undo && !canary_step_of(**entry).empty())
+    return call->fail(error(Code::Invalid, "change {} is a canary step and cannot be undone; run 'meshctl canary abort', or undo the change that started the canary", index));
   const std::string by = undo ? model::undo_author(user_of(*call), index, why) : fmt::format("{}, going back to {} for \"{}\",", user_of(*call), index, why);
   auto command = rollback_of(catalog, **entry, undo, by, *cas);
   if (!command.ok()) return call->fail(command.error());

@@ -145,7 +145,8 @@ class TrafficSteps:
         began = time.monotonic()
         wait_until("the canary is rolled back", lambda: status().get("State") == "rolled-back", 20)
         took = time.monotonic() - began
-        expect(status()["History"][-1]["Reason"], "the rollback has no reason")
+        shown = w.a.ctl("canary", "status", "web")
+        expect("rolled-back" in shown and "canary requests failed" in shown, f"no reason for the rollback: {shown}")
         result = load.stop()
         alone = w.pages(w.a, times=20)
         expect(set(alone) == {w.d.name}, f"after the rollback pages came from {alone}")

@@ -4,6 +4,7 @@
 #include "model/acl/login.h"
 #include "model/catalog/health_summary.h"
 #include "model/policy/rollout.h"
+#include "model/routing/canary_control.h"
 #include "model/routing/inline_certificate.h"
 #include "model/rpc/relay.h"
 #include "model/telemetry/flow.h"
@@ -143,7 +144,7 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kCertificatesPath,  kLoginPath,         kCanaryReportPath,   kRateReportPath,
           kFlowReportPath,    kFlowsPath,         kRolloutReportPath,  kRolloutPath,
           kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath, kRelayPath,
-          kRelayDeliverPath,  kGatewayKeyPath}) {
+          kRelayDeliverPath,  kGatewayKeyPath,    kCanaryControlPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));

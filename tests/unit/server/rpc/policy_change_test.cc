@@ -52,7 +52,7 @@ TEST_CASE("who changes a policy: the user by the word of the agent, host and tok
   EXPECT_EQ(change.by, "somebody on host-a, with token 22222222-0000-4000-8000-000000000000 (ops)");
   EXPECT_EQ(change.what, "deny");
   command.intention_upsert()->intention.permissions.emplace_back();
-  EXPECT_EQ(take(state, {net::RpcPeer::Kind::Local, ""}, {}, command).what, "by request");
+  EXPECT_EQ(take(state, {net::RpcPeer::Kind::Local, ""}, {}, command).what, "HTTP rules");
   command = model::make_command(kv_command(model::KvOp::Set, "k"));
   EXPECT_FALSE(take_policy_change(state, {}, {}, kNow, command).has_value());
 }

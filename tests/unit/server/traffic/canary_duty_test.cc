@@ -38,6 +38,9 @@ struct Rig {
   bool reaches(CanaryState state, double weight) {
     return at.wait([&] { return status().state == state && status().weight == weight; });
   }
+  Result<model::CanaryProgress> control(model::CanaryAction action, std::optional<std::uint64_t> cas = {}) {
+    return at.call<model::CanaryProgress>(model::kCanaryControlPath, model::CanaryRequest{.service = "web", .action = action, .cas = cas});
+  }
   Status report(std::uint64_t index, std::uint64_t failed) {
     model::CanaryReport body;
     model::CanaryCounts& counts = body.counts.emplace_back();
@@ -64,8 +67,8 @@ TEST_CASE("a canary begins, goes on while it does well, and is rolled back by it
   REQUIRE(rig.reaches(CanaryState::RolledBack, 0));
   const auto history = rig.status().history;
   REQUIRE_EQ(history.size(), 3u);
-  EXPECT_EQ(history[0].reason, "it begins");
-  EXPECT_EQ(history[2].reason, "90 of 100 (90 %) requests failed, of the others 0 of 900 (0 %)");
+  EXPECT_EQ(history[0].reason, "started");
+  EXPECT_EQ(history[2].reason, "90 of 100 (90%) canary requests failed, compared with 0 of 900 (0%) on the baseline");
 
   const std::uint64_t end = rig.splitter().modify_index;
   rig.wanted.entry.canary_status.emplace().weight = 50;  // nobody's but the leader's to say
@@ -80,6 +83,32 @@ TEST_CASE("a canary begins, goes on while it does well, and is rolled back by it
   rig.wanted.entry.canary.reset();
   rig.write();
   EXPECT_FALSE(rig.splitter().canary_status.has_value());
+}
+
+TEST_CASE("a paused canary stays paused after a restart, and clear errors still roll it back") {
+  using enum model::CanaryAction;
+  Rig rig;
+  EXPECT(rig.control(None).error().code == Code::NotFound);
+  rig.write();
+  REQUIRE(rig.reaches(CanaryState::Running, 5));
+  const std::uint64_t started = rig.splitter().modify_index;
+  EXPECT_EQ(rig.control(Pause, started).value().state, "paused");
+  EXPECT(rig.control(Promote, started).error().code == Code::Conflict);
+  const std::string folder = rig.dir.file("server");
+  std::destroy_at(&rig.at);
+  std::construct_at(&rig.at, folder);
+  REQUIRE_EQ(rig.control(None).value().state, "paused");
+
+  const std::uint64_t paused = rig.splitter().modify_index;
+  EXPECT(rig.report(paused, 0).ok());
+  const MonoTime due = rig.at.loop.now() + model::kCanaryIntervalMin + CanaryDuty::kLook;
+  REQUIRE(rig.at.wait([&] { return rig.at.loop.now() > due; }));
+  const model::CanaryProgress progress = rig.control(None).value();
+  EXPECT((progress.state == "paused" && progress.step == 1 && progress.modify_index == paused));
+  REQUIRE((progress.canary && progress.baseline));
+  EXPECT((progress.canary->calls == 100 && progress.baseline->calls == 900));
+  EXPECT(rig.report(paused, 90).ok());
+  EXPECT(rig.reaches(CanaryState::RolledBack, 0));
 }
 
 TEST_CASE("a host that has not joined tells nothing of canaries") {

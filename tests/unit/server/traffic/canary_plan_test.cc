@@ -1,6 +1,7 @@
 #include "server/traffic/canary_plan.h"
 
 #include "base/rng.h"
+#include "model/routing/config_entry.h"
 #include "tests/test.h"
 
 namespace mesh::server::canary_plan_test {
@@ -59,7 +60,7 @@ TEST_CASE("a canary goes on, waits or is rolled back by what became of its reque
     CAPTURE(decision.reason);
     EXPECT(decision.verdict == one.verdict);
   }
-  EXPECT_EQ(judge(side(40, 400), side(4, 4000)).reason, "40 of 400 (10 %) requests failed, of the others 4 of 4000 (0.1 %)");
+  EXPECT_EQ(judge(side(40, 400), side(4, 4000)).reason, "40 of 400 (10%) canary requests failed, compared with 4 of 4000 (0.1%) on the baseline");
 }
 
 TEST_CASE("a canary that is clearly slower is rolled back once its step is over; what nobody notices is no matter") {
@@ -75,7 +76,7 @@ TEST_CASE("a canary that is clearly slower is rolled back once its step is over;
   some.latencies[model::latency_bucket(seconds(1))] = 40;
   const CanaryDecision decision = judge(some, side(0, 4000));
   EXPECT(decision.verdict == CanaryVerdict::RollBack);
-  EXPECT_EQ(decision.reason, "40 of 240 (16.7 %) requests took over 30.8 ms, 1.5 times what 95 % of the others need");
+  EXPECT_EQ(decision.reason, "40 of 240 (16.7%) canary requests took over 30.8 ms, 1.5 times the baseline's 95th percentile");
 }
 
 // Looked at every two seconds, as agents report.
@@ -122,6 +123,48 @@ TEST_CASE("a canary's weight goes by its steps, to the last or to nothing") {
   EXPECT((status.history[1].weight == 50 && status.history[1].reason == "why" && status.history[1].at == WallTime(seconds(5))));
   plan.steps = {100};
   EXPECT(after({}, CanaryVerdict::Advance).state == CanaryState::Done);
+}
+
+TEST_CASE("each manual action changes the status once and reads as one sentence") {
+  using enum model::CanaryAction;
+  model::ConfigEntry splitter{.kind = model::ConfigKind::ServiceSplitter, .name = "web"};
+  splitter.canary.emplace().service_subset = "v2";
+  const model::Canary plan = model::with_defaults(*splitter.canary);
+  const auto act = [&](model::CanaryAction action, bool full = false) {
+    const auto status = controlled_status(plan, splitter.canary_status, {.service = "web", .action = action, .full = full}, WallTime(seconds(5)));
+    if (!status.ok()) return status.error().message;
+    const model::ConfigEntry before = splitter;
+    splitter.canary_status = *status;
+    ++splitter.modify_index;
+    return model::describe_canary_step(before, splitter);
+  };
+  EXPECT_EQ(act(Pause), "cannot pause the canary of web: it has not started yet; retry");
+  const model::ConfigEntry written = splitter;
+  splitter.canary_status = next_status(plan, {}, {CanaryVerdict::Advance, "started"}, WallTime());
+  EXPECT_EQ(model::describe_canary_step(written, splitter), "canary v2 started at 5%");
+  splitter.meta["team"] = "shop";
+  EXPECT_EQ(model::describe_canary_step(written, splitter), "");
+  EXPECT_EQ(act(Resume), "");
+  EXPECT_EQ(act(Pause), "canary v2 was paused at 5%");
+  EXPECT_EQ(act(Pause), "");
+  EXPECT_EQ(act(Resume), "canary v2 was resumed at 5%");
+  for (std::size_t i = 0; i < model::kCanaryHistoryMax; ++i) (void)act(i % 2 == 0 ? Pause : Resume);
+  EXPECT_EQ(splitter.canary_status->history.size(), model::kCanaryHistoryMax);
+  EXPECT_EQ(act(Promote), "canary v2 was promoted to 25%");
+  EXPECT_EQ(model::stored_progress(splitter).step, 2U);
+  EXPECT_EQ(act(Promote, true), "canary v2 was promoted to 100% and finished");
+  EXPECT_EQ(act(Promote), "cannot promote the canary of web: it has finished");
+  EXPECT_EQ(act(Abort), "canary v2 was aborted at 100%");
+  EXPECT_EQ(act(Abort), "");
+  EXPECT(act(Resume).find("it was rolled back") != std::string::npos);
+}
+
+TEST_CASE("figures bound the latencies of successful requests") {
+  model::CanarySide counts = side(10, 100, milliseconds(19));
+  counts.latencies[model::latency_bucket(milliseconds(79))] = 10;
+  const model::CanaryFigures figures = figures_of(counts);
+  EXPECT((figures.calls == 100 && figures.failed == 10 && figures.median_ms == 20 && figures.p95_ms == 80));
+  EXPECT(figures_of({}).p95_ms == 0);
 }
 
 }  // namespace mesh::server::canary_plan_test
