@@ -46,6 +46,26 @@ model::Finding peering_quota_finding(const model::Peering& peering) {
   return warning({"peering", peering.name}, what, fix);
 }
 
+model::Finding missing_link_finding(const model::Peering& peering, const std::string& detail) {
+  const Place place{"peering", peering.name};
+  const std::string what = "no gateway has a link to the peer";
+  const std::string if_moved = fmt::format(
+      "if the peer's gateways have moved, run 'meshctl peer update {} --remote-address HOST:PORT'",
+      peering.name);
+  // The local gateway quotes the remote gateway's rejection in parentheses.
+  const std::string& last_error = peering.status.error;
+  if (last_error.find("does not know this peering", last_error.find("(mesh gateway ")) != std::string::npos)
+    return warning(place, what + ", because the cluster at its address does not know this peering" + detail,
+                   fmt::format("{}; if the peer was rebuilt as a new cluster or deleted the peering, run "
+                               "'meshctl peer delete {}' and join again with a new token",
+                               if_moved, peering.name));
+  return warning(
+      place, what + detail,
+      fmt::format("check that both clusters' gateways run, and that their port (TCP {} by default) "
+                  "is open in one direction; 'meshctl peer show {}' lists the addresses; {}",
+                  model::kMeshGatewayPort, peering.name, if_moved));
+}
+
 // Never an error: local traffic does not depend on a peer, and deployment scripts stop on errors.
 model::Finding peering_state_finding(const model::Catalog& catalog, const model::Peering& peering,
                                      WallTime now) {
@@ -63,13 +83,7 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
   if (status.error.find("is not valid yet") != std::string::npos)
     return warning(place, "the peer's certificate is dated in the future" + detail,
                    "correct that site's clocks, or this site's if they are behind; the peering then resumes");
-  if (!catalog.peer_reachable(peering.name))
-    return warning(
-        place, "no gateway has a link to the peer" + detail,
-        fmt::format("check that the peer has not deleted the peering, that both clusters' gateways run, "
-                    "and that their port (TCP {} by default) is open in one direction; "
-                    "'meshctl peer show {}' lists the addresses",
-                    model::kMeshGatewayPort, peering.name));
+  if (!catalog.peer_reachable(peering.name)) return missing_link_finding(peering, detail);
   if (status.over_quota) return peering_quota_finding(peering);
   if (status.state == PeeringState::Active) return ok(place, "linked, and imports are current");
   if (status.state == PeeringState::Establishing)
@@ -149,6 +163,18 @@ Findings open_sibling_findings(const model::Catalog& catalog, const model::Peeri
           peering.name))};
 }
 
+Findings missing_role_findings(const model::Catalog& catalog, const model::Peering& peering) {
+  const std::string& role = peering.settings.role;
+  if (!peering.is_sibling() || !peering.is_trusted() || role.empty() ||
+      catalog.acl_named(model::AclKind::Role, role) != nullptr)
+    return {};
+  return {warning(
+      {"forwarding", peering.name},
+      fmt::format("the ACL role {} does not exist, so this sibling's authenticated requests are denied",
+                  role),
+      fmt::format("create it with 'meshctl acl role set {} --policy POLICY'", shell_word(role)))};
+}
+
 }  // namespace
 
 Findings peering_findings(const model::Catalog& catalog, WallTime now) {
@@ -158,6 +184,7 @@ Findings peering_findings(const model::Catalog& catalog, WallTime now) {
     append(out, standing_in_findings(catalog, *peering));
     append(out, unusable_export_findings(catalog, *peering, now));
     append(out, open_sibling_findings(catalog, *peering));
+    append(out, missing_role_findings(catalog, *peering));
   }
   return out;
 }

@@ -293,8 +293,8 @@
   ACT(AgentRead, Get, "/v1/mesh/doctor", mesh_doctor, "node", "Diagnoses this host and suggests a fix for each finding") \
   ACT(AgentRead, Get, "/v1/mesh/connections", mesh_connections, "source destination node",                             \
       "Lists this agent's open proxied connections")                                                                   \
-  ACT(AgentSecrets, Get, "/v1/mesh/tap", mesh_tap, "source destination method path status headers limit for node",     \
-      "Streams this host's completed requests and connections as JSON lines")                                          \
+  ACT(AgentSecrets, Get, "/v1/mesh/tap", mesh_tap, "source destination method path status headers limit for node hosts", \
+      "Streams the completed requests and connections of this host, or of a service's hosts")                          \
   ACT(AgentRead, Get, "/v1/mesh/traffic", mesh_traffic, "for node",                                                    \
       "Samples this host's rates, errors and latency per service pair, like `meshctl top --json`")                     \
   ACT(AgentRead, Get, "/v1/mesh/tax", mesh_tax, "service for node",                                                    \

@@ -112,7 +112,7 @@ void Connection::relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<
                        const RelayStart& start, const model::Timeouts& timeouts) {
   const Duration took = worker_.loop().now() - accepted_at_;
   worker_.metrics().set_up(direction_, took);
-  if (worker_.taps().any()) worker_.taps().show({direction_, source_.text(), destination_, {}, took}, model::TapEvent::Opened, 0, 0);
+  if (worker_.taps().any()) worker_.taps().show({direction_, source_.text(), destination_, {}, took, instance_}, model::TapEvent::Opened, 0, 0);
   start_relay(std::move(source), std::move(destination), start, timeouts);
 }
 
@@ -354,7 +354,7 @@ void Connection::finish(EndReport report) {
 // One that carried HTTP has shown its requests.
 void Connection::show_end(const EndReport& report) const {
   if (!worker_.taps().any() || (!relay_ && is_ordinary(report.reason))) return;
-  const Taps::Ended ended{direction_, source_.text(), destination_, report, worker_.loop().now() - accepted_at_};
+  const Taps::Ended ended{direction_, source_.text(), destination_, report, worker_.loop().now() - accepted_at_, instance_};
   worker_.taps().show(ended, model::TapEvent::Closed, relay_ ? relay_->bytes_to_destination() : 0, relay_ ? relay_->bytes_to_source() : 0);
 }
 

@@ -17,11 +17,15 @@
 #include "cli/config_files.h"
 #include "cli/debug/host_files.h"
 #include "cli/fence.h"
+#include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "cli/stopped_agent.h"
+#include "cli/terminal.h"
 #include "model/config/config.h"
 #include "model/config/crash_report.h"
+#include "model/peering/service_key.h"
+#include "model/policy/authorize.h"
 #include "model/telemetry/finding.h"
 #include "net/host/own_address.h"
 #include "net/host/port_owner.h"
@@ -34,6 +38,7 @@ using model::FindingLevel;
 
 constexpr std::string_view kConfigFile = "/etc/meshd/meshd.yaml";
 constexpr std::string_view kConfigFolder = "/etc/meshd/conf.d";
+constexpr std::size_t kProbeHostsTriedMax = 3;
 
 std::string counted(std::size_t count, std::string_view one) { return fmt::format("{} {}{}", count, one, count == 1 ? "" : "s"); }
 
@@ -218,6 +223,58 @@ Result<model::Diagnosis> request_probe(Invocation& run, const std::string& query
   return read_response<model::Diagnosis>(*response);
 }
 
+bool lacks_source_certificate(const model::Diagnosis& diagnosis) {
+  return std::ranges::any_of(diagnosis.findings, [](const Finding& finding) {
+    return finding.check == "probe" && finding.what.starts_with("not probed: this host has no certificate");
+  });
+}
+
+// The live hosts that can probe as the source, those with a healthy instance first.
+std::vector<std::string> probe_hosts(Invocation& run) {
+  const std::string& source = run.argument(0);
+  if (model::is_node_source(source)) return {source.substr(model::kNodeSourcePrefix.size())};
+  if (model::is_peer_key(source)) return {};
+  const auto instances = run.get_json("/v1/health/service/" + url_escape(source) + "?stale");
+  if (!instances.ok()) return {};
+  std::vector<std::string> hosts;
+  for (const bool healthy_only : {true, false}) {
+    for (const JsonValue& instance : instances->items()) {
+      const bool excluded = std::ranges::any_of(json_at(instance, "Checks").items(), [healthy_only](const JsonValue& check) {
+        return string_at(check, "Status") == "critical" && (healthy_only || string_at(check, "CheckID") == "serfHealth");
+      });
+      const std::string node = string_at(json_at(instance, "Node"), "Node");
+      if (!excluded && hosts.size() < kProbeHostsTriedMax && std::ranges::count(hosts, node) == 0) hosts.push_back(node);
+    }
+  }
+  return hosts;
+}
+
+// Probes from this host if it has the source's certificate, and otherwise from a host of the source.
+Result<model::Diagnosis> probe_from_source(Invocation& run, const std::string& query) {
+  MESH_TRY(local, request_probe(run, query));
+  if (run.has("node") || !lacks_source_certificate(local)) return local;
+  for (const std::string& node : probe_hosts(run)) {
+    const auto response = run.call_json(net::HttpMethod::Post, fmt::format("/v1/mesh/probe?{}&node={}", query, url_escape(node)));
+    auto remote = response.ok() ? read_response<model::Diagnosis>(*response) : response.error();
+    if (!remote.ok()) {
+      print_warnings({fmt::format("cannot probe from {}: {}", node, remote.error().message)});
+    } else if (!lacks_source_certificate(*remote)) {
+      fmt::print(stderr, "probed from {}, a host of {}\n", printable(node), printable(run.argument(0)));
+      return remote;
+    }
+  }
+  return local;
+}
+
+// The steps can all be fine while real calls fail.
+void note_recent_failures(Invocation& run, Client& client) {
+  std::string note = recent_failures(client, {run.argument(0), run.argument(1)});
+  if (note.empty()) return;
+  if (!run.has("probe")) note += "; add --probe to test each hop";
+  if (terminal().interactive && !run.json()) run.print(paint(Tone::Warning, "warning: " + note) + "\n");
+  else print_warnings({note});
+}
+
 // Scripts ask by the exit status, as of 'intentions check'.
 Status explain(Invocation& run) {
   MESH_TRY(client, run.client());
@@ -227,8 +284,10 @@ Status explain(Invocation& run) {
   for (const std::string& header : run.flags("header")) query += "&header=" + url_escape(header);
   MESH_TRY(node, remote_node_query(run, *client));
   query += node;
-  MESH_TRY(diagnosis, run.has("probe") ? request_probe(run, query) : request_explanation(run, query));
+  MESH_TRY(diagnosis, run.has("probe") ? probe_from_source(run, query) : request_explanation(run, query));
   show_findings(run, diagnosis);
+  warn_of_unknown_names(*client, {run.argument(0), run.argument(1)});
+  note_recent_failures(run, *client);
   const auto is_denial = [](const Finding& finding) { return finding.level == FindingLevel::Error && finding.check == "policy"; };
   if (std::any_of(diagnosis.findings.begin(), diagnosis.findings.end(), is_denial)) run.set_exit(Exit::Denied);
   else if (count(diagnosis, FindingLevel::Error) > 0) run.set_exit(Exit::Error);
@@ -260,14 +319,15 @@ std::vector<Command> doctor_commands() {
           {.path = "explain",
            .summary = "Explain how a connection or HTTP request is routed and authorized",
            .details = "Shows the source identity, the destination address, the instances and the policy\n"
-                      "decision, using the same data and code as this host's proxy.\n\n"
+                      "decision, using the same data and code as this host's proxy. Warns about unknown\n"
+                      "names, and about calls that failed in the last minute.\n\n"
                       "Exit status: 4 if policy denies the call, 1 if another step fails.",
            .arguments = {{.name = "SOURCE", .help = "source service, node/NAME or peer/PEER/SERVICE"},
                          {.name = "DESTINATION", .help = "destination service, or peer/PEER/SERVICE"},
                          {.name = "METHOD", .help = "HTTP method, such as GET", .optional = true},
                          {.name = "PATH", .help = "request path and optional query; required with METHOD", .optional = true}},
            .flags = {{.name = "header", .value = "NAME:VALUE", .help = "request header; repeatable (also -H)", .repeated = true, .letter = "H"},
-                     {.name = "probe", .help = "also connect to each instance and name the hop that fails; run it on a host of SOURCE"},
+                     {.name = "probe", .help = "also connect to each instance from a host of SOURCE, and name the hop that fails"},
                      remote_node_flag()},
            .examples = {{"meshctl explain web db", "show each step; a connection would fail at the first error"},
                         {"meshctl explain --probe web db", "tests the network, TLS, large packets and the application"},

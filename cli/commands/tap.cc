@@ -19,12 +19,13 @@ std::string time_of_day(WallTime time) {
   return fmt::format("{:02}:{:02}:{:02}.{:03}", ms / 3'600'000, ms / 60'000 % 60, ms / 1000 % 60, ms % 1000);
 }
 
-std::string line_of(const model::Tapped& one) {
+std::string line_of(const model::Tapped& one, bool with_origin) {
   const std::string who = fmt::format("{}  {} -> {}", time_of_day(one.time), one.source.empty() ? "?" : one.source, one.destination.empty() ? "?" : one.destination);
   const std::string took = fmt::format("{:.1f}ms", std::chrono::duration<double, std::milli>(one.took).count());
   std::string line = one.event == model::TapEvent::Request
                          ? fmt::format("{}  {} {}  {}  {}  tries={}  {}", who, one.method, one.path, one.status, took, one.tries, one.reason)
                          : fmt::format("{}  connection {}  {}  sent={} received={}  {}", who, enum_text(one.event), took, one.sent, one.received, one.reason);
+  if (with_origin) line += fmt::format("  node={}{}", one.node, one.instance.empty() ? "" : " instance=" + one.instance);
   if (one.lost != 0) line = fmt::format("... {} events dropped\n{}", one.lost, printable(line));
   else line = printable(line);
   for (const std::string& header : one.request_headers) line += "\n  > " + printable(header);
@@ -35,7 +36,9 @@ std::string line_of(const model::Tapped& one) {
 // Lines come in pieces of any size.
 class Lines {
  public:
-  explicit Lines(bool json) : json_(json) {}
+  explicit Lines(const Invocation& run) : json_(run.json()), merged_(run.has("hosts")) {}
+  // An empty tap proves nothing if hosts are missing from it.
+  [[nodiscard]] bool is_inconclusive() const { return has_failures_ && !has_events_; }
   Status take(ByteView piece) {
     rest_.append(piece);
     for (std::size_t end = rest_.find('\n'); end != rest_.npos; end = rest_.find('\n')) {
@@ -47,27 +50,43 @@ class Lines {
   }
 
  private:
-  [[nodiscard]] Status show(std::string_view line) const {
+  [[nodiscard]] Status show(std::string_view line) {
     MESH_TRY(json, parse_json(line));  // a refusal is none, and told by who asked
+    if (json.find("Error") != nullptr) {
+      has_failures_ = true;
+      const std::string node = string_at(json, "Node");
+      if (json_) fmt::print("{}", line);
+      else print_warnings({fmt::format("cannot tap {}: {}", node.empty() ? "a host" : node, string_at(json, "Error"))});
+      return {};
+    }
     MESH_TRY(one, read_response<model::Tapped>(json));
-    fmt::print("{}", json_ ? std::string(line) : line_of(one));
+    if (merged_ && !has_events_ && one.node.empty())
+      print_warnings({"the local agent does not support --hosts and shows only its own host; upgrade and restart it"});
+    has_events_ = true;
+    fmt::print("{}", json_ ? std::string(line) : line_of(one, merged_));
     return {};
   }
 
   const bool json_;
+  const bool merged_;
+  bool has_events_ = false;
+  bool has_failures_ = false;
   std::string rest_;
 };
 
 Status tap(Invocation& run) {
+  MESH_TRY_STATUS(reject_empty_flag(run, "hosts"));
+  if (run.has("hosts") && run.has("node")) return error(Code::Invalid, "--hosts and --node are mutually exclusive; specify only one");
   std::string path = fmt::format("/v1/mesh/tap?source={}&destination={}", url_escape(run.flag("from")), url_escape(run.flag("to")));
-  for (const std::string_view name : {"method", "path", "status", "limit", "for"})
+  for (const std::string_view name : {"method", "path", "status", "limit", "for", "hosts"})
     if (run.has(name)) path += fmt::format("&{}={}", name, url_escape(run.flag(name)));
   if (run.has("headers")) path += "&headers";
   MESH_TRY(client, run.client(kTapPatience));
   MESH_TRY(node, remote_node_query(run, *client));
   path += node;
-  Lines lines(run.json());
+  Lines lines(run);
   MESH_TRY_STATUS(client->fetch(path, [&lines](ByteView piece) { return lines.take(piece); }));
+  if (lines.is_inconclusive()) return error(Code::Precondition, "no events were seen, and at least one host could not be tapped");
   return {};
 }
 
@@ -90,8 +109,10 @@ std::vector<Command> tap_commands() {
                      {.name = "headers", .help = "show headers, except credentials"},
                      {.name = "limit", .value = "COUNT", .help = "stop after this many events"},
                      {.name = "for", .value = "TIME", .help = "stop after this duration"},
+                     {.name = "hosts", .value = "SERVICE", .help = "tap every host that has an instance of this service, up to 32"},
                      remote_node_flag()},
            .examples = {{"meshctl tap --to api --status 5xx", "show failing requests to api"},
+                        {"meshctl tap --hosts api --to api", "show the requests to all instances of api"},
                         {"meshctl tap --from web --to api --path /v1/ --limit 100 --for 30s", "stop after 100 requests or 30 seconds"}},
            .run = tap}};
 }

@@ -9,6 +9,12 @@ namespace mesh::model {
 MESH_ENUM_TABLE(TapEvent, MESH_TAP_EVENT_VALUES)
 MESH_MESSAGE_TABLE(Tapped, MESH_TAPPED_FIELDS)
 
+void Tapped::set_origin(std::string_view node_name) {
+  node = node_name;
+  // An endpoint is "ID" or "ID at ADDRESS". Without a destination, it is the address that the client dialed.
+  if (instance.empty() && !destination.empty()) instance = endpoint.substr(0, endpoint.rfind(" at "));
+}
+
 bool TapFilter::matches(const TapFacts& one) const {
   const auto is = [](const std::string& wanted, std::string_view got) { return wanted.empty() || wanted == got; };
   if (!is(source, one.source) || !is(destination, one.destination)) return false;

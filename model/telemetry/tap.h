@@ -32,9 +32,14 @@ MESH_ENUM(TapEvent, std::uint8_t, MESH_TAP_EVENT_VALUES)
   F(14, std::uint64_t, received, "Received", "bytes to the source")                                               \
   F(15, ListOf<std::string>, request_headers, "RequestHeaders", "where asked for: NAME: VALUE, without credentials", kOmitEmpty) \
   F(16, ListOf<std::string>, answer_headers, "AnswerHeaders", "likewise", kOmitEmpty)                             \
-  F(17, std::uint64_t, lost, "Lost", "before this one, since nobody took them in time", kOmitEmpty)
+  F(17, std::uint64_t, lost, "Lost", "before this one, since nobody took them in time", kOmitEmpty)              \
+  F(18, std::string, node, "Node", "the host that saw the event", kOmitEmpty)                                     \
+  F(19, std::string, instance, "Instance", "ID of the destination instance, if known", kOmitEmpty)
 struct Tapped {
   MESH_MESSAGE(Tapped, MESH_TAPPED_FIELDS)
+
+  // Sets the node, and takes a missing instance ID from the endpoint.
+  void set_origin(std::string_view node_name);
 };
 
 // What a filter looks at. Borrowed.

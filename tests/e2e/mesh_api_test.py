@@ -321,6 +321,10 @@ class MeshApi:
             tap = pool.submit(self.b.ctl, "tap", "--node", self.c.name, "--to", "api", "--limit", "3")
             eventually("the tap finishes", lambda: self.call_api() and tap.done())
         expect(tap.result().count("web -> api  GET /  200") == 3, tap.result())
+        with ThreadPoolExecutor() as pool:
+            tap = pool.submit(self.b.ctl, "tap", "--hosts", "api", "--to", "api", "--limit", "3")
+            eventually("the merged tap finishes", lambda: self.call_api() and tap.done())
+        expect(tap.result().count(f"node={self.c.name} instance=api") == 3, tap.result())
         return "three requests, relayed from another node"
 
     def opt_in_and_out(self):

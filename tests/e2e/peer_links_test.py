@@ -8,6 +8,7 @@ sites and west's dedicated gateway run that release.
 """
 
 import json
+import shutil
 import sys
 import time
 from pathlib import Path
@@ -20,6 +21,19 @@ from sites import peering_state
 WEB_USER = 4001
 PORT = 8080
 WEB = f'services: [{{name: web, port: 7000, process: {{user: "{WEB_USER}"}}}}]\n'
+# Forwards port 9304 to the mesh gateway at the address in its argument.
+FORWARDER = """
+import socket, sys, threading
+def copy(source, target):
+    while data := source.recv(65536):
+        target.sendall(data)
+    target.shutdown(socket.SHUT_WR)
+listener = socket.create_server(("", 9304))
+while True:
+    ends = listener.accept()[0], socket.create_connection((sys.argv[1], 8304))
+    for pair in (ends, ends[::-1]):
+        threading.Thread(target=copy, args=pair).start()
+"""
 
 
 def firewall(host, *rules):
@@ -62,7 +76,8 @@ class PeerLinks:
     def steps(self):
         return [self.three_sites, self.blocked_behind_the_gateway, self.local_gateway_blocked,
                 self.direct_without_a_route, self.rate_limit_of_the_peer, self.critical_import,
-                self.silent_peer, self.servers_stand_in]
+                self.silent_peer, self.servers_stand_in, self.moved_peer, self.deleted_role,
+                self.rebuilt_peer]
 
     def serve_api(self, host, site):
         folder = Path(host.host.path("www"))
@@ -211,6 +226,48 @@ class PeerLinks:
         self.gateway.start_daemon("agent")
         eventually("the gateway takes over again", lambda: not standing_in())
         self.await_east()
+        return finding
+
+    def moved_peer(self):
+        """East can be reached only at an address that west does not know, and cannot dial west."""
+        self.api.host.start([sys.executable, "-c", FORWARDER, self.east.host.address], "forwarder")
+        firewall(self.east, *(f"ip saddr {host.host.address} drop" for host in (self.west, self.gateway)))
+        advice = "meshctl peer update east --remote-address HOST:PORT"
+        finding = await_problem(self.caller, ["doctor"], "peering east", "no gateway has a link", advice)
+        self.west.ctl(*advice.replace("HOST:PORT", f"{self.api.host.address}:9304").split()[1:])
+        self.await_east()
+        firewall(self.east)
+        return finding
+
+    def deleted_role(self):
+        rules = Path(self.west.host.path("reader.hcl"))
+        rules.write_text('key_prefix "" { policy = "read" }')
+        self.west.ctl("acl", "policy", "set", "reader", str(rules))
+        self.west.ctl("acl", "role", "set", "guests", "--policy", "reader")
+        self.west.ctl("peer", "update", "north", "--mode", "sibling", "--role", "guests")
+        self.west.ctl("acl", "role", "delete", "guests")
+        advice = "meshctl acl role set guests --policy POLICY"
+        finding = await_problem(self.caller, ["doctor"], "forwarding north", advice)
+        self.west.ctl(*advice.replace("POLICY", "reader").split()[1:])
+        eventually("the finding clears", lambda: advice not in str(problems(self.caller, "doctor")))
+        return finding
+
+    def rebuilt_peer(self):
+        self.north.kill()
+        shutil.rmtree(self.north.host.path("data"))
+        self.north.init("allow")
+        self.north.start_daemon("server")
+        eventually("north has a leader", lambda: self.north.ctl_json("cluster", "status")["Leader"])
+        token = Path(self.west.host.path("peering-token"))
+        token.write_text(self.north.ctl("peer", "token", "west"))  # also starts its gateway
+        for host in (self.west, self.gateway):  # otherwise a link's error is updated only once a minute
+            host.ctl("restart", timeout=60)
+        advice = "meshctl peer delete north"
+        finding = await_problem(self.caller, ["doctor"], "peering north", "rebuilt", advice)
+        self.west.ctl(*advice.split()[1:], "--yes", timeout=60)
+        eventually("north is deleted", lambda: "north" not in self.west.ctl("peer", "list"))
+        self.west.ctl("peer", "join", "north", "--token-file", str(token), timeout=60)
+        eventually("north is ACTIVE", lambda: peering_state(self.caller, "north") == "ACTIVE")
         return finding
 
 

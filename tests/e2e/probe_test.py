@@ -80,8 +80,13 @@ class Probes(Lab):
             self.a.ctl("acl", "grant", token["AccessorID"], f"agent:{access}", self.a.name)
             expect(self.post(headers={"X-Consul-Token": token["SecretID"]}) == status, f"agent:{access}")
         for source in ("cache", f"node/{self.b.name}"):
-            self.doctor(self.a, "probe", "no certificate for the source", "explain", "--probe", source, "web")
-        return "it needs agent:write and a source on this host"
+            words = "explain", "--probe", source, "web"
+            self.doctor(self.a, "probe", "no certificate for the source", *words, "--node", self.a.name)
+            _, out, err = self.meshctl(self.a, *words)
+            expect(f"probed from {self.b.name}" in err and "no certificate" not in out, out + err)
+        _, _, err = self.meshctl(self.a, "explain", "cahce", "web")
+        expect("did you mean 'cache'?" in err, err)
+        return "it needs agent:write, and runs on a host of the source"
 
     def probes_are_limited(self):
         self.firewall(self.b, "tcp dport 8303 drop")

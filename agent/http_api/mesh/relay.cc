@@ -1,5 +1,6 @@
 #include "agent/http_api/mesh/relay.h"
 #include "agent/http_api/mesh/parts.h"
+#include "agent/http_api/mesh/service_tap.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
 #include "model/rpc/relay.h"
@@ -8,15 +9,12 @@
 namespace mesh::agent {
 namespace {
 
-constexpr Duration kRemoteTapPoll = milliseconds(200);
 constexpr auto kRelayableRoutes =
     std::to_array<std::string_view>({"/v1/mesh/doctor", "/v1/mesh/connections", "/v1/mesh/explain",
                                      "/v1/mesh/probe", "/v1/mesh/tax", "/v1/mesh/traffic", kTapRoute});
 
-Result<model::RelayResponse> relay_response(const Result<Bytes>& reply) {
-  if (reply.ok()) return decode<model::RelayResponse>(*reply);
-  if (reply.error().code != Code::Unsupported) return reply.error();
-  return error(Code::Unsupported, "this agent's server cannot relay requests; upgrade every server");
+bool taps_service_hosts(const Route& route, const Call& call) {
+  return route.path == kTapRoute && !call.target().query.get("hosts").value_or("").empty();
 }
 
 // Polls an open tap. The target authorizes every poll, and closes the tap when the polls stop.
@@ -93,28 +91,41 @@ class RelayedRequest final : public Transfer {
 
 }  // namespace
 
+Result<model::RelayResponse> relay_response(const Result<Bytes>& reply) {
+  if (reply.ok()) return decode<model::RelayResponse>(*reply);
+  if (reply.error().code != Code::Unsupported) return reply.error();
+  return error(Code::Unsupported, "this agent's server cannot relay requests; upgrade every server");
+}
+
+std::string relayed_target(std::string_view path, const Call& call) {
+  std::string target = fmt::format("{}?", path);
+  for (const auto& [name, value] : call.target().query.items()) {
+    if (name == "token") continue;
+    target += fmt::format("{}={}&", net::percent_encode(name, net::Slash::Keep),
+                          net::percent_encode(value, net::Slash::Keep));
+  }
+  target.pop_back();
+  return target;
+}
+
 bool is_relayable(const Route& route) { return std::ranges::count(kRelayableRoutes, route.path) != 0; }
 
 bool targets_other_node(const Route& route, const Call& call) {
+  if (taps_service_hosts(route, call)) return true;
   const std::string_view node = call.target().query.get("node").value_or("");
   return !node.empty() && is_relayable(route) && !model::same_name(node, call.view().local.node().name);
 }
 
 void relay_to_node(const Route& route, std::unique_ptr<Call> call) {
+  if (taps_service_hosts(route, *call)) return tap_service_hosts(std::move(call));
   const net::QueryParameters& query = call->target().query;
   model::RelayRequest request{.node = std::string(*query.get("node")),
                               .token = call->caller().token,
                               .post = route.method == net::HttpMethod::Post,
-                              .target = fmt::format("{}?", route.path),
+                              .target = relayed_target(route.path, *call),
                               .tap = route.path == kTapRoute ? net::random_uuid() : ""};
   // The target decides. Checking here as well hides which nodes exist from a caller without access.
   if (!call->permits(*need_of(route.access, request.node))) return;
-  for (const auto& [name, value] : query.items()) {
-    if (name == "token") continue;
-    request.target += fmt::format("{}={}&", net::percent_encode(name, net::Slash::Keep),
-                                  net::percent_encode(value, net::Slash::Keep));
-  }
-  request.target.pop_back();
   MeshParts& mesh = *call->parts().mesh;
   FairQuota::Slot slot = mesh.relay_quota.acquire(call->caller().client);
   if (slot == nullptr)

@@ -3,15 +3,29 @@
 
 #include "agent/http_api/line_stream.h"
 #include "agent/http_api/routes.h"
+#include "model/rpc/relay.h"
 
 namespace mesh::agent {
 
 inline constexpr std::string_view kTapRoute = "/v1/mesh/tap";
+inline constexpr Duration kRemoteTapPoll = milliseconds(200);
+inline constexpr Duration kTapTimeMax = hours(1);
 
 [[nodiscard]] bool is_relayable(const Route& route);
 [[nodiscard]] bool targets_other_node(const Route& route, const Call& call);
-// Ends the call with the other node's response.
+// Ends the call with the other node's response, or with the merged tap of a service's hosts.
 void relay_to_node(const Route& route, std::unique_ptr<Call> call);
+
+// The path and query to send to another node.
+[[nodiscard]] std::string relayed_target(std::string_view path, const Call& call);
+[[nodiscard]] Result<model::RelayResponse> relay_response(const Result<Bytes>& reply);
+
+struct TapQuestion {
+  model::TapFilter filter{};
+  std::uint64_t limit = UINT64_MAX;
+  Duration time = kTapTimeMax;
+};
+[[nodiscard]] Result<TapQuestion> tap_question(const Target& target);
 
 // Opens the local tap that the call describes, or ends the call with an error.
 using TapOpened = UniqueFunction<void(std::unique_ptr<Call>, LineStream::Options, LineStream::Next)>;

@@ -10,15 +10,24 @@ namespace mesh::agent {
 namespace {
 
 constexpr Duration kTapLook = milliseconds(50);
-constexpr Duration kTapTimeMax = hours(1);
 
-struct TapQuestion {
-  model::TapFilter filter{};
-  std::uint64_t limit = UINT64_MAX;
-  Duration time = kTapTimeMax;
-};
+// What comes while the client does not read waits at the tap, and is lost when there is no room.
+LineStream::Next lines_of(std::unique_ptr<proxy::Taps::Tap> tap, std::uint64_t limit, std::string node) {
+  return [tap = std::move(tap), left = limit, node = std::move(node)](std::string& out) mutable {
+    std::vector<model::Tapped> seen;
+    (void)tap->take(seen);
+    for (std::size_t n = 0; n < seen.size() && left != 0; ++n, --left) {
+      seen[n].set_origin(node);
+      out += to_json(seen[n]);
+      out += '\n';
+    }
+    return left != 0;
+  };
+}
 
-Result<TapQuestion> question_of(const Target& target) {
+}  // namespace
+
+Result<TapQuestion> tap_question(const Target& target) {
   const auto text = [&](std::string_view name) { return std::string(target.query.get(name).value_or("")); };
   TapQuestion asked;
   asked.filter.source = model::fold_name(text("source"));
@@ -38,33 +47,19 @@ Result<TapQuestion> question_of(const Target& target) {
   return asked;
 }
 
-// What comes while the client does not read waits at the tap, and is lost when there is no room.
-LineStream::Next lines_of(std::unique_ptr<proxy::Taps::Tap> tap, std::uint64_t limit) {
-  return [tap = std::move(tap), left = limit](std::string& out) mutable {
-    std::vector<model::Tapped> seen;
-    (void)tap->take(seen);
-    for (std::size_t n = 0; n < seen.size() && left != 0; ++n, --left) {
-      out += to_json(seen[n]);
-      out += '\n';
-    }
-    return left != 0;
-  };
-}
-
-}  // namespace
-
 void open_tap(std::unique_ptr<Call> call, TapOpened opened) {
   auto& open = call->parts().host.tap;
   if (!open) return call->fail(error(Code::Unsupported, "this agent has no proxy"));
-  auto asked = question_of(call->target());
+  auto asked = tap_question(call->target());
   if (!asked.ok()) return call->fail(asked.error());
   model::TapFilter filter = asked->filter;
   open(std::move(filter), [call = std::move(call), opened = std::move(opened),
                            asked = std::move(*asked)](Result<std::unique_ptr<proxy::Taps::Tap>> tap) mutable {
     if (!tap.ok()) return call->fail(tap.error());
     const MonoTime ends_at = call->parts().loop.now() + asked.time;
+    std::string node = call->view().local.node().name;
     opened(std::move(call), {.content_type = "application/x-ndjson", .every = kTapLook, .ends_at = ends_at},
-           lines_of(std::move(*tap), asked.limit));
+           lines_of(std::move(*tap), asked.limit, std::move(node)));
   });
 }
 

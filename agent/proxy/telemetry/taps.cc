@@ -43,6 +43,7 @@ model::Tapped begin(const Taps::Ended& ended, model::TapEvent event) {
   one.took = ended.took;
   one.reason = enum_text(ended.report.reason);
   one.endpoint = ended.report.endpoint;
+  one.instance = ended.instance;
   return one;
 }
 

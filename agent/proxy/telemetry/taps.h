@@ -65,6 +65,7 @@ class Taps : public std::enable_shared_from_this<Taps> {
     const std::string& destination;
     const EndReport& report;
     Duration took;
+    std::string_view instance{};  // set if the instance is on this host
   };
   void show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const;
   // Of a connection without HTTP.

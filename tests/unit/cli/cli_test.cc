@@ -5,6 +5,7 @@
 #include "cli/command.h"
 #include "cli/commands/commands.h"
 #include "cli/help.h"
+#include "cli/hints.h"
 #include "cli/output.h"
 #include "tests/test.h"
 
@@ -13,6 +14,20 @@ namespace mesh::cli::cli_test {
 Result<Parsed> parse_words(std::vector<std::string> words) { return parse(words, meshctl()); }
 
 bool has(const std::string& text, std::string_view part) { return text.find(part) != std::string::npos; }
+
+TEST_CASE("an unknown name comes with the nearest known name") {
+  const std::vector<std::string_view> known{"orders", "reports"};
+  EXPECT_EQ(unknown_name_warning("service", "Orders", known), "");
+  EXPECT(unknown_name_warning("service", "reprots", known).ends_with("did you mean 'reports'?"));
+  EXPECT(!has(unknown_name_warning("service", "billing", known), "did you mean"));
+}
+
+TEST_CASE("recent failures are described by their share and reason codes") {
+  EXPECT_EQ(describe_failures(parse_json(R"({"Total":{"Failed":1}})").value()), "");
+  const auto history = parse_json(R"({"Total":{"Errors":0.15},"Groups":[
+      {"Name":"CONNECT_REFUSED","Errors":1},{"Name":"CONNECTED","Errors":0}]})");
+  EXPECT_EQ(describe_failures(history.value()), "15% of these calls failed in the last minute (CONNECT_REFUSED)");
+}
 
 TEST_CASE("a command line is parsed by the table") {
   const Parsed parsed = parse_words({"kv", "put", "a/b", "1", "--cas", "7", "--json"}).value();

@@ -68,6 +68,13 @@ TEST_CASE("a cluster time in the future comes with the command, and a wrong cloc
   EXPECT(has(found[1].fix, "'meshctl cluster reset-time'"));
 }
 
+TEST_CASE("a clock that is days ahead is blamed instead of the servers") {
+  DoctorFacts facts;
+  facts.servers = ServersFact{.link = "this host rejected the certificate of the server: it has expired"};
+  EXPECT_EQ(only(facts).check, "clock");
+  EXPECT(has(only(facts).fix, "correct this clock"));
+}
+
 TEST_CASE("a clock is told when it is more than half a minute off, either way") {
   DoctorFacts facts;
   facts.clock_ahead = seconds(30);

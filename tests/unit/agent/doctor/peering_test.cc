@@ -57,6 +57,33 @@ TEST_CASE("a failing peering is reported with its cause") {
   EXPECT(cluster.warns("'meshctl peer delete west'"));
 }
 
+TEST_CASE("a missing link is explained by a moved peer, a rebuilt peer or the peer's clocks") {
+  Cluster cluster;
+  cluster.gateway.linked_peers.clear();
+  cluster.west.status = {.state = PeeringState::Failing,
+                         .error = "mesh gateway 10.0.0.9:8304 did not respond"};
+  EXPECT(cluster.warns("'meshctl peer update west --remote-address HOST:PORT'"));
+  EXPECT(!cluster.warns("peer delete"));
+  cluster.west.status.error = "no link to the peer (mesh gateway 10.0.0.9:8304 does not know this peering)";
+  EXPECT(cluster.warns("'meshctl peer delete west' and join again"));
+  cluster.west.status.error = "a certificate in the chain is not valid yet";
+  EXPECT(cluster.warns("correct that site's clocks"));
+}
+
+TEST_CASE("a sibling's role must exist") {
+  Cluster cluster;
+  cluster.west.settings.role = "guests";
+  EXPECT(!cluster.warns("acl role set"));
+  cluster.west.settings.mode = model::PeerMode::Sibling;
+  EXPECT(cluster.warns("'meshctl acl role set guests --policy POLICY'"));
+  model::AclObject role;
+  role.kind = model::AclKind::Role;
+  role.id = "00000003-0000-4000-8000-000000000000";
+  role.name = "guests";
+  cluster.put(model::kTableAcl, model::acl_key(role.kind, role.id), encode(role));
+  EXPECT(!cluster.warns("acl role set"));
+}
+
 TEST_CASE("servers that stand in for a dedicated gateway are reported, and count as a link") {
   Cluster cluster;
   model::MeshGateway dedicated{.node_id = model::NodeId{"00000002-0000-4000-8000-000000000000"},

@@ -2,6 +2,7 @@
 
 #include "agent/proxy/probe/application_check.h"
 #include "tests/test.h"
+#include "tests/unit/agent/proxy/tables.h"
 
 namespace mesh::agent::doctor::traffic_test {
 
@@ -81,6 +82,44 @@ TEST_CASE("a failed tunnel is a network finding that names the hop") {
   for (const TunnelFault cause : {TunnelFault::NoLink, TunnelFault::Denied, TunnelFault::Overloaded})
     EXPECT_EQ(finding(cause).check, "network");
   EXPECT_EQ(finding(TunnelFault::None).check, "tls");
+}
+
+TEST_CASE("a blocked local gateway and a missing direct route each name their port") {
+  proxy::ProbeResult result{.target = {.service = "peer/east/db", .node = "far"},
+                            .step = proxy::ProbeStep::Connect,
+                            .reason = ReasonCode::HostTimeout};
+  result.target.endpoint.mesh.port = 8303;
+  const std::string direct = hop_findings(result, "eth0").back().fix;
+  EXPECT_NE(direct.find("TCP port 8303"), std::string::npos);
+  EXPECT(direct.ends_with("'meshctl peer update east --network gateways'"));
+  result.tunnel = proxy::TunnelReport{.fault = proxy::TunnelFault::GatewayUnreachable};
+  result.tunnel->gateways.push_back(net::Address::parse("10.0.0.1:8304").value());
+  EXPECT(hop_findings(result, "eth0").back().fix.starts_with("allow TCP port 8304 from this host"));
+}
+
+TEST_CASE("a peer's rate limit is raised in the peer") {
+  const TrafficCheck check(std::make_shared<proxy::ProxySnapshot>(),
+                           {{false, "web", "peer/east/api", ReasonCode::RateLimited, 3, kStart}}, kStart);
+  EXPECT(check.findings({}, "eth0")
+             .at(0)
+             .fix.ends_with("in peer east: 'meshctl config show service-defaults api'"));
+}
+
+TEST_CASE("the checks of an imported instance are listed in its peer") {
+  const std::string name = "peer/east/api";
+  auto sites = std::make_shared<proxy::RemoteSites>();
+  sites->by_alias["east"].reachable = true;
+  auto api = std::make_shared<proxy::ServiceEndpoints>();
+  api->ports["main"].emplace_back().healthy = false;
+  proxy::ProxySnapshot snapshot;
+  snapshot.sites = sites;
+  snapshot.endpoints = proxy::table_of<proxy::EndpointTable>({{name, api}});
+  snapshot.routes = proxy::table_of<proxy::RouteTable>(
+      {{net::Address::parse("127.128.0.5:80").value(),
+        proxy::Route{model::ServiceName::parse(name), "main", model::Protocol::Tcp}}});
+  std::string fixes;
+  for (const model::Finding& step : plan_path(snapshot, {"web", name}).findings) fixes += step.fix + '\n';
+  EXPECT_NE(fixes.find("meshctl health --state critical --dc east"), std::string::npos);
 }
 
 TEST_CASE("the first five bytes of a response identify its protocol") {

@@ -40,4 +40,33 @@ TEST_CASE("a tap is answered line by line until it has what it asked for, its ti
   REQUIRE(at.wait([&] { return tap->done; }));
 }
 
+TEST_CASE("a tap of a service's hosts names the node, and continues without an unreachable host") {
+  ApiFixture at;
+  at.put_example();
+  EXPECT_EQ(at.get("/v1/mesh/tap?hosts=web").status, 403);
+  const std::string path = "/v1/mesh/tap?token=" + std::string(kGoodToken) + "&hosts=";
+  EXPECT_EQ(at.get(path + "nothing").status, 404);
+  for (const char* wrong : {"web&node=host-b", "peer/east/web", "web&limit=0"})
+    EXPECT_EQ(at.get(path + wrong).status, 400);
+  auto tap = at.start(path + "web&limit=2");
+  REQUIRE(at.wait([&] { return at.taps->any(); }));
+  for (int i = 0; i < 3; ++i) see(at, "db");
+  REQUIRE(at.wait([&] { return tap->done; }));
+  const std::string& lines = tap->response.value().body;
+  EXPECT_EQ(std::count(lines.begin(), lines.end(), '\n'), 3);
+  EXPECT_NE(lines.find(R"({"Node":"host-b","Error":")"), lines.npos);
+  EXPECT_NE(lines.find(R"("Node":"host-a"})"), lines.npos);
+  REQUIRE(at.wait([&] { return !at.taps->any(); }));
+}
+
+TEST_CASE("an event takes its instance from the endpoint") {
+  model::Tapped event;
+  event.endpoint = "db-1 at 10.0.0.2:8303";
+  event.set_origin("host-a");
+  EXPECT_EQ(event.instance, "");
+  event.destination = "db";
+  event.set_origin("host-a");
+  EXPECT_EQ(event.instance, "db-1");
+}
+
 }  // namespace mesh::agent::tap_test

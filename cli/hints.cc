@@ -1,0 +1,123 @@
+#include "cli/hints.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <vector>
+
+#include "base/near_miss.h"
+#include "cli/client.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+#include "model/names.h"
+#include "model/policy/authorize.h"
+#include "model/policy/rule_source.h"
+#include "net/http/client.h"
+#include "net/loop/loop.h"
+
+namespace mesh::cli {
+namespace {
+
+constexpr Duration kHintTimeout = seconds(2);
+constexpr std::size_t kHintBytesMax = std::size_t{16} << 20U;
+constexpr std::size_t kHintReasonsMax = 3;
+
+Result<JsonValue> query_for_hint(Client& client, const std::string& path) {
+  std::optional<Result<net::HttpResponse>> response;
+  const Duration timeout = std::min(client.timeout(), kHintTimeout);
+  const auto call =
+      client.begin(net::HttpMethod::Get, path, timeout,
+                   [&response](Result<net::HttpResponse> result) { response = std::move(result); });
+  client.loop().run_until([&response] { return response.has_value(); }, timeout);
+  if (!response) return error(Code::Timeout, "no response to {}", path);
+  if (!response->ok()) return response->error();
+  return parse_json((*response)->body, {.size_max = kHintBytesMax});
+}
+
+// A service without instances can still be the target of routes.
+bool may_be_virtual_service(Client& client, std::string_view name) {
+  constexpr auto kKinds = std::to_array<std::string_view>(
+      {"service-resolver", "service-router", "service-splitter", "service-defaults"});
+  return std::ranges::any_of(kKinds, [&](std::string_view kind) {
+    const auto entry = query_for_hint(client, fmt::format("/v1/config/{}/{}?stale", kind, url_escape(name)));
+    return entry.ok() || entry.error().code == Code::Timeout;
+  });
+}
+
+std::string unknown_node_warning(Client& client, std::string_view name) {
+  const auto nodes = query_for_hint(client, "/v1/catalog/nodes?stale");
+  if (!nodes.ok()) return {};
+  std::vector<std::string> names;
+  for (const JsonValue& node : nodes->items()) names.push_back(string_at(node, "Node"));
+  return unknown_name_warning("node", name, std::vector<std::string_view>(names.begin(), names.end()));
+}
+
+std::string unknown_service_warning(Client& client, const model::RuleSource& service) {
+  // A dot or a colon selects a subset, an instance or a port.
+  if (service.name.find_first_of(".:") != std::string_view::npos) return {};
+  const std::string peer = service.peer.empty() ? "" : "&peer=" + url_escape(service.peer);
+  const auto services = query_for_hint(client, "/v1/catalog/services?stale" + peer);
+  if (!services.ok()) return {};
+  std::vector<std::string_view> names;
+  for (const auto& member : services->members()) names.emplace_back(member.first);
+  const std::string warning = unknown_name_warning("service", service.name, names);
+  if (warning.empty() || (peer.empty() && may_be_virtual_service(client, service.name))) return {};
+  return peer.empty() ? warning : fmt::format("among the imports from {}, {}", service.peer, warning);
+}
+
+std::string unknown_endpoint_warning(Client& client, const model::RuleSource& endpoint) {
+  if (endpoint.name.empty() || endpoint.name.ends_with('*') || !endpoint.sameness_group.empty()) return {};
+  if (!model::is_node_source(endpoint.name)) return unknown_service_warning(client, endpoint);
+  if (endpoint.is_qualified()) return {};
+  return unknown_node_warning(client, endpoint.name.substr(model::kNodeSourcePrefix.size()));
+}
+
+double rate_at(const JsonValue& row, std::string_view name) { return json_at(row, name).real().value_or(0); }
+
+}  // namespace
+
+void warn_of_unknown_names(Client& client, const CallPair& pair) {
+  std::vector<std::string> warnings;
+  // A peer's callers are not imported, so their names cannot be checked.
+  if (const auto source = model::RuleSource::parse(pair.source); !source.is_qualified())
+    warnings.push_back(unknown_endpoint_warning(client, source));
+  if (pair.destination != pair.source)
+    warnings.push_back(unknown_endpoint_warning(client, model::RuleSource::parse(pair.destination)));
+  std::erase(warnings, "");
+  print_warnings(warnings);
+}
+
+std::string unknown_name_warning(std::string_view kind, std::string_view name,
+                                 std::span<const std::string_view> known) {
+  if (std::ranges::any_of(known, [name](std::string_view other) { return model::same_name(name, other); }))
+    return {};
+  const auto nearest = near_miss(name, known);
+  return fmt::format("no {} named '{}' is registered or visible to you{}", kind, name,
+                     nearest ? fmt::format("; did you mean '{}'?", *nearest) : "");
+}
+
+std::string recent_failures(Client& client, const CallPair& pair) {
+  const auto history = query_for_hint(
+      client,
+      fmt::format("/v1/mesh/traffic/history?source={}&destination={}&since=1m&by=reason",
+                  url_escape(model::fold_name(pair.source)), url_escape(model::fold_name(pair.destination))));
+  return history.ok() ? describe_failures(*history) : std::string();
+}
+
+std::string describe_failures(const JsonValue& history) {
+  const double percent = 100 * rate_at(json_at(history, "Total"), "Errors");
+  if (percent <= 0) return {};
+  std::vector<std::string> reasons;
+  for (const JsonValue& group : json_at(history, "Groups").items()) {
+    const std::string name = string_at(group, "Name");
+    if (rate_at(group, "Errors") <= 0 || name.empty() || reasons.size() == kHintReasonsMax) continue;
+    reasons.push_back(name == "CONNECTED" ? "error responses from the application" : printable(name));
+  }
+  return fmt::format("{} of these calls failed in the last minute{}",
+                     percent < 1 ? "less than 1%" : fmt::format("{:.0f}%", percent),
+                     reasons.empty() ? "" : fmt::format(" ({})", fmt::join(reasons, ", ")));
+}
+
+}  // namespace mesh::cli
