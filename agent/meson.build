@@ -90,6 +90,7 @@ agent_cold_lib = static_library('agent_cold',
   'proxy_config/token_keys.cc',
   'membership/user_events.cc',
   'reports/flow_history.cc',
+  'reports/traffic_backlog.cc',
   'reports/traffic_reports.cc',
   cpp_pch: '../base/pch/pch.h', dependencies: [base, gossip, model, net, agent_proxy, resolv], kwargs: cold)
 agent = declare_dependency(link_with: [agent_lib, agent_cold_lib], include_directories: root, dependencies: [base, gossip, model, net, agent_proxy, resolv])

@@ -106,8 +106,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
     proxy.take_flows(loop_.ref(), take);
   };
   add<agent::FlowHistory>(agent::FlowHistory::Parts{loop_, servers, metrics, config.data_dir, take_flows});
-  auto& traffic = add<agent::TrafficReports>(loop_, servers, metrics);
-  if (allows_remote_diagnostics(config)) traffic.start();
+  add_traffic_reports(config, metrics, servers);
   add<agent::RateReports>(loop_, servers, proxy.cluster_rates(), metrics);
   federation_ = &add<FederationPart>(loop_, servers, metrics, config, std::move(options.on_peer_connection),
                                      rng.fork());
@@ -129,6 +128,18 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   on_change(keeper_->identities());
   for (LoopThread& worker : data_plane_->workers) worker.start();
   return {};
+}
+
+void AgentServices::add_traffic_reports(const model::Config& config, MetricRegistry& metrics,
+                                        net::RpcChannel& servers) {
+  const proxy::Proxy& proxy = *data_plane_->proxy;
+  const auto take_calls = [this, &proxy](agent::TrafficReports::OnCalls done) {
+    proxy.take_calls(loop_.ref(), std::move(done));
+  };
+  auto& traffic = add<agent::TrafficReports>(loop_, servers, metrics, take_calls);
+  if (!allows_remote_diagnostics(config)) return;
+  proxy.enable_call_tally();
+  traffic.start();
 }
 
 void AgentServices::update(const agent::AgentViewPtr& view) {

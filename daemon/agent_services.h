@@ -62,6 +62,7 @@ class AgentServices {
  private:
   template <class Service, class... Args>
   Service& add(Args&&... args);
+  void add_traffic_reports(const model::Config& config, MetricRegistry& metrics, net::RpcChannel& servers);
 
   net::Loop& loop_;
   std::unique_ptr<DataPlane> data_plane_ = std::make_unique<DataPlane>();

@@ -17,6 +17,7 @@ MESH_MESSAGE_TABLE(AllowedRequest, MESH_ALLOWED_REQUEST_FIELDS)
 namespace {
 
 constexpr Duration kRefusingTimeMax = seconds(2);
+constexpr Duration kCountCallAfter = seconds(1);
 constexpr Duration kRestAfter = milliseconds(500);  // without a request; up to twice as long
 constexpr Duration kRestlessFor = seconds(4);       // who has had none and cannot rest: a stream, or HTTP/2
 
@@ -134,10 +135,10 @@ void Connection::make_relay(std::unique_ptr<net::ByteStream> source, std::unique
     if (reason == ReasonCode::Connected && lease_) return_to_pool();
     finish({reason, {}, {}});
   });
-  if (relay_->has_limit()) {
-    const MonoTime now = worker_.loop().now();
-    worker_.rounds().join(*this, now + relay_->visit(now));
-  }
+  const MonoTime now = worker_.loop().now();
+  MonoTime first_visit = relay_->has_limit() ? now + relay_->visit(now) : kNever;
+  if (call_state_ == CallState::Pending) first_visit = std::min<MonoTime>(first_visit, now + kCountCallAfter);
+  if (first_visit != kNever) worker_.rounds().join(*this, first_visit);
 }
 
 void Connection::return_to_pool() {
@@ -159,6 +160,7 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 }
 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
+  call_state_ = CallState::None;
   if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
       worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_}, std::move(client), std::move(early), worker_.share_of(party_),
@@ -180,10 +182,41 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
 }
 
 Duration Connection::visit(MonoTime now) {
-  if (relay_) return relay_->visit(now);
+  if (relay_) return visit_relay(now);
   if (http_) return rest_if_silent();
   end_rest();
   return {};
+}
+
+Duration Connection::visit_relay(MonoTime now) {
+  if (call_state_ == CallState::Pending) {
+    count_call(ReasonCode::Connected);
+    if (tried_) tried_ = std::make_shared<const MeshEndpoint>(*tried_);  // the original keeps its whole list alive
+  }
+  if (relay_->has_limit()) return relay_->visit(now);
+  worker_.rounds().leave(*this);
+  return {};
+}
+
+// An error that ends a connection which was already counted is another call.
+void Connection::count_call(ReasonCode reason) {
+  if (call_state_ == CallState::None || destination_.empty()) return;
+  const model::CallEnd end{.reason = reason,
+                           .established = relay_ != nullptr,
+                           .responded = relay_ && relay_->bytes_to_source() != 0,
+                           .public_client = direction_ == Direction::Outbound && from_elsewhere(),
+                           .took = worker_.loop().now() - accepted_at_};
+  const model::CallResult result = model::classify_call(end);
+  if (std::exchange(call_state_, CallState::Counted) == CallState::Counted && result == model::CallResult::Succeeded) return;
+  worker_.metrics().tcp_call(direction_, source_.text(), destination_, result);
+  const bool inbound = direction_ == Direction::Inbound;
+  if (!worker_.call_tally().enabled() || (inbound && !source_.is_remote())) return;
+  TalliedInstance instance(destination_, tried_.get());
+  if (inbound && find_instance(*worker_.snapshot(), instance_, destination_.text()) != nullptr) {
+    instance.node_id = worker_.snapshot()->node_id.text();
+    instance.id = instance_;
+  }
+  worker_.call_tally().count({source_, destination_, end, result, instance, subset_});
 }
 
 Duration Connection::rest_if_silent() {
@@ -276,6 +309,7 @@ void Connection::take_state(const ConnectionState& before) {
   pinned_ = before.pinned;
   peer_ = before.peer;
   accepted_at_ -= before.age;
+  call_state_ = before.request ? CallState::None : CallState::Counted;
   if (before.request) request_ = std::make_unique<const AllowedRequest>(*before.request);
   CHECK(admit(ServiceName::parse(before.destination), {}, true).ok());  // what flows is not cut by a limit for new ones
 }
@@ -346,6 +380,7 @@ void Connection::finish(EndReport report) {
     worker_.failures().record({direction_ == Direction::Inbound, source_.text(), destination, report.reason},
                               worker_.loop().now());
   }
+  count_call(report.reason);
   worker_.metrics().closed(direction_, source_.text(), destination_, report.reason);
   if (!party_.service.empty()) worker_.leave(party_);
   worker_.remove(*this);

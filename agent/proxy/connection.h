@@ -106,6 +106,9 @@ class Connection : private Rounds::Visited {
   void go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client);
   void finish(EndReport report);
 
+  // A connection that does not carry HTTP is a call. It is counted when it ends or has been open for a second.
+  enum class CallState : std::uint8_t { None, Pending, Counted };
+
   WorkerContext& worker_;
   CallerName source_;        // proven name; empty: not known yet
   ServiceName destination_;  // service called; empty: not known yet
@@ -115,10 +118,15 @@ class Connection : private Rounds::Visited {
   InstanceUse use_;              // outbound, while bytes flow
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
   std::optional<PoolLease> lease_;            // set if the leg to the other agent is mesh-tcp/2
+  std::shared_ptr<const MeshEndpoint> tried_;  // the last instance, if the worker's CallTally is enabled
+  std::string subset_;                         // likewise
+  CallState call_state_ = CallState::None;
 
  private:
   class Resting;
   Duration visit(MonoTime now) override;
+  Duration visit_relay(MonoTime now);
+  void count_call(model::ReasonCode reason);
   Duration rest_if_silent();
   void wake(ByteView first);
   void end_rest();

@@ -143,6 +143,26 @@ void Proxy::take_flows(const net::LoopRef& where, const std::function<void(FlowT
   }
 }
 
+void Proxy::enable_call_tally() const {
+  for (const auto& worker : workers_) post(worker, [](Worker& each) { each.call_tally().enable(); });
+}
+
+void Proxy::take_calls(const net::LoopRef& where, UniqueFunction<void(std::vector<model::PairCounts>)> done) const {
+  struct All {  // belongs to `where`
+    std::size_t workers;
+    UniqueFunction<void(std::vector<model::PairCounts>)> done;
+    std::vector<model::PairCounts> pairs{};
+  };
+  auto all = std::make_shared<All>(All{workers_.size(), std::move(done)});
+  for (const auto& worker : workers_)
+    post(worker, [all, where](Worker& each) {
+      (void)where.post([all, pairs = each.call_tally().take(*each.snapshot())]() mutable {
+        std::move(pairs.begin(), pairs.end(), std::back_inserter(all->pairs));
+        if (--all->workers == 0) all->done(std::move(all->pairs));
+      });
+    });
+}
+
 ClusterRates& Proxy::cluster_rates() { return budgets_->cluster_rates; }
 
 // From worker to worker, each adding its own.

@@ -43,6 +43,10 @@
 #include "model/telemetry/connection.h"
 #include "net/loop/loop.h"
 
+namespace mesh::model {
+struct PairCounts;
+}
+
 namespace mesh::net {
 class HandshakePool;
 }
@@ -134,6 +138,11 @@ class Proxy {
 
   // What became of requests that canaries are judged by, since the call before. Any thread.
   [[nodiscard]] model::CanaryReport take_canary_report();
+
+  // Workers count calls for take_calls() only after this.
+  void enable_call_tally() const;
+  // Every worker's CallTally::take(). `done` runs on `where`, unless the workers stop first.
+  void take_calls(const net::LoopRef& where, UniqueFunction<void(std::vector<model::PairCounts>)> done) const;
 
   // Who called whom since the call before, from each worker that has seen somebody: `take` on `where`, later.
   void take_flows(const net::LoopRef& where, const std::function<void(FlowTally::Taken)>& take) const;

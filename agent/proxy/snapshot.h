@@ -69,6 +69,7 @@ struct MeshEndpoint {
   bool by_panic = false;  // its checks fail; it is used since those of most others do
   model::Timeouts timeouts{};
   std::uint16_t port = 0;  // as registered; not set in the list of main ports
+  std::string zone{};      // of the host, for traffic reports
 
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
   friend bool operator==(const MeshEndpoint&, const MeshEndpoint&) = default;

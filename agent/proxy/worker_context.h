@@ -17,6 +17,7 @@
 #include "agent/proxy/rounds.h"
 #include "agent/proxy/service_loader.h"
 #include "agent/proxy/tcp/tcp_pool.h"
+#include "agent/proxy/telemetry/call_tally.h"
 #include "agent/proxy/telemetry/canary_tally.h"
 #include "agent/proxy/telemetry/taps.h"
 
@@ -73,6 +74,7 @@ class WorkerContext {
   [[nodiscard]] RequestRates& request_rates() { return budgets_.request_rates; }
   [[nodiscard]] ClusterRates& cluster_rates() { return budgets_.cluster_rates; }
   [[nodiscard]] TokenCache& tokens() { return tokens_; }
+  [[nodiscard]] CallTally& call_tally() { return call_tally_; }
   [[nodiscard]] CanaryTally& canaries() { return budgets_.canaries; }
   [[nodiscard]] const Taps& taps() const { return *budgets_.taps; }
   // Separate from pool(), so that slow handshakes with external peers do not delay the mesh.
@@ -115,6 +117,7 @@ class WorkerContext {
   SharedBudgets& budgets_;
   CgroupMemory cgroups_{proof_};
   Rng rng_{options_.seed};
+  CallTally call_tally_;
   Rounds rounds_{loop_};
   Refusals refusals_{loop_, std::min(kRefusalsWaitingMax, limits().connections_max / 16)};
   TokenCache tokens_{metrics_.families().tokens_checked};

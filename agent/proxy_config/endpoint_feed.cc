@@ -43,6 +43,7 @@ std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const m
   endpoint.healthy = view.status != model::CheckStatus::Critical && endpoint.weight != 0;
   endpoint.local = local;
   endpoint.timeouts = view.instance->timeouts;
+  endpoint.zone = model::zone_of(*view.node);
   endpoint.own_zone =
       local || imported || model::zone_of(own).empty() || model::zone_of(own) == model::zone_of(*view.node);
   return endpoint;

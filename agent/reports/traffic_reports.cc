@@ -10,13 +10,9 @@ namespace {
 
 // Their labels are direction, source, destination and, for some, the outcome.
 constexpr const char* kHttpFailuresMetric = "meshd_proxy_http_failures_total";
-constexpr std::array kPairMetrics = {"meshd_proxy_closed_total",
-                                     "meshd_proxy_http_requests_total",
-                                     "meshd_proxy_grpc_calls_total",
-                                     "meshd_proxy_sent_bytes_total",
-                                     "meshd_proxy_received_bytes_total",
-                                     "meshd_proxy_http_request_seconds",
-                                     kHttpFailuresMetric};
+constexpr std::array kPairMetrics = {"meshd_proxy_closed_total",         "meshd_proxy_http_requests_total",
+                                     "meshd_proxy_grpc_calls_total",     "meshd_proxy_sent_bytes_total",
+                                     "meshd_proxy_received_bytes_total", kHttpFailuresMetric};
 
 }  // namespace
 
@@ -30,20 +26,13 @@ void TrafficSampler::add(Pairs& pairs, const MetricSample& series) {
   key_ = series.name;
   for (const auto& [name, text] : series.labels) key_.append(1, '\0').append(text);
   Previous& previous = previous_[key_];
-  const double value =
-      series.kind == MetricKind::Histogram ? static_cast<double>(series.count) : series.value;
+  const double value = series.value;
   if (value < previous.value) previous = {};  // the series expired and restarted
   previous.round = round_;
   if (value == previous.value) return;
   model::TrafficCounts& counts = pairs[{std::string(label(1)), std::string(label(2))}];
   model::count_traffic(counts, series.name, label(3), value - previous.value);
-  previous.buckets.resize(series.buckets.size());
-  for (std::size_t i = 0; i < series.buckets.size(); ++i) {
-    const std::uint64_t growth = series.buckets[i] - std::min(series.buckets[i], previous.buckets[i]);
-    counts.at(model::TrafficColumn::Latency + i) += static_cast<double>(growth);
-  }
   previous.value = value;
-  previous.buckets = series.buckets;
 }
 
 model::TrafficReport TrafficSampler::sample(const MetricRegistry& metrics) {
@@ -53,10 +42,8 @@ model::TrafficReport TrafficSampler::sample(const MetricRegistry& metrics) {
     metrics.each_of(name, [&](const MetricSample& series) { add(pairs, series); });
   std::erase_if(previous_, [this](const auto& series) { return series.second.round != round_; });
   model::TrafficReport report;
-  std::size_t remote = 0;
   for (const auto& [names, counts] : pairs) {
-    if (counts == model::TrafficCounts{} || report.pairs.size() == model::kTrafficReportPairsMax) continue;
-    if (model::is_peer_key(names.first) && ++remote > model::kTrafficReportPairsMax / 2) continue;
+    if (counts == model::TrafficCounts{}) continue;
     model::PairCounts& pair = report.pairs.emplace_back(model::PairCounts{names.first, names.second});
     pair.counts.reserve(counts.size());
     for (const double count : counts) pair.counts.push_back(static_cast<std::uint64_t>(count));
@@ -64,16 +51,27 @@ model::TrafficReport TrafficSampler::sample(const MetricRegistry& metrics) {
   return report;
 }
 
-TrafficReports::TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics)
+TrafficReports::TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics,
+                               TakeCalls take_calls)
     : loop_(loop),
       servers_(servers),
       metrics_(metrics),
       sent_(metrics.counter({"meshd_traffic_reports_total", "Traffic reports sent to the leader."})),
-      timer_(loop, [this] { report(); }) {}
+      take_calls_(std::move(take_calls)),
+      timer_(loop, [this] { collect(); }) {}
 
-void TrafficReports::report() {
+void TrafficReports::collect() {
   timer_.start_after(model::kTrafficStep);
-  const model::TrafficReport traffic = sampler_.sample(metrics_);
+  take_calls_([this, alive = std::weak_ptr(alive_)](std::vector<model::PairCounts> calls) {
+    if (!alive.expired()) report(std::move(calls));
+  });
+}
+
+void TrafficReports::report(std::vector<model::PairCounts> parts) {
+  model::TrafficReport sampled = sampler_.sample(metrics_);
+  for (model::PairCounts& pair : sampled.pairs) parts.push_back(std::move(pair));
+  backlog_.add(std::move(parts), loop_.now());
+  const model::TrafficReport traffic = backlog_.report(loop_.now());
   if (traffic.pairs.empty()) return;
   sent_.add();
   call_ = servers_.call({model::kTrafficReportPath}, encode(traffic), loop_.now() + model::kTrafficStep / 2,
@@ -81,6 +79,9 @@ void TrafficReports::report() {
 }
 
 void TrafficReports::on_reply(const Result<Bytes>& reply) {
+  // A server would refuse an invalid report again.
+  if (reply.ok() || reply.error().code == Code::Invalid || reply.error().code == Code::Unsupported)
+    backlog_.acknowledge();
   const auto response = reply.ok() ? decode<model::TrafficReportResponse>(*reply) : reply.error();
   if (response.ok())
     return timer_.start_after(std::clamp(response->next, model::kTrafficStep / 2, model::kTrafficStep * 2));

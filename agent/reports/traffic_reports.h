@@ -1,11 +1,12 @@
-// Reports the growth of the proxy's per-pair metrics to the leader every 10 s. It adds no work to the data
-// path and sends nothing while the host has no traffic. A lost report is not repeated.
+// Reports the workers' call tallies and the growth of the proxy's per-pair counters to the leader every 10 s.
+// It sends nothing while the host has no traffic. An unacknowledged report is merged into the next one.
 //
 // Thread: the agent loop. The constructor's arguments outlive the object.
 #pragma once
 
 #include <unordered_map>
 
+#include "agent/reports/traffic_backlog.h"
 #include "agent/service.h"
 #include "base/telemetry/metrics.h"
 #include "model/telemetry/traffic_history.h"
@@ -17,13 +18,12 @@ namespace mesh::agent {
 
 class TrafficSampler {
  public:
-  // The traffic since the previous call.
+  // The traffic since the previous call, without the columns that proxy::CallTally counts.
   [[nodiscard]] model::TrafficReport sample(const MetricRegistry& metrics);
 
  private:
   struct Previous {
     double value = 0;
-    std::vector<std::uint64_t> buckets;
     std::uint64_t round = 0;
   };
   using Pairs = std::map<std::pair<std::string, std::string>, model::TrafficCounts>;
@@ -36,19 +36,26 @@ class TrafficSampler {
 
 class TrafficReports final : public AgentService {
  public:
-  TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics);
+  using OnCalls = UniqueFunction<void(std::vector<model::PairCounts>)>;
+  using TakeCalls = UniqueFunction<void(OnCalls)>;  // completes on the agent loop
+
+  TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics, TakeCalls take_calls);
 
   void start() { timer_.start_after(model::kTrafficStep); }
 
  private:
-  void report();
+  void collect();
+  void report(std::vector<model::PairCounts> parts);
   void on_reply(const Result<Bytes>& reply);
 
   net::Loop& loop_;
   net::RpcChannel& servers_;
   const MetricRegistry& metrics_;
   Counter sent_;
+  TakeCalls take_calls_;
   TrafficSampler sampler_;
+  TrafficBacklog backlog_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>();
   std::unique_ptr<net::RpcCall> call_;
   net::Timer timer_;
 };

@@ -27,7 +27,7 @@ void add(std::map<PairKey, FlowSums>& pairs, const MetricSeries& series, double 
   const std::string_view name = series.name.substr(kPrefix.size());
   FlowSums& sums = pairs[{series.label("direction"), series.label("source"), series.label("destination")}];
   if (name == "http_request_seconds_bucket") sums.took[number_of(series.label("le"))] += value;
-  else count_traffic(sums.counts, series.name, series.label(name == "closed_total" ? "reason" : "code"), value);
+  else count_traffic(sums.counts, series.name, series.label(name == "closed_total" ? "reason" : name == "calls_total" ? "result" : "code"), value);
 }
 
 }  // namespace
@@ -38,10 +38,10 @@ Traffic traffic_between(std::string_view before, std::string_view after, Duratio
   Traffic out;
   for (const auto& [pair, sums] : pairs) {
     const TrafficRates rates = traffic_rates(sums.counts, apart);
-    if (rates.connections <= 0 && rates.requests <= 0 && rates.sent + rates.received <= 0) continue;
+    if (rates.connections <= 0 && rates.requests <= 0 && rates.calls <= 0 && rates.sent + rates.received <= 0) continue;
     const auto& [direction, source, destination] = pair;
     out.pairs.push_back({direction, source, destination, rates.connections, rates.refused, rates.requests, rates.failed,
-                         quantile(sums.took, 0.5), quantile(sums.took, 0.99), rates.sent, rates.received});
+                         quantile(sums.took, 0.5), quantile(sums.took, 0.99), rates.sent, rates.received, rates.calls, rates.errors});
   }
   const auto rank = [](const PairTraffic& row) { return std::tuple(row.requests + row.connections, row.sent + row.received); };
   std::stable_sort(out.pairs.begin(), out.pairs.end(), [&](const PairTraffic& a, const PairTraffic& b) { return rank(a) > rank(b); });

@@ -22,7 +22,9 @@ namespace mesh::model {
   F(8, double, median, "Median", "of their seconds")                                                         \
   F(9, double, p99, "P99", "of their seconds: one in a hundred took longer")                                 \
   F(10, double, sent, "Sent", "bytes to the service, a second")                                              \
-  F(11, double, received, "Received", "bytes from it, a second")
+  F(11, double, received, "Received", "bytes from it, a second")                                          \
+  F(12, double, calls, "Calls", "requests, and connections that do not carry HTTP, per second")              \
+  F(13, double, errors, "Errors", "share of calls that failed or that the mesh rejected")
 struct PairTraffic {
   MESH_MESSAGE(PairTraffic, MESH_PAIR_TRAFFIC_FIELDS)
 };

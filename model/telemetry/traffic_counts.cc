@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "model/telemetry/call_result.h"
 #include "model/telemetry/metric_text.h"
 
 namespace mesh::model {
@@ -14,9 +15,6 @@ namespace {
 constexpr auto kEstablishedReasons = std::to_array<std::string_view>(
     {"CONNECTED", "RESET_BY_SOURCE", "RESET_BY_DESTINATION", "IDLE_TIMEOUT", "HALF_CLOSE_TIMEOUT", "DRAINING",
      "HOST_LOST", "NO_LONGER_ALLOWED", "PEER_NO_LONGER_TRUSTED", "INSTANCE_REPLACED"});
-
-// UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS.
-constexpr auto kGrpcServerErrors = std::to_array<std::string_view>({"2", "4", "12", "13", "14", "15"});
 
 double ratio_or_zero(double part, double all) { return all <= 0 ? 0 : part / all; }
 
@@ -50,7 +48,10 @@ void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_v
   } else if (metric == "meshd_proxy_http_requests_total") {
     count_http_status(counts, number_of(outcome), growth);
   } else if (metric == "meshd_proxy_grpc_calls_total") {
-    if (std::ranges::count(kGrpcServerErrors, outcome) != 0) counts[TrafficColumn::Failed] += growth;
+    if (is_grpc_server_error(static_cast<int>(number_of(outcome)))) counts[TrafficColumn::Failed] += growth;
+  } else if (metric == "meshd_proxy_calls_total") {
+    counts[TrafficColumn::Calls] += growth;
+    if (outcome != enum_text(CallResult::Succeeded)) counts[TrafficColumn::Errors] += growth;
   } else if (metric == "meshd_proxy_sent_bytes_total") {
     counts[TrafficColumn::Sent] += growth;
   } else if (metric == "meshd_proxy_received_bytes_total") {

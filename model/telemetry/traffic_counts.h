@@ -50,7 +50,7 @@ struct TrafficRates {
   MESH_MESSAGE(TrafficRates, MESH_TRAFFIC_RATES_FIELDS)
 };
 
-// Adds the growth of one counter series. `outcome` is its reason or code label.
+// Adds the growth of one counter series. `outcome` is its reason, result or code label.
 void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_view outcome, double growth);
 
 // All zero for an empty period.

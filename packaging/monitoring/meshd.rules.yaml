@@ -113,16 +113,31 @@ groups:
 
   - name: meshd-services
     rules:
+      - alert: MeshProblem
+        expr: max by (job, severity, kind) (meshd_problems) > 0
+        for: 5m
+        annotations:
+          summary: "The mesh reports {{ $value }} {{ $labels.severity }} problem(s) of kind {{ $labels.kind }}"
+          action: "Run `meshctl problems` to see the cause, the evidence and the next step."
+      # Agents up to 0.2.0 lack meshd_proxy_calls_total, so their HTTP statuses are used instead.
       - alert: MeshRequestsFail
         expr: |
-          sum by (job, source, destination) (rate(meshd_proxy_http_requests_total{direction="outbound",code=~"0|5.."}[5m]))
-            / sum by (job, source, destination) (rate(meshd_proxy_http_requests_total{direction="outbound"}[5m])) > 0.05
-          and sum by (job, source, destination) (rate(meshd_proxy_http_requests_total{direction="outbound"}[5m])) > 0.1
+          sum by (job, source, destination) (
+            rate(meshd_proxy_calls_total{direction="outbound",result!="succeeded"}[5m])
+            or (rate(meshd_proxy_http_requests_total{direction="outbound",code=~"0|5.."}[5m]) unless on (job, instance) meshd_proxy_calls_total)
+          ) / sum by (job, source, destination) (
+            rate(meshd_proxy_calls_total{direction="outbound"}[5m])
+            or (rate(meshd_proxy_http_requests_total{direction="outbound"}[5m]) unless on (job, instance) meshd_proxy_calls_total)
+          ) > 0.05
+          and sum by (job, source, destination) (
+            rate(meshd_proxy_calls_total{direction="outbound"}[5m])
+            or (rate(meshd_proxy_http_requests_total{direction="outbound"}[5m]) unless on (job, instance) meshd_proxy_calls_total)
+          ) > 0.1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of requests from {{ $labels.source }} to {{ $labels.destination }} are failing"
-          action: "On a host of {{ $labels.source }}, run `meshctl tap --to {{ $labels.destination }} --status 5xx` to see the requests and `meshctl explain {{ $labels.source }} {{ $labels.destination }}` to see their route."
+          summary: "{{ $value | humanizePercentage }} of calls from {{ $labels.source }} to {{ $labels.destination }} are failing"
+          action: "Run `meshctl problems` to see the cause. On a host of {{ $labels.source }}, `meshctl explain {{ $labels.source }} {{ $labels.destination }}` shows the route."
       - alert: MeshNobodyAnswers
         expr: sum by (job, source, destination) (rate(meshd_proxy_closed_total{direction="outbound",reason=~"NO_HEALTHY_INSTANCE|SERVICE_NOT_LOADED|CONNECT_REFUSED|CONNECT_TIMEOUT|HOST_UNREACHABLE|HOST_TIMEOUT"}[5m])) > 0
         for: 5m

@@ -54,8 +54,30 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: meshd, source: web, destination: api}
             exp_annotations:
-              summary: "10% of requests from web to api are failing"
-              action: "On a host of web, run `meshctl tap --to api --status 5xx` to see the requests and `meshctl explain web api` to see their route."
+              summary: "10% of calls from web to api are failing"
+              action: "Run `meshctl problems` to see the cause. On a host of web, `meshctl explain web api` shows the route."
+  - interval: 1m
+    input_series:  # a TCP-only failure; an agent with the calls metric is judged by it alone
+      - {series: 'meshd_proxy_calls_total{job="meshd",instance="a",direction="outbound",source="web",destination="db",result="succeeded"}', values: "0+45x30"}
+      - {series: 'meshd_proxy_calls_total{job="meshd",instance="a",direction="outbound",source="web",destination="db",result="failed"}', values: "0+15x30"}
+      - {series: 'meshd_proxy_http_requests_total{job="meshd",instance="a",direction="outbound",source="web",destination="api",code="0"}', values: "0+60x30"}
+      - {series: 'meshd_problems{job="meshd",instance="a",severity="critical",kind="traffic"}', values: "1x30"}
+      - {series: 'meshd_problems{job="meshd",instance="a",severity="warning",kind="traffic"}', values: "0x30"}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: MeshRequestsFail
+        exp_alerts:
+          - exp_labels: {severity: critical, job: meshd, source: web, destination: db}
+            exp_annotations:
+              summary: "25% of calls from web to db are failing"
+              action: "Run `meshctl problems` to see the cause. On a host of web, `meshctl explain web db` shows the route."
+      - eval_time: 15m
+        alertname: MeshProblem
+        exp_alerts:
+          - exp_labels: {severity: critical, job: meshd, kind: traffic}
+            exp_annotations:
+              summary: "The mesh reports 1 critical problem(s) of kind traffic"
+              action: "Run `meshctl problems` to see the cause, the evidence and the next step."
   - interval: 1m
     input_series:  # of a port without HTTP, and of one with it
       - {series: 'meshd_proxy_closed_total{job="meshd",instance="a",direction="inbound",source="web",destination="db",reason="DENIED_BY_INTENTION"}', values: "0+1x40"}

@@ -67,6 +67,7 @@ class Attempts {
   [[nodiscard]] bool stands_in() const { return has_chosen() && at_ != 0; }
   // Of the instance; `asked` if no route says otherwise.
   [[nodiscard]] const ServiceName& service(const ServiceName& asked) const { return target_ == nullptr ? asked : target_service_; }
+  [[nodiscard]] std::string_view subset() const { return target_ == nullptr ? std::string_view() : std::string_view(target_->subset); }
   [[nodiscard]] const std::string& port() const { return port_; }
 
  private:

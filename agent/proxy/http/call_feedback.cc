@@ -36,6 +36,11 @@ bool HttpCall::grant_retry() {
 void HttpCall::failed(const EndReport& report) {
   if (calls_.from_.direction == Direction::Inbound) return;
   calls_.worker_.metrics().attempt_failed(calls_.from_.destination, report.reason);
+  if (instances_.has_chosen() && calls_.worker_.call_tally().enabled()) {
+    if (failed_attempt_) tally_retry();
+    failed_attempt_ = std::make_unique<FailedAttempt>(
+        FailedAttempt{service(), instances_.chosen().endpoint, report.reason, tries_});
+  }
   if (!instances_.has_chosen() || (calls_.is_mirror() && was_reached(report.reason)))
     return;  // its time is not that of the clients
   Candidates& candidates = instances_.candidates();
@@ -49,6 +54,45 @@ void HttpCall::failed(const EndReport& report) {
   if (ejected)
     calls_.worker_.report_ejection(calls_.from_.destination, current_.endpoint,
                                    reached ? "failures" : "unreachable", report);
+}
+
+void HttpCall::tally_retry() const {
+  calls_.worker_.call_tally().count_retry(calls_.from_.source, calls_.from_.destination,
+                                          {failed_attempt_->service, failed_attempt_->endpoint.get()},
+                                          failed_attempt_->reason);
+}
+
+model::CallEnd HttpCall::end(ReasonCode reason, Duration elapsed) const {
+  // Without a response or after an upgrade, refused_ belongs to an earlier attempt.
+  const bool relayed = !broke_off(reason) && status_ != 0 && status_ != kSwitchingStatus;
+  return {.reason = relayed ? refused_.value_or(reason) : reason,
+          .http = true,
+          .status = status_,
+          .grpc_status = grpc_status_.value_or(0),
+          .established = status_ == kSwitchingStatus,
+          .responded = status_ != 0,
+          .public_client = calls_.from_.outsider != nullptr,
+          .uploading = !has_whole_request(),
+          .took = elapsed};
+}
+
+// A call counts at its source, unless that reports to another cluster.
+void HttpCall::tally(const model::CallEnd& ended, model::CallResult result) const {
+  const HttpOrigin& from = calls_.from_;
+  if (from.direction == Direction::Inbound && !from.source.is_remote()) return;
+  const MeshEndpoint* chosen = instances_.has_chosen() ? &instances_.endpoint() : nullptr;
+  TalliedInstance instance(service(), chosen);
+  if (const FailedAttempt* before = failed_attempt_.get()) {
+    const bool followed = before->tries != tries_ || (chosen != nullptr && chosen != before->endpoint.get());
+    if (followed) tally_retry();
+    if (chosen == nullptr) instance = TalliedInstance(before->service, before->endpoint.get());
+  }
+  if (from.direction == Direction::Inbound && local_instance() != nullptr) {
+    instance.node_id = calls_.worker_.snapshot()->node_id.text();
+    instance.id = current_.instance;
+  }
+  calls_.worker_.call_tally().count(
+      {from.source, from.destination, ended, result, instance, instances_.subset(), request_.path});
 }
 
 void HttpCall::succeeded() {

@@ -24,6 +24,7 @@
 #include "agent/proxy/http/stages.h"
 #include "agent/proxy/service_loader.h"
 #include "base/recycling.h"
+#include "model/telemetry/call_result.h"
 #include "net/http/stream.h"
 #include "net/loop/timer.h"
 
@@ -71,6 +72,9 @@ class HttpCall : public Recycled {
   [[nodiscard]] MonoTime deadline() const { return deadline_; }  // kNever: none
   // Until now; once another protocol is spoken, until that was accepted.
   [[nodiscard]] Duration took() const;
+  [[nodiscard]] model::CallEnd end(model::ReasonCode reason, Duration elapsed) const;
+  // Adds the ended request to the worker's CallTally, if this host reports it.
+  void tally(const model::CallEnd& ended, model::CallResult result) const;
   [[nodiscard]] std::uint32_t slot() const { return slot_; }  // among the calls of its connection
   void set_slot(std::uint32_t index) { slot_ = index; }
 
@@ -109,6 +113,13 @@ class HttpCall : public Recycled {
 
  private:
   friend class HttpHedge;
+  // The latest failed attempt. It counts as retried once another attempt has ended.
+  struct FailedAttempt {
+    ServiceName service;
+    std::shared_ptr<const MeshEndpoint> endpoint;
+    model::ReasonCode reason = model::ReasonCode::Connected;
+    std::uint32_t tries = 0;
+  };
   struct ClientSide final : net::HttpStreamObserver {
     explicit ClientSide(HttpCall& owner) : call(owner) {}
     void on_data(ByteView data) override { call.request_data(data); }
@@ -174,6 +185,7 @@ class HttpCall : public Recycled {
   void server_reset(net::HttpReset reset);
   [[nodiscard]] bool grant_retry();  // by the service's budget
   void failed(const EndReport& report);
+  void tally_retry() const;
   void succeeded();
   // One instance was asked once, with the whole request, and has done what it should.
   [[nodiscard]] bool went_at_once() const { return tries_ == 1 && !asked_again_ && !fault_ && (ends_ || request_ended_) && current_.answered != MonoTime{}; }
@@ -229,6 +241,7 @@ class HttpCall : public Recycled {
   bool replayable_ = true;
   bool asked_again_ = false;         // the same instance, over another connection
   std::unique_ptr<EndReport> last_failure_;  // of an instance that was tried
+  std::unique_ptr<FailedAttempt> failed_attempt_;  // only if the worker's CallTally is enabled
   bool request_ended_ = false;
   bool answer_ended_ = false;
   bool answer_complete_ = false;     // the application's half has ended; only the upload may continue

@@ -158,6 +158,10 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   const Duration took = call.took();
   const bool given_up = call.status() == 0 && report.reason == ReasonCode::ResetBySource;
   metrics_->count_status(given_up ? kGivenUpStatus : call.status());
+  const model::CallEnd end = call.end(report.reason, took);
+  const model::CallResult result = model::classify_call(end);
+  metrics_->count_call(result);
+  if (worker_.call_tally().enabled()) call.tally(end, result);
   log(call, report, took);
   const auto& tracing = worker_.snapshot()->tracing;
   const bool traced = call.trace() && tracing &&
@@ -184,7 +188,7 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
 void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   record(call, report);
   const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms().timeout_is_callers && worker_.loop().now() >= call.deadline());
-  if (call.way() && !call.way()->canaries.empty() && !callers_own) worker_.canaries().count(call, report.reason, call.took());
+  if (call.way() && !call.way()->canaries.empty() && !callers_own) worker_.canaries().count(call, call.end(report.reason, call.took()));
   const ReasonCode outcome = broke_off(report.reason) ? report.reason : call.refused().value_or(report.reason);
   if (broke_off(outcome) && !is_mirror())
     worker_.failures().record({from_.direction == Direction::Inbound, from_.source.text(), call.service().text(), outcome},

@@ -205,6 +205,7 @@ void InboundConnection::serve_probe(const Preface& preface) {
 }
 
 void InboundConnection::call(const Preface& preface) {
+  call_state_ = CallState::Pending;
   const LocalInstance* instance = find_instance(*worker_.snapshot(), preface.instance, destination_.text());
   const model::Decision decision = decide(preface.instance, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});

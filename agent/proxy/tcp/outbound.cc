@@ -40,6 +40,7 @@ OutboundConnection::OutboundConnection(WorkerContext& worker, std::unique_ptr<ne
 OutboundConnection::~OutboundConnection() = default;
 
 void OutboundConnection::start() {
+  call_state_ = CallState::Pending;
   if (from_elsewhere()) return let_in();
   const net::Stream& client = *accepted_;
   client_ = std::move(accepted_);
@@ -210,7 +211,9 @@ void OutboundConnection::next_attempt() {
   const MonoTime now = worker_.loop().now();
   const std::size_t attempts_max = worker_.limits().attempts_max;
   if (tries_->attempts.failed() != 0 && (!tries_->attempts.may_go_on(attempts_max) || now >= tries_->deadline)) return refuse(std::move(tries_->last_failure));
-  if (!tries_->attempts.next(worker_.selector(), asked(), now)) {
+  const bool found = tries_->attempts.next(worker_.selector(), asked(), now);
+  if (worker_.call_tally().enabled()) tally_attempt();
+  if (!found) {
     if (tries_->attempts.needs_load()) return await_service(tries_->attempts.service(tries_->service), [this] { next_attempt(); });
     return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
   }
@@ -218,6 +221,16 @@ void OutboundConnection::next_attempt() {
   tries_->began = now;
   if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
   try_remote(tries_->attempts.endpoint(), tries_->attempts.is_last(attempts_max));
+}
+
+// destination_ is still that of the previous attempt.
+void OutboundConnection::tally_attempt() {
+  Attempts& attempts = tries_->attempts;
+  if (attempts.has_chosen() || !tried_) subset_ = attempts.subset();
+  if (!attempts.has_chosen()) return;
+  if (std::exchange(tries_->retry_due, false))
+    worker_.call_tally().count_retry(source_, destination_, {destination_, tried_.get()}, tries_->last_failure.reason);
+  tried_ = attempts.chosen().endpoint;
 }
 
 Asked OutboundConnection::asked() const {
@@ -266,6 +279,7 @@ void OutboundConnection::attempt_failed(EndReport report) {
   if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now))
     worker_.report_ejection(destination_, tries_->attempts.endpoint().instance_id, "unreachable", report);
   tries_->last_failure = std::move(report);
+  tries_->retry_due = true;
   tries_->attempts.exclude();
   next_attempt();
 }

@@ -41,6 +41,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
     MonoTime began{};  // the last one
     MonoTime deadline{};
     EndReport last_failure;
+    bool retry_due = false;  // last_failure counts as retried if another attempt follows
     ServiceName service;  // that the client called; destination_ follows the attempts
     std::unique_ptr<ProgramDial> connect;
     std::unique_ptr<RemoteDial> dial;
@@ -59,6 +60,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   // sets destination_ and instance_address_ instead of returning a route.
   const Route* find_mesh_route(net::Endpoint& dialled);
   void next_attempt();
+  void tally_attempt();
   void try_local(const MeshEndpoint& endpoint);
   void try_remote(const MeshEndpoint& endpoint, bool is_last);
   void local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header);

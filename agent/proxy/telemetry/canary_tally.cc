@@ -3,44 +3,19 @@
 #include <optional>
 
 #include "agent/proxy/http/http_call.h"
-#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 
 using model::ReasonCode;
 
-namespace {
-
-// Policy and faults on purpose: no fault of an instance, whichever it was to be. Limits are: more requests go there than it can take.
-bool is_refusal(ReasonCode end) {
-  switch (end) {
-    case ReasonCode::NoRoute:
-    case ReasonCode::DeniedByIntention:
-    case ReasonCode::DeniedByDefault:
-    case ReasonCode::CallerNotAllowed:
-    case ReasonCode::CallerAmbiguous:
-    case ReasonCode::NoIdentity:
-    case ReasonCode::NoLongerAllowed:
-    case ReasonCode::TokenRequired:
-    case ReasonCode::ClaimsNotAllowed:
-    case ReasonCode::DeniedByAuthorizer:
-    case ReasonCode::FaultInjected: return true;
-    default: return false;
-  }
-}
-
-// Who gives up after the answer has begun has got one; who does before has waited for too long.
-bool has_failed(const HttpCall& call, ReasonCode end) {
-  return broke_off(end) || call.status() == 0 || call.status() >= 500 || net::is_grpc_servers_fault(call.grpc_status().value_or(0)) || call.instances().stands_in();
-}
-
-}  // namespace
-
-void CanaryTally::count(const HttpCall& call, ReasonCode end, Duration took) {
-  const bool own_answer = end == ReasonCode::Connected && !call.instances().has_chosen();  // of its route
-  if (end == ReasonCode::Connected) end = call.refused().value_or(end);
-  if (own_answer || is_refusal(end)) return;
-  const bool failed = has_failed(call, end);
+void CanaryTally::count(const HttpCall& call, const model::CallEnd& end) {
+  const model::CallResult result = model::classify_call(end);
+  // A route's own response, a refusal or a client's mistake says nothing about an instance.
+  const bool own_answer = end.reason == ReasonCode::Connected && !call.instances().has_chosen();
+  if (own_answer || result == model::CallResult::Rejected) return;
+  const bool failed = result == model::CallResult::Failed || call.instances().stands_in();
+  if (!failed && (broke_off(end.reason) || !end.responded)) return;
+  const Duration took = end.took;
   using Counts = std::map<std::pair<std::string, std::uint64_t>, model::CanaryCounts>;
   const auto add = [&](Counts& counts) {
     for (const auto& [splitter, is_canary] : call.way()->canaries) {

@@ -10,7 +10,7 @@
 #include "base/monitor.h"
 #include "base/time.h"
 #include "model/routing/canary.h"
-#include "model/reason_code.h"
+#include "model/telemetry/call_result.h"
 
 namespace mesh::proxy {
 
@@ -19,7 +19,7 @@ class HttpCall;
 class CanaryTally {
  public:
   // A request that has ended. REQUIRES that it went by a way.
-  void count(const HttpCall& call, model::ReasonCode end, Duration took);
+  void count(const HttpCall& call, const model::CallEnd& end);
   [[nodiscard]] model::CanaryReport take();
 
  private:

@@ -65,6 +65,7 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
                             .help = "Connections accepted and not yet closed.",
                             .labels = {"direction"}})),
       closed(registry.counters(pairs("meshd_proxy_closed_total", "Connections closed or rejected, by reason code.", {"reason"}))),
+      calls(registry.counters(pairs("meshd_proxy_calls_total", "HTTP and gRPC requests and other TCP connections, by result: succeeded, failed or rejected.", {"result"}))),
       audited(registry.counters(expiring(
           "meshd_proxy_audited_total",
           "Connections and requests allowed only because of audit mode, by reason code.",
@@ -166,6 +167,11 @@ void WorkerMetrics::closed(Direction direction, const std::string& source, const
              [&] { return metrics_.closed.with({direction_name(direction), source, destination, enum_text(reason)}); }).add();
 }
 
+void WorkerMetrics::tcp_call(Direction direction, const std::string& source, const std::string& destination, model::CallResult result) {
+  remembered(tcp_calls_, key_of(direction, source, destination) + static_cast<char>(result),
+             [&] { return metrics_.calls.with({direction_name(direction), source, destination, enum_text(result)}); }).add();
+}
+
 void WorkerMetrics::audited(const std::string& source, const std::string& destination, model::ReasonCode reason) {
   remembered(audited_, key_of(Direction::Inbound, source, destination) + static_cast<char>(reason),
              [&] { return metrics_.audited.with({source, destination, enum_text(reason)}); }).add();
@@ -187,6 +193,7 @@ void WorkerMetrics::forget_handles() {
   pairs_.clear();
   http_.clear();
   closed_.clear();
+  tcp_calls_.clear();
   audited_.clear();
 }
 
@@ -214,6 +221,12 @@ void HttpHandles::count(ByCode& known, const CounterFamily& family, int code) co
   auto found = std::find_if(known.begin(), known.end(), [code](const auto& one) { return one.first == code; });
   if (found == known.end()) found = known.insert(found, {code, family.with({direction_name(direction_), source_, destination_, std::to_string(code)})});
   found->second.add();
+}
+
+void HttpHandles::count_call(model::CallResult result) {
+  std::optional<Counter>& counter = by_result_[static_cast<std::size_t>(result)];
+  if (!counter) counter = metrics_.calls.with({direction_name(direction_), source_, destination_, enum_text(result)});
+  counter->add();
 }
 
 void HttpHandles::observe(const TimeShares& shares) {

@@ -17,6 +17,7 @@
 #include "agent/proxy/telemetry/mesh_tax.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
+#include "model/telemetry/call_result.h"
 #include "model/telemetry/connection.h"
 #include "model/reason_code.h"
 
@@ -36,6 +37,7 @@ struct ProxyMetrics {
   CounterFamily accepted;            // direction
   GaugeFamily open;                  // direction
   CounterFamily closed;              // direction, source, destination, reason
+  CounterFamily calls;               // direction, source, destination, result
   CounterFamily audited;             // source, destination, reason
   CounterFamily sent_bytes;          // direction, source, destination: towards the destination
   CounterFamily received_bytes;      // direction, source, destination: towards the source
@@ -79,6 +81,7 @@ class HttpHandles {
 
   void count_status(int status) { count(by_status_, metrics_.http_requests, status); }
   void count_grpc(int status) { count(by_grpc_status_, metrics_.grpc_calls, status); }
+  void count_call(model::CallResult result);
   void observe(const TimeShares& shares);  // mesh_tax.h
 
   const PairHandles bytes;
@@ -99,6 +102,7 @@ class HttpHandles {
   const std::string destination_;
   ByCode by_status_;
   ByCode by_grpc_status_;
+  std::optional<Counter> by_result_[3];
   std::optional<Times> times_;
 };
 
@@ -110,6 +114,7 @@ class WorkerMetrics {
   void accepted(Direction direction) const;
   void closed(Direction direction, const std::string& source, const std::string& destination,
               model::ReasonCode reason);
+  void tcp_call(Direction direction, const std::string& source, const std::string& destination, model::CallResult result);
   void audited(const std::string& source, const std::string& destination, model::ReasonCode reason);
   void attempt_failed(const std::string& destination, model::ReasonCode reason) const;
   void ejected(const std::string& destination, std::string_view cause) const;
@@ -134,6 +139,7 @@ class WorkerMetrics {
   std::unordered_map<std::string, PairHandles> pairs_;
   std::unordered_map<std::string, std::shared_ptr<HttpHandles>> http_;
   std::unordered_map<std::string, Counter> closed_;
+  std::unordered_map<std::string, Counter> tcp_calls_;
   std::unordered_map<std::string, Counter> audited_;
 };
 

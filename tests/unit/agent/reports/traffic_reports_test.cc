@@ -21,17 +21,83 @@ TEST_CASE("the sampler reports outbound growth once, also after a series expires
   for (const std::uint64_t count : {5U, 2U}) {
     for (const char* direction : {"outbound", "inbound"})
       metrics.http_requests.with({direction, "web", "api", "503"}).add(count);
-    for (std::uint64_t i = 0; i < count; ++i)
-      metrics.http_seconds.with({"outbound", "web", "api"}).observe(minutes(1));
     const model::TrafficReport report = sampler.sample(registry);
     REQUIRE_EQ(report.pairs.size(), 1);
     EXPECT_EQ(report.pairs[0].counts[TrafficColumn::Requests], count);
     EXPECT_EQ(report.pairs[0].counts[TrafficColumn::Failed], count);
-    EXPECT_EQ(report.pairs[0].counts.back(), count);
     EXPECT(sampler.sample(registry).pairs.empty());
     registry.expire();
     registry.expire();
   }
+}
+
+model::PairCounts counted(std::string destination, std::uint64_t calls, std::uint64_t errors = 0) {
+  model::PairCounts pair;
+  pair.source = "web";
+  pair.destination = std::move(destination);
+  pair.counts.resize(TrafficColumn::End);
+  pair.counts[TrafficColumn::Calls] = calls;
+  pair.counts[TrafficColumn::Errors] = errors;
+  return pair;
+}
+
+void add_path(model::PairCounts& pair, std::string path, std::uint64_t calls, std::uint64_t errors) {
+  model::TrafficSlice& slice = pair.slices.emplace_back();
+  slice.dimension = static_cast<std::uint32_t>(model::TrafficDimension::Path);
+  slice.value = std::move(path);
+  slice.calls = calls;
+  slice.errors = errors;
+}
+
+TEST_CASE("unacknowledged traffic is repeated for a minute, and acknowledged traffic is not") {
+  TrafficBacklog backlog;
+  const MonoTime start(hours(1));
+  const auto reported = [&](int second) -> std::uint64_t {
+    const model::TrafficReport report = backlog.report(start + seconds(second));
+    return report.pairs.empty() ? 0 : report.pairs[0].counts[TrafficColumn::Calls];
+  };
+  backlog.add({counted("api", 1)}, start);
+  EXPECT_EQ(reported(0), 1U);
+  backlog.add({counted("api", 10)}, start + seconds(10));
+  EXPECT_EQ(reported(10), 11U);
+  EXPECT_EQ(reported(61), 10U);
+  backlog.add({counted("api", 100)}, start + seconds(62));
+  backlog.acknowledge();
+  EXPECT_EQ(reported(62), 100U);
+  backlog.acknowledge();
+  EXPECT_EQ(reported(63), 0U);
+}
+
+TEST_CASE("a report keeps the failing and the busiest values, and sums the rest") {
+  model::PairCounts first = counted("api", 0);
+  add_path(first, "/busy", 500, 0);
+  add_path(first, "/broken", 2, 2);
+  model::PairCounts second = first;
+  for (int i = 0; i < 100; ++i) add_path(second, fmt::format("/denied{}", i), 1, 1);
+  const model::TrafficReport report = merge_traffic({first, second});
+  REQUIRE_EQ(report.pairs.size(), 1);
+  std::map<std::string, std::uint64_t> calls;
+  for (const model::TrafficSlice& slice : report.pairs[0].slices) calls[slice.value] = slice.calls;
+  EXPECT_EQ(calls.size(), kReportedValuesMax + 1);
+  EXPECT_EQ(calls["/busy"], 1000U);
+  EXPECT_EQ(calls["/broken"], 4U);
+  EXPECT_EQ(calls["(other)"], 100 - (kReportedValuesMax - 2));
+}
+
+TEST_CASE("a full report fits the servers' limits and keeps the slices of a failing pair") {
+  std::vector<model::PairCounts> parts;
+  for (std::size_t i = 0; i <= model::kTrafficReportPairsMax; ++i) {
+    model::PairCounts& pair = parts.emplace_back(counted(fmt::format("service-{:0>55}", i), 1000));
+    for (int path = 0; path < 3; ++path) add_path(pair, fmt::format("/{:x>250}", path), 1, 0);
+  }
+  parts.back().counts[TrafficColumn::Errors] = 1;
+  const std::string failing = parts.back().destination;
+  const model::TrafficReport report = merge_traffic(std::move(parts));
+  REQUIRE_EQ(report.pairs.size(), model::kTrafficReportPairsMax);
+  EXPECT_EQ(report.pairs[0].destination, failing);
+  EXPECT_EQ(report.pairs[0].slices.size(), 3U);
+  const DecodeLimits limits{.size_max = std::size_t{2} << 20, .memory_max = std::size_t{8} << 20};
+  EXPECT(decode<model::TrafficReport>(encode(report), limits).ok());
 }
 
 }  // namespace mesh::agent::traffic_reports_test

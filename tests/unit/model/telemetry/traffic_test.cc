@@ -33,6 +33,15 @@ TEST_CASE("two readings give rates, shares and times of each pair, the busiest f
   EXPECT_EQ(seen.pairs[1].source, "a\"b");
 }
 
+TEST_CASE("calls and errors come from the calls metric") {
+  std::string after;
+  for (const char* result : {"succeeded", "failed", "rejected"})
+    after += fmt::format("meshd_proxy_calls_total{{direction=\"outbound\",source=\"web\",destination=\"db\",result=\"{}\"}} 4\n", result);
+  const Traffic seen = traffic_between({}, after, seconds(2));
+  REQUIRE_EQ(seen.pairs.size(), 1u);
+  EXPECT_EQ(fmt::format("{} {:.2f}", seen.pairs[0].calls, seen.pairs[0].errors), "6 0.67");
+}
+
 TEST_CASE("an agent that began anew between them has counted from nothing") {
   const Traffic seen = traffic_between(reading(1000), reading(10), seconds(1));
   REQUIRE_EQ(seen.pairs.size(), 1u);

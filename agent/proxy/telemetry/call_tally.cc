@@ -1,0 +1,211 @@
+#include "agent/proxy/telemetry/call_tally.h"
+
+#include <algorithm>
+
+#include "base/hash.h"
+#include "model/telemetry/path_template.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+using model::TrafficDimension;
+
+namespace {
+
+constexpr std::uint64_t kGrpcStatusKey = std::uint64_t{1} << 32;  // plus the gRPC status
+
+std::size_t traffic_latency_bucket(Duration took) {
+  const double time = std::chrono::duration<double>(took).count();
+  const auto& bounds = model::kTrafficLatencyBounds;
+  return static_cast<std::size_t>(std::lower_bound(bounds.begin(), bounds.end(), time) - bounds.begin());
+}
+
+std::uint64_t status_key(const model::CallEnd& end) {
+  return end.grpc_status != 0 ? kGrpcStatusKey + static_cast<std::uint32_t>(end.grpc_status)
+                              : static_cast<std::uint32_t>(end.status);
+}
+
+// An application's own error has a status instead.
+bool has_reason_slice(ReasonCode reason) {
+  return reason != ReasonCode::Connected && reason != ReasonCode::FailureAnswered;
+}
+
+std::string slice_value(TrafficDimension dimension, std::uint64_t key, std::string text) {
+  if (dimension == TrafficDimension::Reason) return std::string(enum_text(static_cast<ReasonCode>(key)));
+  if (dimension == TrafficDimension::Status)
+    return key >= kGrpcStatusKey ? fmt::format("grpc-{}", key - kGrpcStatusKey) : std::to_string(key);
+  // Clients choose paths, which end up in JSON and on terminals.
+  for (char& c : text)
+    if (static_cast<unsigned char>(c) < ' ' || static_cast<unsigned char>(c) > '~') c = '?';
+  return text;
+}
+
+}  // namespace
+
+TalliedInstance::TalliedInstance(const ServiceName& name, const MeshEndpoint* endpoint) : service(&name) {
+  if (endpoint == nullptr) return;
+  node_id = endpoint->node_id.text();
+  id = endpoint->instance_id;
+  zone = endpoint->zone;
+}
+
+void CallTally::Counts::add(bool error, std::size_t bucket) {
+  ++calls;
+  errors += error ? 1U : 0U;
+  if (bucket < kBuckets) ++latencies[bucket];
+}
+
+model::TrafficSlice CallTally::Counts::slice(TrafficDimension dimension, std::string value) const {
+  model::TrafficSlice out;
+  out.dimension = static_cast<std::uint32_t>(dimension);
+  out.value = std::move(value);
+  out.calls = calls;
+  out.errors = errors;
+  out.retried = retried;
+  out.latencies.assign(latencies.begin(), latencies.end());
+  while (!out.latencies.empty() && out.latencies.back() == 0) out.latencies.pop_back();
+  return out;
+}
+
+void CallTally::count(const TalliedCall& call) {
+  Pair* pair = find_pair(call.source, call.destination);
+  if (pair == nullptr) return;
+  const model::CallEnd& end = call.end;
+  const bool error = call.result != model::CallResult::Succeeded;
+  const std::size_t bucket = end.http ? traffic_latency_bucket(end.took) : kBuckets;
+  pair->total.add(error, bucket);
+  if (!call.instance.id.empty()) instance_row(*pair, call.instance, error).counts.add(error, bucket);
+  if (!call.subset.empty())
+    row(pair->subsets, xxh3_64(call.subset), error, call.subset).counts.add(error, bucket);
+  if (!call.path.empty()) path_row(*pair, call, error).counts.add(error, bucket);
+  if (end.status != 0) row(pair->statuses, status_key(end), error).counts.add(error, bucket);
+  if (has_reason_slice(end.reason))
+    row(pair->reasons, static_cast<std::uint64_t>(end.reason), error).counts.add(error, bucket);
+}
+
+void CallTally::count_retry(const CallerName& source, const ServiceName& destination,
+                            const TalliedInstance& instance, ReasonCode reason) {
+  Pair* pair = find_pair(source, destination);
+  if (pair == nullptr) return;
+  ++pair->total.retried;
+  if (!instance.id.empty()) ++instance_row(*pair, instance, true).counts.retried;
+  if (has_reason_slice(reason)) ++row(pair->reasons, static_cast<std::uint64_t>(reason), true).counts.retried;
+}
+
+CallTally::Pair* CallTally::find_pair(const CallerName& source, const ServiceName& destination) {
+  const std::uint64_t key = xxh3_64(destination.text(), xxh3_64(source.text()));
+  if (const auto found = pairs_.find(key); found != pairs_.end()) return &found->second;
+  // Another site can create any number of callers, which must leave room for local ones.
+  if (pairs_.size() >= model::kTrafficReportPairsMax / (source.is_remote() ? 2 : 1)) return nullptr;
+  Pair& pair = pairs_[key];
+  pair.source = source;
+  pair.destination = destination;
+  return &pair;
+}
+
+CallTally::Row& CallTally::row(Dimension& dimension, std::uint64_t key, bool error, std::string_view text,
+                               std::size_t limit) {
+  if (const auto found = dimension.rows.find(key); found != dimension.rows.end()) return found->second;
+  const std::size_t quarters = error ? 4 : 3;
+  if (dimension.rows.size() >= limit / 4 * quarters || rows_ >= kTalliedRowsMax / 4 * quarters)
+    return dimension.other;
+  ++rows_;
+  Row& added = dimension.rows[key];
+  added.text = text;
+  return added;
+}
+
+CallTally::Row& CallTally::instance_row(Pair& pair, const TalliedInstance& instance, bool error) {
+  const std::uint64_t key = xxh3_64(instance.id, xxh3_64(instance.node_id));
+  Row& found = row(pair.instances, key, error, instance.id, kTalliedInstancesMax);
+  if (!found.counts.empty() || &found == &pair.instances.other) return found;
+  if (!found.location) found.location = std::make_unique<Location>();
+  found.location->service = *instance.service;  // once per report, since a host may change its zone
+  found.location->node_id = instance.node_id;
+  found.location->zone = instance.zone;
+  return found;
+}
+
+CallTally::Row& CallTally::path_row(Pair& pair, const TalliedCall& call, bool error) {
+  auto& rows = pair.paths.rows;
+  // A path without IDs is its own template.
+  if (const auto found = rows.find(xxh3_64(call.path)); found != rows.end()) return found->second;
+  path_.clear();
+  model::append_path_template(path_, call.path);
+  const std::uint64_t key = xxh3_64(path_);
+  const bool may_be_scan = !error && call.end.status >= 300;
+  if (may_be_scan && !rows.contains(key)) return pair.paths.other;
+  return row(pair.paths, key, error, path_);
+}
+
+std::vector<model::PairCounts> CallTally::take(const ProxySnapshot& snapshot) {
+  std::vector<model::PairCounts> taken;
+  for (auto at = pairs_.begin(); at != pairs_.end();) {
+    Pair& pair = at->second;
+    const bool idle = pair.total.empty();
+    if (!idle) taken.push_back(list(pair, snapshot));
+    pair.total = {};
+    for (Dimension* dimension : {&pair.instances, &pair.subsets, &pair.paths, &pair.statuses, &pair.reasons})
+      reset(*dimension);
+    at = idle ? pairs_.erase(at) : std::next(at);
+  }
+  return taken;
+}
+
+// A value that was seen more than once keeps its row, so a scan of random paths cannot displace it.
+void CallTally::reset(Dimension& dimension) {
+  rows_ -= std::erase_if(dimension.rows, [](const auto& entry) {
+    return entry.second.counts.calls + entry.second.counts.retried < 2;
+  });
+  for (auto& [key, kept] : dimension.rows) kept.counts = {};
+  dimension.other.counts = {};
+}
+
+model::PairCounts CallTally::list(const Pair& pair, const ProxySnapshot& snapshot) {
+  model::PairCounts out;
+  out.source = pair.source.text();
+  out.destination = pair.destination.text();
+  out.counts.resize(model::TrafficColumn::End);
+  out.counts[model::TrafficColumn::Calls] = pair.total.calls;
+  out.counts[model::TrafficColumn::Errors] = pair.total.errors;
+  std::ranges::copy(pair.total.latencies, &out.counts[model::TrafficColumn::Latency]);
+  list_instances(pair, snapshot, out);
+  list_values(pair.subsets, TrafficDimension::Subset, out);
+  list_values(pair.paths, TrafficDimension::Path, out);
+  list_values(pair.statuses, TrafficDimension::Status, out);
+  list_values(pair.reasons, TrafficDimension::Reason, out);
+  if (!pair.source.is_remote() && pair.total.calls != 0)
+    out.slices.emplace_back(pair.total.slice(TrafficDimension::CallerHost, snapshot.node_name)).retried = 0;
+  return out;
+}
+
+void CallTally::list_instances(const Pair& pair, const ProxySnapshot& snapshot, model::PairCounts& out) {
+  bool has_zones = false;
+  for (const auto& [key, instance] : pair.instances.rows) {
+    const Counts& counts = instance.counts;
+    if (counts.empty()) continue;
+    const Location& location = *instance.location;
+    const std::string host = host_name(snapshot, location.service, location.node_id);
+    out.slices.push_back(counts.slice(TrafficDimension::Instance, fmt::format("{}/{}", host, instance.text)));
+    out.slices.push_back(counts.slice(TrafficDimension::Host, host));
+    if (location.zone.empty()) continue;
+    out.slices.push_back(counts.slice(TrafficDimension::Zone, location.zone));
+    has_zones = true;
+  }
+  const Counts& other = pair.instances.other.counts;
+  if (other.empty()) return;
+  const std::string value(model::kOtherSlices);
+  out.slices.push_back(other.slice(TrafficDimension::Instance, value));
+  out.slices.push_back(other.slice(TrafficDimension::Host, value));
+  if (has_zones) out.slices.push_back(other.slice(TrafficDimension::Zone, value));
+}
+
+void CallTally::list_values(const Dimension& values, TrafficDimension dimension, model::PairCounts& out) {
+  for (const auto& [key, value] : values.rows)
+    if (!value.counts.empty())
+      out.slices.push_back(value.counts.slice(dimension, slice_value(dimension, key, value.text)));
+  if (!values.other.counts.empty())
+    out.slices.push_back(values.other.counts.slice(dimension, std::string(model::kOtherSlices)));
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,105 @@
+// Counts one worker's calls by service pair and by each dimension of model/telemetry/traffic_slice.h.
+//
+// A call costs a hash lookup for its pair and for each dimension. Only a new value allocates. Names of
+// hosts and the texts of slices are derived in take(). Worker loop only.
+#pragma once
+
+#include <unordered_map>
+
+#include "agent/proxy/snapshot.h"
+#include "model/telemetry/call_result.h"
+#include "model/telemetry/traffic_history.h"
+
+namespace mesh::proxy {
+
+// Values beyond these limits count as kOtherSlices. A quarter of each limit is reserved for errors.
+inline constexpr std::size_t kTalliedInstancesMax = 256;  // per pair
+inline constexpr std::size_t kTalliedValuesMax = 64;      // per pair and other dimension
+inline constexpr std::size_t kTalliedRowsMax = 16'384;    // per worker
+
+// The instance that a call or an attempt went to. Empty if there was none.
+struct TalliedInstance {
+  TalliedInstance() = default;
+  TalliedInstance(const ServiceName& name, const MeshEndpoint* endpoint);
+
+  const ServiceName* service = nullptr;
+  std::string_view node_id;
+  std::string_view id;
+  std::string_view zone;
+};
+
+struct TalliedCall {
+  const CallerName& source;
+  const ServiceName& destination;
+  const model::CallEnd& end;
+  model::CallResult result = model::CallResult::Succeeded;
+  TalliedInstance instance{};
+  std::string_view subset{};
+  std::string_view path{};  // normalized
+};
+
+class CallTally {
+ public:
+  // Callers check enabled() first, so that a host that does not report pays nothing.
+  void enable() { enabled_ = true; }
+  [[nodiscard]] bool enabled() const { return enabled_; }
+
+  void count(const TalliedCall& call);
+  // A failed attempt that another attempt followed.
+  void count_retry(const CallerName& source, const ServiceName& destination, const TalliedInstance& instance,
+                   model::ReasonCode reason);
+
+  // The slices and the Calls, Errors and latency columns since the previous call. A pair may have several
+  // slices with the same value, which the caller adds up.
+  [[nodiscard]] std::vector<model::PairCounts> take(const ProxySnapshot& snapshot);
+
+ private:
+  static constexpr std::size_t kBuckets = model::kTrafficLatencyBounds.size() + 1;
+  struct Counts {
+    std::uint32_t calls = 0;
+    std::uint32_t errors = 0;
+    std::uint32_t retried = 0;
+    std::array<std::uint32_t, kBuckets> latencies{};
+
+    void add(bool error, std::size_t bucket);  // kBuckets: the call has no latency
+    [[nodiscard]] bool empty() const { return calls == 0 && retried == 0; }
+    [[nodiscard]] model::TrafficSlice slice(model::TrafficDimension dimension, std::string value) const;
+  };
+  struct Location {
+    ServiceName service;
+    std::string node_id;
+    std::string zone;
+  };
+  struct Row {
+    Counts counts;
+    std::string text;                    // of an instance, subset or path
+    std::unique_ptr<Location> location;  // of an instance
+  };
+  struct Dimension {
+    std::unordered_map<std::uint64_t, Row> rows;  // by status or reason code, or by the hash of the text
+    Row other;
+  };
+  struct Pair {
+    CallerName source;
+    ServiceName destination;
+    Counts total;
+    Dimension instances, subsets, paths, statuses, reasons;
+  };
+
+  [[nodiscard]] Pair* find_pair(const CallerName& source, const ServiceName& destination);
+  [[nodiscard]] Row& row(Dimension& dimension, std::uint64_t key, bool error, std::string_view text = {},
+                         std::size_t limit = kTalliedValuesMax);
+  [[nodiscard]] Row& instance_row(Pair& pair, const TalliedInstance& instance, bool error);
+  [[nodiscard]] Row& path_row(Pair& pair, const TalliedCall& call, bool error);
+  static void list_instances(const Pair& pair, const ProxySnapshot& snapshot, model::PairCounts& out);
+  static void list_values(const Dimension& values, model::TrafficDimension dimension, model::PairCounts& out);
+  [[nodiscard]] static model::PairCounts list(const Pair& pair, const ProxySnapshot& snapshot);
+  void reset(Dimension& dimension);
+
+  bool enabled_ = false;
+  std::unordered_map<std::uint64_t, Pair> pairs_;  // by the hash of both names
+  std::size_t rows_ = 0;
+  std::string path_;  // reused for each template
+};
+
+}  // namespace mesh::proxy

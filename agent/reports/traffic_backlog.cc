@@ -1,0 +1,129 @@
+#include "agent/reports/traffic_backlog.h"
+
+#include <algorithm>
+#include <map>
+#include <span>
+
+#include "model/peering/service_key.h"
+
+namespace mesh::agent {
+
+using model::PairCounts;
+using model::TrafficSlice;
+
+namespace {
+
+void add_columns(ListOf<std::uint64_t>& sum, const ListOf<std::uint64_t>& part) {
+  if (sum.size() < part.size()) sum.resize(part.size());
+  for (std::size_t i = 0; i < part.size(); ++i) sum[i] += part[i];
+}
+
+void add_slice_counts(TrafficSlice& sum, const TrafficSlice& part) {
+  sum.calls += part.calls;
+  sum.errors += part.errors;
+  sum.retried += part.retried;
+  add_columns(sum.latencies, part.latencies);
+}
+
+// Keeps half of the limit for the values with the most errors, and the rest for the busiest ones.
+void append_limited(std::vector<TrafficSlice> values, TrafficSlice other, ListOf<TrafficSlice>& out) {
+  const bool locates = other.dimension == static_cast<std::uint32_t>(model::TrafficDimension::Instance) ||
+                       other.dimension == static_cast<std::uint32_t>(model::TrafficDimension::Host);
+  const std::size_t limit = locates ? kReportedInstancesMax : kReportedValuesMax;
+  if (values.size() > limit) {
+    std::ranges::sort(values, [](const TrafficSlice& a, const TrafficSlice& b) {
+      return std::pair(a.errors + a.retried, a.calls) > std::pair(b.errors + b.retried, b.calls);
+    });
+    std::ranges::sort(std::span(values).subspan(limit / 2),
+                      [](const TrafficSlice& a, const TrafficSlice& b) { return a.calls > b.calls; });
+    for (const TrafficSlice& rest : std::span(values).subspan(limit)) add_slice_counts(other, rest);
+    values.resize(limit);
+  }
+  for (TrafficSlice& value : values) out.push_back(std::move(value));
+  if (other.calls + other.retried != 0) out.push_back(std::move(other));
+}
+
+ListOf<TrafficSlice> merged_slices(const ListOf<TrafficSlice>& parts) {
+  std::map<std::uint32_t, std::map<std::string, TrafficSlice>> dimensions;
+  for (const TrafficSlice& part : parts) add_slice_counts(dimensions[part.dimension][part.value], part);
+  ListOf<TrafficSlice> out;
+  for (auto& [dimension, by_value] : dimensions) {
+    by_value.try_emplace(std::string(model::kOtherSlices));
+    TrafficSlice other;
+    std::vector<TrafficSlice> values;
+    for (auto& [value, slice] : by_value) {
+      slice.dimension = dimension;
+      slice.value = value;
+      (value == model::kOtherSlices ? other : values.emplace_back()) = std::move(slice);
+    }
+    append_limited(std::move(values), std::move(other), out);
+  }
+  return out;
+}
+
+std::vector<PairCounts> merged_pairs(std::vector<PairCounts> parts) {
+  std::vector<PairCounts> pairs;
+  std::map<std::pair<std::string, std::string>, std::size_t> positions;
+  for (PairCounts& part : parts) {
+    const auto [at, added] = positions.try_emplace({part.source, part.destination}, pairs.size());
+    if (added) {
+      pairs.emplace_back(std::move(part)).counts.resize(model::TrafficColumn::End);
+      continue;
+    }
+    PairCounts& pair = pairs[at->second];
+    add_columns(pair.counts, part.counts);
+    for (TrafficSlice& slice : part.slices) pair.slices.push_back(std::move(slice));
+  }
+  return pairs;
+}
+
+}  // namespace
+
+model::TrafficReport merge_traffic(std::vector<PairCounts> parts) {
+  std::vector<PairCounts> pairs = merged_pairs(std::move(parts));
+  // Another site chooses its callers' names, so they come last.
+  const auto rank = [](const PairCounts& pair) {
+    return std::tuple(!model::is_peer_key(pair.source), pair.counts[model::TrafficColumn::Errors],
+                      pair.counts[model::TrafficColumn::Calls]);
+  };
+  std::ranges::sort(pairs, [&rank](const PairCounts& a, const PairCounts& b) { return rank(a) > rank(b); });
+  model::TrafficReport report;
+  std::size_t remote = 0;
+  std::size_t slices = 0;
+  std::size_t slice_bytes = 0;
+  for (PairCounts& pair : pairs) {
+    if (report.pairs.size() == model::kTrafficReportPairsMax) break;
+    if (model::is_peer_key(pair.source) && ++remote > model::kTrafficReportPairsMax / 2) break;
+    pair.slices = merged_slices(pair.slices);
+    std::size_t bytes = 0;
+    for (const TrafficSlice& slice : pair.slices) bytes += encode(slice).size();
+    if (slices + pair.slices.size() > kReportedSlicesMax || slice_bytes + bytes > kReportedSliceBytesMax) {
+      pair.slices = ListOf<TrafficSlice>();
+    } else {
+      slices += pair.slices.size();
+      slice_bytes += bytes;
+    }
+    report.pairs.push_back(std::move(pair));
+  }
+  return report;
+}
+
+void TrafficBacklog::add(std::vector<PairCounts> parts, MonoTime now) {
+  if (!parts.empty()) batches_.push_back({now, merge_traffic(std::move(parts))});
+}
+
+model::TrafficReport TrafficBacklog::report(MonoTime now) {
+  while (!batches_.empty() && now - batches_.front().added > kTrafficBacklogTime) batches_.pop_front();
+  for (Batch& batch : batches_) batch.reported = true;
+  if (batches_.size() == 1) return batches_.front().traffic;
+  std::vector<PairCounts> parts;
+  for (const Batch& batch : batches_)
+    parts.insert(parts.end(), batch.traffic.pairs.begin(), batch.traffic.pairs.end());
+  return merge_traffic(std::move(parts));
+}
+
+void TrafficBacklog::acknowledge() {
+  while (!batches_.empty() && batches_.front().reported) batches_.pop_front();
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,88 @@
+#include "agent/proxy/telemetry/call_tally.h"
+
+#include "tests/unit/agent/proxy/http/http_site.h"
+
+namespace mesh::proxy::call_tally_test {
+
+using model::TrafficDimension;
+using Slices = std::map<std::string, std::string>;  // "calls errors retried" by value
+
+Slices slices_of(const std::vector<model::PairCounts>& pairs, TrafficDimension dimension) {
+  Slices out;
+  for (const model::PairCounts& pair : pairs)
+    for (const model::TrafficSlice& slice : pair.slices)
+      if (slice.dimension == static_cast<std::uint32_t>(dimension))
+        out[slice.value] = fmt::format("{} {} {}", slice.calls, slice.errors, slice.retried);
+  return out;
+}
+
+std::vector<model::PairCounts> taken_from(TwoHosts& two, Host& host) {
+  std::optional<std::vector<model::PairCounts>> taken;
+  host.proxy->take_calls(two.loop.ref(),
+                         [&](std::vector<model::PairCounts> pairs) { taken = std::move(pairs); });
+  REQUIRE(two.until([&] { return taken.has_value(); }));
+  return *taken;
+}
+
+void count_request(CallTally& tally, std::string_view path, int status) {
+  const model::CallEnd end{.http = true, .status = status, .responded = true};
+  tally.count(
+      {.source = "web", .destination = "api", .end = end, .result = model::classify_call(end), .path = path});
+}
+
+TEST_CASE("the caller's host tallies requests with the reason that the other agent returned") {
+  HttpSite site;
+  site.get("/before");
+  site.two.a.proxy->enable_call_tally();
+  site.two.b.proxy->enable_call_tally();
+  EXPECT(taken_from(site.two, site.two.a).empty());
+  for (const char* path : {"/users/1", "/users/2?q=1"}) site.get(path);
+  site.two.b.rules({}, model::IntentionAction::Deny);
+  site.two.b.publish();
+  EXPECT(site.get("/admin").starts_with("403 "));
+  const auto pairs = taken_from(site.two, site.two.a);
+  REQUIRE_EQ(pairs.size(), 1U);
+  EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Calls], 3U);
+  EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Errors], 1U);
+  EXPECT(slices_of(pairs, TrafficDimension::Path) == (Slices{{"/users/{}", "2 0 0"}, {"/admin", "1 1 0"}}));
+  EXPECT(slices_of(pairs, TrafficDimension::Status) == (Slices{{"200", "2 0 0"}, {"403", "1 1 0"}}));
+  EXPECT(slices_of(pairs, TrafficDimension::Reason) == (Slices{{"DENIED_BY_DEFAULT", "1 1 0"}}));
+  EXPECT_EQ(slices_of(pairs, TrafficDimension::Instance).size(), 1U);
+  EXPECT(taken_from(site.two, site.two.b).empty());
+}
+
+TEST_CASE("a retried attempt shows on its instance, host, zone and reason, but is not a call") {
+  CallTally tally;
+  MeshEndpoint endpoint;
+  endpoint.node_id = model::NodeId("n1");
+  endpoint.instance_id = "api-1";
+  endpoint.zone = "east";
+  const ServiceName api = "api";
+  tally.count_retry("web", api, {api, &endpoint}, model::ReasonCode::ConnectRefused);
+  const auto pairs = tally.take(ProxySnapshot());
+  REQUIRE_EQ(pairs.size(), 1U);
+  EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Calls], 0U);
+  EXPECT(slices_of(pairs, TrafficDimension::Instance) == (Slices{{"n1/api-1", "0 0 1"}}));
+  EXPECT(slices_of(pairs, TrafficDimension::Host) == (Slices{{"n1", "0 0 1"}}));
+  EXPECT(slices_of(pairs, TrafficDimension::Zone) == (Slices{{"east", "0 0 1"}}));
+  EXPECT(slices_of(pairs, TrafficDimension::Reason) == (Slices{{"CONNECT_REFUSED", "0 0 1"}}));
+  EXPECT(tally.take(ProxySnapshot()).empty());
+}
+
+TEST_CASE("a scan of random paths displaces neither known paths nor failing ones") {
+  for (const int status : {404, 200}) {
+    CallTally tally;
+    for (int i = 0; i < 2; ++i) count_request(tally, "/orders", 200);
+    EXPECT_EQ(tally.take(ProxySnapshot()).size(), 1U);
+    for (int i = 0; i < 1000; ++i) count_request(tally, fmt::format("/scan{}", i), status);
+    count_request(tally, "/orders", 200);
+    count_request(tally, "/broken", 500);
+    Slices paths = slices_of(tally.take(ProxySnapshot()), TrafficDimension::Path);
+    EXPECT(paths.size() <= (status == 404 ? 3 : kTalliedValuesMax));
+    EXPECT_EQ(paths["/orders"], "1 0 0");
+    EXPECT_EQ(paths["/broken"], "1 1 0");
+    EXPECT(paths.contains("(other)"));
+  }
+}
+
+}  // namespace mesh::proxy::call_tally_test
