@@ -12,8 +12,9 @@ void CanaryTally::count(const HttpCall& call, const model::CallEnd& end) {
   const model::CallResult result = model::classify_call(end);
   // A route's own response, a refusal or a client's mistake says nothing about an instance.
   const bool own_answer = end.reason == ReasonCode::Connected && !call.instances().has_chosen();
-  if (own_answer || result == model::CallResult::Rejected) return;
-  const bool failed = result == model::CallResult::Failed || call.instances().stands_in();
+  const bool limited = end.reason == ReasonCode::RateLimited;  // the split sends more than its instances accept
+  if (own_answer || (result == model::CallResult::Rejected && !limited)) return;
+  const bool failed = result != model::CallResult::Succeeded || call.instances().stands_in();
   if (!failed && (broke_off(end.reason) || !end.responded)) return;
   const Duration took = end.took;
   using Counts = std::map<std::pair<std::string, std::uint64_t>, model::CanaryCounts>;
