@@ -25,7 +25,8 @@ def summary(problems):
 def names_causes(problems, causes):
     texts = [f"{problem['Title']} {problem['Cause']}" for problem in problems[:len(causes)]]
     return len(texts) == len(causes) and any(
-        all(re.search(pattern, text, re.IGNORECASE) for patterns, text in zip(order, texts) for pattern in patterns)
+        all(re.search(pattern, text, re.IGNORECASE)
+            for patterns, text in zip(order, texts) for pattern in patterns)
         for order in itertools.permutations(causes))
 
 
@@ -36,7 +37,8 @@ class Investigation:
     def await_calm(self):
         def calm():
             found = self.mesh.problems()
-            return not found["Problems"] and not found["Stale"] and set(self.mesh.statuses().values()) == {"passing"}
+            statuses = set(self.mesh.statuses().values())
+            return not found["Problems"] and not found["Stale"] and statuses == {"passing"}
         try:
             wait_until("calm", calm, 2 * PATIENCE_SECONDS, 1)
         except Failed:
@@ -61,7 +63,8 @@ class Investigation:
 
     def run_commands(self, problems):
         """Changes run last, because they end the incident."""
-        commands = {action["Command"] for problem in problems for action in problem["Actions"] if "Command" in action}
+        commands = {action["Command"] for problem in problems for action in problem["Actions"]
+                    if "Command" in action}
         for command in sorted(commands, key=lambda text: bool(re.search(" (undo|allow) ", text))):
             status, output = self.mesh.shell(command, 3 if " tap " in command else 60)
             if self.verbose:
@@ -117,17 +120,18 @@ def main():
     parser.add_argument("build")
     parser.add_argument("--part", default="1/1", help="I/N runs every Nth incident, from the Ith")
     parser.add_argument("--only", default="", help="a regular expression for the names of incidents")
-    parser.add_argument("--timed", action="store_true", help=f"require 90%% of causes within {PROMPT_SECONDS} s")
-    parser.add_argument("--healthy-minutes", type=float, help="run healthy traffic and rolling restarts instead")
-    parser.add_argument("--verbose", action="store_true", help="print the problems and the output of their commands")
+    parser.add_argument("--timed", action="store_true", help="require 90%% of causes within 30 s")
+    parser.add_argument("--healthy-minutes", type=float, help="run rolling restarts instead")
+    parser.add_argument("--verbose", action="store_true", help="print problems and command output")
     options = parser.parse_args()
     first, stride = map(int, options.part.split("/"))
-    incidents = [incident for incident in INCIDENTS if re.search(options.only, incident.name)][first - 1::stride]
+    incidents = [each for each in INCIDENTS if re.search(options.only, each.name)][first - 1::stride]
     steps = Steps()
     with running_tiers(options.build) as mesh:
         test = Investigation(mesh, options.verbose)
         if steps.step("a healthy mesh has no problem", test.await_calm) and options.healthy_minutes:
-            steps.step("rolling restarts raise no problem", lambda: test.rolling_restarts(options.healthy_minutes))
+            steps.step("rolling restarts raise no problem",
+                       lambda: test.rolling_restarts(options.healthy_minutes))
         elif not steps.failed:
             for incident in incidents:
                 if "slow" in incident.name:

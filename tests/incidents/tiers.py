@@ -23,9 +23,11 @@ SERVICES = {
     "client": (0, "a", "http", False, {"/": [
         ("web", "/orders/{}"), ("web", "/refunds"), ("web", "/products/{}"), ("web", "/favicon.ico"),
         ("search", "/search")]}),
-    "web": (1, "a", "http", True, {"/orders": [("orders", "/orders/{}")], "/refunds": [("orders", "/refunds")],
+    "web": (1, "a", "http", True, {"/orders": [("orders", "/orders/{}")],
+                                   "/refunds": [("orders", "/refunds")],
                                    "/products": [("catalog", "/products/{}")]}),
-    "orders": (2, "cd", "http", True, {"/orders": [("postgres", None)], "/refunds": [("payments", "/charges")]}),
+    "orders": (2, "cd", "http", True, {"/orders": [("postgres", None)],
+                                       "/refunds": [("payments", "/charges")]}),
     "catalog": (2, "ab", "http", True, {"/products": [("redis", None)]}),
     "payments": (3, "cd", "http", True, {"/charges": []}),
     "postgres": (3, "d", "tcp", True, {}),
@@ -45,7 +47,7 @@ def upstream_port(source, destination):
 def definition(name, letter):
     _, _, protocol, checked, _ = SERVICES[name]
     port = PORTS[name]
-    target = {"tcp": f"127.0.0.1:{port}"} if protocol == "tcp" else {"http": f"http://127.0.0.1:{port}/health"}
+    target = {protocol: f"127.0.0.1:{port}" if protocol == "tcp" else f"http://127.0.0.1:{port}/health"}
     return {"name": name, "id": f"{name}-{letter}", "port": port, "protocol": protocol,
             "meta": {"version": "2" if letter in "bd" else "1"}, "process": {"user": str(50000 + port)},
             "checks": [{**target, "interval": "2s", "flap": {"off": True}}] if checked else [],
@@ -108,8 +110,8 @@ class Tiers:
         """Runs a command as an operator on the server would. Returns its status and output."""
         path = os.path.dirname(self.programs.meshctl) + os.pathsep + os.environ["PATH"]
         environment = ["env", f"PATH={path}", f"MESHD_HTTP_ADDR={self.server.socket}"]
-        status, out, errors = self.server.host.run([*environment, "timeout", str(seconds), "sh", "-c", command],
-                                                   seconds + 30, check=False)
+        words = [*environment, "timeout", str(seconds), "sh", "-c", command]
+        status, out, errors = self.server.host.run(words, seconds + 30, check=False)
         return status, out + errors
 
     def write_faults(self):
@@ -118,14 +120,16 @@ class Tiers:
         os.replace(out.name, self.faults_file)
 
     def set_intention(self, source, destination, action):
-        self.api.put(f"/v1/connect/intentions/exact?source={source}&destination={destination}", {"Action": action})
+        self.api.put(f"/v1/connect/intentions/exact?source={source}&destination={destination}",
+                     {"Action": action})
 
     def repair(self):
         self.repairs.close()
 
     def misbehave(self, target, **fault):
         """`target` is an instance or a whole service."""
-        instances = [f"{target}-{letter}" for letter in SERVICES[target][1]] if target in SERVICES else [target]
+        letters = SERVICES[target][1] if target in SERVICES else ""
+        instances = [f"{target}-{letter}" for letter in letters] or [target]
         self.faults.update({instance: fault for instance in instances})
         self.write_faults()
         self.repairs.callback(self.write_faults)
@@ -165,7 +169,8 @@ class Tiers:
 
     def firewall(self, letter, hook, rule):
         host = self.on[letter].host
-        host.run(["nft", f"table inet planted {{ chain planted {{ type filter hook {hook} priority 0; {rule}; }}; }}"])
+        chain = f"chain planted {{ type filter hook {hook} priority 0; {rule}; }}"
+        host.run(["nft", f"table inet planted {{ {chain}; }}"])
         self.repairs.callback(host.run, ["nft", "delete table inet planted"])
 
     def kill_agent(self, letter):

@@ -1,10 +1,10 @@
-"""The applications of one host. A request calls the application's dependencies, and fails if one of them does.
+"""The applications of one host. A request calls its dependencies, and fails if one of them does.
 
 usage: tiers_app.py FAULTS PLANS
 
-PLANS is a JSON list with one object per instance: "id", "uid", "port", "protocol", "calls" (by request path, a list
-of [upstream port, path or null for TCP]) and "rate" (requests per second that it makes on its own, for each path).
-FAULTS is a JSON file with the current misbehavior of each instance.
+PLANS is a JSON list with one object per instance: "id", "uid", "port", "protocol", "tier", "calls"
+(by request path, a list of [upstream port, path or null for TCP]) and "rate" (how often per second it makes
+each call on its own). FAULTS is a JSON file with the current misbehavior of each instance.
 """
 
 import asyncio
