@@ -348,6 +348,7 @@ void Agent::ask_status() {
     if (response.ok() && response->removed) return told_removed();
     if (response.ok()) {
       take_clock(response->time, mono_now() - asked);
+      term_ = response->term;
       rollout_.set_term(response->term);
       kv_bytes_ = response->kv_bytes;
       kv_bytes_max_ = response->kv_bytes_max;
@@ -399,6 +400,7 @@ void Agent::publish() {
                                                     .connected = link_.replica().connected(),
                                                     .fresh_at = link_.replica().fresh_at(),
                                                     .leader = leader_,
+                                                    .term = term_,
                                                     .members = members_,
                                                     .user_events = user_events_,
                                                     .clock_ahead = clock_ahead_,

@@ -156,6 +156,7 @@ class Agent {
   std::vector<std::string> aliases_;       // ids of such checks
   std::vector<std::string> own_checks_;    // of the configuration, outside of its services
   std::string leader_;
+  std::uint64_t term_ = 0;
   MembersPtr members_;
   std::shared_ptr<const ListenAddresses> listening_;
   UserEventsPtr user_events_;

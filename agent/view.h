@@ -32,6 +32,7 @@ struct AgentView {
   bool connected = false;     // the watch stream stands
   MonoTime fresh_at{};        // the catalog was current on the leader at this time, as far as this agent knows
   std::string leader;         // ADDRESS:PORT of the leader's RPC; empty: not known
+  std::uint64_t term = 0;     // the Raft term that a server last reported
   MembersPtr members = nullptr;  // by gossip, this host first; null: this agent does not gossip
   UserEventsPtr user_events = nullptr;  // null: none yet
   std::optional<Duration> clock_ahead{};  // of this host's clock before the servers'; none: not known

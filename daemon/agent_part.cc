@@ -10,6 +10,7 @@
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "daemon/host_config.h"
 #include "daemon/readiness.h"
 #include "model/identity/token.h"
 #include "net/loop/loop_call.h"
@@ -149,6 +150,10 @@ Status AgentPart::open_services(AgentServices::Options options, net::HandshakePo
   services_ = std::move(opened);
   if (containers_ != nullptr) services_->builder().add(*containers_);
   services_->update(agent_->view());
+  UniqueFunction<agent::DoctorFacts()> read_facts;
+  if (allows_remote_diagnostics(options_.config)) read_facts = [this] { return facts(); };
+  host_reports_ = std::make_unique<agent::HostReports>(loop_, *channel_, std::move(read_facts));
+  host_reports_->on_view(*agent_->view());
   return {};
 }
 
@@ -371,6 +376,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
   const bool serves =
       view->replica_ready && !view->leader.empty() && view->catalog.node(options_.agent.node.id) != nullptr;
   if (services_ != nullptr) services_->update(view);
+  if (host_reports_ != nullptr) host_reports_->on_view(*view);
   if (gossip_ != nullptr) gossip_->update(view);
   if (gossip_keys_ != nullptr) gossip_keys_->update(*view);
   if (const model::Node* self = view->catalog.node(options_.agent.node.id); self != nullptr && options_.membership)
@@ -383,6 +389,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
 }
 
 void AgentPart::stop() {
+  host_reports_.reset();
   containers_.reset();
   services_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();

@@ -14,6 +14,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
+#include "agent/reports/host_reports.h"
 #include "daemon/agent_services.h"
 #include "daemon/clone_guard.h"
 #include "daemon/api_loop.h"
@@ -138,6 +139,7 @@ class AgentPart {
   std::unique_ptr<GossipPart> gossip_;
   std::unique_ptr<GossipKeys> gossip_keys_;
   std::unique_ptr<AgentServices> services_;  // null while there is no proxy
+  std::unique_ptr<agent::HostReports> host_reports_;  // likewise
   std::unique_ptr<ContainerPart> containers_;  // null unless the host has joined
   dns::Server::SteeredSockets dns_;
   std::vector<std::string> servers_told_;  // by servers, or at the join

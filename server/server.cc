@@ -28,6 +28,7 @@
 #include "server/rpc/write_service.h"
 #include "server/traffic/canary_duty.h"
 #include "server/traffic/flow_service.h"
+#include "server/problems/problem_service.h"
 #include "server/traffic/overview_service.h"
 #include "server/traffic/rate_duty.h"
 #include "server/traffic/rollout_service.h"
@@ -143,7 +144,8 @@ void Server::make_services(const ServerOptions& options) {
   add_service<SessionService>();
   add_service<CanaryDuty>();
   add_service<FlowService>();
-  add_service<TrafficService>();
+  auto& traffic = add_service<TrafficService>();
+  add_service<ProblemService>(traffic);
   add_service<OverviewService>();
   add_service<RelayService>();
   add_service<LookupService>();

@@ -24,6 +24,8 @@ class CatchUp {
   // Likewise with a view that has these topics; or with not_loaded() after kTopicLoadTimeout.
   void load(model::TopicSet topics, Done done);
   void on_view(AgentViewPtr view);
+  // The latest view; that of a call is as old as the call.
+  [[nodiscard]] const AgentViewPtr& view() const { return view_; }
 
  private:
   struct Waiting {

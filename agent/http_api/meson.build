@@ -13,7 +13,7 @@ agent_http_api_cold_lib = static_library('agent_http_api_cold',
   'v1/mesh.cc', 'v1/metrics.cc', 'v1/service_intentions.cc', 'v1/snapshot.cc', 'v1/snapshot_archive.cc', 'v1/tap.cc', 'static_files.cc',
   'v1/traffic.cc', 'v1/peering_reads.cc', 'v1/peering_status.cc', 'v1/peering_writes.cc', 'v1/migration.cc', 'mesh/config_yaml.cc',
   'mesh/overview.cc', 'mesh/policy_preview.cc', 'mesh/preview.cc', 'mesh/relay.cc', 'mesh/relay_target.cc', 'mesh/rights.cc',
-  'mesh/service_tap.cc', 'mesh/ui.cc',
+  'mesh/problems.cc', 'mesh/service_tap.cc', 'mesh/ui.cc',
   cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, gossip, model, net], kwargs: cold)
 agent_http_api = declare_dependency(link_with: [agent_http_api_lib, agent_http_api_cold_lib], include_directories: root,
   dependencies: [agent, base, gossip, model, net])

@@ -301,6 +301,8 @@
       "Returns the mesh's latency and CPU overhead on this host, like `meshctl tax --json`")                           \
   ACT(Rows, Get, "/v1/mesh/summary", mesh_summary, "only",                                                             \
       "Counts healthy instances by service and node ([mesh-wide API](mesh-api.md))")                                   \
+  ACT(Rows, Get, "/v1/mesh/problems", mesh_problems, "service hash wait",                                              \
+      "Lists what is broken and why, worst first; with `hash`, blocks until the list changes")                         \
   READ(Content, Rows, Get, "/v1/mesh/changes", mesh_changes, "hash wait",                                              \
       "Returns each table's index; with `hash`, blocks until one changes")                                             \
   ACT(Rows, Get, "/v1/mesh/traffic/history", mesh_traffic_history, "since service source destination",                 \

@@ -56,6 +56,7 @@ class Client;
 [[nodiscard]] std::vector<Command> connections_commands();
 [[nodiscard]] std::vector<Command> top_commands();      // and tax
 [[nodiscard]] std::vector<Command> tap_commands();
+[[nodiscard]] std::vector<Command> problems_commands();
 [[nodiscard]] std::vector<Command> overview_commands();        // summary, ui
 [[nodiscard]] std::vector<Command> flow_commands();            // flows, graph
 [[nodiscard]] std::vector<Command> capture_commands();

@@ -3,6 +3,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/terminal.h"
 #include "model/catalog/health_summary.h"
 
 namespace mesh::cli {
@@ -19,12 +20,26 @@ std::string counts_table(const char* heading, const std::vector<Counts>& rows) {
   return table.text();
 }
 
+// Explains the rows whose status the counts alone may not.
+template <class Counts>
+std::string problem_titles(const std::vector<Counts>& rows) {
+  std::string text;
+  for (const Counts& row : rows)
+    if (!row.problem.empty()) text += printable(fmt::format("{}: {}", row.name, row.problem)) + "\n";
+  return text.empty() ? text : fmt::format("\n{}run 'meshctl problems' for the causes\n", text);
+}
+
 Status show_health_summary(Invocation& run) {
   const bool by_node = run.has("nodes");
   MESH_TRY(json, run.get_json(fmt::format("/v1/mesh/summary?only={}", by_node ? "nodes" : "services")));
   MESH_TRY(summary, read_response<model::HealthSummary>(json));
   std::string text =
       by_node ? counts_table("NODE", summary.nodes) : counts_table("SERVICE", summary.services);
+  if (terminal().interactive) {
+    text += by_node ? problem_titles(summary.nodes) : problem_titles(summary.services);
+    if (!summary.traffic_known)
+      text += paint(Tone::Warning, "traffic is unknown, so STATUS may miss failing calls") + "\n";
+  }
   if (summary.stale)
     text += fmt::format("this data is {} s old: {}\n", summary.age_seconds, printable(summary.stale_reason));
   run.show(json, text);

@@ -42,7 +42,7 @@ Result<std::string> watched_path(std::string_view what) {
       {"services", "/v1/catalog/services"}, {"nodes", "/v1/catalog/nodes"},        {"checks", "/v1/health/state/any"},
       {"events", "/v1/event/list"},         {"service=", "/v1/health/service/{}"}, {"passing=", "/v1/health/service/{}?passing"},
       {"checks=", "/v1/health/checks/{}"},  {"key=", "/v1/kv/{}"},                 {"keyprefix=", "/v1/kv/{}?recurse"},
-      {"events=", "/v1/event/list?name={}"}};
+      {"events=", "/v1/event/list?name={}"}, {"problems", "/v1/mesh/problems"}, {"problems=", "/v1/mesh/problems?service={}"}};
   if (what.starts_with("/v1/")) return std::string(what);
   for (const auto& [word, path] : kPaths)
     if (word.ends_with('=') ? what.starts_with(word) : what == word) return fmt::format(fmt::runtime(path), url_escape(what.substr(word.size()), "/"));
@@ -91,6 +91,13 @@ Status watch_answer(Invocation& run) {
     JsonList fresh = events_after(events.items(), last);
     return std::exchange(first, false) || !fresh.empty() ? tell(json_text(JsonValue(std::move(fresh))) + "\n") : Status();
   };
+  // A problem's figures change all the time, but its hash does not.
+  const auto tell_problems = [&tell, last = std::string()](const std::string& answer) mutable -> Status {
+    MESH_TRY(list, parse_json(answer));
+    const std::string hash = cell(list, "Hash");
+    return std::exchange(last, hash) == hash ? Status() : tell(answer);
+  };
+  if (run.argument(0).starts_with("problems")) return follow(client, look, tell_problems);
   if (run.argument(0).starts_with("key=")) return follow(client, look, tell_key);
   return run.argument(0).starts_with("events") ? follow(client, look, tell_events) : follow(client, look, tell);
 }
@@ -115,8 +122,9 @@ std::vector<Command> watch_commands() {
   return {{.path = "watch",
            .summary = "Watch for changes and print JSON or run a command",
            .details = "WHAT is services, nodes, checks, events, service=NAME, passing=NAME (healthy\n"
-                      "instances), checks=SERVICE, key=KEY, keyprefix=PREFIX, events=NAME or an API\n"
-                      "path. The watch fires once at the start and then on every change.\n\n"
+                      "instances), checks=SERVICE, key=KEY, keyprefix=PREFIX, events=NAME, problems,\n"
+                      "problems=SERVICE or an API path. The watch fires once at the start and then on\n"
+                      "every change.\n\n"
                       "The command receives the response on standard input and the index in\n"
                       "$CONSUL_INDEX. Runs never overlap; changes during a run are coalesced. As with\n"
                       "'consul watch', a key is delivered as an object, not a list, and each event is\n"

@@ -1,9 +1,11 @@
 #include "model/catalog/health_summary.h"
 
 #include <algorithm>
+#include <span>
 #include <unordered_map>
 
 #include "base/text/utf8.h"
+#include "model/names.h"
 
 namespace mesh::model {
 
@@ -43,6 +45,37 @@ NodeCounts node_counts(const Catalog& catalog, const Node& node) {
   return row;
 }
 
+void sort_worst_first(HealthSummary& summary) {
+  std::ranges::stable_sort(summary.services, {},
+                           [](const ServiceCounts& row) { return std::pair(!row.status, row.status); });
+  std::ranges::stable_sort(summary.nodes, {}, [](const NodeCounts& row) {
+    return std::tuple(row.status, row.critical == 0, row.warning == 0);
+  });
+}
+
+struct ProblemEffect {
+  std::string_view title;  // of the worst problem
+  CheckStatus status = CheckStatus::Passing;
+};
+using ProblemEffects = std::unordered_map<std::string, ProblemEffect>;  // by folded name
+
+void add_effect(ProblemEffects& effects, std::string_view name, const Problem& problem, CheckStatus status) {
+  ProblemEffect& effect = effects.try_emplace(fold_name(name), ProblemEffect{problem.title}).first->second;
+  effect.status = std::min(effect.status, status);
+}
+
+template <class Counts>
+void apply_effects(std::vector<Counts>& rows, const ProblemEffects& effects) {
+  for (Counts& row : rows) {
+    row.check_status = row.status;
+    const auto effect = effects.find(fold_name(row.name));
+    if (effect == effects.end()) continue;
+    row.problem = effect->second.title;
+    if (effect->second.status != CheckStatus::Passing)
+      row.status = std::min(row.check_status.value_or(CheckStatus::Passing), effect->second.status);
+  }
+}
+
 }  // namespace
 
 HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request, WallTime now) {
@@ -66,15 +99,30 @@ HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& req
     }
     if (!request.omit_services) summary.services.push_back(std::move(row));
   }
-  std::ranges::stable_sort(summary.services, {},
-                           [](const ServiceCounts& row) { return std::pair(!row.status, row.status); });
-  std::ranges::stable_sort(summary.nodes, {}, [](const NodeCounts& row) {
-    return std::tuple(row.status, row.critical == 0, row.warning == 0);
-  });
+  sort_worst_first(summary);
   add_failing_checks(summary, catalog, rights, CheckStatus::Critical);
   add_failing_checks(summary, catalog, rights, CheckStatus::Warning);
   summary.filtered = rights.filtered();
   return summary;
+}
+
+void add_problems(HealthSummary& summary, const ProblemList* list) {
+  summary.traffic_known = list != nullptr && !list->stale;
+  ProblemEffects services, nodes;
+  for (const Problem& problem : list == nullptr ? std::span<const Problem>() : list->problems) {
+    const CheckStatus status =
+        problem.severity == ProblemSeverity::Critical ? CheckStatus::Critical : CheckStatus::Warning;
+    // The rows already count failing checks, and only those that the viewer may read.
+    const bool is_check = problem.kind == "check";
+    const CheckStatus service_status = is_check && problem.callers.empty() ? CheckStatus::Passing : status;
+    add_effect(services, problem.service, problem, service_status);
+    for (const std::string& service : problem.services)
+      add_effect(services, service, problem, service_status);
+    add_effect(nodes, problem.node, problem, is_check ? CheckStatus::Passing : status);
+  }
+  apply_effects(summary.services, services);
+  apply_effects(summary.nodes, nodes);
+  sort_worst_first(summary);
 }
 
 }  // namespace mesh::model

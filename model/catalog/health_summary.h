@@ -2,6 +2,7 @@
 #pragma once
 
 #include "model/acl/viewer.h"
+#include "model/problems/problem.h"
 
 namespace mesh::model {
 
@@ -17,27 +18,31 @@ struct SummaryRequest {
   MESH_MESSAGE(SummaryRequest, MESH_SUMMARY_REQUEST_FIELDS)
 };
 
-#define MESH_SERVICE_COUNTS_FIELDS(F)                                                    \
-  F(1, std::string, name, "Name", "")                                                    \
-  F(2, ListOf<std::string>, tags, "Tags", "")                                            \
-  F(3, std::optional<CheckStatus>, status, "Status", "none if ACLs hide every instance") \
-  F(4, std::uint32_t, instances, "Instances", "")                                        \
-  F(5, std::uint32_t, passing, "Passing", "")                                            \
-  F(6, std::uint32_t, warning, "Warning", "")                                            \
-  F(7, std::uint32_t, critical, "Critical", "")
+#define MESH_SERVICE_COUNTS_FIELDS(F)                                                      \
+  F(1, std::string, name, "Name", "")                                                      \
+  F(2, ListOf<std::string>, tags, "Tags", "")                                              \
+  F(3, std::optional<CheckStatus>, status, "Status", "none if ACLs hide every instance")   \
+  F(4, std::uint32_t, instances, "Instances", "")                                          \
+  F(5, std::uint32_t, passing, "Passing", "")                                              \
+  F(6, std::uint32_t, warning, "Warning", "")                                              \
+  F(7, std::uint32_t, critical, "Critical", "")                                            \
+  F(8, std::optional<CheckStatus>, check_status, "CheckStatus", "Status without problems") \
+  F(9, std::string, problem, "Problem", "the title of the worst", kOmitEmpty)
 struct ServiceCounts {
   MESH_MESSAGE(ServiceCounts, MESH_SERVICE_COUNTS_FIELDS)
 };
 
-#define MESH_NODE_COUNTS_FIELDS(F)                \
-  F(1, std::string, name, "Name", "")             \
-  F(2, std::string, address, "Address", "")       \
-  F(3, bool, server, "Server", "")                \
-  F(4, CheckStatus, status, "Status", "")         \
-  F(5, std::uint32_t, instances, "Instances", "") \
-  F(6, std::uint32_t, passing, "Passing", "")     \
-  F(7, std::uint32_t, warning, "Warning", "")     \
-  F(8, std::uint32_t, critical, "Critical", "")
+#define MESH_NODE_COUNTS_FIELDS(F)                                                         \
+  F(1, std::string, name, "Name", "")                                                      \
+  F(2, std::string, address, "Address", "")                                                \
+  F(3, bool, server, "Server", "")                                                         \
+  F(4, CheckStatus, status, "Status", "")                                                  \
+  F(5, std::uint32_t, instances, "Instances", "")                                          \
+  F(6, std::uint32_t, passing, "Passing", "")                                              \
+  F(7, std::uint32_t, warning, "Warning", "")                                              \
+  F(8, std::uint32_t, critical, "Critical", "")                                            \
+  F(9, std::optional<CheckStatus>, check_status, "CheckStatus", "Status without problems") \
+  F(10, std::string, problem, "Problem", "the title of the worst", kOmitEmpty)
 struct NodeCounts {
   MESH_MESSAGE(NodeCounts, MESH_NODE_COUNTS_FIELDS)
 };
@@ -63,7 +68,8 @@ struct FailingCheck {
   F(6, ListOf<ServiceCounts>, services, "Services", "worst first") \
   F(7, ListOf<NodeCounts>, nodes, "Nodes", "worst first")          \
   F(8, ListOf<FailingCheck>, failing, "Failing", "worst first")    \
-  F(9, std::uint64_t, failing_total, "FailingTotal", "")
+  F(9, std::uint64_t, failing_total, "FailingTotal", "")           \
+  F(10, bool, traffic_known, "TrafficKnown", "Status takes traffic into account")
 struct HealthSummary {
   MESH_MESSAGE(HealthSummary, MESH_HEALTH_SUMMARY_FIELDS)
 };
@@ -71,5 +77,9 @@ struct HealthSummary {
 // Linear in the size of the catalog, so call it off the event loops.
 [[nodiscard]] HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request,
                                              WallTime now);
+
+// Completes a summary of checks with the problems that the same viewer sees. `list` is null if they are
+// unknown.
+void add_problems(HealthSummary& summary, const ProblemList* list);
 
 }  // namespace mesh::model

@@ -104,7 +104,10 @@ class MeshApi:
         counts = [worst[key] for key in ("Name", "Instances", "Passing", "Critical")]
         expect(counts == ["vault", 2, 1, 1] and not summary["Stale"], summary)
         expect(summary["Nodes"][0]["Name"] == self.c.name and summary["Nodes"][0]["Instances"] == 3, summary)
-        expect(self.a.ctl_json("summary")["Services"] == summary["Services"], "meshctl disagrees")
+        eventually("meshctl agrees",
+                   lambda: self.a.ctl_json("summary")["Services"] == request(self.c, "summary")["Services"])
+        eventually("traffic is known", lambda: request(self.c, "summary")["TrafficKnown"])
+        request(self.c, "problems?wait=soon", status=400)
         request(self.a, "summary?only=pods", status=400)
         return "two failing checks count as one failing instance"
 
@@ -223,7 +226,7 @@ class MeshApi:
     def narrow_token(self):
         token, _ = self.token("narrow", NARROW_RULES)
         seen = {path: request(self.c, path, token=token)
-                for path in ("summary", "traffic/history", "changes", "config", "rights")}
+                for path in ("summary", "problems", "traffic/history", "changes", "config", "rights")}
         seen["preview"] = request(self.a, "preview", {"Intentions": [intention("shop", "api")]}, token=token)
         for name in ("web", "vault", *(host.name for host in self.hosts)):
             expect(name not in json.dumps(seen), f"{name} is visible in {seen}")
@@ -253,7 +256,7 @@ class MeshApi:
                                         f'node "{node}" {{ policy = "read" }}')
             for path in ("summary", "summary?only=services"):
                 row, = request(self.c, path, token=token)["Services"]
-                counts = [row.get(key) for key in ("Status", "Instances", "Passing", "Critical")]
+                counts = [row.get(key) for key in ("CheckStatus", "Instances", "Passing", "Critical")]
                 expect(counts == expected, row)
         secret = Path(self.c.host.path("secret"))
         secret.write_text(token)
@@ -351,6 +354,11 @@ class MeshApi:
         eventually("the data ages", lambda: request(self.c, "summary")["AgeSeconds"] > 0)
         summary = request(self.c, "summary")
         expect(summary["Stale"] and "api" in [row["Name"] for row in summary["Services"]], summary)
+        outage = request(self.c, "problems")
+        expect(outage["Stale"] and [problem["Rule"] for problem in outage["Problems"]] == ["no-server"], outage)
+        unchanged = request(self.c, f"problems?hash={outage['Hash']}&wait=1500ms")
+        expect(unchanged["Hash"] == outage["Hash"] and unchanged["Problems"], unchanged)
+        expect(not summary["TrafficKnown"], summary)
         expect(request(self.c, "preview", {"Text": ROUTES})["FlowsError"], "flows without servers")
         return summary["StaleReason"]
 

@@ -6,6 +6,7 @@
 #include "base/text/time_text.h"
 #include "model/catalog/health_summary.h"
 #include "model/names.h"
+#include "model/problems/problem_list.h"
 #include "model/telemetry/traffic_history.h"
 
 namespace mesh::agent {
@@ -27,6 +28,25 @@ void reply_decoded(std::unique_ptr<Call> call, Bytes encoded) {
   });
 }
 
+// Any server computes the summary, but only the leader has the problems. Released leaders have none.
+void reply_summary_with_problems(std::unique_ptr<Call> call, Bytes encoded, FairQuota::Slot slot) {
+  Bytes request = encode(model::ProblemsRequest{viewer_of(*call)});
+  auto on_reply = [checks = std::move(encoded), held = std::move(slot)](std::unique_ptr<Call> done,
+                                                                        Result<Bytes> reply) mutable {
+    ApiJobs& jobs = done->parts().mesh->jobs;
+    jobs.run(std::move(done),
+             [bytes = std::move(checks), problems = std::move(reply)](JsonWriter& out) -> Status {
+               MESH_TRY(summary, decode<model::HealthSummary>(bytes));
+               const auto list = problems.ok() ? decode<model::ProblemList>(*problems) : problems.error();
+               add_problems(summary, list.ok() ? &*list : nullptr);
+               write_json(out, summary);
+               return {};
+             });
+  };
+  request_from_servers(std::move(call), model::kProblemsPath, std::move(request), kSummaryTimeout,
+                       std::move(on_reply));
+}
+
 // `reason` is empty if the cached catalog is current.
 void reply_cached_summary(std::unique_ptr<Call> call, const model::SummaryRequest& request,
                           const std::string& reason) {
@@ -39,6 +59,7 @@ void reply_cached_summary(std::unique_ptr<Call> call, const model::SummaryReques
       reason.empty() ? Duration{} : std::max(call->parts().loop.now() - view.fresh_at, Duration{});
   auto job = [catalog = view.catalog, now = view.made_at, request, reason, age](JsonWriter& out) {
     model::HealthSummary summary = model::summarize_health(catalog, request, now);
+    add_problems(summary, nullptr);
     summary.stale = !reason.empty();
     summary.stale_reason = reason;
     summary.age_seconds = static_cast<std::uint64_t>(age / seconds(1));
@@ -63,7 +84,7 @@ void handlers::mesh_summary(std::unique_ptr<Call> call) {
   if (slot == nullptr) return;
   const bool has_fallback = !call->view().catalog.is_partial();
   auto on_reply = [request, slot](std::unique_ptr<Call> done, Result<Bytes> reply) {
-    if (reply.ok()) return reply_decoded<model::HealthSummary>(std::move(done), std::move(*reply));
+    if (reply.ok()) return reply_summary_with_problems(std::move(done), std::move(*reply), slot);
     std::string reason = reply.error().code == Code::Unsupported ? "" : reply.error().message;
     if (done->view().leader.empty()) reason = "the servers have no leader";
     reply_cached_summary(std::move(done), request, reason);

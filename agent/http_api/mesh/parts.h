@@ -1,6 +1,8 @@
 // State and helpers shared by the mesh-wide routes. API loop only.
 #pragma once
 
+#include <list>
+
 #include "agent/http_api/call.h"
 #include "agent/http_api/kv_renderer.h"
 #include "agent/http_api/mesh/ui_sessions.h"
@@ -11,6 +13,7 @@
 namespace mesh::agent {
 
 inline constexpr std::size_t kApiJobsMax = 64;
+inline constexpr std::size_t kProblemWatchesMax = 64;
 inline constexpr std::size_t kRelayedRequestsMax = 64;
 inline constexpr std::size_t kLargeResponsesBytesMax = std::size_t{256} << 20;
 
@@ -45,6 +48,8 @@ struct MeshParts {
   FairQuota relay_quota{kRelayedRequestsMax};
   FairQuota query_quota{kApiJobsMax};  // requests that wait for a server's data
   FairQuota sample_quota{Transfers::kTransfersMax};
+  FairQuota poll_quota{kProblemWatchesMax};
+  std::list<std::unique_ptr<net::Timer>> poll_timers;  // each owns a blocking query for problems
 };
 
 // A slot of query_quota. If the result is null, the call has been rejected.

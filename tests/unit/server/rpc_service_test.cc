@@ -3,6 +3,7 @@
 
 #include "model/acl/login.h"
 #include "model/catalog/health_summary.h"
+#include "model/problems/problem_list.h"
 #include "model/policy/rollout.h"
 #include "model/routing/canary_control.h"
 #include "model/routing/inline_certificate.h"
@@ -144,6 +145,7 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kCertificatesPath,  kLoginPath,         kCanaryReportPath,   kRateReportPath,
           kFlowReportPath,    kFlowsPath,         kRolloutReportPath,  kRolloutPath,
           kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath, kRelayPath,
+          kProblemsPath,      kHostReportPath,
           kRelayDeliverPath,  kGatewayKeyPath,    kCanaryControlPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();

@@ -1,0 +1,126 @@
+#include "agent/reports/host_reports.h"
+
+#include <algorithm>
+#include <set>
+
+#include "agent/doctor/findings.h"
+#include "agent/doctor/look.h"
+
+namespace mesh::agent {
+namespace {
+
+constexpr Duration kHostReportTimeout = seconds(5);
+constexpr Duration kHostFaultRefresh = minutes(1);  // the text of a fault contains figures
+
+// Other warnings are advice, or appear on healthy hosts.
+bool is_present_fault(const model::Finding& finding) {
+  constexpr auto kFaultWarnings =
+      std::to_array<std::string_view>({"certificates", "clock", "data", "descriptors", "egress", "keys",
+                                       "services", "snapshots", "tokens", "traces"});
+  return finding.level == model::FindingLevel::Error ||
+         (finding.level == model::FindingLevel::Warning &&
+          std::ranges::count(kFaultWarnings, finding.check) != 0);
+}
+
+// Blocks on the file system.
+std::vector<model::Finding> run_local_checks(DoctorFacts facts, bool server) {
+  facts.ports.clear();  // finding a port's owner scans /proc
+  facts.dns.reset();    // queries the resolver
+  facts.servers.reset();
+  const DescriptorUsage descriptors = own_descriptor_usage();
+  (void)look_at_host(facts);  // a check that could not run is not a fault
+  // A port may have several candidate addresses, and one listener is enough.
+  std::set<std::pair<std::string, std::uint16_t>> listening;
+  for (const ServiceFact& service : facts.services)
+    if (service.listens && !service.unverified) listening.emplace(service.id, service.where.port);
+  std::erase_if(facts.services, [&listening](const ServiceFact& service) {
+    return listening.contains({service.id, service.where.port});
+  });
+  std::vector<model::Finding> findings = findings_of(facts);
+  doctor::account_for_shortage(findings, descriptors, server);
+  return findings;
+}
+
+}  // namespace
+
+bool HostFaults::update(std::vector<model::Finding> findings, MonoTime now) {
+  auto previous = std::exchange(faults_, {});
+  bool changed = false;
+  for (model::Finding& finding : findings) {
+    std::pair key(finding.check, finding.where);
+    if (!is_present_fault(finding) || faults_.contains(key)) continue;
+    Fault fault{std::move(finding), now};
+    if (const auto old = previous.extract(key)) {
+      fault.since = old.mapped().since;
+      fault.confirmed = now - fault.since >= kHostFaultConfirmation;
+      if (fault.confirmed && (!old.mapped().confirmed || old.mapped().finding.level != fault.finding.level))
+        changed = true;
+    }
+    faults_.emplace(std::move(key), std::move(fault));
+  }
+  return changed || std::ranges::any_of(previous, [](const auto& ended) { return ended.second.confirmed; });
+}
+
+std::vector<model::ReportedFinding> HostFaults::confirmed(MonoTime now) const {
+  std::vector<model::ReportedFinding> findings;
+  for (const model::FindingLevel level : {model::FindingLevel::Error, model::FindingLevel::Warning})
+    for (const auto& [key, fault] : faults_)
+      if (fault.confirmed && fault.finding.level == level && findings.size() < model::kHostFindingsMax)
+        findings.push_back({fault.finding, now - fault.since});
+  return findings;
+}
+
+bool HostFaults::has_unconfirmed() const {
+  return std::ranges::any_of(faults_, [](const auto& fault) { return !fault.second.confirmed; });
+}
+
+HostReports::HostReports(net::Loop& loop, net::RpcChannel& servers, UniqueFunction<DoctorFacts()> facts)
+    : loop_(loop),
+      servers_(servers),
+      facts_(std::move(facts)),
+      started_(loop.now()),
+      check_timer_(loop, [this] { check(); }),
+      send_timer_(loop, [this] { send(); }),
+      queue_(loop.ref(), net::WorkerPool::blocking()) {
+  if (facts_) check_timer_.start_after(kHostCheckInterval);
+}
+
+void HostReports::on_view(const AgentView& view) {
+  const model::Server* server = view.catalog.server_on(view.local.node().id);
+  server_ = server != nullptr;
+  leader_ = server_ && server->address == view.leader;
+  const std::uint64_t term = view.connected && !view.leader.empty() ? view.term : 0;
+  if (std::exchange(term_, term) != term) send_timer_.start_after(Duration{});
+}
+
+void HostReports::check() {
+  DoctorFacts facts = facts_();
+  if (!leader_) {  // these are the same on every host
+    facts.keys.reset();
+    facts.authority_ends.reset();
+  }
+  auto job = [facts = std::move(facts), server = server_]() mutable {
+    return run_local_checks(std::move(facts), server);
+  };
+  queue_.run(std::move(job), [this](std::vector<model::Finding> findings) {
+    if (faults_.update(std::move(findings), loop_.now())) send();
+    check_timer_.start_after(faults_.has_unconfirmed() ? kHostFaultConfirmation : kHostCheckInterval);
+  });
+}
+
+void HostReports::send() {
+  if (term_ == 0) return;
+  model::HostReport report;
+  if (facts_) report = {true, loop_.now() - started_, faults_.confirmed(loop_.now())};
+  model::sanitize(report);
+  const Duration refresh = report.findings.empty() ? model::kHostReportRefresh : kHostFaultRefresh;
+  send_timer_.stop();
+  call_ = servers_.call({model::kHostReportPath}, encode(report), loop_.now() + kHostReportTimeout,
+                        [this, refresh](const Result<Bytes>& reply) {
+                          // Released servers do not have the method.
+                          const bool done = reply.ok() || reply.error().code == Code::Unsupported;
+                          send_timer_.start_after(done ? refresh : kHostReportTimeout);
+                        });
+}
+
+}  // namespace mesh::agent

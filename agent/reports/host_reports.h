@@ -1,0 +1,64 @@
+// Runs the cheap, local checks of `doctor` every 15 s and reports their faults to the leader: when they
+// change, in each term, and rarely otherwise. Without remote diagnostics, it reports only that they are off.
+//
+// Thread: the agent loop, with the checks on the blocking pool. The loop and the channel outlive the object.
+#pragma once
+
+#include <map>
+
+#include "agent/doctor/facts.h"
+#include "agent/view.h"
+#include "model/problems/problem_list.h"
+#include "net/loop/timer.h"
+#include "net/loop/work_queue.h"
+#include "net/rpc/rpc.h"
+
+namespace mesh::agent {
+
+inline constexpr Duration kHostCheckInterval = seconds(15);
+inline constexpr Duration kHostFaultConfirmation = seconds(10);  // shorter faults are not reported
+
+// Selects the findings that are present faults and have lasted. No I/O.
+class HostFaults {
+ public:
+  // Takes the findings of one run. Returns whether the set of confirmed faults changed.
+  bool update(std::vector<model::Finding> findings, MonoTime now);
+  [[nodiscard]] std::vector<model::ReportedFinding> confirmed(MonoTime now) const;
+  [[nodiscard]] bool has_unconfirmed() const;
+
+ private:
+  struct Fault {
+    model::Finding finding;
+    MonoTime since;
+    bool confirmed = false;
+  };
+
+  std::map<std::pair<std::string, std::string>, Fault> faults_;  // by check and place
+};
+
+class HostReports {
+ public:
+  // `facts` is null if remote diagnostics are off.
+  HostReports(net::Loop& loop, net::RpcChannel& servers, UniqueFunction<DoctorFacts()> facts);
+
+  void on_view(const AgentView& view);
+
+ private:
+  void check();
+  void send();
+
+  net::Loop& loop_;
+  net::RpcChannel& servers_;
+  UniqueFunction<DoctorFacts()> facts_;
+  MonoTime started_;
+  HostFaults faults_;
+  std::uint64_t term_ = 0;  // zero while no leader is known
+  bool server_ = false;
+  bool leader_ = false;
+  std::unique_ptr<net::RpcCall> call_;
+  net::Timer check_timer_;
+  net::Timer send_timer_;
+  net::WorkQueue queue_;
+};
+
+}  // namespace mesh::agent

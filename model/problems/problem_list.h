@@ -1,0 +1,53 @@
+// The RPC messages behind /v1/mesh/problems, and functions on a finished list. Pure; any thread.
+#pragma once
+
+#include "model/acl/viewer.h"
+#include "model/problems/problem.h"
+#include "model/telemetry/finding.h"
+
+namespace mesh::model {
+
+inline constexpr std::string_view kProblemsPath = "/mesh.Server/Problems";  // ProblemsRequest -> ProblemList
+inline constexpr std::string_view kHostReportPath = "/mesh.Server/HostReport";
+
+inline constexpr std::size_t kHostFindingsMax = 16;
+inline constexpr std::size_t kHostFindingBytesMax = 512;    // of each text
+inline constexpr Duration kHostReportRefresh = minutes(5);  // an unchanged report is repeated this often
+
+#define MESH_PROBLEMS_REQUEST_FIELDS(F)                                   \
+  F(1, Viewer, viewer, "Viewer", "")                                      \
+  F(2, std::string, service, "Service", "only the problems affecting it") \
+  F(3, std::string, hash, "Hash", "if the list still has it, the response has no other field")
+struct ProblemsRequest {
+  MESH_MESSAGE(ProblemsRequest, MESH_PROBLEMS_REQUEST_FIELDS)
+};
+
+#define MESH_REPORTED_FINDING_FIELDS(F) \
+  F(1, Finding, finding, "Finding", "") \
+  F(2, Duration, age, "Age", "since the agent first saw it")
+struct ReportedFinding {
+  MESH_MESSAGE(ReportedFinding, MESH_REPORTED_FINDING_FIELDS)
+};
+
+// Times are relative, so that a host's wrong clock does not distort them.
+#define MESH_HOST_REPORT_FIELDS(F)                                                   \
+  F(1, bool, enabled, "Enabled", "remote diagnostics are on; otherwise it is empty") \
+  F(2, Duration, uptime, "Uptime", "of the agent's process")                         \
+  F(3, ListOf<ReportedFinding>, findings, "Findings", "errors first")
+struct HostReport {
+  MESH_MESSAGE(HostReport, MESH_HOST_REPORT_FIELDS)
+};
+
+// Drops what exceeds the limits, and replaces control characters and invalid UTF-8 with '?'.
+void sanitize(HostReport& report);
+
+[[nodiscard]] bool affects_service(const Problem& problem, std::string_view service);
+
+// The value for `list.hash`. It ignores figures and times, which change with every step.
+[[nodiscard]] std::string problem_list_hash(const ProblemList& list);
+
+enum class ServerOutage : std::uint8_t { Unreachable, NoLeader, NoResponse };
+// The list that an agent returns when it cannot get the leader's.
+[[nodiscard]] ProblemList outage_problem_list(ServerOutage outage, WallTime since);
+
+}  // namespace mesh::model

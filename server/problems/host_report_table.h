@@ -1,0 +1,38 @@
+// The latest report of each member's agent. No I/O; one thread.
+#pragma once
+
+#include <map>
+
+#include "model/problems/problem_list.h"
+#include "server/problems/problem_finder.h"
+#include "server/state/state.h"
+
+namespace mesh::server {
+
+inline constexpr std::size_t kProblemFindingsMax = 1024;  // of all hosts, in one evaluation
+
+class HostReportTable {
+ public:
+  struct Contents {
+    std::vector<HostFinding> findings;
+    std::vector<model::ProblemEvent> restarts;
+    std::vector<std::string> unreported_nodes;  // sorted
+  };
+
+  void add(const model::Member& member, model::HostReport report, WallTime now);
+  // Covers the live members only. Forgets reports that were not refreshed.
+  [[nodiscard]] Contents read(const State& state, WallTime now);
+
+ private:
+  struct Host {
+    bool enabled = false;
+    WallTime received;
+    WallTime started;
+    bool restarted = false;  // `started` is not the first start after joining
+    std::vector<HostFinding> findings;
+  };
+
+  std::map<std::string, Host, std::less<>> hosts_;  // by node ID
+};
+
+}  // namespace mesh::server

@@ -1,0 +1,130 @@
+#include "server/problems/problem_events.h"
+
+#include <algorithm>
+#include <deque>
+
+#include "model/plan/undo.h"
+
+namespace mesh::server {
+namespace {
+
+bool is_config_change(const model::HistoryEntry& entry) {
+  return entry.table_id == model::kTableConfig || entry.table_id == model::kTableExtendedConfig;
+}
+
+std::vector<model::HistoryEntry> newest_history(const HistoryTable& history, model::HistoryPart part,
+                                                WallTime since) {
+  const Bytes prefix = model::history_key(part);
+  const auto& rows = history.rows().rows();
+  std::deque<const model::HistoryEntry*> newest;
+  for (auto row = rows.lower_bound(model::history_key(part, since, 0, 0));
+       row != rows.end() && row->first.starts_with(prefix); ++row) {
+    const model::HistoryEntry& entry = *row->second.value;
+    const bool relevant = is_config_change(entry) || entry.table_id == model::kTableIntentions ||
+                          entry.table_id == model::kTableInstances || entry.table_id == model::kTableCluster;
+    if (!relevant || entry.time < since) continue;
+    newest.push_back(&entry);
+    if (newest.size() > kProblemEventsMax) newest.pop_front();
+  }
+  std::vector<model::HistoryEntry> entries;
+  entries.reserve(newest.size());
+  for (const model::HistoryEntry* entry : newest) entries.push_back(*entry);
+  return entries;
+}
+
+// The describe functions complete an event. They return false for a change that cannot affect traffic.
+bool describe_config_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
+  constexpr auto kMeshWideKinds = std::to_array<std::string_view>(
+      {"proxy-defaults", "mesh", "exported-services", "sameness-group", "jwt-provider"});
+  if (std::ranges::count(kMeshWideKinds, event.kind) != 0) event.services = {"*"};
+  event.summary = fmt::format("The {} entry {} was {}.", event.kind, event.name, event.action);
+  if (!entry.before || !entry.after) return true;
+  auto before = decode<model::ConfigEntry>(*entry.before);
+  const auto after = decode<model::ConfigEntry>(*entry.after);
+  if (!before.ok() || !after.ok()) return false;
+  const auto old_status = std::exchange(before->canary_status, after->canary_status);
+  before->modify_index = after->modify_index;
+  before->updated_by = after->updated_by;
+  if (*before != *after) return true;
+  if (!after->canary_status || (old_status && old_status->weight == after->canary_status->weight))
+    return false;
+  event.summary =
+      fmt::format("The canary of {} moved to {:g}% of the calls.", event.name, after->canary_status->weight);
+  return true;
+}
+
+bool describe_intention_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
+  const auto rule = decode<model::Intention>(entry.after ? *entry.after : entry.before.value_or(""));
+  if (!rule.ok()) return false;
+  const std::string_view effect = rule->permissions.empty() ? enum_text(rule->action) : "HTTP permissions";
+  event.summary = fmt::format("The intention {} ({}) was {}.", event.name, effect, event.action);
+  return true;
+}
+
+bool describe_cluster_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
+  if (!entry.before || !entry.after) return false;
+  const auto before = decode<model::Cluster>(*entry.before);
+  const auto after = decode<model::Cluster>(*entry.after);
+  if (!before.ok() || !after.ok() || before->default_action == after->default_action) return false;
+  event.services = {"*"};
+  event.summary =
+      fmt::format("The default intention policy was changed to {}.", enum_text(after->default_action));
+  return true;
+}
+
+bool describe_registration(const model::HistoryEntry& entry, model::ProblemEvent& event) {
+  const std::string_view verb = !entry.before ? "registered" : entry.after ? "changed" : "deregistered";
+  event.summary =
+      fmt::format("Instance {} of {} on {} was {}.", event.name, event.services.front(), entry.node, verb);
+  event.name = fmt::format("{}/{}", entry.node, event.name);
+  return true;
+}
+
+std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& entry) {
+  auto subject = model::subject_of(entry);
+  if (!subject.ok()) return std::nullopt;
+  model::ProblemEvent event{.time = entry.time,
+                            .kind = std::move(subject->kind),
+                            .name = std::move(subject->name),
+                            .action = !entry.before ? "created"
+                                      : entry.after ? "changed"
+                                                    : "deleted",
+                            .services = std::move(subject->services),
+                            .node = entry.node,
+                            .change = entry.index};
+  auto* describe = describe_config_change;
+  if (entry.table_id == model::kTableIntentions) describe = describe_intention_change;
+  if (entry.table_id == model::kTableCluster) describe = describe_cluster_change;
+  if (entry.table_id == model::kTableInstances) describe = describe_registration;
+  if (!describe(entry, event)) return std::nullopt;
+  return event;
+}
+
+// An index alone does not identify a change if its command changed several objects.
+bool undo_would_succeed(const model::Catalog& catalog, std::span<const model::HistoryEntry> entries,
+                        const model::HistoryEntry& entry) {
+  if (!is_config_change(entry) && entry.table_id != model::kTableIntentions) return false;
+  if (std::ranges::count(entries, entry.index, &model::HistoryEntry::index) != 1) return false;
+  const auto plan = model::plan_undo(catalog, entries, entry, model::Rights());
+  return plan.ok() && plan->before != plan->after;
+}
+
+}  // namespace
+
+std::vector<model::ProblemEvent> recent_changes(const model::Catalog& catalog, const HistoryTable& history,
+                                                WallTime since) {
+  std::vector<model::ProblemEvent> events;
+  for (const model::HistoryPart part : {model::HistoryPart::Policy, model::HistoryPart::Catalog}) {
+    const std::vector<model::HistoryEntry> entries = newest_history(history, part, since);
+    for (const model::HistoryEntry& entry : entries) {
+      std::optional<model::ProblemEvent> event = event_of_change(entry);
+      if (!event) continue;
+      event->undoable = undo_would_succeed(catalog, entries, entry);
+      events.push_back(std::move(*event));
+    }
+  }
+  std::ranges::stable_sort(events, {}, &model::ProblemEvent::change);
+  return events;
+}
+
+}  // namespace mesh::server

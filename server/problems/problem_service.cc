@@ -1,0 +1,187 @@
+#include "server/problems/problem_service.h"
+
+#include <algorithm>
+
+#include "base/clock.h"
+#include "server/membership/server_status.h"
+#include "server/problems/cluster_problems.h"
+#include "server/problems/problem_events.h"
+#include "server/traffic/traffic_service.h"
+
+namespace mesh::server {
+namespace {
+
+constexpr Duration kProblemEvaluationInterval = seconds(2);
+constexpr Duration kProblemTrafficAgeMax = 3 * model::kTrafficStep;
+constexpr std::size_t kUnevaluatedStepsMax = 128;
+constexpr DecodeLimits kHostReportLimits{.size_max = std::size_t{64} << 10,
+                                         .memory_max = std::size_t{256} << 10};
+constexpr auto kProblemGaugeKinds =
+    std::to_array<std::string_view>({"errors", "slow", "check", "host", "cluster"});
+
+std::string problem_stale_reason(WallTime traffic_until, WallTime now) {
+  if (traffic_until == WallTime()) return "the leader has not recorded any traffic yet";
+  return now - traffic_until > kProblemTrafficAgeMax ? "the leader has no recent traffic data" : "";
+}
+
+// Removes what the viewer may not see or did not request, and sets the hash.
+void narrow_problem_list(model::ProblemList& list, model::Rights& rights, std::string_view service) {
+  const std::size_t total = list.problems.size();
+  list.problems = visible_problems(std::move(list.problems), rights);
+  std::erase_if(list.unreported_nodes, [&rights](const std::string& node) {
+    return !rights.shows(model::to_read(model::AclResource::Node, node));
+  });
+  list.filtered = rights.filtered() || list.problems.size() != total;
+  if (!service.empty())
+    std::erase_if(list.problems,
+                  [service](const model::Problem& problem) { return !affects_service(problem, service); });
+  list.hash = problem_list_hash(list);
+}
+
+}  // namespace
+
+struct ProblemService::Evaluator {
+  struct Input {
+    model::Catalog catalog;
+    HistoryTable history;
+    std::vector<model::TrafficStepPtr> steps;
+    HostReportTable::Contents hosts;
+    std::vector<model::ServerStatus> servers;
+    WallTime now;
+  };
+
+  Evaluation run(Input input) {
+    for (model::TrafficStepPtr& step : input.steps) {
+      traffic_until = step->start + model::kTrafficStep;
+      finder.add_step(std::move(step));
+    }
+    const WallTime since = input.now - kProblemEventPeriod;
+    if (std::exchange(history_hash, input.history.hash()) != input.history.hash())
+      changes = recent_changes(input.catalog, input.history, since);
+    std::erase_if(changes, [since](const model::ProblemEvent& event) { return event.time < since; });
+    std::vector<model::ProblemEvent> events = changes;
+    events.insert(events.end(), input.hosts.restarts.begin(), input.hosts.restarts.end());
+    std::ranges::stable_sort(events, {}, &model::ProblemEvent::time);
+
+    std::vector<model::Problem> problems =
+        finder.evaluate({input.catalog, input.hosts.findings, events, input.now});
+    add_cluster_problems(problems, input.servers, input.now);
+    const bool active = !problems.empty() || !input.hosts.findings.empty() ||
+                        !input.catalog.checks_in(model::CheckStatus::Critical).empty() ||
+                        !input.catalog.checks_in(model::CheckStatus::Warning).empty();
+    return {std::move(problems), std::move(input.hosts.unreported_nodes), traffic_until, active};
+  }
+
+  ProblemFinder finder;
+  WallTime traffic_until;
+  std::uint64_t history_hash = 0;  // from which `changes` was computed
+  std::vector<model::ProblemEvent> changes;
+};
+
+ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic)
+    : parts_(std::move(parts)),
+      evaluator_(std::make_shared<Evaluator>()),
+      current_(std::make_shared<const Evaluation>()),
+      timer_(parts_.loop, [this] { evaluate(); }) {
+  if (parts_.metrics != nullptr)
+    gauge_family_ = parts_.metrics->gauges({.name = "meshd_problems",
+                                            .help = "Current problems in the mesh, reported by the leader.",
+                                            .labels = {"severity", "kind"},
+                                            .expires = true});
+  timer_.start_after(kProblemEvaluationInterval);
+  traffic.subscribe([this](model::TrafficStepPtr step) { on_step(std::move(step)); });
+}
+
+// Members may read all of this data, so the viewer in a request only narrows the response.
+void ProblemService::serve(RpcService& rpc) {
+  rpc.add<model::ProblemsRequest>({model::kProblemsPath, Wish::ReadCatalog, retry_safe, rpc.leader()}, this,
+                                  &ProblemService::read);
+  rpc.add<model::HostReport>(
+      {model::kHostReportPath, Wish::ReportTraffic, retry_safe, rpc.leader(), kHostReportLimits}, this,
+      &ProblemService::report);
+}
+
+void ProblemService::on_role() {
+  if (!parts_.host.is_leader()) hosts_ = {};  // agents report again in each term
+  changed_ = true;
+  update_gauges();
+}
+
+void ProblemService::read(Request<model::ProblemsRequest>& request, net::RpcReply reply) {
+  auto ticket = reads_.reserve(request.caller.node_id);
+  if (!ticket.ok()) return reply.finish(ticket.error());
+  auto job = [current = current_,
+              rights = request.message.viewer.rights(parts_.state().catalog(), wall_now()),
+              query = request.message, now = parts_.clock.now()]() mutable {
+    model::ProblemList list{.problems = current->problems,
+                            .time = current->traffic_until == WallTime() ? now : current->traffic_until,
+                            .stale_reason = problem_stale_reason(current->traffic_until, now),
+                            .unreported_nodes = current->unreported_nodes};
+    list.stale = !list.stale_reason.empty();
+    narrow_problem_list(list, rights, query.service);
+    if (list.hash == query.hash) list = {.hash = query.hash};
+    return encode(list);
+  };
+  reads_.submit(std::move(*ticket), std::move(job),
+                [reply = std::move(reply)](Bytes response) mutable { reply.finish(std::move(response)); });
+}
+
+Status ProblemService::report(Request<model::HostReport>& request) {
+  const model::Member* member =
+      parts_.state().member(request.peer.id.empty() ? parts_.node_id : request.peer.id);
+  if (member == nullptr) return error(Code::NotFound, "the reporting host is not a member");
+  hosts_.add(*member, std::move(request.message), parts_.clock.now());
+  changed_ = true;
+  return {};
+}
+
+void ProblemService::on_step(model::TrafficStepPtr step) {
+  if (steps_.size() == kUnevaluatedStepsMax) steps_.erase(steps_.begin());
+  steps_.push_back(std::move(step));
+  timer_.start_after(Duration{});
+}
+
+void ProblemService::evaluate() {
+  timer_.start_after(kProblemEvaluationInterval);
+  if (evaluating_ || state_lost_) return;
+  const State& state = parts_.state();
+  // Every change of a check's status is in the history. A server's failure is noticed with the next step.
+  if (!changed_ && !current_->active && steps_.empty() && history_hash_ == state.history().hash()) return;
+  changed_ = false;
+  evaluating_ = true;
+  history_hash_ = state.history().hash();
+  Evaluator::Input input{state.catalog(),   state.history(), std::exchange(steps_, {}), {}, {},
+                         parts_.clock.now()};
+  if (parts_.host.is_leader()) {
+    input.hosts = hosts_.read(state, input.now);
+    input.servers = server_statuses(state, parts_.host.core(), parts_.loop.now());
+  }
+  auto job = [evaluator = evaluator_, input = std::move(input)]() mutable {
+    return std::make_shared<const Evaluation>(evaluator->run(std::move(input)));
+  };
+  evaluations_.run(std::move(job), [this](std::shared_ptr<const Evaluation> result) {
+    evaluating_ = false;
+    current_ = std::move(result);
+    update_gauges();
+  });
+}
+
+void ProblemService::update_gauges() {
+  if (parts_.metrics == nullptr) return;
+  if (!parts_.host.is_leader()) {
+    for (const Gauge& gauge : std::exchange(gauges_, {})) gauge.set(0);  // until the series expires
+    return;
+  }
+  std::size_t position = 0;
+  for (const auto severity : {model::ProblemSeverity::Warning, model::ProblemSeverity::Critical}) {
+    for (const std::string_view kind : kProblemGaugeKinds) {
+      if (position == gauges_.size()) gauges_.push_back(gauge_family_.with({enum_text(severity), kind}));
+      const auto matches = [&](const model::Problem& problem) {
+        return problem.severity == severity && problem.kind == kind;
+      };
+      gauges_[position++].set(static_cast<double>(std::ranges::count_if(current_->problems, matches)));
+    }
+  }
+}
+
+}  // namespace mesh::server
