@@ -238,7 +238,25 @@ def routes_and_canary(shop, page):
     shop.api.put("/v1/config", {
         "Kind": "service-splitter", "Name": "catalog", "Canary": {"ServiceSubset": "v2", "Interval": "1h"},
         "Splits": [{"Weight": 100, "ServiceSubset": "v1"}, {"Weight": 0, "ServiceSubset": "v2"}]})
-    page.see("/beta/* → catalog v2", "95% catalog v1", "Receives 5% of requests")
+    page.see("/beta/* → catalog v2", "95% catalog v1", "Receives 5% of requests", "Baseline")
+    page.click("Pause…")
+    save(page, "Confirm")
+    page.see("Paused", "Waiting for an operator")
+    page.click("Edit routes")
+    page.fill("Path 1", "/preview/")
+    page.click("Save")
+    page.click("Done")
+    page.see("/preview/* → catalog v2")
+    page.click("Edit split")
+    page.fill("Steps (%)", "30, 100")
+    page.click("Save")
+    path = "/v1/config/service-splitter/catalog"
+    page.wait("the restart", lambda: shop.api.json(path).get("CanaryStatus", {}).get("Weight") == 30)
+    expect(shop.api.json(path)["Canary"]["Interval"].startswith("1h"), "the form lost a field")
+    page.click("Undo…")
+    page.fill("Reason", "too fast")
+    save(page, "Undo change")
+    page.see("Receives 5% of requests")
 
 
 def ten_windows(shop, page):

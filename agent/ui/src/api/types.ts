@@ -252,6 +252,9 @@ interface HistoryRow {
   ModifyIndex?: number;
   Status?: string;
   Description?: string;
+  Action?: string;
+  Audit?: boolean;
+  Permissions?: unknown[];
 }
 
 export interface HistoryEntry {
@@ -264,6 +267,8 @@ export interface HistoryEntry {
   Before: HistoryRow | null;
   After: HistoryRow | null;
   Lines?: string[];
+  /** Replaces `Lines` for a canary step. */
+  Summary?: string;
   Undoable?: boolean;
 }
 
@@ -335,8 +340,59 @@ export interface Chain {
   Targets: Record<string, { Service: string; ServiceSubset: string; Subset?: { Filter?: string } }>;
 }
 
+export interface Target {
+  Service?: string;
+  ServiceSubset?: string;
+}
+
+export interface Route {
+  Match?: { HTTP?: HttpMatch };
+  Destination?: Target & { PrefixRewrite?: string; RequestTimeout?: string; NumRetries?: number };
+}
+
+export interface Router extends Entry {
+  Routes?: Route[];
+}
+
+export interface Canary extends Target {
+  Steps?: number[];
+  Interval?: string;
+  MinRequests?: number;
+  MaxErrorIncrease?: number;
+  MaxLatencyRatio?: number;
+  Version?: string;
+}
+
+export interface CanaryChange {
+  At: string;
+  Weight: number;
+  Reason: string;
+}
+
 export interface Splitter extends Entry {
-  CanaryStatus?: { State: string; Weight: number; History: { At: string; Weight: number; Reason: string }[] };
+  Splits?: (Target & { Weight: number })[];
+  Canary?: Canary;
+  CanaryStatus?: { State: string; Weight: number; History: CanaryChange[] };
+}
+
+export interface CanaryFigures {
+  Calls: number;
+  Failed: number;
+  MedianMs: number;
+  P95Ms: number;
+}
+
+export interface CanaryProgress {
+  Service: string;
+  Target: string;
+  State: string;
+  Weight: number;
+  Step: number;
+  Steps: number[];
+  WaitingFor?: string;
+  Canary?: CanaryFigures;
+  Baseline?: CanaryFigures;
+  ModifyIndex: number;
 }
 
 export interface KeyValue {

@@ -7,13 +7,14 @@ import { useHistory, useRollout } from "../api/reads";
 import type { Entry, Preview, PreviewRequest, Rollout } from "../api/types";
 import { Editor, WriteButton } from "../components/controls";
 import { Dialog, DialogButtons, dialog } from "../components/dialog";
+import { useDraftGuard } from "../components/draft";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Table } from "../components/table";
 import { Diff, Status, pairText } from "../components/text";
 import { count, plural } from "../format";
 import { useStore } from "../store";
 import { requestText } from "./flows";
-import { Timeline } from "./timeline";
+import { Timeline, withoutCanarySteps } from "./timeline";
 
 const TYPING_PAUSE_MS = 300;
 const entryKey = (entry: Entry) => `${entry.Kind}/${entry.Name}`.toLowerCase();
@@ -130,7 +131,7 @@ function Impact({ preview }: { preview: Preview }) {
   );
 }
 
-export function Review({ review }: { review: ReviewState }) {
+export function Review({ review, lineNumbers = true }: { review: ReviewState; lineNumbers?: boolean }) {
   const { result, changes, conflict, error } = review;
   if (!result) return <Empty title="The preview appears as you type" />;
   return (
@@ -142,7 +143,7 @@ export function Review({ review }: { review: ReviewState }) {
             {conflict && <Conflict />}
             {preview.Errors.map((each, i) => (
               <Notice key={i}>
-                {each.Line > 0 && <strong>Line {each.Line}: </strong>}
+                {lineNumbers && each.Line > 0 && <strong>Line {each.Line}: </strong>}
                 {each.Message}
               </Notice>
             ))}
@@ -158,7 +159,7 @@ export function Review({ review }: { review: ReviewState }) {
                 note={`${change.Change} ${change.Kind}`}
               >
                 <Notice>{change.Denied}</Notice>
-                <Diff lines={change.Lines} />
+                <Diff lines={withoutCanarySteps(change.Lines)} />
                 {!preview.Flows.length &&
                   change.Effects.map((text) => (
                     <Notice key={text} tone="neutral">
@@ -210,8 +211,11 @@ export function ReviewDialog({
   );
 }
 
-export function YamlDialog({ title, initial, loaded }: { title: string; initial: string; loaded?: Entry }) {
+/** `unsaved` means that `initial` already contains the user's edits. */
+export function YamlDialog(props: { title: string; initial: string; loaded?: Entry; unsaved?: boolean }) {
+  const { title, initial, loaded, unsaved = false } = props;
   const [text, setText] = useState(initial);
+  useDraftGuard(unsaved || text !== initial);
   const Prune = loaded?.Kind === "service-intentions" ? loaded.Name : undefined;
   const review = useReview(!!text.trim() && { Text: text, Prune }, loaded);
   return (

@@ -1,10 +1,14 @@
 import { POLICY, useEntries, useReplica } from "../api/reads";
-import type { Chain, Splitter } from "../api/types";
+import type { Chain, Router } from "../api/types";
+import { WriteButton } from "../components/controls";
+import { dialog } from "../components/dialog";
 import { Card, Loaded } from "../components/layout";
-import { Table } from "../components/table";
-import { Ago, ServiceLink, Status } from "../components/text";
-import { matchText, percent } from "../format";
+import { ServiceLink } from "../components/text";
+import { matchText, percent, sameName } from "../format";
 import { href } from "../router";
+import { CanaryCard, useSplitters } from "./canary";
+import { RoutesDialog } from "./route-form";
+import { SplitDialog } from "./split-form";
 
 function Target({ chain, id }: { chain: Chain; id: string }) {
   const target = chain.Targets[id];
@@ -51,22 +55,51 @@ function ChainNode({ chain, id }: { chain: Chain; id: string }) {
   );
 }
 
+function FormButtons({ service }: { service: string }) {
+  const routers = useReplica<Router[]>("config/service-router", POLICY).data;
+  const splitters = useSplitters().data;
+  const router = routers?.find((entry) => sameName(entry.Name, service));
+  const splitter = splitters?.find((entry) => sameName(entry.Name, service));
+  return (
+    <>
+      <WriteButton
+        kind="small"
+        needs={`service-router:write:${service}`}
+        disabled={!routers}
+        onClick={() => dialog.set(<RoutesDialog service={service} stored={router} />)}
+      >
+        {router ? "Edit routes" : "Add routes"}
+      </WriteButton>
+      <WriteButton
+        kind="small"
+        needs={`service-splitter:write:${service}`}
+        disabled={!splitters}
+        onClick={() => dialog.set(<SplitDialog service={service} stored={splitter} />)}
+      >
+        {splitter ? "Edit split" : "Split traffic"}
+      </WriteButton>
+    </>
+  );
+}
+
 export function Routing({ service }: { service: string }) {
   const result = useReplica<{ Chain: Chain }>(`discovery-chain/${encodeURIComponent(service)}`, POLICY);
   const entries = useEntries().data?.filter((entry) => entry.Name === service);
-  const canary = useReplica<Splitter[]>("config/service-splitter", POLICY).data?.find(
-    (entry) => entry.Name === service,
-  )?.CanaryStatus;
   return (
     <>
       <Card
         title="Routes"
         note="The first match applies"
-        actions={entries?.map(({ Kind }) => (
-          <a key={Kind} class="button small" href={href("config", { kind: Kind, name: service })}>
-            {Kind}
-          </a>
-        ))}
+        actions={
+          <>
+            {entries?.map(({ Kind }) => (
+              <a key={Kind} class="button small" href={href("config", { kind: Kind, name: service })}>
+                {Kind}
+              </a>
+            ))}
+            <FormButtons service={service} />
+          </>
+        }
       >
         <Loaded result={result}>
           {({ Chain: chain }) => (
@@ -77,23 +110,7 @@ export function Routing({ service }: { service: string }) {
           )}
         </Loaded>
       </Card>
-      {canary && (
-        <Card
-          title="Canary"
-          note={`Receives ${percent(canary.Weight / 100)} of requests`}
-          actions={<Status state={canary.State} />}
-        >
-          <Table
-            label="Canary steps"
-            rows={canary.History.toReversed()}
-            columns={[
-              { title: "Time", width: 120, cell: (step) => <Ago time={step.At} /> },
-              { title: "Weight", width: 90, cell: (step) => percent(step.Weight / 100) },
-              { title: "Reason", cell: (step) => step.Reason },
-            ]}
-          />
-        </Card>
-      )}
+      <CanaryCard service={service} />
     </>
   );
 }

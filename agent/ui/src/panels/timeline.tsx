@@ -1,10 +1,10 @@
 import { useState } from "preact/hooks";
-import { request, url, type Params } from "../api/client";
+import { json, url, type Params } from "../api/client";
 import { useHistory } from "../api/reads";
 import type { HistoryEntry } from "../api/types";
 import { Field, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
-import { Card, Empty, Loaded } from "../components/layout";
+import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Ago, Diff, Status } from "../components/text";
 import { href } from "../router";
 
@@ -17,20 +17,51 @@ const hasHealth = ({ Kind }: HistoryEntry) => Kind === "check" || Kind === "impo
 /** Abbreviates accessor IDs. */
 const author = (by: string) => by.replace(/\b([0-9a-f]{8})-[0-9a-f-]{27}/g, "$1");
 
-function UndoDialog({ entry }: { entry: HistoryEntry }) {
+export const withoutCanarySteps = (lines: string[]) =>
+  lines.filter((line) => !line.startsWith("CanaryStatus.History", 2));
+
+/** With permissions, an intention's stored action does not decide requests. */
+const actionText = (row: HistoryEntry["After"]) =>
+  row?.Audit ? "audit" : row?.Permissions?.length ? "HTTP rules" : row?.Action;
+
+/** The changed fields, without a canary's status and with an intention's effective action. */
+function linesOf({ Kind, Lines = [], Before, After }: HistoryEntry): string[] {
+  const lines = Lines.filter((line) => !line.startsWith("CanaryStatus.", 2));
+  if (Kind !== "intention" || !(Before?.Permissions?.length || After?.Permissions?.length)) return lines;
+  const [old, next] = [actionText(Before), actionText(After)];
+  const actions = old === next ? [] : [old && `- Action: ${old}`, next && `+ Action: ${next}`];
+  return [
+    ...actions.flatMap((line) => line ?? []),
+    ...lines.filter((line) => !line.startsWith("Action: ", 2)),
+  ];
+}
+
+function summaryOf(entry: HistoryEntry): string {
+  const [old, next] = [actionText(entry.Before), actionText(entry.After)];
+  const transition = entry.Kind === "intention" && old && next && old !== next ? ` ${old} → ${next}` : "";
+  return entry.Summary ?? verbOf(entry) + transition;
+}
+
+export function UndoDialog({ entry }: { entry: HistoryEntry }) {
   const [reason, setReason] = useState("");
+  const [unchanged, setUnchanged] = useState(false);
   // The agent rejects an undo that would discard later changes, and lists them.
   async function undo() {
     const params = { change: entry.Index, kind: entry.Kind, name: entry.Name, undo: true, reason };
-    await request(url("mesh/history/rollback", params), { method: "POST" });
+    const { Index } = await json<{ Index: number }>(url("mesh/history/rollback", params), { method: "POST" });
+    setUnchanged(Index === 0);
+    return Index === 0 && "stay";
   }
-  const reversed =
-    entry.Lines?.map((line) => line.replace(/^[+-]/, (sign) => (sign === "+" ? "-" : "+"))) ?? [];
+  const reversed = linesOf(entry).map((line) => line.replace(/^[+-]/, (sign) => (sign === "+" ? "-" : "+")));
   return (
     <FormDialog title={`Undo change ${entry.Index ?? ""}`} submit="Undo change" action={undo}>
       <Card title={nameOf(entry)} note="Only this change will be reverted">
         <Diff lines={reversed} />
       </Card>
+      <Notice tone="warn">
+        {entry.Lines?.some((line) => line.startsWith("- CanaryStatus.State")) &&
+          "The earlier version has a canary, which starts again at its first step."}
+      </Notice>
       <Field
         label="Reason"
         required
@@ -38,16 +69,18 @@ function UndoDialog({ entry }: { entry: HistoryEntry }) {
         value={reason}
         onChange={setReason}
       />
+      <Notice tone="warn">{unchanged && "Nothing was changed: the object is already in that state."}</Notice>
     </FormDialog>
   );
 }
 
-function undoPermission({ Kind, Name }: HistoryEntry): string {
+export function undoPermission({ Kind, Name }: HistoryEntry): string {
   return Kind === "policy" || Kind === "role" ? "acl:write" : `${Kind}:write:${Name.replace(/.* -> /, "")}`;
 }
 
 function Item({ entry, expanded }: { entry: HistoryEntry; expanded: boolean }) {
   const [open, setOpen] = useState(expanded);
+  const lines = entry.Summary ? [`  ${entry.Summary}`] : linesOf(entry);
   return (
     <li>
       <div class="inline">
@@ -57,7 +90,7 @@ function Item({ entry, expanded }: { entry: HistoryEntry; expanded: boolean }) {
             {hasHealth(entry) && entry.After?.Status && <Status state={entry.After.Status} />}
           </span>
           <span class="note" title={entry.By}>
-            {entry.Time ? verbOf(entry) : entry.Node}
+            {entry.Time ? summaryOf(entry) : entry.Node}
             {entry.By && ` by ${author(entry.By)}`}
           </span>
         </button>
@@ -79,8 +112,8 @@ function Item({ entry, expanded }: { entry: HistoryEntry; expanded: boolean }) {
         </span>
       </div>
       {open &&
-        (entry.Time && entry.Lines?.length ? (
-          <Diff lines={entry.Lines} />
+        (entry.Time && lines.length ? (
+          <Diff lines={lines} />
         ) : (
           <pre class="output">{JSON.stringify(entry.After ?? entry.Before, null, 2)}</pre>
         ))}

@@ -18,6 +18,7 @@ import { Card, Empty, Loaded, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, PairLinks, ServiceLink, Status, pairText, toneOf, type Tone } from "../components/text";
 import { NONE, count, plural, span, worstFirst } from "../format";
+import { CanaryNotices } from "../panels/canary";
 import { Checks } from "../panels/findings";
 import { ExplainLink, OmittedFlows, requestText, stillDenied } from "../panels/flows";
 import { HIGH_ERROR_RATE, TrafficCharts, rateColumns } from "../panels/rates";
@@ -158,6 +159,7 @@ export function OverviewScreen() {
       actions={<Period />}
     >
       <FailingPeers />
+      <CanaryNotices />
       <div class="tiles">
         <Tile
           title="Healthy services"

@@ -1,0 +1,105 @@
+// The frame of the split and route forms. A form edits a copy of the entry, so unknown fields survive.
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { POLICY, useReplica } from "../api/reads";
+import type { Entry, Target } from "../api/types";
+import { Field } from "../components/controls";
+import { Dialog, dialog } from "../components/dialog";
+import { useDraftGuard } from "../components/draft";
+import { sameName } from "../format";
+import { Review, ReviewButtons, YamlDialog, useReview } from "./review";
+
+const MAINTAINED = ["CreateIndex", "ModifyIndex", "UpdatedBy", "CanaryStatus"];
+
+/** Text that is not a number is kept, so that the preview reports it. */
+export const toNumber = (text: string | number = "") =>
+  String(text).trim() === "" ? undefined : Number.isFinite(Number(text)) ? Number(text) : text;
+export const toList = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+
+const scalar = (value: unknown) =>
+  typeof value === "string" &&
+  /^[a-z/][\w/.-]*$/i.test(value) &&
+  !/^(true|false|null|yes|no|on|off|y|n)$/i.test(value)
+    ? value
+    : JSON.stringify(value);
+const isBlock = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && Object.values(value).some((each) => each != null);
+
+function yamlLines(value: object): string[] {
+  if (Array.isArray(value))
+    return value.flatMap((item: unknown) =>
+      isBlock(item) ? yamlLines(item).map((line, i) => (i ? "  " : "- ") + line) : `- ${scalar(item)}`,
+    );
+  return Object.entries(value).flatMap(([name, member]: [string, unknown]) => {
+    if (member == null) return [];
+    return isBlock(member)
+      ? [`${scalar(name)}:`, ...yamlLines(member).map((line) => `  ${line}`)]
+      : `${scalar(name)}: ${scalar(member)}`;
+  });
+}
+
+export function EntryFormDialog(props: {
+  title: string;
+  /** The stored version, with ModifyIndex 0 if there is none. */
+  loaded: Entry;
+  /** The top-level fields that the form replaces. */
+  fields: object;
+  children: ComponentChildren;
+}) {
+  const { title, loaded, fields, children } = props;
+  const entry = Object.entries({ ...loaded, ...fields }).filter(([name]) => !MAINTAINED.includes(name));
+  const text = `${yamlLines(Object.fromEntries(entry)).join("\n")}\n`;
+  const [initial] = useState(text);
+  const dirty = text !== initial;
+  useDraftGuard(dirty);
+  const review = useReview((dirty || loaded.ModifyIndex > 0) && { Text: text }, loaded);
+  const editYaml = () =>
+    dialog.set(<YamlDialog title={title} initial={text} loaded={loaded} unsaved={dirty} />);
+  return (
+    <Dialog title={title} wide>
+      <div class="columns">
+        <div class="stack">
+          {children}
+          <div class="inline">
+            <button type="button" class="button small" onClick={editYaml}>
+              Continue in YAML
+            </button>
+            <span class="muted">Fields that this form does not show are preserved.</span>
+          </div>
+        </div>
+        <Review review={review} lineNumbers={false} />
+      </div>
+      <ReviewButtons review={review} />
+    </Dialog>
+  );
+}
+
+/** The service and subset that receive requests. `label` distinguishes the rows of a form. */
+export function TargetFields(props: {
+  label: string;
+  service: string;
+  target: Target;
+  onChange: (change: Target) => void;
+}) {
+  const { label, service, target, onChange } = props;
+  const resolvers = useReplica<(Entry & { Subsets?: object })[]>("config/service-resolver", POLICY).data;
+  const resolver = resolvers?.find((entry) => sameName(entry.Name, target.Service ?? service));
+  return (
+    <>
+      <Field
+        label={`Service ${label}`}
+        suggest="services"
+        placeholder={service}
+        value={target.Service ?? ""}
+        onChange={(value) => onChange({ Service: value || undefined })}
+      />
+      <Field
+        label={`Subset ${label}`}
+        suggest={Object.keys(resolver?.Subsets ?? {})}
+        placeholder="Default"
+        value={target.ServiceSubset ?? ""}
+        onChange={(value) => onChange({ ServiceSubset: value || undefined })}
+      />
+    </>
+  );
+}
