@@ -39,4 +39,7 @@ struct NameLess {
   [[nodiscard]] bool operator()(std::string_view a, std::string_view b) const;
 };
 
+// Whether a destination is "GATEWAY:PORT", which stands for a gateway's HTTP listener and is not a service.
+[[nodiscard]] constexpr bool is_gateway_listener(std::string_view destination) { return destination.find(':') != std::string_view::npos; }
+
 }  // namespace mesh::model

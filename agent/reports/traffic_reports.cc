@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/telemetry/log.h"
+#include "model/names.h"
 #include "model/peering/service_key.h"
 
 namespace mesh::agent {
@@ -23,6 +24,7 @@ void TrafficSampler::add(Pairs& pairs, const MetricSample& series) {
     return i < series.labels.size() ? series.labels[i].second : std::string_view();
   };
   if (label(0) != "outbound" && series.name != kHttpFailuresMetric && !model::is_peer_key(label(1))) return;
+  if (model::is_gateway_listener(label(2))) return;  // the call tally counts these by backend
   key_ = series.name;
   for (const auto& [name, text] : series.labels) key_.append(1, '\0').append(text);
   Previous& previous = previous_[key_];

@@ -6,6 +6,7 @@
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "model/names.h"
 #include "net/http2/time_headers.h"
 
 namespace mesh::proxy {
@@ -57,9 +58,10 @@ void HttpCall::failed(const EndReport& report) {
 }
 
 void HttpCall::tally_retry() const {
-  calls_.worker_.call_tally().count_retry(calls_.from_.source, calls_.from_.destination,
-                                          {failed_attempt_->service, failed_attempt_->endpoint.get()},
-                                          failed_attempt_->reason);
+  const ServiceName& called = calls_.from_.destination;
+  calls_.worker_.call_tally().count_retry(
+      calls_.from_.source, model::is_gateway_listener(called.text()) ? failed_attempt_->service : called,
+      {failed_attempt_->service, failed_attempt_->endpoint.get()}, failed_attempt_->reason);
 }
 
 model::CallEnd HttpCall::end(ReasonCode reason, Duration elapsed) const {
@@ -91,8 +93,10 @@ void HttpCall::tally(const model::CallEnd& ended, model::CallResult result) cons
     instance.node_id = calls_.worker_.snapshot()->node_id.text();
     instance.id = current_.instance;
   }
-  calls_.worker_.call_tally().count(
-      {from.source, from.destination, ended, result, instance, instances_.subset(), request_.path});
+  const bool via_gateway = model::is_gateway_listener(from.destination.text());
+  calls_.worker_.call_tally().count({from.source, via_gateway ? *instance.service : from.destination, ended,
+                                     result, instance, instances_.subset(), request_.path, via_gateway,
+                                     sent(), received()});
 }
 
 void HttpCall::succeeded() {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "model/names.h"
 #include "model/telemetry/path_template.h"
 
 namespace mesh::proxy {
@@ -74,6 +75,13 @@ void CallTally::count(const TalliedCall& call) {
   const bool error = call.result != model::CallResult::Succeeded;
   const std::size_t bucket = end.http ? traffic_latency_bucket(end.took) : kBuckets;
   pair->total.add(error, bucket);
+  if (call.via_gateway) {
+    ++pair->gateway.requests;
+    pair->gateway.failed += call.result == model::CallResult::Failed ? 1U : 0U;
+    pair->gateway.rejected += call.result == model::CallResult::Rejected ? 1U : 0U;
+    pair->gateway.sent += call.sent;
+    pair->gateway.received += call.received;
+  }
   if (!call.instance.id.empty()) instance_row(*pair, call.instance, error).counts.add(error, bucket);
   if (!call.subset.empty())
     row(pair->subsets, xxh3_64(call.subset), error, call.subset).counts.add(error, bucket);
@@ -95,6 +103,7 @@ void CallTally::count_retry(const CallerName& source, const ServiceName& destina
 CallTally::Pair* CallTally::find_pair(const CallerName& source, const ServiceName& destination) {
   const std::uint64_t key = xxh3_64(destination.text(), xxh3_64(source.text()));
   if (const auto found = pairs_.find(key); found != pairs_.end()) return &found->second;
+  if (model::is_gateway_listener(destination.text())) return nullptr;  // the call had no backend
   // Another site can create any number of callers, which must leave room for local ones.
   if (pairs_.size() >= model::kTrafficReportPairsMax / (source.is_remote() ? 2 : 1)) return nullptr;
   Pair& pair = pairs_[key];
@@ -145,6 +154,7 @@ std::vector<model::PairCounts> CallTally::take(const ProxySnapshot& snapshot) {
     const bool idle = pair.total.empty();
     if (!idle) taken.push_back(list(pair, snapshot));
     pair.total = {};
+    pair.gateway = {};
     for (Dimension* dimension : {&pair.instances, &pair.subsets, &pair.paths, &pair.statuses, &pair.reasons})
       reset(*dimension);
     at = idle ? pairs_.erase(at) : std::next(at);
@@ -168,6 +178,11 @@ model::PairCounts CallTally::list(const Pair& pair, const ProxySnapshot& snapsho
   out.counts.resize(model::TrafficColumn::End);
   out.counts[model::TrafficColumn::Calls] = pair.total.calls;
   out.counts[model::TrafficColumn::Errors] = pair.total.errors;
+  out.counts[model::TrafficColumn::Requests] = pair.gateway.requests;
+  out.counts[model::TrafficColumn::Failed] = pair.gateway.failed;
+  out.counts[model::TrafficColumn::Rejected] = pair.gateway.rejected;
+  out.counts[model::TrafficColumn::Sent] = pair.gateway.sent;
+  out.counts[model::TrafficColumn::Received] = pair.gateway.received;
   std::ranges::copy(pair.total.latencies, &out.counts[model::TrafficColumn::Latency]);
   list_instances(pair, snapshot, out);
   list_values(pair.subsets, TrafficDimension::Subset, out);

@@ -36,6 +36,10 @@ struct TalliedCall {
   TalliedInstance instance{};
   std::string_view subset{};
   std::string_view path{};  // normalized
+  // A gateway's metrics name its listener instead of the backend, so the tally also counts what they would.
+  bool via_gateway = false;
+  std::uint64_t sent = 0;
+  std::uint64_t received = 0;
 };
 
 class CallTally {
@@ -79,10 +83,18 @@ class CallTally {
     std::unordered_map<std::uint64_t, Row> rows;  // by status or reason code, or by the hash of the text
     Row other;
   };
+  struct GatewayCounts {
+    std::uint64_t requests = 0;
+    std::uint64_t failed = 0;
+    std::uint64_t rejected = 0;
+    std::uint64_t sent = 0;
+    std::uint64_t received = 0;
+  };
   struct Pair {
     CallerName source;
     ServiceName destination;
     Counts total;
+    GatewayCounts gateway;
     Dimension instances, subsets, paths, statuses, reasons;
   };
 

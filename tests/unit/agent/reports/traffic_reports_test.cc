@@ -21,6 +21,7 @@ TEST_CASE("the sampler reports outbound growth once, also after a series expires
   for (const std::uint64_t count : {5U, 2U}) {
     for (const char* direction : {"outbound", "inbound"})
       metrics.http_requests.with({direction, "web", "api", "503"}).add(count);
+    metrics.http_requests.with({"outbound", "gw", "gw:8443", "200"}).add(count);  // not a service
     const model::TrafficReport report = sampler.sample(registry);
     REQUIRE_EQ(report.pairs.size(), 1);
     EXPECT_EQ(report.pairs[0].counts[TrafficColumn::Requests], count);

@@ -51,6 +51,18 @@ TEST_CASE("the caller's host tallies requests with the reason that the other age
   EXPECT(taken_from(site.two, site.two.b).empty());
 }
 
+TEST_CASE("a gateway's requests count for their backend, and never for its listener") {
+  CallTally tally;
+  const model::CallEnd end{.http = true, .status = 200, .responded = true};
+  for (const ServiceName& destination : {ServiceName::parse("api"), ServiceName::parse("gw:8443")})
+    tally.count({.source = "gw", .destination = destination, .end = end, .via_gateway = true, .sent = 5});
+  const auto pairs = tally.take(ProxySnapshot());
+  REQUIRE_EQ(pairs.size(), 1U);
+  EXPECT_EQ(pairs[0].destination, "api");
+  EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Requests], 1U);
+  EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Sent], 5U);
+}
+
 TEST_CASE("a retried attempt shows on its instance, host, zone and reason, but is not a call") {
   CallTally tally;
   MeshEndpoint endpoint;
