@@ -103,7 +103,7 @@ std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vec
     const auto query = model::find_query(catalog_, asked.name);
     if (!query.ok()) return std::nullopt;
     add_queried_instances(*query, asked, out);
-    return parse_duration(query->dns.ttl);
+    return parse_go_duration(query->dns.ttl);
   }
   const auto found = model::find_site(catalog_, asked.peer);
   if (!found) return std::nullopt;

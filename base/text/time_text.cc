@@ -17,14 +17,15 @@ using Nanos = std::uint64_t;
 constexpr Nanos kSecond = 1'000'000'000;
 constexpr Nanos kNanosMax = static_cast<Nanos>(std::numeric_limits<std::int64_t>::max());
 // Longer names first where one begins another.
-constexpr std::array<std::pair<std::string_view, Nanos>, 8> kUnits = {{{"ns", 1},
+constexpr std::array<std::pair<std::string_view, Nanos>, 9> kUnits = {{{"ns", 1},
                                                                       {"us", 1'000},
                                                                       {"\xc2\xb5s", 1'000},  // micro sign
                                                                       {"\xce\xbcs", 1'000},  // Greek mu
                                                                       {"ms", 1'000'000},
                                                                       {"s", kSecond},
                                                                       {"m", 60 * kSecond},
-                                                                      {"h", 3600 * kSecond}}};
+                                                                      {"h", 3600 * kSecond},
+                                                                      {"d", 86400 * kSecond}}};
 
 // Takes a run of digits off the front; nothing if there is none or it is too large.
 std::optional<Nanos> take_number(std::string_view& text) {
@@ -163,6 +164,10 @@ std::optional<Duration> parse_duration(std::string_view text) {
   }
   const auto nanos = static_cast<std::int64_t>(total);
   return Duration(negative ? -nanos : nanos);
+}
+
+std::optional<Duration> parse_go_duration(std::string_view text) {
+  return text.find('d') == std::string_view::npos ? parse_duration(text) : std::nullopt;
 }
 
 std::string format_duration(Duration duration) {

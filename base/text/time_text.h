@@ -10,8 +10,10 @@
 namespace mesh {
 
 // Go's syntax: an optional sign, then numbers with units, largest first by habit: "10s", "1500ms", "1m30s", "1.5h".
-// Units ns, us, ms, s, m, h; "0" needs none. Nothing on any other text and outside +-292 years.
+// Units ns, us, ms, s, m, h, and also d (24h); "0" needs none. Nothing on any other text and outside +-292 years.
 [[nodiscard]] std::optional<Duration> parse_duration(std::string_view text);
+// The same without the unit d. Use it for text that is stored as written, which older releases must be able to read.
+[[nodiscard]] std::optional<Duration> parse_go_duration(std::string_view text);
 // Go's spelling: "0s", "1.5s", "250ms", "1m30s", "1h0m0s". Reads back to the same value.
 [[nodiscard]] std::string format_duration(Duration duration);
 

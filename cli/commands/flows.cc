@@ -1,6 +1,4 @@
 // Who has called whom in the mesh: as rows, and as a graph.
-#include <charconv>
-
 #include "base/schema/message_json.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
@@ -11,13 +9,9 @@
 namespace mesh::cli {
 namespace {
 
-// As parse_duration(), and in days.
 Result<Duration> since(const Invocation& run) {
   const std::string text = run.flag("since", "0");
   if (const auto duration = parse_duration(text); duration && *duration >= Duration{}) return *duration;
-  std::uint32_t days = 0;
-  const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), days);
-  if (failed == std::errc() && std::string_view(end) == "d" && days <= 3650) return Duration(hours(24) * days);
   return error(Code::Invalid, "--since: '{}' is not a duration such as 90m, 24h or 7d", text);
 }
 

@@ -19,6 +19,16 @@ TEST_CASE("durations are read in the syntax of Go") {
   EXPECT(parse_duration("1.1234567891s") == nanoseconds(1'123'456'789));
 }
 
+TEST_CASE("a day is 24 hours, except in Go's syntax") {
+  EXPECT(parse_duration("30d") == hours(720));
+  EXPECT(parse_duration("1d12h") == hours(36));
+  EXPECT(parse_duration("0.5d") == hours(12));
+  EXPECT_FALSE(parse_duration("d").has_value());
+  EXPECT_FALSE(parse_duration("106752d").has_value());
+  EXPECT_FALSE(parse_go_duration("1d").has_value());
+  EXPECT(parse_go_duration("24h") == hours(24));
+}
+
 TEST_CASE("what is no duration is refused") {
   for (const std::string_view bad : {"", "-", "10", "s", ".s", "10 s", "10x", "1.s.", "300y", "9223372036854775808ns",
                                      "2562048h", "99999999999999999999s", "1m s", "+-1s"}) {
