@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "cli/commands/commands.h"
+#include "cli/completion.h"
 #include "cli/help.h"
 #include "cli/invocation.h"
 
@@ -23,6 +24,10 @@ Exit fail(const Error& failure, bool json, Exit status) {
 }
 
 Exit run(std::span<const std::string> words) {
+  if (!words.empty() && words.front() == kCompleteCommand) {
+    print(stdout, completion_candidates(words.subspan(1)));
+    return Exit::Ok;
+  }
   auto parsed = parse(words, meshctl());
   if (!parsed.ok()) return fail(parsed.error(), false, exit_of(parsed.error().code));
   if (parsed->help) {

@@ -43,21 +43,30 @@ std::string printable(std::string_view text) {
   return out;
 }
 
-void Table::add(std::vector<std::string> cells) {
-  CHECK(cells.size() == heads_.size(), "{} cells for {} columns", cells.size(), heads_.size());
-  for (std::string& cell : cells) cell = printable(cell);
-  rows_.push_back(std::move(cells));
+void Table::add(std::vector<std::string> cells, std::vector<Tone> tones) {
+  CHECK(cells.size() == table_.heads.size() && tones.size() <= cells.size(), "{} cells for {} columns", cells.size(), table_.heads.size());
+  for (std::size_t i = tones.size(); i < cells.size(); ++i) {
+    const std::string& head = table_.heads[i];
+    const bool is_status = head == "STATUS" || head == "STATE" || head == "ACTION" || head == "RESULT";
+    tones.push_back(is_status ? status_tone(cells[i]) : Tone::Plain);
+  }
+  table_.rows.push_back({std::move(cells), std::move(tones)});
 }
 
-std::string Table::text() const {
-  std::vector<std::size_t> widths(heads_.size());
-  for (std::size_t i = 0; i < heads_.size(); ++i) {
-    widths[i] = columns(heads_[i]);
-    for (const auto& row : rows_) widths[i] = std::max(widths[i], columns(row[i]));
+std::string Table::text() const { return text(terminal()); }
+
+std::string Table::text(const Terminal& target) const {
+  if (target.interactive) return layout_table(table_, target);
+  std::vector<std::vector<std::string>> lines{table_.heads};
+  for (const TableRow& row : table_.rows) {
+    lines.emplace_back();
+    for (const std::string& cell : row.cells) lines.back().push_back(printable(cell));
   }
+  std::vector<std::size_t> widths(table_.heads.size());
+  for (const auto& line : lines)
+    for (std::size_t i = 0; i < widths.size(); ++i) widths[i] = std::max(widths[i], columns(line[i]));
   std::string out;
-  append_row(out, heads_, widths);
-  for (const auto& row : rows_) append_row(out, row, widths);
+  for (const auto& line : lines) append_row(out, line, widths);
   return out;
 }
 

@@ -5,6 +5,8 @@
 
 #include <cstdlib>
 
+#include "base/ascii.h"
+
 namespace mesh::cli {
 namespace {
 
@@ -55,12 +57,14 @@ std::string paint(Tone tone, std::string_view text, const Terminal& target) {
 }
 
 Tone status_tone(std::string_view status) {
-  for (const std::string_view word : {"passing", "ok", "alive", "healthy", "allow", "active", "connected"})
-    if (status == word) return Tone::Good;
+  for (const std::string_view word :
+       {"passing", "ok", "alive", "healthy", "allow", "allowed", "active", "connected"})
+    if (same_text(status, word)) return Tone::Good;
   for (const std::string_view word : {"warning", "warn", "leaving", "pending", "unknown"})
-    if (status == word) return Tone::Warning;
-  for (const std::string_view word : {"critical", "fail", "failed", "failing", "error", "deny", "expired"})
-    if (status == word) return Tone::Bad;
+    if (same_text(status, word)) return Tone::Warning;
+  for (const std::string_view word :
+       {"critical", "fail", "failed", "failing", "error", "deny", "denied", "expired"})
+    if (same_text(status, word)) return Tone::Bad;
   return Tone::Plain;
 }
 

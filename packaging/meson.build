@@ -21,6 +21,10 @@ foreach program : [[meshctl, 'meshctl', '1'], [meshd, 'meshd', '8'], [meshd_stee
       install: true, install_dir: get_option('prefix') / text[2])
   endforeach
 endforeach
+foreach text : [['_meshctl', 'zsh', 'zsh/vendor-completions'], ['meshctl.fish', 'fish', 'fish/vendor_completions.d']]
+  texts += custom_target(text[0], output: text[0], command: [meshctl, 'completion', '--format', text[1]], capture: true,
+    install: true, install_dir: get_option('prefix') / get_option('datadir') / text[2])
+endforeach
 alias_target('installed', meshctl, meshd, meshd_server, meshd_steer, meshd_netns, texts)
 # The daemons and ufw look there, whatever the prefix.
 install_emptydir('/etc/meshd/conf.d')

@@ -63,6 +63,7 @@ e2e_tests = {
   'peer_cli': {'full': true},
   'peer_links': {'needs': needs_bpf + ['[http]'], 'full': true},
   'peer_routes': {},
+  'terminal': {'args': [meshd, meshctl], 'needs': []},
   'tls': {'needs': []},
   'dev': {'args': [meshd, meshctl], 'needs': []},
   'differential': {'needs': needs_bpf + ['[test]']},

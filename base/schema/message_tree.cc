@@ -18,18 +18,6 @@ std::string_view take_alternative(std::string_view& names) {
   return first;
 }
 
-// TLSServerName -> tls_server_name.
-std::string to_snake(std::string_view camel) {
-  std::string snake;
-  for (std::size_t i = 0; i < camel.size(); ++i) {
-    const bool before_lower = i + 1 < camel.size() && !is_upper(camel[i + 1]);
-    const bool word_starts = i > 0 && is_upper(camel[i]) && (!is_upper(camel[i - 1]) || before_lower);
-    if (word_starts) snake += '_';
-    snake += to_lower(camel[i]);
-  }
-  return snake;
-}
-
 std::string enum_choices(const EnumTable& table) {
   std::string text;
   for (std::size_t i = 0; i < table.rows.size(); ++i) {
@@ -54,6 +42,17 @@ bool store(const FieldRow& row, void* element, const std::optional<Value>& value
 }
 
 }  // namespace
+
+std::string to_snake(std::string_view camel) {
+  std::string snake;
+  for (std::size_t i = 0; i < camel.size(); ++i) {
+    const bool before_lower = i + 1 < camel.size() && !is_upper(camel[i + 1]);
+    const bool word_starts = i > 0 && is_upper(camel[i]) && (!is_upper(camel[i - 1]) || before_lower);
+    if (word_starts || camel.substr(i) == "5xx") snake += '_';
+    snake += to_lower(camel[i]);
+  }
+  return snake;
+}
 
 bool same_spelling(std::string_view a, std::string_view b) {
   std::size_t j = 0;

@@ -45,6 +45,7 @@ struct TreeOptions {
 // Parts that do not depend on the syntax. `row_named`: null if unknown or hidden; alternatives of a JSON name are
 // separated by '|'.
 [[nodiscard]] bool same_spelling(std::string_view a, std::string_view b);  // without regard to case and underscores
+[[nodiscard]] std::string to_snake(std::string_view camel);               // TLSServerName -> tls_server_name
 [[nodiscard]] const FieldRow* row_named(const MessageTable& table, std::string_view name);
 [[nodiscard]] std::string unknown_name_hint(const MessageTable& table, std::string_view name, bool snake_case);
 [[nodiscard]] const FieldRow* shorthand_row(const MessageTable& table);

@@ -1,6 +1,7 @@
 #include "base/schema/message_yaml.h"
 
 #include "base/schema/message_tree.h"
+#include "base/text/json.h"
 
 namespace mesh {
 namespace {
@@ -77,7 +78,29 @@ void shape_blocks(YamlNode& node, const MessageTable& table) {
   }
 }
 
+// `table` describes the messages in `value`, if there are any. `is_map`: the members of `value` are not fields.
+YamlNode yaml_tree_of(const JsonValue& value, const MessageTable* table, bool is_map) {
+  YamlNode node;
+  node.kind = value.is_object() ? YamlNode::Kind::Map : value.is_list() ? YamlNode::Kind::List : YamlNode::Kind::Scalar;
+  for (const auto& [name, member] : value.members()) {
+    if (member.is_null()) continue;
+    const FieldRow* row = is_map || table == nullptr ? nullptr : row_named(*table, name);
+    if (row == nullptr) {
+      node.entries.push_back({name, {}, yaml_tree_of(member, is_map ? table : nullptr, false)});
+      continue;
+    }
+    const MessageTable* inner = row->kind == FieldKind::Message ? &row->element->message() : nullptr;
+    node.entries.push_back({to_snake(name), {}, yaml_tree_of(member, inner, row->shape == FieldShape::Map)});
+  }
+  for (const JsonValue& item : value.items()) node.items.push_back(yaml_tree_of(item, table, false));
+  node.quoted = value.is_string();
+  if (node.kind == YamlNode::Kind::Scalar) node.scalar = node.quoted ? std::string(value.string().value_or("")) : json_text(value);
+  return node;
+}
+
 }  // namespace
+
+YamlNode yaml_from_json(const JsonValue& json, const MessageTable& table) { return yaml_tree_of(json, &table, false); }
 
 void read_yaml_message(const YamlNode& node, std::string_view file, const MessageTable& table, void* message,
                        std::vector<YamlFinding>& findings, const FromYamlOptions& options) {

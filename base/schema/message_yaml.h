@@ -10,6 +10,12 @@
 
 namespace mesh {
 
+class JsonValue;
+
+// Converts the JSON of a message to a YAML tree with snake_case field names. Map keys and unknown fields keep their
+// spelling, and null members are omitted.
+[[nodiscard]] YamlNode yaml_from_json(const JsonValue& json, const MessageTable& table);
+
 struct FromYamlOptions {
   bool allow_idle = false;  // what says nothing may have an unknown name, see message_tree.h
   // Unknown fields that this function accepts are skipped, and warnings are added to `ignored`.

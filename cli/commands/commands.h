@@ -75,6 +75,9 @@ class Client;
 // Polls the agent until this host is ready. Errors: Timeout, with the unmet condition; Unsupported (an older agent).
 [[nodiscard]] Status wait_until_ready(Invocation& run);
 
+// Runs 'config edit'.
+[[nodiscard]] Status edit_config_entry(Invocation& run);
+
 // Run of 'members', which 'cluster members' is too.
 [[nodiscard]] Status list_members(Invocation& run);
 

@@ -11,6 +11,7 @@
 #include "model/config/config.h"
 #include "model/config/consul_config.h"
 #include "model/names.h"
+#include "model/plan/entry_yaml.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::cli {
@@ -30,8 +31,21 @@ Status list_entries(Invocation& run) {
 }
 
 Status show_entry(Invocation& run) {
+  if (run.has("yaml") && run.json()) return error(Code::Invalid, "--yaml and --json are mutually exclusive; specify only one");
   MESH_TRY(entry, run.get_json(entry_path(run)));
-  run.print_json(entry);
+  const bool interactive = terminal().interactive;
+  if (run.json() || !(interactive || run.has("yaml"))) {
+    run.print_json(entry);
+    return {};
+  }
+  const std::string yaml = model::entry_yaml(entry);
+  for (std::string_view rest = yaml; !rest.empty();) {
+    const std::string_view line = rest.substr(0, rest.find('\n'));
+    run.print((interactive ? printable(line) : std::string(line)) + '\n');
+    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
+  }
+  if (const JsonValue& canary = json_at(entry, "CanaryStatus"); canary.is_object())
+    run.print(paint(Tone::Dim, printable(fmt::format("# canary: {}, weight {}; --json has its history", cell(canary, "State"), cell(canary, "Weight")))) + '\n');
   return {};
 }
 
@@ -105,10 +119,24 @@ std::vector<Command> config_commands() {
            .examples = {{"meshctl config list service-router", "list the routers and their authors"}},
            .run = list_entries},
           {.path = "config show",
-           .summary = "Print a config entry as JSON that 'apply' accepts",
+           .summary = "Print a config entry in a form that 'apply' accepts",
+           .details = "Prints YAML on a terminal, and otherwise JSON. Only the JSON has the fields that\n"
+                      "the servers maintain, such as ModifyIndex and CanaryStatus.",
            .arguments = entry_arguments(),
-           .examples = {{"meshctl config show service-router web", "print the routes for web"}},
+           .flags = {{.name = "yaml", .help = "print YAML even if the output is not a terminal"}},
+           .examples = {{"meshctl config show service-router web", "print the routes for web"},
+                        {"meshctl config show service-router web --yaml > web.yaml", "save them to a file"}},
            .run = show_entry},
+          {.path = "config edit",
+           .summary = "Edit a config entry in your editor, preview the change and save it",
+           .details = "Opens the entry as YAML in $VISUAL, $EDITOR or vi. The change is saved only if\n"
+                      "you confirm the preview and the entry was not modified in the meantime.\n"
+                      "Otherwise the error names a file that holds your draft. In service-intentions,\n"
+                      "removing a source deletes its intention.",
+           .arguments = entry_arguments(),
+           .flags = {{.name = "yes", .help = "save without prompting for confirmation"}},
+           .examples = {{"meshctl config edit service-splitter web", "change the weights for web"}},
+           .run = edit_config_entry},
           {.path = "config key",
            .summary = "Create an API key for a consumer and print it once",
            .details = "Stores only the key's hash, under Consumers in the jwt-provider entry, which is\n"

@@ -46,11 +46,28 @@ std::size_t count(const model::Diagnosis& diagnosis, FindingLevel level) {
   return static_cast<std::size_t>(std::ranges::count(diagnosis.findings, level, &Finding::level));
 }
 
-// A line for each finding, its fix below it.
+// On a terminal, the level is colored and the text wraps in its column.
+std::string wrapped_finding(const Finding& finding) {
+  const std::string_view level = enum_text(finding.level);
+  const std::string head = fmt::format("{} {:<12} ", paint(status_tone(level), fmt::format("{:<8}", level)), finding.check);
+  const std::string text = fmt::format("{}: {}", finding.where, finding.what);
+  Terminal column = terminal();
+  if (!column.interactive) return head + printable(text) + '\n';
+  const std::size_t indent = 10 + std::max<std::size_t>(finding.check.size(), 12);
+  column.columns -= std::min(column.columns, indent);
+  std::string out = head;
+  for (const char c : layout_note(text, Tone::Plain, column)) {
+    if (out.ends_with('\n')) out.append(indent, ' ');
+    out += c;
+  }
+  return out;
+}
+
+// A line for each finding, its fix below it. A fix is never wrapped, so that its command can be copied.
 std::string finding_text(const model::Diagnosis& diagnosis) {
   std::string out;
   for (const Finding& finding : diagnosis.findings) {
-    out += fmt::format("{:<8} {:<12} {}: {}\n", enum_text(finding.level), finding.check, printable(finding.where), printable(finding.what));
+    out += wrapped_finding(finding);
     if (!finding.fix.empty()) out += fmt::format("{:<8} {:<12} fix: {}\n", "", "", printable(finding.fix));
   }
   return out + fmt::format("{} ok, {}, {}\n", count(diagnosis, FindingLevel::Ok), counted(count(diagnosis, FindingLevel::Warning), "warning"),

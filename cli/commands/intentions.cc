@@ -43,6 +43,8 @@ Status list_intentions(Invocation& run) {
   }
   MESH_TRY(grants, grants_from(*client));
   Table table({"SOURCE", "DESTINATION", "ACTION", "PRECEDENCE", "ID"});
+  table.order_on_terminal(RowOrder::ByName);
+  table.allow_hiding({"ID"});
   for (const model::Grant& one : grants)
     if (is_in_force(one, wall_now()) && !is_inactive(one)) table.add({one.source, one.destination, "allow for " + time_left(one), "first", one.id});
   for (const JsonValue& one : intentions.items()) {

@@ -1,6 +1,7 @@
 // Commands that need no agent: version, completion.
 #include "base/version.h"
 #include "cli/commands/commands.h"
+#include "cli/completion.h"
 #include "cli/help.h"
 #include "cli/invocation.h"
 
@@ -13,7 +14,9 @@ Status show_version(Invocation& run) {
 }
 
 Status completion(Invocation& run) {
-  run.print(completion_text(meshctl(), run.flag("format", "bash")));
+  const std::string format = run.flag("format", "bash");
+  const auto script = completion_script(format);
+  run.print(script ? std::string(*script) : completion_text(meshctl(), format));
   return {};
 }
 
@@ -27,10 +30,15 @@ std::vector<Command> version_commands() {
 }
 
 std::vector<Command> completion_commands() {
+  Flag format = completion_format();
+  format.choices.insert(format.choices.begin() + 1, {"zsh", "fish"});
   return {{.path = "completion",
-           .summary = "Generate bash completion, the man page or a reference",
-           .flags = {completion_format()},
-           .examples = {{"meshctl completion > /etc/bash_completion.d/meshctl", "install completion for all users"}},
+           .summary = "Generate shell completion, the man page or a reference",
+           .details = "The scripts complete commands and flags, and the names of services, nodes and\n"
+                      "config entries if the agent responds within 500ms. The package installs them.",
+           .flags = {format},
+           .examples = {{"meshctl completion > /etc/bash_completion.d/meshctl", "install Bash completion for all users"},
+                        {"meshctl completion --format fish > ~/.config/fish/completions/meshctl.fish", "install fish completion for this user"}},
            .run = completion}};
 }
 

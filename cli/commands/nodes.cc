@@ -8,6 +8,7 @@ namespace {
 Status nodes(Invocation& run) {
   MESH_TRY(list, run.get_json("/v1/catalog/nodes"));
   Table table({"NAME", "ADDRESS", "ID"});
+  table.order_on_terminal(RowOrder::ByName);
   for (const JsonValue& node : list.items()) table.add({cell(node, "Node"), cell(node, "Address"), cell(node, "ID")});
   run.show(list, table.text());
   return {};
@@ -30,6 +31,7 @@ std::string member_address(const JsonValue& member) {
 Status list_members(Invocation& run) {
   MESH_TRY(list, run.get_json("/v1/agent/members"));
   Table table({"NAME", "ADDRESS", "STATUS", "TYPE", "DC"});
+  table.order_on_terminal(RowOrder::WorstFirst);
   for (const JsonValue& member : list.items()) {
     const JsonValue& tags = json_at(member, "Tags");
     const std::string type = cell(tags, "role") == "consul" ? "server" : "agent";
@@ -46,6 +48,7 @@ Status health(Invocation& run) {
   const std::string state = run.flag("state", "any");
   MESH_TRY(list, run.get_json("/v1/health/state/" + state));
   Table table({"STATUS", "NODE", "SERVICE", "CHECK", "OUTPUT"});
+  table.order_on_terminal(RowOrder::WorstFirst);
   for (const JsonValue& check : list.items())
     table.add({cell(check, "Status"), cell(check, "Node"), cell(check, "ServiceName"), cell(check, "Name"),
                cell(check, "Output")});

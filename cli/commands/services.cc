@@ -5,6 +5,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/config/config.h"
+#include "model/names.h"
 #include "model/peering/service_key.h"
 
 namespace mesh::cli {
@@ -20,8 +21,41 @@ std::string_view worst_of(const JsonValue& checks) {
   return "passing";
 }
 
+// Explains what the STATUS column does not reflect. Empty if it is complete and current.
+std::string service_health_caveat(const Result<JsonValue>& summary) {
+  if (!summary.ok()) return "Health is unknown: " + summary.error().message;
+  if (json_at(*summary, "Stale").boolean().value_or(false))
+    return fmt::format("STATUS is {} s old: {}", number_at(*summary, "AgeSeconds"), string_at(*summary, "StaleReason"));
+  if (json_at(*summary, "TrafficKnown").boolean().value_or(false)) return {};
+  return "STATUS reflects health checks only; traffic data is unavailable.";
+}
+
+std::string services_with_health(Invocation& run, const JsonValue& services) {
+  const Result<JsonValue> summary = run.get_json("/v1/mesh/summary?only=services");
+  std::map<std::string, const JsonValue*> by_name;
+  if (summary.ok())
+    for (const JsonValue& row : json_at(*summary, "Services").items()) by_name[model::fold_name(string_at(row, "Name"))] = &row;
+  Table table({"NAME", "STATUS", "PASSING", "TAGS", "PROBLEM"});
+  table.order_on_terminal(RowOrder::WorstFirst);
+  for (const auto& [name, tags] : services.members()) {
+    const auto found = by_name.find(model::fold_name(name));
+    if (found == by_name.end() || string_at(*found->second, "Status").empty()) {
+      table.add({name, "unknown", "-", joined(tags, ","), ""});
+      continue;
+    }
+    const JsonValue& row = *found->second;
+    table.add({name, string_at(row, "Status"), fmt::format("{}/{}", number_at(row, "Passing"), number_at(row, "Instances")),
+               joined(tags, ","), string_at(row, "Problem")});
+  }
+  return table.text() + layout_note(service_health_caveat(summary), Tone::Warning, terminal());
+}
+
 Status list_services(Invocation& run) {
   MESH_TRY(services, run.get_json("/v1/catalog/services?registered"));
+  if (terminal().interactive && !run.json()) {
+    run.print(services_with_health(run, services));
+    return {};
+  }
   JsonList rows;
   Table table({"NAME", "TAGS"});
   for (const auto& [name, tags] : services.members()) {
@@ -49,6 +83,7 @@ Status show_service(Invocation& run) {
     return {};
   }
   Table table({"ID", "NODE", "ADDRESS", "PORT", "STATUS", "OWNER", "TAGS"});
+  table.order_on_terminal(RowOrder::WorstFirst);
   for (const JsonValue& entry : entries.items()) {
     const JsonValue* service = entry.find("Service");
     const JsonValue* node = entry.find("Node");
@@ -97,6 +132,8 @@ std::vector<Command> services_commands() {
   return {
       {.path = "services list",
        .summary = "List services and their tags",
+       .details = "On a terminal, also shows each service's status, passing instances and worst\n"
+                  "problem, worst first. Scripts can get these from 'meshctl summary'.",
        .flags = {watch_flag(), dc_flag()},
        .examples = {{"meshctl services list", "list every service in the catalog"}},
        .run = list_services},

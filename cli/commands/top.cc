@@ -6,6 +6,7 @@
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
+#include "cli/live_screen.h"
 #include "cli/output.h"
 #include "model/telemetry/tax.h"
 #include "model/telemetry/traffic.h"
@@ -17,12 +18,35 @@ namespace {
 constexpr Duration kLookMin = milliseconds(100);
 constexpr Duration kLookMax = hours(1);
 constexpr std::size_t kRowsShown = 30;
+constexpr Duration kTopRefreshPause = seconds(2);
 
 std::string rate(double value) { return value == 0 ? "-" : fmt::format("{:.{}f}", value, value < 10 ? 1 : 0); }
 std::string percent(double share) { return share == 0 ? "-" : fmt::format("{:.1f}%", 100 * share); }
 std::string time_text(double seconds) { return seconds == 0 ? "-" : fmt::format("{:.1f}ms", 1000 * seconds); }
 
+// Released agents do not count calls, so their error share is unknown, not zero.
+std::string error_share_text(const model::PairTraffic& row) {
+  if (row.calls == 0 && (row.requests > 0 || row.refused > 0)) return "unknown";
+  return row.errors > 0 && row.errors < 0.001 ? "<0.1%" : percent(row.errors);
+}
+
+std::string terminal_traffic_text(std::vector<model::PairTraffic> pairs) {
+  const auto errors_per_second = [](const model::PairTraffic& row) { return row.calls * row.errors; };
+  std::ranges::stable_sort(pairs, std::greater<>(), errors_per_second);
+  Table table({"SOURCE", "DESTINATION", "DIRECTION", "CALLS/S", "ERRORS", "REFUSED", "FAILED", "MEDIAN", "P99", "CONN/S", "REQ/S", "SENT/S", "RECEIVED/S"});
+  table.allow_hiding({"RECEIVED/S", "SENT/S", "REQ/S", "CONN/S", "FAILED", "REFUSED", "MEDIAN", "DIRECTION"});
+  for (const model::PairTraffic& row : std::span(pairs).first(std::min(pairs.size(), kRowsShown))) {
+    const Tone tone = row.errors > 0 ? Tone::Bad : Tone::Plain;
+    table.add({row.source, row.destination, row.direction, rate(row.calls), error_share_text(row), percent(row.refused), percent(row.failed),
+               time_text(row.median), time_text(row.p99), rate(row.connections), rate(row.requests), rate(row.sent), rate(row.received)},
+              {Tone::Plain, Tone::Plain, Tone::Plain, Tone::Plain, tone});
+  }
+  if (pairs.size() <= kRowsShown) return table.text();
+  return table.text() + layout_note(fmt::format("Showing {} of {} pairs; --json has all.", kRowsShown, pairs.size()), Tone::Dim, terminal());
+}
+
 std::string text_of(const model::Traffic& traffic) {
+  if (terminal().interactive) return terminal_traffic_text(traffic.pairs);
   Table table({"SOURCE", "DESTINATION", "DIRECTION", "CONN/S", "REFUSED", "REQ/S", "FAILED", "MEDIAN", "P99", "SENT/S", "RECEIVED/S"});
   for (std::size_t i = 0; i < std::min(traffic.pairs.size(), kRowsShown); ++i) {
     const model::PairTraffic& row = traffic.pairs[i];
@@ -46,7 +70,8 @@ std::string text_of(const model::Tax& tax) {
   }
   std::string out = table.text();
   if (tax.pairs.size() > kRowsShown) out += fmt::format("the most expensive {} of {}; --json has all\n", kRowsShown, tax.pairs.size());
-  out += fmt::format("this host: {:.2f} s of CPU, {:.0f} open connections", tax.cpu, tax.connections);
+  out += fmt::format("this host: {:.2f} s of CPU, {:.0f} open connection{}", tax.cpu, tax.connections,
+                     tax.connections == 1 && terminal().interactive ? "" : "s");
   if (tax.memory_per_connection != 0) out += fmt::format(" of {:.1f} KiB each", tax.memory_per_connection / 1024);
   return out + '\n';
 }
@@ -102,18 +127,41 @@ Status show_mesh_traffic(Invocation& run) {
   model::Traffic traffic;
   for (const model::TrafficRates& row : history.pairs)
     traffic.pairs.push_back({"outbound", row.source, row.destination, row.connections, row.refused, row.requests,
-                             row.failed, row.median, row.p99, row.sent, row.received});
-  if (traffic.pairs.empty() && !run.json())
+                             row.failed, row.median, row.p99, row.sent, row.received, row.calls, row.errors});
+  if (traffic.pairs.empty() && !run.json() && terminal().interactive)
+    run.print(layout_note("No traffic was reported in this period. Hosts report it only with http_config.remote_diagnostics.", Tone::Warning, terminal()));
+  else if (traffic.pairs.empty() && !run.json())
     print_warnings({"no traffic to show; hosts report traffic only with http_config.remote_diagnostics, which is "
                     "off by default on hosts upgraded from 0.1.0"});
   return show_traffic(run, traffic);
 }
 
-Status top(Invocation& run) {
+Status sample_traffic(Invocation& run) {
   if (run.has("all")) return show_mesh_traffic(run);
   if (run.has("node")) return show_remote_sample<model::Traffic>(run, "/v1/mesh/traffic?");
   MESH_TRY(read, read_twice(run, "2s"));
   return show_traffic(run, model::traffic_between(read.before, read.after, read.apart));
+}
+
+// Returns only on an error. If the agent is away for a while, its error replaces the table.
+Status show_live_traffic(Invocation& run) {
+  MESH_TRY_STATUS(sample_traffic(run));  // a usage error appears on the normal screen
+  MESH_TRY(client, run.client());
+  const std::string scope = run.has("all") ? "all hosts" : run.flag("node", "this host");
+  LiveScreen screen;
+  for (Status sampled;;) {
+    const std::string title = fmt::format("Traffic of {} at {}. Press Ctrl-C to quit.", scope, format_time(floor<seconds>(wall_now())));
+    const std::string body = sampled.ok() ? run.take_out() : layout_note("Retrying: " + sampled.error().message, Tone::Bad, terminal());
+    MESH_TRY_STATUS(screen.draw(layout_note(title, Tone::Dim, terminal()) + '\n' + body));
+    if (!sampled.ok() || run.has("all")) client->pause(kTopRefreshPause);  // otherwise sampling takes the time
+    sampled = sample_traffic(run);
+    if (sampled.ok() || !client->answered()) continue;
+    if (sampled.error().code != Code::Unavailable && sampled.error().code != Code::Timeout) return sampled;
+  }
+}
+
+Status top(Invocation& run) {
+  return terminal().escapes && !run.json() && !run.has("once") ? show_live_traffic(run) : sample_traffic(run);
 }
 
 Status show_tax(Invocation& run) {
@@ -136,11 +184,14 @@ std::vector<Command> top_commands() {
            .details = "Samples the agent's metrics twice and prints one line per source and destination, busiest first.\n"
                       "REFUSED is the share that was denied, rate limited or could not connect. FAILED is the share of\n"
                       "HTTP requests with no response or a server error. Outbound traffic comes from this host's\n"
-                      "applications, and inbound traffic from other hosts.",
+                      "applications, and inbound traffic from other hosts.\n\n"
+                      "On a terminal, the table refreshes until Ctrl-C and lists the pairs with the most errors first.\n"
+                      "It adds CALLS/S and ERRORS, the share of calls that failed or that the mesh rejected.",
            .flags = {{.name = "for", .value = "TIME", .help = "sampling interval (default: 2s), or past period with --all (default: 1m)"},
+                     {.name = "once", .help = "print one sample and exit, even on a terminal"},
                      {.name = "all", .help = "show the recorded traffic of all hosts with http_config.remote_diagnostics"},
                      remote_node_flag()},
-           .examples = {{"meshctl top", "sample two seconds"}, {"watch meshctl top", "refresh continuously"}},
+           .examples = {{"meshctl top", "refresh every two seconds"}, {"meshctl top --once --for 10s", "print one sample of ten seconds"}},
            .run = top},
           {.path = "tax",
            .summary = "Show the latency and CPU overhead of the mesh on this host",

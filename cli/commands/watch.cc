@@ -13,6 +13,7 @@
 #include "cli/child.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
+#include "cli/terminal.h"
 #include "net/loop/loop.h"
 
 namespace mesh::cli {
@@ -114,7 +115,7 @@ Status keep_showing(const Command& command, Invocation& run) {
     if (shown.error().code != Code::NotFound) return shown.error();
     return run.json() ? "null\n" : shown.error().message + "\n";
   };
-  const std::string_view clear = isatty(STDOUT_FILENO) != 0 ? "\033[H\033[2J" : "";
+  const std::string_view clear = terminal().escapes ? "\033[H\033[2J" : "";
   return follow(*client, look, [clear](const std::string& text) { return print_now(fmt::format("{}{}\n", clear, text)); });
 }
 

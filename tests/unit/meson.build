@@ -95,6 +95,7 @@ unit_model = executable('unit_model',
   'model/telemetry/traffic_test.cc',
   'model/telemetry/traffic_history_test.cc',
   'model/plan/config_entries_test.cc',
+  'model/plan/entry_yaml_test.cc',
   'model/plan/intention_file_test.cc',
   'model/telemetry/path_template_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [model, cli, unit_test_dep])
@@ -190,7 +191,7 @@ unit_agent_server = executable('unit_agent_server', 'agent/with_server_test.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, server, unit_test_dep])
 test('unit_agent_server', unit_agent_server)
 
-unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/cli_test.cc', 'cli/resolver/resolver_test.cc',
+unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/cli_test.cc', 'cli/terminal_test.cc', 'cli/resolver/resolver_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [cli, unit_test_dep])
 test('unit_cli', unit_cli)
 

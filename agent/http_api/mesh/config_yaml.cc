@@ -3,9 +3,9 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/service_intentions.h"
 #include "base/schema/message_json.h"
-#include "base/text/yaml_writer.h"
 #include "model/acl/permit.h"
 #include "model/names.h"
+#include "model/plan/entry_yaml.h"
 
 namespace mesh::agent {
 
@@ -22,50 +22,18 @@ MESH_MESSAGE_TABLE(EntryText, MESH_ENTRY_TEXT_FIELDS)
 
 namespace {
 
-YamlNode yaml_from_json(const JsonValue& value) {
-  YamlNode node;
-  node.kind = YamlNode::Kind::Scalar;
-  if (value.is_object()) node.kind = YamlNode::Kind::Map;
-  if (value.is_list()) node.kind = YamlNode::Kind::List;
-  for (const auto& [name, member] : value.members())
-    if (!member.is_null()) node.entries.push_back({name, {}, yaml_from_json(member)});
-  for (const JsonValue& item : value.items()) node.items.push_back(yaml_from_json(item));
-  node.quoted = value.is_string();
-  node.scalar = value.string().value_or("");
-  if (node.kind == YamlNode::Kind::Scalar && !node.quoted) {
-    JsonWriter out(node.scalar);
-    write_json(out, value);
-  }
-  return node;
-}
-
-// Omits the fields that the servers maintain.
 template <class Entry>
 Status write_entry_yaml(Reading& reading, const Entry& entry) {
-  constexpr auto kMaintained =
-      std::to_array<std::string_view>({"CreateIndex", "ModifyIndex", "UpdatedBy", "CanaryStatus"});
   MESH_TRY(json, parse_json(to_json(entry)));
-  YamlNode root = yaml_from_json(json);
-  std::erase_if(root.entries, [&](const YamlNode::Entry& field) {
-    return std::ranges::count(kMaintained, field.name) != 0;
-  });
-  write_json(reading.json(),
-             EntryText{reading.argument(0), entry.name, entry.modify_index, tree_yaml(root, "").substr(1)});
+  write_json(reading.json(), EntryText{reading.argument(0), entry.name, entry.modify_index, model::entry_yaml(json)});
   return {};
 }
 
 Status write_intentions_yaml(Reading& reading, const std::string& destination) {
   MESH_TRY_STATUS(reading.rights().require(model::intentions_to(destination, model::AclAccess::Read)));
   if (!reading.newer(reading.catalog().intentions_index())) return {};
-  for (model::ServiceIntentions& entry : all_service_intentions(reading.catalog())) {
-    if (!model::same_name(entry.name, destination)) continue;
-    entry.meta.clear();  // a write keeps each rule's own
-    for (model::IntentionSource& source : entry.sources) {
-      source.precedence = 0;
-      source.type.clear();
-    }
-    return write_entry_yaml(reading, entry);
-  }
+  for (const model::ServiceIntentions& entry : all_service_intentions(reading.catalog()))
+    if (model::same_name(entry.name, destination)) return write_entry_yaml(reading, entry);
   return error(Code::NotFound, "there are no intentions for {}", destination);
 }
 

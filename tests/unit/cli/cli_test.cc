@@ -181,7 +181,7 @@ TEST_CASE("a table pads its columns and shows no control characters") {
   Table table({"NAME", "X"});
   table.add({"a\x1b[2J", "1"});
   table.add({"h\xc3\xb6hle", "22"});
-  EXPECT_EQ(table.text(), "NAME   X\na?[2J  1\nh\xc3\xb6hle  22\n");
+  EXPECT_EQ(table.text(Terminal{}), "NAME   X\na?[2J  1\nh\xc3\xb6hle  22\n");
 }
 
 TEST_CASE("a server that is not heard of is in trouble, whatever else is wrong with it") {
