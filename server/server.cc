@@ -144,7 +144,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<SessionService>();
   add_service<CanaryDuty>();
   add_service<FlowService>();
-  auto& traffic = add_service<TrafficService>();
+  auto& traffic = add_service<TrafficService>(traffic_folder(options.data_dir));
   add_service<ProblemService>(traffic);
   add_service<OverviewService>();
   add_service<RelayService>();

@@ -13,7 +13,7 @@ constexpr std::array kParameters = {
     Parameter{"address", "the server's RPC address, ADDRESS:PORT"},
     Parameter{"at", "a timestamp, or a duration before now"},
     Parameter{"authmethod", "filter by auth method"},
-    Parameter{"by", "whether `name` is a source or a destination"},
+    Parameter{"by", "whether `name` is a source or a destination; for traffic, the [dimension](mesh-api.md#traffic) to group by"},
     Parameter{"cached", "like `stale`; the `Age` header gives the data's age in seconds"},
     Parameter{"cas", "write only if ModifyIndex matches; 0 requires that the entry does not exist"},
     Parameter{"cgroup", "cgroup v2 ID, the inode of its directory"},

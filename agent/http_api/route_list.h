@@ -305,8 +305,8 @@
       "Lists what is broken and why, worst first; with `hash`, blocks until the list changes")                         \
   READ(Content, Rows, Get, "/v1/mesh/changes", mesh_changes, "hash wait",                                              \
       "Returns each table's index; with `hash`, blocks until one changes")                                             \
-  ACT(Rows, Get, "/v1/mesh/traffic/history", mesh_traffic_history, "since service source destination",                 \
-      "Returns the mesh's rates, errors and latency per service pair for up to an hour")                               \
+  ACT(Rows, Get, "/v1/mesh/traffic/history", mesh_traffic_history, "since from to by service source destination",      \
+      "Returns the mesh's rates, errors and latency per service pair for up to a day")                                 \
   ACT(Named, Post, "/v1/mesh/preview", mesh_preview, "since",                                                          \
       "Validates a policy change and tests it on the recorded flows; writes nothing")                                  \
   ACT(OperatorRead, Get, "/v1/mesh/suggest", mesh_suggest, "service since",                                            \

@@ -59,6 +59,14 @@ void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_v
   }
 }
 
+void complete_counts(TrafficCounts& counts) {
+  const double requests = counts[TrafficColumn::Requests];
+  const double not_connected = counts[TrafficColumn::NotConnected];
+  const double calls = requests > 0 ? requests + not_connected : counts[TrafficColumn::Connections];
+  counts[TrafficColumn::Calls] = calls;
+  counts[TrafficColumn::Errors] = std::min(calls, counts[TrafficColumn::Failed] + not_connected);
+}
+
 TrafficRates traffic_rates(const TrafficCounts& counts, Duration period) {
   const double time = std::chrono::duration<double>(period).count();
   const double requests = counts[TrafficColumn::Requests];

@@ -53,6 +53,10 @@ struct TrafficRates {
 // Adds the growth of one counter series. `outcome` is its reason, result or code label.
 void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_view outcome, double growth);
 
+// Estimates Calls and Errors for the counts of a released agent, which reports neither. Such an agent cannot
+// distinguish the mesh's 403 from the application's, so neither is an error.
+void complete_counts(TrafficCounts& counts);
+
 // All zero for an empty period.
 [[nodiscard]] TrafficRates traffic_rates(const TrafficCounts& counts, Duration period);
 

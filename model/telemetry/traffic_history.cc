@@ -1,6 +1,7 @@
 #include "model/telemetry/traffic_history.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "model/policy/authorize.h"
 
@@ -11,6 +12,8 @@ MESH_MESSAGE_TABLE(TrafficStep, MESH_TRAFFIC_STEP_FIELDS)
 MESH_MESSAGE_TABLE(TrafficReport, MESH_TRAFFIC_REPORT_FIELDS)
 MESH_MESSAGE_TABLE(TrafficReportResponse, MESH_TRAFFIC_REPORT_RESPONSE_FIELDS)
 MESH_MESSAGE_TABLE(TrafficQuery, MESH_TRAFFIC_QUERY_FIELDS)
+MESH_MESSAGE_TABLE(TrafficGroup, MESH_TRAFFIC_GROUP_FIELDS)
+MESH_MESSAGE_TABLE(TrafficGap, MESH_TRAFFIC_GAP_FIELDS)
 MESH_MESSAGE_TABLE(TrafficHistory, MESH_TRAFFIC_HISTORY_FIELDS)
 
 namespace {
@@ -18,13 +21,10 @@ namespace {
 using EndpointPair = std::pair<std::string_view, std::string_view>;
 using CountsByPair = std::map<EndpointPair, TrafficCounts>;
 
-constexpr Duration kTrafficCoarseStep = minutes(1);
-
-WallTime step_start(WallTime time, Duration step) { return time - time.time_since_epoch() % step; }
-
 template <class Counts>
 void add_counts(TrafficCounts& total, const Counts& more) {
-  for (std::size_t i = 0; i < total.size(); ++i) total[i] += static_cast<double>(more[i]);
+  for (std::size_t i = 0; i < std::min(total.size(), more.size()); ++i)
+    total[i] += static_cast<double>(more[i]);
 }
 
 // The pair as the caller may see it. Filters apply to these names, so they cannot reveal a hidden one.
@@ -61,99 +61,127 @@ std::vector<TrafficRates> busiest_first(const CountsByPair& totals, Duration per
 
 }  // namespace
 
-// The period of a query, with the totals of its steps. The first and last steps may be partial.
-struct TrafficTable::Window {
-  Duration step;
-  WallTime from;
-  WallTime to;
-  std::map<WallTime, TrafficCounts> steps{};
-};
+WallTime traffic_step_start(WallTime time, Duration step) { return time - time.time_since_epoch() % step; }
 
-void TrafficTable::add_to(Slots& slots, const PairCounts& pair, WallTime start, Duration retention) {
-  if (slots.empty() || slots.back().start < start) {
-    std::erase_if(slots, [&](const Slot& slot) { return slot.start < start - retention; });
-    slots.push_back({start});
-  }
-  auto& counts = slots.back().counts;
-  for (std::size_t i = 0; i < std::min(counts.size(), pair.counts.size()); ++i)
-    counts[i] += static_cast<float>(pair.counts[i]);
+Result<TrafficDimension> parse_traffic_dimension(std::string_view text) {
+  if (const auto dimension = enum_from_text<TrafficDimension>(text)) return *dimension;
+  return error(Code::Invalid,
+               "by: \"{}\" is not instance, host, zone, subset, path, status, reason or caller-host", text);
 }
 
-void TrafficTable::add(const TrafficReport& report, WallTime now) {
-  if (now - swept_ >= kTrafficCoarseStep) {
-    swept_ = now;
-    std::erase_if(
-        pairs_, [now](const auto& pair) { return pair.second.fine.back().start < now - kTrafficPeriodMax; });
+TrafficAggregator::TrafficAggregator(TrafficQuery query, Rights rights, TrafficWindow window)
+    : query_(std::move(query)),
+      by_(enum_from_text<TrafficDimension>(query_.by)),
+      rights_(std::move(rights)),
+      window_(window),
+      covered_(window.from) {}
+
+// Returns end() if there are too many pairs.
+TrafficAggregator::Rows::iterator TrafficAggregator::find_row(const PairCounts& pair, Rows::iterator hint) {
+  if (hint != rows_.end() && hint->first.first == pair.source && hint->first.second == pair.destination)
+    return hint;
+  Names names(pair.source, pair.destination);
+  const auto known = rows_.find(names);
+  if (known != rows_.end() || rows_.size() >= 2 * kTrafficPairsMax) return known;
+  Row row;
+  if (const auto shown = visible_pair(rights_, names); shown && selects_pair(query_, *shown)) {
+    row.shown = Names(shown->first, shown->second);
+    row.selected = true;
   }
-  const WallTime start = step_start(std::max(now - kTrafficStep / 2, started_), kTrafficStep);
-  for (const PairCounts& counts : report.pairs) {
-    std::pair key(counts.source, counts.destination);
-    if (pairs_.size() >= kTrafficPairsMax && !pairs_.contains(key)) {
-      dropped_ = now;
+  return rows_.emplace(std::move(names), std::move(row)).first;
+}
+
+void TrafficAggregator::add(const TrafficStep& step) {
+  Point& point = points_[traffic_step_start(step.start, window_.step)];
+  WallTime start = step.start;
+  for (std::uint64_t bits = step.recorded; bits != 0; bits >>= 1, start += kTrafficStep) {
+    if ((bits & 1) == 0) continue;
+    if (start > covered_) gaps_.push_back({covered_, start});
+    covered_ = start + kTrafficStep;
+    point.recorded += kTrafficStep;
+  }
+  truncated_ = truncated_ || step.truncated;
+  auto next = rows_.begin();  // steps are sorted like the rows, which saves most lookups
+  for (const PairCounts& pair : step.pairs) {
+    next = find_row(pair, next);
+    if (next == rows_.end()) {
+      truncated_ = true;
       continue;
     }
-    Pair& pair = pairs_[std::move(key)];
-    add_to(pair.fine, counts, start, kTrafficFinePeriod);
-    add_to(pair.coarse, counts, step_start(start, kTrafficCoarseStep),
-           kTrafficPeriodMax + kTrafficCoarseStep);
+    Row& row = (next++)->second;
+    if (!row.selected) continue;
+    add_counts(row.counts, pair.counts);
+    add_counts(point.counts, pair.counts);
+    if (by_) add_slices(pair, row.shown);
   }
 }
 
-TrafficTable::Window TrafficTable::window(Duration since, WallTime now) const {
-  since = std::clamp(since, kTrafficStep, kTrafficPeriodMax);
-  const Duration step = since <= kTrafficFinePeriod ? kTrafficStep : kTrafficCoarseStep;
-  const WallTime first = step_start(started_, kTrafficStep);
-  const WallTime to = std::max(step_start(now - kTrafficReportWindow, kTrafficStep), first);
-  Window period{step, std::max(step_start(to - since, step), first), to};
-  for (WallTime start = step_start(period.from, step); std::max(start, period.from) < to; start += step)
-    period.steps[start] = {};
-  return period;
+bool TrafficAggregator::shows(const TrafficSlice& slice, const Names& shown) {
+  using By = TrafficDimension;
+  if (by_ == By::Status || by_ == By::Reason) return true;
+  if ((by_ == By::CallerHost ? shown.first : shown.second) == kHiddenEndpoint) return false;
+  if (by_ == By::Zone || by_ == By::Subset || by_ == By::Path || slice.value == kOtherSlices) return true;
+  const std::string_view value = slice.value;
+  return rights_.shows(to_read(AclResource::Node, value.substr(0, value.find('/'))));
 }
 
-TrafficCounts TrafficTable::sum(const Pair& pair, Window& period) {
-  TrafficCounts total{};
-  const auto include = [&](const Slot& slot) {
-    const auto step = period.steps.find(step_start(slot.start, period.step));
-    if (step == period.steps.end()) return;
-    add_counts(step->second, slot.counts);
-    add_counts(total, slot.counts);
-  };
-  // The current minute comes from the fine slots, because its coarse slot includes an unfinished step.
-  const WallTime fine_from = period.step == kTrafficStep ? WallTime() : step_start(period.to, period.step);
-  for (const Slot& slot : pair.coarse)
-    if (slot.start < fine_from) include(slot);
-  for (const Slot& slot : pair.fine)
-    if (slot.start >= fine_from && slot.start < period.to) include(slot);
-  return total;
+void TrafficAggregator::add_slices(const PairCounts& pair, const Names& shown) {
+  if (pair.slices.empty() && pair.counts.size() > TrafficColumn::Calls &&
+      pair.counts[TrafficColumn::Calls] != 0)
+    truncated_ = true;
+  for (const TrafficSlice& slice : pair.slices) {
+    if (slice.dimension != static_cast<std::uint32_t>(*by_)) continue;
+    std::string name = shows(slice, shown) ? slice.value : std::string(kHiddenEndpoint);
+    if (groups_.size() >= kTrafficGroupsMax * (slice.errors == 0 ? 1U : 2U) && !groups_.contains(name))
+      name = kOtherSlices;
+    Group& group = groups_[name];
+    group.retried += static_cast<double>(slice.retried);
+    group.counts[TrafficColumn::Calls] += static_cast<double>(slice.calls);
+    group.counts[TrafficColumn::Errors] += static_cast<double>(slice.errors);
+    for (std::size_t i = 0; i < std::min(slice.latencies.size(), kTrafficLatencyBounds.size() + 1); ++i)
+      group.counts[TrafficColumn::Latency + i] += static_cast<double>(slice.latencies[i]);
+  }
 }
 
-TrafficHistory TrafficTable::read(const TrafficQuery& query, Rights rights, WallTime now) const {
-  Window period = window(query.since, now);
+std::vector<TrafficGroup> TrafficAggregator::groups(Duration period) const {
+  std::vector<TrafficGroup> rows;
+  const double time = std::chrono::duration<double>(std::max(period, kTrafficStep)).count();
+  for (const auto& [name, group] : groups_) {
+    const TrafficRates rates = traffic_rates(group.counts, period);
+    rows.push_back({name, rates.calls, rates.errors, group.retried / time, rates.median, rates.p99});
+  }
+  std::ranges::stable_sort(rows, std::greater(), [](const TrafficGroup& row) {
+    return std::tuple(row.errors * row.calls, row.retried, row.calls);
+  });
+  return rows;
+}
+
+TrafficHistory TrafficAggregator::finish() const {
   CountsByPair pairs;
   CountsByPair services;
-  TrafficCounts total{};
-  for (const auto& [names, pair] : pairs_) {
-    const auto shown = visible_pair(rights, names);
-    if (!shown || !selects_pair(query, *shown)) continue;
-    const TrafficCounts counts = sum(pair, period);
-    if (counts == TrafficCounts{}) continue;
-    add_counts(pairs[*shown], counts);
-    add_counts(services[{{}, shown->second}], counts);
-    add_counts(total, counts);
+  for (const auto& [names, row] : rows_) {
+    if (row.counts == TrafficCounts{}) continue;
+    add_counts(pairs[row.shown], row.counts);
+    add_counts(services[{{}, row.shown.second}], row.counts);
   }
-  const Duration length = period.to - period.from;
-  TrafficHistory history{.from = period.from,
-                         .to = period.to,
-                         .step_seconds = static_cast<std::uint32_t>(period.step / seconds(1)),
-                         .filtered = rights.filtered(),
-                         .truncated = dropped_ >= period.from,
-                         .total = traffic_rates(total, length),
-                         .pairs = busiest_first(pairs, length),
-                         .services = busiest_first(services, length)};
-  for (const auto& [start, counts] : period.steps) {
-    const Duration covered = std::min(start + period.step, period.to) - std::max(start, period.from);
-    history.series.emplace_back(traffic_rates(counts, covered)).time = start;
+  TrafficHistory history{.from = window_.from,
+                         .to = window_.to,
+                         .step_seconds = static_cast<std::uint32_t>(window_.step / seconds(1)),
+                         .filtered = rights_.filtered(),
+                         .truncated = truncated_,
+                         .gaps = gaps_,
+                         .extended = true};
+  if (covered_ < window_.to) history.gaps.push_back({covered_, window_.to});
+  Point all;
+  for (const auto& [start, point] : points_) {
+    history.series.emplace_back(traffic_rates(point.counts, point.recorded)).time = start;
+    add_counts(all.counts, point.counts);
+    all.recorded += point.recorded;
   }
+  history.total = traffic_rates(all.counts, all.recorded);
+  history.pairs = busiest_first(pairs, all.recorded);
+  history.services = busiest_first(services, all.recorded);
+  history.groups = groups(all.recorded);
   return history;
 }
 

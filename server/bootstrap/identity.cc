@@ -18,6 +18,7 @@ constexpr ByteCount kIdentityBytesMax{4096};
 std::string identity_file(const std::string& data_dir) { return data_dir + "/server.json"; }
 std::string init_file(const std::string& data_dir) { return data_dir + "/init.command"; }
 std::string log_folder(const std::string& data_dir) { return data_dir + "/raft"; }
+std::string traffic_folder(const std::string& data_dir) { return data_dir + "/traffic"; }
 std::string tables_folder(const std::string& data_dir) { return data_dir + "/tables"; }
 std::string snapshot_folder(const std::string& data_dir) { return data_dir + "/snapshots"; }
 

@@ -33,6 +33,7 @@ struct ServerIdentity {
 [[nodiscard]] std::string identity_file(const std::string& data_dir);
 [[nodiscard]] std::string init_file(const std::string& data_dir);
 // Folders of its stores.
+[[nodiscard]] std::string traffic_folder(const std::string& data_dir);
 [[nodiscard]] std::string log_folder(const std::string& data_dir);
 [[nodiscard]] std::string tables_folder(const std::string& data_dir);
 // Where it keeps saved states, unless the configuration names another place.

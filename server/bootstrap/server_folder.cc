@@ -56,7 +56,7 @@ Result<FileLock> begin_server(const std::string& data_dir) {
   MESH_TRY(lock, FileLock::acquire(data_dir + "/server.lock"));
   MESH_TRY_STATUS(check_free_folder(data_dir));
   MESH_TRY_STATUS(write_file_atomic(marker_file(data_dir), "a server is being made here\n"));
-  for (const std::string& left : {init_file(data_dir), log_folder(data_dir), tables_folder(data_dir)}) {
+  for (const std::string& left : {init_file(data_dir), log_folder(data_dir), tables_folder(data_dir), traffic_folder(data_dir)}) {
     MESH_TRY_STATUS(remove_tree(left));
   }
   return lock;
@@ -75,7 +75,7 @@ Status remove_server(const std::string& data_dir) {
   {
     MESH_TRY(lock, FileLock::acquire(lock_file));
     MESH_TRY_STATUS(write_file_atomic(marker_file(data_dir), "a server is being removed here\n"));
-    for (const std::string& path : {identity_file(data_dir), data_dir + "/ca.key", init_file(data_dir),
+    for (const std::string& path : {identity_file(data_dir), data_dir + "/ca.key", init_file(data_dir), traffic_folder(data_dir),
                                     log_folder(data_dir), tables_folder(data_dir), snapshot_folder(data_dir), marker_file(data_dir)}) {
       MESH_TRY_STATUS(remove_tree(path));
     }

@@ -1,33 +1,35 @@
-// The traffic history, with its pairs shared fairly among the members that report. No I/O; one thread.
+// The open step of the traffic history, shared fairly among the members that report. No I/O; one thread.
 #pragma once
 
 #include "base/fair_quota.h"
-#include "model/telemetry/traffic_history.h"
+#include "server/traffic/traffic_merge.h"
 
 namespace mesh::server {
 
+inline constexpr std::uint64_t kTrafficLeaseSteps = 360;  // an idle pair leaves its member's share
+
 class FairTrafficTable {
  public:
-  explicit FairTrafficTable(WallTime now) : table_(now) {}
-
   // A pair counts against the member that reported it first. New pairs beyond its share are dropped.
-  void add(const std::string& member, model::TrafficReport report, WallTime now);
-  [[nodiscard]] model::TrafficHistory read(const model::TrafficQuery& query, model::Rights rights,
-                                           WallTime now) const;
+  // REQUIRES pairs that passed sanitize_pair().
+  void add(const std::string& member, const model::TrafficReport& report);
+  // Returns everything that was added since the previous call.
+  [[nodiscard]] model::TrafficStep close(WallTime start);
 
  private:
   struct Lease {
     FairQuota::Slot slot;
-    WallTime renewed;
+    std::uint64_t renewed;
   };
 
-  [[nodiscard]] bool admit(const std::string& member, const model::PairCounts& pair, WallTime now);
+  [[nodiscard]] bool admit(const std::string& holder, const model::PairCounts& pair);
 
-  model::TrafficTable table_;
+  TrafficMerger merger_;
   FairQuota quota_{model::kTrafficPairsMax};
   std::map<std::pair<std::string, std::string>, Lease> leases_;  // by source and destination
-  WallTime swept_{};
-  WallTime dropped_{};
+  std::map<std::string, std::size_t> slice_bytes_;               // by holder
+  std::uint64_t steps_ = 0;
+  bool dropped_ = false;
 };
 
 }  // namespace mesh::server

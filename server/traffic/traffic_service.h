@@ -1,49 +1,88 @@
-// Serves the traffic history. The leader keeps the history in memory.
+// Records and serves the traffic history. The leader merges the agents' reports into steps, the followers
+// pull the closed steps from it, and every server stores them.
 //
-// Thread: the raft loop. The work, and the traffic table, are on the CPU pool.
+// Thread: the raft loop. The open step is on the CPU pool, and the store on the blocking pool.
 #pragma once
 
-#include "model/telemetry/traffic_history.h"
+#include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
 #include "server/traffic/fair_traffic_table.h"
+#include "server/traffic/traffic_store.h"
 
 namespace mesh::server {
 
 inline constexpr std::size_t kTrafficReadsMax = 32;
-inline constexpr std::size_t kTrafficQueuedPairsMax = 65'536;
+inline constexpr std::size_t kTrafficQueuedRowsMax = 131'072;  // pairs and slices
+inline constexpr std::size_t kTrafficQueuedStepsMax = 3;
+inline constexpr Duration kTrafficReplayPeriod = minutes(15);
 
 class TrafficService final : public Service {
  public:
-  explicit TrafficService(ServiceParts parts) : parts_(std::move(parts)) {}
+  TrafficService(ServiceParts parts, std::string folder);
 
   void serve(RpcService& rpc) override;
   void on_role() override;
-  // Calls `subscriber` on the raft loop for each closed step in order, empty steps too.
-  void subscribe(UniqueFunction<void(model::TrafficStepPtr)> subscriber) {
-    subscribers_.push_back(std::move(subscriber));
-  }
+  // Calls `subscriber` on the raft loop for each closed step in order, empty steps too, beginning with the
+  // stored steps of kTrafficReplayPeriod. Start times can go back if the clock does. Subscribe before the
+  // loop's next iteration.
+  void subscribe(UniqueFunction<void(model::TrafficStepPtr)> subscriber);
 
  private:
+  struct QueuedReport {
+    model::TrafficReport report;
+    std::size_t rows = 0;
+  };
+  struct WaitingPull {
+    TrafficPull pull;
+    net::RpcReply reply;
+  };
+
+  void replay(WallTime from, WallTime to);
+  void publish(const model::TrafficStepPtr& step);
+  void on_timer();
+
+  // As the leader.
   void history(Request<model::TrafficQuery>& request, net::RpcReply reply);
   [[nodiscard]] Result<model::TrafficReportResponse> report(Request<model::TrafficReport>& request);
-  void compute(const Caller& caller, UniqueFunction<Bytes()> job, net::RpcReply reply);
   void flush();
-  // The wall clock at the election plus monotonic time, so that it never steps.
-  [[nodiscard]] WallTime now() const { return elected_wall_ + (parts_.loop.now() - elected_); }
+  void merge_queued();
+  void open_step();
+  void close_step();
+  void record(const model::TrafficStepPtr& step);
+  void on_pull(Request<TrafficPull>& request, net::RpcReply reply);
+  void send_next(const std::string& follower, WaitingPull waiting);
+  void wake_followers();
+
+  // As a follower.
+  void seek(WallTime until);
+  void pull();
+  void on_pulled(const Result<Bytes>& reply);
 
   ServiceParts parts_;
   std::vector<UniqueFunction<void(model::TrafficStepPtr)>> subscribers_;
-  std::uint64_t term_ = 0;  // 0 unless this server is the leader
-  WallTime elected_wall_{};
-  MonoTime elected_{};
-  std::shared_ptr<FairTrafficTable> table_;
-  std::map<std::string, model::TrafficReport> queued_;  // by member
-  std::size_t queued_pairs_ = 0;
-  bool flushing_ = false;
-  net::WorkQueue queue_{parts_.loop.ref(),
-                        net::WorkerPool::cpu(),
-                        {.what = "traffic queries", .capacity = kTrafficReadsMax}};
+  std::shared_ptr<TrafficStore> store_;
+  bool replaying_ = true;
+  std::pair<std::uint64_t, raft::ServerId> leadership_{};  // the term and its leader
+
+  std::shared_ptr<FairTrafficTable> table_;  // null unless this server is the leader
+  WallTime open_start_{};
+  MonoTime close_at_{};
+  WallTime until_{};                            // the end of the last stored step
+  std::map<std::string, QueuedReport> queued_;  // by member
+  std::size_t queued_rows_ = 0;
+  std::size_t merging_ = 0;                     // batches of reports
+  std::size_t recording_ = 0;                   // steps
+  std::map<std::string, WaitingPull> waiting_;  // by follower
+
+  TrafficPull position_;
+  std::unique_ptr<net::RpcCall> call_;
+
+  net::Timer timer_;
+  net::WorkQueue cpu_{parts_.loop.ref(), net::WorkerPool::cpu()};
+  net::WorkQueue disk_{parts_.loop.ref(),
+                       net::WorkerPool::blocking(),
+                       {.what = "traffic queries", .capacity = kTrafficReadsMax}};
 };
 
 }  // namespace mesh::server

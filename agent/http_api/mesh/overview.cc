@@ -1,4 +1,4 @@
-// Handlers for the health summary, the table indexes and the traffic history.
+// Handlers for the health summary and the table indexes.
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
@@ -7,7 +7,6 @@
 #include "model/catalog/health_summary.h"
 #include "model/names.h"
 #include "model/problems/problem_list.h"
-#include "model/telemetry/traffic_history.h"
 
 namespace mesh::agent {
 namespace {
@@ -119,28 +118,6 @@ Status handlers::mesh_changes(Reading& reading) {
                                                    {"KnownLeader", JsonValue(known_leader)},
                                                    {"Tables", JsonValue(std::move(indexes))}}));
   return {};
-}
-
-void handlers::mesh_traffic_history(std::unique_ptr<Call> call) {
-  const net::QueryParameters& query = call->target().query;
-  const std::string_view text = query.get("since").value_or("5m");
-  const auto since = parse_duration(text);
-  if (!since || *since < model::kTrafficStep || *since > model::kTrafficPeriodMax)
-    return call->fail(error(Code::Invalid, "since: \"{}\" is not a duration from 10s to 1h", text));
-  if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
-  if (!call->view().connected) return call->fail(error(Code::Unavailable, "no server is reachable"));
-  const FairQuota::Slot slot = admit_query(*call);
-  if (slot == nullptr) return;
-  const auto name = [&query](std::string_view key) { return model::fold_name(query.get(key).value_or("")); };
-  const model::TrafficQuery request{viewer_of(*call), *since, name("service"), name("source"),
-                                    name("destination")};
-  auto on_reply = [slot](std::unique_ptr<Call> done, Result<Bytes> reply) {
-    if (reply.ok()) return reply_decoded<model::TrafficHistory>(std::move(done), std::move(*reply));
-    if (reply.error().code != Code::Unsupported) return done->fail(reply.error());
-    done->fail(error(Code::Unsupported, "the servers do not record traffic yet; upgrade every server"));
-  };
-  request_from_servers(std::move(call), model::kTrafficHistoryPath, encode(request), kReadTime,
-                       std::move(on_reply));
 }
 
 }  // namespace mesh::agent

@@ -6,46 +6,52 @@ namespace mesh::model::traffic_history_test {
 
 constexpr WallTime kStart(hours(500'000));
 
-TrafficReport requests(const std::string& source, std::uint64_t count) {
-  PairCounts pair{source, "api", std::vector<std::uint64_t>(TrafficColumn::End)};
-  pair.counts[TrafficColumn::Requests] = count;
-  return {{pair}};
+TrafficStep step_at(Duration offset) {
+  PairCounts pair{"web", "api", std::vector<std::uint64_t>(TrafficColumn::End)};
+  pair.counts[TrafficColumn::Calls] = 100;
+  pair.counts[TrafficColumn::Errors] = 25;
+  pair.slices = {{static_cast<std::uint32_t>(TrafficDimension::Instance), "a/api-1", 75, 0},
+                 {static_cast<std::uint32_t>(TrafficDimension::Instance), "b/api-2", 25, 25},
+                 {static_cast<std::uint32_t>(TrafficDimension::Path), "/users", 100, 25},
+                 {static_cast<std::uint32_t>(TrafficDimension::CallerHost), "a", 100, 25}};
+  return {.start = kStart + offset, .pairs = {pair}, .recorded = 1};
 }
 
-TEST_CASE("a steady load has the same rate in every period and step") {
-  TrafficTable table(kStart);
-  for (int step = 1; step <= 400; ++step) {
-    const WallTime now = kStart + step * kTrafficStep + milliseconds(step % 2 == 0 ? 900 : -100);
-    table.add(requests("web", 100), now);
-    if (step % 7 != 0) continue;
-    for (const Duration since : {kTrafficStep, kTrafficFinePeriod, kTrafficPeriodMax}) {
-      for (const WallTime time : {now, now + seconds(5)}) {
-        const TrafficHistory history = table.read({.since = since}, {}, time);
-        REQUIRE_EQ(history.total.requests, 10);
-        for (const TrafficRates& point : history.series) REQUIRE_EQ(point.requests, 10);
-      }
-    }
-  }
+TrafficHistory grouped(const std::string& by, Rights rights) {
+  TrafficAggregator aggregator({.by = by}, std::move(rights), {kStart, kStart + seconds(40), kTrafficStep});
+  aggregator.add(step_at(seconds(0)));
+  aggregator.add(step_at(seconds(20)));
+  return aggregator.finish();
 }
 
-TEST_CASE("a new leader reports no steps from before its election") {
-  const TrafficTable table(kStart + seconds(25));
-  EXPECT(table.read({.since = hours(1)}, {}, kStart + seconds(26)).series.empty());
-  const TrafficHistory history = table.read({.since = minutes(5)}, {}, kStart + seconds(45));
-  EXPECT(history.from == kStart + seconds(20));
+Rights reader_of(const std::string& service) {
+  return Rights::of_rules({{.resource = AclResource::Service, .name = service, .access = AclAccess::Read},
+                           {.resource = AclResource::Node, .name = "a", .access = AclAccess::Read},
+                           {.resource = AclResource::Operator, .access = AclAccess::Read}});
+}
+
+TEST_CASE("steps that were not recorded are gaps and do not lower the rates") {
+  const TrafficHistory history = grouped("instance", {});
+  EXPECT_EQ(history.total.calls, 10);
+  EXPECT_EQ(history.total.errors, 0.25);
   EXPECT_EQ(history.series.size(), 2);
+  REQUIRE_EQ(history.gaps.size(), 2);
+  EXPECT(history.gaps[0].from == kStart + seconds(10));
+  EXPECT(history.gaps[1].to == kStart + seconds(40));
+  REQUIRE_EQ(history.groups.size(), 2);
+  EXPECT_EQ(history.groups[0].name, "b/api-2");
+  EXPECT_EQ(history.groups[0].errors, 1);
 }
 
-TEST_CASE("a full traffic table drops new pairs until old ones expire") {
-  TrafficTable table(kStart);
-  for (std::size_t i = 0; i < kTrafficPairsMax; ++i) table.add(requests(std::to_string(i), 1), kStart);
-  for (const bool full : {true, false}) {
-    const WallTime now = kStart + minutes(full ? 59 : 62);
-    table.add(requests("late", 1), now);
-    const TrafficHistory history = table.read({.since = minutes(1), .source = "late"}, {}, now + seconds(5));
-    EXPECT_EQ(history.truncated, full);
-    EXPECT_EQ(history.pairs.empty(), full);
-  }
+TEST_CASE("traffic groups hide unreadable nodes and the details of hidden endpoints") {
+  const TrafficHistory instances = grouped("instance", reader_of("api"));
+  REQUIRE_EQ(instances.groups.size(), 2);
+  EXPECT_EQ(instances.groups[0].name, kHiddenEndpoint);
+  EXPECT_EQ(instances.groups[1].name, "a/api-1");
+  EXPECT_EQ(grouped("caller-host", reader_of("api")).groups.at(0).name, kHiddenEndpoint);
+  EXPECT_EQ(grouped("caller-host", reader_of("web")).groups.at(0).name, "a");
+  EXPECT_EQ(grouped("path", reader_of("web")).groups.at(0).name, kHiddenEndpoint);
+  EXPECT(grouped("path", reader_of("other")).groups.empty());
 }
 
 }  // namespace mesh::model::traffic_history_test

@@ -4,43 +4,66 @@
 
 namespace mesh::server::fair_traffic_table_test {
 
+model::TrafficReport report_of(const std::string& prefix, const std::string& destination, std::size_t pairs) {
+  model::TrafficReport report;
+  for (std::size_t i = 0; i < pairs; ++i)
+    sanitize_pair(report.pairs.emplace_back(model::PairCounts{prefix + std::to_string(i), destination, {1}}),
+                  "");
+  return report;
+}
+
 TEST_CASE("one member cannot fill the traffic history, and regains its share when its pairs expire") {
-  WallTime now = WallTime() + hours(1000);
-  FairTrafficTable table(now);
+  FairTrafficTable table;
   const auto report = [&](const std::string& member, const std::string& destination, std::size_t pairs) {
-    for (std::size_t i = 0; i < pairs; ++i) {
-      model::TrafficReport one;
-      one.pairs.push_back({std::to_string(i), destination, {1}});
-      table.add(member, std::move(one), now);
-    }
-    now += seconds(20);
-    return table.read({.since = minutes(1), .destination = destination}, model::Rights(), now);
+    table.add(member, report_of("", destination, pairs));
+    return table.close({});
   };
-  const model::TrafficHistory flooded = report("busy", "a", model::kTrafficPairsMax);
+  const model::TrafficStep flooded = report("busy", "a", model::kTrafficPairsMax);
   REQUIRE_EQ(flooded.pairs.size(), model::kTrafficPairsMax / 2);
   REQUIRE(flooded.truncated);
   REQUIRE_EQ(report("quiet", "b", 100).pairs.size(), 100U);
   REQUIRE(report("busy", "c", 1).pairs.empty());
 
-  now += minutes(5);
-  const model::TrafficHistory known = report("busy", "b", 10);
+  const model::TrafficStep known = report("busy", "b", 10);
   REQUIRE_EQ(known.pairs.size(), 10U);
   REQUIRE_FALSE(known.truncated);
 
-  now += model::kTrafficPeriodMax;
+  for (std::uint64_t i = 0; i < kTrafficLeaseSteps; ++i) REQUIRE(table.close({}).pairs.empty());
   REQUIRE_EQ(report("busy", "c", 10).pairs.size(), 10U);
 }
 
 TEST_CASE("callers in a peer do not use up a member's share of the traffic history") {
-  const WallTime now = WallTime() + hours(1000);
-  FairTrafficTable table(now);
-  model::TrafficReport report;
-  for (std::size_t i = 0; i < model::kTrafficPairsMax; ++i)
-    report.pairs.push_back({"peer/west/" + std::to_string(i), "api", {1}});
-  report.pairs.push_back({"web", "db", {1}});
-  table.add("host", std::move(report), now);
-  const model::TrafficQuery query{.since = minutes(1), .destination = "db"};
-  REQUIRE_EQ(table.read(query, model::Rights(), now + seconds(20)).pairs.size(), 1U);
+  FairTrafficTable table;
+  table.add("host", report_of("peer/west/", "api", model::kTrafficPairsMax));
+  table.add("host", report_of("web", "db", 1));
+  REQUIRE_EQ(table.close({}).pairs.back().destination, "db");
+}
+
+TEST_CASE("a report loses invalid slices and gains the columns that a released agent lacks") {
+  const auto host = static_cast<std::uint32_t>(model::TrafficDimension::CallerHost);
+  model::PairCounts pair{"web", "db", {10, 4}};
+  pair.slices = {{host, "other", 1}, {host, "own", 1, 5}, {99, "x", 1}, {0, "a\x1b[m", 1}, {0, "\xff", 1}};
+  sanitize_pair(pair, "own");
+  EXPECT_EQ(pair.counts.at(model::TrafficColumn::Calls), 10U);
+  EXPECT_EQ(pair.counts.at(model::TrafficColumn::Errors), 4U);
+  REQUIRE_EQ(pair.slices.size(), 1U);
+  EXPECT_EQ(pair.slices[0].value, "own");
+  EXPECT_EQ(pair.slices[0].errors, 1U);
+}
+
+TEST_CASE("values beyond a dimension's limit are summed, unless they have errors") {
+  model::PairCounts pair = report_of("web", "db", 1).pairs[0];
+  for (std::size_t i = 0; i < kSlicesPerDimensionMax + 10; ++i)
+    pair.slices.push_back({0, std::to_string(i), 1});
+  pair.slices.push_back({0, "failing", 1, 1});
+  TrafficMerger merger;
+  merger.add(pair);
+  merger.add(pair);
+  const std::vector<model::TrafficSlice> slices = merger.take().pairs.at(0).slices;
+  REQUIRE_EQ(slices.size(), kSlicesPerDimensionMax + 2);
+  EXPECT_EQ(slices[kSlicesPerDimensionMax].value, model::kOtherSlices);
+  EXPECT_EQ(slices[kSlicesPerDimensionMax].calls, 20U);
+  EXPECT_EQ(slices.back().errors, 2U);
 }
 
 }  // namespace mesh::server::fair_traffic_table_test

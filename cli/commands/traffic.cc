@@ -1,0 +1,99 @@
+// meshctl traffic: the mesh-wide rates, errors and latency, by service pair or by one dimension.
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
+#include "cli/commands/commands.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+#include "model/telemetry/traffic_history.h"
+
+namespace mesh::cli {
+namespace {
+
+std::string traffic_rate_cell(double rate) {
+  return rate > 0 && rate < 0.01 ? "<0.01" : fmt::format("{:.{}f}", rate, rate < 10 ? 2 : 0);
+}
+
+std::string traffic_error_cell(double calls, double share) {
+  if (calls == 0) return "-";
+  return share > 0 && share < 0.001 ? "<0.1%" : fmt::format("{:.1f}%", 100 * share);
+}
+
+std::string traffic_latency_cell(double latency) {
+  return latency == 0 ? "-" : fmt::format("{:.1f}ms", 1000 * latency);
+}
+
+std::string traffic_pairs_text(const model::TrafficHistory& history) {
+  Table table({"SOURCE", "DESTINATION", "CALLS/S", "ERRORS", "MEDIAN", "P99"});
+  for (const model::TrafficRates& row : history.pairs)
+    table.add({row.source, row.destination, traffic_rate_cell(row.calls),
+               traffic_error_cell(row.calls, row.errors), traffic_latency_cell(row.median),
+               traffic_latency_cell(row.p99)});
+  return table.text();
+}
+
+std::string traffic_groups_text(const model::TrafficHistory& history, std::string heading) {
+  for (char& c : heading)
+    if (c >= 'a' && c <= 'z') c = static_cast<char>(c - 'a' + 'A');
+  Table table({heading, "CALLS/S", "ERRORS", "RETRIED/S", "MEDIAN", "P99"});
+  for (const model::TrafficGroup& row : history.groups)
+    table.add({row.name, traffic_rate_cell(row.calls), traffic_error_cell(row.calls, row.errors),
+               traffic_rate_cell(row.retried), traffic_latency_cell(row.median),
+               traffic_latency_cell(row.p99)});
+  return table.text();
+}
+
+std::vector<std::string> traffic_warnings(const model::TrafficHistory& history, std::string_view by) {
+  std::vector<std::string> warnings;
+  Duration missing{};
+  for (const model::TrafficGap& gap : history.gaps) missing += gap.to - gap.from;
+  if (missing > Duration())
+    warnings.push_back(fmt::format("{} of the last {} were not recorded; rates cover the recorded time only",
+                                   format_duration(missing), format_duration(history.to - history.from)));
+  if (history.pairs.empty() && !history.series.empty())
+    warnings.emplace_back("no matching calls; hosts report traffic only with http_config.remote_diagnostics");
+  if (!history.pairs.empty() && !by.empty() && history.groups.empty())
+    warnings.push_back(fmt::format("none of these calls has a recorded {}", by));
+  if (history.truncated)
+    warnings.emplace_back(
+        "some calls are missing: the history reached a limit, or an agent needs an upgrade");
+  if (history.filtered) warnings.emplace_back("ACLs hide some of the traffic from this token");
+  return warnings;
+}
+
+Status show_traffic_history(Invocation& run) {
+  const std::string by = run.flag("by");
+  std::string path = "/v1/mesh/traffic/history?since=" + url_escape(run.flag("since", "5m"));
+  if (run.argument_count() > 0) path += "&destination=" + url_escape(run.argument(0));
+  if (run.has("source")) path += "&source=" + url_escape(run.flag("source"));
+  if (!by.empty()) path += "&by=" + url_escape(by);
+  MESH_TRY(json, run.get_json(path));
+  if (json.find("Gaps") == nullptr)
+    return error(Code::Unsupported, "the local agent does not support this command; upgrade and restart it");
+  MESH_TRY(history, read_response<model::TrafficHistory>(json));
+  if (!run.json()) print_warnings(traffic_warnings(history, by));
+  run.show(json, by.empty() ? traffic_pairs_text(history) : traffic_groups_text(history, by));
+  return {};
+}
+
+}  // namespace
+
+std::vector<Command> traffic_commands() {
+  return {{.path = "traffic",
+           .summary = "Show rates, errors and latency across the mesh",
+           .details = "A call is an HTTP or gRPC request, or a TCP connection that does not carry HTTP.\n"
+                      "ERRORS is the share of calls that failed or that the mesh rejected. RETRIED/S\n"
+                      "counts failed attempts that were repeated. The servers store a day of history.",
+           .arguments = {{.name = "SERVICE", .help = "only calls to this service", .optional = true}},
+           .flags = {{.name = "by",
+                      .value = "DIMENSION",
+                      .help = "group the calls, with the most errors first",
+                      .choices = {"instance", "host", "zone", "subset", "path", "status", "reason",
+                                  "caller-host"}},
+                     {.name = "source", .value = "NAME", .help = "only calls from this service"},
+                     {.name = "since", .value = "TIME", .help = "period, from 10s to 24h (default: 5m)"}},
+           .examples = {{"meshctl traffic", "list the service pairs, busiest first"},
+                        {"meshctl traffic api --by instance", "find the failing instance of api"}},
+           .run = show_traffic_history}};
+}
+
+}  // namespace mesh::cli
