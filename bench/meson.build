@@ -15,6 +15,8 @@ executable('sim_10k', 'sim_10k.cc', '../tests/sim/mesh/virtual_loop.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [sim_mesh])
 executable('traffic_bench', 'traffic_bench.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [agent])
+executable('traffic_store_bench', 'traffic_store_bench.cc',
+  include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [server])
 executable('state_memory', 'state_memory.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [server])
 executable('watch_load', 'watch_load.cc',

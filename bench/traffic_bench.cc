@@ -1,4 +1,4 @@
-// Measures the CPU time that an agent spends on one traffic report, and the leader on one full query.
+// Measures the CPU time that an agent spends on one traffic report.
 #include <ctime>
 
 #include "agent/proxy/telemetry/metrics.h"
@@ -14,8 +14,6 @@ void measure(std::size_t pairs) {
   MetricRegistry registry;
   const proxy::ProxyMetrics metrics(registry);
   agent::TrafficSampler sampler;
-  WallTime now(hours(1));
-  model::TrafficTable table(now);
   double reporting = 0;
   std::size_t bytes = 0;
   for (int round = 0; round < kRounds; ++round) {
@@ -31,13 +29,9 @@ void measure(std::size_t pairs) {
     const model::TrafficReport report = sampler.sample(registry);
     bytes = encode(report).size();
     reporting += (cpu_milliseconds() - started) / kRounds;
-    table.add(report, now += minutes(1));
   }
-  const double started = cpu_milliseconds();
-  const std::size_t rows = table.read({.since = hours(1)}, {}, now).pairs.size();
-  fmt::print("{} pairs: report {:.3f} ms ({:.4f} % of a core), {} B; one-hour query {:.1f} ms\n", rows,
-             reporting, 100 * reporting / static_cast<double>(to_millis(model::kTrafficStep)), bytes,
-             cpu_milliseconds() - started);
+  fmt::print("{} pairs: report {:.3f} ms ({:.4f} % of a core), {} B\n", pairs, reporting,
+             100 * reporting / static_cast<double>(to_millis(model::kTrafficStep)), bytes);
 }
 
 }  // namespace

@@ -96,6 +96,7 @@ void TrafficService::on_role() {
   if (leads) {
     open_step();
     until_ = open_start_;
+    first_step_ = true;
   } else {
     timer_.start_after(Duration::zero());
   }
@@ -185,11 +186,13 @@ void TrafficService::close_step() {
   auto job = [table = table_, start = open_start_] {
     return std::make_shared<const model::TrafficStep>(table->close(start));
   };
-  cpu_.run(std::move(job), [this, stalled](const model::TrafficStepPtr& step) {
-    if (stalled) return;
-    record(step);
-    publish(step);
-  });
+  cpu_.run(std::move(job),
+           [this, stalled, first = std::exchange(first_step_, false)](const model::TrafficStepPtr& step) {
+             if (stalled) return;
+             if (!first || !step->pairs.empty())
+               record(step);  // agents may not have reached a new leader yet
+             publish(step);
+           });
   open_step();
 }
 

@@ -68,6 +68,7 @@ class TrafficService final : public Service {
   std::shared_ptr<FairTrafficTable> table_;  // null unless this server is the leader
   WallTime open_start_{};
   MonoTime close_at_{};
+  bool first_step_ = false;                     // of this term
   WallTime until_{};                            // the end of the last stored step
   std::map<std::string, QueuedReport> queued_;  // by member
   std::size_t queued_rows_ = 0;

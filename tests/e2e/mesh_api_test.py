@@ -220,7 +220,7 @@ class MeshApi:
         expect(row["Requests"] > 0 and row["Received"] > 0 and 0 < row["Median"] <= row["P99"], row)
         metrics = self.b.http.call("GET", "/metrics")[2]
         expect(b"\nmeshd_traffic_reports_total 0\n" in metrics, "a host without traffic sent a report")
-        request(self.a, "traffic/history?since=2h", status=400)
+        request(self.a, "traffic/history?since=25h", status=400)
         return "each denial counts once, and the idle host sent nothing"
 
     def narrow_token(self):

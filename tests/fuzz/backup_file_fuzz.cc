@@ -1,5 +1,6 @@
 // A backup file. Mutations rarely survive the checksum or the cipher, so the input is also tried with a valid
-// checksum, and as the plaintext of a correctly encrypted file.
+// checksum, and as the plaintext of a correctly encrypted file. It is also read as a file of the traffic
+// history.
 #include <cstddef>
 #include <cstdint>
 
@@ -8,6 +9,7 @@
 #include "net/crypto/crypto.h"
 #include "net/crypto/passphrase_key.h"
 #include "server/backup/backup_restore.h"
+#include "server/traffic/traffic_file.h"
 
 using namespace mesh;
 
@@ -39,6 +41,12 @@ void read_backup(ByteView file) {
   CHECK(again.ok() && again->manifest == backup->manifest && again->snapshot == backup->snapshot);
 }
 
+void read_traffic(ByteView file) {
+  const auto step = server::decode_traffic_file(file, server::TrafficDetail::Slices);
+  if (!step.ok()) return;
+  CHECK(server::decode_traffic_file(server::encode_traffic_file(*step), server::TrafficDetail::Slices).ok());
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -47,5 +55,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   read_backup(input);
   read_backup(with_checksum(Bytes(input)));
   read_backup(encrypted(input));
+  read_traffic(input);
+  read_traffic(server::frame_traffic_file(input));
   return 0;
 }

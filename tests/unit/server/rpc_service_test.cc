@@ -12,6 +12,7 @@
 #include "model/telemetry/traffic_history.h"
 #include "server/rpc/api_read_service.h"
 #include "server/rpc/lookup_service.h"
+#include "server/traffic/traffic_store.h"
 #include "tests/test.h"
 #include "tests/unit/server/cluster_rig.h"
 #include "tests/unit/server/join_rig.h"
@@ -146,7 +147,7 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kFlowReportPath,    kFlowsPath,         kRolloutReportPath,  kRolloutPath,
           kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath, kRelayPath,
           kProblemsPath,      kHostReportPath,
-          kRelayDeliverPath,  kGatewayKeyPath,    kCanaryControlPath}) {
+          kRelayDeliverPath,  kGatewayKeyPath,    kCanaryControlPath,  kTrafficPullPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));

@@ -25,8 +25,8 @@ TrafficHistory grouped(const std::string& by, Rights rights) {
 }
 
 Rights reader_of(const std::string& service) {
-  return Rights::of_rules({{.resource = AclResource::Service, .name = service, .access = AclAccess::Read},
-                           {.resource = AclResource::Node, .name = "a", .access = AclAccess::Read},
+  return Rights::of_rules({{.resource = AclResource::Service, .access = AclAccess::Read, .name = service},
+                           {.resource = AclResource::Node, .access = AclAccess::Read, .name = "a"},
                            {.resource = AclResource::Operator, .access = AclAccess::Read}});
 }
 
