@@ -36,7 +36,9 @@ Traffic traffic_between(std::string_view before, std::string_view after, Duratio
   std::map<PairKey, FlowSums> pairs;
   for_each_growth(before, after, [&](const MetricSeries& series, double grown) { add(pairs, series, grown); });
   Traffic out;
-  for (const auto& [pair, sums] : pairs) {
+  const bool counts_calls = after.find("meshd_proxy_calls_total") != std::string_view::npos;  // released agents do not
+  for (auto& [pair, sums] : pairs) {
+    if (!counts_calls) complete_counts(sums.counts);
     const TrafficRates rates = traffic_rates(sums.counts, apart);
     if (rates.connections <= 0 && rates.requests <= 0 && rates.calls <= 0 && rates.sent + rates.received <= 0) continue;
     const auto& [direction, source, destination] = pair;
