@@ -70,7 +70,12 @@ struct ProblemAction {
   F(12, ListOf<CommonFactor>, common, "Common", "most specific first")                           \
   F(13, ListOf<std::string>, evidence, "Evidence", "sentences with the figures")                 \
   F(14, ListOf<ProblemEvent>, events, "Events", "just before it began; most likely cause first") \
-  F(15, ListOf<ProblemAction>, actions, "Actions", "best first")
+  F(15, ListOf<ProblemAction>, actions, "Actions", "best first")                                 \
+  F(30, bool, has_traffic, "HasTraffic", "the text describes calls", kHidden)                    \
+  F(31, ListOf<std::string>, named_services, "NamedServices", "also in the text", kHidden)       \
+  F(32, ListOf<std::string>, named_nodes, "NamedNodes", "in the text", kHidden)                  \
+  F(33, ListOf<std::string>, named_agents, "NamedAgents", "whose findings it quotes", kHidden)   \
+  F(34, ListOf<std::string>, named_kinds, "NamedKinds", "of the changes in the text", kHidden)
 struct Problem {
   MESH_MESSAGE(Problem, MESH_PROBLEM_FIELDS)
 };

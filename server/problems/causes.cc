@@ -1,0 +1,497 @@
+#include "server/problems/causes.h"
+
+#include <fmt/format.h>
+
+#include <cmath>
+
+#include "base/text/shell.h"
+#include "server/problems/problem_text.h"
+
+namespace mesh::server {
+namespace {
+
+constexpr std::string_view kRoutingKinds =
+    "service-router service-splitter service-resolver http-route tcp-route";
+constexpr std::string_view kNetworkReasons = "HOST_UNREACHABLE HOST_TIMEOUT HOST_LOST";
+constexpr std::string_view kTrustReasons =
+    "HANDSHAKE_FAILED PEER_UNTRUSTED PEER_NO_LONGER_TRUSTED NO_IDENTITY";
+constexpr std::string_view kNoInstanceReasons = "NO_HEALTHY_INSTANCE NO_ROUTE";
+
+// In `cause`, {0} is the destination and {1} its callers.
+struct ReasonRule {
+  std::string_view reasons;
+  std::string_view rule;
+  std::string_view cause;
+  std::string_view changes;  // the kinds of change that can have this effect
+};
+constexpr ReasonRule kReasonRules[] = {
+    {"DENIED_BY_INTENTION NO_LONGER_ALLOWED", "denied", "An intention denies calls from {1} to {0}.",
+     "intention grant"},
+    {"DENIED_BY_DEFAULT", "denied",
+     "No intention allows these calls from {1} to {0}, so they are denied by default.",
+     "intention grant cluster"},
+    {"TOKEN_REQUIRED CLAIMS_NOT_ALLOWED", "denied",
+     "Calls from {1} to {0} are denied because they lack an acceptable JWT or API key.",
+     "intention jwt-provider service-defaults"},
+    {"DENIED_BY_AUTHORIZER", "denied", "The external authorizer of {0} denies calls from {1}.",
+     "service-defaults"},
+    {"CALLER_NOT_ALLOWED CALLER_AMBIGUOUS", "denied",
+     "Calls to {0} are denied because the calling process is not identified as {1}.", ""},
+    {"NO_AUTHORIZER NO_TOKEN_KEYS", "authorizer",
+     "The external authorizer or the JWT signing keys of {0} are unavailable.",
+     "service-defaults jwt-provider"},
+    {"RATE_LIMITED", "rate-limit", "The rate limit of {0} rejects calls from {1}.", "service-defaults"},
+    {"UPSTREAM_LIMIT", "circuit-breaker",
+     "The circuit breaker in the service-defaults of {1} rejects calls to {0}.", "service-defaults"},
+    {"OVERLOADED MESSAGE_TOO_LARGE", "limit", "Calls to {0} exceed a limit of the proxy.", "service"},
+    {"FAULT_INJECTED", "fault-injection", "Fault injection in the service-router of {0} fails these calls.",
+     "service-router"},
+    {"CONNECT_REFUSED PORT_UNKNOWN", "not-listening",
+     "{0} refuses connections: its application is not listening on the registered port.", "service"},
+    {"CONNECT_TIMEOUT", "not-accepting", "{0} does not accept connections in time.", "service"},
+    {"RESET_BY_DESTINATION", "reset", "{0} accepts connections and then resets or closes them.", "service"},
+    {"ANSWER_TIMEOUT IDLE_TIMEOUT RESET_BY_SOURCE", "timeout",
+     "{0} does not respond before its callers time out.",
+     "service service-router service-resolver service-defaults"},
+    {kTrustReasons, "tls", "Mutual TLS between {1} and {0} fails.", "mesh"},
+};
+
+bool has_name(const std::vector<std::string>& names, std::string_view name) {
+  return std::ranges::find(names, name) != names.end();
+}
+
+std::string rough_seconds(double value) {
+  return value < 1 ? fmt::format("{:g} ms", std::round(value * 1e5) / 100) : fmt::format("{:g} s", value);
+}
+
+class SymptomDiagnosis {
+ public:
+  SymptomDiagnosis(const Symptom& symptom, const CauseContext& context)
+      : symptom_(symptom),
+        context_(context),
+        service_(symptom.destination),
+        reason_(main_reason(symptom)),
+        instance_(factor(model::TrafficDimension::Instance)),
+        host_(factor(model::TrafficDimension::Host)),
+        caller_host_(factor(model::TrafficDimension::CallerHost)) {}
+
+  model::Problem run() {
+    describe_symptom();
+    const bool explained = blame_finding() || blame_check() || blame_network() || blame_missing_instances();
+    if (!explained && !blame_reason()) blame_application();
+    add_events();
+    add_general_actions();
+    return std::move(problem_);
+  }
+
+ private:
+  [[nodiscard]] Factor factor(model::TrafficDimension dimension) const {
+    return common_factor(symptom_, dimension);
+  }
+  [[nodiscard]] const model::Catalog& catalog() const { return context_.input.catalog; }
+  [[nodiscard]] std::string instance_text() const {
+    const std::size_t slash = instance_.value.find('/');
+    return fmt::format("instance {} on {}", instance_.value.substr(slash + 1),
+                       instance_.value.substr(0, slash));
+  }
+  void conclude(std::string_view rule, std::string cause) {
+    problem_.rule = rule;
+    problem_.cause = std::move(cause);
+  }
+
+  void describe_symptom();
+  bool blame_finding();
+  bool blame_check();
+  bool blame_network();
+  bool blame_missing_instances();
+  bool blame_reason();
+  void blame_application();
+  std::string locate();
+  [[nodiscard]] bool concerns(const model::ProblemEvent& event) const;
+  [[nodiscard]] bool can_cause(const model::ProblemEvent& event) const;
+  void add_events();
+  void blame_event(const model::ProblemEvent& event);
+  void add_general_actions();
+
+  const Symptom& symptom_;
+  const CauseContext& context_;
+  const std::string& service_;
+  std::string reason_;
+  Factor instance_;
+  Factor host_;
+  Factor caller_host_;
+  model::Problem problem_;
+  std::string changes_;               // the kinds of change that the rule accepts as a cause
+  std::string dimension_ = "reason";  // the most useful breakdown
+  bool only_latest_changes_ = false;  // the symptom has many other possible causes
+};
+
+void SymptomDiagnosis::describe_symptom() {
+  using enum model::TrafficDimension;
+  const CallTally& recent = symptom_.recent;
+  const std::string callers = name_list(context_.sources);
+  problem_.id = "service " + service_;
+  problem_.kind = symptom_.kind == SymptomKind::Slow ? "slow" : "errors";
+  problem_.severity = symptom_.critical ? model::ProblemSeverity::Critical : model::ProblemSeverity::Warning;
+  problem_.service = service_;
+  problem_.services = {service_};
+  problem_.named_services = context_.sources;
+  problem_.since = symptom_.since;
+  problem_.has_traffic = true;
+  if (symptom_.kind == SymptomKind::Errors) {
+    problem_.title =
+        fmt::format("{} to {} are failing", recent.error_share() < 0.5 ? "Some calls" : "Calls", service_);
+    problem_.evidence = {fmt::format("{:.0f} of {:.0f} recent calls from {} to {} failed ({:.0f}%).",
+                                     recent.errors, recent.calls, callers, service_,
+                                     100 * recent.error_share())};
+  } else if (symptom_.kind == SymptomKind::Slow) {
+    problem_.title = fmt::format("Calls to {} are slow", service_);
+    problem_.evidence = {fmt::format("{:.0f} of {:.0f} recent calls from {} to {} took longer than {}.",
+                                     recent.slow, recent.calls, callers, service_,
+                                     rough_seconds(symptom_.slow_above))};
+    if (symptom_.usual_p99 > 0)
+      problem_.evidence.push_back(
+          fmt::format("Usually, 99% take at most {}.", rough_seconds(symptom_.usual_p99)));
+  } else {
+    problem_.title = fmt::format("Calls to {} succeed only after a retry", service_);
+    problem_.evidence = {fmt::format("Of {:.0f} recent calls from {} to {}, {:.0f} had to be retried.",
+                                     recent.calls, callers, service_,
+                                     std::min(recent.calls, recent.retried))};
+  }
+  for (const model::TrafficDimension dimension :
+       {Instance, Path, Subset, Host, Zone, CallerHost, Reason, Status}) {
+    const Factor found = factor(dimension);
+    const bool outcome = (dimension == Reason || dimension == Status) && symptom_.kind != SymptomKind::Slow;
+    if (found.value.empty() || !(found.stands_out || outcome)) continue;
+    model::CommonFactor& common = problem_.common.emplace_back();
+    common.dimension = enum_text(dimension);
+    common.value = found.value;
+    common.share = found.share;
+    common.call_share = found.call_share;
+    if (problem_.evidence.size() >= 4) continue;
+    problem_.evidence.push_back(
+        fmt::format("{:.0f}% of the affected calls have {} {}, compared with {:.0f}% of all calls.",
+                    100 * found.share, common.dimension, found.value, 100 * found.call_share));
+  }
+  problem_.named_nodes = {host_.value, caller_host_.value,
+                          instance_.value.substr(0, instance_.value.find('/'))};
+}
+
+bool SymptomDiagnosis::blame_finding() {
+  const bool trust = is_among(reason_, kTrustReasons);
+  const bool local = reason_.empty() || is_among(reason_, "OVERLOADED INTERNAL RESET_BY_DESTINATION");
+  for (const HostFinding& found : context_.input.findings) {
+    if (found.node != host_.value && (found.node != caller_host_.value || reason_.empty())) continue;
+    const std::string& check = found.finding.check;
+    const bool error = found.finding.level == model::FindingLevel::Error;
+    const bool fits =
+        (trust && is_among(check, "clock certificates identity") && (error || check == "clock")) ||
+        (error && local && is_among(check, "data descriptors tasks")) ||
+        (error && is_among(reason_, kNetworkReasons) && is_among(check, "ports address descriptors"));
+    if (!fits) continue;
+    const model::Problem cause = finding_problem(found);
+    problem_.id = cause.id;
+    problem_.node = found.node;
+    problem_.named_agents = cause.named_agents;
+    problem_.actions = cause.actions;
+    conclude(cause.rule, cause.cause);
+    return true;
+  }
+  return false;
+}
+
+bool SymptomDiagnosis::blame_check() {
+  const bool none = is_among(reason_, kNoInstanceReasons);
+  if (!none && (host_.value.empty() || is_denial_reason(reason_))) return false;
+  const CheckProblem* outage = context_.checks.outage_of(service_, none ? std::string_view() : host_.value);
+  if (outage == nullptr) return false;
+  const model::Problem& cause = outage->problem;
+  const bool agent_down = cause.kind == "host";
+  if (!none && !agent_down) return false;
+  // If other instances are healthy, a route selects none of them.
+  if (none && std::ranges::any_of(catalog().instances_of(service_), [](const auto& view) {
+        return view.status != model::CheckStatus::Critical;
+      }))
+    return false;
+  problem_.id = cause.id;
+  problem_.node = cause.node;
+  if (agent_down) problem_.title = cause.title;
+  conclude(cause.rule, cause.cause);
+  merge_problem(problem_, cause);
+  return true;
+}
+
+bool SymptomDiagnosis::blame_network() {
+  if (!is_among(reason_, kNetworkReasons)) return false;
+  dimension_ = "host";
+  if (model::is_peer_key(service_)) {
+    const std::string peer = model::ServiceKey::parse(service_).peer;
+    problem_.id = "peer " + peer;
+    conclude("unreachable-peer",
+             fmt::format("The hosts of {} in peer {} cannot be reached.", service_, peer));
+    problem_.actions = {command_action("Check the link to the peer.", "peer show", peer)};
+    return true;
+  }
+  const std::string& from = caller_host_.value;
+  const std::string& to = host_.value;
+  const Factor zone = factor(model::TrafficDimension::Zone);
+  const bool others_reach_it = to.empty()
+                                   ? caller_host_.stands_out || !context_.working.callers.contains(from)
+                                   : caller_host_.stands_out || context_.working.destinations.contains(to);
+  if (to.empty() && zone.stands_out && !caller_host_.stands_out) {
+    problem_.id = "zone " + zone.value;
+    conclude("zone", fmt::format("The hosts in zone {} cannot be reached on their mesh port.", zone.value));
+  } else if (!from.empty() && others_reach_it) {
+    problem_.node = from;
+    conclude("caller-host", fmt::format("Host {} cannot reach the mesh port of {}.", from,
+                                        to.empty() ? "the hosts of " + service_ : to));
+  } else if (!to.empty()) {
+    problem_.node = to;
+    conclude(
+        "unreachable-host",
+        fmt::format(
+            "The mesh port of host {} cannot be reached{}: it is blocked, or the agent does not respond.", to,
+            from.empty() ? "" : " from " + from));
+  } else {
+    conclude("unreachable-host",
+             fmt::format("The mesh port of several hosts of {} cannot be reached.", service_));
+  }
+  problem_.actions = {advice_action(
+      "Check the firewalls and routes between these hosts for the mesh port (8303 by default).")};
+  if (problem_.node.empty()) return true;
+  problem_.id = "node " + problem_.node;
+  problem_.actions.push_back(doctor_action(problem_.node));
+  return true;
+}
+
+bool SymptomDiagnosis::blame_missing_instances() {
+  if (!is_among(reason_, kNoInstanceReasons)) return false;
+  changes_ = fmt::format("{} service exported-services peering", kRoutingKinds);
+  const std::vector<model::InstanceView> instances = catalog().instances_of(service_);
+  const Factor subset = factor(model::TrafficDimension::Subset);
+  if (instances.empty()) {
+    conclude("no-instance", fmt::format("{} has no registered instance.", service_));
+  } else if (std::ranges::all_of(
+                 instances, [](const auto& view) { return view.status == model::CheckStatus::Critical; })) {
+    conclude("no-instance", fmt::format("Every instance of {} fails a health check.", service_));
+    changes_.clear();
+  } else {
+    conclude(
+        "no-instance",
+        fmt::format("Calls to {} are routed to {} that has no healthy instance.", service_,
+                    subset.value.empty() ? "a service, subset or port" : "a subset, " + subset.value + ","));
+    problem_.actions = {command_action("Show where its calls are routed.", "routes show", service_)};
+  }
+  return true;
+}
+
+// Returns the part of the service on which the bad calls concentrate, and sets the rule to its dimension.
+std::string SymptomDiagnosis::locate() {
+  using enum model::TrafficDimension;
+  for (const model::TrafficDimension dimension : {Instance, Path, Subset, Host, Zone, CallerHost}) {
+    const Factor found = factor(dimension);
+    if (!found.stands_out) continue;
+    dimension_ = enum_text(dimension);
+    problem_.rule = dimension_;
+    if (dimension == Instance || dimension == Host) problem_.node = host_.value;
+    if (dimension == Zone) problem_.id = "zone " + found.value;
+    if (dimension == CallerHost) return "calls from host " + found.value;
+    if (dimension != Instance) return fmt::format("{} {}", dimension_, found.value);
+    const Factor subset = factor(Subset);
+    return subset.stands_out ? fmt::format("{} (subset {})", instance_text(), subset.value) : instance_text();
+  }
+  return {};
+}
+
+bool SymptomDiagnosis::blame_reason() {
+  const auto* rule = std::ranges::find_if(
+      kReasonRules, [&](const ReasonRule& row) { return is_among(reason_, row.reasons); });
+  if (rule == std::end(kReasonRules)) return false;
+  const std::string place = locate();
+  conclude(rule->rule, fmt::format(fmt::runtime(rule->cause), service_, name_list(context_.sources)));
+  changes_ = rule->changes;
+  if (is_among(rule->rule, "denied circuit-breaker")) {
+    problem_.id = fmt::format("{} {} {}", rule->rule, symptom_.source, service_);
+    problem_.node.clear();
+  }
+  if (!place.empty())
+    problem_.cause += fmt::format(" This affects only {}.", place);
+  else if (!instance_.value.empty() && is_among(rule->rule, "not-listening not-accepting reset timeout"))
+    problem_.cause += fmt::format(" The calls go to {}.", instance_text());
+  if (factor(model::TrafficDimension::Subset).stands_out) changes_ += fmt::format(" {}", kRoutingKinds);
+
+  const std::string& limited = rule->rule == "circuit-breaker" ? symptom_.source : service_;
+  if (rule->rule == "denied") {
+    problem_.title = fmt::format("Calls from {} to {} are denied", symptom_.source, service_);
+    problem_.actions = {command_action(
+        "Review the intentions, and decide whether these calls should be allowed.", "intentions list")};
+  } else if (is_among(rule->rule, "rate-limit circuit-breaker")) {
+    if (catalog().config_entry(model::ConfigKind::ServiceDefaults, limited) != nullptr)
+      problem_.actions = {command_action("Review the limit.", "config show service-defaults", limited)};
+  } else if (rule->rule == "fault-injection") {
+    problem_.actions = {command_action("Find the route that injects the fault.", "routes show", service_)};
+  } else if (rule->rule == "not-listening") {
+    problem_.actions = {
+        advice_action(fmt::format("Start the application of {}, or correct its registered port.", service_))};
+  } else if (rule->rule == "timeout" && !context_.stalled.empty()) {
+    problem_.cause += fmt::format(" Its calls to {} no longer complete, so it may be waiting for them.",
+                                  name_list(context_.stalled));
+    problem_.named_services.insert(problem_.named_services.end(), context_.stalled.begin(),
+                                   context_.stalled.end());
+  }
+  only_latest_changes_ = rule->rule == "timeout";
+  return true;
+}
+
+void SymptomDiagnosis::blame_application() {
+  const bool slow = symptom_.kind == SymptomKind::Slow;
+  const std::string status = factor(model::TrafficDimension::Status).value;
+  std::string effect = "fails";
+  if (slow)
+    effect = "responds slowly";
+  else if (!reason_.empty())
+    effect = "fails with " + reason_;
+  else if (!status.empty())
+    effect = "returns " + status;
+  dimension_ = "instance";
+  const std::string place = locate();
+  const bool subset = factor(model::TrafficDimension::Subset).stands_out;
+  changes_ =
+      instance_.stands_out && !subset ? "service" : fmt::format("service service-defaults {}", kRoutingKinds);
+  only_latest_changes_ = !subset && !instance_.stands_out;
+  if (!place.empty()) {
+    problem_.cause = fmt::format("{} {}, but only for {}.", service_, effect, place);
+    if (!subset && problem_.rule == "path") changes_ = "service service-router";
+    return;
+  }
+  conclude("unknown", fmt::format("{} {}{}.", service_, effect,
+                                  instance_.value.empty() ? "" : " at " + instance_text()));
+}
+
+bool SymptomDiagnosis::concerns(const model::ProblemEvent& event) const {
+  const auto names = [&](std::string_view name) {
+    return has_name(event.services, name) || has_name(event.services, "*");
+  };
+  if (is_among(event.kind, "intention grant"))
+    return is_denial_reason(reason_) && names(service_) && names(symptom_.source);
+  if (event.kind == "restart")
+    return !event.node.empty() && (event.node == problem_.node || event.node == host_.value);
+  if (reason_ == "UPSTREAM_LIMIT" && names(symptom_.source)) return true;
+  // A route of another service that the caller uses may have redirected the calls to a missing service.
+  if (is_among(event.kind, kRoutingKinds) && problem_.rule == "no-instance" &&
+      !catalog().has_service(service_) && has_name(context_.related, event.name))
+    return true;
+  return names(service_);
+}
+
+bool SymptomDiagnosis::can_cause(const model::ProblemEvent& event) const {
+  if (!is_among(event.kind, changes_)) return false;
+  if (only_latest_changes_ && event.time < symptom_.since - model::kTrafficStep) return false;
+  const bool deleted = event.action == "deleted";
+  if (event.kind != "service") return !deleted || is_among(problem_.rule, "denied no-instance authorizer");
+  if (problem_.rule == "no-instance") return event.action != "created";
+  return !deleted && (instance_.value.empty() || event.name == instance_.value);
+}
+
+void SymptomDiagnosis::add_events() {
+  std::vector<model::ProblemEvent>& events = problem_.events;
+  for (const model::ProblemEvent& event : context_.input.events) {
+    if (precedes_problem(event, symptom_.since) && concerns(event)) events.push_back(event);
+  }
+  std::ranges::reverse(events);
+  std::stable_partition(events.begin(), events.end(), [&](const auto& event) { return can_cause(event); });
+  if (!events.empty() && can_cause(events.front())) {
+    blame_event(events.front());
+  } else if (problem_.rule == "unknown") {
+    problem_.cause +=
+        " The cause is unknown: no single instance, path, dependency or change accounts for it.";
+  }
+}
+
+void SymptomDiagnosis::blame_event(const model::ProblemEvent& event) {
+  const bool instance = event.kind == "service";
+  std::string_view action = event.action;
+  if (instance && action != "changed") action = action == "deleted" ? "deregistered" : "registered";
+  problem_.cause += fmt::format(" This began just after {} {} was {}.", instance ? "instance" : event.kind,
+                                event.name, action);
+  if (problem_.rule == "unknown" ||
+      (!instance && is_among(problem_.rule, "no-instance timeout subset instance path")))
+    problem_.rule = "change";
+  if (event.change == 0) return;
+  const std::string number = std::to_string(event.change);
+  problem_.actions.push_back(command_action("Review the change.", "history show", number));
+  if (!event.undoable) return;
+  model::ProblemAction undo = command_action(fmt::format("Undo the change to {} {}.", event.kind, event.name),
+                                             "history undo", number);
+  undo.kind = "undo";
+  undo.change = event.change;
+  if (std::ranges::count(context_.input.events, event.change, &model::ProblemEvent::change) > 1)
+    undo.command += fmt::format(" --kind {} --name {}", shell_word(event.kind), shell_word(event.name));
+  undo.command += " --why 'calls failed or slowed after this change'";
+  // Undoing a denial widens access, so the review comes first.
+  const bool widens =
+      is_among(problem_.rule, "denied authorizer tls") || is_among(event.kind, "exported-services peering");
+  problem_.actions.insert(widens ? problem_.actions.end() : problem_.actions.begin(), std::move(undo));
+}
+
+void SymptomDiagnosis::add_general_actions() {
+  std::vector<model::ProblemAction>& actions = problem_.actions;
+  const bool registered = catalog().has_service(service_);
+  const bool local = !model::is_peer_key(service_);
+  if (registered && !reason_.empty() && catalog().has_service(symptom_.source) &&
+      !model::is_peer_key(symptom_.source)) {
+    model::ProblemAction probe =
+        command_action("Test each hop of the call.", "explain --probe", symptom_.source);
+    probe.kind = "probe";
+    probe.command += " " + shell_word(service_);
+    probe.source = symptom_.source;
+    probe.destination = service_;
+    actions.push_back(std::move(probe));
+  }
+  actions.push_back(command_action(fmt::format("Compare the calls by {}.", dimension_), "traffic", service_));
+  actions.back().command += " --by " + dimension_;
+  if (registered && local && reason_.empty())
+    actions.push_back(command_action("Watch live calls.", "tap --hosts", service_));
+  if (local) actions.push_back(command_action("List the recent changes.", "history --service", service_));
+}
+
+}  // namespace
+
+model::Problem diagnose_symptom(const Symptom& symptom, const CauseContext& context) {
+  return SymptomDiagnosis(symptom, context).run();
+}
+
+model::Problem finding_problem(const HostFinding& found) {
+  const model::Finding& finding = found.finding;
+  model::Problem problem;
+  problem.id = "finding " + finding.check;
+  if (is_among(finding.check, "services protocol gateways peering")) problem.id += " " + finding.where;
+  problem.kind = "host";
+  problem.rule = "finding";
+  problem.severity = finding.level == model::FindingLevel::Error ? model::ProblemSeverity::Critical
+                                                                 : model::ProblemSeverity::Warning;
+  problem.node = found.node;
+  problem.since = found.since;
+  problem.named_nodes = {found.node};
+  problem.named_agents = {found.node};
+  problem.title = fmt::format("Doctor's {} check fails on {}", finding.check, found.node);
+  problem.cause = fmt::format("On {}, doctor's {} check reports: {}{}{}", found.node, finding.check,
+                              finding.where, finding.where.empty() ? "" : ": ", finding.what);
+  if (!finding.fix.empty())
+    problem.actions.push_back(advice_action(fmt::format("On {}: {}", found.node, finding.fix)));
+  problem.actions.push_back(doctor_action(found.node));
+  return problem;
+}
+
+bool precedes_problem(const model::ProblemEvent& event, WallTime since) {
+  return event.time >= since - minutes(2) &&
+         event.time <= since + model::kTrafficStep + model::kTrafficReportWindow;
+}
+
+bool is_denial_reason(std::string_view reason) {
+  return std::ranges::any_of(kReasonRules, [&](const ReasonRule& row) {
+    return row.rule == "denied" && is_among(reason, row.reasons);
+  });
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,37 @@
+// The rules that name the cause of a symptom and the next actions. Pure; any thread.
+#pragma once
+
+#include <set>
+
+#include "server/problems/check_watch.h"
+#include "server/problems/problem_finder.h"
+#include "server/problems/symptom.h"
+
+namespace mesh::server {
+
+// The hosts that completed calls with other hosts in the latest step.
+struct WorkingHosts {
+  std::set<std::string> destinations;
+  std::set<std::string> callers;
+};
+
+struct CauseContext {
+  const ProblemInput& input;
+  const CheckWatch& checks;
+  const WorkingHosts& working;
+  std::vector<std::string> sources;  // of the symptom, which may cover several pairs
+  std::vector<std::string> stalled;  // the destination's dependencies whose calls no longer complete
+  std::vector<std::string> related;  // the other services that the first source calls
+};
+
+// The result's ID is the key under which problems with the same cause merge. It has no callers yet.
+[[nodiscard]] model::Problem diagnose_symptom(const Symptom& symptom, const CauseContext& context);
+
+[[nodiscard]] model::Problem finding_problem(const HostFinding& found);
+
+// Whether the event happened shortly before a problem that began in the step starting at `since`.
+[[nodiscard]] bool precedes_problem(const model::ProblemEvent& event, WallTime since);
+
+[[nodiscard]] bool is_denial_reason(std::string_view reason);
+
+}  // namespace mesh::server

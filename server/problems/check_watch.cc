@@ -1,0 +1,194 @@
+#include "server/problems/check_watch.h"
+
+#include <fmt/format.h>
+
+#include "base/text/utf8.h"
+#include "server/problems/problem_text.h"
+
+namespace mesh::server {
+namespace {
+
+constexpr Duration kCheckLasts = seconds(20);
+constexpr Duration kCheckHold = seconds(6);  // bridges a brief pass
+constexpr Duration kRecoveryMemory = minutes(6);
+constexpr std::size_t kFailingChecksMax = 4096;
+constexpr std::size_t kCheckQuoteMax = 200;
+
+bool is_maintenance_check(const model::Check& check) {
+  return check.type == "maintenance" || check.check_id == "_node_maintenance" ||
+         check.check_id.starts_with("_service_maintenance");
+}
+
+bool has_usable_instance(const model::Catalog& catalog, std::string_view service) {
+  return std::ranges::any_of(catalog.instances_of(service),
+                             [](const auto& view) { return view.status != model::CheckStatus::Critical; });
+}
+
+}  // namespace
+
+void CheckWatch::update(const model::Catalog& catalog, WallTime now) {
+  const std::pair indexes{catalog.checks_index(), catalog.instances_index()};
+  bool changed = indexes != indexes_;
+  indexes_ = indexes;
+  if (changed) scan(catalog, now);
+  const auto ended = [&](const auto& entry) {
+    const Failing& failing = entry.second;
+    return failing.recovered && (!failing.lasting || now - *failing.recovered >= kCheckHold);
+  };
+  if (std::erase_if(failing_, ended) > 0) changed = true;
+  for (auto& [key, failing] : failing_) {
+    if (failing.lasting || now - failing.since < kCheckLasts) continue;
+    failing.lasting = true;
+    changed = true;
+  }
+  std::erase_if(recoveries_, [&](const auto& entry) { return now - entry.second > kRecoveryMemory; });
+  if (changed) describe(catalog);
+}
+
+void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
+  for (auto& [key, failing] : failing_) {
+    const model::Check* check = catalog.check(key.first, key.second);
+    if (failing.recovered || (check != nullptr && check->status != model::CheckStatus::Passing)) continue;
+    failing.recovered = now;
+    if (failing.check.status != model::CheckStatus::Critical) continue;
+    for (const std::string& service : failing.services) {
+      if (has_usable_instance(catalog, service)) recoveries_[service] = now;
+    }
+  }
+  for (const model::CheckStatus status : {model::CheckStatus::Critical, model::CheckStatus::Warning}) {
+    for (const model::Check* check : catalog.checks_in(status)) {
+      const model::Node* node = catalog.node(check->node_id.text());
+      const std::pair key{check->node_id.text(), check->check_id};
+      if (node == nullptr || (failing_.size() >= kFailingChecksMax && !failing_.contains(key))) continue;
+      const auto [at, added] = failing_.try_emplace(key);
+      Failing& failing = at->second;
+      if (added) failing.since = now;
+      failing.recovered.reset();
+      failing.node = node->name;
+      failing.check.check_id = check->check_id;
+      failing.check.service_id = check->service_id;
+      failing.check.service_name = check->service_name;
+      failing.check.type = check->type;
+      failing.check.status = status;
+      failing.check.output = cut_text(check->output.empty() ? check->notes : check->output, kCheckQuoteMax);
+      failing.services.clear();
+      add_name(failing.services, check->service_name);
+      if (!check->service_id.empty()) continue;
+      for (const model::ServiceInstance* instance : catalog.instances_on(key.first))
+        add_name(failing.services, instance->name);
+    }
+  }
+  mark_lost_zones(catalog);
+}
+
+void CheckWatch::mark_lost_zones(const model::Catalog& catalog) {
+  if (std::ranges::none_of(failing_,
+                           [](const auto& entry) { return entry.first.second == model::kSerfHealth; }))
+    return;
+  std::map<std::string, std::vector<Failing*>> zones;  // null for a live host
+  for (const model::Node* node : catalog.nodes()) {
+    const auto zone = node->meta.find(model::kZoneMeta);
+    if (zone == node->meta.end()) continue;
+    const auto found = failing_.find({node->id.text(), std::string(model::kSerfHealth)});
+    zones[zone->second].push_back(found == failing_.end() ? nullptr : &found->second);
+  }
+  for (const auto& [zone, hosts] : zones) {
+    const bool lost = hosts.size() > 1 && std::ranges::find(hosts, nullptr) == hosts.end();
+    for (Failing* host : hosts) {
+      if (host != nullptr) host->zone = lost ? zone : std::string();
+    }
+  }
+}
+
+void CheckWatch::describe(const model::Catalog& catalog) {
+  std::set<std::string_view> down;
+  for (const auto& [key, failing] : failing_) {
+    if (key.second == model::kSerfHealth) down.insert(failing.node);
+  }
+  problems_.clear();
+  std::map<std::string, bool> usable;
+  for (const auto& [key, failing] : failing_) {
+    // The other checks of a host whose agent is down are stale.
+    if (key.second != model::kSerfHealth && down.contains(failing.node)) continue;
+    model::Problem problem = describe(failing, catalog);
+    for (const std::string& service : failing.services) {
+      const auto [at, added] = usable.try_emplace(service);
+      if (added) at->second = has_usable_instance(catalog, service);
+      if (at->second || failing.check.status != model::CheckStatus::Critical) continue;
+      problem.severity = model::ProblemSeverity::Critical;
+      problem.evidence.push_back(fmt::format("{} has no healthy instance.", service));
+    }
+    problems_.push_back({std::move(problem), failing.lasting});
+  }
+}
+
+model::Problem CheckWatch::describe(const Failing& failing, const model::Catalog& catalog) {
+  const model::Check& check = failing.check;
+  const bool of_node = check.service_id.empty();
+  const std::string subject =
+      of_node ? fmt::format("Host {}", failing.node)
+              : fmt::format("Instance {} of {} on {}", check.service_id, check.service_name, failing.node);
+  model::Problem problem;
+  problem.id = of_node ? "node " + failing.node : "service " + check.service_name;
+  problem.kind = "check";
+  problem.severity = model::ProblemSeverity::Warning;
+  problem.service = check.service_name;
+  problem.node = failing.node;
+  problem.since = failing.since;
+  problem.services = failing.services;
+  problem.named_nodes = {failing.node};
+  if (check.check_id == model::kSerfHealth) {
+    problem.kind = "host";
+    problem.rule = failing.zone.empty() ? "agent-down" : "zone";
+    problem.severity = model::ProblemSeverity::Critical;
+    problem.title =
+        failing.zone.empty() ? subject + " is down" : fmt::format("Zone {} is down", failing.zone);
+    problem.cause = fmt::format(
+        "The agent on {} has stopped or cannot be reached, so its instances get no calls.", failing.node);
+    if (!failing.zone.empty()) problem.id = "zone " + failing.zone;
+    problem.actions = {advice_action(fmt::format(
+                           "Check that {} is up and reachable, and that meshd runs there.", failing.node)),
+                       command_action("See which hosts are alive.", "members")};
+  } else if (is_maintenance_check(check)) {
+    problem.rule = "maintenance";
+    problem.title = subject + " is in maintenance mode";
+    problem.cause = subject + " gets no calls while maintenance mode is on.";
+    problem.actions = {
+        advice_action(fmt::format("When the work is done, end maintenance mode on {}.", failing.node))};
+  } else {
+    problem.rule = "check";
+    problem.title =
+        fmt::format("A health check of {} is {}", of_node ? "host " + failing.node : check.service_name,
+                    check.status == model::CheckStatus::Critical ? "critical" : "warning");
+    problem.cause = fmt::format("{} fails its check {}.", subject, check.check_id);
+  }
+  if (!check.output.empty())
+    problem.evidence.push_back(
+        fmt::format("Check {} on {} reports: {}", check.check_id, failing.node, check.output));
+  if (!of_node && catalog.has_service(check.service_name))
+    problem.actions.push_back(
+        command_action("List the instances and their health.", "services show", check.service_name));
+  problem.actions.push_back(
+      command_action("List the failing checks.", "health --state",
+                     check.status == model::CheckStatus::Critical ? "critical" : "warning"));
+  return problem;
+}
+
+const CheckProblem* CheckWatch::outage_of(std::string_view service, std::string_view node) const {
+  const CheckProblem* best = nullptr;
+  for (const CheckProblem& candidate : problems_) {
+    const model::Problem& problem = candidate.problem;
+    if (node.empty() ? problem.severity != model::ProblemSeverity::Critical : problem.node != node) continue;
+    if (std::ranges::find(problem.services, service) == problem.services.end()) continue;
+    // The check that failed last took the last instance away.
+    if (best == nullptr || problem.since > best->problem.since) best = &candidate;
+  }
+  return best;
+}
+
+bool CheckWatch::recovered_after(std::string_view service, WallTime time) const {
+  const auto found = recoveries_.find(service);
+  return found != recoveries_.end() && found->second > time;
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,49 @@
+// Times the failing health checks and describes them as problems. No I/O; one thread at a time.
+#pragma once
+
+#include <map>
+
+#include "model/catalog/catalog.h"
+#include "model/problems/problem.h"
+
+namespace mesh::server {
+
+struct CheckProblem {
+  model::Problem problem;  // its ID is the key under which problems with the same cause merge
+  bool lasting = false;    // if false, it may be a restart and only serves to explain failing calls
+};
+
+class CheckWatch {
+ public:
+  void update(const model::Catalog& catalog, WallTime now);
+
+  [[nodiscard]] const std::vector<CheckProblem>& problems() const { return problems_; }
+  // The problem that takes the service's instances out of load balancing; only those on `node`, unless it is
+  // empty.
+  [[nodiscard]] const CheckProblem* outage_of(std::string_view service, std::string_view node) const;
+  // Whether a critical check of the service or its hosts passed again after `time`.
+  [[nodiscard]] bool recovered_after(std::string_view service, WallTime time) const;
+
+ private:
+  struct Failing {
+    std::string node;
+    std::string zone;  // set if every agent in a zone of several hosts is down
+    model::Check check;
+    std::vector<std::string> services;
+    WallTime since;
+    std::optional<WallTime> recovered;
+    bool lasting = false;
+  };
+
+  void scan(const model::Catalog& catalog, WallTime now);
+  void mark_lost_zones(const model::Catalog& catalog);
+  void describe(const model::Catalog& catalog);
+  [[nodiscard]] static model::Problem describe(const Failing& failing, const model::Catalog& catalog);
+
+  std::pair<std::uint64_t, std::uint64_t> indexes_{};
+  std::map<std::pair<std::string, std::string>, Failing> failing_;  // by node ID and check ID
+  std::map<std::string, WallTime, std::less<>> recoveries_;         // by service
+  std::vector<CheckProblem> problems_;
+};
+
+}  // namespace mesh::server

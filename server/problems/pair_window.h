@@ -1,0 +1,91 @@
+// One service pair's recent steps and latency baseline, and the thresholds at which they become a symptom.
+// No I/O; one thread at a time.
+#pragma once
+
+#include <optional>
+
+#include "model/telemetry/traffic_history.h"
+#include "server/problems/symptom.h"
+
+namespace mesh::server {
+
+class PairWindow {
+ public:
+  using Histogram = std::array<float, model::kTrafficLatencyBounds.size() + 1>;
+
+  // A recorded step with calls. Without `keep_slices`, the pair's symptoms have no common factors.
+  void add(const model::PairCounts& pair, WallTime start, bool keep_slices);
+  // Call it at the end of every recorded step. Returns false once the pair can be forgotten.
+  [[nodiscard]] bool end_step(WallTime start);
+
+  // The names are left empty.
+  [[nodiscard]] std::optional<Symptom> symptom() const;
+  // Whether a steady flow of completed calls has nearly stopped.
+  [[nodiscard]] bool stalled() const;
+  [[nodiscard]] std::size_t slice_count() const { return slices_.capacity() + outages_.capacity(); }
+
+ private:
+  // The course of either errors or slowness.
+  struct Episode {
+    WallTime since;
+    WallTime latest;
+    CallTally last;      // the latest bad step
+    CallTally previous;  // the bad step before it
+    float streak_bad = 0;
+    float good_calls = 0;
+    float p99 = 0;
+    std::uint16_t streak = 0;  // bad steps in a row
+    std::uint16_t good_steps = 0;
+    bool active = false;
+    bool critical = false;
+
+    void add_bad(const CallTally& step, SymptomKind kind, WallTime start);
+    // Returns true if this step ends an active episode.
+    bool add_good(const CallTally& step, SymptomKind kind);
+  };
+  // An instance or a caller's host whose attempts fail.
+  struct Outage {
+    model::TrafficDimension dimension = model::TrafficDimension::Instance;
+    std::string value;
+    WallTime since;
+    WallTime latest;
+    float steps = 0;  // its estimated length
+    float failures = 0;
+    std::uint8_t unseen = 0;
+    bool confirmed = false;
+  };
+  struct PastStep {
+    float calls = 0;
+    float errors = 0;
+  };
+  static constexpr std::size_t kPastSteps = 12;
+
+  void judge_errors(const CallTally& step, WallTime start);
+  [[nodiscard]] bool has_lasting_errors() const;
+  // Sets `step.slow`, and returns the first latency bucket that counts as slow.
+  std::size_t judge_latency(const model::PairCounts& pair, CallTally& step, WallTime start);
+  void track_outages(const model::PairCounts& pair, const CallTally& step, WallTime start);
+  void keep_evidence(const model::PairCounts& pair, const CallTally& step, std::size_t slow_bucket);
+  [[nodiscard]] const Outage* confirmed_outage() const;
+
+  Episode errors_;
+  Episode slow_;
+  std::array<PastStep, kPastSteps> past_{};  // newest first
+  Histogram baseline_{};
+  std::vector<Outage> outages_;
+  std::vector<SliceTally> slices_;
+  CallTally weighted_;
+  CallTally last_retries_;  // the latest step with retries
+  WallTime last_step_;
+  float last_calls_ = 0;
+  float usual_calls_ = 0;
+  float outage_steps_ = 0;  // the estimated length of the current run of errors
+  float slow_above_ = 0;
+  std::uint16_t idle_steps_ = 0;
+  std::uint8_t baseline_steps_ = 0;
+  std::uint8_t high_error_steps_ = 0;
+  std::uint8_t high_slow_steps_ = 0;
+  bool restart_like_ = false;
+};
+
+}  // namespace mesh::server

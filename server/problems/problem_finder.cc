@@ -1,0 +1,276 @@
+#include "server/problems/problem_finder.h"
+
+#include <fmt/format.h>
+
+#include "base/hash.h"
+#include "model/policy/authorize.h"
+#include "server/problems/causes.h"
+#include "server/problems/pair_window.h"
+#include "server/problems/problem_text.h"
+#include "server/problems/tracing.h"
+
+namespace mesh::server {
+namespace {
+
+constexpr std::size_t kFinderSlicesMax = 50'000;
+constexpr std::size_t kFinderProblemsMax = 500;
+constexpr Duration kVolatileFindingLasts = seconds(20);
+constexpr Duration kRestartEcho = seconds(30);
+
+using ProblemsByKey = std::map<std::string, model::Problem>;
+
+// The symptoms at one deepest hop, and those that they explain.
+struct SymptomGroup {
+  Symptom merged;
+  std::vector<std::string> sources;
+  std::vector<model::AffectedCaller> callers;  // nearest first
+  std::vector<std::string> services;
+  bool critical = false;
+};
+
+void file_problem(ProblemsByKey& problems, model::Problem problem) {
+  const auto [at, added] = problems.try_emplace(problem.id);
+  if (added)
+    at->second = std::move(problem);
+  else
+    merge_problem(at->second, problem);
+}
+
+void note_working_hosts(WorkingHosts& working, const model::PairCounts& pair) {
+  std::vector<std::string> hosts;
+  std::vector<std::string> callers;
+  for (const model::TrafficSlice& slice : pair.slices) {
+    if (slice.errors > 0 || slice.retried > 0) return;
+    if (slice.dimension == static_cast<std::uint32_t>(model::TrafficDimension::Host))
+      hosts.push_back(slice.value);
+    if (slice.dimension == static_cast<std::uint32_t>(model::TrafficDimension::CallerHost))
+      callers.push_back(slice.value);
+  }
+  // A call within one host does not use the network.
+  for (const std::string& host : hosts) {
+    if (std::ranges::find(callers, host) == callers.end()) working.destinations.insert(host);
+  }
+  for (const std::string& host : callers) {
+    if (std::ranges::find(hosts, host) == hosts.end()) working.callers.insert(host);
+  }
+}
+
+void add_affected_caller(SymptomGroup& group, const Symptom& symptom) {
+  group.critical = group.critical || symptom.critical;
+  model::AffectedCaller& caller = group.callers.emplace_back();
+  caller.name = symptom.source;
+  caller.via = symptom.destination;
+  caller.errors = symptom.recent.error_share();
+  caller.p99 = symptom.p99;
+  group.services.push_back(symptom.destination);
+  if (symptom.kind != SymptomKind::Retried && !model::is_node_source(symptom.source))
+    group.services.push_back(symptom.source);
+}
+
+// Most bad calls first.
+std::vector<SymptomGroup> group_symptoms(const std::vector<Symptom>& symptoms) {
+  const std::vector<TracedSymptom> traced = trace_symptoms(symptoms);
+  std::multimap<std::size_t, std::size_t> by_hops;
+  for (std::size_t i = 0; i < symptoms.size(); ++i) {
+    const Symptom& symptom = symptoms[i];
+    const Symptom& root = symptoms[traced[i].root];
+    // The echo of a dependency's restart is no more a problem than the restart.
+    const bool echo = !root.confirmed && root.restart_like &&
+                      (!symptom.critical || symptom.latest - symptom.since < kRestartEcho);
+    if (symptom.confirmed && !echo && !root.ended) by_hops.emplace(traced[i].hops, i);
+  }
+  std::map<std::string, SymptomGroup> groups;
+  std::map<std::size_t, SymptomGroup*> group_of_root;
+  for (const auto& [hops, i] : by_hops) {
+    SymptomGroup*& group = group_of_root[traced[i].root];
+    if (group == nullptr) {
+      const Symptom& root = symptoms[traced[i].root];
+      const std::string reason = main_reason(root);
+      const bool per_caller = is_denial_reason(reason) || reason == "UPSTREAM_LIMIT";
+      group = &groups[fmt::format("{} {} {} {}", root.destination, static_cast<int>(root.kind), reason,
+                                  per_caller ? root.source : "")];
+      if (group->callers.empty())
+        group->merged = root;
+      else
+        merge_symptom(group->merged, root);
+      group->sources.push_back(root.source.empty() ? "an unknown caller" : root.source);
+      add_affected_caller(*group, root);
+    }
+    if (hops > 0) add_affected_caller(*group, symptoms[i]);
+  }
+  std::vector<SymptomGroup> sorted;
+  sorted.reserve(groups.size());
+  for (auto& [key, group] : groups) sorted.push_back(std::move(group));
+  std::ranges::stable_sort(sorted, std::greater{}, [](const SymptomGroup& group) {
+    return std::pair(group.merged.critical, bad_calls(group.merged.kind, group.merged.recent));
+  });
+  return sorted;
+}
+
+// Findings that repeat the checks and the traffic, or that describe the past, are not problems.
+bool is_reportable(const HostFinding& found, const ProblemsByKey& problems, WallTime now) {
+  const model::Finding& finding = found.finding;
+  if (finding.level == model::FindingLevel::Ok || is_among(finding.check, "health traffic")) return false;
+  if (finding.check == "crashes") return finding.level == model::FindingLevel::Error;
+  if (!is_among(finding.check, "services protocol gateways peers servers")) return true;
+  if (now - found.since < kVolatileFindingLasts) return false;
+  return finding.check == "services" || std::ranges::none_of(problems, [&](const auto& entry) {
+           const model::Problem& problem = entry.second;
+           if (is_among(finding.check, "peers servers"))
+             return is_among(problem.rule, "agent-down zone unreachable-host caller-host");
+           return !problem.service.empty() && finding.where.find(problem.service) != std::string::npos;
+         });
+}
+
+void file_findings(ProblemsByKey& problems, const ProblemInput& input) {
+  ProblemsByKey found_problems;
+  for (const model::FindingLevel level : {model::FindingLevel::Error, model::FindingLevel::Warning}) {
+    for (const HostFinding& found : input.findings) {
+      if (found.finding.level != level || !is_reportable(found, problems, input.now)) continue;
+      model::Problem problem = finding_problem(found);
+      const model::ServiceInstance* instance =
+          found.finding.check == "services"
+              ? input.catalog.instance(input.catalog.node_id_of(found.node), found.finding.where)
+              : nullptr;
+      if (instance != nullptr) {
+        problem.id = "service " + instance->name;
+        problem.service = instance->name;
+        problem.services = {instance->name};
+        problem.title = fmt::format("{} has a fault on {}", instance->name, found.node);
+      }
+      file_problem(found_problems, std::move(problem));
+    }
+  }
+  for (auto& [key, problem] : found_problems) {
+    std::vector<std::string> hosts;
+    for (const std::string& node : problem.named_agents) add_name(hosts, node);
+    if (hosts.size() > 1)
+      problem.title = problem.title.substr(0, problem.title.size() - problem.node.size()) + name_list(hosts);
+    file_problem(problems, std::move(problem));
+  }
+}
+
+void add_preceding_events(model::Problem& problem, std::span<const model::ProblemEvent> events) {
+  for (auto event = events.rbegin(); event != events.rend(); ++event) {
+    if (event->node != problem.node || !precedes_problem(*event, problem.since)) continue;
+    const bool own = event->kind == "service" &&
+                     std::ranges::find(event->services, problem.service) != event->services.end();
+    if (own || event->kind == "restart") problem.events.push_back(*event);
+  }
+}
+
+std::vector<model::Problem> rank_problems(ProblemsByKey& by_key) {
+  std::vector<model::Problem> problems;
+  problems.reserve(by_key.size());
+  for (auto& [key, problem] : by_key) {
+    trim_problem(problem);
+    problem.id = fmt::format("{:016x}", xxh3_64(key));
+    problems.push_back(std::move(problem));
+  }
+  std::ranges::stable_sort(problems, std::greater{}, [](const model::Problem& problem) {
+    return std::tuple(problem.severity, problem.has_traffic, problem.services.size(), problem.since);
+  });
+  if (problems.size() > kFinderProblemsMax) problems.resize(kFinderProblemsMax);
+  return problems;
+}
+
+}  // namespace
+
+struct ProblemFinder::State {
+  // Either the services that `source` calls, or those of them whose calls have stalled.
+  [[nodiscard]] std::vector<std::string> dependencies(const std::string& source, bool only_stalled) const {
+    std::vector<std::string> names;
+    for (auto at = pairs.lower_bound({source, {}}); at != pairs.end() && at->first.first == source; ++at) {
+      if (!only_stalled || at->second.stalled()) names.push_back(at->first.second);
+    }
+    return names;
+  }
+
+  // Whether the symptom was a restart, or ended when its instance recovered or was removed.
+  [[nodiscard]] bool is_settled(const Symptom& symptom, const model::Catalog& catalog) const {
+    if (!symptom.restart_like || !symptom.confirmed) return false;
+    if (checks.recovered_after(symptom.destination, symptom.latest) &&
+        symptom.latest - symptom.since < kRestartEcho)
+      return true;
+    if (symptom.kind != SymptomKind::Retried || model::is_peer_key(symptom.destination)) return false;
+    const std::string instance = common_factor(symptom, model::TrafficDimension::Instance).value;
+    const std::size_t slash = instance.find('/');
+    if (slash == std::string::npos) return false;
+    const std::string node = instance.substr(0, slash);
+    // A failing check is reported on its own schedule.
+    return checks.outage_of(symptom.destination, node) != nullptr ||
+           catalog.instance(catalog.node_id_of(node), instance.substr(slash + 1)) == nullptr;
+  }
+
+  std::map<std::pair<std::string, std::string>, PairWindow> pairs;  // by source and destination
+  std::optional<WallTime> last_step;
+  std::size_t slice_count = 0;
+  WorkingHosts working;
+  std::vector<SymptomGroup> groups;  // as of the last step
+  CheckWatch checks;
+};
+
+ProblemFinder::ProblemFinder() : state_(std::make_unique<State>()) {}
+ProblemFinder::~ProblemFinder() = default;
+
+void ProblemFinder::add_step(model::TrafficStepPtr step) {
+  State& state = *state_;
+  if (step == nullptr || state.last_step == step->start) return;
+  state.last_step = step->start;
+  state.working = {};
+  for (const model::PairCounts& pair : step->pairs) {
+    const std::pair key{pair.source, pair.destination};
+    if (pair.destination.empty() ||
+        (state.pairs.size() >= model::kTrafficPairsMax && !state.pairs.contains(key)))
+      continue;
+    PairWindow& window = state.pairs[key];
+    state.slice_count -= window.slice_count();
+    window.add(pair, step->start, state.slice_count < kFinderSlicesMax);
+    state.slice_count += window.slice_count();
+    note_working_hosts(state.working, pair);
+  }
+  state.slice_count = 0;
+  std::vector<Symptom> symptoms;
+  for (auto at = state.pairs.begin(); at != state.pairs.end();) {
+    if (!at->second.end_step(step->start)) {
+      at = state.pairs.erase(at);
+      continue;
+    }
+    state.slice_count += at->second.slice_count();
+    if (std::optional<Symptom> symptom = at->second.symptom()) {
+      symptom->source = at->first.first;
+      symptom->destination = at->first.second;
+      symptoms.push_back(std::move(*symptom));
+    }
+    ++at;
+  }
+  state.groups = group_symptoms(symptoms);
+  if (state.groups.size() > kFinderProblemsMax) state.groups.resize(kFinderProblemsMax);
+}
+
+std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
+  State& state = *state_;
+  state.checks.update(input.catalog, input.now);
+  ProblemsByKey problems;
+  for (const SymptomGroup& group : state.groups) {
+    const Symptom& symptom = group.merged;
+    if (state.is_settled(symptom, input.catalog)) continue;
+    model::Problem problem = diagnose_symptom(
+        symptom, {input, state.checks, state.working, group.sources,
+                  state.dependencies(symptom.destination, true), state.dependencies(symptom.source, false)});
+    if (group.critical) problem.severity = model::ProblemSeverity::Critical;
+    problem.callers = group.callers;
+    problem.services.insert(problem.services.end(), group.services.begin(), group.services.end());
+    file_problem(problems, std::move(problem));
+  }
+  for (const CheckProblem& failing : state.checks.problems()) {
+    if (!failing.lasting) continue;
+    model::Problem problem = failing.problem;
+    add_preceding_events(problem, input.events);
+    file_problem(problems, std::move(problem));
+  }
+  file_findings(problems, input);
+  return rank_problems(problems);
+}
+
+}  // namespace mesh::server

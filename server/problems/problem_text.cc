@@ -1,0 +1,122 @@
+#include "server/problems/problem_text.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/text/shell.h"
+#include "base/text/utf8.h"
+
+namespace mesh::server {
+namespace {
+
+constexpr std::size_t kProblemTextMax = 600;
+constexpr std::size_t kProblemCallersMax = 50;
+constexpr std::size_t kProblemListMax = 8;
+constexpr std::size_t kNamesShown = 3;
+
+void trim_sentence(std::string& text) {
+  text.resize(cut_text(text, kProblemTextMax).size());
+  for (char& c : text) {
+    if (static_cast<unsigned char>(c) < ' ' || c == '\x7f') c = ' ';
+  }
+}
+
+template <class Item>
+void append_items(std::vector<Item>& into, const std::vector<Item>& more) {
+  into.insert(into.end(), more.begin(), more.end());
+}
+
+template <class Item, class Key>
+void keep_first_distinct(std::vector<Item>& items, std::size_t count_max, Key key) {
+  std::vector<Item> kept;
+  for (Item& item : items) {
+    if (kept.size() == count_max) break;
+    if (std::ranges::none_of(kept, [&](const Item& known) { return key(known) == key(item); }))
+      kept.push_back(std::move(item));
+  }
+  items = std::move(kept);
+}
+
+void sort_distinct_names(std::vector<std::string>& names) {
+  std::ranges::sort(names);
+  names.erase(std::unique(names.begin(), names.end()), names.end());
+  std::erase(names, std::string());
+}
+
+}  // namespace
+
+void add_name(std::vector<std::string>& names, std::string_view value) {
+  if (!value.empty() && std::ranges::find(names, value) == names.end()) names.emplace_back(value);
+}
+
+std::string name_list(std::span<const std::string> names) {
+  std::string text;
+  for (std::size_t i = 0; i < std::min(names.size(), kNamesShown); ++i) {
+    if (i > 0) text += i + 1 == names.size() ? " and " : ", ";
+    text += names[i];
+  }
+  if (names.size() > kNamesShown) text += fmt::format(" and {} more", names.size() - kNamesShown);
+  return text;
+}
+
+model::ProblemAction command_action(std::string text, std::string_view verb, std::string_view argument) {
+  model::ProblemAction action;
+  action.kind = "command";
+  action.text = std::move(text);
+  action.command = fmt::format("meshctl {}{}{}", verb, argument.empty() ? "" : " ", shell_word(argument));
+  return action;
+}
+
+model::ProblemAction advice_action(std::string text) {
+  model::ProblemAction action;
+  action.kind = "advice";
+  action.text = std::move(text);
+  return action;
+}
+
+model::ProblemAction doctor_action(std::string_view node) {
+  return command_action(fmt::format("Diagnose host {}.", node), "doctor --node", node);
+}
+
+void merge_problem(model::Problem& into, const model::Problem& other) {
+  into.severity = std::max(into.severity, other.severity);
+  into.since = std::min(into.since, other.since);
+  into.has_traffic = into.has_traffic || other.has_traffic;
+  if (other.cause != into.cause) into.evidence.push_back(other.cause);
+  append_items(into.evidence, other.evidence);
+  append_items(into.services, other.services);
+  append_items(into.callers, other.callers);
+  append_items(into.events, other.events);
+  append_items(into.actions, other.actions);
+  append_items(into.named_services, other.named_services);
+  append_items(into.named_nodes, other.named_nodes);
+  append_items(into.named_agents, other.named_agents);
+  if (into.common.empty()) into.common = other.common;
+}
+
+void trim_problem(model::Problem& problem) {
+  // An event that the limit removes below may still be mentioned in the text.
+  for (const model::ProblemEvent& event : problem.events) {
+    problem.named_nodes.push_back(event.node);
+    problem.named_services.insert(problem.named_services.end(), event.services.begin(), event.services.end());
+    add_name(problem.named_kinds, event.kind);
+  }
+  for (auto* names :
+       {&problem.services, &problem.named_services, &problem.named_nodes, &problem.named_agents})
+    sort_distinct_names(*names);
+  keep_first_distinct(problem.callers, kProblemCallersMax,
+                      [](const auto& c) { return std::tie(c.name, c.via); });
+  keep_first_distinct(problem.evidence, kProblemListMax,
+                      [](const auto& text) { return std::string_view(text); });
+  keep_first_distinct(problem.events, kProblemListMax,
+                      [](const auto& e) { return std::tie(e.time, e.kind, e.name); });
+  keep_first_distinct(problem.actions, kProblemListMax,
+                      [](const auto& a) { return std::string_view(a.command.empty() ? a.text : a.command); });
+  trim_sentence(problem.title);
+  trim_sentence(problem.cause);
+  for (std::string& text : problem.evidence) trim_sentence(text);
+  for (model::ProblemAction& action : problem.actions) trim_sentence(action.text);
+}
+
+}  // namespace mesh::server

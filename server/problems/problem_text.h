@@ -1,0 +1,26 @@
+// Building blocks for the lists and actions of a problem. Pure; any thread.
+#pragma once
+
+#include <span>
+
+#include "model/problems/problem.h"
+
+namespace mesh::server {
+
+// Appends `value` unless it is empty or already there.
+void add_name(std::vector<std::string>& names, std::string_view value);
+// "a", "a and b", or "a, b, c and 4 more".
+[[nodiscard]] std::string name_list(std::span<const std::string> names);
+
+// Runs `meshctl VERB ARGUMENT`, with the argument quoted for the shell.
+[[nodiscard]] model::ProblemAction command_action(std::string text, std::string_view verb,
+                                                  std::string_view argument = {});
+[[nodiscard]] model::ProblemAction advice_action(std::string text);
+[[nodiscard]] model::ProblemAction doctor_action(std::string_view node);
+
+// Adds what `other` knows to `into`, which keeps its title and cause.
+void merge_problem(model::Problem& into, const model::Problem& other);
+// Removes duplicates and applies the limits on lists and texts.
+void trim_problem(model::Problem& problem);
+
+}  // namespace mesh::server

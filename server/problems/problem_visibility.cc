@@ -1,0 +1,112 @@
+// Filters problems by ACL. Free text cannot be filtered, so a viewer gets either all of it or none.
+#include <fmt/format.h>
+
+#include "model/policy/authorize.h"
+#include "server/problems/problem_finder.h"
+#include "server/problems/symptom.h"
+
+namespace mesh::server {
+namespace {
+
+bool shows_endpoint(model::Rights& rights, std::string_view name) {
+  if (name == "*")
+    return rights.shows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All});
+  return rights.shows(model::to_read_endpoint(name));
+}
+
+bool shows_intentions(model::Rights& rights, std::string_view service) {
+  return rights.shows(model::intentions_to(service, model::AclAccess::Read));
+}
+
+// The rule of the traffic history, for one end of a pair.
+bool shows_calls_of(model::Rights& rights, std::string_view name) {
+  if (!shows_endpoint(rights, name)) return false;
+  return rights.allows(model::to_read(model::AclResource::Operator)) ||
+         (!model::is_node_source(name) && shows_intentions(rights, name));
+}
+
+bool shows_change_kind(model::Rights& rights, const model::Problem& problem, std::string_view kind) {
+  if (is_among(
+          kind,
+          "service check restart node service-defaults service-router service-splitter service-resolver"))
+    return true;
+  if (is_among(kind, "intention grant")) {
+    const auto shown = [&](const std::string& name) {
+      return model::is_node_source(name) || shows_intentions(rights, name);
+    };
+    return std::ranges::all_of(problem.services, shown) && std::ranges::all_of(problem.named_services, shown);
+  }
+  return rights.shows(model::to_read(model::AclResource::Operator)) &&
+         rights.shows(model::to_read(model::AclResource::Mesh)) &&
+         rights.shows(model::to_read(model::AclResource::Peering)) && shows_endpoint(rights, "*");
+}
+
+bool shows_details(model::Rights& rights, const model::Problem& problem) {
+  const auto all = [](const auto& items, const auto& test) { return std::ranges::all_of(items, test); };
+  const auto service = [&](const std::string& name) {
+    return problem.has_traffic ? shows_calls_of(rights, name) : shows_endpoint(rights, name);
+  };
+  if (!problem.node.empty() && !rights.shows(model::to_read(model::AclResource::Node, problem.node)))
+    return false;
+  return all(problem.services, service) &&
+         all(problem.named_services, [&](const std::string& name) { return shows_endpoint(rights, name); }) &&
+         all(problem.callers,
+             [&](const model::AffectedCaller& caller) { return shows_endpoint(rights, caller.name); }) &&
+         all(problem.named_nodes,
+             [&](const std::string& name) {
+               return rights.shows(model::to_read(model::AclResource::Node, name));
+             }) &&
+         all(problem.named_agents,
+             [&](const std::string& name) {
+               return rights.shows(model::to_read(model::AclResource::Agent, name));
+             }) &&
+         all(problem.named_kinds,
+             [&](const std::string& kind) { return shows_change_kind(rights, problem, kind); });
+}
+
+// Only what the viewer could also learn from the traffic history or the summary.
+std::optional<model::Problem> reduced_problem(model::Rights& rights, const model::Problem& problem) {
+  const bool node =
+      !problem.node.empty() && rights.shows(model::to_read(model::AclResource::Node, problem.node));
+  model::Problem reduced;
+  for (const std::string& service : problem.services) {
+    if (problem.has_traffic ? shows_calls_of(rights, service) : node && shows_endpoint(rights, service))
+      reduced.services.push_back(service);
+  }
+  if (std::ranges::find(reduced.services, problem.service) != reduced.services.end())
+    reduced.service = problem.service;
+  if (node && is_among(problem.rule, "agent-down server-down")) {
+    reduced.node = problem.node;
+    reduced.title = fmt::format("Host {} is down", problem.node);
+  } else if (reduced.services.empty()) {
+    return std::nullopt;
+  } else {
+    const std::string& name = reduced.service.empty() ? reduced.services.front() : reduced.service;
+    reduced.title = problem.has_traffic ? fmt::format("Calls to or from {} are {}", name,
+                                                      problem.kind == "slow" ? "slow" : "failing")
+                                        : fmt::format("A health check that affects {} is failing", name);
+  }
+  reduced.id = problem.id;
+  reduced.severity = problem.severity;
+  reduced.kind = problem.kind;
+  reduced.since = problem.since;
+  reduced.rule = "hidden";
+  reduced.cause = "The details involve services, hosts or changes that this token cannot read.";
+  return reduced;
+}
+
+}  // namespace
+
+std::vector<model::Problem> visible_problems(std::vector<model::Problem> problems, model::Rights& rights) {
+  std::vector<model::Problem> visible;
+  for (model::Problem& problem : problems) {
+    if (rights.is_unrestricted() || shows_details(rights, problem)) {
+      visible.push_back(std::move(problem));
+    } else if (std::optional<model::Problem> reduced = reduced_problem(rights, problem)) {
+      visible.push_back(std::move(*reduced));
+    }
+  }
+  return visible;
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,99 @@
+#include "server/problems/symptom.h"
+
+#include <algorithm>
+
+namespace mesh::server {
+namespace {
+
+constexpr double kCommonShare = 0.8;
+constexpr double kStandOutRatio = 4;
+constexpr std::size_t kSymptomSlicesMax = 128;
+
+double bad_in_slice(SymptomKind kind, const SliceTally& slice) {
+  return bad_calls(kind, {slice.calls, slice.errors, slice.retried, slice.slow});
+}
+
+}  // namespace
+
+void CallTally::add(const CallTally& more) {
+  calls += more.calls;
+  errors += more.errors;
+  retried += more.retried;
+  slow += more.slow;
+}
+
+double bad_calls(SymptomKind kind, const CallTally& tally) {
+  if (kind == SymptomKind::Errors) return tally.errors;
+  return kind == SymptomKind::Slow ? tally.slow : tally.retried;
+}
+
+Factor common_factor(const Symptom& symptom, model::TrafficDimension dimension) {
+  const SliceTally* top = nullptr;
+  double top_bad = 0;
+  for (const SliceTally& slice : symptom.slices) {
+    const double bad = bad_in_slice(symptom.kind, slice);
+    if (slice.dimension != dimension || bad <= top_bad || slice.value == model::kOtherSlices) continue;
+    top = &slice;
+    top_bad = bad;
+  }
+  const double all_bad = std::max(top_bad, bad_calls(symptom.kind, symptom.weighted));
+  const bool reason = dimension == model::TrafficDimension::Reason;
+  if (top == nullptr || top_bad < all_bad * (reason ? 0.4 : kCommonShare)) return {};
+
+  const bool retries = symptom.kind == SymptomKind::Retried;
+  const double calls = std::max<double>(top_bad, top->calls + (retries ? top->retried : 0));
+  const double all_calls =
+      std::max<double>(calls, symptom.weighted.calls + (retries ? symptom.weighted.retried : 0));
+  const double other_calls = all_calls - calls;
+  const double rate = top_bad / calls;
+  // The other calls must be numerous enough that some would have been bad at the same rate.
+  const bool stands_out =
+      other_calls * rate >= 2 && rate >= kStandOutRatio * (all_bad - top_bad) / other_calls;
+  return {top->value, top_bad / all_bad, calls / all_calls, stands_out};
+}
+
+std::string main_reason(const Symptom& symptom) {
+  if (symptom.kind == SymptomKind::Slow) return {};
+  std::string reason = common_factor(symptom, model::TrafficDimension::Reason).value;
+  if (reason == "FAILURE_ANSWERED") reason.clear();
+  return reason;
+}
+
+void add_slice(std::vector<SliceTally>& slices, const SliceTally& slice) {
+  for (SliceTally& known : slices) {
+    if (known.dimension != slice.dimension || known.value != slice.value) continue;
+    known.calls += slice.calls;
+    known.errors += slice.errors;
+    known.retried += slice.retried;
+    known.slow += slice.slow;
+    return;
+  }
+  if (slices.size() < kSymptomSlicesMax) {
+    slices.push_back(slice);
+    return;
+  }
+  const auto badness = [](const SliceTally& tally) { return tally.errors + tally.retried + tally.slow; };
+  SliceTally& least = *std::ranges::min_element(slices, {}, badness);
+  if (badness(least) < badness(slice)) least = slice;
+}
+
+void merge_symptom(Symptom& into, const Symptom& other) {
+  into.critical = into.critical || other.critical;
+  into.since = std::min(into.since, other.since);
+  into.latest = std::max(into.latest, other.latest);
+  into.recent.add(other.recent);
+  into.weighted.add(other.weighted);
+  into.slow_above = std::min(into.slow_above, other.slow_above);
+  for (const SliceTally& slice : other.slices) add_slice(into.slices, slice);
+}
+
+bool is_among(std::string_view word, std::string_view words) {
+  while (!words.empty()) {
+    const std::size_t end = std::min(words.find(' '), words.size());
+    if (words.substr(0, end) == word) return true;
+    words.remove_prefix(std::min(end + 1, words.size()));
+  }
+  return false;
+}
+
+}  // namespace mesh::server

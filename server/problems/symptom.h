@@ -1,0 +1,68 @@
+// What is wrong with the calls between two services, before a cause is known. Plain values; any thread.
+#pragma once
+
+#include "model/telemetry/traffic_slice.h"
+
+namespace mesh::server {
+
+// The recent calls that have one value in one dimension. Older steps weigh less, so only ratios are
+// meaningful.
+struct SliceTally {
+  model::TrafficDimension dimension = model::TrafficDimension::Instance;
+  std::string value;
+  float calls = 0;
+  float errors = 0;
+  float retried = 0;
+  float slow = 0;
+};
+
+struct CallTally {
+  float calls = 0;
+  float errors = 0;
+  float retried = 0;
+  float slow = 0;
+
+  void add(const CallTally& more);
+  [[nodiscard]] double error_share() const { return calls > 0 ? errors / calls : 0; }
+};
+
+enum class SymptomKind : std::uint8_t { Errors, Slow, Retried };
+
+struct Symptom {
+  std::string source;
+  std::string destination;
+  SymptomKind kind = SymptomKind::Errors;
+  bool confirmed = true;  // if false, it only serves to explain a caller's symptom
+  bool ended = false;     // unconfirmed, and the latest calls were good
+  bool critical = false;
+  bool restart_like = false;  // a restart produces such failures too
+  WallTime since;
+  WallTime latest;   // start of the last step that showed it
+  CallTally recent;  // the last two steps that showed it
+  double p99 = 0;
+  double usual_p99 = 0;   // 0 without a baseline
+  double slow_above = 0;  // seconds
+  CallTally weighted;     // the total of which `slices` are parts
+  std::vector<SliceTally> slices;
+};
+
+// A value that most of a symptom's bad calls have.
+struct Factor {
+  std::string value;        // empty if there is none
+  double share = 0;         // of the bad calls
+  double call_share = 0;    // of all calls
+  bool stands_out = false;  // calls with other values do much better
+};
+
+// The errors, slow calls or retried attempts of a tally.
+[[nodiscard]] double bad_calls(SymptomKind kind, const CallTally& tally);
+[[nodiscard]] Factor common_factor(const Symptom& symptom, model::TrafficDimension dimension);
+// The reason code of most failures. Empty if the application itself returned them, or if calls are only slow.
+[[nodiscard]] std::string main_reason(const Symptom& symptom);
+void add_slice(std::vector<SliceTally>& slices, const SliceTally& slice);
+void merge_symptom(Symptom& into, const Symptom& other);
+
+// `words` are separated by spaces.
+[[nodiscard]] bool is_among(std::string_view word, std::string_view words);
+
+}  // namespace mesh::server

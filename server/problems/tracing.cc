@@ -1,0 +1,94 @@
+#include "server/problems/tracing.h"
+
+#include <map>
+
+#include "model/telemetry/traffic_history.h"
+
+namespace mesh::server {
+namespace {
+
+constexpr std::size_t kTraceHopsMax = 32;
+
+// What tracing needs to know about a symptom, computed once.
+struct SymptomTraits {
+  std::string reason;
+  Factor host;
+  Factor caller_host;
+};
+
+// How many of the caller's bad calls the dependency can account for; 0 if it is not a plausible cause.
+double accounted_calls(const Symptom& caller, const SymptomTraits& above, const Symptom& dependency,
+                       const SymptomTraits& below) {
+  const bool waits = caller.kind == SymptomKind::Slow ||
+                     is_among(above.reason, "ANSWER_TIMEOUT IDLE_TIMEOUT RESET_BY_SOURCE UPSTREAM_LIMIT");
+  if (!waits && !above.reason.empty() && above.reason != "RESET_BY_DESTINATION") return 0;
+  if (caller.kind == SymptomKind::Retried && !waits) return 0;
+
+  // A cause precedes its effect, although a call that hangs is only counted when it ends.
+  const Duration lead = caller.since - dependency.since;
+  if (lead < -model::kTrafficStep * (waits ? 3 : 1) && !dependency.critical) return 0;
+  if (lead < -minutes(1) || (lead > minutes(2) && !dependency.critical && !waits)) return 0;
+  if (!dependency.confirmed && lead > model::kTrafficStep * 2 && !dependency.restart_like) return 0;
+  if (!dependency.confirmed && dependency.latest + model::kTrafficStep * (waits ? 1 : 0) < caller.latest)
+    return 0;
+  // If only one of the caller's hosts fails, the dependency must fail for that host in particular.
+  if (above.host.stands_out && below.caller_host.value != above.host.value) return 0;
+
+  const CallTally& calls = dependency.recent;
+  const bool times_out = below.reason.ends_with("_TIMEOUT") || below.reason == "RESET_BY_SOURCE";
+  double count = std::max<double>(calls.slow, !waits || times_out ? calls.errors : 0);
+  if (waits && times_out) count += calls.retried;
+  const double needed = bad_calls(caller.kind, caller.recent) * (waits ? 0.2 : 0.4);
+  // A circuit breaker rejects any number of calls while a few slow ones occupy it.
+  return count >= needed || above.reason == "UPSTREAM_LIMIT" ? count : 0;
+}
+
+// In a call cycle, the symptom that began first is the root.
+void break_cycles(std::span<const Symptom> symptoms, std::vector<std::size_t>& causes) {
+  for (std::size_t first = 0; first < causes.size(); ++first) {
+    std::size_t earliest = first;
+    std::size_t at = causes[first];
+    for (std::size_t hops = 0; hops < kTraceHopsMax && at != first && causes[at] != at; ++hops) {
+      if (symptoms[at].since < symptoms[earliest].since) earliest = at;
+      at = causes[at];
+    }
+    if (at == first) causes[earliest] = earliest;
+  }
+}
+
+}  // namespace
+
+std::vector<TracedSymptom> trace_symptoms(std::span<const Symptom> symptoms) {
+  std::multimap<std::string_view, std::size_t> by_source;
+  std::vector<SymptomTraits> traits;
+  traits.reserve(symptoms.size());
+  for (const Symptom& symptom : symptoms) {
+    by_source.emplace(symptom.source, traits.size());
+    traits.push_back({main_reason(symptom), common_factor(symptom, model::TrafficDimension::Host),
+                      common_factor(symptom, model::TrafficDimension::CallerHost)});
+  }
+  std::vector<std::size_t> causes(symptoms.size());
+  for (std::size_t i = 0; i < symptoms.size(); ++i) {
+    causes[i] = i;
+    std::pair<bool, double> best{false, 0};
+    for (auto [at, end] = by_source.equal_range(symptoms[i].destination); at != end; ++at) {
+      const std::size_t j = at->second;
+      if (symptoms[j].source == symptoms[j].destination) continue;
+      const std::pair<bool, double> score{symptoms[j].confirmed,
+                                          accounted_calls(symptoms[i], traits[i], symptoms[j], traits[j])};
+      if (score.second <= 0 || score <= best) continue;
+      best = score;
+      causes[i] = j;
+    }
+  }
+  break_cycles(symptoms, causes);
+  std::vector<TracedSymptom> traced(symptoms.size());
+  for (std::size_t i = 0; i < symptoms.size(); ++i) {
+    TracedSymptom& result = traced[i];
+    for (result.root = i; causes[result.root] != result.root && result.hops < kTraceHopsMax; ++result.hops)
+      result.root = causes[result.root];
+  }
+  return traced;
+}
+
+}  // namespace mesh::server

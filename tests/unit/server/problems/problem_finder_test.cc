@@ -1,0 +1,417 @@
+#include "server/problems/problem_finder.h"
+
+#include <fmt/format.h>
+
+#include "tests/test.h"
+
+namespace mesh::server::problem_finder_test {
+
+using model::CheckStatus;
+using model::ProblemSeverity;
+using model::TrafficDimension;
+
+struct Call {
+  std::string source;
+  std::string destination;
+  std::string host;  // of the instance; empty if none was chosen
+  std::string caller_host;
+  std::string path;
+  std::string subset;
+  std::string reason;
+  std::string retried_host;
+  int number = 0;
+  int status = 200;
+  double took = 0.004;
+
+  [[nodiscard]] bool failed() const { return status >= 500 || !reason.empty(); }
+};
+using Fault = std::function<void(Call&)>;
+
+// edge calls web, web calls api, api calls db, and jobs calls mail. Each service runs on hosts a, b and c.
+// A pair makes 30 calls per step, and a call fails or waits if the call that it depends on does.
+class Mesh {
+ public:
+  Mesh() {
+    for (const std::string host : {"a", "b", "c"}) {
+      model::Node node;
+      node.id = model::NodeId(host);
+      node.name = host;
+      put(model::kTableNodes, host, encode(node));
+      for (const std::string service : {"edge", "web", "api", "db", "jobs", "mail"}) {
+        model::ServiceInstance instance;
+        instance.node_id = node.id;
+        instance.id = fmt::format("{}-{}", service, host);
+        instance.name = service;
+        put(model::kTableInstances, model::key_on_node(host, instance.id), encode(instance));
+      }
+    }
+    for (int i = 0; i < 3; ++i) REQUIRE(step().empty());
+  }
+
+  // The fault applies to the calls numbered from `first` up to `last`.
+  const std::vector<model::Problem>& step(const Fault& fault = {}, int first = 0, int last = 30) {
+    auto traffic = std::make_shared<model::TrafficStep>();
+    traffic->start = now;
+    traffic->pairs.resize(4);
+    for (int number = 0; number < 30; ++number) {
+      const Fault& active = number >= first && number < last ? fault : none_;
+      const Call db = call(traffic->pairs[0], "api", "db", number, active, {});
+      const Call api = call(traffic->pairs[1], "web", "api", number, active, db);
+      call(traffic->pairs[2], "edge", "web", number, active, api);
+      call(traffic->pairs[3], "jobs", "mail", number, active, {});
+    }
+    finder.add_step(traffic);
+    return wait(seconds(10));
+  }
+
+  const std::vector<model::Problem>& wait(Duration time) {
+    now += time;
+    problems = finder.evaluate({catalog, findings, events, now});
+    return problems;
+  }
+
+  // The fault begins 3 s into a step and lasts through the next one.
+  model::Problem incident(const Fault& fault) {
+    REQUIRE(step(fault, 9).empty());
+    REQUIRE_EQ(step(fault).size(), 1U);
+    return problems[0];
+  }
+
+  // Without a service, it is the host's serfHealth.
+  void set_check(const std::string& host, const std::string& service, CheckStatus status) {
+    model::Check check;
+    check.node_id = model::NodeId(host);
+    check.check_id = service.empty() ? std::string(model::kSerfHealth) : service;
+    check.service_id = service.empty() ? "" : fmt::format("{}-{}", service, host);
+    check.service_name = service;
+    check.status = status;
+    put(model::kTableChecks, model::key_on_node(host, check.check_id), encode(check));
+  }
+
+  void change(std::string kind, std::string name, std::vector<std::string> services) {
+    model::ProblemEvent& event = events.emplace_back();
+    event.time = now + seconds(2);
+    event.kind = std::move(kind);
+    event.name = std::move(name);
+    event.action = "changed";
+    event.services = std::move(services);
+    event.change = 40 + events.size();
+    event.undoable = true;
+  }
+
+  void find(const std::string& host, const std::string& check) {
+    findings.push_back(
+        {host, {model::FindingLevel::Error, check, "here", "it is broken", "Repair it."}, now});
+  }
+
+  ProblemFinder finder;
+  model::Catalog catalog;
+  std::vector<HostFinding> findings;
+  std::vector<model::ProblemEvent> events;
+  std::vector<model::Problem> problems;
+  WallTime now{hours(500'000)};
+
+ private:
+  void put(model::TableId table, Bytes key, Bytes value) {
+    REQUIRE(catalog.change({table, std::move(key), std::move(value)}, ++index_).ok());
+  }
+
+  static model::TrafficSlice& slice(model::PairCounts& pair, TrafficDimension dimension,
+                                    const std::string& value) {
+    for (model::TrafficSlice& known : pair.slices) {
+      if (known.dimension == static_cast<std::uint32_t>(dimension) && known.value == value) return known;
+    }
+    model::TrafficSlice& added = pair.slices.emplace_back();
+    added.dimension = static_cast<std::uint32_t>(dimension);
+    added.value = value;
+    added.latencies.resize(model::kTrafficLatencyBounds.size() + 1);
+    return added;
+  }
+
+  static void count(model::PairCounts& pair, const Call& done) {
+    const auto& bounds = model::kTrafficLatencyBounds;
+    const auto bucket =
+        static_cast<std::size_t>(std::ranges::lower_bound(bounds, done.took) - bounds.begin());
+    pair.source = done.source;
+    pair.destination = done.destination;
+    pair.counts.resize(model::TrafficColumn::End);
+    ++pair.counts[model::TrafficColumn::Calls];
+    ++pair.counts[model::TrafficColumn::Latency + bucket];
+    if (done.failed()) ++pair.counts[model::TrafficColumn::Errors];
+    const auto add = [&](TrafficDimension dimension, const std::string& value) {
+      if (value.empty()) return;
+      model::TrafficSlice& part = slice(pair, dimension, value);
+      ++part.calls;
+      ++part.latencies[bucket];
+      if (done.failed()) ++part.errors;
+    };
+    const auto instance = [&](const std::string& host) {
+      return fmt::format("{0}/{1}-{0}", host, done.destination);
+    };
+    if (!done.host.empty()) add(TrafficDimension::Instance, instance(done.host));
+    add(TrafficDimension::Host, done.host);
+    add(TrafficDimension::CallerHost, done.caller_host);
+    add(TrafficDimension::Path, done.path);
+    add(TrafficDimension::Subset, done.subset);
+    add(TrafficDimension::Reason, done.reason);
+    if (done.reason.empty()) add(TrafficDimension::Status, std::to_string(done.status));
+    if (done.retried_host.empty()) return;
+    ++slice(pair, TrafficDimension::Instance, instance(done.retried_host)).retried;
+    ++slice(pair, TrafficDimension::Host, done.retried_host).retried;
+    ++slice(pair, TrafficDimension::Reason, "CONNECT_REFUSED").retried;
+  }
+
+  static Call call(model::PairCounts& pair, std::string source, std::string destination, int number,
+                   const Fault& fault, const Call& dependency) {
+    Call made;
+    made.source = std::move(source);
+    made.destination = std::move(destination);
+    made.number = number;
+    // Each tier balances in a different order.
+    const int rotation = made.destination == "db" ? 0 : made.destination == "api" ? 1 : 2;
+    made.host = std::string(1, "abc"[(number + rotation * (number / 3)) % 3]);
+    made.caller_host = std::string(1, "abc"[number / 3 % 3]);
+    made.path = number % 4 == 0 ? "/refunds" : "/orders";
+    made.status = dependency.failed() ? 502 : number == 7 ? 404 : 200;
+    made.took = dependency.took;
+    if (fault) fault(made);
+    count(pair, made);
+    return made;
+  }
+
+  Fault none_;
+  std::uint64_t index_ = 0;
+};
+
+bool names(const model::Problem& problem, std::string_view text) {
+  return (problem.title + " " + problem.cause).find(text) != std::string::npos;
+}
+
+Fault fail_with(const char* service, const char* reason) {
+  return [=](Call& call) {
+    if (call.destination == service) call.reason = reason;
+  };
+}
+
+TEST_CASE("problems: a stopped service is one problem that includes its callers, and it clears") {
+  Mesh mesh;
+  const WallTime began = mesh.now;
+  const model::Problem problem = mesh.incident(fail_with("db", "CONNECT_REFUSED"));
+  EXPECT_EQ(problem.rule, "not-listening");
+  EXPECT_EQ(problem.service, "db");
+  EXPECT(problem.severity == ProblemSeverity::Critical);
+  EXPECT(problem.since == began);
+  EXPECT(problem.services == std::vector<std::string>({"api", "db", "edge", "web"}));
+  REQUIRE_EQ(problem.callers.size(), 3U);
+  EXPECT_EQ(problem.callers[0].name, "api");
+  EXPECT_EQ(problem.callers[2].name, "edge");
+  EXPECT_EQ(problem.actions.at(1).command, "meshctl explain --probe api db");
+
+  REQUIRE_EQ(mesh.wait(minutes(2)).size(), 1U);  // missing steps prove nothing
+  REQUIRE_EQ(mesh.step().size(), 1U);
+  EXPECT_EQ(mesh.problems[0].id, problem.id);
+  EXPECT(mesh.step().empty());
+}
+
+TEST_CASE("problems: the common factor names the culprit") {
+  Mesh mesh;
+  SUBCASE("instance") {
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.destination == "db" && call.host == "b") call.status = 500;
+    });
+    EXPECT_EQ(problem.rule, "instance");
+    EXPECT(names(problem, "db-b"));
+  }
+  SUBCASE("path") {
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.destination == "api" && call.path == "/refunds") call.status = 500;
+    });
+    EXPECT_EQ(problem.rule, "path");
+    EXPECT_EQ(problem.service, "api");
+    EXPECT(names(problem, "/refunds"));
+  }
+  SUBCASE("destination host, for all its services") {
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.host == "c" && (call.destination == "db" || call.destination == "mail"))
+        call.reason = "HOST_TIMEOUT";
+    });
+    EXPECT_EQ(problem.rule, "unreachable-host");
+    EXPECT_EQ(problem.node, "c");
+    EXPECT_EQ(problem.services.size(), 6U);
+  }
+  SUBCASE("caller's host") {
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.caller_host == "a" && call.destination == "mail") call.reason = "HOST_TIMEOUT";
+    });
+    EXPECT_EQ(problem.rule, "caller-host");
+    EXPECT_EQ(problem.node, "a");
+  }
+  SUBCASE("an instance that retries hide") {
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.destination == "db" && call.host == "b") call.retried_host = std::exchange(call.host, "a");
+    });
+    EXPECT(problem.severity == ProblemSeverity::Warning);
+    EXPECT(names(problem, "db-b"));
+    EXPECT(mesh.step().empty());
+  }
+}
+
+TEST_CASE("problems: a slow dependency explains slow callers, and the baseline does not absorb it") {
+  Mesh mesh;
+  const Fault slow = [](Call& call) {
+    if (call.destination == "db") call.took = 0.8;
+    if (call.destination == "web") call.reason = "ANSWER_TIMEOUT";
+  };
+  const model::Problem problem = mesh.incident(slow);
+  EXPECT_EQ(problem.kind, "slow");
+  EXPECT_EQ(problem.service, "db");
+  EXPECT(problem.severity == ProblemSeverity::Critical);
+  for (int i = 0; i < 60; ++i) REQUIRE_EQ(mesh.step(slow).size(), 1U);
+}
+
+TEST_CASE("problems: one slow instance is named") {
+  Mesh mesh;
+  const model::Problem problem = mesh.incident([](Call& call) {
+    if (call.destination == "mail" && call.host == "c") call.took = 0.3;
+  });
+  EXPECT_EQ(problem.rule, "instance");
+  EXPECT(names(problem, "mail-c"));
+}
+
+TEST_CASE("problems: a change is blamed only if it fits the symptom") {
+  Mesh mesh;
+  SUBCASE("a splitter") {
+    mesh.change("service-splitter", "mail", {"mail"});
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.destination != "mail") return;
+      call.subset = call.number % 5 < 2 ? "v2" : "v1";
+      if (call.subset == "v2") call.status = 500;
+    });
+    EXPECT_EQ(problem.rule, "change");
+    EXPECT(names(problem, "subset v2"));
+    EXPECT(names(problem, "service-splitter mail"));
+    EXPECT(problem.actions.at(0).command.starts_with("meshctl history undo 41 --why "));
+  }
+  SUBCASE("an intention, whose undo is not the first action") {
+    mesh.change("intention", "jobs -> mail", {"mail", "jobs"});
+    const model::Problem problem = mesh.incident(fail_with("mail", "DENIED_BY_INTENTION"));
+    EXPECT_EQ(problem.rule, "denied");
+    EXPECT(names(problem, "jobs -> mail"));
+    EXPECT_EQ(problem.actions.at(0).command, "meshctl intentions list");
+    EXPECT_EQ(problem.actions.at(2).kind, "undo");
+  }
+  SUBCASE("a coincidence") {
+    mesh.change("service-router", "web", {"web"});
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.destination == "mail") call.status = 500;
+    });
+    EXPECT_EQ(problem.rule, "unknown");
+    EXPECT(problem.events.empty());
+  }
+}
+
+TEST_CASE("problems: a dependency does not explain refused connections") {
+  Mesh mesh;
+  const Fault both = [](Call& call) {
+    if (call.destination == "db") call.status = 500;
+    if (call.destination == "api") call.reason = "CONNECT_REFUSED";
+  };
+  mesh.step(both);
+  REQUIRE_EQ(mesh.step(both).size(), 2U);
+  EXPECT_EQ(mesh.problems[0].service, "api");
+  EXPECT_EQ(mesh.problems[1].service, "db");
+}
+
+TEST_CASE("problems: a call cycle is one problem") {
+  Mesh mesh;
+  const Fault cycle = [](Call& call) {
+    if (call.destination == "db") call.destination = "web";
+    if (call.destination != "mail") call.status = 500;
+  };
+  mesh.step(cycle);
+  REQUIRE_EQ(mesh.step(cycle).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].services.size(), 3U);
+}
+
+TEST_CASE("problems: a check must fail for 20 s, and a dead agent covers its services") {
+  Mesh mesh;
+  mesh.set_check("b", "db", CheckStatus::Critical);
+  EXPECT(mesh.wait(seconds(1)).empty());
+  EXPECT(mesh.wait(seconds(19)).empty());
+  REQUIRE_EQ(mesh.wait(seconds(1)).size(), 1U);
+  EXPECT(names(mesh.problems[0], "db-b"));
+  mesh.set_check("b", "", CheckStatus::Critical);
+  mesh.wait(seconds(1));
+  REQUIRE_EQ(mesh.wait(seconds(20)).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].rule, "agent-down");
+  EXPECT_EQ(mesh.problems[0].services.size(), 6U);
+  mesh.set_check("b", "", CheckStatus::Passing);
+  mesh.set_check("b", "db", CheckStatus::Passing);
+  mesh.wait(seconds(1));
+  EXPECT(mesh.wait(seconds(6)).empty());
+}
+
+TEST_CASE("problems: a finding on several hosts is one problem, and it explains failing calls") {
+  Mesh mesh;
+  mesh.find("a", "clock");
+  mesh.find("b", "clock");
+  REQUIRE_EQ(mesh.step().size(), 1U);
+  EXPECT(names(mesh.problems[0], "a and b"));
+  const Fault untrusted = [](Call& call) {
+    if (call.destination == "mail" && call.host == "b") call.reason = "PEER_UNTRUSTED";
+  };
+  mesh.step(untrusted);
+  REQUIRE_EQ(mesh.step(untrusted).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].rule, "finding");
+  EXPECT_EQ(mesh.problems[0].service, "mail");
+}
+
+TEST_CASE("problems: an hour of restarts raises nothing, but a lasting 3% is a warning") {
+  Mesh mesh;
+  const Fault refused = fail_with("db", "CONNECT_REFUSED");
+  const Fault spike = [](Call& call) { call.took = 1; };
+  for (int minute = 0; minute < 60; ++minute) {
+    mesh.set_check("a", "db", CheckStatus::Critical);
+    REQUIRE(mesh.step(refused, 26).empty());
+    REQUIRE(mesh.step(refused, 0, 5).empty());
+    mesh.set_check("a", "db", CheckStatus::Passing);
+    REQUIRE(mesh.step(spike, 24).empty());
+    REQUIRE(mesh.step(spike, 0, 6).empty());
+    REQUIRE(mesh.step().empty());
+    REQUIRE(mesh.step().empty());
+  }
+  const Fault rare = [](Call& call) {
+    if (call.destination == "mail") call.status = 500;
+  };
+  for (int i = 0; i < 8; ++i) mesh.step(rare, i, i + 1);
+  REQUIRE_EQ(mesh.problems.size(), 1U);
+  EXPECT(mesh.problems[0].severity == ProblemSeverity::Warning);
+}
+
+TEST_CASE("problems: a token sees no name that it cannot read") {
+  Mesh mesh;
+  mesh.incident(fail_with("db", "CONNECT_REFUSED"));
+  const auto reading = [](std::string service, bool prefix) {
+    using model::AclResource;
+    const auto read = model::AclAccess::Read;
+    return model::Rights::of_rules({{AclResource::Service, read, std::move(service), prefix},
+                                    {AclResource::Node, read, "", true},
+                                    {AclResource::Operator, read, "", false}});
+  };
+  model::Rights all = reading("", true);
+  EXPECT(visible_problems(mesh.problems, all) == mesh.problems);
+  EXPECT_FALSE(all.filtered());
+
+  model::Rights web = reading("web", false);
+  const std::vector<model::Problem> reduced = visible_problems(mesh.problems, web);
+  REQUIRE_EQ(reduced.size(), 1U);
+  EXPECT(reduced[0].services == std::vector<std::string>({"web"}));
+  EXPECT_FALSE(names(reduced[0], "db"));
+  EXPECT(reduced[0].evidence.empty());
+  EXPECT(web.filtered());
+
+  model::Rights mail = reading("mail", false);
+  EXPECT(visible_problems(mesh.problems, mail).empty());
+}
+
+}  // namespace mesh::server::problem_finder_test
