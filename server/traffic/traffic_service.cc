@@ -17,6 +17,9 @@ constexpr DecodeLimits kTrafficReportLimits{.size_max = std::size_t{2} << 20,
 constexpr Duration kTrafficPullTimeout = seconds(30);  // the leader holds a pull until it has a new step
 constexpr Duration kTrafficPullRetry = seconds(2);
 constexpr Duration kTrafficReplayPoll = milliseconds(100);
+constexpr Duration kTrafficPacePoll = milliseconds(5);
+constexpr Duration kTrafficPaceMax = milliseconds(200);  // per step
+constexpr std::size_t kTrafficUnpacedPairsMax = 100;
 
 Error not_traffic_leader() { return error(Code::Unavailable, "this server is not the leader"); }
 
@@ -40,7 +43,8 @@ bool may_report_pair(const Caller& caller, const model::PairCounts& pair) {
 TrafficService::TrafficService(ServiceParts parts, std::string folder)
     : parts_(std::move(parts)),
       store_(std::make_shared<TrafficStore>(std::move(folder))),
-      timer_(parts_.loop, [this] { on_timer(); }) {
+      timer_(parts_.loop, [this] { on_timer(); }),
+      pace_timer_(parts_.loop, [this] { on_pace_timer(); }) {
   auto job = [store = store_] {
     store->open();
     return true;
@@ -70,6 +74,20 @@ void TrafficService::publish(const model::TrafficStepPtr& step) {
   for (auto& subscriber : subscribers_) subscriber(step);
 }
 
+// A replay or catch-up waits until the subscribers release each large step. They would otherwise queue all.
+void TrafficService::publish_paced(const model::TrafficStepPtr& step, UniqueFunction<void()> then) {
+  if (step != nullptr) publish(step);
+  if (step == nullptr || step->pairs.size() <= kTrafficUnpacedPairsMax) return then();
+  paced_ = {step, parts_.loop.now() + kTrafficPaceMax, std::move(then)};
+  pace_timer_.start_after(kTrafficPacePoll);
+}
+
+void TrafficService::on_pace_timer() {
+  if (!paced_.step.expired() && parts_.loop.now() < paced_.deadline)
+    return pace_timer_.start_after(kTrafficPacePoll);
+  std::exchange(paced_.then, nullptr)();
+}
+
 // Loads one step at a time to bound the memory.
 void TrafficService::replay(WallTime from, WallTime to) {
   disk_.run([store = store_, from, to] { return store->first_step(from, to); },
@@ -78,8 +96,7 @@ void TrafficService::replay(WallTime from, WallTime to) {
                 replaying_ = false;
                 return on_role();
               }
-              publish(step);
-              replay(step->start + model::kTrafficStep, to);
+              publish_paced(step, [this, next = step->start + model::kTrafficStep, to] { replay(next, to); });
             });
 }
 
@@ -266,8 +283,9 @@ void TrafficService::on_pulled(const Result<Bytes>& reply) {
   disk_.run(
       [store = store_, file = std::move(*response)]() mutable { return store->accept(std::move(file)); },
       [this, leadership = leadership_](const model::TrafficStepPtr& step) {
-        if (step != nullptr) publish(step);
-        if (leadership == leadership_ && table_ == nullptr) pull();
+        publish_paced(step, [this, leadership] {
+          if (leadership == leadership_ && table_ == nullptr) pull();
+        });
       });
 }
 

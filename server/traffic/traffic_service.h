@@ -33,6 +33,11 @@ class TrafficService final : public Service {
     model::TrafficReport report;
     std::size_t rows = 0;
   };
+  struct PacedStep {
+    std::weak_ptr<const model::TrafficStep> step;
+    MonoTime deadline;
+    UniqueFunction<void()> then;
+  };
   struct WaitingPull {
     TrafficPull pull;
     net::RpcReply reply;
@@ -40,6 +45,8 @@ class TrafficService final : public Service {
 
   void replay(WallTime from, WallTime to);
   void publish(const model::TrafficStepPtr& step);
+  void publish_paced(const model::TrafficStepPtr& step, UniqueFunction<void()> then);
+  void on_pace_timer();
   void on_timer();
 
   // As the leader.
@@ -63,6 +70,7 @@ class TrafficService final : public Service {
   std::vector<UniqueFunction<void(model::TrafficStepPtr)>> subscribers_;
   std::shared_ptr<TrafficStore> store_;
   bool replaying_ = true;
+  PacedStep paced_{};
   std::pair<std::uint64_t, raft::ServerId> leadership_{};  // the term and its leader
 
   std::shared_ptr<FairTrafficTable> table_;  // null unless this server is the leader
@@ -80,6 +88,7 @@ class TrafficService final : public Service {
   std::unique_ptr<net::RpcCall> call_;
 
   net::Timer timer_;
+  net::Timer pace_timer_;
   net::WorkQueue cpu_{parts_.loop.ref(), net::WorkerPool::cpu()};
   net::WorkQueue disk_{parts_.loop.ref(),
                        net::WorkerPool::blocking(),
