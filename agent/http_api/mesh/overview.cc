@@ -17,16 +17,6 @@ model::Viewer viewer_of(const Call& call) {
   return {call.target().bearer.accessor, call.target().bearer.may_do_all};
 }
 
-template <Message M>
-void reply_decoded(std::unique_ptr<Call> call, Bytes encoded) {
-  ApiJobs& jobs = call->parts().mesh->jobs;
-  jobs.run(std::move(call), [bytes = std::move(encoded)](JsonWriter& out) -> Status {
-    MESH_TRY(message, decode<M>(bytes));
-    write_json(out, message);
-    return {};
-  });
-}
-
 // Any server computes the summary, but only the leader has the problems. Released leaders have none.
 void reply_summary_with_problems(std::unique_ptr<Call> call, Bytes encoded, FairQuota::Slot slot) {
   Bytes request = encode(model::ProblemsRequest{viewer_of(*call)});
