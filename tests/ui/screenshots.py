@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """usage: screenshots.py BUILD FOLDER
 
-Saves every view and dialog in both themes, at widths of 1280 and 1920 pixels. Needs root.
+Saves every view and dialog in both themes, at widths of 390, 1280 and 1920 pixels. Needs root.
 """
 
 import itertools
@@ -21,7 +21,7 @@ os.makedirs(folder, exist_ok=True)
 with running_shop(build) as shop, Browser() as browser:
     time.sleep(CHART_SECONDS)
     browser.driver.get(shop.sign_in_link())
-    for theme, size in itertools.product(("light", "dark"), ((1280, 800), (1920, 1080))):
+    for theme, size in itertools.product(("light", "dark"), ((390, 844), (1280, 800), (1920, 1080))):
         browser.set_theme(theme)
         browser.resize(*size)
         for view in itertools.chain(visit_views(browser), visit_dialogs(browser)):

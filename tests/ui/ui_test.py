@@ -16,6 +16,7 @@ import sys
 
 from browser import ActionChains, Browser, Keys
 from harness import Daemon, Http, Steps, expect
+from incident import INCIDENT_STEPS
 from mesh import MeshHost, end, open_port
 from shop import KEYS, running_shop
 from sites import peer
@@ -266,8 +267,9 @@ def ten_windows(shop, page):
         page.driver.switch_to.new_window("window")
         page.open("services?q=probe", "1 of 1 instance")
     # Otherwise this test would pass as soon as a blocking query timed out and freed a connection.
+    # One window watches changes, and one may watch problems.
     locks = page.driver.execute_async_script("navigator.locks.query().then(arguments[0])")
-    expect(len(locks["held"]) <= 1 and not locks["pending"], f"several windows block: {locks}")
+    expect(len(locks["held"]) <= 2 and not locks["pending"], f"several windows block: {locks}")
     shop.api.put("/v1/agent/check/fail/probe")
     for window in set(page.driver.window_handles) - {first}:
         page.driver.switch_to.window(window)
@@ -563,8 +565,65 @@ def servers_down(shop, page):
     page.check_console(500)
 
 
-def empty_graph_names_the_setting(shop, page):
-    page.open("graph?service=idle", "No traffic in this period", "http_config.remote_diagnostics")
+def empty_graph_names_only_causes_that_apply(shop, page):
+    page.wait("reports from all hosts", lambda: not shop.api.json("/v1/mesh/problems")["UnreportedNodes"])
+    page.open("graph?service=idle", "No traffic in this period")
+    page.wait("omitting the setting", lambda: not re.search(r"remote_diagnostics|0\.1\.0", page.text()))
+
+
+def drafts_and_typing_mistakes(shop, page):
+    key = "config/checkout/limits.json"
+    page.open(f"kv?key={key}")
+    page.click("Edit")
+    page.fill("Value", '{"max_items": }')
+    page.see("not valid JSON")
+    page.press(Keys.ESCAPE)
+    page.click("Keep editing")
+    page.gone("[role=alertdialog]")
+    expect(page.find("textarea", "Value").get_property("value") == '{"max_items": }', "the draft was lost")
+    page.driver.back()
+    page.click("Discard")
+    page.gone("dialog")
+    expect(value_of(shop, key) == KEYS[key], "the discarded draft was saved")
+    page.open("intentions")
+    page.click("New intention")
+    page.fill("Source", "reprots")
+    page.see("No service named “reprots”")
+    page.click("Use reports")
+    page.gone("dialog .notice.warn")
+    page.click("Cancel")
+    page.click("Discard")
+    page.gone("dialog")
+
+
+def tabs_share_the_session(shop, page):
+    first = page.driver.current_window_handle
+    page.driver.switch_to.new_window("window")
+    page.open("services")
+    page.find("button", "Sign out")
+    expect(not page.driver.get_cookies() and not page.run("return localStorage.length"), "the token persists")
+    sign_out(page)
+    page.driver.close()
+    page.driver.switch_to.window(first)
+    page.find("button", "Sign in")
+    sign_in_with_a_link(shop, page)
+    page.check_console(403)
+
+
+def phone_layout(shop, page):
+    page.resize(390, 800)
+    try:
+        page.open("overview")
+        page.click("Menu")
+        page.click("Access control")
+        page.see("global-management")
+        page.gone(".sidebar.open")
+        expect(page.count(".table.stacked"), "the rows are not stacked")
+        too_wide = [view for view in visit_views(page)
+                    if page.run("return document.documentElement.scrollWidth > innerWidth")]
+        expect(not too_wide, f"these views scroll sideways: {too_wide}")
+    finally:
+        page.resize(1280, 800)
 
 
 def accessibility(shop, page):
@@ -591,21 +650,23 @@ def sign_in_with_a_link(shop, page):
 
 GROUPS = {
     "journeys": [static_files, find_the_failing_instance, undo_the_route_change, key_conflict,
-                 live_updates_show_markup_as_text, allow_the_denied_call],
+                 live_updates_show_markup_as_text, drafts_and_typing_mistakes, allow_the_denied_call],
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
-              many_taps, peers, unused_files_take_no_heap, empty_graph_names_the_setting,
+              many_taps, peers, unused_files_take_no_heap, empty_graph_names_only_causes_that_apply,
               submit_while_the_server_stalls, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,
                 grants_and_the_default_action, narrow_token],
+    "incident": [*INCIDENT_STEPS, phone_layout, tabs_share_the_session],
     "accessibility": [accessibility],
 }
 
 
 def main():
-    chosen = [step for name in sys.argv[2:] for step in GROUPS.get(name) or [globals()[name]]]
+    by_name = {step.__name__: [step] for group in GROUPS.values() for step in group} | GROUPS
+    chosen = [step for name in sys.argv[2:] for step in by_name[name]]
     steps = Steps(Daemon.complaints)
     with running_shop(sys.argv[1]) as shop:
         with Browser() as page:

@@ -9,10 +9,26 @@ export const number = (value: number) =>
   value > 0 && value < 0.01 ? "<0.01" : compact.format(Math.round(value * 100) / 100);
 export const plural = (value: number, noun: string) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 export const percent = (share: number) => `${number(share * 100)}%`;
-export const rate = (rates: Rates) =>
-  rates.Requests || !rates.Connections
-    ? `${number(rates.Requests)} req/s`
-    : `${number(rates.Connections)} conn/s`;
+
+/** Calls per second. */
+export const callsOf = ({ Calls = 0, Requests, Connections }: Rates) => Calls || Requests || Connections;
+
+/** The share of calls that failed or that the mesh rejected. Undefined if there were no calls. */
+export function errorsOf(rates: Rates): number | undefined {
+  if (rates.Calls) return rates.Errors;
+  return callsOf(rates) ? Math.max(rates.Failed, rates.Refused) : undefined;
+}
+
+export function rate(rates: Rates): string {
+  const calls = callsOf(rates);
+  return `${number(calls)} ${rates.Requests || !calls ? "req/s" : "conn/s"}`;
+}
+
+const conjunction = new Intl.ListFormat("en-GB");
+
+/** "a, b and c", or the first five and the number of others. */
+export const nameList = (names: string[]) =>
+  conjunction.format(names.length > 5 ? [...names.slice(0, 5), plural(names.length - 5, "other")] : names);
 
 export function latency(seconds: number): string {
   if (!seconds) return NONE;

@@ -4,6 +4,8 @@ import "./styles/layout.css";
 import "./styles/controls.css";
 import "./styles/data.css";
 import "./styles/graph.css";
+import "./styles/problems.css";
+import "./styles/phone.css";
 import { render } from "preact";
 import { asApiError, json, site } from "./api/client";
 import { connect, watchChanges } from "./api/live";
@@ -12,6 +14,7 @@ import { Empty } from "./components/layout";
 import { route, setParams } from "./router";
 import { App } from "./shell/app";
 import { redeemCode } from "./shell/session";
+import { joinSession } from "./shell/tabs";
 
 const root = document.getElementById("app") ?? document.body;
 
@@ -31,6 +34,7 @@ async function start() {
   await redeemCode();
   addEventListener("hashchange", () => void redeemCode());
   if (!route.value.datacenter) setParams({});
+  await joinSession();
   await connect();
   void watchChanges();
   render(<App />, root);

@@ -37,3 +37,10 @@ export const clock = new Store(Date.now());
 setInterval(() => {
   if (visible.value) clock.set(Date.now());
 }, 1000);
+
+export function mediaQuery(text: string): Store<boolean> {
+  const query = matchMedia(text);
+  const store = new Store(query.matches);
+  query.addEventListener("change", () => store.set(query.matches));
+  return store;
+}

@@ -45,14 +45,18 @@ async function poll(block: boolean): Promise<number> {
 /** Learns the connection state before the first reads, which would hang without a leader. */
 export const connect = () => poll(false);
 
+export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** Lets `read` block if no other tab holds the lock. */
+export const pollWithLock = async (
+  lock: string,
+  read: (block: boolean) => Promise<number>,
+): Promise<number> =>
+  isSecureContext
+    ? await navigator.locks.request(lock, { ifAvailable: true }, (held) => read(held !== null))
+    : await read(false);
+
 export async function watchChanges(): Promise<never> {
   for (const store of [visible, token]) store.subscribe(() => pending?.abort("restart"));
-  for (;;) {
-    let pause = PAUSE_MS;
-    if (visible.value)
-      pause = await (isSecureContext
-        ? navigator.locks.request("meshd.changes", { ifAvailable: true }, (lock) => poll(lock !== null))
-        : poll(false));
-    await new Promise((resolve) => setTimeout(resolve, pause));
-  }
+  for (;;) await sleep(visible.value ? await pollWithLock("meshd.changes", poll) : PAUSE_MS);
 }

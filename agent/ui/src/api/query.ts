@@ -26,7 +26,7 @@ const REFRESH_MS_MIN = 500;
 const RETRY_SECONDS = 5;
 const ACL_POLL_SECONDS = 30;
 const queries = new Map<string, Query>();
-let writes = 0;
+let generation = 0;
 
 class Query extends Store<Result<unknown>> {
   private version = "";
@@ -56,7 +56,7 @@ class Query extends Store<Result<unknown>> {
     // Without acl:read, changes to the token's permissions are not announced.
     const every =
       this.options.every ?? (watch.includes("ACL") && !tables.value.ACL ? ACL_POLL_SECONDS : Infinity);
-    const version = [link.value, writes, ...watch.map((name) => tables.value[name])].join();
+    const version = [link.value, generation, ...watch.map((name) => tables.value[name])].join();
     const interval = this.value.error && this.value.error.status !== 403 ? RETRY_SECONDS : every;
     const start = Date.now();
     if (version === this.version && start - this.finished < interval * 1000) return;
@@ -94,6 +94,12 @@ function updateAll() {
     }
   }
 }
+
+export function refreshAll() {
+  generation++;
+  updateAll();
+}
+
 token.subscribe(() => queries.forEach((query) => query.reset()));
 for (const store of [tables, link, token, visible, clock]) store.subscribe(updateAll);
 
@@ -129,8 +135,7 @@ export function useAction() {
       )
       .then((error) => {
         setState({ busy: false, error });
-        writes++;
-        updateAll();
+        refreshAll();
       });
   }
   return { ...state, run };

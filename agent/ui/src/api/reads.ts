@@ -53,14 +53,21 @@ export const nodeUrl = (path: string, node: string, params?: Params) =>
 export const useNodeQuery = <Data>(path: string, node: string, every: number, params?: Params) =>
   usePermitted<Data>(`agent:read:${node}`, nodeUrl(path, node, params), { every, local: node === site.Node });
 
+/** Health also depends on problems, which change no table. */
 export const useSummary = (only?: "services" | "nodes") =>
-  useQuery<T.Summary>(url("mesh/summary", { only }), { watch: CATALOG, local: true });
+  useQuery<T.Summary>(url("mesh/summary", { only }), {
+    watch: CATALOG,
+    every: only === "nodes" ? 10 : 5,
+    local: true,
+  });
 export const useInstances = (service: string | false) =>
   useReplica<T.Instance[]>(!!service && `health/service/${encodeURIComponent(service)}`, CATALOG);
 export const useIntentions = () => useReplica<T.Intention[]>("connect/intentions", POLICY);
 export const useEntries = () => useReplica<T.Entry[]>("mesh/config", POLICY);
 export const useTraffic = (params?: Params) =>
-  useQuery<T.Traffic>(url("mesh/traffic/history", params), { every: 5 });
+  useQuery<T.Traffic>(url("mesh/traffic/history", params), {
+    every: params?.from || params?.since === "6h" || params?.since === "24h" ? 30 : 5,
+  });
 export const useFlows = (params: Params) =>
   useOperator<{ Flows: T.Flow[]; LeftOut?: number }>(url("mesh/flows", params), { every: 5 });
 export const useHistory = (params: Params) =>

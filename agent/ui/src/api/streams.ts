@@ -1,5 +1,6 @@
 // Limits the streams of all windows together. Each occupies one of the six connections that a browser allows
-// per origin, and the change watch takes another. Web Locks would not work on plain HTTP off loopback.
+// per origin, and the watches of changes and problems take two more. Web Locks would not work on plain HTTP
+// off loopback.
 
 export const STREAMS_MAX = 3;
 

@@ -40,6 +40,8 @@ export interface Counts {
   Name: string;
   /** Absent if the token cannot read the node of any instance. */
   Status?: Health;
+  /** The title of the worst problem, which `Status` takes into account. */
+  Problem?: string;
   Instances: number;
   Passing: number;
   Warning: number;
@@ -60,6 +62,7 @@ export interface Summary {
   Stale: boolean;
   AgeSeconds: number;
   Filtered: boolean;
+  TrafficKnown?: boolean;
   Services: (Counts & { Tags: string[] })[];
   Nodes: (Counts & { Address: string; Server: boolean })[];
   Failing: Check[];
@@ -96,6 +99,10 @@ export interface Member {
 }
 
 export interface Rates {
+  /** `Calls` and `Errors` are zero or absent if the leader is an older release; use callsOf() and errorsOf(). */
+  Calls?: number;
+  Errors?: number;
+  Refused: number;
   Requests: number;
   Connections: number;
   Failed: number;
@@ -121,6 +128,52 @@ export interface Traffic {
   Pairs: (Rates & Pair)[];
   Services: (Rates & { Destination: string })[];
   Series: (Rates & { Time: string })[];
+  Gaps?: { From: string; To: string }[];
+  Groups?: TrafficGroup[];
+}
+
+export interface TrafficGroup {
+  Name: string;
+  Calls: number;
+  Errors: number;
+  Retried: number;
+  Median: number;
+  P99: number;
+}
+
+export interface ProblemAction {
+  Kind: string;
+  Text: string;
+  Command?: string;
+  Source?: string;
+  Destination?: string;
+  Change?: number;
+}
+
+export interface Problem {
+  ID: string;
+  Severity: "warning" | "critical";
+  Kind: string;
+  Title: string;
+  Cause: string;
+  Service?: string;
+  Node?: string;
+  Since: string;
+  Services: string[];
+  Callers: { Name: string; Via: string; Errors: number; P99: number }[];
+  Common: { Dimension: string; Value: string; Share: number; CallShare: number }[];
+  Evidence: string[];
+  Events: { Time: string; Kind: string; Name: string; Summary: string; Change?: number }[];
+  Actions: ProblemAction[];
+}
+
+export interface ProblemList {
+  Problems: Problem[];
+  Stale: boolean;
+  StaleReason: string;
+  Filtered: boolean;
+  UnreportedNodes: string[];
+  Hash: string;
 }
 
 export interface Flow extends Pair {
@@ -158,7 +211,15 @@ export interface TapEvent extends Pair {
   Took: string;
   Reason: string;
   Endpoint?: string;
+  Node?: string;
+  Instance?: string;
   Lost?: number;
+}
+
+/** A host that cannot be tapped. */
+export interface TapFailure {
+  Node: string;
+  Error: string;
 }
 
 export interface Connection extends Pair {

@@ -128,10 +128,6 @@ export function Choice({
   );
 }
 
-export const Period = () => (
-  <Choice param="since" label="Period" options={{ "5m": "5 min", "15m": "15 min", "1h": "1 hour" }} />
-);
-
 export function Tabs({ tabs }: { tabs: Record<string, string> }) {
   const { tab: current = "" } = useParams();
   return (

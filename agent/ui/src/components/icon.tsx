@@ -21,6 +21,7 @@ const PATHS = {
   bad: `${RING}M5.9 5.9l4.2 4.2M10.1 5.9l-4.2 4.2`,
   neutral: `${RING}M8 7.5V11M8 5v.1`,
   copy: "M5.5 5.5H14V14H5.5zM10.5 3V2H2v8.5h1",
+  menu: "M2.5 4h11M2.5 8h11M2.5 12h11",
   close: "M4 4l8 8M12 4l-8 8",
 };
 

@@ -3,6 +3,7 @@ import { Virtualizer, elementScroll, observeElementOffset, observeElementRect } 
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { setParams, useParams } from "../router";
+import { mediaQuery, useStore } from "../store";
 import { NoMatches } from "./layout";
 
 export interface Column<Row> {
@@ -23,6 +24,9 @@ interface Props<Row> {
 }
 
 const ROW_HEIGHT = 32;
+/** Stacked rows vary in height, so they are paged instead of virtualized. */
+const STACKED_PAGE_SIZE = 50;
+const phone = mediaQuery("(max-width: 600px)");
 const collator = new Intl.Collator("en", { numeric: true });
 
 function useVisibleRows(count: number) {
@@ -66,7 +70,10 @@ const Spacer = ({ rows }: { rows: number }) =>
 function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
   const param = `sort-${label.toLowerCase().replaceAll(" ", "-")}`;
   const order = useParams()[param] ?? "";
-  const { scroller, start, end } = useVisibleRows(rows.length);
+  const { scroller, ...inView } = useVisibleRows(rows.length);
+  const stacked = useStore(phone);
+  const [shown, setShown] = useState(STACKED_PAGE_SIZE);
+  const { start, end } = stacked ? { start: 0, end: shown } : inView;
 
   function heading({ title, value, width, right }: Column<Row>) {
     const cycle = right ? [`-${title}`, title] : [title, `-${title}`];
@@ -74,7 +81,7 @@ function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
       <th
         key={title}
         class={right ? "right" : ""}
-        style={{ width: width && `calc(${width}px * var(--stretch, 1))` }}
+        style={{ width: width && !stacked ? `calc(${width}px * var(--stretch, 1))` : undefined }}
         aria-sort={order === title ? "ascending" : order === `-${title}` ? "descending" : undefined}
       >
         {value ? (
@@ -89,10 +96,20 @@ function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
   }
 
   return (
-    <div class="table" ref={scroller} tabIndex={0} role="group" aria-label={label}>
+    <div
+      class={`table ${stacked ? "stacked" : ""}`}
+      ref={scroller}
+      tabIndex={0}
+      role="group"
+      aria-label={label}
+    >
       <table
         aria-rowcount={rows.length + 1}
-        style={{ minWidth: `${columns.reduce((sum, column) => sum + (column.width ?? 90), 0)}px` }}
+        style={{
+          minWidth: stacked
+            ? undefined
+            : `${columns.reduce((sum, column) => sum + (column.width ?? 90), 0)}px`,
+        }}
       >
         <thead>
           <tr>{columns.map(heading)}</tr>
@@ -103,12 +120,14 @@ function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
             .slice(start, end)
             .map((row, i) => (
               <tr key={rowKey?.(row) ?? start + i} aria-rowindex={start + i + 2}>
-                {columns.map(({ title, value, cell, right }) => {
+                {columns.map(({ title, value, cell, right, width }) => {
                   const content = (cell ?? value)?.(row);
                   return (
                     <td
                       key={title}
                       class={right ? "right" : ""}
+                      data-label={title}
+                      data-wide={!width || width > 200 || undefined}
                       title={typeof content === "string" ? content : undefined}
                     >
                       {content}
@@ -117,9 +136,14 @@ function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
                 })}
               </tr>
             ))}
-          <Spacer rows={rows.length - end} />
+          {!stacked && <Spacer rows={rows.length - end} />}
         </tbody>
       </table>
+      {stacked && rows.length > end && (
+        <button class="button" onClick={() => setShown(shown + STACKED_PAGE_SIZE)}>
+          Show more
+        </button>
+      )}
     </div>
   );
 }

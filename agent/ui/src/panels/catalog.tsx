@@ -1,8 +1,8 @@
 // Parts that the service and node screens share.
-import type { Check, Counts, Health, Instance } from "../api/types";
+import type { Check, Counts, Health, Instance, Summary } from "../api/types";
 import { Choice, Filter } from "../components/controls";
 import { Dialog, dialog } from "../components/dialog";
-import { Card, Empty } from "../components/layout";
+import { Card, Empty, Notice } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { HealthBar, NodeLink, ServiceLink, Status, Tags } from "../components/text";
 import { NONE, SEVERITY, count, pairs, plural, worst, worstFirst } from "../format";
@@ -14,8 +14,22 @@ export const statusColumn: Column<Pick<Counts, "Status">> = {
   value: (row) => SEVERITY[row.Status ?? "unknown"],
   cell: (row) => <Status state={row.Status ?? "unknown"} />,
 };
+
+/** A service is known to be healthy only if its traffic was taken into account. */
+export const serviceState = (row: Counts, summary?: Summary) =>
+  row.Status === "passing" && !summary?.TrafficKnown ? "traffic unknown" : (row.Status ?? "unknown");
+
+export const TrafficUnknown = ({ summary }: { summary?: Summary }) => (
+  <Notice tone="neutral">
+    {!!summary?.Services.length &&
+      !summary.TrafficKnown &&
+      "Traffic is unknown, so a service that passes its checks may still be failing its callers."}
+  </Notice>
+);
+
+export const problemColumn: Column<Counts> = { title: "Problem", value: (row) => row.Problem ?? "" };
 export const instancesColumn: Column<Counts> = {
-  title: "Healthy instances",
+  title: "Passing checks",
   width: 220,
   value: (row) => row.Instances,
   cell: (row) => (row.Status ? <HealthBar counts={row} /> : <span class="muted">Requires node:read</span>),
@@ -63,7 +77,7 @@ export function InstanceTable({ instances, linkTo }: { instances: Instance[]; li
         </Empty>
       }
       columns={[
-        statusColumn,
+        { ...statusColumn, title: "Check status" },
         linkTo === "Node"
           ? { title: "Node", value: (row) => row.Node.Node, cell: (row) => <NodeLink name={row.Node.Node} /> }
           : {

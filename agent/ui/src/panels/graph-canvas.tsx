@@ -1,11 +1,12 @@
 // Draws the service graph. The layout depends only on which edges exist, so new figures move nothing.
 import { useMemo, useRef, useState } from "preact/hooks";
-import type { Counts, Flow, Pair, Rates } from "../api/types";
+import type { Counts, Flow, Pair, Rates, Summary } from "../api/types";
 import { Icon } from "../components/icon";
 import { pairText, toneOf, type Tone } from "../components/text";
-import { rate, remoteName } from "../format";
+import { callsOf, errorsOf, rate, remoteName } from "../format";
+import { serviceState } from "./catalog";
 import { NAME_LENGTH_MAX, NODE_HEIGHT, layOut } from "./graph-layout";
-import { HIGH_ERROR_RATE } from "./rates";
+import { HIGH_ERROR_RATE, errorTone } from "./rates";
 
 export interface Edge extends Pair {
   rates?: Rates;
@@ -16,7 +17,7 @@ export interface Edge extends Pair {
 
 interface Props {
   edges: Edge[];
-  health: Map<string, Counts>;
+  summary?: Summary;
   /** A node's name, or an edge's pairText(). */
   selected: string;
   find: string;
@@ -33,8 +34,14 @@ const PAN_KEYS: Partial<Record<string, [number, number]>> = {
 
 function describe({ denied, rates }: Edge): [Tone, string] {
   if (denied) return ["bad", "denied"];
-  if (rates && rates.Failed >= HIGH_ERROR_RATE) return ["warn", `${Math.round(rates.Failed * 100)}% errors`];
+  const share = (rates && errorsOf(rates)) ?? 0;
+  if (share >= HIGH_ERROR_RATE) return [errorTone(share), `${Math.round(share * 100)}% errors`];
   return ["neutral", rates ? rate(rates) : "no rate"];
+}
+
+function healthText({ Passing, Instances }: Counts, state: string): string {
+  if (Passing < Instances || state === "passing") return `${Passing} of ${Instances} healthy`;
+  return state === "traffic unknown" ? state : "has a problem";
 }
 
 function useViewport() {
@@ -74,10 +81,11 @@ function useViewport() {
   return { svg, view, zoomBy, handlers, fit: () => setView(FITTED) };
 }
 
-export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) {
+export function GraphCanvas({ edges, summary, selected, find, onSelect }: Props) {
   const topology = JSON.stringify(edges.map((edge) => [edge.Source, edge.Destination]));
   const layout = useMemo(() => layOut(JSON.parse(topology) as [string, string][]), [topology]);
   const { svg, view, zoomBy, handlers, fit } = useViewport();
+  const health = new Map(summary?.Services.map((each) => [each.Name, each]));
   const isMarked = (name: string) =>
     name === selected || (!!find && name.toLowerCase().includes(find.toLowerCase()));
   const button = (id: string) => ({
@@ -98,16 +106,20 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
     const id = pairText(edge);
     const [tone, text] = describe(edge);
     const marked = id === selected || isMarked(edge.Source) || isMarked(edge.Destination);
-    const thickness = 1.1 + Math.log10(1 + (edge.rates?.Requests ?? 0)) * 0.8;
-    return place ? { ...place, id, tone, text, marked, thickness } : [];
+    const thickness = 1.1 + Math.log10(1 + (edge.rates ? callsOf(edge.rates) : 0)) * 0.8;
+    return place ? { ...place, id, tone, text, marked, thickness, denied: edge.denied } : [];
   });
   type Drawn = (typeof drawn)[number];
 
   // In a dense graph, edges pass behind nodes unless they need attention.
   const isRaised = (edge: Drawn) => layout.dense && (edge.marked || edge.tone !== "neutral");
 
-  const drawWire = ({ id, tone, marked, path, thickness }: Drawn) => (
-    <g key={id} class={`wire ${tone} ${marked ? "marked" : ""}`} onClick={() => onSelect(id)}>
+  const drawWire = ({ id, tone, marked, path, thickness, denied }: Drawn) => (
+    <g
+      key={id}
+      class={`wire ${tone} ${denied ? "denied" : ""} ${marked ? "marked" : ""}`}
+      onClick={() => onSelect(id)}
+    >
       <path class="hit" d={path} />
       <path d={path} stroke-width={thickness} marker-end={`url(#arrow-${tone})`} />
     </g>
@@ -141,14 +153,11 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
 
   function drawNode([name, { x, y }]: [string, { x: number; y: number }]) {
     const counts = health.get(name);
-    const tone = toneOf(counts?.Status ?? "");
+    const state = counts ? serviceState(counts, summary) : "";
+    const tone = toneOf(state);
     const remote = remoteName(name);
     const kind = name.startsWith("node/") ? "host processes" : "no health data";
-    const text = counts?.Status
-      ? `${counts.Passing} of ${counts.Instances} healthy`
-      : remote
-        ? "in another cluster"
-        : kind;
+    const text = counts?.Status ? healthText(counts, state) : remote ? "in another cluster" : kind;
     return (
       <g
         key={name}
@@ -211,7 +220,8 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
       <div class="legend">
         <span class="series neutral">Traffic</span>
         <span class="series warn">Errors</span>
-        <span class="series bad">Denied</span>
+        <span class="series bad">Failing</span>
+        <span class="series bad denied">Denied</span>
         <span class="note right">Drag to pan, Ctrl + scroll to zoom</span>
         <div class="segments">
           <button aria-label="Zoom out" onClick={() => zoomBy(1 / 1.4)}>

@@ -3,12 +3,14 @@ import { useIntentions } from "../api/reads";
 import type { Grant, Intention } from "../api/types";
 import { Field, Segments, WriteButton } from "../components/controls";
 import { Dialog, dialog } from "../components/dialog";
+import { useDraftGuard } from "../components/draft";
 import { Empty, Loaded, Notice } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { Ago, ServiceLink, Status } from "../components/text";
 import { matchText, sameName, search } from "../format";
 import { href, useParams } from "../router";
 import { Review, ReviewButtons, ReviewDialog, useReview } from "./review";
+import { UnknownName } from "./unknown-name";
 
 const HTTP_RULES = "HTTP rules";
 const ACTION_HELP: Partial<Record<string, string>> = {
@@ -66,6 +68,14 @@ export function IntentionDialog(props: {
     ModifyIndex: stored?.ModifyIndex ?? 0,
   });
 
+  useDraftGuard(
+    source !== (props.source ?? "") ||
+      destination !== (props.destination ?? "") ||
+      action !== (props.action ?? (stored ? actionOf(stored) : "allow")) ||
+      description !== (stored?.Description ?? "") ||
+      !!typedScope,
+  );
+
   return (
     <Dialog title={stored ? "Edit intention" : "New intention"}>
       <div class="fields">
@@ -86,6 +96,8 @@ export function IntentionDialog(props: {
           onChange={setDestination}
         />
       </div>
+      <UnknownName name={source} onChange={props.source ? undefined : setSource} />
+      <UnknownName name={destination} onChange={props.source ? undefined : setDestination} />
       <div class="inline">
         <Segments
           label="Action"

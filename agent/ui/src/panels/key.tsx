@@ -7,6 +7,7 @@ import { usePermitted } from "../api/reads";
 import type { KeyValue } from "../api/types";
 import { Editor, Field, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
+import { useDraftGuard } from "../components/draft";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Diff, Facts, NodeLink } from "../components/text";
 import { bytes } from "../format";
@@ -34,11 +35,25 @@ function draftOf(base64: string) {
     : { binary: false, text };
 }
 
+/** The syntax error in the value of a .json key, or an empty string. */
+function jsonError(key: string, text: string): string {
+  if (!/\.json$/i.test(key) || !text.trim()) return "";
+  try {
+    JSON.parse(text);
+    return "";
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
+
 export function KeyDialog({ loaded }: { loaded: KeyValue }) {
   const [key, setKey] = useState(loaded.Key);
-  const [draft, setDraft] = useState(() => draftOf(loaded.Value ?? ""));
+  const [initial] = useState(() => draftOf(loaded.Value ?? ""));
+  const [draft, setDraft] = useState(initial);
   const [theirs, setTheirs] = useState<KeyValue>();
   const upload = useAction();
+  const syntaxError = draft.binary ? "" : jsonError(key, draft.text);
+  useDraftGuard(key !== loaded.Key || draft.text !== initial.text);
 
   async function save() {
     if (draft.binary && !/^[A-Za-z0-9+/\s]*[=\s]*$/.test(draft.text))
@@ -79,6 +94,7 @@ export function KeyDialog({ loaded }: { loaded: KeyValue }) {
         {draft.binary && "This value is edited as base64 to preserve its bytes."}
       </Notice>
       <Editor label="Value" value={draft.text} onChange={(text) => setDraft({ ...draft, text })} />
+      <Notice tone="warn">{syntaxError && `This value is not valid JSON: ${syntaxError}`}</Notice>
       <label class="inline muted">
         Load from a file
         <input

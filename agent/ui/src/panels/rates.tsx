@@ -1,90 +1,24 @@
-// Request rates, errors and latency, as charts and as table columns.
+// Call rates, errors and latency as table columns, and the mesh's overhead.
 import type { ComponentChildren } from "preact";
-import type { Result } from "../api/query";
 import { useNodeQuery } from "../api/reads";
-import type { Pair, Rates, Tax, Traffic } from "../api/types";
-import { Chart, type ChartSpec } from "../components/chart";
-import { Card, Empty, Loaded, Notice } from "../components/layout";
+import type { Pair, Rates, Tax } from "../api/types";
+import { Card, Empty, Loaded } from "../components/layout";
 import { Table, numeric, type Column } from "../components/table";
-import { Facts, PairLinks, Status, pairText } from "../components/text";
-import { NONE, count, latency, number, percent, rate } from "../format";
-import { useParams } from "../router";
-
-const CHARTS: ChartSpec[] = [
-  {
-    title: "Traffic",
-    format: number,
-    idleMax: 1,
-    lines: [
-      { field: "Requests", label: "req/s", color: "accent" },
-      { field: "Connections", label: "conn/s", color: "second" },
-    ],
-  },
-  {
-    title: "Error rate",
-    format: percent,
-    idleMax: 0.01,
-    lines: [{ field: "Failed", label: "failed", color: "bad" }],
-  },
-  {
-    title: "Latency",
-    format: latency,
-    idleMax: 0.01,
-    zeroIsGap: true,
-    lines: [
-      { field: "P99", label: "p99", color: "accent" },
-      { field: "Median", label: "median", color: "second" },
-    ],
-  },
-];
-const PERIOD_SECONDS: Partial<Record<string, number>> = { "15m": 900, "1h": 3600 };
+import { Facts, PairLinks, Status, pairText, type Tone } from "../components/text";
+import { NONE, callsOf, count, errorsOf, latency, percent, rate } from "../format";
 
 /** Error rates from this share up are highlighted. */
 export const HIGH_ERROR_RATE = 0.01;
+const SEVERE_ERROR_RATE = 0.5;
 
-export const NoTraffic = ({ filtered }: { filtered?: boolean }) =>
-  filtered ? (
-    <Empty icon="access" title="No traffic that you can read">
-      Traffic requires service:read, and either operator:read or read access to the service's intentions.
-      Hosts report traffic only with http_config.remote_diagnostics.
-    </Empty>
-  ) : (
-    <Empty icon="traffic" title="No traffic in this period">
-      Calls through the mesh appear within 30 seconds. A leader election resets the figures. Hosts report
-      traffic only with http_config.remote_diagnostics, which is off by default on hosts upgraded from 0.1.0.
-    </Empty>
-  );
+export const errorTone = (share = 0): Tone =>
+  share >= SEVERE_ERROR_RATE ? "bad" : share >= HIGH_ERROR_RATE ? "warn" : "neutral";
 
-export function TrafficCharts({ result }: { result: Result<Traffic> }) {
-  const { since = "" } = useParams();
-  const { data } = result;
-  if (!data?.Pairs.length)
-    return (
-      <div class="card">
-        <Loaded result={result}>{({ Filtered }) => <NoTraffic filtered={Filtered} />}</Loaded>
-      </div>
-    );
-  return (
-    <Loaded result={result}>
-      {() => (
-        <>
-          <Notice tone="warn">
-            {data.Truncated && "Some service pairs are missing because a traffic history limit was reached."}
-          </Notice>
-          <div class="charts">
-            {CHARTS.map((spec) => (
-              <Chart key={spec.title} spec={spec} traffic={data} seconds={PERIOD_SECONDS[since] ?? 300} />
-            ))}
-          </div>
-        </>
-      )}
-    </Loaded>
-  );
-}
-
-function Errors({ rates }: { rates: Rates }) {
-  if (rates.Failed >= HIGH_ERROR_RATE) return <Status tone="warn" state={percent(rates.Failed)} />;
-  return <span class="muted">{percent(rates.Failed)}</span>;
+/** A dash if there were no calls. */
+export function ErrorShare({ share }: { share?: number }) {
+  if (share === undefined) return <>{NONE}</>;
+  if (share >= HIGH_ERROR_RATE) return <Status tone={errorTone(share)} state={percent(share)} />;
+  return <span class="muted">{percent(share)}</span>;
 }
 
 export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined): Column<Row>[] {
@@ -107,12 +41,12 @@ export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined): Colu
     },
   });
   return [
-    column("Rate", 108, (r) => r.Requests || r.Connections, rate),
+    column("Rate", 108, callsOf, rate),
     column(
       "Errors",
       92,
-      (r) => r.Failed,
-      (r) => <Errors rates={r} />,
+      (r) => errorsOf(r) ?? -1,
+      (r) => <ErrorShare share={errorsOf(r)} />,
     ),
     column(
       "Median",

@@ -1,11 +1,11 @@
 import { useEffect, useState } from "preact/hooks";
-import { asApiError, jsonLines, token, type Params } from "../api/client";
+import { asApiError, jsonLines, token, url, type Params } from "../api/client";
 import { nodeUrl, useRights } from "../api/reads";
 import { STREAMS_MAX, registerStream } from "../api/streams";
-import type { TapEvent } from "../api/types";
+import type { TapEvent, TapFailure } from "../api/types";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Table } from "../components/table";
-import { Status } from "../components/text";
+import { NodeLink, Status } from "../components/text";
 import { count, duration, plural, timeOfDay } from "../format";
 import { useStore, visible } from "../store";
 import { pairColumn } from "./rates";
@@ -19,16 +19,23 @@ function Outcome({ event: { Status: status, Reason, Event } }: { event: TapEvent
   return <Status state={String(status ?? Event)} tone={tone} />;
 }
 
-/** Streams one node's requests. The stream is closed while it is paused or the tab is hidden. */
-export function Tap({ node, filter }: { node: string; filter: Params }) {
-  const path = nodeUrl("mesh/tap", node, filter);
+/** One node, or all hosts of a service. */
+export type TapScope = { node: string; hosts?: undefined } | { hosts: string; node?: undefined };
+
+/** Streams requests. The stream is closed while it is paused or the tab is hidden. */
+export function Tap({ scope: { node, hosts }, filter }: { scope: TapScope; filter: Params }) {
+  const path = node ? nodeUrl("mesh/tap", node, filter) : url("mesh/tap", { ...filter, hosts });
+  const place = node ?? `the hosts of ${hosts}`;
+  const [failures, setFailures] = useState<TapFailure[]>([]);
   const [events, setEvents] = useState<TapEvent[]>([]);
   const [paused, setPaused] = useState(false);
   const [problem, setProblem] = useState("");
   const secret = useStore(token);
-  const rights = useRights(`tap:read:${node}`);
+  const rights = useRights(node && `tap:read:${node}`);
   const verdict = rights.data?.Checks[0];
-  const running = useStore(visible) && !paused && verdict?.Allowed;
+  // With several hosts, the stream names those that the token may not tap.
+  const allowed = !node || verdict?.Allowed;
+  const running = useStore(visible) && !paused && allowed;
 
   useEffect(() => {
     setEvents([]);
@@ -44,8 +51,13 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
     }
     const timer = setInterval(flush, REDRAW_MS);
     async function read() {
-      for await (const lines of jsonLines<TapEvent>(path, controller.signal))
-        batch = [...batch, ...lines].slice(-EVENTS_MAX);
+      for await (const lines of jsonLines<TapEvent | TapFailure>(path, controller.signal)) {
+        for (const line of lines) {
+          if ("Error" in line) setFailures((old) => [...old, line]);
+          else batch.push(line);
+        }
+        batch = batch.slice(-EVENTS_MAX);
+      }
       throw new Error("The agent closed the stream.");
     }
     function pause(reason: string) {
@@ -56,6 +68,7 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
       setPaused(true);
     }
     setProblem("");
+    setFailures([]);
     registerStream(controller.signal, () =>
       pause(`A browser can run ${STREAMS_MAX} taps at a time, so this one was paused for a newer one.`),
     );
@@ -64,9 +77,9 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
       controller.abort();
       clearInterval(timer);
     };
-  }, [path, running]);
+  }, [path, running, secret]);
 
-  if (!verdict?.Allowed)
+  if (!allowed)
     return (
       <div class="card">
         <Loaded result={rights}>
@@ -81,7 +94,7 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
   const lost = events.reduce((sum, event) => sum + (event.Lost ?? 0), 0);
   return (
     <Card
-      title={`Live requests on ${node}`}
+      title={`Live requests on ${place}`}
       note={`${paused ? "Paused" : "Streaming"}, ${plural(events.length, "event")}${lost ? `, ${count(lost)} dropped` : ""}`}
       actions={
         <>
@@ -95,17 +108,28 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
       }
     >
       <Notice tone="warn">{problem}</Notice>
+      {failures.map((failure, i) => (
+        <Notice key={i} tone="warn">
+          {failure.Node && `Cannot tap ${failure.Node}: `}
+          {failure.Error}
+        </Notice>
+      ))}
       <Table
         label="Requests"
         rows={events}
         empty={
           <Empty icon="traffic" title="No matching requests yet">
-            Only calls to or from {node} appear here.
+            Only calls to or from {place} appear here.
           </Empty>
         }
         columns={[
           { title: "Time", width: 90, cell: (event) => timeOfDay(event.Time) },
           { title: "Status", width: 100, cell: (event) => <Outcome event={event} /> },
+          {
+            title: "Seen on",
+            width: 110,
+            cell: ({ Node = node }) => Node && <NodeLink name={Node} />,
+          },
           pairColumn,
           {
             title: "Request",
@@ -117,8 +141,9 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
           },
           { title: "Duration", width: 96, right: true, cell: (event) => duration(event.Took) },
           {
-            title: "Instance or reason",
-            cell: (event) => (event.Reason === "CONNECTED" ? event.Endpoint : event.Reason),
+            title: "Reason and instance",
+            cell: ({ Reason, Instance, Endpoint }) =>
+              [Reason !== "CONNECTED" && Reason, Instance, Endpoint].filter(Boolean).join(" · "),
           },
         ]}
       />

@@ -5,6 +5,7 @@ import { usePermitted, useRights } from "../api/reads";
 import type { AclLink, AclObject } from "../api/types";
 import { Copy, Editor, Field, Filter, Tabs, WriteButton } from "../components/controls";
 import { Dialog, DialogButtons, FormDialog, dialog } from "../components/dialog";
+import { useDraftGuard } from "../components/draft";
 import { Empty, Loaded, Notice, Page } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { Ago, Diff, Tags } from "../components/text";
@@ -84,6 +85,8 @@ function AclDialog({ kind, loaded }: { kind: Kind; loaded: AclObject }) {
         loaded.ServiceIdentities?.find((each) => each.ServiceName === ServiceName) ?? { ServiceName },
     );
   const body = { ...draft, ServiceIdentities: identities };
+  const [initial] = useState(JSON.stringify(body));
+  useDraftGuard(JSON.stringify(body) !== initial);
 
   async function save() {
     const path = id ? `acl/${kind}/${id}` : `acl/${kind}`;

@@ -88,7 +88,7 @@ function CertificateAuthority() {
       </Card>
       <Card
         title="Issued certificates"
-        note={!!certificates.data?.Omitted && `${count(certificates.data.Omitted)} more are not listed`}
+        note={!!certificates.data?.Omitted && `${count(certificates.data.Omitted)} more not listed`}
         actions={<Filter label="Filter by node, service or serial" />}
       >
         <Loaded result={certificates}>

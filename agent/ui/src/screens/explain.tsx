@@ -2,7 +2,7 @@ import { useFlows } from "../api/reads";
 import { ParamForm } from "../components/controls";
 import { Card, Empty, Loaded, Page } from "../components/layout";
 import { meshctl } from "../format";
-import { Explanation } from "../panels/findings";
+import { Explanation } from "../panels/explanation";
 import { FlowTable, OmittedFlows } from "../panels/flows";
 import { useParams } from "../router";
 

@@ -1,15 +1,21 @@
 import { useRef } from "preact/hooks";
 import { useFlows, useSummary, useTraffic } from "../api/reads";
 import type { Flow, Pair, Rates, Summary, Traffic } from "../api/types";
-import { Filter, Period } from "../components/controls";
+import { Filter } from "../components/controls";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded, NoMatches, Notice, Page } from "../components/layout";
-import { Facts, HealthBar, ServiceLink, isConcrete, pairText } from "../components/text";
-import { count, latency, meshctl, percent, rate, search } from "../format";
-import { Checks, Explanation } from "../panels/findings";
+import { Facts, HealthBar, ServiceLink, Status, isConcrete, pairText } from "../components/text";
+import { count, errorsOf, latency, meshctl, rate, search } from "../format";
+import { Breakdown } from "../panels/breakdown";
+import { serviceState } from "../panels/catalog";
+import { NoTraffic, Period } from "../panels/charts";
+import { Explanation } from "../panels/explanation";
+import { Checks } from "../panels/findings";
 import { ExplainLink, FlowTable, OmittedFlows, callOf, stillDenied } from "../panels/flows";
 import { GraphCanvas, type Edge } from "../panels/graph-canvas";
-import { NoTraffic } from "../panels/rates";
+import { RelatedProblems, aboutPair, aboutService } from "../panels/problems";
+import { ErrorShare } from "../panels/rates";
+import { usePeriod } from "../period";
 import { href, hrefWith, setParams, useParams } from "../router";
 
 const SERVICES_MAX = 100;
@@ -48,12 +54,15 @@ function limitEdges(edges: Edge[], drawn: Set<string>): Edge[] {
 
 const RateFacts = ({ rates }: { rates?: Rates }) =>
   rates ? (
-    <Facts facts={{ Rate: rate(rates), Errors: percent(rates.Failed), p99: latency(rates.P99) }} />
+    <Facts
+      facts={{ Rate: rate(rates), Errors: <ErrorShare share={errorsOf(rates)} />, p99: latency(rates.P99) }}
+    />
   ) : null;
 
 const EdgeDetails = ({ edge }: { edge: Edge }) => (
   <>
     <RateFacts rates={edge.rates} />
+    <RelatedProblems about={aboutPair(edge)} expand={false} />
     {isConcrete(edge.Source) && isConcrete(edge.Destination) && (
       <>
         <div class="padded inline">
@@ -62,6 +71,12 @@ const EdgeDetails = ({ edge }: { edge: Edge }) => (
             href={href("traffic", { tab: "tap", source: edge.Source, destination: edge.Destination })}
           >
             Tap requests
+          </a>
+          <a
+            class="button small"
+            href={href("traffic", { source: edge.Source, destination: edge.Destination })}
+          >
+            Charts
           </a>
           <ExplainLink flow={edge.flow ?? edge} />
         </div>
@@ -77,8 +92,13 @@ function NodeDetails({ name, traffic, summary }: { name: string; traffic?: Traff
     <>
       <RateFacts rates={traffic?.Services.find((each) => each.Destination === name)} />
       <Facts
-        facts={{ Health: counts && <HealthBar counts={counts} />, Details: <ServiceLink name={name} /> }}
+        facts={{
+          Health: counts && <Status state={serviceState(counts, summary)} />,
+          "Passing checks": counts && <HealthBar counts={counts} />,
+          Details: <ServiceLink name={name} />,
+        }}
       />
+      <RelatedProblems about={aboutService(name)} expand={false} />
       {isConcrete(name) && (
         <div class="padded">
           <a class="button small" href={hrefWith({ service: name, selected: "" })}>
@@ -92,7 +112,8 @@ function NodeDetails({ name, traffic, summary }: { name: string; traffic?: Traff
 }
 
 export function GraphScreen() {
-  const { since = "5m", service, selected = "", q = "", hide = "" } = useParams();
+  const { since } = usePeriod();
+  const { service, selected = "", q = "", hide = "" } = useParams();
   const traffic = useTraffic({ since, service });
   const flows = useFlows({ since, service });
   const summary = useSummary("services").data;
@@ -137,7 +158,7 @@ export function GraphScreen() {
                 <GraphCanvas
                   key={service}
                   edges={edges}
-                  health={new Map(summary?.Services.map((each) => [each.Name, each]))}
+                  summary={summary}
                   selected={selected}
                   find={q}
                   onSelect={(id) => setParams({ selected: id !== selected && id })}
@@ -145,7 +166,7 @@ export function GraphScreen() {
               ) : hide ? (
                 <NoMatches />
               ) : (
-                <NoTraffic filtered={traffic.data?.Filtered} />
+                <NoTraffic traffic={traffic.data} />
               )
             }
           </Loaded>
@@ -167,6 +188,9 @@ export function GraphScreen() {
           </Card>
         )}
       </div>
+      {edge && isConcrete(edge.Source) && isConcrete(edge.Destination) && (
+        <Breakdown source={edge.Source} destination={edge.Destination} />
+      )}
       <Card title="Flows" note={selected}>
         <OmittedFlows total={flows.data?.LeftOut} />
         <Loaded result={flows}>

@@ -4,6 +4,7 @@ import { POLICY, useFlows, useOperator, useReplica } from "../api/reads";
 import type { Grant, Intention } from "../api/types";
 import { Choice, Field, Filter, ParamForm, Tabs, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
+import { useDraftGuard } from "../components/draft";
 import { Card, Empty, Loaded, Notice, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, Status } from "../components/text";
@@ -11,6 +12,7 @@ import { matchText, meshctl } from "../format";
 import { FlowTable, OmittedFlows } from "../panels/flows";
 import { IntentionDialog, IntentionTable, endpointColumns, ruleText } from "../panels/intentions";
 import { ReviewDialog, YamlDialog } from "../panels/review";
+import { UnknownName } from "../panels/unknown-name";
 import { useParams } from "../router";
 import { clock, useStore } from "../store";
 
@@ -80,6 +82,7 @@ function GrantDialog() {
   const [destination, setDestination] = useState("");
   const [lifetime, setLifetime] = useState("1h");
   const [reason, setReason] = useState("");
+  useDraftGuard(!!(source || destination || reason));
   return (
     <FormDialog
       title="Grant temporary access"
@@ -102,6 +105,8 @@ function GrantDialog() {
         />
         <Field label="Duration" required value={lifetime} onChange={setLifetime} />
       </div>
+      <UnknownName name={source} onChange={setSource} />
+      <UnknownName name={destination} onChange={setDestination} />
       <Field label="Reason" required value={reason} onChange={setReason} />
     </FormDialog>
   );

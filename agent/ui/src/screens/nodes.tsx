@@ -8,8 +8,16 @@ import { Card, Empty, Loaded, Page } from "../components/layout";
 import { Table, numeric } from "../components/table";
 import { Facts, NodeLink, Status, Tags, pairText } from "../components/text";
 import { NONE, SEVERITY, bytes, count, duration, meshctl, pairs, plural, search } from "../format";
-import { FailingChecks, HealthFilter, InstanceTable, instancesColumn, statusColumn } from "../panels/catalog";
+import {
+  FailingChecks,
+  HealthFilter,
+  InstanceTable,
+  instancesColumn,
+  problemColumn,
+  statusColumn,
+} from "../panels/catalog";
 import { Findings } from "../panels/findings";
+import { RelatedProblems, aboutNode } from "../panels/problems";
 import { pairColumn } from "../panels/rates";
 import { HistoryCard } from "../panels/timeline";
 import { href, useParams } from "../router";
@@ -67,6 +75,7 @@ export function NodesScreen() {
                 },
                 { title: "Address", value: (row) => row.Address },
                 instancesColumn,
+                ...(Nodes.some((row) => row.Problem) ? [problemColumn] : []),
                 { title: "Role", width: 90, value: (row) => (row.Server ? "Server" : "Client") },
                 {
                   title: "Gossip",
@@ -202,6 +211,7 @@ export function NodeScreen({ name }: { name: string }) {
       }
     >
       <Tabs tabs={{ "": "Summary", doctor: "Doctor", connections: "Connections", history: "History" }} />
+      {!tab && <RelatedProblems about={aboutNode(name)} />}
       {!tab && <NodeSummary name={name} />}
       {tab === "doctor" && <Doctor name={name} />}
       {tab === "connections" && <OpenConnections name={name} />}

@@ -12,18 +12,20 @@ import {
   useTraffic,
 } from "../api/reads";
 import type { Authority, Autopilot, Certificates, Counts, Rates, Rollout } from "../api/types";
-import { Period } from "../components/controls";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, PairLinks, ServiceLink, Status, pairText, toneOf, type Tone } from "../components/text";
-import { NONE, count, plural, span, worstFirst } from "../format";
+import { NONE, SEVERITY, count, errorsOf, plural, span, worstFirst } from "../format";
 import { CanaryNotices } from "../panels/canary";
+import { Period, TrafficCharts } from "../panels/charts";
 import { Checks } from "../panels/findings";
 import { ExplainLink, OmittedFlows, requestText, stillDenied } from "../panels/flows";
-import { HIGH_ERROR_RATE, TrafficCharts, rateColumns } from "../panels/rates";
+import { Problems } from "../panels/problems";
+import { HIGH_ERROR_RATE, rateColumns } from "../panels/rates";
 import { Timeline } from "../panels/timeline";
-import { href, useParams } from "../router";
+import { usePeriod } from "../period";
+import { href } from "../router";
 import { useStore } from "../store";
 import { FailingPeers } from "./peers";
 
@@ -60,16 +62,13 @@ function Tile<T>({
   );
 }
 
-function readHealth(all: Counts[]): Reading {
-  const rows = all.filter((row) => row.Status);
-  if (!rows[0]?.Status)
-    return ["neutral", count(all.length), all.length ? "Requires node:read" : "None visible"];
-  const failing = rows.filter((row) => row.Status !== "passing").length;
-  return [
-    toneOf(rows[0].Status),
-    `${count(rows.length - failing)} of ${count(rows.length)}`,
-    failing ? `${count(failing)} with failing checks` : "All healthy",
-  ];
+function readHealth(all: Counts[], isComplete = true): Reading {
+  const states = all.flatMap((row) => row.Status ?? []).sort((a, b) => SEVERITY[a] - SEVERITY[b]);
+  if (!states[0]) return ["neutral", count(all.length), all.length ? "Requires node:read" : "None visible"];
+  const failing = states.filter((state) => state !== "passing").length;
+  const value = `${count(states.length - failing)} of ${count(states.length)}`;
+  if (failing) return [toneOf(states[0]), value, `${count(failing)} unhealthy`];
+  return isComplete ? ["good", value, "All healthy"] : ["neutral", value, "Traffic unknown"];
 }
 
 function readQuorum({ Healthy, FailureTolerance, Servers }: Autopilot): Reading {
@@ -145,19 +144,23 @@ function DeniedCalls({ since }: { since: string }) {
 }
 
 export function OverviewScreen() {
-  const { since = "5m" } = useParams();
+  const { since, params } = usePeriod();
   const summary = useSummary();
-  const traffic = useTraffic({ since });
+  const traffic = useTraffic(params);
   const authority = useAuthority().data;
-  const errors = (rates: Rates) => (rates.Failed >= HIGH_ERROR_RATE ? rates.Failed : 0);
+  function errors(rates: Rates) {
+    const share = errorsOf(rates) ?? 0;
+    return share >= HIGH_ERROR_RATE ? share : 0;
+  }
   const top = traffic.data?.Services.toSorted((a, b) => errors(b) - errors(a)).slice(0, ITEMS_SHOWN) ?? [];
   return (
     <Page
       title="Overview"
       note={summary.data?.Filtered && "Limited to what your token can read"}
-      command="meshctl health"
+      command="meshctl problems"
       actions={<Period />}
     >
+      <Problems />
       <FailingPeers />
       <CanaryNotices />
       <div class="tiles">
@@ -165,7 +168,7 @@ export function OverviewScreen() {
           title="Healthy services"
           to={href("services")}
           result={summary}
-          read={(data) => readHealth(data.Services)}
+          read={(data) => readHealth(data.Services, !!data.TrafficKnown)}
         />
         <Tile
           title="Healthy nodes"
@@ -207,7 +210,7 @@ export function OverviewScreen() {
             <Card
               title="Top services"
               note="By errors, then traffic"
-              actions={<a href={href("traffic", { since })}>View traffic</a>}
+              actions={<a href={href("traffic", params)}>View traffic</a>}
             >
               <Table
                 label="Top services"

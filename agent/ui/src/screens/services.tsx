@@ -3,23 +3,37 @@ import { site } from "../api/client";
 import type { Result } from "../api/query";
 import { useInstances, useNodeOf, useSummary, useTraffic } from "../api/reads";
 import type { Counts, Instance, Pair, Rates, Traffic } from "../api/types";
-import { ParamForm, Period, Tabs, WriteButton } from "../components/controls";
+import { ParamForm, Tabs, WriteButton } from "../components/controls";
 import { dialog } from "../components/dialog";
 import { Card, Empty, Loaded, Loading, Page } from "../components/layout";
 import { Table } from "../components/table";
-import { ServiceLink, Status, Tags, isConcrete, pairText, toneOf } from "../components/text";
-import { meshctl, plural, search, worst } from "../format";
-import { FailingChecks, HealthFilter, InstanceTable, instancesColumn, statusColumn } from "../panels/catalog";
+import { ServiceLink, Status, Tags, isConcrete, pairText } from "../components/text";
+import { meshctl, plural, sameName, search, worst } from "../format";
+import { Breakdown } from "../panels/breakdown";
+import {
+  FailingChecks,
+  HealthFilter,
+  InstanceTable,
+  TrafficUnknown,
+  instancesColumn,
+  problemColumn,
+  serviceState,
+  statusColumn,
+} from "../panels/catalog";
+import { Period, TrafficCharts } from "../panels/charts";
 import { IntentionDialog, IntentionTable } from "../panels/intentions";
-import { Overhead, TrafficCharts, rateColumns } from "../panels/rates";
+import { RelatedProblems, aboutService } from "../panels/problems";
+import { Overhead, rateColumns } from "../panels/rates";
 import { Routing } from "../panels/routing";
 import { HistoryCard } from "../panels/timeline";
+import { usePeriod } from "../period";
 import { href, useParams } from "../router";
 
 export function ServicesScreen() {
   const { q, status } = useParams();
   const summary = useSummary("services");
-  const traffic = useTraffic({ since: "5m" }).data;
+  const { data, error } = useTraffic({ since: "5m" });
+  const traffic = error ? undefined : data;
   const rates = useMemo(() => new Map(traffic?.Services.map((row) => [row.Destination, row])), [traffic]);
   return (
     <Page
@@ -31,6 +45,7 @@ export function ServicesScreen() {
       }
       command="meshctl services list"
     >
+      <TrafficUnknown summary={summary.data} />
       <HealthFilter label="Filter by name or tag" rows={summary.data?.Services} />
       <div class="card">
         <Loaded result={summary}>
@@ -56,13 +71,18 @@ export function ServicesScreen() {
                 ))
               }
               columns={[
-                statusColumn,
+                {
+                  ...statusColumn,
+                  width: 140,
+                  cell: (row) => <Status state={serviceState(row, summary.data)} />,
+                },
                 {
                   title: "Service",
                   value: (row) => row.Name,
                   cell: (row) => <ServiceLink name={row.Name} />,
                 },
                 instancesColumn,
+                ...(Services.some((row) => row.Problem) ? [problemColumn] : []),
                 { title: "Tags", cell: (row) => <Tags tags={row.Tags} /> },
                 ...rateColumns((row: Counts) => rates.get(row.Name)),
               ]}
@@ -75,6 +95,7 @@ export function ServicesScreen() {
 }
 
 function Neighbors({ title, result, end }: { title: string; result: Result<Traffic>; end: keyof Pair }) {
+  const { params } = usePeriod();
   return (
     <Card title={title}>
       <Loaded result={result}>
@@ -96,6 +117,20 @@ function Neighbors({ title, result, end }: { title: string; result: Result<Traff
                 ),
               },
               ...rateColumns((row: Rates) => row).filter((column) => column.title !== "Median"),
+              {
+                title: "Actions",
+                width: 84,
+                right: true,
+                cell: (row) =>
+                  isConcrete(row[end]) && (
+                    <a
+                      class="button small"
+                      href={href("traffic", { ...params, source: row.Source, destination: row.Destination })}
+                    >
+                      Details
+                    </a>
+                  ),
+              },
             ]}
           />
         )}
@@ -105,18 +140,20 @@ function Neighbors({ title, result, end }: { title: string; result: Result<Traff
 }
 
 function ServiceSummary({ name, instances }: { name: string; instances: Result<Instance[]> }) {
-  const { since = "5m" } = useParams();
-  const inbound = useTraffic({ since, destination: name });
+  const { params } = usePeriod();
+  const inbound = useTraffic({ ...params, destination: name });
   return (
     <>
+      <RelatedProblems about={aboutService(name)} />
       <FailingChecks checks={instances.data?.flatMap((each) => each.Checks) ?? []} />
-      <TrafficCharts result={inbound} />
+      <TrafficCharts result={inbound} service={name} />
+      {inbound.data?.Pairs.length !== 0 && !inbound.error && <Breakdown destination={name} />}
       <Card title="Instances">
         <Loaded result={instances}>{(data) => <InstanceTable instances={data} linkTo="Node" />}</Loaded>
       </Card>
       <div class="columns">
         <Neighbors title="Callers" result={inbound} end="Source" />
-        <Neighbors title="Upstreams" result={useTraffic({ since, source: name })} end="Destination" />
+        <Neighbors title="Upstreams" result={useTraffic({ ...params, source: name })} end="Destination" />
       </div>
     </>
   );
@@ -140,11 +177,28 @@ function ServiceOverhead({ name }: { name: string }) {
   );
 }
 
+function ServiceHealth({ name, instances }: { name: string; instances: Instance[] }) {
+  const { data, error } = useSummary("services");
+  const row = data?.Services.find((each) => sameName(each.Name, name));
+  const checks = worst(instances.flatMap((each) => each.Checks));
+  const state = row && !error ? serviceState(row, data) : checks === "passing" ? "traffic unknown" : checks;
+  if (!row && !instances.length) return null;
+  const healthy = instances.filter((each) => worst(each.Checks) === "passing").length;
+  const total = plural(instances.length, "instance");
+  return (
+    <>
+      {(data ?? error) && <Status state={state} />}
+      {instances.length > 0 &&
+        (checks === "passing" && state !== "passing"
+          ? ` · Checks pass on ${total}`
+          : ` · ${healthy} of ${total} healthy`)}
+    </>
+  );
+}
+
 export function ServiceScreen({ name }: { name: string }) {
   const { tab = "" } = useParams();
   const instances = useInstances(name);
-  const all = instances.data ?? [];
-  const healthy = all.filter((each) => worst(each.Checks) === "passing").length;
   const dashboard = site.DashboardURL.replaceAll("{{Service.Name}}", encodeURIComponent(name)).replaceAll(
     "{{Datacenter}}",
     encodeURIComponent(site.Datacenter),
@@ -159,14 +213,7 @@ export function ServiceScreen({ name }: { name: string }) {
     <Page
       title={name}
       command={commands[tab] ?? meshctl("services show", [name])}
-      note={
-        all.length > 0 && (
-          <Status
-            tone={toneOf(worst(all.flatMap((each) => each.Checks)))}
-            state={`${healthy} of ${plural(all.length, "instance")} healthy`}
-          />
-        )
-      }
+      note={instances.data && <ServiceHealth name={name} instances={instances.data} />}
       actions={
         <>
           {/^https?:/i.test(dashboard) && (

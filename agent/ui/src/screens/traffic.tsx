@@ -1,25 +1,50 @@
 import { useNodeOf, useTraffic } from "../api/reads";
 import type { Pair, Rates } from "../api/types";
-import { Filter, ParamForm, Period, Tabs } from "../components/controls";
+import { Filter, ParamForm, Tabs } from "../components/controls";
 import { Card, Page } from "../components/layout";
 import { Table, numeric } from "../components/table";
-import { Status, pairText } from "../components/text";
+import { Status, isConcrete, pairText } from "../components/text";
 import { NONE, bytes, meshctl, number, search } from "../format";
+import { Breakdown } from "../panels/breakdown";
+import { Period, TrafficCharts } from "../panels/charts";
 import { ExplainLink, callOf } from "../panels/flows";
-import { Overhead, TrafficCharts, pairColumn, rateColumns } from "../panels/rates";
+import { RelatedProblems, aboutPair, aboutService } from "../panels/problems";
+import { Overhead, pairColumn, rateColumns } from "../panels/rates";
 import { Tap } from "../panels/tap";
-import { href, useParams } from "../router";
+import { usePeriod } from "../period";
+import { href, hrefWith, useParams } from "../router";
 
 function Top() {
-  const { since = "5m", q } = useParams();
-  const traffic = useTraffic({ since });
+  const { q, source, destination } = useParams();
+  const traffic = useTraffic({ ...usePeriod().params, source, destination });
+  const service = destination ?? source;
   return (
     <>
-      <TrafficCharts result={traffic} />
+      {service && (
+        <>
+          <div class="toolbar">
+            <h2 class="grow">
+              Calls from {source ?? "any service"} to {destination ?? "any service"}
+            </h2>
+            <a class="button" href={hrefWith({ source: "", destination: "" })}>
+              Show the whole mesh
+            </a>
+          </div>
+          <RelatedProblems
+            about={
+              source && destination
+                ? aboutPair({ Source: source, Destination: destination })
+                : aboutService(service)
+            }
+          />
+        </>
+      )}
+      <TrafficCharts result={traffic} service={service} />
+      {service && <Breakdown source={source} destination={destination} />}
       {!!traffic.data?.Pairs.length && (
         <Card
           title="Service pairs"
-          note="Whole mesh, busiest first"
+          note={service ? "Busiest first" : "Whole mesh, busiest first"}
           actions={<Filter label="Filter by service" />}
         >
           <Table<Rates & Pair>
@@ -44,10 +69,15 @@ function Top() {
               ),
               {
                 title: "Actions",
-                width: 140,
+                width: 210,
                 right: true,
                 cell: (row) => (
                   <>
+                    {isConcrete(row.Source) && isConcrete(row.Destination) && (
+                      <a class="button small" href={hrefWith({ ...callOf(row), q: "" })}>
+                        Details
+                      </a>
+                    )}{" "}
                     <a class="button small" href={href("traffic", { tab: "tap", ...callOf(row) })}>
                       Tap
                     </a>{" "}
@@ -64,14 +94,20 @@ function Top() {
 }
 
 export function TrafficScreen() {
-  const { tab, since = "5m", source, destination, method, path, status, service, node: chosen } = useParams();
-  const fallback = useNodeOf(destination ?? source ?? "");
+  const { tab, source, destination, method, path, status, service, node: chosen, hosts: named } = useParams();
+  const { since } = usePeriod();
+  // The source's hosts also see the calls that never arrive.
+  const endpoint = [source, destination].find((name) => name && isConcrete(name) && !name.includes("/"));
+  const isHostProcess = source?.startsWith("node/");
+  const hosts = chosen ? undefined : (named ?? (isHostProcess ? undefined : endpoint));
+  const fallback = useNodeOf((isHostProcess ? source : (destination ?? source)) ?? "");
   const node = chosen ?? fallback;
+  const scope = hosts ? { hosts } : node ? { node } : undefined;
   const nodeField = { label: "Node", suggest: "nodes", placeholder: fallback } as const;
   const serviceField = (label: string) => ({ label, suggest: "services", placeholder: "Any" }) as const;
   const command =
     tab === "tap"
-      ? meshctl("tap", [], { node, from: source, to: destination, method, path, status })
+      ? meshctl("tap", [], { ...scope, from: source, to: destination, method, path, status })
       : tab
         ? meshctl("tax", [], { node, service })
         : meshctl("top --all", [], { for: since });
@@ -84,7 +120,8 @@ export function TrafficScreen() {
           <ParamForm
             submit="Apply"
             fields={{
-              node: nodeField,
+              hosts: { label: "Hosts of service", suggest: "services", placeholder: hosts },
+              node: { ...nodeField, label: "Only node", placeholder: hosts ? "All" : fallback },
               source: serviceField("Source"),
               destination: serviceField("Destination"),
               method: { label: "Method", placeholder: "Any" },
@@ -92,7 +129,7 @@ export function TrafficScreen() {
               status: { label: "Status", placeholder: "503 or 5xx" },
             }}
           />
-          {node && <Tap node={node} filter={{ source, destination, method, path, status }} />}
+          {scope && <Tap scope={scope} filter={{ source, destination, method, path, status }} />}
         </>
       )}
       {tab === "overhead" && (

@@ -74,23 +74,34 @@ export function App() {
   const problem = LINK_PROBLEMS[useStore(link)];
   const expired = useStore(signInProblem);
   const main = useRef<HTMLElement>(null);
+  const [menuOpen, setMenuOpen] = useState(false);
   useLayoutEffect(() => {
+    setMenuOpen(false);
     main.current?.focus({ preventScroll: true });
     scrollTo(0, 0);
   }, [screen, name]);
   return (
     <>
-      <nav class="sidebar" aria-label="Main">
+      <nav class={`sidebar ${menuOpen ? "open" : ""}`} aria-label="Main">
         <div class="brand">
           <img src="icon.svg" alt="" width="24" height="24" />
           meshd
           <span class="tag" title="Datacenter">
             {site.Datacenter}
           </span>
+          <button class="button menu" aria-expanded={menuOpen} onClick={() => setMenuOpen(!menuOpen)}>
+            <Icon name={menuOpen ? "close" : "menu"} />
+            Menu
+          </button>
         </div>
         {SCREENS.map(({ id, title, section }) => [
           section && <p key={section}>{section}</p>,
-          <a key={id} href={href(id)} aria-current={id === screen && "page"}>
+          <a
+            key={id}
+            href={href(id)}
+            aria-current={id === screen && "page"}
+            onClick={() => setMenuOpen(false)}
+          >
             <Icon name={id} />
             {title}
           </a>,

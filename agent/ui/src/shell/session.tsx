@@ -8,10 +8,12 @@ import { Dialog, DialogButtons, closeDialog, dialog } from "../components/dialog
 import { Notice } from "../components/layout";
 import { setParams } from "../router";
 import { useStore } from "../store";
+import { offerSession, signOutAllTabs } from "./tabs";
 
 function signIn(secret: string) {
   signInProblem.set("");
   token.set(secret);
+  offerSession();
 }
 
 /** Exchanges the code in a link from `meshctl ui` for a session, and removes it from the address bar. */
@@ -33,12 +35,11 @@ export async function redeemCode() {
 }
 
 async function signOut() {
-  // The token is forgotten even if the agent is down. Reloading discards everything that was read with it.
+  // The token is forgotten even if the agent is down.
   await json("mesh/ui/session", { method: "DELETE", signal: AbortSignal.timeout(3000) }).catch(
     () => undefined,
   );
-  token.set("");
-  location.reload();
+  signOutAllTabs();
 }
 
 export function SignInDialog() {
@@ -68,7 +69,7 @@ export function SignInDialog() {
               onInput={(event) => setText(event.currentTarget.value)}
             />
           </label>
-          <p class="muted">The token is stored only in this tab.</p>
+          <p class="muted">The browser forgets the token when you close its last meshd tab.</p>
           <Notice>{error}</Notice>
           <DialogButtons>
             <button class="button primary">Sign in</button>

@@ -1,0 +1,97 @@
+// The calls to a service, or between two, grouped by one dimension.
+import { useTraffic } from "../api/reads";
+import type { TrafficGroup } from "../api/types";
+import { Choice } from "../components/controls";
+import { Card, Empty, Loaded } from "../components/layout";
+import { Table, numeric } from "../components/table";
+import { NodeLink, isConcrete } from "../components/text";
+import { NONE, latency, number } from "../format";
+import { usePeriod } from "../period";
+import { useParams } from "../router";
+import { ErrorShare } from "./rates";
+
+export const DIMENSIONS: Record<string, string> = {
+  instance: "Instance",
+  host: "Host",
+  zone: "Zone",
+  subset: "Subset",
+  path: "Path",
+  status: "Status",
+  reason: "Reason",
+  "caller-host": "Caller host",
+};
+
+const WHY_EMPTY: Partial<Record<string, string>> = {
+  instance: "No instance was chosen for these calls.",
+  host: "No instance was chosen for these calls.",
+  zone: "No call went to an instance with a zone.",
+  subset: "No call was routed to a subset.",
+  path: "Only HTTP and gRPC calls have a path.",
+  status: "Only HTTP and gRPC calls have a status.",
+  reason: "The mesh reported no reason code for these calls.",
+};
+
+/** A value of a dimension, linked to its node if it has one. */
+export function DimensionValue({ dimension, value }: { dimension: string; value: string }) {
+  const [node = "", ...id] = value.split("/");
+  if (!isConcrete(value) || node === "peer") return <span title={value}>{value}</span>;
+  if (dimension.endsWith("host")) return <NodeLink name={value} />;
+  if (dimension !== "instance" || !id.length) return <code title={value}>{value}</code>;
+  return (
+    <span title={value}>
+      {id.join("/")} <span class="muted">on</span> <NodeLink name={node} />
+    </span>
+  );
+}
+
+const perSecond = (value: number) => (value ? `${number(value)}/s` : NONE);
+
+export function Breakdown({ source, destination }: { source?: string; destination?: string }) {
+  const { by: chosen = "" } = useParams();
+  const by = Object.hasOwn(DIMENSIONS, chosen) ? chosen : "instance";
+  const result = useTraffic({ ...usePeriod().params, source, destination, by });
+  return (
+    <Card
+      title="Breakdown"
+      note="Most errors first"
+      actions={<Choice param="by" label="Group by" options={DIMENSIONS} />}
+    >
+      <Loaded result={result}>
+        {({ Groups = [], Pairs, Filtered }) => (
+          <Table<TrafficGroup>
+            label="Breakdown"
+            rows={Groups}
+            rowKey={(row) => row.Name}
+            empty={
+              Filtered ? (
+                <Empty icon="access" title="No groups that you can read" />
+              ) : Pairs.length ? (
+                <Empty title="Nothing to group by">{WHY_EMPTY[by]}</Empty>
+              ) : (
+                <Empty title="No calls were recorded in this period" />
+              )
+            }
+            columns={[
+              {
+                title: DIMENSIONS[by] ?? by,
+                value: (row) => row.Name,
+                cell: (row) => <DimensionValue dimension={by} value={row.Name} />,
+              },
+              numeric("Calls", (row) => row.Calls, perSecond),
+              {
+                title: "Errors",
+                width: 92,
+                right: true,
+                value: (row) => row.Errors,
+                cell: (row) => <ErrorShare share={row.Calls ? row.Errors : undefined} />,
+              },
+              numeric("Retried", (row) => row.Retried, perSecond),
+              numeric("Median", (row) => row.Median, latency, 82),
+              numeric("p99", (row) => row.P99, latency, 86),
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

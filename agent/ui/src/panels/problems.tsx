@@ -1,0 +1,262 @@
+// The entries of /v1/mesh/problems, with their evidence and actions.
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { useProblems } from "../api/problems";
+import { useHistory } from "../api/reads";
+import type { Pair, Problem, ProblemAction, ProblemList } from "../api/types";
+import { Copy, WriteButton } from "../components/controls";
+import { dialog } from "../components/dialog";
+import { Icon } from "../components/icon";
+import { Card, Loaded, Notice } from "../components/layout";
+import { Ago, NodeLink, ServiceLink, Status, toneOf } from "../components/text";
+import { latency, nameList, percent, plural, sameName } from "../format";
+import { href } from "../router";
+import { DIMENSIONS, DimensionValue } from "./breakdown";
+import { requestProbe } from "./explanation";
+import { UndoDialog, undoPermission } from "./timeline";
+
+const PROBLEMS_SHOWN = 5;
+
+type Concerns = (problem: Problem) => boolean;
+
+export const aboutService =
+  (name: string): Concerns =>
+  (problem) =>
+    [problem.Service ?? "", ...problem.Services].some((each) => sameName(each, name));
+
+export const aboutNode =
+  (name: string): Concerns =>
+  (problem) =>
+    sameName(problem.Node ?? "", name) ||
+    problem.Common.some(
+      ({ Dimension, Value }) => /instance|host/.test(Dimension) && sameName(Value.replace(/\/.*/, ""), name),
+    );
+
+/** A problem that names its callers concerns only their edges. */
+export const aboutPair =
+  ({ Source, Destination }: Pair): Concerns =>
+  (problem) =>
+    problem.Callers.length
+      ? problem.Callers.some(
+          ({ Name, Via }) => sameName(Name, Source) && sameName(Via || (problem.Service ?? ""), Destination),
+        )
+      : aboutService(Destination)(problem);
+
+function UndoButton({ change, problem }: { change: number; problem: Problem }) {
+  const event = problem.Events.find((each) => each.Change === change);
+  const { data, error } = useHistory({ change });
+  // One change may write several objects.
+  const entries = data?.Entries.filter((each) => each.Undoable) ?? [];
+  const entry = entries.find((each) => each.Kind === event?.Kind && each.Name === event.Name) ?? entries[0];
+  if (!entry)
+    return <span class="muted">{data ? "This change can no longer be undone." : error?.message}</span>;
+  return (
+    <WriteButton
+      kind="primary"
+      needs={undoPermission(entry)}
+      onClick={() => dialog.set(<UndoDialog entry={entry} />)}
+    >
+      Undo change {change}…
+    </WriteButton>
+  );
+}
+
+function Action({ action, problem }: { action: ProblemAction; problem: Problem }) {
+  const { Kind, Text, Command, Source: source, Destination: destination, Change } = action;
+  return (
+    <li>
+      <p class="sentence">{Text}</p>
+      <div class="toolbar">
+        {Kind === "probe" && source && destination && (
+          <a
+            class="button"
+            href={href("explain", { source, destination })}
+            onClick={() => requestProbe(source, destination)}
+          >
+            Probe
+          </a>
+        )}
+        {Kind === "undo" && !!Change && <UndoButton change={Change} problem={problem} />}
+        {Command && <Copy text={Command} />}
+      </div>
+    </li>
+  );
+}
+
+const Part = ({ title, items }: { title: string; items: ComponentChildren[] }) =>
+  items.length ? (
+    <div>
+      <h3>{title}</h3>
+      <ul>
+        {items.map((item, i) => (
+          <li key={i}>{item}</li>
+        ))}
+      </ul>
+    </div>
+  ) : null;
+
+function Details({ problem }: { problem: Problem }) {
+  const { Service, Node, Kind, Actions } = problem;
+  const isSlow = Kind === "slow";
+  const common = problem.Common.map(({ Dimension, Value, Share, CallShare }) => (
+    <>
+      {DIMENSIONS[Dimension] ?? Dimension} <DimensionValue dimension={Dimension} value={Value} />
+      <span class="muted">
+        : {percent(Share)} of {isSlow ? "slow" : "failed"} calls, {percent(CallShare)} of all calls
+      </span>
+    </>
+  ));
+  const callers = problem.Callers.map(({ Name, Via, Errors, P99 }) => (
+    <>
+      <ServiceLink name={Name} />
+      <span class="muted">
+        {Via && Via !== Service && ` through ${Via}`}
+        {isSlow ? `: p99 ${latency(P99)}` : Errors > 0 && `: ${percent(Errors)} errors`}
+      </span>
+    </>
+  ));
+  const events = problem.Events.map(({ Summary, Time }) => (
+    <>
+      {Summary}{" "}
+      <span class="muted">
+        <Ago time={Time} />
+      </span>
+    </>
+  ));
+  const places = [
+    ...(Service
+      ? [
+          <>
+            Service <ServiceLink name={Service} />
+          </>,
+        ]
+      : []),
+    ...(Node
+      ? [
+          <>
+            Node <NodeLink name={Node} />
+          </>,
+        ]
+      : []),
+  ];
+  return (
+    <div class="details">
+      <div class="parts">
+        <Part title="Where" items={places} />
+        <Part title={isSlow ? "Slow calls have in common" : "Failures have in common"} items={common} />
+        <Part title="Affected callers" items={callers} />
+        <Part title="Just before it began" items={events} />
+        <Part title="Evidence" items={problem.Evidence} />
+      </div>
+      {Actions.length > 0 && (
+        <div class="actions">
+          <h3>What to do</h3>
+          <ol>
+            {Actions.map((action, i) => (
+              <Action key={i} action={action} problem={problem} />
+            ))}
+          </ol>
+        </div>
+      )}
+    </div>
+  );
+}
+
+function Item({ problem, expanded }: { problem: Problem; expanded: boolean }) {
+  const [chosen, setOpen] = useState<boolean>();
+  const open = chosen ?? expanded;
+  return (
+    <li class={`problem ${toneOf(problem.Severity)}`}>
+      <button class="disclosure" aria-expanded={open} onClick={() => setOpen(!open)}>
+        <Status state={problem.Severity} />
+        <strong>{problem.Title}</strong>
+        <span class="muted">
+          Began <Ago time={problem.Since} />
+        </span>
+      </button>
+      <p class="cause">{problem.Cause}</p>
+      {open && <Details problem={problem} />}
+    </li>
+  );
+}
+
+function ProblemItems({ problems, expand }: { problems: Problem[]; expand: boolean }) {
+  const [all, setAll] = useState(false);
+  return (
+    <ul class="list">
+      {problems.slice(0, all ? undefined : PROBLEMS_SHOWN).map((problem, i) => (
+        <Item key={problem.ID} problem={problem} expanded={expand && i === 0} />
+      ))}
+      {!all && problems.length > PROBLEMS_SHOWN && (
+        <li>
+          <button class="button small" onClick={() => setAll(true)}>
+            Show {plural(problems.length - PROBLEMS_SHOWN, "more problem")}
+          </button>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+/** Why problems may be missing from the list. */
+const Caveats = ({ list }: { list: ProblemList }) => (
+  <>
+    <Notice tone="warn">
+      {list.Stale && `Problems may be missing: ${list.StaleReason || "the data is out of date"}`}
+    </Notice>
+    <Notice tone="warn">
+      {list.UnreportedNodes.length > 0 &&
+        `No traffic reports from ${nameList(list.UnreportedNodes)}, so calls made there are not counted.`}
+    </Notice>
+    <Notice tone="neutral">
+      {list.Filtered && "Limited to the problems and details that your token can read."}
+    </Notice>
+  </>
+);
+
+/** All problems of the mesh. */
+export function Problems() {
+  const result = useProblems();
+  const total = result.data?.Problems.length ?? 0;
+  return (
+    <Card title="Problems" note={total > 1 && `${plural(total, "problem")}, worst first`}>
+      <Loaded result={result}>
+        {(list) => {
+          const isComplete = !result.error && !list.Stale && !list.Filtered && !list.UnreportedNodes.length;
+          return (
+            <>
+              <Caveats list={list} />
+              {total ? (
+                <ProblemItems problems={list.Problems} expand />
+              ) : (
+                <p class="padded inline">
+                  <Icon name={isComplete ? "good" : "neutral"} />
+                  {isComplete ? "No problems" : "Nothing found in the available data, which is incomplete"}
+                </p>
+              )}
+            </>
+          );
+        }}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** The problems of a service, node or edge. Renders nothing if it is known to have none. */
+export function RelatedProblems({ about, expand = true }: { about: Concerns; expand?: boolean }) {
+  const result = useProblems();
+  const problems = result.data?.Problems.filter(about) ?? [];
+  if (!problems.length && !result.error && !result.data?.Stale) return null;
+  return (
+    <Card title="Problems" actions={<a href={href("overview")}>All problems</a>}>
+      <Loaded result={result}>
+        {(list) => (
+          <>
+            <Caveats list={list} />
+            {problems.length > 0 && <ProblemItems problems={problems} expand={expand} />}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
