@@ -95,7 +95,7 @@ bool has_instances(const ProxySnapshot& snapshot, const std::string& service) {
 model::Protocol protocol_without_instances(const ProxySnapshot& snapshot, const Route& route) {
   const std::string& service = route.service;
   const bool is_main = route.port.empty() || route.port == model::kMainPort;
-  if (!is_main || model::is_peer_key(service) || has_instances(snapshot, service)) return model::Protocol::Tcp;
+  if (!is_main || route.service.is_remote() || has_instances(snapshot, service)) return model::Protocol::Tcp;
   const model::Protocol* own = snapshot.protocols->find(service);
   return own != nullptr ? *own : snapshot.default_protocol;
 }
