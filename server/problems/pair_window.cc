@@ -12,6 +12,8 @@ constexpr std::string_view kRestartReasons =
     "CONNECT_REFUSED RESET_BY_DESTINATION DRAINING HOST_UNREACHABLE HOST_LOST NO_HEALTHY_INSTANCE NO_ROUTE "
     "INSTANCE_UNKNOWN INSTANCE_REPLACED NO_IDENTITY PROTOCOL_ERROR";
 constexpr float kRestartSteps = 1.55F;  // an outage of up to 15 s may be a restart
+constexpr float kInstanceRestartSteps = 1.45F;
+constexpr int kEjectionSteps = 8;  // an ejected instance is tried at least once a minute
 constexpr double kSlowFloorSeconds = 0.1;
 constexpr float kBusyCalls = 10;  // per step
 constexpr std::uint16_t kBusyIdleSteps = 3;
@@ -131,13 +133,15 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
     if (slice_is(slice, model::TrafficDimension::Instance)) step.retried += static_cast<float>(slice.retried);
   }
   if (step.errors > 0) restart_like_ = fails_like_restart(pair, step.errors);
-  if (step.retried > 0) last_retries_ = step;
 
   const std::size_t slow_bucket = judge_latency(pair, step, start);
   if (keep_slices || !outages_.empty()) track_outages(pair, step, start);
   judge_errors(step, start);
 
-  if (errors_.streak > 0 || slow_.streak > 0 || step.retried > 0) {
+  const bool outage =
+      std::ranges::any_of(outages_, [&](const Outage& known) { return known.latest == start; });
+  if (outage) last_outage_ = step;
+  if (errors_.streak > 0 || slow_.streak > 0 || outage) {
     if (keep_slices || !slices_.empty()) keep_evidence(pair, step, slow_bucket);
   } else if (!errors_.active && !slow_.active) {
     usual_calls_ = usual_calls_ == 0 ? step.calls : 0.8F * usual_calls_ + 0.2F * step.calls;
@@ -176,7 +180,8 @@ void PairWindow::judge_errors(const CallTally& step, WallTime start) {
     outage_steps_ = 0;
     if (errors_.add_good(step, SymptomKind::Errors)) {
       past_ = {};
-      outages_.clear();
+      // After an outage of the whole service, instances may still be ejected although they work.
+      if (errors_.previous.error_share() >= 0.8) outages_.clear();
     }
     return;
   }
@@ -282,12 +287,15 @@ void PairWindow::track_outages(const model::PairCounts& pair, const CallTally& s
       found = outages_.insert(found, Outage{dimension, slice.value, start, start});
     }
     found->latest = start;
+    found->steps += down + static_cast<float>(successes == 0 ? std::max(0, found->unseen - 1) : 0);
     found->unseen = 0;
-    found->steps += down;
     found->failures += failures;
-    if (successes == 0 && found->steps >= kRestartSteps && found->failures >= 3) found->confirmed = true;
+    if (successes == 0 && found->steps >= kInstanceRestartSteps && found->failures >= 3)
+      found->confirmed = true;
   }
-  std::erase_if(outages_, [](const Outage& outage) { return outage.unseen >= (outage.confirmed ? 6 : 3); });
+  std::erase_if(outages_, [](const Outage& outage) {
+    return outage.unseen >= (outage.confirmed ? kEjectionSteps : 3);
+  });
   if (outages_.empty()) outages_.shrink_to_fit();
 }
 
@@ -321,43 +329,51 @@ const PairWindow::Outage* PairWindow::confirmed_outage() const {
   return found == outages_.end() ? nullptr : &*found;
 }
 
-std::optional<Symptom> PairWindow::symptom() const {
-  const Outage* outage = confirmed_outage();
-  const bool retries = outage != nullptr && weighted_.retried > weighted_.errors;
-  // An episode that has ended still explains the callers that take longer to prove their recovery.
-  const auto weight = [&](const Episode& episode, float bad) {
-    return last_step_ - episode.latest <= kEchoLasts ? bad : 0;
-  };
-  const float errors = weight(errors_, errors_.last.errors + errors_.previous.errors);
-  const float slow_calls = weight(slow_, slow_.last.slow + slow_.previous.slow);
-  if (!errors_.active && !slow_.active && !retries && errors + slow_calls == 0) return std::nullopt;
-
+Symptom PairWindow::describe(const Episode& episode, SymptomKind kind) const {
   Symptom out;
-  out.confirmed = errors_.active || slow_.active || retries;
+  out.kind = kind;
+  out.confirmed = episode.active;
+  out.ended = !episode.active && episode.streak == 0;
+  out.critical = episode.critical;
+  out.restart_like = kind == SymptomKind::Errors && restart_like_;
+  out.since = episode.since;
+  out.latest = episode.latest;
+  out.recent = episode.last;
+  out.recent.add(episode.previous);
+  out.p99 = episode.p99;
   out.usual_p99 = baseline_steps_ >= 2 ? quantile_bound(baseline_, 0.99F) : 0;
   out.slow_above = slow_above_;
   out.weighted = weighted_;
   out.slices = slices_;
-  if (retries && !errors_.active) {
-    out.kind = SymptomKind::Retried;
-    out.restart_like = true;
+  return out;
+}
+
+std::vector<Symptom> PairWindow::symptoms() const {
+  std::vector<Symptom> found;
+  const Outage* outage = confirmed_outage();
+  if (outage != nullptr && outage->dimension == model::TrafficDimension::Instance && !errors_.active) {
+    const bool retries = weighted_.retried > weighted_.errors;
+    Symptom& out =
+        found.emplace_back(describe(errors_, retries ? SymptomKind::Retried : SymptomKind::Errors));
+    out.confirmed = true;
+    out.ended = false;
+    out.instance_outage = true;
+    out.restart_like = retries || restart_like_;
     out.since = outage->since;
     out.latest = outage->latest;
-    out.recent = last_retries_;
-    return out;
+    if (retries || errors_.latest != outage->latest) out.recent = last_outage_;
+  } else if (slow_.active && !errors_.critical) {
+    found.push_back(describe(slow_, SymptomKind::Slow));
+  } else if (errors_.active) {
+    found.push_back(describe(errors_, SymptomKind::Errors));
+  } else {
+    // An episode that has ended still explains the callers that take longer to prove their recovery.
+    if (errors_.last.errors > 0 && last_step_ - errors_.latest <= kEchoLasts)
+      found.push_back(describe(errors_, SymptomKind::Errors));
+    if (slow_.last.slow > 0 && last_step_ - slow_.latest <= kEchoLasts)
+      found.push_back(describe(slow_, SymptomKind::Slow));
   }
-  const bool slow = out.confirmed ? slow_.active && !errors_.critical : slow_calls > errors;
-  const Episode& episode = slow ? slow_ : errors_;
-  out.kind = slow ? SymptomKind::Slow : SymptomKind::Errors;
-  out.ended = !out.confirmed && episode.streak == 0;
-  out.critical = episode.critical;
-  out.restart_like = !slow && restart_like_;
-  out.since = episode.since;
-  out.latest = episode.latest;
-  out.p99 = episode.p99;
-  out.recent = episode.last;
-  out.recent.add(episode.previous);
-  return out;
+  return found;
 }
 
 bool PairWindow::stalled() const {

@@ -2,8 +2,6 @@
 // No I/O; one thread at a time.
 #pragma once
 
-#include <optional>
-
 #include "model/telemetry/traffic_history.h"
 #include "server/problems/symptom.h"
 
@@ -18,8 +16,8 @@ class PairWindow {
   // Call it at the end of every recorded step. Returns false once the pair can be forgotten.
   [[nodiscard]] bool end_step(WallTime start);
 
-  // The names are left empty.
-  [[nodiscard]] std::optional<Symptom> symptom() const;
+  // One confirmed symptom, or up to two unconfirmed ones. The names are left empty.
+  [[nodiscard]] std::vector<Symptom> symptoms() const;
   // Whether a steady flow of completed calls has nearly stopped.
   [[nodiscard]] bool stalled() const;
   [[nodiscard]] std::size_t slice_count() const { return slices_.capacity() + outages_.capacity(); }
@@ -67,6 +65,7 @@ class PairWindow {
   void track_outages(const model::PairCounts& pair, const CallTally& step, WallTime start);
   void keep_evidence(const model::PairCounts& pair, const CallTally& step, std::size_t slow_bucket);
   [[nodiscard]] const Outage* confirmed_outage() const;
+  [[nodiscard]] Symptom describe(const Episode& episode, SymptomKind kind) const;
 
   Episode errors_;
   Episode slow_;
@@ -75,7 +74,7 @@ class PairWindow {
   std::vector<Outage> outages_;
   std::vector<SliceTally> slices_;
   CallTally weighted_;
-  CallTally last_retries_;  // the latest step with retries
+  CallTally last_outage_;  // the latest step with failed attempts of an outage
   WallTime last_step_;
   float last_calls_ = 0;
   float usual_calls_ = 0;

@@ -188,11 +188,10 @@ struct ProblemFinder::State {
 
   // Whether the symptom was a restart, or ended when its instance recovered or was removed.
   [[nodiscard]] bool is_settled(const Symptom& symptom, const model::Catalog& catalog) const {
-    if (!symptom.restart_like || !symptom.confirmed) return false;
-    if (checks.recovered_after(symptom.destination, symptom.latest) &&
+    if (symptom.restart_like && checks.recovered_after(symptom.destination, symptom.latest) &&
         symptom.latest - symptom.since < kRestartEcho)
       return true;
-    if (symptom.kind != SymptomKind::Retried || model::is_peer_key(symptom.destination)) return false;
+    if (!symptom.instance_outage || model::is_peer_key(symptom.destination)) return false;
     const std::string instance = common_factor(symptom, model::TrafficDimension::Instance).value;
     const std::size_t slash = instance.find('/');
     if (slash == std::string::npos) return false;
@@ -237,10 +236,10 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
       continue;
     }
     state.slice_count += at->second.slice_count();
-    if (std::optional<Symptom> symptom = at->second.symptom()) {
-      symptom->source = at->first.first;
-      symptom->destination = at->first.second;
-      symptoms.push_back(std::move(*symptom));
+    for (Symptom& symptom : at->second.symptoms()) {
+      symptom.source = at->first.first;
+      symptom.destination = at->first.second;
+      symptoms.push_back(std::move(symptom));
     }
     ++at;
   }

@@ -34,6 +34,8 @@ struct Symptom {
   SymptomKind kind = SymptomKind::Errors;
   bool confirmed = true;  // if false, it only serves to explain a caller's symptom
   bool ended = false;     // unconfirmed, and the latest calls were good
+  bool instance_outage =
+      false;  // one instance fails every attempt, while retries or ejection shield the callers
   bool critical = false;
   bool restart_like = false;  // a restart produces such failures too
   WallTime since;

@@ -70,13 +70,13 @@ std::vector<TracedSymptom> trace_symptoms(std::span<const Symptom> symptoms) {
   std::vector<std::size_t> causes(symptoms.size());
   for (std::size_t i = 0; i < symptoms.size(); ++i) {
     causes[i] = i;
-    std::pair<bool, double> best{false, 0};
+    std::tuple<bool, bool, double> best{false, false, 0};
     for (auto [at, end] = by_source.equal_range(symptoms[i].destination); at != end; ++at) {
       const std::size_t j = at->second;
       if (symptoms[j].source == symptoms[j].destination) continue;
-      const std::pair<bool, double> score{symptoms[j].confirmed,
-                                          accounted_calls(symptoms[i], traits[i], symptoms[j], traits[j])};
-      if (score.second <= 0 || score <= best) continue;
+      const double count = accounted_calls(symptoms[i], traits[i], symptoms[j], traits[j]);
+      const std::tuple score{symptoms[j].confirmed, symptoms[j].kind == symptoms[i].kind, count};
+      if (count <= 0 || score <= best) continue;
       best = score;
       causes[i] = j;
     }

@@ -269,6 +269,24 @@ TEST_CASE("problems: a slow dependency explains slow callers, and the baseline d
   for (int i = 0; i < 60; ++i) REQUIRE_EQ(mesh.step(slow).size(), 1U);
 }
 
+TEST_CASE("problems: an ejected instance stays a problem until it serves calls again") {
+  Mesh mesh;
+  const auto failing = [](int attempts) -> Fault {
+    return [attempts](Call& call) {
+      if (call.destination != "mail" || call.host != "b") return;
+      if (call.number < 3 * attempts)
+        call.status = 500;
+      else
+        call.host = "a";
+    };
+  };
+  REQUIRE(mesh.step(failing(5)).empty());
+  REQUIRE_EQ(mesh.step(failing(1)).size(), 1U);
+  EXPECT(names(mesh.problems[0], "mail-b"));
+  for (int i = 0; i < 6; ++i) REQUIRE_EQ(mesh.step(failing(0)).size(), 1U);
+  EXPECT(mesh.step().empty());
+}
+
 TEST_CASE("problems: one slow instance is named") {
   Mesh mesh;
   const model::Problem problem = mesh.incident([](Call& call) {
