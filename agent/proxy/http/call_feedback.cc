@@ -94,6 +94,11 @@ void HttpCall::tally(const model::CallEnd& ended, model::CallResult result) cons
     instance.id = current_.instance;
   }
   const bool via_gateway = model::is_gateway_listener(from.destination.text());
+  // A fault or a limit ends a request before its backend is selected.
+  std::optional<ServiceName> backend;
+  if (via_gateway && result != model::CallResult::Succeeded && *instance.service == from.destination &&
+      way() != nullptr && !(way()->acts && answers_itself(*way()->acts)))
+    instance.service = &backend.emplace(way()->targets.front().key());
   calls_.worker_.call_tally().count({from.source, via_gateway ? *instance.service : from.destination, ended,
                                      result, instance, instances_.subset(), request_.path, via_gateway,
                                      sent(), received()});

@@ -63,6 +63,36 @@ TEST_CASE("a gateway's requests count for their backend, and never for its liste
   EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Sent], 5U);
 }
 
+TEST_CASE("a request that a gateway rejects counts for the backend of its route") {
+  HttpSite site;
+  model::ConfigEntry router;
+  router.kind = model::ConfigKind::ServiceRouter;
+  router.name = "db";
+  router.routes.resize(1);
+  router.routes[0].match.http.path_prefix = "/fault";
+  router.routes[0].destination.fault.abort.emplace().http_status = 500;
+  model::Catalog catalog;
+  REQUIRE(
+      catalog.change({model::kTableConfig, model::config_key(router.kind, "db"), encode(router)}, 1).ok());
+  auto chain = model::RouteChain::compile(catalog, "db");
+  REQUIRE(chain.ok());
+  Host& gateway = site.two.a;
+  gateway.next.chains = std::make_shared<const ChainTable>(ChainTable{{"gw:8443", std::move(*chain)}});
+  gateway.next.routes =
+      table_of<RouteTable>({{gateway.mesh_address().address(),
+                             Route{ServiceName::parse("gw:8443"), "main", model::Protocol::Http}}});
+  gateway.publish();
+  gateway.proxy->enable_call_tally();
+  site.connect();
+  EXPECT(site.get("/").starts_with("200 "));
+  EXPECT(site.get("/fault").starts_with("500 "));
+  const auto pairs = taken_from(site.two, gateway);
+  REQUIRE_EQ(pairs.size(), 1U);
+  EXPECT_EQ(pairs[0].destination, "db");
+  EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Calls], 2U);
+  EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Errors], 1U);
+}
+
 TEST_CASE("a retried attempt shows on its instance, host, zone and reason, but is not a call") {
   CallTally tally;
   MeshEndpoint endpoint;
