@@ -10,6 +10,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/terminal.h"
 #include "model/acl/acl.h"
 #include "model/names.h"
 #include "model/routing/config_entry.h"
@@ -172,7 +173,8 @@ Status roll_back(Invocation& run) {
   MESH_TRY(written, parse_json(answer->body));
   MESH_TRY(history, read_history(run, "?change=" + cell(written, "Index")));
   const std::string text = changes_text(history);
-  run.show(history, text.empty() ? "nothing to change: the object is already in that state\n" : text);
+  const char* unchanged = terminal().interactive ? "nothing to change: the object is already in that state\n" : "nothing to change\n";
+  run.show(history, text.empty() ? unchanged : text);
   return {};
 }
 
