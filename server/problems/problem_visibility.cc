@@ -1,6 +1,7 @@
 // Filters problems by ACL. Free text cannot be filtered, so a viewer gets either all of it or none.
 #include <fmt/format.h>
 
+#include "base/hash.h"
 #include "model/policy/authorize.h"
 #include "server/problems/problem_finder.h"
 #include "server/problems/symptom.h"
@@ -64,6 +65,13 @@ bool shows_details(model::Rights& rights, const model::Problem& problem) {
              [&](const std::string& kind) { return shows_change_kind(rights, problem, kind); });
 }
 
+std::string reduced_title(const model::Problem& problem, std::string_view service) {
+  if (problem.has_traffic)
+    return fmt::format("Calls to or from {} are {}", service, problem.kind == "slow" ? "slow" : "failing");
+  if (problem.rule == "finding") return fmt::format("A host of {} has a fault", service);
+  return fmt::format("A health check that affects {} is failing", service);
+}
+
 // Only what the viewer could also learn from the traffic history or the summary.
 std::optional<model::Problem> reduced_problem(model::Rights& rights, const model::Problem& problem) {
   const bool node =
@@ -82,17 +90,28 @@ std::optional<model::Problem> reduced_problem(model::Rights& rights, const model
     return std::nullopt;
   } else {
     const std::string& name = reduced.service.empty() ? reduced.services.front() : reduced.service;
-    reduced.title = problem.has_traffic ? fmt::format("Calls to or from {} are {}", name,
-                                                      problem.kind == "slow" ? "slow" : "failing")
-                                        : fmt::format("A health check that affects {} is failing", name);
+    reduced.title = reduced_title(problem, name);
   }
-  reduced.id = problem.id;
+  // The real ID is a hash of hidden names, against which a viewer could test guesses.
+  reduced.id = fmt::format("{:016x}", xxh3_64(reduced.title));
   reduced.severity = problem.severity;
   reduced.kind = problem.kind;
   reduced.since = problem.since;
   reduced.rule = "hidden";
   reduced.cause = "The details involve services, hosts or changes that this token cannot read.";
   return reduced;
+}
+
+// Problems that the viewer cannot distinguish become one.
+void add_reduced_problem(std::vector<model::Problem>& visible, model::Problem reduced) {
+  const auto known = std::ranges::find(visible, reduced.id, &model::Problem::id);
+  if (known == visible.end()) return visible.push_back(std::move(reduced));
+  known->severity = std::max(known->severity, reduced.severity);
+  known->since = std::min(known->since, reduced.since);
+  std::vector<std::string>& services = known->services;
+  services.insert(services.end(), reduced.services.begin(), reduced.services.end());
+  std::ranges::sort(services);
+  services.erase(std::unique(services.begin(), services.end()), services.end());
 }
 
 }  // namespace
@@ -103,7 +122,7 @@ std::vector<model::Problem> visible_problems(std::vector<model::Problem> problem
     if (rights.is_unrestricted() || shows_details(rights, problem)) {
       visible.push_back(std::move(problem));
     } else if (std::optional<model::Problem> reduced = reduced_problem(rights, problem)) {
-      visible.push_back(std::move(*reduced));
+      add_reduced_problem(visible, std::move(*reduced));
     }
   }
   return visible;

@@ -427,6 +427,8 @@ TEST_CASE("problems: a token sees no name that it cannot read") {
   EXPECT_FALSE(names(reduced[0], "db"));
   EXPECT(reduced[0].evidence.empty());
   EXPECT(web.filtered());
+  EXPECT(reduced[0].id != mesh.problems[0].id);
+  EXPECT(visible_problems({mesh.problems[0], mesh.problems[0]}, web) == reduced);
 
   model::Rights mail = reading("mail", false);
   EXPECT(visible_problems(mesh.problems, mail).empty());
