@@ -41,7 +41,7 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
   for (const model::ServerStatus& server : servers) {
     if (!is_server_down(server)) continue;
     auto problem = std::ranges::find_if(problems, [&server](const model::Problem& other) {
-      return other.kind == "host" && model::same_name(other.node, server.name);
+      return other.rule == "agent-down" && model::same_name(other.node, server.name);
     });
     if (problem == problems.end()) problem = problems.insert(problem, server_down_problem(server, now));
     if (tolerance == 0) problem->severity = model::ProblemSeverity::Critical;

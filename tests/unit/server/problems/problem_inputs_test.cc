@@ -37,8 +37,9 @@ TEST_CASE("a server that is down is a problem, and critical without failure tole
   EXPECT(problems_with({})[0].severity == model::ProblemSeverity::Warning);
 
   servers.resize(3);
-  const auto merged =
-      problems_with({{.id = "slow", .kind = "slow"}, {.id = "host", .kind = "host", .node = "b"}});
+  EXPECT_EQ(problems_with({{.kind = "host", .rule = "finding", .node = "b"}}).size(), 2u);
+  const auto merged = problems_with(
+      {{.id = "slow", .kind = "slow"}, {.id = "host", .kind = "host", .rule = "agent-down", .node = "b"}});
   REQUIRE_EQ(merged.size(), 2u);
   EXPECT(merged[0].id == "host");
   EXPECT(merged[0].severity == model::ProblemSeverity::Critical);
