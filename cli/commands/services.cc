@@ -27,7 +27,7 @@ std::string service_health_caveat(const Result<JsonValue>& summary) {
   if (json_at(*summary, "Stale").boolean().value_or(false))
     return fmt::format("STATUS is {} s old: {}", number_at(*summary, "AgeSeconds"), string_at(*summary, "StaleReason"));
   if (json_at(*summary, "TrafficKnown").boolean().value_or(false)) return {};
-  return "STATUS reflects health checks only; traffic data is unavailable.";
+  return "STATUS may miss failing calls; traffic data is unavailable or incomplete.";
 }
 
 std::string services_with_health(Invocation& run, const JsonValue& services) {

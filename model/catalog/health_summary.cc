@@ -107,7 +107,7 @@ HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& req
 }
 
 void add_problems(HealthSummary& summary, const ProblemList* list) {
-  summary.traffic_known = list != nullptr && !list->stale;
+  summary.traffic_known = list != nullptr && !list->stale && list->unreported_nodes.empty();
   ProblemEffects services, nodes;
   for (const Problem& problem : list == nullptr ? std::span<const Problem>() : list->problems) {
     const CheckStatus status =

@@ -19,9 +19,10 @@ constexpr DecodeLimits kHostReportLimits{.size_max = std::size_t{64} << 10,
 constexpr auto kProblemGaugeKinds =
     std::to_array<std::string_view>({"errors", "slow", "check", "host", "cluster"});
 
-std::string problem_stale_reason(WallTime traffic_until, WallTime now) {
+std::string problem_stale_reason(WallTime traffic_until, bool truncated, WallTime now) {
   if (traffic_until == WallTime()) return "the leader has not recorded any traffic yet";
-  return now - traffic_until > kProblemTrafficAgeMax ? "the leader has no recent traffic data" : "";
+  if (now - traffic_until > kProblemTrafficAgeMax) return "the leader has no recent traffic data";
+  return truncated ? "the traffic history has reached its limit of service pairs" : "";
 }
 
 // Removes what the viewer may not see or did not request, and sets the hash.
@@ -53,6 +54,7 @@ struct ProblemService::Evaluator {
   Evaluation run(Input input) {
     for (model::TrafficStepPtr& step : input.steps) {
       traffic_until = step->start + model::kTrafficStep;
+      truncated = step->truncated;
       finder.add_step(std::move(step));
     }
     const WallTime since = input.now - kProblemEventPeriod;
@@ -69,11 +71,12 @@ struct ProblemService::Evaluator {
     const bool active = !problems.empty() || !input.hosts.findings.empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Critical).empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Warning).empty();
-    return {std::move(problems), std::move(input.hosts.unreported_nodes), traffic_until, active};
+    return {std::move(problems), std::move(input.hosts.unreported_nodes), traffic_until, truncated, active};
   }
 
   ProblemFinder finder;
   WallTime traffic_until;
+  bool truncated = false;
   std::uint64_t history_hash = 0;  // from which `changes` was computed
   std::vector<model::ProblemEvent> changes;
 };
@@ -113,10 +116,11 @@ void ProblemService::read(Request<model::ProblemsRequest>& request, net::RpcRepl
   auto job = [current = current_,
               rights = request.message.viewer.rights(parts_.state().catalog(), wall_now()),
               query = request.message, now = parts_.clock.now()]() mutable {
-    model::ProblemList list{.problems = current->problems,
-                            .time = current->traffic_until == WallTime() ? now : current->traffic_until,
-                            .stale_reason = problem_stale_reason(current->traffic_until, now),
-                            .unreported_nodes = current->unreported_nodes};
+    model::ProblemList list{
+        .problems = current->problems,
+        .time = current->traffic_until == WallTime() ? now : current->traffic_until,
+        .stale_reason = problem_stale_reason(current->traffic_until, current->truncated, now),
+        .unreported_nodes = current->unreported_nodes};
     list.stale = !list.stale_reason.empty();
     narrow_problem_list(list, rights, query.service);
     if (list.hash == query.hash) list = {.hash = query.hash};
@@ -136,6 +140,7 @@ Status ProblemService::report(Request<model::HostReport>& request) {
 }
 
 void ProblemService::on_step(model::TrafficStepPtr step) {
+  if (state_lost_) return;  // nothing is evaluated, and steps can be large
   if (steps_.size() == kUnevaluatedStepsMax) steps_.erase(steps_.begin());
   steps_.push_back(std::move(step));
   timer_.start_after(Duration{});
@@ -162,6 +167,7 @@ void ProblemService::evaluate() {
   evaluations_.run(std::move(job), [this](std::shared_ptr<const Evaluation> result) {
     evaluating_ = false;
     current_ = std::move(result);
+    if (!steps_.empty()) timer_.start_after(Duration{});
     update_gauges();
   });
 }

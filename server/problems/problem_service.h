@@ -31,6 +31,7 @@ class ProblemService final : public Service {
     std::vector<model::Problem> problems;
     std::vector<std::string> unreported_nodes;
     WallTime traffic_until;  // the end of the newest step; zero without one
+    bool truncated = false;  // that step lacks pairs
     bool active = false;     // the result may change with time alone
   };
 

@@ -57,6 +57,9 @@ TEST_CASE("a problem makes the summary's services and its node unhealthy, and so
   add_problems(unknown, nullptr);
   EXPECT(!unknown.traffic_known);
   EXPECT(unknown.services[1].check_status == CheckStatus::Passing);
+  const ProblemList partial{.unreported_nodes = {"a"}};
+  add_problems(unknown, &partial);
+  EXPECT(!unknown.traffic_known);
 
   const ProblemList list{.problems = {failing_db()}};
   add_problems(summary, &list);
