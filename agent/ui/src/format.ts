@@ -65,6 +65,13 @@ export const timeOfDay = (time: string | number) => new Date(time).toLocaleTimeS
 /** Service and node names are case-insensitive. */
 export const sameName = (a: string, b: string) => a.toLowerCase() === b.toLowerCase();
 
+/** Agents of 0.2.0 report a gateway's HTTP listener as the destination GATEWAY:PORT, which is not a service. */
+export const isListener = (destination: string) => /:\d+$/.test(destination);
+
+/** Port 0 is omitted. */
+export const hostPort = (host: string, port: number) =>
+  port ? `${host.replace(/^[^[]*:.*/, "[$&]")}:${port}` : host;
+
 function quote(word: string): string {
   if (/^[\w./:@=+-]+$/.test(word)) return word;
   // A terminal acts on pasted control characters even inside quotes.

@@ -1,5 +1,6 @@
 // Queries that several screens share.
-import { remoteName } from "../format";
+import { useMemo } from "preact/hooks";
+import { isListener, remoteName } from "../format";
 import { useStore } from "../store";
 import { ApiError, site, url, type Params } from "./client";
 import { LINK_PROBLEMS, link } from "./live";
@@ -64,10 +65,21 @@ export const useInstances = (service: string | false) =>
   useReplica<T.Instance[]>(!!service && `health/service/${encodeURIComponent(service)}`, CATALOG);
 export const useIntentions = () => useReplica<T.Intention[]>("connect/intentions", POLICY);
 export const useEntries = () => useReplica<T.Entry[]>("mesh/config", POLICY);
-export const useTraffic = (params?: Params) =>
-  useQuery<T.Traffic>(url("mesh/traffic/history", params), {
+
+export function useTraffic(params?: Params): Result<T.Traffic> {
+  const result = useQuery<T.Traffic>(url("mesh/traffic/history", params), {
     every: params?.from || params?.since === "6h" || params?.since === "24h" ? 30 : 5,
   });
+  return useMemo(() => {
+    const { data } = result;
+    if (!data) return result;
+    const isService = (row: { Destination: string }) => !isListener(row.Destination);
+    const [Pairs, Services] = [data.Pairs.filter(isService), data.Services.filter(isService)];
+    const listeners = data.Pairs.filter((pair) => !isService(pair));
+    return { ...result, data: { ...data, Pairs, Services, listeners } };
+  }, [result]);
+}
+
 export const useFlows = (params: Params) =>
   useOperator<{ Flows: T.Flow[]; LeftOut?: number }>(url("mesh/flows", params), { every: 5 });
 export const useHistory = (params: Params) =>

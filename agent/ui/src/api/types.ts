@@ -84,6 +84,18 @@ export interface Service {
   Address: string;
   Port: number;
   Meta: Record<string, string> | null;
+  Kind?: string;
+  Ingress?: Ingress[];
+}
+
+/** A listener of a service definition, or with `Gateway` the address for the listeners of an entry. */
+export interface Ingress {
+  Bind: string;
+  Gateway?: string;
+  Service?: string;
+  SNI?: Record<string, string>;
+  TLS?: { Certificate: string };
+  Certificates?: Record<string, unknown>;
 }
 
 export interface Instance {
@@ -126,6 +138,8 @@ export interface Traffic {
   Truncated: boolean;
   Total: Rates;
   Pairs: (Rates & Pair)[];
+  /** Not part of the response: the pairs that useTraffic() removes because they end at a gateway listener. */
+  listeners?: (Rates & Pair)[];
   Services: (Rates & { Destination: string })[];
   Series: (Rates & { Time: string })[];
   Gaps?: { From: string; To: string }[];

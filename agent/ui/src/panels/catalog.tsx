@@ -5,7 +5,7 @@ import { Dialog, dialog } from "../components/dialog";
 import { Card, Empty, Notice } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { HealthBar, NodeLink, ServiceLink, Status, Tags } from "../components/text";
-import { NONE, SEVERITY, count, pairs, plural, worst, worstFirst } from "../format";
+import { NONE, SEVERITY, count, hostPort, pairs, plural, worst, worstFirst } from "../format";
 import { Checks } from "./findings";
 
 export const statusColumn: Column<Pick<Counts, "Status">> = {
@@ -88,8 +88,7 @@ export function InstanceTable({ instances, linkTo }: { instances: Instance[]; li
         { title: "Instance ID", value: (row) => row.Service.ID },
         {
           title: "Address",
-          value: (row) =>
-            `${(row.Service.Address || row.Node.Address).replace(/.*:.*/, "[$&]")}:${row.Service.Port}`,
+          value: (row) => hostPort(row.Service.Address || row.Node.Address, row.Service.Port),
         },
         {
           title: "Tags and metadata",

@@ -146,7 +146,7 @@ export function TrafficCharts({ result, service }: { result: Result<Traffic>; se
   const marked = changes.filter(
     ({ Time = "" }) => epochSeconds(Time) >= range[0] && epochSeconds(Time) <= range[1],
   );
-  const isEmpty = !data?.Pairs.length;
+  const isEmpty = !data?.Pairs.length && !data?.listeners?.length;
   return (
     <>
       {isEmpty ? (

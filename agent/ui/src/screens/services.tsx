@@ -1,5 +1,6 @@
 import { useMemo } from "preact/hooks";
 import { site } from "../api/client";
+import { useGateway, type Gateway } from "../api/gateways";
 import type { Result } from "../api/query";
 import { useInstances, useNodeOf, useSummary, useTraffic } from "../api/reads";
 import type { Counts, Instance, Pair, Rates, Traffic } from "../api/types";
@@ -21,6 +22,7 @@ import {
   statusColumn,
 } from "../panels/catalog";
 import { Period, TrafficCharts } from "../panels/charts";
+import { GatewayPanels } from "../panels/gateway";
 import { IntentionDialog, IntentionTable } from "../panels/intentions";
 import { RelatedProblems, aboutService } from "../panels/problems";
 import { Overhead, rateColumns } from "../panels/rates";
@@ -139,22 +141,35 @@ function Neighbors({ title, result, end }: { title: string; result: Result<Traff
   );
 }
 
-function ServiceSummary({ name, instances }: { name: string; instances: Result<Instance[]> }) {
+interface SummaryProps {
+  name: string;
+  instances: Result<Instance[]>;
+  gateway?: Result<Gateway>;
+}
+
+function ServiceSummary({ name, instances, gateway }: SummaryProps) {
   const { params } = usePeriod();
   const inbound = useTraffic({ ...params, destination: name });
+  const outbound = useTraffic({ ...params, source: name });
+  const isCalled = !gateway?.data?.dedicated;
   return (
     <>
       <RelatedProblems about={aboutService(name)} />
       <FailingChecks checks={instances.data?.flatMap((each) => each.Checks) ?? []} />
-      <TrafficCharts result={inbound} service={name} />
-      {inbound.data?.Pairs.length !== 0 && !inbound.error && <Breakdown destination={name} />}
+      {isCalled && <TrafficCharts result={inbound} service={name} />}
+      {isCalled && inbound.data?.Pairs.length !== 0 && !inbound.error && <Breakdown destination={name} />}
+      {gateway && (
+        <Loaded result={gateway}>{(data) => <GatewayPanels gateway={data} traffic={!isCalled} />}</Loaded>
+      )}
       <Card title="Instances">
         <Loaded result={instances}>{(data) => <InstanceTable instances={data} linkTo="Node" />}</Loaded>
       </Card>
-      <div class="columns">
-        <Neighbors title="Callers" result={inbound} end="Source" />
-        <Neighbors title="Upstreams" result={useTraffic({ ...params, source: name })} end="Destination" />
-      </div>
+      {isCalled && (
+        <div class="columns">
+          <Neighbors title="Callers" result={inbound} end="Source" />
+          <Neighbors title="Upstreams" result={outbound} end="Destination" />
+        </div>
+      )}
     </>
   );
 }
@@ -199,12 +214,14 @@ function ServiceHealth({ name, instances }: { name: string; instances: Instance[
 export function ServiceScreen({ name }: { name: string }) {
   const { tab = "" } = useParams();
   const instances = useInstances(name);
+  const gateway = useGateway(name, instances.data);
+  const isGateway = !!gateway?.data?.dedicated;
   const dashboard = site.DashboardURL.replaceAll("{{Service.Name}}", encodeURIComponent(name)).replaceAll(
     "{{Datacenter}}",
     encodeURIComponent(site.Datacenter),
   );
   const commands: Partial<Record<string, string>> = {
-    routing: meshctl("routes show", [name]),
+    routing: isGateway ? meshctl("config list") : meshctl("routes show", [name]),
     intentions: meshctl("intentions list"),
     overhead: meshctl("tax", [], { service: name }),
     history: meshctl("history", [], { service: name }),
@@ -224,7 +241,10 @@ export function ServiceScreen({ name }: { name: string }) {
           <a class="button" href={href("graph", { service: name })}>
             Graph
           </a>
-          <a class="button" href={href("traffic", { tab: "tap", destination: name })}>
+          <a
+            class="button"
+            href={href("traffic", { tab: "tap", [isGateway ? "source" : "destination"]: name })}
+          >
             Tap
           </a>
           {!tab && <Period />}
@@ -240,8 +260,11 @@ export function ServiceScreen({ name }: { name: string }) {
           history: "History",
         }}
       />
-      {!tab && <ServiceSummary name={name} instances={instances} />}
-      {tab === "routing" && <Routing service={name} />}
+      {!tab && <ServiceSummary name={name} instances={instances} gateway={gateway} />}
+      {tab === "routing" && gateway && (
+        <Loaded result={gateway}>{(data) => <GatewayPanels gateway={data} />}</Loaded>
+      )}
+      {tab === "routing" && !isGateway && <Routing service={name} />}
       {tab === "intentions" && (
         <Card
           title="Intentions"
