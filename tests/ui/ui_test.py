@@ -15,6 +15,7 @@ import signal
 import sys
 
 from browser import ActionChains, Browser, Keys
+from gateways import gateway_pages
 from harness import Daemon, Http, Steps, expect
 from incident import INCIDENT_STEPS
 from mesh import MeshHost, end, open_port
@@ -204,6 +205,27 @@ def graph_stays_still(shop, page):
     expect(read(".vertex, .viewport", "getAttribute('transform')") == places, "the graph moved")
     expect(page.count(".vertex[aria-pressed=true]") == 1, "the selection was lost")
     page.click("Fit")
+
+
+def graph_traces_and_groups(shop, page):
+    def names(selector):
+        script = "return [...document.querySelectorAll(arguments[0])].map((each) => each.textContent)"
+        return set(page.run(script, f"{selector} .name"))
+    page.open("graph", "2 of 3 healthy")
+    page.wait("drawing all edges", lambda: page.count(".edge") == len(shop.calls))
+    ActionChains(page.driver).move_to_element(page.find("[role=button]", "search: 1 of 1 healthy")).perform()
+    page.wait("highlighting the neighbors", lambda: names(".vertex.neighbor") == {"storefront", "catalog"})
+    expect(names(".vertex.on-path") == {"postgres"}, f"also on the path: {names('.vertex.on-path')}")
+    page.click("Full screen")
+    page.wait("filling the screen", lambda: page.count(".graph-area:fullscreen"))
+    page.click("Exit full screen")
+    page.gone(":fullscreen")
+    page.open("graph?group=*")
+    page.wait("grouping by tag", lambda: names(".vertex") == {"shop", "storage"})
+    page.click("tag/storage: 2 services")
+    page.see("cart → redis")
+    page.click("Expand group")
+    page.wait("expanding the group", lambda: names(".vertex") == {"shop", "postgres", "redis"})
 
 
 def allow_from_an_edge_and_undo(shop, page):
@@ -619,6 +641,10 @@ def phone_layout(shop, page):
         page.see("global-management")
         page.gone(".sidebar.open")
         expect(page.count(".table.stacked"), "the rows are not stacked")
+        page.open("graph")
+        page.click("reports → orders")
+        page.see("Tap requests")
+        expect(not page.count(".vertex"), "the graph is not a list")
         too_wide = [view for view in visit_views(page)
                     if page.run("return document.documentElement.scrollWidth > innerWidth")]
         expect(not too_wide, f"these views scroll sideways: {too_wide}")
@@ -651,10 +677,10 @@ def sign_in_with_a_link(shop, page):
 GROUPS = {
     "journeys": [static_files, find_the_failing_instance, undo_the_route_change, key_conflict,
                  live_updates_show_markup_as_text, drafts_and_typing_mistakes, allow_the_denied_call],
-    "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
+    "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still, graph_traces_and_groups,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
               many_taps, peers, unused_files_take_no_heap, empty_graph_names_only_causes_that_apply,
-              submit_while_the_server_stalls, servers_down],
+              gateway_pages, submit_while_the_server_stalls, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,

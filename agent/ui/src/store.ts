@@ -44,3 +44,5 @@ export function mediaQuery(text: string): Store<boolean> {
   query.addEventListener("change", () => store.set(query.matches));
   return store;
 }
+
+export const phone = mediaQuery("(max-width: 600px)");

@@ -3,7 +3,7 @@ import { Virtualizer, elementScroll, observeElementOffset, observeElementRect } 
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { setParams, useParams } from "../router";
-import { mediaQuery, useStore } from "../store";
+import { phone, useStore } from "../store";
 import { NoMatches } from "./layout";
 
 export interface Column<Row> {
@@ -26,7 +26,6 @@ interface Props<Row> {
 const ROW_HEIGHT = 32;
 /** Stacked rows vary in height, so they are paged instead of virtualized. */
 const STACKED_PAGE_SIZE = 50;
-const phone = mediaQuery("(max-width: 600px)");
 const collator = new Intl.Collator("en", { numeric: true });
 
 function useVisibleRows(count: number) {

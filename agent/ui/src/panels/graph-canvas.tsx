@@ -1,23 +1,28 @@
 // Draws the service graph. The layout depends only on which edges exist, so new figures move nothing.
-import { useMemo, useRef, useState } from "preact/hooks";
-import type { Counts, Flow, Pair, Rates, Summary } from "../api/types";
-import { Icon } from "../components/icon";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Counts, Summary } from "../api/types";
+import { Icon, type IconName } from "../components/icon";
 import { pairText, toneOf, type Tone } from "../components/text";
-import { callsOf, errorsOf, rate, remoteName } from "../format";
+import { plural, remoteName } from "../format";
 import { serviceState } from "./catalog";
-import { NAME_LENGTH_MAX, NODE_HEIGHT, layOut } from "./graph-layout";
-import { HIGH_ERROR_RATE, errorTone } from "./rates";
-
-export interface Edge extends Pair {
-  rates?: Rates;
-  denied?: boolean;
-  /** A recorded call to explain: a denied one, if there is any. */
-  flow?: Flow;
-}
+import type { Link, Point } from "./graph-columns";
+import {
+  GROUP_PREFIX,
+  TONE_ORDER,
+  describe,
+  endsOf,
+  pathsThrough,
+  volume,
+  worstTone,
+  type Edge,
+} from "./graph-edges";
+import { layOut, placeLabel } from "./graph-layout";
 
 interface Props {
   edges: Edge[];
   summary?: Summary;
+  /** The group of each service that is drawn as part of one. */
+  groups: Map<string, string>;
   /** A node's name, or an edge's pairText(). */
   selected: string;
   find: string;
@@ -32,16 +37,29 @@ const PAN_KEYS: Partial<Record<string, [number, number]>> = {
   ArrowDown: [0, -60],
 };
 
-function describe({ denied, rates }: Edge): [Tone, string] {
-  if (denied) return ["bad", "denied"];
-  const share = (rates && errorsOf(rates)) ?? 0;
-  if (share >= HIGH_ERROR_RATE) return [errorTone(share), `${Math.round(share * 100)}% errors`];
-  return ["neutral", rates ? rate(rates) : "no rate"];
-}
-
 function healthText({ Passing, Instances }: Counts, state: string): string {
   if (Passing < Instances || state === "passing") return `${Passing} of ${Instances} healthy`;
   return state === "traffic unknown" ? state : "has a problem";
+}
+
+function describeNode(name: string, { summary, groups }: Props): [Tone, IconName, string] {
+  const services = summary?.Services ?? [];
+  const tones = services
+    .filter((each) => groups.get(each.Name) === name)
+    .map((each) => toneOf(serviceState(each, summary)));
+  if (tones.length) return [worstTone(tones), "cluster", plural(tones.length, "service")];
+  const counts = services.find((each) => each.Name === name);
+  if (counts) {
+    const state = serviceState(counts, summary);
+    return [toneOf(state), toneOf(state), counts.Status ? healthText(counts, state) : "no health data"];
+  }
+  if (remoteName(name)) return ["neutral", "peers", "in another cluster"];
+  return ["neutral", "nodes", name.startsWith("node/") ? "host processes" : "no health data"];
+}
+
+function shorten(name: string, length: number): string {
+  const tail = Math.floor(length * 0.45);
+  return name.length > length ? `${name.slice(0, length - tail - 1)}…${name.slice(-tail)}` : name;
 }
 
 function useViewport() {
@@ -81,13 +99,30 @@ function useViewport() {
   return { svg, view, zoomBy, handlers, fit: () => setView(FITTED) };
 }
 
-export function GraphCanvas({ edges, summary, selected, find, onSelect }: Props) {
+export function GraphCanvas(props: Props) {
+  const { edges, selected, find, onSelect } = props;
   const topology = JSON.stringify(edges.map((edge) => [edge.Source, edge.Destination]));
-  const layout = useMemo(() => layOut(JSON.parse(topology) as [string, string][]), [topology]);
+  const layout = useMemo(() => layOut(JSON.parse(topology) as Link[]), [topology]);
+  const { dense, nodeWidth, nodeHeight } = layout;
   const { svg, view, zoomBy, handlers, fit } = useViewport();
-  const health = new Map(summary?.Services.map((each) => [each.Name, each]));
+  const [pointed, setPointed] = useState("");
+  // The side panel may cover the selection in a wide graph.
+  useEffect(() => {
+    if (dense)
+      svg.current
+        ?.querySelector("[aria-pressed=true]")
+        ?.scrollIntoView({ block: "nearest", inline: "nearest" });
+  }, [svg, dense, selected]);
+
+  const traced = layout.nodes.has(pointed) ? pointed : selected;
+  const paths = pathsThrough(edges, traced);
   const isMarked = (name: string) =>
-    name === selected || (!!find && name.toLowerCase().includes(find.toLowerCase()));
+    name === traced || (!!find && name.toLowerCase().includes(find.toLowerCase()));
+  const isMarkedEdge = (edge: Edge) =>
+    [edge.Source, edge.Destination].some(isMarked) || pairText(edge) === traced;
+  const neighbors = endsOf(edges.filter(isMarkedEdge));
+  const onPaths = endsOf([...paths]);
+  const isFocused = neighbors.size > 0 || !!find;
   const button = (id: string) => ({
     role: "button" as const,
     tabindex: 0,
@@ -103,120 +138,137 @@ export function GraphCanvas({ edges, summary, selected, find, onSelect }: Props)
 
   const drawn = edges.flatMap((edge, i) => {
     const place = layout.edges[i];
-    const id = pairText(edge);
     const [tone, text] = describe(edge);
-    const marked = id === selected || isMarked(edge.Source) || isMarked(edge.Destination);
-    const thickness = 1.1 + Math.log10(1 + (edge.rates ? callsOf(edge.rates) : 0)) * 0.8;
-    return place ? { ...place, id, tone, text, marked, thickness, denied: edge.denied } : [];
+    const marked = isMarkedEdge(edge);
+    const emphasis = marked ? "marked" : paths.has(edge) ? "on-path" : "";
+    const weight = Math.log10(1 + volume(edge)) * (dense ? 0.3 : 0.8);
+    const thickness = Math.max(tone === "neutral" ? 1 + weight : 2.4, marked ? 2 : 0);
+    const denied = edge.denied;
+    return place ? { ...place, id: pairText(edge), tone, text, emphasis, thickness, denied } : [];
   });
   type Drawn = (typeof drawn)[number];
+  // Emphasized and failing edges are drawn last, on top of the others.
+  const layer = ({ emphasis, tone }: Drawn) =>
+    (emphasis === "marked" ? 8 : emphasis ? 4 : 0) - TONE_ORDER.indexOf(tone);
 
-  // In a dense graph, edges pass behind nodes unless they need attention.
-  const isRaised = (edge: Drawn) => layout.dense && (edge.marked || edge.tone !== "neutral");
-
-  const drawWire = ({ id, tone, marked, path, thickness, denied }: Drawn) => (
-    <g
-      key={id}
-      class={`wire ${tone} ${denied ? "denied" : ""} ${marked ? "marked" : ""}`}
-      onClick={() => onSelect(id)}
-    >
+  const drawWire = ({ id, tone, text, emphasis, path, thickness, denied }: Drawn) => (
+    <g key={id} class={`wire ${tone} ${denied ? "denied" : ""} ${emphasis}`} onClick={() => onSelect(id)}>
+      <title>{`${id}: ${text}`}</title>
       <path class="hit" d={path} />
-      <path d={path} stroke-width={thickness} marker-end={`url(#arrow-${tone})`} />
+      <path
+        d={path}
+        stroke-width={thickness}
+        marker-end={`url(#arrow-${emphasis && tone === "neutral" ? "traced" : tone})`}
+      />
     </g>
   );
 
-  function drawLabel({ id, tone, text, marked, label }: Drawn) {
-    const quiet = !marked && tone === "neutral" && (layout.dense || !!selected || !!find);
-    const half = text.length * 2.8 + 6;
+  const taken: Point[] = [];
+  function drawLabel({ id, tone, text, emphasis, labels }: Drawn) {
+    // The side panel lists the other edges of a dense graph.
+    if (dense && tone === "neutral" && id !== selected) return null;
+    const quiet = isFocused && emphasis !== "marked" && tone === "neutral" && (!!selected || !!find);
+    const shown = dense ? text.replace(" errors", "") : text;
+    const half = shown.length * 2.8 + 6;
+    const { x, y } = placeLabel(labels, taken);
     return (
       <g
         key={id}
         class={`edge ${tone} ${quiet ? "quiet" : ""}`}
-        transform={`translate(${label.x} ${label.y})`}
+        transform={`translate(${x} ${y})`}
         {...button(id)}
       >
         <title>
           {id}: {text}
         </title>
         <rect x={-half} y={-9} width={2 * half} height={18} rx={9} />
-        <text y={4}>{text}</text>
+        <text y={4}>{shown}</text>
       </g>
     );
   }
 
-  const neighbors = new Set(
-    edges
-      .map((edge) => [edge.Source, edge.Destination])
-      .filter((_, i) => drawn[i]?.marked)
-      .flat(),
-  );
-
-  function drawNode([name, { x, y }]: [string, { x: number; y: number }]) {
-    const counts = health.get(name);
-    const state = counts ? serviceState(counts, summary) : "";
-    const tone = toneOf(state);
-    const remote = remoteName(name);
-    const kind = name.startsWith("node/") ? "host processes" : "no health data";
-    const text = counts?.Status ? healthText(counts, state) : remote ? "in another cluster" : kind;
+  function drawNode([name, { x, y }]: [string, Point]) {
+    const [tone, icon, text] = describeNode(name, props);
+    const emphasis = isMarked(name)
+      ? "marked"
+      : neighbors.has(name)
+        ? "neighbor"
+        : onPaths.has(name)
+          ? "on-path"
+          : "";
+    const isGroup = name.startsWith(GROUP_PREFIX);
+    const hasIcon = !dense || isGroup || tone === "bad" || tone === "warn";
+    const label = shorten(
+      isGroup ? name.slice(GROUP_PREFIX.length) : name,
+      layout.nameLength - (dense && hasIcon ? 3 : 0),
+    );
     return (
       <g
         key={name}
-        class={`vertex ${tone} ${isMarked(name) ? "marked" : neighbors.has(name) ? "neighbor" : ""}`}
-        transform={`translate(${x - layout.nodeWidth / 2} ${y - NODE_HEIGHT / 2})`}
+        class={`vertex ${tone} ${emphasis}`}
+        transform={`translate(${x - nodeWidth / 2} ${y - nodeHeight / 2})`}
+        onPointerMove={() => setPointed(name)}
+        onPointerLeave={() => setPointed("")}
+        onFocus={() => setPointed(name)}
+        onBlur={() => setPointed("")}
         {...button(name)}
       >
         <title>
           {name}: {text}
         </title>
-        <rect width={layout.nodeWidth} height={NODE_HEIGHT} rx={9} />
-        <Icon name={counts ? tone : remote ? "peers" : "nodes"} x={10} y={16} />
-        <text class="name" x={34} y={21}>
-          {name.length > NAME_LENGTH_MAX ? `${name.slice(0, 15)}…${name.slice(-12)}` : name}
+        <rect width={nodeWidth} height={nodeHeight} rx={dense ? 5 : 9} />
+        {hasIcon && <Icon name={icon} x={dense ? 4 : 10} y={nodeHeight / 2 - 8} />}
+        <text class="name" x={dense ? (hasIcon ? 23 : 5) : 34} y={dense ? 16 : 21}>
+          {label}
         </text>
-        <text x={34} y={37}>
-          {text}
-        </text>
+        {!dense && (
+          <text x={34} y={37}>
+            {text}
+          </text>
+        )}
       </g>
     );
   }
 
   const [width, height] = [Math.max(layout.width, 900), Math.max(layout.height, 420)];
   return (
-    <div class={`canvas ${selected || find ? "focused" : ""} ${layout.dense ? "dense" : ""}`}>
-      <svg
-        ref={svg}
-        role="group"
-        aria-label="Service graph"
-        viewBox={`${-width / 2} ${-height / 2} ${width} ${height}`}
-        {...handlers}
-      >
-        <defs>
-          {["neutral", "warn", "bad"].map((tone) => (
-            <marker
-              key={tone}
-              id={`arrow-${tone}`}
-              class={tone}
-              markerUnits="userSpaceOnUse"
-              markerWidth="8"
-              markerHeight="8"
-              refX="1"
-              refY="4"
-              orient="auto"
-            >
-              <path d="M0 0l8 4-8 4z" />
-            </marker>
-          ))}
-        </defs>
-        <g
-          class="viewport"
-          transform={`translate(${view.x} ${view.y}) scale(${view.zoom}) translate(${-layout.width / 2} ${-layout.height / 2})`}
+    <div class={`canvas ${isFocused ? "focused" : ""} ${dense ? "dense" : ""}`}>
+      <div class="scroller">
+        <svg
+          ref={svg}
+          role="group"
+          aria-label="Service graph"
+          viewBox={`${-width / 2} ${-height / 2} ${width} ${height}`}
+          style={{ "--width": `${width}px`, "--height": `${height}px` }}
+          {...handlers}
         >
-          {drawn.filter((edge) => !isRaised(edge)).map(drawWire)}
-          {[...layout.nodes].map(drawNode)}
-          <g pointer-events="none">{drawn.filter(isRaised).map(drawWire)}</g>
-          {drawn.map(drawLabel)}
-        </g>
-      </svg>
+          <defs>
+            {["neutral", "traced", "warn", "bad"].map((tone) => (
+              <marker
+                key={tone}
+                id={`arrow-${tone}`}
+                class={tone}
+                markerUnits="userSpaceOnUse"
+                markerWidth="8"
+                markerHeight="8"
+                refX="1"
+                refY="4"
+                orient="auto"
+              >
+                <path d="M0 0l8 4-8 4z" />
+              </marker>
+            ))}
+          </defs>
+          <g
+            class="viewport"
+            transform={`translate(${view.x} ${view.y}) scale(${view.zoom}) translate(${-layout.width / 2} ${-layout.height / 2})`}
+          >
+            <g aria-hidden="true">{drawn.toSorted((a, b) => layer(a) - layer(b)).map(drawWire)}</g>
+            {[...layout.nodes].map(drawNode)}
+            {drawn.map(drawLabel)}
+          </g>
+        </svg>
+      </div>
       <div class="legend">
         <span class="series neutral">Traffic</span>
         <span class="series warn">Errors</span>

@@ -1,30 +1,19 @@
 import { graphlib, layout } from "@dagrejs/dagre";
+import { inColumns, type Link, type Placement, type Point } from "./graph-columns";
 
-export const NAME_LENGTH_MAX = 28;
-export const NODE_HEIGHT = 48;
-const LAYERED_EDGES_MAX = 50;
-const PACKED_ROWS = 15;
-const PACKED_TIERS_MAX = 8;
-
-interface Point {
-  x: number;
-  y: number;
-}
-
-type Link = [source: string, destination: string];
-
-interface Placement {
-  width: number;
-  height: number;
-  nodes: Map<string, Point>;
-  /** For each edge, where it passes through a column of nodes. */
-  crossings: Point[][];
-}
+const NODE_HEIGHT = 48;
+const DENSE_NODE_HEIGHT = 24;
+const LAYERED_EDGES_MAX = 30;
+const LAYERED_NODES_MAX = 18;
 
 interface Layout extends Omit<Placement, "crossings"> {
   nodeWidth: number;
+  nodeHeight: number;
+  /** Longer names are shortened. */
+  nameLength: number;
   dense: boolean;
-  edges: { path: string; label: Point }[];
+  /** `labels` are the possible positions of an edge's label, best first. */
+  edges: { path: string; labels: Point[] }[];
 }
 
 /** A curve that passes horizontally through each point. */
@@ -39,15 +28,18 @@ function curve(points: Point[]): string {
     .join("");
 }
 
-/** Picks a point on the curve from `a` to `b` that is clear of the labels in `taken`, and adds it to them. */
-function placeLabel(a: Point, b: Point, taken: Point[]): Point {
-  const at = (t: number) => ({
+function pointsBetween(a: Point, b: Point): Point[] {
+  return [0.5, 0.6, 0.4, 0.7, 0.3, 0.76, 0.24].map((t) => ({
     x: a.x + (b.x - a.x) * (1.5 * t * (1 - t) + t ** 3),
     y: a.y + (b.y - a.y) * t * t * (3 - 2 * t),
-  });
+  }));
+}
+
+/** Picks a position that is clear of the labels in `taken`, if possible, and adds it to them. */
+export function placeLabel(positions: Point[], taken: Point[]): Point {
   const isClear = ({ x, y }: Point) =>
     taken.every((other) => Math.abs(other.x - x) > 70 || Math.abs(other.y - y) > 26);
-  const point = [0.5, 0.6, 0.4, 0.7, 0.3, 0.76, 0.24].map(at).find(isClear) ?? at(0.5);
+  const point = positions.find(isClear) ?? positions[0] ?? { x: 0, y: 0 };
   taken.push(point);
   return point;
 }
@@ -82,76 +74,51 @@ function layered(links: Link[], nodeWidth: number): Placement {
   return { width: size.width, height: size.height, nodes, crossings };
 }
 
-/** Groups services by their distance from an entry point. A caller's upstreams stay together. */
-function tiersOf(links: Link[]): string[][] {
-  const unplaced = new Set(links.flat());
-  const tiers: string[][] = [];
-  let next = [...unplaced].filter((name) => !links.some(([, destination]) => destination === name));
-  while (unplaced.size) {
-    const tier = next.filter((name) => unplaced.delete(name));
-    if (tier.length) tiers.push(tier);
-    // A cycle may have no entry point.
-    next = tier.length
-      ? tier.flatMap((name) => links.filter(([source]) => source === name).map((link) => link[1]))
-      : [...unplaced].slice(0, 1);
-  }
-  return tiers;
-}
-
-/** Packs a large graph into columns. A layered layout would be slow, and too tall to read. */
-function packed(links: Link[], nodeWidth: number): Placement {
-  const tiers = tiersOf(links);
-  const columns = (tiers.length > PACKED_TIERS_MAX ? [tiers.flat()] : tiers).flatMap((tier) => {
-    const length = Math.ceil(tier.length / PACKED_ROWS);
-    return Array.from({ length }, (_, column) =>
-      tier.slice((column * tier.length) / length, ((column + 1) * tier.length) / length),
-    );
-  });
-  const [pitchX, pitchY] = [nodeWidth + 44, NODE_HEIGHT + 10];
-  const height = (Math.max(...columns.map((column) => column.length)) + 0.5) * pitchY;
-  const nodes = new Map(
-    columns.flatMap((column, x) =>
-      column.map(
-        (name, y) =>
-          [name, { x: (x + 0.5) * pitchX, y: height / 2 + (y + 0.5 - column.length / 2) * pitchY }] as const,
-      ),
-    ),
-  );
-  return { width: columns.length * pitchX, height, nodes, crossings: [] };
-}
-
 /** Places callers to the left of the services that they call. Edges keep their order. */
 export function layOut(links: Link[]): Layout {
-  const nodeWidth =
-    44 + 8 * Math.min(NAME_LENGTH_MAX, Math.max(12, ...links.flat().map((name) => name.length)));
-  const dense = links.length > LAYERED_EDGES_MAX;
-  const { crossings, ...placement } = (dense ? packed : layered)(links, nodeWidth);
-  const labels: Point[] = [];
+  const names = [...new Set(links.flat())];
+  const dense = links.length > LAYERED_EDGES_MAX || names.length > LAYERED_NODES_MAX;
+  const nameLength = Math.min(dense ? 18 : 28, Math.max(12, ...names.map((name) => name.length)));
+  const nodeWidth = dense ? 12 + 6 * nameLength : 44 + 8 * nameLength;
+  const nodeHeight = dense ? DENSE_NODE_HEIGHT : NODE_HEIGHT;
+  const { crossings, ...placement } = dense
+    ? inColumns(links, nodeWidth, nodeHeight)
+    : layered(links, nodeWidth);
   const edges = links.map((link, i) => {
     const [from, to] = link.map((name) => placement.nodes.get(name)) as [Point, Point];
-    if (from === to) {
-      const top = from.y - NODE_HEIGHT / 2;
-      return { path: `M${from.x - 50},${top}c0,-20 100,-20 100,0`, label: { x: from.x, y: top - 14 } };
+    if (from === to && !dense) {
+      const top = from.y - nodeHeight / 2;
+      return { path: `M${from.x - 50},${top}c0,-20 100,-20 100,0`, labels: [{ x: from.x, y: top - 14 }] };
     }
     if (from.x === to.x) {
       const x = from.x + nodeWidth / 2;
+      const bulge = x + Math.min(40, 22 + Math.abs(to.y - from.y) / 12);
       return {
-        path: `M${x},${from.y}C${x + 40},${from.y} ${x + 40},${to.y} ${x + 7},${to.y}`,
-        label: { x: x + 30, y: (from.y + to.y) / 2 },
+        path: `M${x},${from.y - 6}C${bulge},${from.y - 6} ${bulge},${to.y + 6} ${x + 7},${to.y + 6}`,
+        labels: [{ x: x + 38, y: (from.y + to.y) / 2 }],
       };
     }
-    const side = (Math.sign(to.x - from.x) * nodeWidth) / 2;
+    const direction = Math.sign(to.x - from.x);
+    const side = (direction * nodeWidth) / 2;
     const lanes = (crossings[i] ?? []).flatMap(({ x, y }) => [
       { x: x - side, y },
       { x: x + side, y },
     ]);
-    // Edges fan out along a node's side. Backward edges are offset from their forward twins.
+    // Edges fan out along a large node's side. Backward edges are offset from their forward twins.
+    const fan = dense ? 0 : 14;
     const port = (node: Point, other: Point) =>
-      node.y + (side < 0 ? 19 : Math.max(-14, Math.min(14, (other.y - node.y) / 8)));
+      node.y + (side < 0 ? nodeHeight / 2 - 5 : Math.max(-fan, Math.min(fan, (other.y - node.y) / 8)));
     const start = { x: from.x + side, y: port(from, lanes[0] ?? to) };
-    const end = { x: to.x - side * 1.1, y: port(to, lanes.at(-1) ?? from) };
+    const end = { x: to.x - side - direction * 7, y: port(to, lanes.at(-1) ?? from) };
     const [a = start, b = end] = lanes;
-    return { path: curve([start, ...lanes, end]), label: placeLabel(a, b, labels) };
+    // A lane is too narrow for a label in a dense graph, so the label goes between two columns.
+    const labels = dense
+      ? [
+          ...pointsBetween(lanes.at(-1) ?? start, end).slice(0, 3),
+          ...pointsBetween(start, lanes[0] ?? end).slice(0, 3),
+        ]
+      : pointsBetween(a, b);
+    return { path: curve([start, ...lanes, end]), labels };
   });
-  return { ...placement, nodeWidth, dense, edges };
+  return { ...placement, nodeWidth, nodeHeight, nameLength, dense, edges };
 }

@@ -1,55 +1,43 @@
-import { useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { useFlows, useSummary, useTraffic } from "../api/reads";
-import type { Flow, Pair, Rates, Summary, Traffic } from "../api/types";
+import type { Pair, Rates, Summary, Traffic } from "../api/types";
 import { Filter } from "../components/controls";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded, NoMatches, Notice, Page } from "../components/layout";
 import { Facts, HealthBar, ServiceLink, Status, isConcrete, pairText } from "../components/text";
-import { count, errorsOf, latency, meshctl, rate, search } from "../format";
+import { errorsOf, latency, meshctl, nameList, plural, rate, search } from "../format";
 import { Breakdown } from "../panels/breakdown";
 import { serviceState } from "../panels/catalog";
 import { NoTraffic, Period } from "../panels/charts";
 import { Explanation } from "../panels/explanation";
 import { Checks } from "../panels/findings";
-import { ExplainLink, FlowTable, OmittedFlows, callOf, stillDenied } from "../panels/flows";
-import { GraphCanvas, type Edge } from "../panels/graph-canvas";
+import { ExplainLink, FlowTable, OmittedFlows, callOf } from "../panels/flows";
+import { GraphCanvas } from "../panels/graph-canvas";
+import {
+  ANY_TAG,
+  EDGES_MAX,
+  GROUP_PREFIX,
+  SERVICES_MAX,
+  collectEdges,
+  endsOf,
+  groupEdges,
+  groupsOf,
+  isFailing,
+  limitEdges,
+  tagPrefixes,
+  type Edge,
+} from "../panels/graph-edges";
+import { CallList } from "../panels/graph-list";
 import { RelatedProblems, aboutPair, aboutService } from "../panels/problems";
 import { ErrorShare } from "../panels/rates";
 import { usePeriod } from "../period";
 import { href, hrefWith, setParams, useParams } from "../router";
+import { phone, useStore } from "../store";
 
-const SERVICES_MAX = 100;
-const EDGES_MAX = 300;
-
-function collectEdges(traffic: Traffic | undefined, flows: Flow[] | undefined): Edge[] {
-  const edges = new Map<string, Edge>();
-  const add = (pair: Pair, fields: Partial<Edge>) =>
-    edges.set(pairText(pair), {
-      Source: pair.Source,
-      Destination: pair.Destination,
-      ...edges.get(pairText(pair)),
-      ...fields,
-    });
-  for (const rates of traffic?.Pairs ?? []) add(rates, { rates, denied: rates.Denied > 0 });
-  // Flows also show whether a denied call has succeeded since.
-  for (const flow of flows ?? []) add(flow, { flow, denied: false });
-  for (const flow of stillDenied(flows ?? [])) add(flow, { flow, denied: true });
-  return [...edges.values()];
-}
-
-/** Limits the graph's size. Edges in `drawn` stay, and denied edges come next. */
-function limitEdges(edges: Edge[], drawn: Set<string>): Edge[] {
-  const priority = (edge: Edge) => (drawn.has(pairText(edge)) ? 0 : edge.denied ? 1 : 2);
-  const names = new Set<string>();
-  const kept = edges
-    .toSorted((a, b) => priority(a) - priority(b))
-    .filter(({ Source, Destination }) => {
-      if (names.size + Number(!names.has(Source)) + Number(!names.has(Destination)) > SERVICES_MAX)
-        return false;
-      names.add(Source).add(Destination);
-      return true;
-    });
-  return kept.slice(0, EDGES_MAX).sort((a, b) => (pairText(a) < pairText(b) ? -1 : 1));
+function select(selected: string) {
+  setParams({ selected });
+  // On a phone, the details appear above the list.
+  if (phone.value) scrollTo(0, 0);
 }
 
 const RateFacts = ({ rates }: { rates?: Rates }) =>
@@ -111,23 +99,100 @@ function NodeDetails({ name, traffic, summary }: { name: string; traffic?: Traff
   );
 }
 
+function GroupBy({ summary }: { summary?: Summary }) {
+  const { group = "", expand } = useParams();
+  const prefixes = new Set([...tagPrefixes(summary), group].filter((each) => each && each !== ANY_TAG));
+  return (
+    <>
+      <select
+        aria-label="Grouping"
+        value={group}
+        onChange={(event) => setParams({ group: event.currentTarget.value, expand: "", selected: "" })}
+      >
+        <option value="">No grouping</option>
+        <option value={ANY_TAG}>Group by tag</option>
+        {[...prefixes].map((prefix) => (
+          <option key={prefix} value={prefix}>
+            Group by {prefix}…
+          </option>
+        ))}
+      </select>
+      {expand && (
+        <a class="button" href={hrefWith({ expand: "", selected: "" })}>
+          Collapse {expand}
+        </a>
+      )}
+    </>
+  );
+}
+
+function useFullScreen() {
+  const area = useRef<HTMLDivElement>(null);
+  const [active, setActive] = useState(false);
+  useEffect(() => {
+    const update = () => setActive(!!document.fullscreenElement);
+    document.addEventListener("fullscreenchange", update);
+    return () => document.removeEventListener("fullscreenchange", update);
+  }, []);
+  const toggle = () => void (active ? document.exitFullscreen() : area.current?.requestFullscreen());
+  return { area, active, toggle };
+}
+
+function Omitted({ all, drawn }: { all: Edge[]; drawn: Edge[] }) {
+  const [shown, names] = [new Set(drawn), endsOf(drawn)];
+  const omitted = all.filter((edge) => !shown.has(edge));
+  const services = [...endsOf(omitted)].filter((name) => !names.has(name)).sort();
+  const failing = omitted.filter(isFailing).map(pairText).sort();
+  return omitted.length ? (
+    <Notice tone={failing.length ? "warn" : "neutral"}>
+      The graph is limited to {SERVICES_MAX} services and {EDGES_MAX} service pairs. It omits{" "}
+      {plural(omitted.length, "pair")}
+      {services.length > 0 && ` and ${plural(services.length, "service")}: ${nameList(services)}`}.
+      {failing.length > 0 && ` Failing but not drawn: ${nameList(failing)}.`} Group or hide services, or show
+      only the neighbors of one.
+    </Notice>
+  ) : null;
+}
+
 export function GraphScreen() {
   const { since } = usePeriod();
-  const { service, selected = "", q = "", hide = "" } = useParams();
+  const { service, selected = "", q = "", hide = "", group = "", expand = "" } = useParams();
   const traffic = useTraffic({ since, service });
   const flows = useFlows({ since, service });
-  const summary = useSummary("services").data;
+  const catalog = useSummary("services");
+  const summary = catalog.data;
+  const asList = useStore(phone);
+  const fullScreen = useFullScreen();
   const hidden = hide.split(/[\s,]+/).filter(Boolean);
   const isShown = (pair: Pair) => !hidden.some((word) => pairText(pair).includes(word));
-  const all = collectEdges(traffic.data, flows.data?.Flows).filter(isShown);
+  const calls = collectEdges(traffic.data, flows.data?.Flows).filter(isShown);
+  const groups = new Map([...groupsOf(summary, asList ? "" : group)].filter(([, name]) => name !== expand));
+  const all = groupEdges(calls, groups);
   const drawn = useRef(new Set<string>());
-  // Waiting for both sources avoids a second layout.
-  const settled = [traffic, flows].every((result) => result.data ?? result.error);
+  // Waiting for all sources avoids a second layout.
+  const settled = [traffic, flows, ...(group ? [catalog] : [])].every(
+    (result) => result.data ?? result.error,
+  );
   const edges = settled ? limitEdges(all, drawn.current) : [];
   drawn.current = new Set(edges.map(pairText));
-  const edge = edges.find((each) => pairText(each) === selected);
-  const isSelected = (pair: Pair) =>
-    !selected || [pairText(pair), pair.Source, pair.Destination].includes(selected);
+  const edge = calls.find((each) => pairText(each) === selected);
+  function isSelected(pair: Pair) {
+    const [Source, Destination] = [
+      groups.get(pair.Source) ?? pair.Source,
+      groups.get(pair.Destination) ?? pair.Destination,
+    ];
+    const ids = [
+      pairText(pair),
+      pair.Source,
+      pair.Destination,
+      pairText({ Source, Destination }),
+      Source,
+      Destination,
+    ];
+    return !selected || ids.includes(selected);
+  }
+  const selectedCalls = selected ? calls.filter(isSelected) : [];
+  const isGroup = selected.startsWith(GROUP_PREFIX) && endsOf(all).has(selected);
 
   return (
     <Page
@@ -136,57 +201,71 @@ export function GraphScreen() {
       command={meshctl("graph", [], { since, service })}
       actions={<Period />}
     >
-      <div class="toolbar">
-        <Filter label="Find services" />
-        <Filter label="Hide services" param="hide" />
-        {service && (
-          <a class="button" href={hrefWith({ service: "" })}>
-            Show the whole mesh
-          </a>
-        )}
-      </div>
-      <Notice tone="neutral">
-        {settled &&
-          edges.length < all.length &&
-          `Showing ${edges.length} of ${count(all.length)} service pairs. Hide services, or select one and show only its neighbors.`}
-      </Notice>
-      <div class="graph">
-        <div class="card">
-          <Loaded<unknown> result={!settled ? {} : traffic.data || !flows.data ? traffic : flows}>
-            {() =>
-              edges.length ? (
-                <GraphCanvas
-                  key={service}
-                  edges={edges}
-                  summary={summary}
-                  selected={selected}
-                  find={q}
-                  onSelect={(id) => setParams({ selected: id !== selected && id })}
-                />
-              ) : hide ? (
-                <NoMatches />
-              ) : (
-                <NoTraffic traffic={traffic.data} />
-              )
-            }
-          </Loaded>
+      <div class="graph-area" ref={fullScreen.area}>
+        <div class="toolbar">
+          <Filter label="Find services" />
+          <Filter label="Hide services" param="hide" />
+          {!asList && <GroupBy summary={summary} />}
+          {service && (
+            <a class="button" href={hrefWith({ service: "" })}>
+              Show the whole mesh
+            </a>
+          )}
+          {!asList && document.fullscreenEnabled && (
+            <button class="button full-screen" onClick={fullScreen.toggle}>
+              {fullScreen.active ? "Exit full screen" : "Full screen"}
+            </button>
+          )}
         </div>
-        {selected && edges.some(isSelected) && (
-          <Card
-            title={selected}
-            actions={
-              <button class="close" aria-label="Close details" onClick={() => setParams({ selected: "" })}>
-                <Icon name="close" />
-              </button>
-            }
-          >
-            {edge ? (
-              <EdgeDetails edge={edge} />
-            ) : (
-              <NodeDetails name={selected} traffic={traffic.data} summary={summary} />
-            )}
-          </Card>
-        )}
+        {settled && !asList && <Omitted all={all} drawn={edges} />}
+        <div class="graph">
+          <div class="card">
+            <Loaded<unknown> result={!settled ? {} : traffic.data || !flows.data ? traffic : flows}>
+              {() =>
+                edges.length && asList ? (
+                  <CallList edges={search(calls, q, pairText)} onSelect={select} />
+                ) : edges.length ? (
+                  <GraphCanvas
+                    key={service}
+                    edges={edges}
+                    summary={summary}
+                    groups={groups}
+                    selected={selected}
+                    find={q}
+                    onSelect={(id) => setParams({ selected: id !== selected && id })}
+                  />
+                ) : hide ? (
+                  <NoMatches />
+                ) : (
+                  <NoTraffic traffic={traffic.data} />
+                )
+              }
+            </Loaded>
+          </div>
+          {selectedCalls.length > 0 && (
+            <Card
+              title={selected}
+              actions={
+                <button class="close" aria-label="Close details" onClick={() => setParams({ selected: "" })}>
+                  <Icon name="close" />
+                </button>
+              }
+            >
+              {edge && <EdgeDetails edge={edge} />}
+              {isGroup && (
+                <div class="padded">
+                  <a class="button small" href={hrefWith({ expand: selected, selected: "" })}>
+                    Expand group
+                  </a>
+                </div>
+              )}
+              {endsOf(selectedCalls).has(selected) && (
+                <NodeDetails name={selected} traffic={traffic.data} summary={summary} />
+              )}
+              {!edge && <CallList key={selected} edges={selectedCalls} onSelect={select} />}
+            </Card>
+          )}
+        </div>
       </div>
       {edge && isConcrete(edge.Source) && isConcrete(edge.Destination) && (
         <Breakdown source={edge.Source} destination={edge.Destination} />

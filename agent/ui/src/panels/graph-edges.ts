@@ -1,0 +1,123 @@
+// Which edges the graph has: collected from traffic and flows, grouped by tag, and limited in number.
+import type { Flow, Pair, Rates, Summary, Traffic } from "../api/types";
+import { pairText, type Tone } from "../components/text";
+import { callsOf, errorsOf, isListener, plural, rate } from "../format";
+import { stillDenied } from "./flows";
+import { HIGH_ERROR_RATE, errorTone } from "./rates";
+
+export interface Edge extends Pair {
+  rates?: Rates;
+  denied?: boolean;
+  /** A recorded call to explain: a denied one, if there is any. */
+  flow?: Flow;
+  /** The service pairs behind an edge to or from a group. */
+  members?: Edge[];
+}
+
+export const SERVICES_MAX = 100;
+export const EDGES_MAX = 300;
+export const GROUP_PREFIX = "tag/";
+export const ANY_TAG = "*";
+export const TONE_ORDER: Tone[] = ["bad", "warn", "neutral", "good"];
+
+export const worstTone = (tones: Tone[]) => TONE_ORDER.find((tone) => tones.includes(tone)) ?? "neutral";
+
+export function describe({ denied, rates, members }: Edge): [Tone, string] {
+  if (members) {
+    const failing = members.filter(isFailing);
+    const text = failing.length ? `${failing.length} failing` : plural(members.length, "pair");
+    return [worstTone(failing.map((each) => describe(each)[0])), text];
+  }
+  if (denied) return ["bad", "denied"];
+  const share = (rates && errorsOf(rates)) ?? 0;
+  if (share >= HIGH_ERROR_RATE) return [errorTone(share), `${Math.round(share * 100)}% errors`];
+  return ["neutral", rates ? rate(rates) : "no rate"];
+}
+
+export const isFailing = (edge: Edge): boolean => describe(edge)[0] !== "neutral";
+
+export const volume = ({ rates, members = [] }: Edge): number =>
+  members.reduce((sum, each) => sum + volume(each), rates ? callsOf(rates) : 0);
+
+export const endsOf = (edges: Pair[]) => new Set(edges.flatMap((edge) => [edge.Source, edge.Destination]));
+
+export function collectEdges(traffic: Traffic | undefined, flows: Flow[] | undefined): Edge[] {
+  const edges = new Map<string, Edge>();
+  const add = (pair: Pair, fields: Partial<Edge>) =>
+    edges.set(pairText(pair), {
+      Source: pair.Source,
+      Destination: pair.Destination,
+      ...edges.get(pairText(pair)),
+      ...fields,
+    });
+  for (const rates of traffic?.Pairs ?? []) add(rates, { rates, denied: rates.Denied > 0 });
+  // Flows also show whether a denied call has succeeded since.
+  for (const flow of flows ?? []) add(flow, { flow, denied: false });
+  for (const flow of stillDenied(flows ?? [])) add(flow, { flow, denied: true });
+  return [...edges.values()].filter((edge) => !isListener(edge.Destination));
+}
+
+/** Prefixes such as "team=" that several tags share. */
+export function tagPrefixes(summary?: Summary): string[] {
+  const tags = new Set(summary?.Services.flatMap((each) => each.Tags));
+  const prefixes = [...tags].flatMap((tag) => /^[^=:-]+[=:-]/.exec(tag) ?? []).sort();
+  return [...new Set(prefixes.filter((prefix, i) => prefix === prefixes[i + 1]))];
+}
+
+/** Maps each service to the group of its rarest tag that starts with `prefix` and that another service has too. */
+export function groupsOf(summary: Summary | undefined, prefix: string): Map<string, string> {
+  const services = (prefix && summary?.Services) || [];
+  const uses = new Map<string, number>();
+  const usesOf = (tag: string) => uses.get(tag) ?? 0;
+  for (const tag of services.flatMap((each) => each.Tags)) uses.set(tag, usesOf(tag) + 1);
+  return new Map(
+    services.flatMap(({ Name, Tags }) =>
+      Tags.filter((tag) => usesOf(tag) > 1 && (prefix === ANY_TAG || tag.startsWith(prefix)))
+        .sort((a, b) => usesOf(a) - usesOf(b) || (a < b ? -1 : 1))
+        .slice(0, 1)
+        .map((tag) => [Name, GROUP_PREFIX + tag] as const),
+    ),
+  );
+}
+
+export function groupEdges(edges: Edge[], groups: Map<string, string>): Edge[] {
+  const merged = new Map<string, Edge>();
+  for (const edge of edges) {
+    const pair = {
+      Source: groups.get(edge.Source) ?? edge.Source,
+      Destination: groups.get(edge.Destination) ?? edge.Destination,
+    };
+    const id = pairText(pair);
+    const members = merged.get(id)?.members ?? [];
+    members.push(edge);
+    merged.set(id, id === pairText(edge) ? edge : { ...pair, members });
+  }
+  return [...merged.values()];
+}
+
+/** Limits the graph's size. Edges in `drawn` stay, failing edges come next, and then the busiest. */
+export function limitEdges(edges: Edge[], drawn: Set<string>): Edge[] {
+  const names = new Set<string>();
+  const kept = edges
+    .map((edge) => ({ edge, priority: drawn.has(pairText(edge)) ? 0 : isFailing(edge) ? 1 : 2 }))
+    .sort((a, b) => a.priority - b.priority || volume(b.edge) - volume(a.edge))
+    .map(({ edge }) => edge)
+    .filter(({ Source, Destination }) => {
+      const added = new Set([Source, Destination].filter((name) => !names.has(name)));
+      if (names.size + added.size > SERVICES_MAX) return false;
+      names.add(Source).add(Destination);
+      return true;
+    });
+  return kept.slice(0, EDGES_MAX).sort((a, b) => (pairText(a) < pairText(b) ? -1 : 1));
+}
+
+/** The edges on all call paths that lead to or from `name`. */
+export function pathsThrough(edges: Edge[], name: string): Set<Edge> {
+  const follow = (near: keyof Pair, far: keyof Pair) => {
+    const reached = new Set([name]);
+    // A set's iterator also visits the items that are added meanwhile.
+    for (const each of reached) for (const edge of edges) if (edge[near] === each) reached.add(edge[far]);
+    return edges.filter((edge) => reached.has(edge[near]));
+  };
+  return new Set([...follow("Source", "Destination"), ...follow("Destination", "Source")]);
+}
