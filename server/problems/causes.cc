@@ -10,11 +10,14 @@
 namespace mesh::server {
 namespace {
 
+constexpr std::size_t kBlockedLinksMax = 1024;
 constexpr std::string_view kRoutingKinds =
     "service-router service-splitter service-resolver http-route tcp-route";
 constexpr std::string_view kNetworkReasons = "HOST_UNREACHABLE HOST_TIMEOUT HOST_LOST";
 constexpr std::string_view kTrustReasons =
     "HANDSHAKE_FAILED PEER_UNTRUSTED PEER_NO_LONGER_TRUSTED NO_IDENTITY";
+constexpr std::string_view kTimeoutReasons = "ANSWER_TIMEOUT IDLE_TIMEOUT RESET_BY_SOURCE";
+constexpr Duration kRegistrationLead = seconds(20);  // time for a new instance's first check to pass
 constexpr std::string_view kNoInstanceReasons = "NO_HEALTHY_INSTANCE NO_ROUTE";
 
 // In `cause`, {0} is the destination and {1} its callers.
@@ -50,8 +53,7 @@ constexpr ReasonRule kReasonRules[] = {
      "{0} refuses connections: its application is not listening on the registered port.", "service"},
     {"CONNECT_TIMEOUT", "not-accepting", "{0} does not accept connections in time.", "service"},
     {"RESET_BY_DESTINATION", "reset", "{0} accepts connections and then resets or closes them.", "service"},
-    {"ANSWER_TIMEOUT IDLE_TIMEOUT RESET_BY_SOURCE", "timeout",
-     "{0} does not respond before its callers time out.",
+    {kTimeoutReasons, "timeout", "{0} does not respond before its callers time out.",
      "service service-router service-resolver service-defaults"},
     {kTrustReasons, "tls", "Mutual TLS between {1} and {0} fails.", "mesh"},
 };
@@ -62,6 +64,15 @@ bool has_name(const std::vector<std::string>& names, std::string_view name) {
 
 std::string rough_seconds(double value) {
   return value < 1 ? fmt::format("{:g} ms", std::round(value * 1e5) / 100) : fmt::format("{:g} s", value);
+}
+
+model::ProblemAction probe_action(const std::string& source, const std::string& destination) {
+  model::ProblemAction probe = command_action("Test each hop of the call.", "explain --probe", source);
+  probe.kind = "probe";
+  probe.command += " " + shell_word(destination);
+  probe.source = source;
+  probe.destination = destination;
+  return probe;
 }
 
 class SymptomDiagnosis {
@@ -77,7 +88,8 @@ class SymptomDiagnosis {
 
   model::Problem run() {
     describe_symptom();
-    const bool explained = blame_finding() || blame_check() || blame_network() || blame_missing_instances();
+    const bool explained = blame_finding() || blame_check() || blame_network() || blame_missing_instances() ||
+                           blame_stalled_dependency();
     if (!explained && !blame_reason()) blame_application();
     add_events();
     add_general_actions();
@@ -102,7 +114,9 @@ class SymptomDiagnosis {
   void describe_symptom();
   bool blame_finding();
   bool blame_check();
+  [[nodiscard]] bool is_reached_from_elsewhere() const;
   bool blame_network();
+  bool blame_stalled_dependency();
   bool blame_missing_instances();
   bool blame_reason();
   void blame_application();
@@ -166,12 +180,13 @@ void SymptomDiagnosis::describe_symptom() {
     model::CommonFactor& common = problem_.common.emplace_back();
     common.dimension = enum_text(dimension);
     common.value = found.value;
-    common.share = found.share;
-    common.call_share = found.call_share;
+    common.share = rounded_figure(found.share);
+    common.call_share = rounded_figure(found.call_share);
     if (problem_.evidence.size() >= 4) continue;
-    problem_.evidence.push_back(
-        fmt::format("{:.0f}% of the affected calls have {} {}, compared with {:.0f}% of all calls.",
-                    100 * found.share, common.dimension, found.value, 100 * found.call_share));
+    const std::string usual =
+        outcome ? "" : fmt::format(", compared with {:.0f}% of all calls", 100 * found.call_share);
+    problem_.evidence.push_back(fmt::format("{:.0f}% of the affected calls share the {} {}{}.",
+                                            100 * found.share, common.dimension, found.value, usual));
   }
   problem_.named_nodes = {host_.value, caller_host_.value,
                           instance_.value.substr(0, instance_.value.find('/'))};
@@ -221,6 +236,16 @@ bool SymptomDiagnosis::blame_check() {
   return true;
 }
 
+// Calls within the failing host do not count, because they do not use the network.
+bool SymptomDiagnosis::is_reached_from_elsewhere() const {
+  const auto succeeds = [this](const SliceTally& slice) {
+    return slice.dimension == model::TrafficDimension::CallerHost && slice.value != caller_host_.value &&
+           slice.value != host_.value;
+  };
+  return context_.working.destinations.contains(host_.value) ||
+         (caller_host_.stands_out && std::ranges::any_of(symptom_.slices, succeeds));
+}
+
 bool SymptomDiagnosis::blame_network() {
   if (!is_among(reason_, kNetworkReasons)) return false;
   dimension_ = "host";
@@ -235,23 +260,28 @@ bool SymptomDiagnosis::blame_network() {
   const std::string& from = caller_host_.value;
   const std::string& to = host_.value;
   const Factor zone = factor(model::TrafficDimension::Zone);
+  const auto& blocked = context_.working.blocked;
+  const bool several_callers =
+      std::ranges::count_if(blocked, [&](const auto& link) { return link.second == to; }) > 1;
+  const bool several_hosts =
+      std::ranges::count_if(blocked, [&](const auto& link) { return link.first == from; }) > 1;
   const bool others_reach_it = to.empty()
                                    ? caller_host_.stands_out || !context_.working.callers.contains(from)
-                                   : caller_host_.stands_out || context_.working.destinations.contains(to);
+                                   : !several_callers && (several_hosts || is_reached_from_elsewhere());
   if (to.empty() && zone.stands_out && !caller_host_.stands_out) {
     problem_.id = "zone " + zone.value;
     conclude("zone", fmt::format("The hosts in zone {} cannot be reached on their mesh port.", zone.value));
   } else if (!from.empty() && others_reach_it) {
     problem_.node = from;
     conclude("caller-host", fmt::format("Host {} cannot reach the mesh port of {}.", from,
-                                        to.empty() ? "the hosts of " + service_ : to));
+                                        several_hosts || to.empty() ? "several other hosts" : to));
   } else if (!to.empty()) {
     problem_.node = to;
     conclude(
         "unreachable-host",
         fmt::format(
             "The mesh port of host {} cannot be reached{}: it is blocked, or the agent does not respond.", to,
-            from.empty() ? "" : " from " + from));
+            from.empty() || several_callers ? "" : " from " + from));
   } else {
     conclude("unreachable-host",
              fmt::format("The mesh port of several hosts of {} cannot be reached.", service_));
@@ -282,6 +312,25 @@ bool SymptomDiagnosis::blame_missing_instances() {
                     subset.value.empty() ? "a service, subset or port" : "a subset, " + subset.value + ","));
     problem_.actions = {command_action("Show where its calls are routed.", "routes show", service_)};
   }
+  return true;
+}
+
+// A call is counted when it ends, so a dependency that hangs shows only as the absence of its calls.
+bool SymptomDiagnosis::blame_stalled_dependency() {
+  const bool waits = symptom_.p99 >= std::max(1.0, 4 * symptom_.usual_p99);
+  if (context_.stalled.empty() || !waits || !(reason_.empty() || is_among(reason_, kTimeoutReasons)))
+    return false;
+  const std::string& dependency = context_.stalled.front();
+  conclude(
+      "stalled",
+      fmt::format(
+          "{0} probably does not respond: {1} takes unusually long, and its calls to {0} no longer complete.",
+          name_list(context_.stalled), service_));
+  problem_.id = "service " + dependency;
+  problem_.services.insert(problem_.services.end(), context_.stalled.begin(), context_.stalled.end());
+  if (catalog().has_service(service_) && !model::is_peer_key(service_))
+    problem_.actions = {probe_action(service_, dependency)};
+  dimension_ = "path";
   return true;
 }
 
@@ -333,11 +382,6 @@ bool SymptomDiagnosis::blame_reason() {
   } else if (rule->rule == "not-listening") {
     problem_.actions = {
         advice_action(fmt::format("Start the application of {}, or correct its registered port.", service_))};
-  } else if (rule->rule == "timeout" && !context_.stalled.empty()) {
-    problem_.cause += fmt::format(" Its calls to {} no longer complete, so it may be waiting for them.",
-                                  name_list(context_.stalled));
-    problem_.named_services.insert(problem_.named_services.end(), context_.stalled.begin(),
-                                   context_.stalled.end());
   }
   only_latest_changes_ = rule->rule == "timeout";
   return true;
@@ -390,6 +434,7 @@ bool SymptomDiagnosis::can_cause(const model::ProblemEvent& event) const {
   const bool deleted = event.action == "deleted";
   if (event.kind != "service") return !deleted || is_among(problem_.rule, "denied no-instance authorizer");
   if (problem_.rule == "no-instance") return event.action != "created";
+  if (event.time < symptom_.since - kRegistrationLead) return false;
   return !deleted && (instance_.value.empty() || event.name == instance_.value);
 }
 
@@ -439,15 +484,8 @@ void SymptomDiagnosis::add_general_actions() {
   const bool registered = catalog().has_service(service_);
   const bool local = !model::is_peer_key(service_);
   if (registered && !reason_.empty() && catalog().has_service(symptom_.source) &&
-      !model::is_peer_key(symptom_.source)) {
-    model::ProblemAction probe =
-        command_action("Test each hop of the call.", "explain --probe", symptom_.source);
-    probe.kind = "probe";
-    probe.command += " " + shell_word(service_);
-    probe.source = symptom_.source;
-    probe.destination = service_;
-    actions.push_back(std::move(probe));
-  }
+      !model::is_peer_key(symptom_.source))
+    actions.push_back(probe_action(symptom_.source, service_));
   actions.push_back(command_action(fmt::format("Compare the calls by {}.", dimension_), "traffic", service_));
   actions.back().command += " --by " + dimension_;
   if (registered && local && reason_.empty())
@@ -456,6 +494,19 @@ void SymptomDiagnosis::add_general_actions() {
 }
 
 }  // namespace
+
+void WorkingHosts::note_blocked(const Symptom& symptom) {
+  if (symptom.ended || !is_among(main_reason(symptom), kNetworkReasons)) return;
+  for (const SliceTally& to : symptom.slices) {
+    if (to.dimension != model::TrafficDimension::Host || to.errors + to.retried < 1) continue;
+    for (const SliceTally& from : symptom.slices) {
+      const bool fails = from.errors >= 1 || symptom.kind == SymptomKind::Retried;
+      if (from.dimension == model::TrafficDimension::CallerHost && fails && from.value != to.value &&
+          blocked.size() < kBlockedLinksMax)
+        blocked.emplace(from.value, to.value);
+    }
+  }
+}
 
 model::Problem diagnose_symptom(const Symptom& symptom, const CauseContext& context) {
   return SymptomDiagnosis(symptom, context).run();

@@ -9,10 +9,13 @@
 
 namespace mesh::server {
 
-// The hosts that completed calls with other hosts in the latest step.
+// The hosts that completed calls with other hosts in the latest step, and those that could not.
 struct WorkingHosts {
   std::set<std::string> destinations;
   std::set<std::string> callers;
+  std::set<std::pair<std::string, std::string>> blocked;  // the caller's host and the instance's
+
+  void note_blocked(const Symptom& symptom);
 };
 
 struct CauseContext {

@@ -132,9 +132,15 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
   for (const model::TrafficSlice& slice : pair.slices) {
     if (slice_is(slice, model::TrafficDimension::Instance)) step.retried += static_cast<float>(slice.retried);
   }
-  if (step.errors > 0) restart_like_ = fails_like_restart(pair, step.errors);
+  if (step.errors > 0) {
+    const bool was_restart_like = std::exchange(restart_like_, fails_like_restart(pair, step.errors));
+    // Another kind of failure, or one after a clean step, is a new incident even if the last has not cleared.
+    const bool differs = was_restart_like != restart_like_ || errors_.good_calls >= kBusyCalls;
+    if (errors_.critical && differs && step.error_share() >= 0.1) errors_.since = start;
+  }
 
   const std::size_t slow_bucket = judge_latency(pair, step, start);
+  track_avoided(pair, step, slow_bucket, start);
   if (keep_slices || !outages_.empty()) track_outages(pair, step, start);
   judge_errors(step, start);
 
@@ -160,6 +166,7 @@ bool PairWindow::end_step(WallTime start) {
     errors_ = {};
     slow_ = {};
     past_ = {};
+    avoided_.reset();
     outages_ = std::vector<Outage>();
     slices_ = std::vector<SliceTally>();
     weighted_ = {};
@@ -259,6 +266,48 @@ std::size_t PairWindow::judge_latency(const model::PairCounts& pair, CallTally& 
   return bucket;
 }
 
+// The load balancer soon avoids a slow instance, which leaves only a rare slow call as evidence.
+void PairWindow::track_avoided(const model::PairCounts& pair, const CallTally& step, std::size_t slow_bucket,
+                               WallTime start) {
+  if (avoided_ != nullptr) {
+    avoided_->calls += step.calls;
+    if (start - avoided_->latest > model::kTrafficStep * kEjectionSteps) avoided_.reset();
+  }
+  const auto is_instance = [](const auto& slice) {
+    return slice_is(slice, model::TrafficDimension::Instance) && slice.value != model::kOtherSlices;
+  };
+  const auto instances = static_cast<float>(std::ranges::count_if(pair.slices, is_instance));
+  for (const model::TrafficSlice& slice : pair.slices) {
+    if (!is_instance(slice) || slice.calls == 0) continue;
+    const float slow = calls_from_bucket(slice_latencies(slice), slow_bucket);
+    if (avoided_ != nullptr && avoided_->instance == slice.value) {
+      avoided_->slow += slow;
+      avoided_->latest = start;
+      if (slow < static_cast<float>(slice.calls)) avoided_.reset();
+    }
+    if (avoided_ == nullptr && slow > 0 && slow == step.slow && instances > 1) {
+      const auto above = static_cast<float>(model::kTrafficLatencyBounds.at(slow_bucket - 1));
+      avoided_ = std::make_unique<AvoidedInstance>(
+          AvoidedInstance{slice.value, start, start, step.calls, 1, instances, above});
+    }
+  }
+}
+
+Symptom PairWindow::describe_avoided() const {
+  Symptom out;
+  out.kind = SymptomKind::Slow;
+  out.instance_outage = true;
+  out.since = avoided_->since;
+  out.latest = avoided_->latest;
+  out.recent = {.calls = avoided_->calls, .slow = avoided_->slow};
+  out.slow_above = avoided_->slow_above;
+  out.weighted = out.recent;
+  const std::string host = avoided_->instance.substr(0, avoided_->instance.find('/'));
+  out.slices = {{model::TrafficDimension::Instance, avoided_->instance, avoided_->slow, 0, 0, avoided_->slow},
+                {model::TrafficDimension::Host, host, avoided_->slow, 0, 0, avoided_->slow}};
+  return out;
+}
+
 void PairWindow::track_outages(const model::PairCounts& pair, const CallTally& step, WallTime start) {
   using model::TrafficDimension;
   const auto instances = std::ranges::count_if(
@@ -290,7 +339,9 @@ void PairWindow::track_outages(const model::PairCounts& pair, const CallTally& s
     found->steps += down + static_cast<float>(successes == 0 ? std::max(0, found->unseen - 1) : 0);
     found->unseen = 0;
     found->failures += failures;
-    if (successes == 0 && found->steps >= kInstanceRestartSteps && found->failures >= 3)
+    if (successes == 0 &&
+        found->steps >= (restart_like_ || slice.errors == 0 ? kInstanceRestartSteps : 1.05F) &&
+        found->failures >= 3)
       found->confirmed = true;
   }
   std::erase_if(outages_, [](const Outage& outage) {
@@ -366,6 +417,9 @@ std::vector<Symptom> PairWindow::symptoms() const {
     found.push_back(describe(slow_, SymptomKind::Slow));
   } else if (errors_.active) {
     found.push_back(describe(errors_, SymptomKind::Errors));
+  } else if (avoided_ != nullptr && avoided_->slow >= 3 &&
+             avoided_->calls >= 8 * avoided_->slow * avoided_->instances) {
+    found.push_back(describe_avoided());
   } else {
     // An episode that has ended still explains the callers that take longer to prove their recovery.
     if (errors_.last.errors > 0 && last_step_ - errors_.latest <= kEchoLasts)

@@ -2,6 +2,8 @@
 // No I/O; one thread at a time.
 #pragma once
 
+#include <memory>
+
 #include "model/telemetry/traffic_history.h"
 #include "server/problems/symptom.h"
 
@@ -52,6 +54,16 @@ class PairWindow {
     std::uint8_t unseen = 0;
     bool confirmed = false;
   };
+  // An instance whose every call has been slow since its first slow one.
+  struct AvoidedInstance {
+    std::string instance;
+    WallTime since;
+    WallTime latest;
+    float calls = 0;  // of the whole pair
+    float slow = 0;
+    float instances = 0;  // that shared the calls before
+    float slow_above = 0;
+  };
   struct PastStep {
     float calls = 0;
     float errors = 0;
@@ -62,6 +74,9 @@ class PairWindow {
   [[nodiscard]] bool has_lasting_errors() const;
   // Sets `step.slow`, and returns the first latency bucket that counts as slow.
   std::size_t judge_latency(const model::PairCounts& pair, CallTally& step, WallTime start);
+  void track_avoided(const model::PairCounts& pair, const CallTally& step, std::size_t slow_bucket,
+                     WallTime start);
+  [[nodiscard]] Symptom describe_avoided() const;
   void track_outages(const model::PairCounts& pair, const CallTally& step, WallTime start);
   void keep_evidence(const model::PairCounts& pair, const CallTally& step, std::size_t slow_bucket);
   [[nodiscard]] const Outage* confirmed_outage() const;
@@ -72,6 +87,7 @@ class PairWindow {
   std::array<PastStep, kPastSteps> past_{};  // newest first
   Histogram baseline_{};
   std::vector<Outage> outages_;
+  std::unique_ptr<AvoidedInstance> avoided_;
   std::vector<SliceTally> slices_;
   CallTally weighted_;
   CallTally last_outage_;  // the latest step with failed attempts of an outage

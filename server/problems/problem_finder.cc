@@ -60,8 +60,8 @@ void add_affected_caller(SymptomGroup& group, const Symptom& symptom) {
   model::AffectedCaller& caller = group.callers.emplace_back();
   caller.name = symptom.source;
   caller.via = symptom.destination;
-  caller.errors = symptom.recent.error_share();
-  caller.p99 = symptom.p99;
+  caller.errors = rounded_figure(symptom.recent.error_share());
+  caller.p99 = rounded_figure(symptom.p99);
   group.services.push_back(symptom.destination);
   if (symptom.kind != SymptomKind::Retried && !model::is_node_source(symptom.source))
     group.services.push_back(symptom.source);
@@ -239,6 +239,7 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
     for (Symptom& symptom : at->second.symptoms()) {
       symptom.source = at->first.first;
       symptom.destination = at->first.second;
+      state.working.note_blocked(symptom);
       symptoms.push_back(std::move(symptom));
     }
     ++at;

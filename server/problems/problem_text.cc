@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 
 #include "base/text/shell.h"
 #include "base/text/utf8.h"
@@ -45,6 +46,8 @@ void sort_distinct_names(std::vector<std::string>& names) {
 }
 
 }  // namespace
+
+double rounded_figure(double value) { return std::round(value * 1e5) / 1e5; }
 
 void add_name(std::vector<std::string>& names, std::string_view value) {
   if (!value.empty() && std::ranges::find(names, value) == names.end()) names.emplace_back(value);

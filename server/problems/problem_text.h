@@ -18,6 +18,9 @@ void add_name(std::vector<std::string>& names, std::string_view value);
 [[nodiscard]] model::ProblemAction advice_action(std::string text);
 [[nodiscard]] model::ProblemAction doctor_action(std::string_view node);
 
+// Removes the digits that the finder's single-precision counts cannot support.
+[[nodiscard]] double rounded_figure(double value);
+
 // Adds what `other` knows to `into`, which keeps its title and cause.
 void merge_problem(model::Problem& into, const model::Problem& other);
 // Removes duplicates and applies the limits on lists and texts.

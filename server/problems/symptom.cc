@@ -47,8 +47,11 @@ Factor common_factor(const Symptom& symptom, model::TrafficDimension dimension) 
   const double other_calls = all_calls - calls;
   const double rate = top_bad / calls;
   // The other calls must be numerous enough that some would have been bad at the same rate.
-  const bool stands_out =
-      other_calls * rate >= 2 && rate >= kStandOutRatio * (all_bad - top_bad) / other_calls;
+  // A failed call belongs to the last instance tried, so the failed attempts elsewhere count too.
+  const bool of_instances = dimension <= model::TrafficDimension::Zone && symptom.kind == SymptomKind::Errors;
+  const double other_bad =
+      all_bad - top_bad + (of_instances ? std::max(0.0F, symptom.weighted.retried - top->retried) : 0);
+  const bool stands_out = other_calls * rate >= 2 && rate >= kStandOutRatio * other_bad / other_calls;
   return {top->value, top_bad / all_bad, calls / all_calls, stands_out};
 }
 

@@ -26,8 +26,13 @@ double accounted_calls(const Symptom& caller, const SymptomTraits& above, const 
 
   // A cause precedes its effect, although a call that hangs is only counted when it ends.
   const Duration lead = caller.since - dependency.since;
-  if (lead < -model::kTrafficStep * (waits ? 3 : 1) && !dependency.critical) return 0;
-  if (lead < -minutes(1) || (lead > minutes(2) && !dependency.critical && !waits)) return 0;
+  const bool late = waits || dependency.kind == SymptomKind::Slow;
+  // Stray errors can backdate a warning, so matching counts outweigh its start.
+  const bool matches = !caller.critical && dependency.confirmed && caller.kind == SymptomKind::Errors &&
+                       dependency.recent.errors >= 0.8 * caller.recent.errors;
+  if (!matches && lead < (dependency.critical ? -minutes(1) : -model::kTrafficStep * (late ? 3 : 1)))
+    return 0;
+  if (lead > minutes(2) && !dependency.critical && !waits) return 0;
   if (!dependency.confirmed && lead > model::kTrafficStep * 2 && !dependency.restart_like) return 0;
   if (!dependency.confirmed && dependency.latest + model::kTrafficStep * (waits ? 1 : 0) < caller.latest)
     return 0;

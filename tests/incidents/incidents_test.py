@@ -12,7 +12,7 @@ from tiers import SERVICES, running_tiers
 from harness import Failed, Steps, expect, wait_until
 
 PROMPT_SECONDS = 30
-PATIENCE_SECONDS = 90
+PATIENCE_SECONDS = 120
 BASELINE_SECONDS = 40  # of healthy traffic, before a service can be called slow
 # A diagnostic command may report a failure (1) or a denial (4), and `timeout` ends one that streams (124).
 COMMAND_STATUSES = (0, 1, 4, 124)

@@ -296,6 +296,26 @@ TEST_CASE("problems: one slow instance is named") {
   EXPECT(names(problem, "mail-c"));
 }
 
+TEST_CASE("problems: a slow instance that the load balancer avoids is named") {
+  Mesh mesh;
+  bool tried = true;
+  const Fault avoided = [&tried](Call& call) {
+    if (call.destination != "mail" || call.host != "b") return;
+    if (tried && call.number == 1)
+      call.took = 0.6;
+    else
+      call.host = "a";
+  };
+  for (int step = 0; step < 6; ++step) {
+    tried = step % 3 == 0;
+    REQUIRE(mesh.step(avoided).empty());
+  }
+  tried = true;
+  REQUIRE_EQ(mesh.step(avoided).size(), 1U);
+  EXPECT(names(mesh.problems[0], "mail-b"));
+  EXPECT(mesh.step().empty());
+}
+
 TEST_CASE("problems: a change is blamed only if it fits the symptom") {
   Mesh mesh;
   SUBCASE("a splitter") {
