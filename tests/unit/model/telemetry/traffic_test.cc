@@ -30,7 +30,7 @@ TEST_CASE("two readings give rates, shares and times of each pair, the busiest f
   EXPECT_EQ(fmt::format("{} {} {}", api.direction, api.source, api.destination), "outbound web api");
   EXPECT_EQ(fmt::format("{} {:.2f} {} {:.2f}", api.connections, api.refused, api.requests, api.failed), "100 0.10 100 0.10");
   EXPECT_EQ(fmt::format("{:.5f} {:.5f} {} {}", api.median, api.p99, api.sent, api.received), "0.00156 0.00200 10000 0");
-  EXPECT(api.calls > 0 && api.errors > 0);  // derived, since the calls metric is missing
+  EXPECT((api.calls > 0 && api.errors > 0));  // derived, since the calls metric is missing
   EXPECT_EQ(seen.pairs[1].source, "a\"b");
 }
 
