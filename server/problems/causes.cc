@@ -182,11 +182,6 @@ void SymptomDiagnosis::describe_symptom() {
     common.value = found.value;
     common.share = rounded_figure(found.share);
     common.call_share = rounded_figure(found.call_share);
-    if (problem_.evidence.size() >= 4) continue;
-    const std::string usual =
-        outcome ? "" : fmt::format(", compared with {:.0f}% of all calls", 100 * found.call_share);
-    problem_.evidence.push_back(fmt::format("{:.0f}% of the affected calls share the {} {}{}.",
-                                            100 * found.share, common.dimension, found.value, usual));
   }
   problem_.named_nodes = {host_.value, caller_host_.value,
                           instance_.value.substr(0, instance_.value.find('/'))};
@@ -342,7 +337,7 @@ std::string SymptomDiagnosis::locate() {
     if (!found.stands_out) continue;
     dimension_ = enum_text(dimension);
     problem_.rule = dimension_;
-    if (dimension == Instance || dimension == Host) problem_.node = host_.value;
+    if (dimension == Host) problem_.node = host_.value;
     if (dimension == Zone) problem_.id = "zone " + found.value;
     if (dimension == CallerHost) return "calls from host " + found.value;
     if (dimension != Instance) return fmt::format("{} {}", dimension_, found.value);

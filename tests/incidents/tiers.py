@@ -37,6 +37,7 @@ SERVICES = {
 PORTS = {name: port for port, name in enumerate(SERVICES, 7000)}
 PAIRS = sorted({(name, callee) for name, (*_, paths) in SERVICES.items()
                 for calls in paths.values() for callee, _ in calls})
+SUBSETS = {f"v{number}": {"Filter": f"Service.Meta.version == {number}"} for number in (1, 2, 3)}
 RATE = 3  # requests per second for each of the client's calls
 
 
@@ -84,8 +85,7 @@ class Tiers:
         self.token = self.server.be_first()["ManagementToken"]
         for pair in PAIRS:
             self.set_intention(*pair, "allow")
-        self.api.put("/v1/config", {"Kind": "service-resolver", "Name": "catalog", "Subsets": {
-            f"v{number}": {"Filter": f"Service.Meta.version == {number}"} for number in (1, 2, 3)}})
+        self.api.put("/v1/config", {"Kind": "service-resolver", "Name": "catalog", "Subsets": SUBSETS})
         for letter, host in reversed(self.on.items()):  # the client starts last
             names = [name for name, (_, letters, *_) in SERVICES.items() if letter in letters]
             for name in names:

@@ -27,7 +27,11 @@ export const TrafficUnknown = ({ summary }: { summary?: Summary }) => (
   </Notice>
 );
 
-export const problemColumn: Column<Counts> = { title: "Problem", value: (row) => row.Problem ?? "" };
+export const problemColumn: Column<Counts> = {
+  title: "Problem",
+  width: 200,
+  value: (row) => row.Problem ?? "",
+};
 export const instancesColumn: Column<Counts> = {
   title: "Passing checks",
   width: 220,
