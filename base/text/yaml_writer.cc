@@ -13,7 +13,8 @@ std::string yaml_text(std::string_view text) {
   const auto is_plain = [](char c) {
     return is_letter(c) || is_digit(c) || std::string_view("._-@").find(c) != std::string_view::npos;
   };
-  const bool is_word = text == "true" || text == "false" || text == "null" || text == "Null" || text == "NULL";
+  const bool is_word =
+      text == "true" || text == "false" || text == "null" || text == "Null" || text == "NULL";
   if (!text.empty() && is_letter(text.front()) && !is_word && std::all_of(text.begin(), text.end(), is_plain))
     return std::string(text);
   std::string quoted;

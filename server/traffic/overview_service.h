@@ -22,9 +22,8 @@ class OverviewService final : public Service {
   void compute(const Caller& caller, UniqueFunction<Bytes()> job, net::RpcReply reply);
 
   ServiceParts parts_;
-  net::WorkQueue queue_{parts_.loop.ref(),
-                        net::WorkerPool::cpu(),
-                        {.what = "summary queries", .capacity = kOverviewReadsMax}};
+  net::WorkQueue queue_{
+      parts_.loop.ref(), net::WorkerPool::cpu(), {.what = "summary queries", .capacity = kOverviewReadsMax}};
 };
 
 }  // namespace mesh::server

@@ -355,7 +355,8 @@ class MeshApi:
         summary = request(self.c, "summary")
         expect(summary["Stale"] and "api" in [row["Name"] for row in summary["Services"]], summary)
         outage = request(self.c, "problems")
-        expect(outage["Stale"] and [problem["Rule"] for problem in outage["Problems"]] == ["no-server"], outage)
+        rules = [problem["Rule"] for problem in outage["Problems"]]
+        expect(outage["Stale"] and rules == ["no-server"], outage)
         unchanged = request(self.c, f"problems?hash={outage['Hash']}&wait=1500ms")
         expect(unchanged["Hash"] == outage["Hash"] and unchanged["Problems"], unchanged)
         expect(not summary["TrafficKnown"], summary)

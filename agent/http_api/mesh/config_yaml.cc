@@ -25,7 +25,8 @@ namespace {
 template <class Entry>
 Status write_entry_yaml(Reading& reading, const Entry& entry) {
   MESH_TRY(json, parse_json(to_json(entry)));
-  write_json(reading.json(), EntryText{reading.argument(0), entry.name, entry.modify_index, model::entry_yaml(json)});
+  write_json(reading.json(),
+             EntryText{reading.argument(0), entry.name, entry.modify_index, model::entry_yaml(json)});
   return {};
 }
 

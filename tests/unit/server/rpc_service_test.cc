@@ -3,8 +3,8 @@
 
 #include "model/acl/login.h"
 #include "model/catalog/health_summary.h"
-#include "model/problems/problem_list.h"
 #include "model/policy/rollout.h"
+#include "model/problems/problem_list.h"
 #include "model/routing/canary_control.h"
 #include "model/routing/inline_certificate.h"
 #include "model/rpc/relay.h"
@@ -146,8 +146,8 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kCertificatesPath,  kLoginPath,         kCanaryReportPath,   kRateReportPath,
           kFlowReportPath,    kFlowsPath,         kRolloutReportPath,  kRolloutPath,
           kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath, kRelayPath,
-          kProblemsPath,      kHostReportPath,
-          kRelayDeliverPath,  kGatewayKeyPath,    kCanaryControlPath,  kTrafficPullPath}) {
+          kProblemsPath,      kHostReportPath,    kRelayDeliverPath,   kGatewayKeyPath,
+          kCanaryControlPath, kTrafficPullPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));
