@@ -1,13 +1,11 @@
 // Measures the CPU time that an agent spends on one traffic report.
-#include <ctime>
 
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/reports/traffic_reports.h"
+#include "bench/cpu_time.h"
 
 namespace mesh {
 namespace {
-
-double cpu_milliseconds() { return 1000 * static_cast<double>(std::clock()) / CLOCKS_PER_SEC; }
 
 void measure(std::size_t pairs) {
   constexpr int kRounds = 60;

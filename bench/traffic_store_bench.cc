@@ -1,9 +1,8 @@
 // Measures the peak memory and the CPU time of a leader's traffic history with 2,000 services.
 #include <sys/resource.h>
 
-#include <ctime>
-
 #include "base/os/file.h"
+#include "bench/cpu_time.h"
 #include "server/traffic/fair_traffic_table.h"
 #include "server/traffic/traffic_store.h"
 
@@ -12,8 +11,6 @@ namespace {
 
 constexpr std::size_t kServices = 2000;
 constexpr int kSteps = 130;
-
-double cpu_milliseconds() { return 1000 * static_cast<double>(std::clock()) / CLOCKS_PER_SEC; }
 
 long peak_mebibytes() {
   rusage usage{};
