@@ -37,6 +37,7 @@ constexpr std::array kParameters = {
     Parameter{"hash", "block until ContentHash differs from this value"},
     Parameter{"header", "an HTTP request header, NAME:VALUE; may be repeated"},
     Parameter{"headers", "include headers, except credentials"},
+    Parameter{"hosts", "a service whose hosts are all tapped"},
     Parameter{"id", "a server's node ID, name or server ID"},
     Parameter{"index", "block until there is a change after this index"},
     Parameter{"keys", "return only keys"},
