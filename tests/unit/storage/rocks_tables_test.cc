@@ -1,5 +1,9 @@
 #include "storage/rocks_tables.h"
 
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <atomic>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -8,6 +12,15 @@
 #include "tests/sim/sim_tables.h"
 #include "tests/test.h"
 #include "tests/unit/task_shortage.h"
+
+static std::atomic<bool> disk_is_full{false};
+
+// Replaces the C library's function for RocksDB, which syncs each file that it flushes.
+extern "C" int fdatasync(int fd) {
+  if (!disk_is_full) return static_cast<int>(syscall(SYS_fdatasync, fd));
+  errno = ENOSPC;
+  return -1;
+}
 
 namespace mesh::storage::rocks_tables_test {
 
@@ -390,14 +403,12 @@ TEST_CASE("a full disk at the task limit does not abort, and writes resume") {
     return tables.write(batch);
   };
   REQUIRE(write(1).ok());
-  const auto table_file = [&](int number) { return dir->file(fmt::format("tables/{:06}.sst", number)); };
-  constexpr int kFiles = 50;
-  for (int number = 0; number < kFiles; ++number) std::filesystem::create_symlink("/dev/full", table_file(number));
   const TaskShortage shortage;
-  const auto flushed = tables.flush();  // RocksDB deletes stray files, so the second attempt may succeed
-  EXPECT((flushed.ok() || flushed.error().code == Code::Unavailable));
-  for (int number = 0; number < kFiles; ++number)
-    if (std::filesystem::is_symlink(table_file(number))) std::filesystem::remove(table_file(number));
+  disk_is_full = true;
+  const auto flushed = tables.flush();
+  disk_is_full = false;
+  REQUIRE(!flushed.ok());
+  EXPECT(flushed.error().code == Code::Unavailable);
   REQUIRE(write(2).ok());
   EXPECT_EQ(tables.flush().value().value(), 2);
   EXPECT_EQ(rows_of(tables).size(), 2u);
