@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "base/text/shell.h"
+#include "model/policy/authorize.h"
 #include "server/problems/problem_text.h"
 
 namespace mesh::server {
@@ -478,8 +479,8 @@ void SymptomDiagnosis::add_general_actions() {
   std::vector<model::ProblemAction>& actions = problem_.actions;
   const bool registered = catalog().has_service(service_);
   const bool local = !model::is_peer_key(service_);
-  if (registered && !reason_.empty() && catalog().has_service(symptom_.source) &&
-      !model::is_peer_key(symptom_.source))
+  const bool has_host = model::is_node_source(symptom_.source) || catalog().has_service(symptom_.source);
+  if (registered && !reason_.empty() && has_host && !model::is_peer_key(symptom_.source))
     actions.push_back(probe_action(symptom_.source, service_));
   actions.push_back(command_action(fmt::format("Compare the calls by {}.", dimension_), "traffic", service_));
   actions.back().command += " --by " + dimension_;

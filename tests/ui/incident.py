@@ -43,7 +43,7 @@ def a_failing_tcp_service_is_not_green(shop, page):
 
     def call_until(what, probe):
         def attempt():
-            shop.agent.curl("http://ghost.mesh/", check=False)
+            shop.agent.curl("http://ghost.mesh:1/", check=False)
             return probe()
         return wait_until(what, attempt, 60, 0.2)
     page.open("graph?service=ghost")
