@@ -6,7 +6,7 @@
 namespace mesh::server {
 namespace {
 
-using LatencyCounts = PairWindow::Histogram;
+using LatencyCounts = PairWindow::Buckets;
 
 constexpr std::string_view kRestartReasons =
     "CONNECT_REFUSED RESET_BY_DESTINATION DRAINING HOST_UNREACHABLE HOST_LOST NO_HEALTHY_INSTANCE NO_ROUTE "
@@ -230,7 +230,7 @@ bool PairWindow::has_lasting_errors() const {
 }
 
 std::size_t PairWindow::judge_latency(const model::PairCounts& pair, CallTally& step, WallTime start) {
-  Histogram counts{};
+  Buckets counts{};
   for (std::size_t i = 0; i < counts.size(); ++i)
     counts[i] = pair_column(pair, model::TrafficColumn::Latency + i);
   const float timed = calls_from_bucket(counts, 0);

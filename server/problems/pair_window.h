@@ -11,7 +11,7 @@ namespace mesh::server {
 
 class PairWindow {
  public:
-  using Histogram = std::array<float, model::kTrafficLatencyBounds.size() + 1>;
+  using Buckets = std::array<float, model::kTrafficLatencyBounds.size() + 1>;
 
   // A recorded step with calls. Without `keep_slices`, the pair's symptoms have no common factors.
   void add(const model::PairCounts& pair, WallTime start, bool keep_slices);
@@ -85,7 +85,7 @@ class PairWindow {
   Episode errors_;
   Episode slow_;
   std::array<PastStep, kPastSteps> past_{};  // newest first
-  Histogram baseline_{};
+  Buckets baseline_{};
   std::vector<Outage> outages_;
   std::unique_ptr<AvoidedInstance> avoided_;
   std::vector<SliceTally> slices_;
