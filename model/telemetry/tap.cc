@@ -17,7 +17,7 @@ void Tapped::set_origin(std::string_view node_name) {
 
 bool TapFilter::matches(const TapFacts& one) const {
   const auto is = [](const std::string& wanted, std::string_view got) { return wanted.empty() || wanted == got; };
-  if (!is(source, one.source) || !is(destination, one.destination)) return false;
+  if (!is(source, one.source) || !(is(destination, one.destination) || destination == one.listener)) return false;
   if (!wants_requests_only()) return true;
   return one.event == TapEvent::Request && is(method, one.method) && one.path.starts_with(path) && one.status >= status_min && one.status <= status_max;
 }

@@ -34,7 +34,8 @@ MESH_ENUM(TapEvent, std::uint8_t, MESH_TAP_EVENT_VALUES)
   F(16, ListOf<std::string>, answer_headers, "AnswerHeaders", "likewise", kOmitEmpty)                             \
   F(17, std::uint64_t, lost, "Lost", "before this one, since nobody took them in time", kOmitEmpty)              \
   F(18, std::string, node, "Node", "the host that saw the event", kOmitEmpty)                                     \
-  F(19, std::string, instance, "Instance", "ID of the destination instance, if known", kOmitEmpty)
+  F(19, std::string, instance, "Instance", "ID of the destination instance, if known", kOmitEmpty)           \
+  F(20, std::string, listener, "Listener", "GATEWAY:PORT, if a gateway received the request", kOmitEmpty)
 struct Tapped {
   MESH_MESSAGE(Tapped, MESH_TAPPED_FIELDS)
 
@@ -50,6 +51,7 @@ struct TapFacts {
   std::string_view method{};
   std::string_view path{};
   std::int32_t status = 0;
+  std::string_view listener{};  // also matches a filter's destination
 };
 
 // What is shown; an empty field asks for nothing. Names are folded. What only a request has leaves connections out.

@@ -4,6 +4,8 @@
 #include <map>
 #include <tuple>
 
+#include "model/names.h"
+#include "model/telemetry/call_result.h"
 #include "model/telemetry/metric_text.h"
 #include "model/telemetry/traffic_counts.h"
 
@@ -15,12 +17,35 @@ MESH_MESSAGE_TABLE(Traffic, MESH_TRAFFIC_FIELDS)
 namespace {
 
 constexpr std::string_view kPrefix = "meshd_proxy_";
+constexpr std::string_view kGatewayMetricPrefix = "meshd_gateway_";
 
 struct FlowSums {
   TrafficCounts counts{};
   std::map<double, double> took;  // requests by the bound of their seconds; each holds those before it, too
 };
 using PairKey = std::tuple<std::string, std::string, std::string>;  // direction, source, destination
+
+void add_gateway_series(std::map<PairKey, FlowSums>& pairs, const MetricSeries& series, double value) {
+  const std::string_view name = series.name.substr(kGatewayMetricPrefix.size());
+  FlowSums& sums = pairs[{"outbound", series.label("source"), series.label("destination")}];
+  if (name == "request_seconds_bucket") sums.took[number_of(series.label("le"))] += value;
+  if (name == "sent_bytes_total") sums.counts[TrafficColumn::Sent] += value;
+  if (name == "received_bytes_total") sums.counts[TrafficColumn::Received] += value;
+  if (name != "requests_total") return;
+  const std::string result = series.label("result");
+  count_traffic(sums.counts, "meshd_proxy_calls_total", result, value);
+  sums.counts[TrafficColumn::Requests] += value;
+  if (result == enum_text(CallResult::Failed)) sums.counts[TrafficColumn::Failed] += value;
+  if (result == enum_text(CallResult::Rejected)) sums.counts[TrafficColumn::Rejected] += value;
+}
+
+// The gateway metrics have a listener's requests by backend. Only its rejected connections remain its own.
+bool is_counted_by_backend(const MetricSeries& series) {
+  if (!is_gateway_listener(series.label("destination"))) return false;
+  TrafficCounts counts;
+  count_traffic(counts, series.name, series.label("reason"), 1);
+  return counts[TrafficColumn::NotConnected] == 0;
+}
 
 void add(std::map<PairKey, FlowSums>& pairs, const MetricSeries& series, double value) {
   if (!series.name.starts_with(kPrefix) || !series.labels.contains("source")) return;
@@ -34,7 +59,11 @@ void add(std::map<PairKey, FlowSums>& pairs, const MetricSeries& series, double 
 
 Traffic traffic_between(std::string_view before, std::string_view after, Duration apart) {
   std::map<PairKey, FlowSums> pairs;
-  for_each_growth(before, after, [&](const MetricSeries& series, double grown) { add(pairs, series, grown); });
+  const bool has_backends = after.find("meshd_gateway_requests_total") != std::string_view::npos;  // released agents lack it
+  for_each_growth(before, after, [&](const MetricSeries& series, double grown) {
+    if (series.name.starts_with(kGatewayMetricPrefix)) add_gateway_series(pairs, series, grown);
+    else if (!has_backends || !is_counted_by_backend(series)) add(pairs, series, grown);
+  });
   Traffic out;
   const bool counts_calls = after.find("meshd_proxy_calls_total") != std::string_view::npos;  // released agents do not
   for (auto& [pair, sums] : pairs) {

@@ -78,8 +78,17 @@ model::CallEnd HttpCall::end(ReasonCode reason, Duration elapsed) const {
           .took = elapsed};
 }
 
+ServiceName HttpCall::backend(model::CallResult result) const {
+  const ServiceName& attempted = failed_attempt_ && !instances_.has_chosen() ? failed_attempt_->service : service();
+  // A fault or a limit ends a request before its backend is selected.
+  if (result != model::CallResult::Succeeded && attempted == calls_.from_.destination && way() != nullptr &&
+      !(way()->acts && answers_itself(*way()->acts)))
+    return ServiceName(way()->targets.front().key());
+  return attempted;
+}
+
 // A call counts at its source, unless that reports to another cluster.
-void HttpCall::tally(const model::CallEnd& ended, model::CallResult result) const {
+void HttpCall::tally(const model::CallEnd& ended, model::CallResult result, const ServiceName* gateway_backend) const {
   const HttpOrigin& from = calls_.from_;
   if (from.direction == Direction::Inbound && !from.source.is_remote()) return;
   const MeshEndpoint* chosen = instances_.has_chosen() ? &instances_.endpoint() : nullptr;
@@ -93,12 +102,8 @@ void HttpCall::tally(const model::CallEnd& ended, model::CallResult result) cons
     instance.node_id = calls_.worker_.snapshot()->node_id.text();
     instance.id = current_.instance;
   }
-  const bool via_gateway = model::is_gateway_listener(from.destination.text());
-  // A fault or a limit ends a request before its backend is selected.
-  std::optional<ServiceName> backend;
-  if (via_gateway && result != model::CallResult::Succeeded && *instance.service == from.destination &&
-      way() != nullptr && !(way()->acts && answers_itself(*way()->acts)))
-    instance.service = &backend.emplace(way()->targets.front().key());
+  const bool via_gateway = gateway_backend != nullptr;
+  if (via_gateway) instance.service = gateway_backend;
   calls_.worker_.call_tally().count({from.source, via_gateway ? *instance.service : from.destination, ended,
                                      result, instance, instances_.subset(), request_.path, via_gateway,
                                      sent(), received()});

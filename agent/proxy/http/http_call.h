@@ -73,8 +73,10 @@ class HttpCall : public Recycled {
   // Until now; once another protocol is spoken, until that was accepted.
   [[nodiscard]] Duration took() const;
   [[nodiscard]] model::CallEnd end(model::ReasonCode reason, Duration elapsed) const;
-  // Adds the ended request to the worker's CallTally, if this host reports it.
-  void tally(const model::CallEnd& ended, model::CallResult result) const;
+  // Adds the ended request to the worker's CallTally, if this host reports it. gateway_backend: null without a gateway.
+  void tally(const model::CallEnd& ended, model::CallResult result, const ServiceName* gateway_backend) const;
+  // The service that a gateway routed the ended request to, or the gateway's listener if there is none.
+  [[nodiscard]] ServiceName backend(model::CallResult result) const;
   [[nodiscard]] std::uint32_t slot() const { return slot_; }  // among the calls of its connection
   void set_slot(std::uint32_t index) { slot_ = index; }
 

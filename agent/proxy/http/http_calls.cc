@@ -3,6 +3,7 @@
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "model/names.h"
 #include "net/http/headers.h"
 #include "net/http/websocket.h"
 
@@ -25,6 +26,7 @@ bool names_http(std::string_view upgrade) {
 HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, OnEnd on_end)
     : worker_(worker),
       from_(std::move(from)),
+      at_gateway_(model::is_gateway_listener(from_.destination.text())),
       on_end_(std::move(on_end)),
       metrics_(worker.metrics().http(from_.direction, from_.source.text(), from_.destination)) {}
 
@@ -161,14 +163,22 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   const model::CallEnd end = call.end(report.reason, took);
   const model::CallResult result = model::classify_call(end);
   metrics_->count_call(result);
-  if (worker_.call_tally().enabled()) call.tally(end, result);
+  std::optional<ServiceName> backend;
+  if (at_gateway_) {
+    backend = call.backend(result);
+    worker_.metrics().gateway_request(from_.source.text(), backend->text(), {result, took, call.sent(), call.received()});
+  }
+  if (worker_.call_tally().enabled()) call.tally(end, result, backend ? &*backend : nullptr);
   log(call, report, took);
   const auto& tracing = worker_.snapshot()->tracing;
   const bool traced = call.trace() && tracing &&
       call.trace()->end({call, from_.source.text(), call.service(), from_.address, report, call.status(), wall_now(), took, worker_.loop().now() - call.current().began}, *tracing->spans);
   if (traced) metrics_->seconds.observe(took, call.trace()->trace_id(), wall_now());
   else metrics_->seconds.observe(took);
-  if (worker_.taps().any()) worker_.taps().show({from_.direction, from_.source.text(), from_.destination, report, took}, call, worker_.snapshot()->tokens->token_headers);
+  if (!worker_.taps().any()) return;
+  Taps::Ended ended{from_.direction, from_.source.text(), (backend ? *backend : from_.destination).text(), report, took};
+  if (at_gateway_) ended.listener = from_.destination.text();
+  worker_.taps().show(ended, call, worker_.snapshot()->tokens->token_headers);
 }
 
 // Those that failed all have one, once requests have lines at all. Without the query, which may hold secrets.

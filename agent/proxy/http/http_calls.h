@@ -111,6 +111,7 @@ class HttpCalls final : net::HttpServerObserver {
   WorkerContext& worker_;
   const HttpOrigin from_;
   const std::string client_text_ = from_.address.to_string();
+  const bool at_gateway_;  // the destination is a gateway's listener
   OnEnd on_end_;
   OnSwitched on_switched_;
   const std::shared_ptr<HttpHandles> metrics_;

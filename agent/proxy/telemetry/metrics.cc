@@ -140,6 +140,22 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
           "meshd_proxy_upstream_limited_total",
           "Connections and HTTP requests rejected by a circuit breaker in the caller's service-defaults.",
           {"source", "destination", "limit"}))),
+      gateway_requests(registry.counters(expiring(
+          "meshd_gateway_requests_total",
+          "HTTP requests by gateway, backend and result. The destination is GATEWAY:PORT if a request had no backend.",
+          {"source", "destination", "result"}))),
+      gateway_seconds(registry.histograms(expiring(
+          "meshd_gateway_request_seconds",
+          "Time from the HTTP request headers to the end of the response, by gateway and backend.",
+          {"source", "destination"}), HistogramScale::latency())),
+      gateway_sent_bytes(registry.counters(expiring(
+          "meshd_gateway_sent_bytes_total",
+          "Bytes of HTTP request bodies, by gateway and backend.",
+          {"source", "destination"}))),
+      gateway_received_bytes(registry.counters(expiring(
+          "meshd_gateway_received_bytes_total",
+          "Bytes of HTTP response bodies, by gateway and backend.",
+          {"source", "destination"}))),
       panics(registry.gauge({.name = "meshd_proxy_panic_services",
                              .help = "Services and subsets with so few healthy instances that all are used (PanicThreshold)."})),
       binds_failed(registry.gauge({.name = "meshd_proxy_binds_failed",
@@ -172,6 +188,20 @@ void WorkerMetrics::tcp_call(Direction direction, const std::string& source, con
              [&] { return metrics_.calls.with({direction_name(direction), source, destination, enum_text(result)}); }).add();
 }
 
+void WorkerMetrics::gateway_request(const std::string& gateway, const std::string& backend, const GatewayRequestEnd& end) {
+  backend_key_.assign(gateway).append(1, '\0').append(backend).append(1, static_cast<char>(end.result));
+  const auto found = backends_.find(backend_key_);
+  const BackendHandles& handles = found != backends_.end() ? found->second : remembered(backends_, backend_key_, [&] {
+    return BackendHandles{metrics_.gateway_requests.with({gateway, backend, enum_text(end.result)}),
+                          metrics_.gateway_seconds.with({gateway, backend}),
+                          {metrics_.gateway_sent_bytes.with({gateway, backend}), metrics_.gateway_received_bytes.with({gateway, backend})}};
+  });
+  handles.requests.add();
+  handles.seconds.observe(end.took);
+  handles.bytes.sent_bytes.add(end.sent);
+  handles.bytes.received_bytes.add(end.received);
+}
+
 void WorkerMetrics::audited(const std::string& source, const std::string& destination, model::ReasonCode reason) {
   remembered(audited_, key_of(Direction::Inbound, source, destination) + static_cast<char>(reason),
              [&] { return metrics_.audited.with({source, destination, enum_text(reason)}); }).add();
@@ -195,6 +225,7 @@ void WorkerMetrics::forget_handles() {
   closed_.clear();
   tcp_calls_.clear();
   audited_.clear();
+  backends_.clear();
 }
 
 PairHandles WorkerMetrics::pair(Direction direction, const std::string& source, const std::string& destination) {

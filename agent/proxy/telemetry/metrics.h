@@ -63,6 +63,10 @@ struct ProxyMetrics {
   CounterFamily http_authorized;     // destination, result
   CounterFamily tokens_checked;      // provider, result
   CounterFamily limited;             // source, destination, limit
+  CounterFamily gateway_requests;        // source, destination: the backend; result
+  HistogramFamily gateway_seconds;       // source, destination
+  CounterFamily gateway_sent_bytes;      // source, destination
+  CounterFamily gateway_received_bytes;  // source, destination
   Gauge panics;                      // services all of whose instances are used since too few are healthy
   Gauge binds_failed;                // listeners of upstreams that could not be opened
   std::atomic<std::size_t> open_now{0};  // both directions of `open`, for who has to read it
@@ -106,6 +110,13 @@ class HttpHandles {
   std::optional<Times> times_;
 };
 
+struct GatewayRequestEnd {
+  model::CallResult result;
+  Duration took;
+  std::uint64_t sent;
+  std::uint64_t received;
+};
+
 // A worker's handles, so that a connection costs no lock but for its first of a kind. Worker loop only.
 class WorkerMetrics {
  public:
@@ -115,6 +126,7 @@ class WorkerMetrics {
   void closed(Direction direction, const std::string& source, const std::string& destination,
               model::ReasonCode reason);
   void tcp_call(Direction direction, const std::string& source, const std::string& destination, model::CallResult result);
+  void gateway_request(const std::string& gateway, const std::string& backend, const GatewayRequestEnd& end);
   void audited(const std::string& source, const std::string& destination, model::ReasonCode reason);
   void attempt_failed(const std::string& destination, model::ReasonCode reason) const;
   void ejected(const std::string& destination, std::string_view cause) const;
@@ -132,6 +144,11 @@ class WorkerMetrics {
     Gauge open;
     Histogram setup;
   };
+  struct BackendHandles {
+    Counter requests;  // with one result
+    Histogram seconds;
+    PairHandles bytes;
+  };
   [[nodiscard]] const Side& side(Direction direction) const { return sides_[static_cast<std::size_t>(direction)]; }
 
   ProxyMetrics& metrics_;
@@ -141,6 +158,8 @@ class WorkerMetrics {
   std::unordered_map<std::string, Counter> closed_;
   std::unordered_map<std::string, Counter> tcp_calls_;
   std::unordered_map<std::string, Counter> audited_;
+  std::unordered_map<std::string, BackendHandles> backends_;
+  std::string backend_key_;  // reused, so that a lookup does not allocate
 };
 
 }  // namespace mesh::proxy

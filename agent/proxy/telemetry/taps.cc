@@ -44,6 +44,7 @@ model::Tapped begin(const Taps::Ended& ended, model::TapEvent event) {
   one.reason = enum_text(ended.report.reason);
   one.endpoint = ended.report.endpoint;
   one.instance = ended.instance;
+  one.listener = ended.listener;
   return one;
 }
 
@@ -113,7 +114,7 @@ void Taps::put(const Queues& queues, const model::Tapped& one) {
 void Taps::show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const {
   const int status = call.status();
   const std::string path = call.request().shown_path();
-  const Queues queues = wanting({model::TapEvent::Request, ended.source, ended.destination, call.request().head.method_text, path, status});
+  const Queues queues = wanting({model::TapEvent::Request, ended.source, ended.destination, call.request().head.method_text, path, status, ended.listener});
   if (queues.empty()) return;
   model::Tapped one = begin(ended, model::TapEvent::Request);
   one.method = call.request().head.method_text;

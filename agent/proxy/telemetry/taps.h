@@ -66,6 +66,7 @@ class Taps : public std::enable_shared_from_this<Taps> {
     const EndReport& report;
     Duration took;
     std::string_view instance{};  // set if the instance is on this host
+    std::string_view listener{};  // GATEWAY:PORT, if a gateway received the request
   };
   void show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const;
   // Of a connection without HTTP.

@@ -43,6 +43,24 @@ TEST_CASE("calls and errors come from the calls metric") {
   EXPECT_EQ(fmt::format("{} {:.2f}", seen.pairs[0].calls, seen.pairs[0].errors), "6 0.67");
 }
 
+TEST_CASE("a gateway's requests belong to their backends, and its rejected connections to the listener") {
+  const std::string listener = R"(direction="outbound",source="gw",destination="gw:8443")";
+  std::string after = fmt::format("meshd_proxy_calls_total{{{0},result=\"succeeded\"}} 6\n"
+                                  "meshd_proxy_http_requests_total{{{0},code=\"200\"}} 6\n"
+                                  "meshd_proxy_closed_total{{{0},reason=\"CONNECTED\"}} 2\n", listener);
+  EXPECT_EQ(traffic_between({}, after, seconds(1)).pairs.at(0).destination, "gw:8443");  // all that a released agent knows
+  after += R"(meshd_gateway_requests_total{source="gw",destination="api",result="succeeded"} 6
+meshd_gateway_requests_total{source="gw",destination="api",result="failed"} 2
+meshd_gateway_sent_bytes_total{source="gw",destination="api"} 80
+)";
+  const Traffic seen = traffic_between({}, after, seconds(1));
+  REQUIRE_EQ(seen.pairs.size(), 1u);
+  const PairTraffic& api = seen.pairs[0];
+  EXPECT_EQ(fmt::format("{} {} {} {} {}", api.destination, api.requests, api.failed, api.errors, api.sent), "api 8 0.25 0.25 80");
+  after += fmt::format("meshd_proxy_closed_total{{{},reason=\"OVERLOADED\"}} 1\n", listener);
+  EXPECT_EQ(traffic_between({}, after, seconds(1)).pairs.at(1).destination, "gw:8443");
+}
+
 TEST_CASE("an agent that began anew between them has counted from nothing") {
   const Traffic seen = traffic_between(reading(1000), reading(10), seconds(1));
   REQUIRE_EQ(seen.pairs.size(), 1u);

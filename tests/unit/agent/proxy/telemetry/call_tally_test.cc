@@ -1,5 +1,6 @@
 #include "agent/proxy/telemetry/call_tally.h"
 
+#include "model/telemetry/traffic.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::call_tally_test {
@@ -83,6 +84,9 @@ TEST_CASE("a request that a gateway rejects counts for the backend of its route"
                              Route{ServiceName::parse("gw:8443"), "main", model::Protocol::Http}}});
   gateway.publish();
   gateway.proxy->enable_call_tally();
+  auto by_backend = gateway.proxy->taps()->open({.destination = "db"});
+  auto by_listener = gateway.proxy->taps()->open({.destination = "gw:8443"});
+  REQUIRE((by_backend.ok() && by_listener.ok()));
   site.connect();
   EXPECT(site.get("/").starts_with("200 "));
   EXPECT(site.get("/fault").starts_with("500 "));
@@ -91,6 +95,17 @@ TEST_CASE("a request that a gateway rejects counts for the backend of its route"
   EXPECT_EQ(pairs[0].destination, "db");
   EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Calls], 2U);
   EXPECT_EQ(pairs[0].counts[model::TrafficColumn::Errors], 1U);
+  for (Taps::Tap* tap : {by_backend->get(), by_listener->get()}) {
+    std::vector<model::Tapped> events;
+    REQUIRE(tap->take(events));
+    EXPECT_EQ(events.size(), 2U);
+    for (const model::Tapped& event : events)
+      EXPECT_EQ(event.destination + " " + event.listener, "db gw:8443");
+  }
+  const model::Traffic top = model::traffic_between({}, gateway.registry.prometheus_text(), seconds(1));
+  REQUIRE_EQ(top.pairs.size(), 1U);
+  const model::PairTraffic& row = top.pairs[0];
+  EXPECT_EQ(fmt::format("{} {} {}", row.destination, row.calls, row.errors), "db 2 0.5");
 }
 
 TEST_CASE("a retried attempt shows on its instance, host, zone and reason, but is not a call") {
