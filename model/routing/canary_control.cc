@@ -20,13 +20,6 @@ const std::string& canary_target(const ConfigEntry& splitter) {
   return splitter.canary->service.empty() ? splitter.name : splitter.canary->service;
 }
 
-bool differs_only_in_canary_status(ConfigEntry before, const ConfigEntry& after) {
-  if (before.canary_status == after.canary_status) return false;
-  before.canary_status = after.canary_status;
-  before.modify_index = after.modify_index;
-  return before == after;
-}
-
 std::string canary_step_phrase(const std::optional<CanaryStatus>& before, const CanaryStatus& after) {
   const std::string& reason = after.history.back().reason;
   const double previous = before ? before->weight : 0;
@@ -49,6 +42,13 @@ bool is_paused(const CanaryStatus& status) {
          status.history.back().reason == kCanaryPaused;
 }
 
+bool differs_only_in_canary_status(ConfigEntry before, const ConfigEntry& after) {
+  if (before.canary_status == after.canary_status) return false;
+  before.canary_status = after.canary_status;
+  before.modify_index = after.modify_index;
+  return before == after;
+}
+
 CanaryProgress stored_progress(const ConfigEntry& splitter) {
   CanaryProgress progress;
   progress.service = splitter.name;
@@ -64,6 +64,30 @@ CanaryProgress stored_progress(const ConfigEntry& splitter) {
   progress.step = static_cast<std::uint32_t>(next - progress.steps.begin());
   progress.history = status.history;
   return progress;
+}
+
+std::optional<CanaryStatus> restored_canary_status(const ConfigEntry* existing, const ConfigEntry& splitter,
+                                                   WallTime now) {
+  if (!splitter.canary || !splitter.canary_status) return std::nullopt;
+  if (existing != nullptr && is_same_rollout(*existing, splitter)) return std::nullopt;
+  // The status comes from a client, so accept only what a manual action could also produce.
+  const CanaryStatus& sent = *splitter.canary_status;
+  const bool paused = is_paused(sent);
+  const auto steps = with_defaults(*splitter.canary).steps;
+  CanaryStatus status;
+  status.state = sent.state;
+  if (sent.state == CanaryState::Done) {
+    status.weight = steps.back();
+  } else if (paused && std::find(steps.begin(), steps.end(), sent.weight) != steps.end()) {
+    status.weight = sent.weight;
+  } else if (sent.state != CanaryState::RolledBack) {
+    return std::nullopt;
+  }
+  CanaryChange& change = status.history.emplace_back();
+  change.at = now;
+  change.weight = status.weight;
+  change.reason = paused ? kCanaryPaused : kCanaryRestored;
+  return status;
 }
 
 std::string describe_canary_step(const ConfigEntry& before, const ConfigEntry& after) {

@@ -22,8 +22,11 @@ inline constexpr std::string_view kCanaryPaused = "paused manually";
 inline constexpr std::string_view kCanaryResumed = "resumed manually";
 inline constexpr std::string_view kCanaryPromoted = "promoted manually";
 inline constexpr std::string_view kCanaryAborted = "aborted manually";
+inline constexpr std::string_view kCanaryRestored = "restored from the history";
 
 inline constexpr std::uint32_t kCanaryPauseLevel = 4;  // an older leader would ignore a pause
+// Below it, the state machine does not check an entry that comes with a status.
+inline constexpr std::uint32_t kCanaryRestoreLevel = 4;
 inline constexpr std::size_t kCanaryHistoryMax = 64;
 
 #define MESH_CANARY_ACTION_VALUES(E) \
@@ -68,10 +71,17 @@ struct CanaryProgress {
 };
 
 [[nodiscard]] bool is_paused(const CanaryStatus& status);
+[[nodiscard]] bool differs_only_in_canary_status(ConfigEntry before, const ConfigEntry& after);
 
 // The part of the progress that is stored: no figures and no `waiting_for`. REQUIRES a splitter with a
 // canary.
 [[nodiscard]] CanaryProgress stored_progress(const ConfigEntry& splitter);
+
+// The status to store with `splitter`, which only an undo or a rollback sends with one. A canary that was
+// rolled back, finished or paused returns in that state. Empty if it was running, or if `existing` (may be
+// null) is the same rollout, whose status is more recent.
+[[nodiscard]] std::optional<CanaryStatus> restored_canary_status(const ConfigEntry* existing,
+                                                                 const ConfigEntry& splitter, WallTime now);
 
 // One sentence if the two versions of an entry differ only in the canary's status; otherwise empty.
 [[nodiscard]] std::string describe_canary_step(const ConfigEntry& before, const ConfigEntry& after);

@@ -415,12 +415,15 @@ bool is_canary(const ConfigEntry& splitter, const ServiceSplit& split) {
   return splitter.canary && same_name(service(splitter.canary->service), service(split.service)) && splitter.canary->service_subset == split.service_subset;
 }
 
-void keep_canary_status(const ConfigEntry& before, ConfigEntry& next) {
+bool is_same_rollout(const ConfigEntry& before, const ConfigEntry& next) {
   const auto same_share = [](const ServiceSplit& a, const ServiceSplit& b) {
     return a.weight == b.weight && same_name(a.service, b.service) && a.service_subset == b.service_subset;
   };
-  const bool same = before.canary == next.canary && std::equal(before.splits.begin(), before.splits.end(), next.splits.begin(), next.splits.end(), same_share);
-  next.canary_status = same ? before.canary_status : std::nullopt;
+  return before.canary == next.canary && std::equal(before.splits.begin(), before.splits.end(), next.splits.begin(), next.splits.end(), same_share);
+}
+
+void keep_canary_status(const ConfigEntry& before, ConfigEntry& next) {
+  next.canary_status = is_same_rollout(before, next) ? before.canary_status : std::nullopt;
 }
 
 double weight_now(const ConfigEntry& splitter, const ServiceSplit& split) {

@@ -419,6 +419,8 @@ void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& 
 
 // What has become of the canary stays in force when somebody writes the splitter, unless its Canary, shares or targets are others.
 void keep_canary_status(const ConfigEntry& before, ConfigEntry& next);
+// Whether two versions of a splitter have the same canary and weights.
+[[nodiscard]] bool is_same_rollout(const ConfigEntry& before, const ConfigEntry& next);
 
 // What the split has now, in percent: its weight, unless there is a canary that has begun.
 [[nodiscard]] double weight_now(const ConfigEntry& splitter, const ServiceSplit& split);

@@ -1,7 +1,9 @@
 // Configuration entries: where requests to a service go.
+#include "model/routing/canary_control.h"
 #include "model/rpc/entry_level.h"
 #include "server/fsm/apply.h"
 #include "server/state/agent_levels.h"
+#include "server/state/levels.h"
 
 namespace mesh::server {
 
@@ -16,8 +18,10 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   next.create_index = existing != nullptr ? existing->create_index : 0;
   next.modify_index = existing != nullptr ? existing->modify_index : 0;
   next.updated_by = existing != nullptr ? existing->updated_by : std::string();
-  const bool by_canary = next.canary_status.has_value();
-  if (existing != nullptr && !by_canary) keep_canary_status(*existing, next);
+  // A canary step is exempt from the checks of a write. An undo that restores a status is not.
+  const bool by_canary = next.canary_status && (level_in_force(tx.state()) < model::kCanaryRestoreLevel ||
+                                                (existing != nullptr && model::differs_only_in_canary_status(*existing, next)));
+  if (existing != nullptr && !next.canary_status) keep_canary_status(*existing, next);
   if (existing != nullptr && next == *existing) return done;
   if (body.cas && body.index != next.modify_index) return Applied{false, done.id};
   if (existing == nullptr && before.config_count() >= model::kConfigEntriesMax)

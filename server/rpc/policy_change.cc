@@ -3,6 +3,7 @@
 #include "base/telemetry/log.h"
 #include "model/acl/attribution.h"
 #include "model/policy/intention_check.h"
+#include "model/routing/canary_control.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
@@ -91,7 +92,8 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
     change = change_of(body.entry.kind, "set", body.entry.name);
     change.by = who(std::exchange(body.by, {}));
     body.entry.updated_by = change.by;
-    body.entry.canary_status.reset();  // the leader's word
+    if (level_in_force(state) < model::kCanaryRestoreLevel) body.entry.canary_status.reset();
+    body.entry.canary_status = model::restored_canary_status(state.catalog().config_entry(body.entry.kind, body.entry.name), body.entry, now);
   } else if (command.config_delete()) {
     model::ConfigDeleteCommand& body = *command.config_delete();
     change = change_of(body.kind, "delete", body.name);

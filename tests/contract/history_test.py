@@ -172,6 +172,17 @@ LATER_CHANGES = [
 SPLITTER = "config/service-splitter/shop"
 CANARY = "mesh/canaries/shop"
 PLAIN = {"Kind": "service-splitter", "Name": "shop", "Splits": [{"Weight": 100, "ServiceSubset": "v1"}, {"Weight": 0, "ServiceSubset": "v2"}]}
+
+
+def new_version(version):
+    return [put("", "config", {**PLAIN, "Canary": {"ServiceSubset": "v2", "Interval": "1h", "Version": version}}),
+            soon(get("", CANARY, {"State": "running"}))]
+
+
+def undone_new_version():
+    return [*new_version("mistake"), get("", f"{HISTORY}?kind=service-splitter&undoable&limit=1", {"Entries": [{"Index": Keep("first")}]}), back("first")]
+
+
 CANARIES = [
     story("HTTP permissions are not shown as a denial", put("", SHOP, {"Action": "allow"}),
           changed("intention", "first", SHOP, {"Permissions": [{"Action": "allow", "HTTP": {"PathPrefix": "/a"}}]}),
@@ -192,6 +203,9 @@ CANARIES = [
           get("", SPLITTER, {"Canary": ABSENT, "CanaryStatus": ABSENT}), back("first", want={"Index": 0})),
     story("an aborted canary gets no requests", back("first", undo=False), soon(get("", CANARY, {"State": "running"})),
           ctl("", "canary abort shop", Text("rolled-back, 0%")), get("", SPLITTER, {"CanaryStatus": {"State": "rolled-back", "Weight": 0}})),
+    story("undo does not restart a canary that was rolled back", *undone_new_version(), get("", CANARY, {"State": "rolled-back", "Weight": 0})),
+    *[story(f"undo restores a canary after {action}", *new_version(action), ctl("", f"canary {action} shop", Text(state)), *undone_new_version(),
+            get("", CANARY, {"State": state, "Weight": weight})) for action, state, weight in (("pause", "paused", 5), ("promote --full", "done", 100))],
 ]
 
 READS = 'operator = "read" service_prefix "" { policy = "read" } acl = "read"'

@@ -85,6 +85,27 @@ TEST_CASE("a canary begins, goes on while it does well, and is rolled back by it
   EXPECT_FALSE(rig.splitter().canary_status.has_value());
 }
 
+TEST_CASE("a write that restores an earlier canary keeps it stopped, but cannot choose its weight") {
+  Rig rig;
+  model::CanaryStatus& sent = rig.wanted.entry.canary_status.emplace();
+  sent.state = CanaryState::RolledBack;
+  sent.weight = 70;
+  rig.write();
+  EXPECT((rig.status().state == CanaryState::RolledBack && rig.status().weight == 0));
+  sent.state = CanaryState::Done;
+  rig.write();  // the same rollout, whose stored status is more recent
+  EXPECT(rig.status().state == CanaryState::RolledBack);
+  rig.wanted.entry.canary->version = "finished";
+  rig.write();
+  EXPECT((rig.status().state == CanaryState::Done && rig.status().weight == 100));
+  sent.state = CanaryState::Running;
+  sent.history.emplace_back().reason = model::kCanaryPaused;
+  rig.wanted.entry.canary->version = "paused between steps";
+  rig.write();
+  REQUIRE(rig.reaches(CanaryState::Running, 5));
+  EXPECT_FALSE(model::is_paused(rig.status()));
+}
+
 TEST_CASE("a paused canary stays paused after a restart, and clear errors still roll it back") {
   using enum model::CanaryAction;
   Rig rig;
