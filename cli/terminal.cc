@@ -56,6 +56,11 @@ std::string paint(Tone tone, std::string_view text, const Terminal& target) {
   return std::string(tone_escape(tone)).append(text).append("\x1b[0m");
 }
 
+std::string count_phrase(std::uint64_t count, std::string_view singular, std::string_view plural,
+                         const Terminal& target) {
+  return std::to_string(count).append(" ").append(count == 1 && target.interactive ? singular : plural);
+}
+
 Tone status_tone(std::string_view status) {
   for (const std::string_view word :
        {"passing", "ok", "alive", "healthy", "allow", "allowed", "active", "connected"})

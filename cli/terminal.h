@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -25,6 +26,10 @@ struct Terminal {
 // text from the network. Do not paint table cells: pass their tones to Table::add().
 [[nodiscard]] std::string paint(Tone tone, std::string_view text);
 [[nodiscard]] std::string paint(Tone tone, std::string_view text, const Terminal& target);
+
+// "1 connection" or "2 connections". A pipe always gets `plural`, because programs parse it.
+[[nodiscard]] std::string count_phrase(std::uint64_t count, std::string_view singular,
+                                       std::string_view plural, const Terminal& target = terminal());
 
 // The tone of a status word such as "passing", "warning" or "failed". Plain for any other text.
 [[nodiscard]] Tone status_tone(std::string_view status);

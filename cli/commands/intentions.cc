@@ -45,12 +45,13 @@ Status list_intentions(Invocation& run) {
   Table table({"SOURCE", "DESTINATION", "ACTION", "PRECEDENCE", "ID"});
   table.order_on_terminal(RowOrder::ByName);
   table.allow_hiding({"ID"});
+  const std::string http_rules = terminal().interactive ? "HTTP rules" : "by request";
   for (const model::Grant& one : grants)
     if (is_in_force(one, wall_now()) && !is_inactive(one)) table.add({one.source, one.destination, "allow for " + time_left(one), "first", one.id});
   for (const JsonValue& one : intentions.items()) {
     MESH_TRY(rule, from_json<model::Intention>(one));
     std::fputs(inactive_rule_notes({rule}).c_str(), stderr);
-    const std::string action = is_inactive(rule) ? "inactive" : one.find("Audit") != nullptr ? "audit" : one.find("Permissions") != nullptr ? "by request" : cell(one, "Action");
+    const std::string action = is_inactive(rule) ? "inactive" : one.find("Audit") != nullptr ? "audit" : one.find("Permissions") != nullptr ? http_rules : cell(one, "Action");
     table.add({cell(one, "SourceName"), cell(one, "DestinationName"), action + (one.find("JWT") == nullptr ? "" : " with a token"), cell(one, "Precedence"), cell(one, "ID")});
   }
   run.print(table.text());

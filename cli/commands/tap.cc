@@ -26,7 +26,7 @@ std::string line_of(const model::Tapped& one, bool with_origin) {
                          ? fmt::format("{}  {} {}  {}  {}  tries={}  {}", who, one.method, one.path, one.status, took, one.tries, one.reason)
                          : fmt::format("{}  connection {}  {}  sent={} received={}  {}", who, enum_text(one.event), took, one.sent, one.received, one.reason);
   if (with_origin) line += fmt::format("  node={}{}", one.node, one.instance.empty() ? "" : " instance=" + one.instance);
-  if (one.lost != 0) line = fmt::format("... {} events dropped\n{}", one.lost, printable(line));
+  if (one.lost != 0) line = fmt::format("... {} dropped\n{}", count_phrase(one.lost, "event", "events"), printable(line));
   else line = printable(line);
   for (const std::string& header : one.request_headers) line += "\n  > " + printable(header);
   for (const std::string& header : one.answer_headers) line += "\n  < " + printable(header);

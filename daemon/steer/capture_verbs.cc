@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include "base/text/json.h"
+#include "cli/terminal.h"
 
 namespace mesh::steer {
 
@@ -18,7 +19,8 @@ std::string text_of(const CaptureStatus& status) {
                        !status.counts ? "not in effect: is meshd-steer running?" : one.waits_for.empty() ? "captured" : fmt::format("pending: {}", one.waits_for));
   for (const net::IpNetwork& network : status.exceptions) out += fmt::format("{:<32} never captured\n", network.to_string());
   if (!status.counts) return out;
-  out += fmt::format("{} registered addresses, {} connections captured\n", status.counts->addresses, status.counts->captured_total);
+  out += fmt::format("{}, {} captured\n", cli::count_phrase(status.counts->addresses, "registered address", "registered addresses"),
+                     cli::count_phrase(status.counts->captured_total, "connection", "connections"));
   if (status.counts->addresses == 0) out += "There are no addresses to capture; check that the agent is running and services are registered.\n";
   return out;
 }

@@ -18,6 +18,7 @@
 #include "cli/command.h"
 #include "cli/help.h"
 #include "cli/program.h"
+#include "cli/terminal.h"
 #include "daemon/process/notify.h"
 #include "daemon/steer/capture_verbs.h"
 #include "daemon/steer/capture_watch.h"
@@ -194,7 +195,7 @@ Status status(const cli::Parsed& parsed) {
                               enum_text(mode), helper ? "running" : "not running", now.listeners, now.dns_udp ? "yes" : "no",
                               now.dns_tcp ? "yes" : "no", now.steered_total, now.dns_questions_total, now.refused_total));
     for (const Outsider& one : outsiders)
-      print(stdout, fmt::format("bypassed   {} to port {}: {} connections\n", one.from.to_string(), one.port, one.connections));
+      print(stdout, fmt::format("bypassed   {} to port {}: {}\n", one.from.to_string(), one.port, cli::count_phrase(one.connections, "connection", "connections")));
     return {};
   }
   std::string text;

@@ -150,6 +150,11 @@ class Terminal:
             expect(status != 0 and reason in err and kept in Path(err.split()[-1]).read_text(), err)
         expect("5s" in self.piped("config", "show", "service-resolver", "web"), "the other write was lost")
 
+    def http_rules_are_named(self):
+        self.piped("intentions", "allow", "api", "web", "--path", "/items/")
+        expect("HTTP rules" in self.shown("intentions", "list"), "a terminal does not get the UI's term")
+        expect("by request" in self.piped("intentions", "list"), "the piped text changed")
+
     def bash_completes_names(self):
         def complete(line):
             script = 'source <("$1" completion); COMP_LINE=$2 COMP_POINT=${#2}; '
@@ -175,7 +180,8 @@ def main():
             for test in (terminal.set_up, terminal.pipes_keep_their_format,
                          terminal.tables_are_colored_fitted_and_sorted,
                          terminal.top_refreshes_and_restores_the_terminal, terminal.entries_round_trip,
-                         terminal.edit_saves_or_keeps_the_draft, terminal.bash_completes_names):
+                         terminal.edit_saves_or_keeps_the_draft, terminal.http_rules_are_named,
+                         terminal.bash_completes_names):
                 steps.step(test.__name__.replace("_", " "), test)
         finally:
             dev.stop(signal.SIGTERM)

@@ -18,6 +18,12 @@ Table checks() {
   return table;
 }
 
+TEST_CASE("a count of one is singular, except in a pipe") {
+  EXPECT_EQ(count_phrase(1, "connection", "connections", window(80)), "1 connection");
+  EXPECT_EQ(count_phrase(0, "connection", "connections", window(80)), "0 connections");
+  EXPECT_EQ(count_phrase(1, "connection", "connections", Terminal{}), "1 connections");
+}
+
 TEST_CASE("a table in a pipe is not sorted, wrapped or colored") {
   EXPECT_EQ(checks().text(Terminal{}),
             "STATUS    NODE  OUTPUT\npassing   a     ok?\ncritical  b     connection refused??by peer\n");
