@@ -4,8 +4,10 @@
     mesh_api_test.py BUILD-FOLDER
 """
 
+import itertools
 import json
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -51,7 +53,8 @@ class MeshApi:
         return [self.start, self.summary_and_changes, self.preview_intentions, self.preview_entries,
                 self.history, self.other_nodes, self.sign_in, self.traffic, self.narrow_token,
                 self.summary_omits_hidden_nodes, self.clear_description, self.conditional_writes,
-                self.concurrent_queries, self.remote_tap, self.opt_in_and_out, self.servers_down]
+                self.concurrent_queries, self.remote_tap, self.slow_tap_reader, self.opt_in_and_out,
+                self.servers_down]
 
     def token(self, name, rules):
         request(self.a, "/v1/acl/policy", {"Name": name, "Rules": rules}, "PUT")
@@ -329,6 +332,33 @@ class MeshApi:
             eventually("the merged tap finishes", lambda: self.call_api() and tap.done())
         expect(tap.result().count(f"node={self.c.name} instance=api") == 3, tap.result())
         return "three requests, relayed from another node"
+
+    def slow_tap_reader(self):
+        connection = self.b.http.connection(30)
+        connection.request("GET", "/v1/mesh/tap?hosts=api&destination=api&headers&for=1m")
+        stream = connection.getresponse()
+
+        def read_up_to(path):
+            """Returns the events before the first request for `path`, and how many of those were sent."""
+            sent = []
+            with ThreadPoolExecutor() as pool:
+                events = pool.submit(list, itertools.takewhile(lambda event: event.get("Path") != path,
+                                                               map(json.loads, stream)))
+                eventually(f"the tap shows {path}", lambda: sent.append(
+                    self.a.curl(f"http://api.mesh{path}", check=False, user=WEB_USER)) or events.done())
+            return events.result(), len(sent)
+
+        read_up_to("/first")
+        headers = [f"-HX-Filler-{number}: {'x' * 480}" for number in range(28)]
+        self.a.curl("http://api.mesh/?[1-150]", "--rate", "75/s", *headers, user=WEB_USER)
+        time.sleep(5)  # a relayed tap expires if nothing polls it for this long
+        events, last_requests = read_up_to("/last")
+        connection.close()
+        expect(not any("Error" in event for event in events), events[-1:])
+        shown = sum(event["Path"] == "/" for event in events)
+        lost = sum(event.get("Lost", 0) for event in events)
+        expect(shown < 150 and 150 <= shown + lost < 150 + last_requests, f"{shown} shown, {lost} lost")
+        return f"{shown} events were queued and {lost} reported as dropped"
 
     def opt_in_and_out(self):
         def restart(settings, status):

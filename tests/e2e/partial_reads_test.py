@@ -80,7 +80,8 @@ class PartialReads:
 
     def steps(self):
         return [self.start, self.no_needless_subscriptions, self.dns, self.every_get_route, self.writes,
-                self.blocking_queries, self.mode_switch, self.large_responses, self.server_crash, self.outage]
+                self.blocking_queries, self.tap_hosts, self.mode_switch,
+                self.large_responses, self.server_crash, self.outage]
 
     def register(self, number, name, status="passing", **fields):
         self.server.http.put("/v1/catalog/register", {
@@ -229,6 +230,17 @@ class PartialReads:
         for watch in watches:
             watch.result()
         expect(self.agent.http.json("/v1/catalog/nodes", index=999999, wait="10ms"), "no nodes at the end")
+
+    def tap_hosts(self):
+        self.server.http.put("/v1/agent/service/register", {"Name": "tapped", "Port": 80})
+        self.register(4, "tapped")
+        wait_until("two instances", lambda: len(self.server.http.json("/v1/catalog/service/tapped")) == 2)
+        status, _, body = self.agent.http.call("GET", "/v1/mesh/tap?hosts=tapped&for=1s")
+        expect(status == 200, f"the agent did not load the service: {status} {body}")
+        failed = [line["Node"] for line in map(json.loads, body.splitlines()) if "Error" in line]
+        expect(failed == ["far-4"], f"only the node without an agent cannot be tapped: {body}")
+        status, _, body = self.agent.http.call("GET", "/v1/mesh/tap?hosts=never-registered")
+        expect(status == 404, f"{status} {body}")
 
     def mode_switch(self):
         self.set_mode("full")

@@ -21,6 +21,14 @@ std::string tap_error_line(std::string_view node, std::string_view message) {
          '\n';
 }
 
+// The drops that the host reported with this event.
+std::uint64_t events_lost_before(std::string_view line) {
+  if (line.find(R"("Lost":)") == std::string_view::npos) return 0;
+  const auto json = parse_json(line);
+  const auto event = json.ok() ? from_json<model::Tapped>(*json) : json.error();
+  return event.ok() ? event->lost : 0;
+}
+
 // The tap on one host. It is polled even while the client does not read, because it would expire otherwise.
 class HostTap {
  public:
@@ -94,7 +102,7 @@ class HostTap {
 
   void enqueue(std::string line) {
     if (backlog_.size() == proxy::kTapWaitingMax || backlog_bytes_ + line.size() > kTapBacklogBytesMax) {
-      ++lost_;
+      lost_ += 1 + events_lost_before(line);
       return;
     }
     backlog_bytes_ += line.size();

@@ -1,4 +1,5 @@
 // Live requests over HTTP.
+#include "agent/http_api/mesh/service_tap.h"
 #include "agent/proxy/connection.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
@@ -57,6 +58,24 @@ TEST_CASE("a tap of a service's hosts names the node, and continues without an u
   EXPECT_NE(lines.find(R"({"Node":"host-b","Error":")"), lines.npos);
   EXPECT_NE(lines.find(R"("Node":"host-a"})"), lines.npos);
   REQUIRE(at.wait([&] { return !at.taps->any(); }));
+}
+
+TEST_CASE("a tap of too many hosts omits the failed ones first, and reports that once") {
+  ApiFixture at;
+  at.put_example();
+  for (std::size_t i = 0; i < kTappedHostsMax + 2; ++i) {
+    const std::string id = fmt::format("4b1c0000-0000-4000-8000-0000000001{:02}", i);
+    at.put_node(id, fmt::format("far-{:02}", i), fmt::format("10.0.1.{}", i + 1));
+    at.put_service(id, "fleet", "fleet");
+    if (i < 2) at.put_check(id, "serfHealth", "", model::CheckStatus::Critical);
+  }
+  at.publish();
+  // The fixture relays nothing, so each tapped host yields one error.
+  const std::string lines = at.get("/v1/mesh/tap?hosts=fleet&token=" + std::string(kGoodToken)).body;
+  EXPECT(lines.starts_with(R"({"Node":"far-00","Error":"a tap covers at most 32 hosts, so it omits 2,)"));
+  EXPECT_EQ(std::count(lines.begin(), lines.end(), '\n'), 33);
+  EXPECT_EQ(lines.find("far-01"), lines.npos);
+  EXPECT_NE(lines.find("far-33"), lines.npos);
 }
 
 TEST_CASE("an event takes its instance from the endpoint") {
