@@ -136,10 +136,10 @@ void AgentServices::add_traffic_reports(const model::Config& config, MetricRegis
   const auto take_calls = [this, &proxy](agent::TrafficReports::OnCalls done) {
     proxy.take_calls(loop_.ref(), std::move(done));
   };
-  auto& traffic = add<agent::TrafficReports>(loop_, servers, metrics, take_calls);
+  traffic_ = &add<agent::TrafficReports>(loop_, servers, metrics, take_calls);
   if (!allows_remote_diagnostics(config)) return;
   proxy.enable_call_tally();
-  traffic.start();
+  traffic_->start();
 }
 
 void AgentServices::update(const agent::AgentViewPtr& view) {
@@ -160,7 +160,8 @@ void AgentServices::drain(MonoTime deadline, UniqueFunction<void()> on_drained) 
   auto flush_traces = [this, done = std::move(on_drained)]() mutable {
     traces_->finish(loop_.now() + kLastSpansTimeMax, std::move(done));
   };
-  auto drain_outbound = [this, deadline, next = std::move(flush_traces)]() mutable {
+  auto flush_counts = [this, next = std::move(flush_traces)]() mutable { flush_traffic(std::move(next)); };
+  auto drain_outbound = [this, deadline, next = std::move(flush_counts)]() mutable {
     steering_->withdraw_listeners();
     data_plane_->proxy->drain(deadline, loop_.ref(), std::move(next));
   };
@@ -171,8 +172,15 @@ void AgentServices::hand_over(MonoTime deadline,
                               UniqueFunction<void(std::vector<proxy::HandedConnection>)> done) {
   steering_->forget_sockets();
   traces_->finish(loop_.now() + kLastSpansTimeMax, [] {});  // the restart does not wait for the collector
-  data_plane_->proxy->hand_over(deadline, loop_.ref(), std::move(done));
+  auto flush_counts = [this, next = std::move(done)](std::vector<proxy::HandedConnection> handed) mutable {
+    flush_traffic([last = std::move(next), connections = std::move(handed)]() mutable {
+      last(std::move(connections));
+    });
+  };
+  data_plane_->proxy->hand_over(deadline, loop_.ref(), std::move(flush_counts));
 }
+
+void AgentServices::flush_traffic(UniqueFunction<void()> done) { traffic_->flush(std::move(done)); }
 
 std::unique_ptr<DataPlane> AgentServices::release_data_plane() {
   data_plane_->gateway = federation_->release();

@@ -12,7 +12,8 @@
 
 namespace mesh::agent {
 class TraceExporter;
-}
+class TrafficReports;
+}  // namespace mesh::agent
 
 namespace mesh::daemon {
 
@@ -50,6 +51,8 @@ class AgentServices {
   // Drains inbound connections, then outbound ones. Neither this nor hand_over() is for `meshd dev`.
   void drain(MonoTime deadline, UniqueFunction<void()> on_drained);
   void hand_over(MonoTime deadline, UniqueFunction<void(std::vector<proxy::HandedConnection>)> done);
+  // Sends the counts that the leader does not have yet. drain() and hand_over() end with this.
+  void flush_traffic(UniqueFunction<void()> done);
   // Lets the proxy outlive this object. REQUIRES that the agent loop never runs again.
   [[nodiscard]] std::unique_ptr<DataPlane> release_data_plane();
 
@@ -70,6 +73,7 @@ class AgentServices {
   UniqueFunction<void(const proxy::Identities&)> on_identities_;
   std::vector<std::unique_ptr<agent::AgentService>> services_;
   agent::TraceExporter* traces_ = nullptr;
+  agent::TrafficReports* traffic_ = nullptr;
   SteeringService* steering_ = nullptr;
   FederationPart* federation_ = nullptr;
   agent::CertificateKeeper* keeper_ = nullptr;

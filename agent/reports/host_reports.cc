@@ -10,7 +10,7 @@ namespace mesh::agent {
 namespace {
 
 constexpr Duration kHostReportTimeout = seconds(5);
-constexpr Duration kHostFaultRefresh = minutes(1);  // the text of a fault contains figures
+constexpr Duration kHostReportRetry = seconds(2);
 
 // Other warnings are advice, or appear on healthy hosts.
 bool is_present_fault(const model::Finding& finding) {
@@ -113,14 +113,15 @@ void HostReports::send() {
   model::HostReport report;
   if (facts_) report = {true, loop_.now() - started_, faults_.confirmed(loop_.now())};
   model::sanitize(report);
-  const Duration refresh = report.findings.empty() ? model::kHostReportRefresh : kHostFaultRefresh;
+  const Duration refresh = report.enabled ? model::kHostReportRefresh : model::kDisabledHostReportRefresh;
   send_timer_.stop();
-  call_ = servers_.call({model::kHostReportPath}, encode(report), loop_.now() + kHostReportTimeout,
-                        [this, refresh](const Result<Bytes>& reply) {
-                          // Released servers do not have the method.
-                          const bool done = reply.ok() || reply.error().code == Code::Unsupported;
-                          send_timer_.start_after(done ? refresh : kHostReportTimeout);
-                        });
+  call_ = servers_.call(
+      {model::kHostReportPath}, encode(report), loop_.now() + kHostReportTimeout,
+      [this, refresh](const Result<Bytes>& reply) {
+        if (reply.ok()) return send_timer_.start_after(refresh);
+        const bool is_released = reply.error().code == Code::Unsupported;
+        send_timer_.start_after(is_released ? model::kDisabledHostReportRefresh : kHostReportRetry);
+      });
 }
 
 }  // namespace mesh::agent

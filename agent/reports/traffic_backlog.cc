@@ -109,21 +109,19 @@ model::TrafficReport merge_traffic(std::vector<PairCounts> parts) {
 }
 
 void TrafficBacklog::add(std::vector<PairCounts> parts, MonoTime now) {
-  if (!parts.empty()) batches_.push_back({now, merge_traffic(std::move(parts))});
+  if (parts.empty()) return;
+  model::TrafficReport report = merge_traffic(std::move(parts));
+  report.sender = sender_;
+  report.sequence = ++sequence_;
+  batches_.push_back({now, std::move(report)});
 }
 
-model::TrafficReport TrafficBacklog::report(MonoTime now) {
+const model::TrafficReport* TrafficBacklog::next(MonoTime now) {
   while (!batches_.empty() && now - batches_.front().added > kTrafficBacklogTime) batches_.pop_front();
-  for (Batch& batch : batches_) batch.reported = true;
-  if (batches_.size() == 1) return batches_.front().traffic;
-  std::vector<PairCounts> parts;
-  for (const Batch& batch : batches_)
-    parts.insert(parts.end(), batch.traffic.pairs.begin(), batch.traffic.pairs.end());
-  return merge_traffic(std::move(parts));
-}
-
-void TrafficBacklog::acknowledge() {
-  while (!batches_.empty() && batches_.front().reported) batches_.pop_front();
+  if (batches_.empty()) return nullptr;
+  Batch& oldest = batches_.front();
+  oldest.traffic.age = now - oldest.added;
+  return &oldest.traffic;
 }
 
 }  // namespace mesh::agent

@@ -1,4 +1,4 @@
-// The traffic that the leader has not acknowledged yet, and the bounded report made from it. No I/O.
+// Builds bounded traffic reports and holds them until the leader acknowledges them. No I/O.
 #pragma once
 
 #include <deque>
@@ -18,21 +18,25 @@ inline constexpr std::size_t kReportedSliceBytesMax = std::size_t{512} << 10;
 // Adds up equal pairs and slices, and applies the limits. Pairs with errors take precedence.
 [[nodiscard]] model::TrafficReport merge_traffic(std::vector<model::PairCounts> parts);
 
+// Reports are numbered and repeated unchanged, so that the leader can recognize one that it has counted.
 class TrafficBacklog {
  public:
+  explicit TrafficBacklog(std::uint64_t sender) : sender_(sender) {}
+
   // Times must never decrease.
   void add(std::vector<model::PairCounts> parts, MonoTime now);
-  // Everything that was added within kTrafficBacklogTime and not acknowledged.
-  [[nodiscard]] model::TrafficReport report(MonoTime now);
-  // Forgets what the latest report() contained.
-  void acknowledge();
+  // The oldest unacknowledged report within kTrafficBacklogTime, or null. Valid until the next call.
+  [[nodiscard]] const model::TrafficReport* next(MonoTime now);
+  // Forgets the report that next() returned. REQUIRES one.
+  void acknowledge() { batches_.pop_front(); }
 
  private:
   struct Batch {
     MonoTime added;
     model::TrafficReport traffic;
-    bool reported = false;
   };
+  std::uint64_t sender_;
+  std::uint64_t sequence_ = 0;
   std::deque<Batch> batches_;  // oldest first
 };
 

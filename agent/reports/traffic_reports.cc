@@ -5,6 +5,7 @@
 #include "base/telemetry/log.h"
 #include "model/names.h"
 #include "model/peering/service_key.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::agent {
 namespace {
@@ -60,34 +61,57 @@ TrafficReports::TrafficReports(net::Loop& loop, net::RpcChannel& servers, Metric
       metrics_(metrics),
       sent_(metrics.counter({"meshd_traffic_reports_total", "Traffic reports sent to the leader."})),
       take_calls_(std::move(take_calls)),
-      timer_(loop, [this] { collect(); }) {}
+      backlog_(read_be64(net::random_bytes(sizeof(std::uint64_t)))),
+      timer_(loop, [this] { collect(); }),
+      flush_timer_(loop, [this] { std::exchange(on_flushed_, nullptr)(); }) {}
+
+void TrafficReports::flush(UniqueFunction<void()> done) {
+  on_flushed_ = std::move(done);
+  if (timer_.deadline() == kNever) return end_flush();
+  flush_timer_.start_after(kTrafficFlushTimeMax);
+  collect();
+}
 
 void TrafficReports::collect() {
   timer_.start_after(model::kTrafficStep);
+  ++collecting_;
   take_calls_([this, alive = std::weak_ptr(alive_)](std::vector<model::PairCounts> calls) {
     if (!alive.expired()) report(std::move(calls));
   });
 }
 
 void TrafficReports::report(std::vector<model::PairCounts> parts) {
+  --collecting_;
   model::TrafficReport sampled = sampler_.sample(metrics_);
   for (model::PairCounts& pair : sampled.pairs) parts.push_back(std::move(pair));
   backlog_.add(std::move(parts), loop_.now());
-  const model::TrafficReport traffic = backlog_.report(loop_.now());
-  if (traffic.pairs.empty()) return;
+  if (call_ == nullptr) send();
+}
+
+void TrafficReports::send() {
+  const model::TrafficReport* traffic = backlog_.next(loop_.now());
+  if (traffic == nullptr) return end_flush();
   sent_.add();
-  call_ = servers_.call({model::kTrafficReportPath}, encode(traffic), loop_.now() + model::kTrafficStep / 2,
+  call_ = servers_.call({model::kTrafficReportPath}, encode(*traffic), loop_.now() + model::kTrafficStep / 2,
                         [this](const Result<Bytes>& reply) { on_reply(reply); });
 }
 
 void TrafficReports::on_reply(const Result<Bytes>& reply) {
-  // A server would refuse an invalid report again.
-  if (reply.ok() || reply.error().code == Code::Invalid || reply.error().code == Code::Unsupported)
-    backlog_.acknowledge();
+  const std::unique_ptr<net::RpcCall> finished = std::move(call_);
   const auto response = reply.ok() ? decode<model::TrafficReportResponse>(*reply) : reply.error();
   if (response.ok())
-    return timer_.start_after(std::clamp(response->next, model::kTrafficStep / 2, model::kTrafficStep * 2));
-  LOG_DEBUG("cannot report traffic to the leader", {"why", response.error()});
+    timer_.start_after(std::clamp(response->next, model::kTrafficStep / 2, model::kTrafficStep * 2));
+  else
+    LOG_DEBUG("cannot report traffic to the leader", {"why", response.error()});
+  // A server would refuse an invalid report again.
+  if (!reply.ok() && reply.error().code != Code::Invalid && reply.error().code != Code::Unsupported)
+    return end_flush();
+  backlog_.acknowledge();
+  send();
+}
+
+void TrafficReports::end_flush() {
+  if (on_flushed_ && collecting_ == 0) flush_timer_.start_after(Duration{});
 }
 
 }  // namespace mesh::agent

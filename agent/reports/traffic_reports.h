@@ -1,5 +1,5 @@
 // Reports the workers' call tallies and the growth of the proxy's per-pair counters to the leader every 10 s.
-// It sends nothing while the host has no traffic. An unacknowledged report is merged into the next one.
+// It sends nothing while the host has no traffic. Unacknowledged reports are repeated before the next.
 //
 // Thread: the agent loop. The constructor's arguments outlive the object.
 #pragma once
@@ -15,6 +15,8 @@
 #include "net/rpc/rpc.h"
 
 namespace mesh::agent {
+
+inline constexpr Duration kTrafficFlushTimeMax = milliseconds(500);
 
 class TrafficSampler {
  public:
@@ -42,11 +44,16 @@ class TrafficReports final : public AgentService {
   TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics, TakeCalls take_calls);
 
   void start() { timer_.start_after(model::kTrafficStep); }
+  // Reports now, because the process is about to end. `done` runs once the leader has everything, after a
+  // failure, or after kTrafficFlushTimeMax. It replaces the callback of an unfinished flush.
+  void flush(UniqueFunction<void()> done);
 
  private:
   void collect();
   void report(std::vector<model::PairCounts> parts);
+  void send();
   void on_reply(const Result<Bytes>& reply);
+  void end_flush();
 
   net::Loop& loop_;
   net::RpcChannel& servers_;
@@ -57,7 +64,10 @@ class TrafficReports final : public AgentService {
   TrafficBacklog backlog_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();
   std::unique_ptr<net::RpcCall> call_;
-  net::Timer timer_;
+  std::size_t collecting_ = 0;  // requests to the workers
+  UniqueFunction<void()> on_flushed_;
+  net::Timer timer_;  // stopped only before start()
+  net::Timer flush_timer_;
 };
 
 }  // namespace mesh::agent

@@ -77,8 +77,10 @@ std::string problem_list_caveats(const model::ProblemList& list) {
       names += (i == 0 ? "" : ", ") + printable(list.unreported_nodes[i]);
     if (shown < list.unreported_nodes.size())
       names += fmt::format(" and {} more", list.unreported_nodes.size() - shown);
-    text +=
-        fmt::format("Calls from {} are not counted: release 0.1.0, or remote diagnostics are off\n", names);
+    text += fmt::format(
+        "Calls from {} are not counted: no connection to the leader, remote diagnostics off, or release "
+        "0.1.0\n",
+        names);
   }
   if (list.filtered) text += "ACLs hide some problems or details from this token\n";
   return text;

@@ -44,7 +44,7 @@ Handover::Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net:
 
 Handover::~Handover() { report_failure("the daemon stopped during the replacement; check its log"); }
 
-void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFunction<void()> on_failure) {
+void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFunction<void()> done) {
   LOG_INFO("starting a graceful replacement");
   info_.data_dir = config.data_dir;
   info_.run_dir = config.run_dir;
@@ -54,12 +54,12 @@ void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFunc
     if (const net::Endpoint local = net::local_endpoint(socket.get()); !local.is_unix())
       info_.ports.push_back(local.address().port);
   launch(process_.loop(), Successor::Binary::Installed,
-         [this, failed = std::move(on_failure)](const Result<model::RestartMessage>& response) mutable {
+         [this, next = std::move(done)](const Result<model::RestartMessage>& response) mutable {
            prepared_ = response.ok();
-           if (prepared_) return process_.end();
-           report_failure("the new process cannot start, so the old one keeps serving: " +
-                          response.error().message);
-           failed();
+           if (!prepared_)
+             report_failure("the new process cannot start, so the old one keeps serving: " +
+                            response.error().message);
+           next();
          });
 }
 

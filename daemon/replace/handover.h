@@ -27,9 +27,9 @@ class Handover {
   Handover(const Handover&) = delete;
   Handover& operator=(const Handover&) = delete;
 
-  // Launches the successor and stops the agent loop once it is prepared. Otherwise calls on_failure, possibly
-  // before returning; it may destroy this object.
-  void prepare(const model::Config& config, bool has_catalog, UniqueFunction<void()> on_failure);
+  // Launches the successor and calls `done`, possibly before returning. If prepared(), the caller must then
+  // stop the agent loop. Otherwise `done` may destroy this object.
+  void prepare(const model::Config& config, bool has_catalog, UniqueFunction<void()> done);
   [[nodiscard]] bool prepared() const { return prepared_; }
 
   // The parts of the process that outlive the agent.

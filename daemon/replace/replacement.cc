@@ -118,7 +118,14 @@ void Replacement::on_restart(std::unique_ptr<net::PacketSocket> client) {
     return;
   }
   handover_ = std::make_unique<Handover>(process_, std::move(*loop), pool_, std::move(client));
-  handover_->prepare(config_, mesh_->snapshot() != nullptr, [this] { handover_.reset(); });
+  handover_->prepare(config_, mesh_->snapshot() != nullptr, [this] { on_prepared(); });
+}
+
+void Replacement::on_prepared() {
+  if (!handover_->prepared()) return handover_.reset();
+  mesh_->flush_traffic([this] {
+    if (!cancelled_) process_.end();
+  });
 }
 
 void Replacement::on_reload(const model::Config& next) {

@@ -11,8 +11,10 @@ inline constexpr std::string_view kProblemsPath = "/mesh.Server/Problems";  // P
 inline constexpr std::string_view kHostReportPath = "/mesh.Server/HostReport";
 
 inline constexpr std::size_t kHostFindingsMax = 16;
-inline constexpr std::size_t kHostFindingBytesMax = 512;    // of each text
-inline constexpr Duration kHostReportRefresh = minutes(5);  // an unchanged report is repeated this often
+inline constexpr std::size_t kHostFindingBytesMax = 512;  // of each text
+// An unchanged report is repeated this often, which shows that the host can reach the leader.
+inline constexpr Duration kHostReportRefresh = seconds(10);
+inline constexpr Duration kDisabledHostReportRefresh = minutes(5);  // without remote diagnostics
 
 #define MESH_PROBLEMS_REQUEST_FIELDS(F)                                   \
   F(1, Viewer, viewer, "Viewer", "")                                      \

@@ -39,8 +39,11 @@ struct TrafficStep {
 };
 using TrafficStepPtr = std::shared_ptr<const TrafficStep>;
 
-#define MESH_TRAFFIC_REPORT_FIELDS(F) \
-  F(1, ListOf<PairCounts>, pairs, "Pairs", "growth since the previous report")
+#define MESH_TRAFFIC_REPORT_FIELDS(F)                                                                \
+  F(1, ListOf<PairCounts>, pairs, "Pairs", "growth since the previous report")                       \
+  F(2, std::uint64_t, sender, "Sender", "random for each process")                                   \
+  F(3, std::uint64_t, sequence, "Sequence", "from 1; zero from released agents, which never repeat") \
+  F(4, Duration, age, "Age", "since the counts were collected")
 struct TrafficReport {
   MESH_MESSAGE(TrafficReport, MESH_TRAFFIC_REPORT_FIELDS)
 };

@@ -10,9 +10,17 @@
 namespace mesh::server {
 namespace {
 
-constexpr Duration kHostReportKept = 2 * model::kHostReportRefresh + minutes(1);
+constexpr Duration kHostReportKept = 2 * model::kDisabledHostReportRefresh + minutes(1);
 constexpr Duration kFirstStartWithin = seconds(30);  // of joining
 constexpr Duration kStartTimeError = seconds(5);     // the time that a report may spend in transit
+constexpr std::uint32_t kHostReportsLevel = 4;       // older agents send none
+
+// Zero if the cluster does not store the levels of agents.
+std::uint32_t known_agent_level(const State& state, const model::Member& member) {
+  return level_in_force(state) >= kAgentLevelsSince ? agent_level(state, member) : 0;
+}
+
+bool predates_traffic_reports(std::uint32_t level) { return level != 0 && level <= kUnreportedAgentLevel; }
 
 model::ProblemEvent agent_restart_event(const model::Catalog& catalog, const model::Member& member,
                                         WallTime time) {
@@ -40,6 +48,7 @@ void HostReportTable::add(const model::Member& member, model::HostReport report,
     host.restarted = !is_first || started > member.joined_at + kFirstStartWithin;
     host.started = started;
   }
+  if (is_first) host.first_received = now;
   host.enabled = report.enabled;
   host.received = now;
   host.findings.clear();
@@ -49,17 +58,21 @@ void HostReportTable::add(const model::Member& member, model::HostReport report,
 
 HostReportTable::Contents HostReportTable::read(const State& state, WallTime now) {
   std::erase_if(hosts_, [now](const auto& host) { return now - host.second.received > kHostReportKept; });
-  const bool knows_levels = level_in_force(state) >= kAgentLevelsSince;
   Contents contents;
   state.members().each({}, [&](const Bytes& id, const model::Member& member) {
     if (member.revoked_at || is_down(state, member.node_id)) return;
     const auto found = hosts_.find(id);
-    const bool unreported = found == hosts_.end()
-                                ? knows_levels && agent_level(state, member) <= kUnreportedAgentLevel
-                                : !found->second.enabled;
-    if (unreported) contents.unreported_nodes.push_back(member.name);
-    if (unreported || found == hosts_.end()) return;
+    const std::uint32_t level = known_agent_level(state, member);
+    // A report from a host with an older level was sent before a downgrade.
+    if (found == hosts_.end() || (level != 0 && level < kHostReportsLevel)) {
+      if (predates_traffic_reports(level) || level >= kHostReportsLevel)
+        contents.unreported_nodes.push_back(member.name);
+      return;
+    }
     const Host& host = found->second;
+    if (!host.enabled || std::chrono::abs(now - host.received) > kHostSilenceMax)
+      contents.unreported_nodes.push_back(member.name);
+    if (!host.enabled) return;
     if (contents.findings.size() + host.findings.size() <= kProblemFindingsMax)
       contents.findings.insert(contents.findings.end(), host.findings.begin(), host.findings.end());
     if (host.restarted && now - host.started < kProblemEventPeriod &&
@@ -68,6 +81,20 @@ HostReportTable::Contents HostReportTable::read(const State& state, WallTime now
   });
   std::ranges::sort(contents.unreported_nodes);
   return contents;
+}
+
+bool HostReportTable::covers_step(const State& state, WallTime start) const {
+  bool covered = true;
+  state.members().each({}, [&](const Bytes& id, const model::Member& member) {
+    if (member.revoked_at || is_down(state, member.node_id) || member.joined_at > start ||
+        predates_traffic_reports(known_agent_level(state, member)))
+      return;
+    const auto found = hosts_.find(id);
+    if (found == hosts_.end() || found->second.first_received > start + model::kTrafficStep ||
+        (found->second.restarted && found->second.started > start))
+      covered = false;
+  });
+  return covered;
 }
 
 }  // namespace mesh::server

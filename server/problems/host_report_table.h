@@ -10,6 +10,7 @@
 namespace mesh::server {
 
 inline constexpr std::size_t kProblemFindingsMax = 1024;  // of all hosts, in one evaluation
+inline constexpr Duration kHostSilenceMax = 2 * model::kHostReportRefresh;
 
 class HostReportTable {
  public:
@@ -22,10 +23,14 @@ class HostReportTable {
   void add(const model::Member& member, model::HostReport report, WallTime now);
   // Covers the live members only. Forgets reports that were not refreshed.
   [[nodiscard]] Contents read(const State& state, WallTime now);
+  // Whether every live host reached this leader before the end of the traffic step that begins at `start`,
+  // and has not restarted since `start`. Ignores the hosts that cannot report or that joined during the step.
+  [[nodiscard]] bool covers_step(const State& state, WallTime start) const;
 
  private:
   struct Host {
     bool enabled = false;
+    WallTime first_received;
     WallTime received;
     WallTime started;
     bool restarted = false;  // `started` is not the first start after joining

@@ -19,12 +19,6 @@ constexpr DecodeLimits kHostReportLimits{.size_max = std::size_t{64} << 10,
 constexpr auto kProblemGaugeKinds =
     std::to_array<std::string_view>({"errors", "slow", "check", "host", "cluster"});
 
-std::string problem_stale_reason(WallTime traffic_until, bool truncated, WallTime now) {
-  if (traffic_until == WallTime()) return "the leader has not recorded any traffic yet";
-  if (now - traffic_until > kProblemTrafficAgeMax) return "the leader has no recent traffic data";
-  return truncated ? "the traffic history has reached its limit of service pairs" : "";
-}
-
 // Removes what the viewer may not see or did not request, and sets the hash.
 void narrow_problem_list(model::ProblemList& list, model::Rights& rights, std::string_view service) {
   const std::size_t total = list.problems.size();
@@ -41,6 +35,15 @@ void narrow_problem_list(model::ProblemList& list, model::Rights& rights, std::s
 
 }  // namespace
 
+std::string ProblemService::Evaluation::stale_reason(WallTime elected, WallTime now) const {
+  // `elected` is in the future if the clock went back.
+  if (traffic_until == WallTime() || (traffic_until < elected && elected <= now))
+    return "the leader has not recorded any traffic yet";
+  if (now - traffic_until > kProblemTrafficAgeMax) return "the leader has no recent traffic data";
+  if (after_gap) return "the traffic history has just resumed after a gap";
+  return truncated ? "the traffic history has reached its limit of service pairs" : "";
+}
+
 struct ProblemService::Evaluator {
   struct Input {
     model::Catalog catalog;
@@ -53,6 +56,7 @@ struct ProblemService::Evaluator {
 
   Evaluation run(Input input) {
     for (model::TrafficStepPtr& step : input.steps) {
+      after_gap = traffic_until != WallTime() && step->start != traffic_until;
       traffic_until = step->start + model::kTrafficStep;
       truncated = step->truncated;
       finder.add_step(std::move(step));
@@ -71,11 +75,14 @@ struct ProblemService::Evaluator {
     const bool active = !problems.empty() || !input.hosts.findings.empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Critical).empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Warning).empty();
-    return {std::move(problems), std::move(input.hosts.unreported_nodes), traffic_until, truncated, active};
+    return {std::move(problems), std::move(input.hosts.unreported_nodes),
+            traffic_until,       after_gap,
+            truncated,           active};
   }
 
   ProblemFinder finder;
   WallTime traffic_until;
+  bool after_gap = false;
   bool truncated = false;
   std::uint64_t history_hash = 0;  // from which `changes` was computed
   std::vector<model::ProblemEvent> changes;
@@ -93,6 +100,8 @@ ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic)
                                             .expires = true});
   timer_.start_after(kProblemEvaluationInterval);
   traffic.subscribe([this](model::TrafficStepPtr step) { on_step(std::move(step)); });
+  traffic.set_coverage_check(
+      [this](WallTime start) { return !state_lost_ && hosts_.covers_step(parts_.state(), start); });
 }
 
 // Members may read all of this data, so the viewer in a request only narrows the response.
@@ -105,7 +114,12 @@ void ProblemService::serve(RpcService& rpc) {
 }
 
 void ProblemService::on_role() {
-  if (!parts_.host.is_leader()) hosts_ = {};  // agents report again in each term
+  if (!parts_.host.is_leader()) {
+    hosts_ = {};  // agents report again in each term
+    elected_ = {};
+  } else if (elected_ == WallTime()) {
+    elected_ = parts_.clock.now();
+  }
   changed_ = true;
   update_gauges();
 }
@@ -115,12 +129,11 @@ void ProblemService::read(Request<model::ProblemsRequest>& request, net::RpcRepl
   if (!ticket.ok()) return reply.finish(ticket.error());
   auto job = [current = current_,
               rights = request.message.viewer.rights(parts_.state().catalog(), wall_now()),
-              query = request.message, now = parts_.clock.now()]() mutable {
-    model::ProblemList list{
-        .problems = current->problems,
-        .time = current->traffic_until == WallTime() ? now : current->traffic_until,
-        .stale_reason = problem_stale_reason(current->traffic_until, current->truncated, now),
-        .unreported_nodes = current->unreported_nodes};
+              query = request.message, elected = elected_, now = parts_.clock.now()]() mutable {
+    model::ProblemList list{.problems = current->problems,
+                            .time = current->traffic_until == WallTime() ? now : current->traffic_until,
+                            .stale_reason = current->stale_reason(elected, now),
+                            .unreported_nodes = current->unreported_nodes};
     list.stale = !list.stale_reason.empty();
     narrow_problem_list(list, rights, query.service);
     if (list.hash == query.hash) list = {.hash = query.hash};

@@ -31,8 +31,12 @@ class ProblemService final : public Service {
     std::vector<model::Problem> problems;
     std::vector<std::string> unreported_nodes;
     WallTime traffic_until;  // the end of the newest step; zero without one
+    bool after_gap = false;  // that step cannot confirm a new problem by itself
     bool truncated = false;  // that step lacks pairs
     bool active = false;     // the result may change with time alone
+
+    // Empty unless problems may be missing.
+    [[nodiscard]] std::string stale_reason(WallTime elected, WallTime now) const;
   };
 
   void read(Request<model::ProblemsRequest>& request, net::RpcReply reply);
@@ -45,6 +49,7 @@ class ProblemService final : public Service {
   std::shared_ptr<Evaluator> evaluator_;  // used only by the jobs of `evaluations_`
   std::shared_ptr<const Evaluation> current_;
   HostReportTable hosts_;
+  WallTime elected_{};                        // zero unless this server is the leader
   std::vector<model::TrafficStepPtr> steps_;  // not yet evaluated
   std::uint64_t history_hash_ = 0;            // at the last evaluation
   bool changed_ = false;                      // a host's report or this server's role, since then

@@ -106,6 +106,7 @@ void TrafficService::on_role() {
   const bool leads = parts_.host.is_leader();
   if (std::exchange(leadership_, leadership) == leadership && leads == (table_ != nullptr)) return;
   table_ = leads ? std::make_shared<FairTrafficTable>() : nullptr;
+  filter_ = {};
   queued_.clear();
   queued_rows_ = 0;
   call_.reset();
@@ -113,7 +114,8 @@ void TrafficService::on_role() {
   if (leads) {
     open_step();
     until_ = open_start_;
-    first_step_ = true;
+    elected_at_ = parts_.loop.now();
+    filter_.start_at(elected_at_);
   } else {
     timer_.start_after(Duration::zero());
   }
@@ -153,6 +155,7 @@ Result<model::TrafficReportResponse> TrafficService::report(Request<model::Traff
   QueuedReport& own = queued_[caller.node_id];
   if (queued_rows_ + own.rows >= kTrafficQueuedRowsMax)  // a member may queue as much as it leaves free
     return error(Code::Overloaded, "too many traffic reports are queued");
+  if (!filter_.admit(caller.node_id, request.message, parts_.loop.now())) pairs.clear();
   for (model::PairCounts& pair : pairs) {
     if (!may_report_pair(caller, pair)) continue;
     sanitize_pair(pair,
@@ -197,19 +200,25 @@ void TrafficService::open_step() {
 }
 
 void TrafficService::close_step() {
-  // After a stall, the reports do not belong to this step. It becomes a gap.
-  const bool stalled = parts_.loop.now() - close_at_ > model::kTrafficStep;
+  const MonoTime now = parts_.loop.now();
+  // After a stall, the reports do not belong to this step.
+  const bool stalled = now - close_at_ > model::kTrafficStep;
+  const bool warming_up = close_at_ - model::kTrafficReportWindow - elected_at_ <= kTrafficWarmUp;
+  const bool is_gap = stalled || (warming_up && covered_ && !covered_(open_start_));
+  if (is_gap) {
+    filter_.start_at(now);
+    until_ = open_start_ + model::kTrafficStep;
+  }
+  filter_.expire(now);
   merge_queued();
   auto job = [table = table_, start = open_start_] {
     return std::make_shared<const model::TrafficStep>(table->close(start));
   };
-  cpu_.run(std::move(job),
-           [this, stalled, first = std::exchange(first_step_, false)](const model::TrafficStepPtr& step) {
-             if (stalled) return;
-             if (!first || !step->pairs.empty())
-               record(step);  // agents may not have reached a new leader yet
-             publish(step);
-           });
+  cpu_.run(std::move(job), [this, is_gap](const model::TrafficStepPtr& step) {
+    if (is_gap) return;
+    record(step);
+    publish(step);
+  });
   open_step();
 }
 

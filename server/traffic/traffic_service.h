@@ -8,6 +8,7 @@
 #include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
 #include "server/traffic/fair_traffic_table.h"
+#include "server/traffic/report_filter.h"
 #include "server/traffic/traffic_store.h"
 
 namespace mesh::server {
@@ -16,6 +17,7 @@ inline constexpr std::size_t kTrafficReadsMax = 32;
 inline constexpr std::size_t kTrafficQueuedRowsMax = 131'072;  // pairs and slices
 inline constexpr std::size_t kTrafficQueuedStepsMax = 3;
 inline constexpr Duration kTrafficReplayPeriod = minutes(15);
+inline constexpr Duration kTrafficWarmUp = seconds(20);  // for the agents to reach a new leader
 
 class TrafficService final : public Service {
  public:
@@ -23,10 +25,13 @@ class TrafficService final : public Service {
 
   void serve(RpcService& rpc) override;
   void on_role() override;
-  // Calls `subscriber` on the raft loop for each closed step in order, empty steps too, beginning with the
-  // stored steps of kTrafficReplayPeriod. Start times can go back if the clock does. Subscribe before the
+  // Calls `subscriber` on the raft loop for each recorded step in order, empty steps too, beginning with
+  // the stored steps of kTrafficReplayPeriod. Start times can go back if the clock does. Subscribe before the
   // loop's next iteration.
   void subscribe(UniqueFunction<void(model::TrafficStepPtr)> subscriber);
+  // `covered` tells whether every host could report the step with that start. If not, a step that ends within
+  // kTrafficWarmUp of this server's election becomes a gap.
+  void set_coverage_check(UniqueFunction<bool(WallTime)> covered) { covered_ = std::move(covered); }
 
  private:
   struct QueuedReport {
@@ -68,6 +73,7 @@ class TrafficService final : public Service {
 
   ServiceParts parts_;
   std::vector<UniqueFunction<void(model::TrafficStepPtr)>> subscribers_;
+  UniqueFunction<bool(WallTime)> covered_;
   std::shared_ptr<TrafficStore> store_;
   bool replaying_ = true;
   PacedStep paced_{};
@@ -76,8 +82,9 @@ class TrafficService final : public Service {
   std::shared_ptr<FairTrafficTable> table_;  // null unless this server is the leader
   WallTime open_start_{};
   MonoTime close_at_{};
-  bool first_step_ = false;                     // of this term
-  WallTime until_{};                            // the end of the last stored step
+  MonoTime elected_at_{};
+  TrafficReportFilter filter_;
+  WallTime until_{};                            // the end of the last stored step or gap
   std::map<std::string, QueuedReport> queued_;  // by member
   std::size_t queued_rows_ = 0;
   std::size_t merging_ = 0;                     // batches of reports

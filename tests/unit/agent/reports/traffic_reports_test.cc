@@ -2,6 +2,7 @@
 
 #include "agent/proxy/telemetry/metrics.h"
 #include "tests/test.h"
+#include "tests/unit/agent/rpc/fake_channel.h"
 
 namespace mesh::agent::traffic_reports_test {
 
@@ -50,23 +51,72 @@ void add_path(model::PairCounts& pair, std::string path, std::uint64_t calls, st
   slice.errors = errors;
 }
 
-TEST_CASE("unacknowledged traffic is repeated for a minute, and acknowledged traffic is not") {
-  TrafficBacklog backlog;
+TEST_CASE("a report is repeated with the same number until it is acknowledged or a minute old") {
+  TrafficBacklog backlog(7);
   const MonoTime start(hours(1));
-  const auto reported = [&](int second) -> std::uint64_t {
-    const model::TrafficReport report = backlog.report(start + seconds(second));
-    return report.pairs.empty() ? 0 : report.pairs[0].counts[TrafficColumn::Calls];
+  const auto next = [&](int second) -> std::string {
+    const model::TrafficReport* report = backlog.next(start + seconds(second));
+    if (report == nullptr) return "none";
+    return fmt::format("{}/{}: {} calls, {} s", report->sender, report->sequence,
+                       report->pairs.at(0).counts[TrafficColumn::Calls], report->age / seconds(1));
   };
   backlog.add({counted("api", 1)}, start);
-  EXPECT_EQ(reported(0), 1U);
+  EXPECT_EQ(next(0), "7/1: 1 calls, 0 s");
   backlog.add({counted("api", 10)}, start + seconds(10));
-  EXPECT_EQ(reported(10), 11U);
-  EXPECT_EQ(reported(61), 10U);
+  EXPECT_EQ(next(10), "7/1: 1 calls, 10 s");
+  EXPECT_EQ(next(61), "7/2: 10 calls, 51 s");
   backlog.add({counted("api", 100)}, start + seconds(62));
   backlog.acknowledge();
-  EXPECT_EQ(reported(62), 100U);
+  EXPECT_EQ(next(62), "7/3: 100 calls, 0 s");
   backlog.acknowledge();
-  EXPECT_EQ(reported(63), 0U);
+  EXPECT_EQ(next(63), "none");
+}
+
+struct Reporter {
+  void flush() {
+    flushed = false;
+    reports.flush([this] { flushed = true; });
+  }
+  bool await_flush() {
+    return loop.run_until([this] { return flushed; }, seconds(10));
+  }
+  [[nodiscard]] std::vector<std::shared_ptr<FakeChannel::Call>> calls() const {
+    return servers.calls(model::kTrafficReportPath);
+  }
+
+  net::Loop loop{"agent"};
+  FakeChannel servers;
+  MetricRegistry metrics;
+  TrafficReports reports{loop, servers, metrics,
+                         [](TrafficReports::OnCalls done) { done({counted("api", 5)}); }};
+  bool flushed = false;
+};
+
+TEST_CASE("a flush delivers the backlog and the latest counts in order") {
+  Reporter agent;
+  agent.reports.start();
+  agent.flush();
+  FakeChannel::answer(*agent.calls().at(0), error(Code::Timeout, "the response was lost"));
+  REQUIRE(agent.await_flush());
+  agent.flush();
+  for (const std::size_t sequence : {1U, 2U}) {
+    REQUIRE_EQ(agent.calls().size(), sequence + 1);
+    EXPECT_EQ(decode<model::TrafficReport>(agent.calls().back()->request).value().sequence, sequence);
+    FakeChannel::answer(*agent.calls().back(), encode(model::TrafficReportResponse{seconds(10)}));
+  }
+  EXPECT(agent.await_flush());
+  EXPECT_EQ(agent.calls().size(), 3U);
+}
+
+TEST_CASE("a flush sends nothing while reports are off, and gives up on a silent leader") {
+  Reporter agent;
+  agent.flush();
+  REQUIRE(agent.await_flush());
+  EXPECT(agent.calls().empty());
+  agent.reports.start();
+  agent.flush();
+  EXPECT(agent.await_flush());
+  EXPECT_EQ(agent.calls().size(), 1U);
 }
 
 TEST_CASE("a report keeps the failing and the busiest values, and sums the rest") {

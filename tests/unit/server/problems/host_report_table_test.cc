@@ -1,0 +1,78 @@
+#include "server/problems/host_report_table.h"
+
+#include "tests/test.h"
+#include "tests/unit/server/command_maker.h"
+
+namespace mesh::server::host_report_table_test {
+
+using Names = std::vector<std::string>;
+
+constexpr WallTime kNow(hours(2));
+
+// A cluster whose only live member is the agent "a".
+struct Cluster : Applier {
+  explicit Cluster(std::uint32_t agent_level) {
+    model::InitCommand init = first_init();
+    init.level = model::kCommandLevel;
+    REQUIRE_EQ(run(init).code, 0);
+    model::JoinTokenPutCommand put;
+    put.token.id = "token";
+    put.token.secret_hash = "hash";
+    put.token.services = {"*"};
+    put.token.uses_left = 1;
+    put.token.expires_at = kNow;
+    REQUIRE_EQ(run(put).code, 0);
+    model::AdmitCommand admit{.token_id = "token", .secret_hash = "hash", .command_level = agent_level};
+    admit.member.node_id = id;
+    admit.member.name = "a";
+    admit.leaf = {.serial = "f1", .node_id = id, .not_after = kNow};
+    REQUIRE_EQ(run(admit).code, 0);
+    model::RegisterCommand web = registration("a", "web");
+    web.node.id = id;
+    REQUIRE_EQ(run(web).code, 0);
+  }
+
+  void report(WallTime now, Duration uptime = hours(1)) {
+    hosts.add(*state().member(id.text()), {.enabled = true, .uptime = uptime}, now);
+  }
+  Names unreported(WallTime now) { return hosts.read(state(), now).unreported_nodes; }
+
+  model::NodeId id{"00000001-0000-4000-8000-000000000000"};
+  HostReportTable hosts;
+};
+
+TEST_CASE("a live host is unreported until it reaches the leader, and once it falls silent") {
+  Cluster cluster(model::kCommandLevel);
+  EXPECT_EQ(cluster.unreported(kNow), Names{"a"});
+  cluster.report(kNow);
+  EXPECT(cluster.unreported(kNow + kHostSilenceMax).empty());
+  EXPECT_EQ(cluster.unreported(kNow + kHostSilenceMax + seconds(1)), Names{"a"});
+  EXPECT_EQ(cluster.unreported(kNow + hours(1)), Names{"a"});
+  cluster.report(kNow + hours(1));
+  EXPECT(cluster.unreported(kNow + hours(1)).empty());
+}
+
+TEST_CASE("release 0.1 is unreported and not awaited, and release 0.2 is the opposite") {
+  Cluster first(2);
+  EXPECT_EQ(first.unreported(kNow), Names{"a"});
+  EXPECT(first.hosts.covers_step(first.state(), kNow));
+  Cluster second(3);
+  EXPECT(second.unreported(kNow).empty());
+  EXPECT(!second.hosts.covers_step(second.state(), kNow));
+}
+
+TEST_CASE("a traffic step is not covered if a host connected after it or restarted during it") {
+  Cluster cluster(model::kCommandLevel);
+  const auto covers = [&cluster](int second) {
+    return cluster.hosts.covers_step(cluster.state(), kNow + seconds(second));
+  };
+  EXPECT(!covers(0));
+  cluster.report(kNow + seconds(11));
+  EXPECT(!covers(0));
+  EXPECT(covers(10));
+  cluster.report(kNow + seconds(15), seconds(1));
+  EXPECT(!covers(10));
+  EXPECT(covers(20));
+}
+
+}  // namespace mesh::server::host_report_table_test
