@@ -123,6 +123,8 @@ e2e_tests = {
   'steer': {'args': [meshd_steer, steer_agent]},
   'successor': {},
   'traces': {'needs': needs_bpf + ['[monitoring]', 'npm']},
+  'traffic_history_agent': {'script': 'traffic_history', 'args': [build_root, 'agent'], 'full': true},
+  'traffic_history_servers': {'script': 'traffic_history', 'args': [build_root, 'servers'], 'full': true, 'timeout': 600},
   'transparency': {'needs': needs_bpf + ['[test]']},
   'upstream_socket': {},
   'watch_lock': {},
