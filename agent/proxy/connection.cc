@@ -190,6 +190,7 @@ Duration Connection::visit(MonoTime now) {
 
 Duration Connection::visit_relay(MonoTime now) {
   if (call_state_ == CallState::Pending) {
+    if (awaits_response()) return relay_->has_limit() ? std::min(kCountCallAfter, relay_->visit(now)) : kCountCallAfter;
     count_call(ReasonCode::Connected);
     if (tried_) tried_ = std::make_shared<const MeshEndpoint>(*tried_);  // the original keeps its whole list alive
   }
@@ -198,9 +199,29 @@ Duration Connection::visit_relay(MonoTime now) {
   return {};
 }
 
+bool Connection::awaits_response() const {
+  return response_key_ != 0 && relay_->bytes_to_destination() != 0 && relay_->bytes_to_source() == 0 &&
+         relay_->left_unanswered_at() == kNever && worker_.responses().expects_response(response_key_);
+}
+
+// Returns true if the caller sent data and gave up waiting for an instance that has stopped responding.
+bool Connection::record_response() {
+  if (response_key_ == 0 || !relay_ || relay_->bytes_to_destination() == 0) return false;
+  ResponseHistory& history = worker_.responses();
+  const bool responded = relay_->bytes_to_source() != 0;
+  const MonoTime left = relay_->left_unanswered_at();
+  if (left == kNever) {
+    if (responded) history.responded(response_key_, worker_.loop().now());
+    return false;
+  }
+  history.left_unanswered(response_key_);
+  return !responded && left - accepted_at_ >= model::kAbandonedCallTime && history.is_silent_since(response_key_, accepted_at_);
+}
+
 // An error that ends a connection which was already counted is another call.
 void Connection::count_call(ReasonCode reason) {
   if (call_state_ == CallState::None || destination_.empty()) return;
+  if (call_state_ == CallState::Pending && record_response()) reason = ReasonCode::AnswerTimeout;
   const model::CallEnd end{.reason = reason,
                            .established = relay_ != nullptr,
                            .responded = relay_ && relay_->bytes_to_source() != 0,

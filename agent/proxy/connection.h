@@ -106,7 +106,8 @@ class Connection : private Rounds::Visited {
   void go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client);
   void finish(EndReport report);
 
-  // A connection that does not carry HTTP is a call. It is counted when it ends or has been open for a second.
+  // A connection that does not carry HTTP is a call. It is counted when it ends or has been open for a second,
+  // unless it is still waiting for a response that the instance normally sends.
   enum class CallState : std::uint8_t { None, Pending, Counted };
 
   WorkerContext& worker_;
@@ -120,12 +121,15 @@ class Connection : private Rounds::Visited {
   std::optional<PoolLease> lease_;            // set if the leg to the other agent is mesh-tcp/2
   std::shared_ptr<const MeshEndpoint> tried_;  // the last instance, if the worker's CallTally is enabled
   std::string subset_;                         // likewise
+  std::uint64_t response_key_ = 0;             // in the worker's ResponseHistory; 0: responses are not tracked
   CallState call_state_ = CallState::None;
 
  private:
   class Resting;
   Duration visit(MonoTime now) override;
   Duration visit_relay(MonoTime now);
+  [[nodiscard]] bool awaits_response() const;
+  [[nodiscard]] bool record_response();
   void count_call(model::ReasonCode reason);
   Duration rest_if_silent();
   void wake(ByteView first);

@@ -18,6 +18,7 @@
 #include "agent/proxy/service_loader.h"
 #include "agent/proxy/tcp/tcp_pool.h"
 #include "agent/proxy/telemetry/call_tally.h"
+#include "agent/proxy/telemetry/response_history.h"
 #include "agent/proxy/telemetry/canary_tally.h"
 #include "agent/proxy/telemetry/taps.h"
 
@@ -75,6 +76,7 @@ class WorkerContext {
   [[nodiscard]] ClusterRates& cluster_rates() { return budgets_.cluster_rates; }
   [[nodiscard]] TokenCache& tokens() { return tokens_; }
   [[nodiscard]] CallTally& call_tally() { return call_tally_; }
+  [[nodiscard]] ResponseHistory& responses() { return responses_; }
   [[nodiscard]] CanaryTally& canaries() { return budgets_.canaries; }
   [[nodiscard]] const Taps& taps() const { return *budgets_.taps; }
   // Separate from pool(), so that slow handshakes with external peers do not delay the mesh.
@@ -118,6 +120,7 @@ class WorkerContext {
   CgroupMemory cgroups_{proof_};
   Rng rng_{options_.seed};
   CallTally call_tally_;
+  ResponseHistory responses_;
   Rounds rounds_{loop_};
   Refusals refusals_{loop_, std::min(kRefusalsWaitingMax, limits().connections_max / 16)};
   TokenCache tokens_{metrics_.families().tokens_checked};

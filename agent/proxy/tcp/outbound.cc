@@ -5,6 +5,7 @@
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/tcp/caller_header.h"
 #include "agent/proxy/worker_context.h"
+#include "base/hash.h"
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/host/original_destination.h"
@@ -231,6 +232,8 @@ void OutboundConnection::tally_attempt() {
   if (std::exchange(tries_->retry_due, false))
     worker_.call_tally().count_retry(source_, destination_, {destination_, tried_.get()}, tries_->last_failure.reason);
   tried_ = attempts.chosen().endpoint;
+  if (from_elsewhere()) return;  // anyone can send an incomplete request to an ingress
+  response_key_ = xxh3_64(tried_->instance_id, xxh3_64(tried_->node_id.text(), xxh3_64(port_, xxh3_64(source_.text()))));
 }
 
 Asked OutboundConnection::asked() const {
@@ -251,6 +254,7 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
 void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header) {
   tries_->connect.reset();
   if (!result.ok()) return attempt_failed({dial_reason(result.error()), result.error().message, {}});
+  if (header != model::ProxyProtocol::None) response_key_ = 0;  // the header would look like the caller's data
   early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_.text()));
   on_dial_done(std::move(*result), {});
 }

@@ -45,7 +45,10 @@ void Relay::start(const RelayStart& start) {
   if (start.websocket) going_away_ = std::make_unique<GoingAway>();
   if (!start.for_source.empty()) write(source_, start.for_source);
   source_.ended = start.source_ended;
-  if (source_.ended) destination_.stream->shutdown_write();
+  if (source_.ended) {
+    note_leaving(source_);
+    destination_.stream->shutdown_write();
+  }
   read_on();
 }
 
@@ -135,6 +138,7 @@ void Relay::Leg::count(std::size_t read) {
 
 void Relay::Leg::on_end() {
   ended = true;
+  relay->note_leaving(*this);
   relay->shutdown_write(*other);
   relay->watch_ended_leg();
   relay->check_end();
@@ -150,6 +154,11 @@ void Relay::Leg::on_write_closed() {
 void Relay::Leg::on_failed(const Error&) { relay->leg_failed(*this); }
 
 // ---- both ----
+
+void Relay::note_leaving(const Leg& leg) {
+  if (&leg == &source_ && destination_.bytes == 0 && left_unanswered_at_ == kNever)
+    left_unanswered_at_ = leg.stream->loop().now();
+}
 
 // A stream that has nothing queued may be closed: its end was asked for, and the kernel sends it with the close.
 void Relay::check_end() {
@@ -176,6 +185,7 @@ void Relay::look_at_ended_leg() {
 
 void Relay::leg_failed(const Leg& leg) {
   if (leg.stream->host_lost()) return reset_and_end(model::ReasonCode::HostLost);
+  note_leaving(leg);
   reset_and_end(&leg == &source_ ? model::ReasonCode::ResetBySource : model::ReasonCode::ResetByDestination);
 }
 

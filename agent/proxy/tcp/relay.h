@@ -105,6 +105,8 @@ class Relay {
 
   [[nodiscard]] std::uint64_t bytes_to_destination() const { return source_.bytes; }
   [[nodiscard]] std::uint64_t bytes_to_source() const { return destination_.bytes; }
+  // When the source closed or reset its side, if the destination had sent nothing by then. Otherwise kNever.
+  [[nodiscard]] MonoTime left_unanswered_at() const { return left_unanswered_at_; }
   [[nodiscard]] const net::Endpoint& source_address() const { return source_.stream->remote(); }
   [[nodiscard]] const net::Endpoint& destination_address() const { return destination_.stream->remote(); }
   // Taken from one leg and waiting for the other; both directions.
@@ -144,6 +146,7 @@ class Relay {
   void read_on();
   bool write(Leg& to, ByteView data);
   void shutdown_write(Leg& to);
+  void note_leaving(const Leg& leg);
   void check_end();
   void watch_ended_leg();
   void look_at_ended_leg();
@@ -157,6 +160,7 @@ class Relay {
   Duration half_close_time_;
   Progress seen_{.ended = -1};  // at the last visit; before it nothing
   MonoTime silent_since_{};  // the first visit that saw it so
+  MonoTime left_unanswered_at_ = kNever;
   std::unique_ptr<net::Timer> ended_leg_timer_;  // while one direction has ended
   std::unique_ptr<GoingAway> going_away_;        // of a WebSocket
   OnEnd on_end_;
