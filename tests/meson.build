@@ -159,8 +159,10 @@ test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without 
 foreach part : ['1', '2', '3']
   test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/3'], depends: e2e_programs, suite: ['e2e', 'full'],
     timeout: 1200, priority: 1)
+  test('e2e_wide_incidents_' + part, requires, args: [incidents, '--wide', '--part', part + '/3'], depends: e2e_programs,
+    suite: ['e2e', 'full'], timeout: 1200, priority: 1)
 endforeach
-test('e2e_no_false_alarms', requires, args: [incidents, '--healthy-minutes', '3'], depends: e2e_programs, suite: ['e2e', 'full'],
+test('e2e_no_false_alarms', requires, args: [incidents, '--wide', '--healthy-minutes', '3'], depends: e2e_programs, suite: ['e2e', 'full'],
   timeout: 600, priority: 1)
 
 test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e2e', timeout: 60)

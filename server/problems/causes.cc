@@ -41,9 +41,8 @@ constexpr ReasonRule kReasonRules[] = {
      "service-defaults"},
     {"CALLER_NOT_ALLOWED CALLER_AMBIGUOUS", "denied",
      "Calls to {0} are denied because the calling process is not identified as {1}.", ""},
-    {"NO_AUTHORIZER NO_TOKEN_KEYS", "authorizer",
-     "The external authorizer or the JWT signing keys of {0} are unavailable.",
-     "service-defaults jwt-provider"},
+    {"NO_AUTHORIZER", "authorizer", "The external authorizer of {0} is unavailable.", "service-defaults"},
+    {"NO_TOKEN_KEYS", "authorizer", "The JWT signing keys that {0} needs are unavailable.", "jwt-provider"},
     {"RATE_LIMITED", "rate-limit", "The rate limit of {0} rejects calls from {1}.", "service-defaults"},
     {"UPSTREAM_LIMIT", "circuit-breaker",
      "The circuit breaker in the service-defaults of {1} rejects calls to {0}.", "service-defaults"},
@@ -65,6 +64,21 @@ bool has_name(const std::vector<std::string>& names, std::string_view name) {
 
 std::string rough_seconds(double value) {
   return value < 1 ? fmt::format("{:g} ms", std::round(value * 1e5) / 100) : fmt::format("{:g} s", value);
+}
+
+// `status` is a value of the status dimension.
+std::string status_text(const std::string& status) {
+  constexpr auto kServerErrors =
+      std::to_array<std::pair<std::string_view, std::string_view>>({{"grpc-2", "UNKNOWN"},
+                                                                    {"grpc-4", "DEADLINE_EXCEEDED"},
+                                                                    {"grpc-12", "UNIMPLEMENTED"},
+                                                                    {"grpc-13", "INTERNAL"},
+                                                                    {"grpc-14", "UNAVAILABLE"},
+                                                                    {"grpc-15", "DATA_LOSS"}});
+  for (const auto& [value, name] : kServerErrors) {
+    if (status == value) return fmt::format("gRPC status {} ({})", value.substr(value.find('-') + 1), name);
+  }
+  return status;
 }
 
 model::ProblemAction probe_action(const std::string& source, const std::string& destination) {
@@ -89,8 +103,8 @@ class SymptomDiagnosis {
 
   model::Problem run() {
     describe_symptom();
-    const bool explained = blame_finding() || blame_check() || blame_network() || blame_missing_instances() ||
-                           blame_stalled_dependency();
+    const bool explained = blame_peer() || blame_finding() || blame_check() || blame_network() ||
+                           blame_missing_instances() || blame_stalled_dependency();
     if (!explained && !blame_reason()) blame_application();
     add_events();
     add_general_actions();
@@ -103,9 +117,8 @@ class SymptomDiagnosis {
   }
   [[nodiscard]] const model::Catalog& catalog() const { return context_.input.catalog; }
   [[nodiscard]] std::string instance_text() const {
-    const std::size_t slash = instance_.value.find('/');
-    return fmt::format("instance {} on {}", instance_.value.substr(slash + 1),
-                       instance_.value.substr(0, slash));
+    const auto [host, id] = split_instance(instance_.value);
+    return fmt::format("instance {} on {}", id, host);
   }
   void conclude(std::string_view rule, std::string cause) {
     problem_.rule = rule;
@@ -113,14 +126,18 @@ class SymptomDiagnosis {
   }
 
   void describe_symptom();
+  bool blame_peer();
+  [[nodiscard]] bool fails_on(std::string_view host) const;
   bool blame_finding();
   bool blame_check();
   [[nodiscard]] bool is_reached_from_elsewhere() const;
+  [[nodiscard]] std::string blocked_zone() const;
   bool blame_network();
   bool blame_stalled_dependency();
   bool blame_missing_instances();
   bool blame_reason();
   void blame_application();
+  [[nodiscard]] bool works_only_outside(const std::string& zone) const;
   std::string locate();
   [[nodiscard]] bool concerns(const model::ProblemEvent& event) const;
   [[nodiscard]] bool can_cause(const model::ProblemEvent& event) const;
@@ -184,18 +201,53 @@ void SymptomDiagnosis::describe_symptom() {
     common.share = rounded_figure(found.share);
     common.call_share = rounded_figure(found.call_share);
   }
-  problem_.named_nodes = {host_.value, caller_host_.value,
-                          instance_.value.substr(0, instance_.value.find('/'))};
+  problem_.named_nodes = {host_.value, caller_host_.value, split_instance(instance_.value).first};
+}
+
+bool SymptomDiagnosis::blame_peer() {
+  const bool network = is_among(reason_, kNetworkReasons);
+  if (!model::is_peer_key(service_) || !(network || is_among(reason_, kNoInstanceReasons))) return false;
+  const auto [peer, name] = model::ServiceKey::parse(service_);
+  const bool known = catalog().peering(peer) != nullptr;
+  if (!known) {
+    conclude("no-instance", fmt::format("{} cannot be called, because there is no peer {}.", name, peer));
+  } else if (!catalog().peer_reachable(peer)) {
+    conclude("unreachable-peer", fmt::format("No mesh gateway has a link to peer {}.", peer));
+    problem_.actions = {advice_action(
+        "Check that both clusters' gateways run, and that their port (8304 by default) is open.")};
+  } else if (network) {
+    conclude("unreachable-peer", fmt::format("The hosts of {} in peer {} cannot be reached.", name, peer));
+  } else if (catalog().instances_of(service_).empty()) {
+    conclude("no-instance", fmt::format("Peer {} does not export {}, or has no instance of it.", peer, name));
+  } else {
+    return false;
+  }
+  if (problem_.rule == "unreachable-peer") problem_.id = "peer " + peer;
+  if (!network) changes_ = kRoutingKinds;
+  add_name(problem_.named_kinds, "peering");
+  if (known)
+    problem_.actions.push_back(
+        command_action("Check the link and the imported services.", "peer show", peer));
+  return true;
+}
+
+bool SymptomDiagnosis::fails_on(std::string_view host) const {
+  return std::ranges::any_of(symptom_.slices, [&](const SliceTally& slice) {
+    return slice.dimension == model::TrafficDimension::Host && slice.value == host &&
+           slice.errors + slice.retried >= 1;
+  });
 }
 
 bool SymptomDiagnosis::blame_finding() {
   const bool trust = is_among(reason_, kTrustReasons);
   const bool local = reason_.empty() || is_among(reason_, "OVERLOADED INTERNAL RESET_BY_DESTINATION");
   for (const HostFinding& found : context_.input.findings) {
-    if (found.node != host_.value && (found.node != caller_host_.value || reason_.empty())) continue;
     const std::string& check = found.finding.check;
+    const bool keys = reason_ == "NO_TOKEN_KEYS" && check == "tokens" && fails_on(found.node);
+    if (!keys && found.node != host_.value && (found.node != caller_host_.value || reason_.empty())) continue;
     const bool error = found.finding.level == model::FindingLevel::Error;
     const bool fits =
+        (keys && error) ||
         (trust && is_among(check, "clock certificates identity") && (error || check == "clock")) ||
         (error && local && is_among(check, "data descriptors tasks")) ||
         (error && is_among(reason_, kNetworkReasons) && is_among(check, "ports address descriptors"));
@@ -242,20 +294,37 @@ bool SymptomDiagnosis::is_reached_from_elsewhere() const {
          (caller_host_.stands_out && std::ranges::any_of(symptom_.slices, succeeds));
 }
 
+// The zone of the failing instances, if other zones cannot reach most of its hosts.
+std::string SymptomDiagnosis::blocked_zone() const {
+  const std::string zone = factor(model::TrafficDimension::Zone).value;
+  if (zone.empty()) return {};
+  std::set<std::string_view> hosts;
+  for (const model::Node* node : catalog().nodes()) {
+    const auto found = node->meta.find(model::kZoneMeta);
+    if (found != node->meta.end() && found->second == zone) hosts.insert(node->name);
+  }
+  const WorkingHosts& working = context_.working;
+  std::set<std::string_view> unreached;
+  std::set<std::string> callers;
+  for (const auto& [from, to] : working.blocked) {
+    if (!hosts.contains(to) || hosts.contains(from)) continue;
+    unreached.insert(to);
+    callers.insert(from);
+  }
+  // A single caller may have a fault of its own, unless it reaches other hosts.
+  const bool callers_work =
+      callers.size() > 1 || (!callers.empty() && working.callers.contains(*callers.begin()));
+  return callers_work && unreached.size() > 1 && unreached.size() * 2 > hosts.size() ? zone : std::string();
+}
+
 bool SymptomDiagnosis::blame_network() {
   if (!is_among(reason_, kNetworkReasons)) return false;
   dimension_ = "host";
-  if (model::is_peer_key(service_)) {
-    const std::string peer = model::ServiceKey::parse(service_).peer;
-    problem_.id = "peer " + peer;
-    conclude("unreachable-peer",
-             fmt::format("The hosts of {} in peer {} cannot be reached.", service_, peer));
-    problem_.actions = {command_action("Check the link to the peer.", "peer show", peer)};
-    return true;
-  }
   const std::string& from = caller_host_.value;
   const std::string& to = host_.value;
-  const Factor zone = factor(model::TrafficDimension::Zone);
+  const Factor by_zone = factor(model::TrafficDimension::Zone);
+  const std::string zone =
+      to.empty() && by_zone.stands_out && !caller_host_.stands_out ? by_zone.value : blocked_zone();
   const auto& blocked = context_.working.blocked;
   const bool several_callers =
       std::ranges::count_if(blocked, [&](const auto& link) { return link.second == to; }) > 1;
@@ -264,9 +333,9 @@ bool SymptomDiagnosis::blame_network() {
   const bool others_reach_it = to.empty()
                                    ? caller_host_.stands_out || !context_.working.callers.contains(from)
                                    : !several_callers && (several_hosts || is_reached_from_elsewhere());
-  if (to.empty() && zone.stands_out && !caller_host_.stands_out) {
-    problem_.id = "zone " + zone.value;
-    conclude("zone", fmt::format("The hosts in zone {} cannot be reached on their mesh port.", zone.value));
+  if (!zone.empty()) {
+    problem_.id = "zone " + zone;
+    conclude("zone", fmt::format("The hosts in zone {} cannot be reached on their mesh port.", zone));
   } else if (!from.empty() && others_reach_it) {
     problem_.node = from;
     conclude("caller-host", fmt::format("Host {} cannot reach the mesh port of {}.", from,
@@ -297,10 +366,13 @@ bool SymptomDiagnosis::blame_missing_instances() {
   const Factor subset = factor(model::TrafficDimension::Subset);
   if (instances.empty()) {
     conclude("no-instance", fmt::format("{} has no registered instance.", service_));
+    problem_.actions = {advice_action(fmt::format(
+        "Register an instance of {}, or correct the name that {} calls.", service_, symptom_.source))};
   } else if (std::ranges::all_of(
                  instances, [](const auto& view) { return view.status == model::CheckStatus::Critical; })) {
     conclude("no-instance", fmt::format("Every instance of {} fails a health check.", service_));
     changes_.clear();
+    problem_.actions = {command_action("List the instances and their health.", "services show", service_)};
   } else {
     conclude(
         "no-instance",
@@ -330,12 +402,19 @@ bool SymptomDiagnosis::blame_stalled_dependency() {
   return true;
 }
 
+// Callers prefer their own zone, so the calls to compare with may be another caller's.
+bool SymptomDiagnosis::works_only_outside(const std::string& zone) const {
+  const auto working = context_.working.zones.find(service_);
+  return symptom_.kind == SymptomKind::Errors && reason_.empty() && !zone.empty() && host_.value.empty() &&
+         working != context_.working.zones.end() && !working->second.contains(zone);
+}
+
 // Returns the part of the service on which the bad calls concentrate, and sets the rule to its dimension.
 std::string SymptomDiagnosis::locate() {
   using enum model::TrafficDimension;
   for (const model::TrafficDimension dimension : {Instance, Path, Subset, Host, Zone, CallerHost}) {
     const Factor found = factor(dimension);
-    if (!found.stands_out) continue;
+    if (!found.stands_out && !(dimension == Zone && works_only_outside(found.value))) continue;
     dimension_ = enum_text(dimension);
     problem_.rule = dimension_;
     if (dimension == Host) problem_.node = host_.value;
@@ -343,7 +422,13 @@ std::string SymptomDiagnosis::locate() {
     if (dimension == CallerHost) return "calls from host " + found.value;
     if (dimension != Instance) return fmt::format("{} {}", dimension_, found.value);
     const Factor subset = factor(Subset);
-    return subset.stands_out ? fmt::format("{} (subset {})", instance_text(), subset.value) : instance_text();
+    std::string place = instance_text();
+    if (subset.stands_out) place += fmt::format(" (subset {})", subset.value);
+    // Round-robin can send all calls of a path to one instance, and then either may be at fault.
+    const Factor path = factor(Path);
+    if (!path.stands_out || path.call_share > 1.25 * found.call_share) return place;
+    dimension_ = "path";
+    return fmt::format("path {} at {}", path.value, place);
   }
   return {};
 }
@@ -354,6 +439,9 @@ bool SymptomDiagnosis::blame_reason() {
   if (rule == std::end(kReasonRules)) return false;
   const std::string place = locate();
   conclude(rule->rule, fmt::format(fmt::runtime(rule->cause), service_, name_list(context_.sources)));
+  if (rule->rule == "reset" && factor(model::TrafficDimension::Status).value.starts_with('2'))
+    problem_.cause =
+        fmt::format("{} begins its responses and then resets or closes the connection.", service_);
   changes_ = rule->changes;
   if (is_among(rule->rule, "denied circuit-breaker")) {
     problem_.id = fmt::format("{} {} {}", rule->rule, symptom_.source, service_);
@@ -368,8 +456,13 @@ bool SymptomDiagnosis::blame_reason() {
   const std::string& limited = rule->rule == "circuit-breaker" ? symptom_.source : service_;
   if (rule->rule == "denied") {
     problem_.title = fmt::format("Calls from {} to {} are denied", symptom_.source, service_);
-    problem_.actions = {command_action(
-        "Review the intentions, and decide whether these calls should be allowed.", "intentions list")};
+    problem_.actions = {
+        model::is_peer_key(service_)
+            ? advice_action(fmt::format(
+                  "Ask the operators of peer {} to review their intentions, which decide these calls.",
+                  model::ServiceKey::parse(service_).peer))
+            : command_action("Review the intentions, and decide whether these calls should be allowed.",
+                             "intentions list")};
   } else if (is_among(rule->rule, "rate-limit circuit-breaker")) {
     if (catalog().config_entry(model::ConfigKind::ServiceDefaults, limited) != nullptr)
       problem_.actions = {command_action("Review the limit.", "config show service-defaults", limited)};
@@ -391,8 +484,10 @@ void SymptomDiagnosis::blame_application() {
     effect = "responds slowly";
   else if (!reason_.empty())
     effect = "fails with " + reason_;
+  else if (symptom_.kind == SymptomKind::Retried)
+    effect = "returns errors that retries hide";
   else if (!status.empty())
-    effect = "returns " + status;
+    effect = "returns " + status_text(status);
   dimension_ = "instance";
   const std::string place = locate();
   const bool subset = factor(model::TrafficDimension::Subset).stands_out;
@@ -461,13 +556,13 @@ void SymptomDiagnosis::blame_event(const model::ProblemEvent& event) {
   if (event.change == 0) return;
   const std::string number = std::to_string(event.change);
   problem_.actions.push_back(command_action("Review the change.", "history show", number));
-  if (!event.undoable) return;
+  if (!event.undoable ||
+      std::ranges::count(context_.input.events, event.change, &model::ProblemEvent::change) > 1)
+    return;
   model::ProblemAction undo = command_action(fmt::format("Undo the change to {} {}.", event.kind, event.name),
                                              "history undo", number);
   undo.kind = "undo";
   undo.change = event.change;
-  if (std::ranges::count(context_.input.events, event.change, &model::ProblemEvent::change) > 1)
-    undo.command += fmt::format(" --kind {} --name {}", shell_word(event.kind), shell_word(event.name));
   undo.command += " --why 'calls failed or slowed after this change'";
   // Undoing a denial widens access, so the review comes first.
   const bool widens =

@@ -14,6 +14,7 @@ struct WorkingHosts {
   std::set<std::string> destinations;
   std::set<std::string> callers;
   std::set<std::pair<std::string, std::string>> blocked;  // the caller's host and the instance's
+  std::map<std::string, std::set<std::string>> zones;  // by service: where it served a caller without errors
 
   void note_blocked(const Symptom& symptom);
 };

@@ -10,6 +10,9 @@ namespace {
 
 constexpr Duration kCheckLasts = seconds(20);
 constexpr Duration kCheckHold = seconds(6);  // bridges a brief pass
+constexpr std::size_t kFlapFalls = 3;
+constexpr Duration kFlapPeriod = seconds(45);  // shorter than two rounds of a rolling restart
+constexpr Duration kFlapHold = seconds(30);
 constexpr Duration kRecoveryMemory = minutes(6);
 constexpr std::size_t kFailingChecksMax = 4096;
 constexpr std::size_t kCheckQuoteMax = 200;
@@ -33,7 +36,8 @@ void CheckWatch::update(const model::Catalog& catalog, WallTime now) {
   if (changed) scan(catalog, now);
   const auto ended = [&](const auto& entry) {
     const Failing& failing = entry.second;
-    return failing.recovered && (!failing.lasting || now - *failing.recovered >= kCheckHold);
+    const Duration hold = failing.flapping ? kFlapHold : kCheckHold;
+    return failing.recovered && (!failing.lasting || now - *failing.recovered >= hold);
   };
   if (std::erase_if(failing_, ended) > 0) changed = true;
   for (auto& [key, failing] : failing_) {
@@ -42,7 +46,21 @@ void CheckWatch::update(const model::Catalog& catalog, WallTime now) {
     changed = true;
   }
   std::erase_if(recoveries_, [&](const auto& entry) { return now - entry.second > kRecoveryMemory; });
+  std::erase_if(falls_, [&](const auto& entry) { return now - entry.second.back() > kFlapPeriod; });
   if (changed) describe(catalog);
+}
+
+// A crash loop never keeps a check critical for long.
+void CheckWatch::note_fall(const CheckKey& key, Failing& failing, WallTime now) {
+  if (falls_.size() >= kFailingChecksMax && !falls_.contains(key)) return;
+  std::vector<WallTime>& falls = falls_[key];
+  std::erase_if(falls, [&](WallTime fall) { return now - fall > kFlapPeriod; });
+  if (falls.size() == kFlapFalls) falls.erase(falls.begin());
+  falls.push_back(now);
+  if (falls.size() < kFlapFalls) return;
+  failing.since = std::min(failing.since, falls.front());
+  failing.flapping = true;
+  failing.lasting = true;
 }
 
 void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
@@ -63,6 +81,9 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
       const auto [at, added] = failing_.try_emplace(key);
       Failing& failing = at->second;
       if (added) failing.since = now;
+      if ((added || failing.recovered) && status == model::CheckStatus::Critical &&
+          !check->service_id.empty() && !is_maintenance_check(*check))
+        note_fall(key, failing, now);
       failing.recovered.reset();
       failing.node = node->name;
       failing.check.check_id = check->check_id;
@@ -145,16 +166,28 @@ model::Problem CheckWatch::describe(const Failing& failing, const model::Catalog
         failing.zone.empty() ? subject + " is down" : fmt::format("Zone {} is down", failing.zone);
     problem.cause = fmt::format(
         "The agent on {} has stopped or cannot be reached, so its instances get no calls.", failing.node);
-    if (!failing.zone.empty()) problem.id = "zone " + failing.zone;
     problem.actions = {advice_action(fmt::format(
                            "Check that {} is up and reachable, and that meshd runs there.", failing.node)),
                        command_action("See which hosts are alive.", "members")};
+    if (!failing.zone.empty()) {
+      problem.id = "zone " + failing.zone;
+      problem.cause = fmt::format(
+          "All agents in zone {} have stopped or cannot be reached, so their instances get no calls.",
+          failing.zone);
+      problem.actions[0].text = fmt::format("Check the network and the hosts of zone {}.", failing.zone);
+    }
   } else if (is_maintenance_check(check)) {
     problem.rule = "maintenance";
     problem.title = subject + " is in maintenance mode";
     problem.cause = subject + " gets no calls while maintenance mode is on.";
     problem.actions = {
         advice_action(fmt::format("When the work is done, end maintenance mode on {}.", failing.node))};
+  } else if (failing.flapping) {
+    problem.rule = "flapping";
+    problem.title = fmt::format("A health check of {} is flapping", check.service_name);
+    problem.cause = fmt::format("{} repeatedly fails its check {} and recovers, as in a crash loop.", subject,
+                                check.check_id);
+    problem.actions = {advice_action(fmt::format("Read the application's log on {}.", failing.node))};
   } else {
     problem.rule = "check";
     problem.title =

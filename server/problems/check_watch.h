@@ -33,16 +33,20 @@ class CheckWatch {
     WallTime since;
     std::optional<WallTime> recovered;
     bool lasting = false;
+    bool flapping = false;
   };
+  using CheckKey = std::pair<std::string, std::string>;  // node ID and check ID
 
   void scan(const model::Catalog& catalog, WallTime now);
+  void note_fall(const CheckKey& key, Failing& failing, WallTime now);
   void mark_lost_zones(const model::Catalog& catalog);
   void describe(const model::Catalog& catalog);
   [[nodiscard]] static model::Problem describe(const Failing& failing, const model::Catalog& catalog);
 
   std::pair<std::uint64_t, std::uint64_t> indexes_{};
-  std::map<std::pair<std::string, std::string>, Failing> failing_;  // by node ID and check ID
-  std::map<std::string, WallTime, std::less<>> recoveries_;         // by service
+  std::map<CheckKey, Failing> failing_;
+  std::map<CheckKey, std::vector<WallTime>> falls_;          // when each check recently turned critical
+  std::map<std::string, WallTime, std::less<>> recoveries_;  // by service
   std::vector<CheckProblem> problems_;
 };
 

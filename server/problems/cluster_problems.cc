@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "model/names.h"
+#include "server/problems/problem_text.h"
 
 namespace mesh::server {
 namespace {
@@ -41,6 +42,8 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
   for (const model::ServerStatus& server : servers) {
     if (!is_server_down(server)) continue;
     auto problem = std::ranges::find_if(problems, [&server](const model::Problem& other) {
+      if (other.rule == "zone" && !other.node.empty())
+        return std::ranges::find(other.named_nodes, server.name) != other.named_nodes.end();
       return other.rule == "agent-down" && model::same_name(other.node, server.name);
     });
     if (problem == problems.end()) problem = problems.insert(problem, server_down_problem(server, now));
@@ -52,8 +55,7 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
         {.kind = "advice",
          .text =
              fmt::format("Run 'systemctl start meshd-server' on {}, or restore its network.", server.name)});
-    problem->actions.push_back(
-        {.kind = "command", .text = "Check the servers.", .command = "meshctl cluster status"});
+    problem->actions.push_back(command_action("Check the servers.", "cluster status"));
   }
   std::ranges::stable_sort(problems, std::greater(), &model::Problem::severity);
 }

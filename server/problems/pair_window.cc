@@ -82,12 +82,15 @@ SlowSibling slowest_sibling(const model::PairCounts& pair, const LatencyCounts& 
   return slowest;
 }
 
+bool is_restart_reason(const model::TrafficSlice& slice) {
+  return slice_is(slice, model::TrafficDimension::Reason) && is_among(slice.value, kRestartReasons);
+}
+
 // Released agents report no reasons, so their failures get the benefit of the doubt.
 bool fails_like_restart(const model::PairCounts& pair, float errors) {
   float count = 0;
   for (const model::TrafficSlice& slice : pair.slices) {
-    if (slice_is(slice, model::TrafficDimension::Reason) && is_among(slice.value, kRestartReasons))
-      count += static_cast<float>(slice.errors);
+    if (is_restart_reason(slice)) count += static_cast<float>(slice.errors);
   }
   return pair.slices.empty() || count * 2 >= errors;
 }
@@ -143,13 +146,14 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
   track_avoided(pair, step, slow_bucket, start);
   if (keep_slices || !outages_.empty()) track_outages(pair, step, start);
   judge_errors(step, start);
+  judge_retries(pair, step, start);
 
   const bool outage =
       std::ranges::any_of(outages_, [&](const Outage& known) { return known.latest == start; });
   if (outage) last_outage_ = step;
-  if (errors_.streak > 0 || slow_.streak > 0 || outage) {
+  if (errors_.streak > 0 || slow_.streak > 0 || retries_.streak > 0 || outage) {
     if (keep_slices || !slices_.empty()) keep_evidence(pair, step, slow_bucket);
-  } else if (!errors_.active && !slow_.active) {
+  } else if (!errors_.active && !slow_.active && !retries_.active) {
     usual_calls_ = usual_calls_ == 0 ? step.calls : 0.8F * usual_calls_ + 0.2F * step.calls;
     if (outages_.empty()) {
       slices_ = std::vector<SliceTally>();
@@ -165,6 +169,7 @@ bool PairWindow::end_step(WallTime start) {
   if (idle_steps_ == (last_calls_ >= kBusyCalls ? kBusyIdleSteps : kQuietIdleSteps)) {
     errors_ = {};
     slow_ = {};
+    retries_ = {};
     past_ = {};
     avoided_.reset();
     outages_ = std::vector<Outage>();
@@ -181,12 +186,13 @@ void PairWindow::judge_errors(const CallTally& step, WallTime start) {
   std::shift_right(past_.begin(), past_.end(), 1);
   past_[0] = {step.calls, step.errors};
   const double share = step.error_share();
-  high_error_steps_ = extend_run(high_error_steps_, share >= (restart_like_ ? 0.25 : 0.05));
+  high_error_steps_ = extend_run(high_error_steps_, share >= (restart_like_ ? 0.25 : 0.02));
   const bool straggler = errors_.active && share < errors_.last.error_share() / 10;
   if (share < 0.005 || straggler) {
     outage_steps_ = 0;
     if (errors_.add_good(step, SymptomKind::Errors)) {
       past_ = {};
+      retries_ = {};
       // After an outage of the whole service, instances may still be ejected although they work.
       if (errors_.previous.error_share() >= 0.8) outages_.clear();
     }
@@ -213,8 +219,7 @@ void PairWindow::judge_errors(const CallTally& step, WallTime start) {
         std::find_if(past_.rbegin(), past_.rend(), [](PastStep past) { return past.errors > 0; });
     errors_.since = start - model::kTrafficStep * (past_.rend() - oldest - 1);
   }
-  if (high_error_steps_ == 0 && share < 0.05 && errors_.previous.error_share() < 0.05)
-    errors_.critical = false;
+  if (share < 0.05 && errors_.previous.error_share() < 0.05) errors_.critical = false;
 }
 
 bool PairWindow::has_lasting_errors() const {
@@ -227,6 +232,20 @@ bool PairWindow::has_lasting_errors() const {
     if (past.errors > 0 && past.errors >= limit * past.calls) ++steps;
   }
   return steps >= (restart_like_ ? 9 : 6) && total.errors >= 8 && total.errors >= limit * total.calls;
+}
+
+// Retries are how the mesh absorbs restarts, so those do not count.
+void PairWindow::judge_retries(const model::PairCounts& pair, const CallTally& step, WallTime start) {
+  float retried = step.retried;
+  for (const model::TrafficSlice& slice : pair.slices) {
+    if (is_restart_reason(slice)) retried -= static_cast<float>(slice.retried);
+  }
+  if (retried < 0.05F * step.calls) {
+    retries_.add_good(step, SymptomKind::Retried);
+    return;
+  }
+  retries_.add_bad(step, SymptomKind::Retried, start);
+  if (retries_.streak >= 3 && retries_.streak_bad >= 6) retries_.active = true;
 }
 
 std::size_t PairWindow::judge_latency(const model::PairCounts& pair, CallTally& step, WallTime start) {
@@ -302,7 +321,7 @@ Symptom PairWindow::describe_avoided() const {
   out.recent = {.calls = avoided_->calls, .slow = avoided_->slow};
   out.slow_above = avoided_->slow_above;
   out.weighted = out.recent;
-  const std::string host = avoided_->instance.substr(0, avoided_->instance.find('/'));
+  const std::string host = split_instance(avoided_->instance).first;
   out.slices = {{model::TrafficDimension::Instance, avoided_->instance, avoided_->slow, 0, 0, avoided_->slow},
                 {model::TrafficDimension::Host, host, avoided_->slow, 0, 0, avoided_->slow}};
   return out;
@@ -417,6 +436,8 @@ std::vector<Symptom> PairWindow::symptoms() const {
     found.push_back(describe(slow_, SymptomKind::Slow));
   } else if (errors_.active) {
     found.push_back(describe(errors_, SymptomKind::Errors));
+  } else if (retries_.active) {
+    found.push_back(describe(retries_, SymptomKind::Retried));
   } else if (avoided_ != nullptr && avoided_->slow >= 3 &&
              avoided_->calls >= 8 * avoided_->slow * avoided_->instances) {
     found.push_back(describe_avoided());

@@ -25,7 +25,7 @@ class PairWindow {
   [[nodiscard]] std::size_t slice_count() const { return slices_.capacity() + outages_.capacity(); }
 
  private:
-  // The course of either errors or slowness.
+  // The course of errors, slowness or retries.
   struct Episode {
     WallTime since;
     WallTime latest;
@@ -72,6 +72,7 @@ class PairWindow {
 
   void judge_errors(const CallTally& step, WallTime start);
   [[nodiscard]] bool has_lasting_errors() const;
+  void judge_retries(const model::PairCounts& pair, const CallTally& step, WallTime start);
   // Sets `step.slow`, and returns the first latency bucket that counts as slow.
   std::size_t judge_latency(const model::PairCounts& pair, CallTally& step, WallTime start);
   void track_avoided(const model::PairCounts& pair, const CallTally& step, std::size_t slow_bucket,
@@ -84,6 +85,7 @@ class PairWindow {
 
   Episode errors_;
   Episode slow_;
+  Episode retries_;
   std::array<PastStep, kPastSteps> past_{};  // newest first
   Buckets baseline_{};
   std::vector<Outage> outages_;

@@ -46,12 +46,17 @@ void note_working_hosts(WorkingHosts& working, const model::PairCounts& pair) {
     if (slice.dimension == static_cast<std::uint32_t>(model::TrafficDimension::CallerHost))
       callers.push_back(slice.value);
   }
+  for (const model::TrafficSlice& slice : pair.slices) {
+    if (slice.dimension == static_cast<std::uint32_t>(model::TrafficDimension::Zone))
+      working.zones[pair.destination].insert(slice.value);
+  }
   // A call within one host does not use the network.
   for (const std::string& host : hosts) {
     if (std::ranges::find(callers, host) == callers.end()) working.destinations.insert(host);
   }
   for (const std::string& host : callers) {
-    if (std::ranges::find(hosts, host) == hosts.end()) working.callers.insert(host);
+    if (std::ranges::find(hosts, host) == hosts.end() || (callers.size() == 1 && hosts.size() > 1))
+      working.callers.insert(host);
   }
 }
 
@@ -192,13 +197,11 @@ struct ProblemFinder::State {
         symptom.latest - symptom.since < kRestartEcho)
       return true;
     if (!symptom.instance_outage || model::is_peer_key(symptom.destination)) return false;
-    const std::string instance = common_factor(symptom, model::TrafficDimension::Instance).value;
-    const std::size_t slash = instance.find('/');
-    if (slash == std::string::npos) return false;
-    const std::string node = instance.substr(0, slash);
+    const auto [node, id] = split_instance(common_factor(symptom, model::TrafficDimension::Instance).value);
+    if (id.empty()) return false;
     // A failing check is reported on its own schedule.
     return checks.outage_of(symptom.destination, node) != nullptr ||
-           catalog.instance(catalog.node_id_of(node), instance.substr(slash + 1)) == nullptr;
+           catalog.instance(catalog.node_id_of(node), id) == nullptr;
   }
 
   std::map<std::pair<std::string, std::string>, PairWindow> pairs;  // by source and destination

@@ -79,7 +79,9 @@ model::ProblemAction advice_action(std::string text) {
 }
 
 model::ProblemAction doctor_action(std::string_view node) {
-  return command_action(fmt::format("Diagnose host {}.", node), "doctor --node", node);
+  model::ProblemAction action = command_action(fmt::format("Diagnose host {}.", node), "doctor --node", node);
+  action.command += " --timeout 45s";  // unreachable hosts make doctor exceed the default
+  return action;
 }
 
 void merge_problem(model::Problem& into, const model::Problem& other) {

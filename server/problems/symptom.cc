@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "model/peering/service_key.h"
+
 namespace mesh::server {
 namespace {
 
@@ -88,6 +90,15 @@ void merge_symptom(Symptom& into, const Symptom& other) {
   into.weighted.add(other.weighted);
   into.slow_above = std::min(into.slow_above, other.slow_above);
   for (const SliceTally& slice : other.slices) add_slice(into.slices, slice);
+}
+
+std::pair<std::string, std::string> split_instance(std::string_view value) {
+  std::size_t slash = value.find('/');
+  const std::size_t node =
+      model::is_peer_key(value) ? value.find("/node/", slash + 1) : std::string_view::npos;
+  if (node != std::string_view::npos) slash = value.find('/', node + std::string_view("/node/").size());
+  if (slash == std::string_view::npos) return {std::string(value), {}};
+  return {std::string(value.substr(0, slash)), std::string(value.substr(slash + 1))};
 }
 
 bool is_among(std::string_view word, std::string_view words) {

@@ -64,6 +64,9 @@ struct Factor {
 void add_slice(std::vector<SliceTally>& slices, const SliceTally& slice);
 void merge_symptom(Symptom& into, const Symptom& other);
 
+// The host and the ID in a value of the instance dimension. The host may be "peer/PEER/node/NAME".
+[[nodiscard]] std::pair<std::string, std::string> split_instance(std::string_view value);
+
 // `words` are separated by spaces.
 [[nodiscard]] bool is_among(std::string_view word, std::string_view words);
 

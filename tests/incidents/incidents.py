@@ -9,6 +9,8 @@ class Incident(NamedTuple):
     # For each of the first problems, in any order: patterns that its title and cause must all match.
     causes: list
     affected: str  # services that must not be shown as healthy
+    commands: tuple = ()  # the beginnings of meshctl commands that must be printed, and are therefore run
+    seconds: int = 30  # within which the cause should be named
 
 
 def splits(**weights):
@@ -81,7 +83,7 @@ INCIDENTS = [
              bad_version, [["catalog", "v2|catalog-b"]], "catalog web"),
     Incident("a split names an empty subset",
              lambda mesh: mesh.configure("service-splitter", "catalog", Splits=splits(v1=50, v3=50)),
-             [["catalog", "splitter"]], "catalog web"),
+             [["catalog", "splitter"]], "catalog web", ("routes show catalog",)),
     Incident("a route names a missing service",
              lambda mesh: mesh.route("orders", {"PathPrefix": "/refunds"}, Service="refunds"),
              [["service-router", "orders"]], "web"),
@@ -100,7 +102,7 @@ INCIDENTS = [
     Incident("a rate limit is too low",
              lambda mesh: mesh.configure("service-defaults", "orders", Protocol="http",
                                          RateLimits=ONE_A_SECOND),
-             [["orders", "rate limit"]], "orders web"),
+             [["orders", "rate limit"]], "orders web", ("config show service-defaults orders",)),
     Incident("a circuit breaker opens", circuit_breaker, [["search", "circuit breaker|slow"]], "search"),
     Incident("a dependency is slow", lambda mesh: mesh.misbehave("payments", delay=0.6),
              [["payments", "slow"]], "payments orders"),
@@ -110,7 +112,7 @@ INCIDENTS = [
              [["catalog-b", "slow"]], "catalog"),
     Incident("a host rejects the mesh port",
              lambda mesh: mesh.firewall("b", "input", "tcp dport 8303 reject with tcp reset"),
-             [["host-b", BLOCKED]], "redis catalog"),
+             [["host-b", BLOCKED]], "redis catalog", ("doctor --node host-b",)),
     Incident("a host drops the mesh port", lambda mesh: mesh.firewall("d", "input", "tcp dport 8303 drop"),
              [["port of host host-d"]], "postgres orders"),
     Incident("a caller's host blocks the mesh port",

@@ -6,12 +6,14 @@ import itertools
 import json
 import re
 import time
+from pathlib import Path
 
 from incidents import INCIDENTS
-from tiers import SERVICES, running_tiers
+from tiers import HERE, SERVICES, Tiers, running_tiers
+from wide_incidents import WIDE_INCIDENTS
+from wide_mesh import WideMesh
 from harness import Failed, Steps, expect, wait_until
 
-PROMPT_SECONDS = 30
 PATIENCE_SECONDS = 120
 BASELINE_SECONDS = 40  # of healthy traffic, before a service can be called slow
 # A diagnostic command may report a failure (1) or a denial (4), and `timeout` ends one that streams (124).
@@ -30,9 +32,19 @@ def names_causes(problems, causes):
         for order in itertools.permutations(causes))
 
 
+def every_command_is_required():
+    """Compares the commands in the finder's sources with those that the incidents require."""
+    sources = "".join(path.read_text() for path in Path(HERE, "../../server/problems").glob("*.cc"))
+    verbs = set(re.findall(r'command_action\([^;]*?\."[^;"]*"([a-z][a-z -]*)"', sources))
+    required = [command for incident in INCIDENTS + WIDE_INCIDENTS for command in incident.commands]
+    missing = [verb for verb in verbs if not any(command.startswith(verb) for command in required)]
+    expect(len(verbs) > 10 and not missing, f"no incident requires {missing} of {verbs}")
+    return f"{len(verbs)} commands"
+
+
 class Investigation:
     def __init__(self, mesh, verbose):
-        self.mesh, self.verbose, self.times = mesh, verbose, []
+        self.mesh, self.verbose, self.prompt = mesh, verbose, 0
 
     def await_calm(self):
         def calm():
@@ -53,18 +65,21 @@ class Investigation:
             if names_causes(problems, incident.causes) and not healthy:
                 return problems, took
             if took > PATIENCE_SECONDS:
-                self.show(problems)
+                self.show()
                 raise Failed(f"{summary(problems)}; shown as healthy: {healthy}")
             time.sleep(1)
 
-    def show(self, problems):
+    def show(self):
         if self.verbose:
-            print(json.dumps(problems), flush=True)
+            print(self.mesh.shell("meshctl problems", 30)[1], flush=True)
 
-    def run_commands(self, problems):
+    def run_commands(self, problems, required):
         """Changes run last, because they end the incident."""
         commands = {action["Command"] for problem in problems for action in problem["Actions"]
                     if "Command" in action}
+        for beginning in required:
+            expect(any(command.startswith(f"meshctl {beginning}") for command in commands),
+                   f"`meshctl {beginning}` is not among {commands}")
         for command in sorted(commands, key=lambda text: bool(re.search(" (undo|allow) ", text))):
             status, output = self.mesh.shell(command, 3 if " tap " in command else 60)
             if self.verbose:
@@ -76,21 +91,20 @@ class Investigation:
         try:
             incident.plant(self.mesh)
             problems, took = self.await_diagnosis(incident)
-            self.times.append(took)
-            self.show(problems)
+            self.prompt += took <= incident.seconds
+            self.show()
             expect(problems[0]["Actions"], f"no action for {summary(problems)}")
             listing = self.mesh.shell("meshctl problems", 30)[1]
             expect(problems[0].get("Service", "") in listing, f"meshctl shows something else: {listing}")
-            self.run_commands(problems[:len(incident.causes)])
+            self.run_commands(problems[:len(incident.causes)], incident.commands)
         finally:
             self.mesh.repair()
             self.await_calm()
         return f"{took:.0f} s, {summary(problems)}"
 
     def mostly_prompt(self, count):
-        prompt = sum(took <= PROMPT_SECONDS for took in self.times)
-        expect(prompt >= 0.9 * count, f"only {prompt} of {count} causes were named within {PROMPT_SECONDS} s")
-        return f"{prompt} of {count}"
+        expect(self.prompt >= 0.9 * count, f"only {self.prompt} of {count} causes were named in time")
+        return f"{self.prompt} of {count}"
 
     def stay_calm(self, seconds):
         for _ in range(seconds):
@@ -118,6 +132,7 @@ class Investigation:
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build")
+    parser.add_argument("--wide", action="store_true", help="use the wide mesh and its incidents")
     parser.add_argument("--part", default="1/1", help="I/N runs every Nth incident, from the Ith")
     parser.add_argument("--only", default="", help="a regular expression for the names of incidents")
     parser.add_argument("--timed", action="store_true", help="require 90%% of causes within 30 s")
@@ -125,14 +140,17 @@ def main():
     parser.add_argument("--verbose", action="store_true", help="print problems and command output")
     options = parser.parse_args()
     first, stride = map(int, options.part.split("/"))
-    incidents = [each for each in INCIDENTS if re.search(options.only, each.name)][first - 1::stride]
+    kind, planned = (WideMesh, WIDE_INCIDENTS) if options.wide else (Tiers, INCIDENTS)
+    incidents = [each for each in planned if re.search(options.only, each.name)][first - 1::stride]
     steps = Steps()
-    with running_tiers(options.build) as mesh:
+    steps.step("each command that the finder prints is run", every_command_is_required)
+    with running_tiers(options.build, kind) as mesh:
         test = Investigation(mesh, options.verbose)
-        if steps.step("a healthy mesh has no problem", test.await_calm) and options.healthy_minutes:
+        calm = steps.step("a healthy mesh has no problem", test.await_calm)
+        if calm and options.healthy_minutes:
             steps.step("rolling restarts raise no problem",
                        lambda: test.rolling_restarts(options.healthy_minutes))
-        elif not steps.failed:
+        elif calm:
             for incident in incidents:
                 if "slow" in incident.name:
                     time.sleep(BASELINE_SECONDS)

@@ -34,32 +34,55 @@ SERVICES = {
     "redis": (3, "b", "tcp", False, {}),
     "search": (3, "bcd", "http", False, {"/search": []}),
 }
-PORTS = {name: port for port, name in enumerate(SERVICES, 7000)}
-PAIRS = sorted({(name, callee) for name, (*_, paths) in SERVICES.items()
+# The additional services of wide_mesh.py. Host e is another cluster.
+WIDE_SERVICES = {
+    "teller": (0, "a", "grpc", False, {"/": [("ledger", "/bank.Ledger/Post"),
+                                             ("ledger", "/bank.Ledger/Balance")]}),
+    "ledger": (3, "cd", "grpc", False, {}),
+    "shipping": (0, "b", "http", False, {"/": [("peer/east/rates", "/rates"), ("syslog", "send"),
+                                               ("postgres", "probe")]}),
+    "indexer": (0, "c", "http", False, {"/": [("search", "/search")]}),
+    "rates": (3, "e", "http", True, {"/rates": []}),
+    "syslog": (3, "a", "tcp", False, {}),
+    "cron": (0, "b", "http", False, {"/": [("reports", "/daily")]}),
+    "reports": (3, "a", "http", False, {"/daily": []}),
+    "importer": (0, "a", "http", False, {"/": [("archive", "/files")]}),
+    "archive": (3, "b", "http", True, {"/files": []}),
+    "shop": (3, "ab", "http", True, {"/cart": []}),
+}
+ALL_SERVICES = {**SERVICES, **WIDE_SERVICES}
+PORTS = {name: port for port, name in enumerate(ALL_SERVICES, 7000)}
+PAIRS = sorted({(name, callee) for name, (*_, paths) in ALL_SERVICES.items()
                 for calls in paths.values() for callee, _ in calls})
 SUBSETS = {f"v{number}": {"Filter": f"Service.Meta.version == {number}"} for number in (1, 2, 3)}
 RATE = 3  # requests per second for each of the client's calls
+RATES = {"cron": 0.2, "importer": 0}
 
 
 def upstream_port(source, destination):
     return 9000 + PAIRS.index((source, destination))
 
 
+def upstream(source, destination):
+    *peer, name = destination.split("/")
+    return {"name": name, "bind": f"127.0.0.1:{upstream_port(source, destination)}",
+            **({"peer": peer[1]} if peer else {})}
+
+
 def definition(name, letter):
-    _, _, protocol, checked, _ = SERVICES[name]
+    _, _, protocol, checked, _ = ALL_SERVICES[name]
     port = PORTS[name]
     target = {protocol: f"127.0.0.1:{port}" if protocol == "tcp" else f"http://127.0.0.1:{port}/health"}
     return {"name": name, "id": f"{name}-{letter}", "port": port, "protocol": protocol,
             "meta": {"version": "2" if letter in "bd" else "1"}, "process": {"user": str(50000 + port)},
             "checks": [{**target, "interval": "2s", "flap": {"off": True}}] if checked else [],
-            "upstreams": [{"name": callee, "bind": f"127.0.0.1:{upstream_port(name, callee)}"}
-                          for caller, callee in PAIRS if caller == name]}
+            "upstreams": [upstream(name, callee) for caller, callee in PAIRS if caller == name]}
 
 
 def plan(name, letter):
-    tier, _, protocol, _, paths = SERVICES[name]
+    tier, _, protocol, _, paths = ALL_SERVICES[name]
     return {"id": f"{name}-{letter}", "uid": 50000 + PORTS[name], "port": PORTS[name], "protocol": protocol,
-            "tier": tier, "rate": 0 if tier else RATE,
+            "tier": tier, "rate": 0 if tier else RATES.get(name, RATE),
             "calls": {path: [[upstream_port(name, callee), target] for callee, target in calls]
                       for path, calls in paths.items()}}
 
@@ -67,10 +90,14 @@ def plan(name, letter):
 class Tiers:
     """Each method that plants a fault also registers its repair."""
 
+    services = SERVICES
+    letters = "abcd"
+    followers = ""  # the servers other than a
+
     def __init__(self, network, programs):
         self.network, self.programs = network, programs
         self.hosts = [MeshHost(host, programs) for host in network.hosts]
-        self.on = dict(zip(ZONES, self.hosts))
+        self.on = dict(zip(self.letters, self.hosts))
         self.server = self.on["a"]
         self.api = self.server.http
         self.faults, self.faults_file = {}, os.path.join(network.folder, "faults.json")
@@ -79,26 +106,42 @@ class Tiers:
 
     def start(self):
         self.write_faults()
-        for letter, host in self.on.items():
-            with open(host.config, "a") as config:
-                config.write(f"zone: {ZONES[letter]}\n")
+        for letter, zone in ZONES.items():
+            with open(self.on[letter].config, "a") as config:
+                config.write(f"zone: {zone}\n")
         self.token = self.server.be_first()["ManagementToken"]
-        for pair in PAIRS:
+        pairs = {pair for pair in PAIRS if pair[0] in self.services}
+        for pair in (pair for pair in pairs if pair[1] in self.services):
             self.set_intention(*pair, "allow")
         self.api.put("/v1/config", {"Kind": "service-resolver", "Name": "catalog", "Subsets": SUBSETS})
-        for letter, host in reversed(self.on.items()):  # the client starts last
-            names = [name for name, (_, letters, *_) in SERVICES.items() if letter in letters]
-            for name in names:
-                host.add_service_file(name, json.dumps({"services": [definition(name, letter)]}))
-            plans = json.dumps([plan(name, letter) for name in names])
-            host.host.start([PYTHON, os.path.join(HERE, "tiers_app.py"), self.faults_file, plans], "tiers")
-            if host is self.server:
-                host.ctl("reload")
+        for letter in reversed(ZONES):  # the client starts last
+            self.install(letter)
+            if letter == "a":
+                self.server.ctl("reload")
+            elif letter in self.followers:
+                self.on[letter].join(self.server.ctl("token", "join", "--server").strip())
+                self.on[letter].start_steer()
+                self.on[letter].start_daemon("server")
             else:
-                host.enter(self.server)
-        wait_until("every pair has traffic", lambda: set(PAIRS) <= {
+                self.on[letter].enter(self.server)
+        self.extend()
+        busy = {pair for pair in pairs if RATES.get(pair[0]) != 0}
+        wait_until("every pair has traffic", lambda: busy <= {
             (row["Source"], row["Destination"]) for row in self.api.json("/v1/mesh/traffic/history")["Pairs"]
             if row["Errors"] < 1}, 120, 1)
+
+    def extend(self):
+        """Adds a subclass's parts to the running mesh."""
+
+    def install(self, letter):
+        names = [name for name, (_, letters, *_) in self.services.items() if letter in letters]
+        for name in names:
+            self.on[letter].add_service_file(name, json.dumps({"services": [definition(name, letter)]}))
+        self.run_applications(letter, [plan(name, letter) for name in names], "tiers")
+
+    def run_applications(self, letter, plans, log_name):
+        command = [PYTHON, os.path.join(HERE, "tiers_app.py"), self.faults_file, json.dumps(plans)]
+        self.on[letter].host.start(command, log_name)
 
     def problems(self):
         return self.api.json("/v1/mesh/problems")
@@ -128,7 +171,7 @@ class Tiers:
 
     def misbehave(self, target, **fault):
         """`target` is an instance or a whole service."""
-        letters = SERVICES[target][1] if target in SERVICES else ""
+        letters = self.services[target][1] if target in self.services else ""
         instances = [f"{target}-{letter}" for letter in letters] or [target]
         self.faults.update({instance: fault for instance in instances})
         self.write_faults()
@@ -175,7 +218,7 @@ class Tiers:
 
     def kill_agent(self, letter):
         self.on[letter].kill()
-        self.repairs.callback(self.on[letter].start_daemon, "agent")
+        self.repairs.callback(self.on[letter].start_daemon, self.on[letter].verb)
 
     def pause_agent(self, letter):
         self.on[letter].daemon.process.send_signal(signal.SIGSTOP)
@@ -188,14 +231,14 @@ class Tiers:
     def restart_agent(self, letter):
         host = self.on[letter]
         expect(host.daemon.stop(signal.SIGTERM, 60) == 0, f"{host.name} did not stop cleanly")
-        host.start_daemon("agent")
+        host.start_daemon(host.verb)
 
 
 @contextlib.contextmanager
-def running_tiers(build):
+def running_tiers(build, kind=Tiers):
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with Network("host", len(ZONES)) as network:
-        mesh = Tiers(network, Programs(build))
+    with Network("host", len(kind.letters)) as network:
+        mesh = kind(network, Programs(build))
         mesh.start()
         try:
             yield mesh

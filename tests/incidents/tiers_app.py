@@ -3,12 +3,14 @@
 usage: tiers_app.py FAULTS PLANS
 
 PLANS is a JSON list with one object per instance: "id", "uid", "port", "protocol", "tier", "calls"
-(by request path, a list of [upstream port, path or null for TCP]) and "rate" (how often per second it makes
-each call on its own). FAULTS is a JSON file with the current misbehavior of each instance.
+(by request path, a list of [upstream port, target]) and "rate" (how often per second it makes each call on
+its own). A target is a path, a gRPC method, null for a TCP echo, "send" for a one-way message or "probe" for
+a connection without data. FAULTS is a JSON file with the current misbehavior of each instance.
 """
 
 import asyncio
 import contextlib
+import importlib
 import json
 import os
 import random
@@ -17,15 +19,21 @@ import signal
 import socket
 import struct
 import sys
+import time
 
 CALL_SECONDS = 4
 BROKEN = (OSError, asyncio.IncompleteReadError, asyncio.TimeoutError)
 
 
 async def exchange(port, path):
-    """Returns the HTTP status, or 200 after a TCP echo."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    """Returns the HTTP status, or 200 after a TCP exchange. `port` may be HOST:PORT."""
+    host, _, port = str(port).rpartition(":")
+    reader, writer = await asyncio.open_connection(host or "127.0.0.1", int(port))
     with contextlib.closing(writer):
+        if path in ("send", "probe"):
+            writer.write(b"log line\n" if path == "send" else b"")
+            await asyncio.sleep(random.choice((0.1, 1.5)))
+            return 200
         if path is None:
             writer.write(b"ping\n")
             await reader.readuntil(b"\n")
@@ -52,6 +60,8 @@ class Application:
 
     async def status_for(self, path):
         if path == "/health":
+            if self.fault.get("overloaded"):
+                return 429
             return 503 if self.fault.get("unhealthy") else 200
         fault = self.fault if path.startswith(self.fault.get("path", "")) else {}
         await asyncio.sleep(fault.get("delay", 0) + 0.004 * random.lognormvariate(0, 0.4))
@@ -70,7 +80,13 @@ class Application:
         with contextlib.suppress(*BROKEN), contextlib.closing(writer):
             while True:
                 request = await reader.readuntil(b"\n" if self.plan["protocol"] == "tcp" else b"\r\n\r\n")
-                if self.fault.get("reset") and b" /health " not in request:
+                checked = b" /health " in request
+                if request.startswith(b"log") or self.fault.get("mute"):
+                    continue
+                if self.fault.get("truncate") and not checked:
+                    writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\npartial")
+                    await asyncio.sleep(0.05)
+                if (self.fault.get("reset") or self.fault.get("truncate")) and not checked:
                     linger = struct.pack("ii", 1, 0)
                     writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
                     break
@@ -81,31 +97,69 @@ class Application:
                     writer.write(f"HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n".encode())
         self.writers.discard(writer)
 
+    async def listen(self):
+        return await asyncio.start_server(self.handle, "127.0.0.1", self.plan["port"])
+
+    async def call(self, port, path):
+        await succeeds(port, path, CALL_SECONDS)
+
     async def follow(self, faults):
         while True:
             with open(faults) as text:
                 self.fault = json.load(text).get(self.plan["id"], {})
-            if self.fault.get("down") and self.server:
+            up_seconds, down_seconds = self.fault.get("cycle", (1, 0))
+            down = self.fault.get("down") or time.monotonic() % (up_seconds + down_seconds) > up_seconds
+            if down and self.server:
                 for closable in (self.server, *self.writers):
                     closable.close()
                 self.server = None
-            elif not self.fault.get("down") and not self.server:
-                self.server = await asyncio.start_server(self.handle, "127.0.0.1", self.plan["port"])
+            elif not down and not self.server:
+                self.server = await self.listen()
             await asyncio.sleep(0.5)
 
     async def generate_load(self):
-        while self.plan["rate"]:
-            for calls in self.plan["calls"].values():
-                for port, path in calls:
-                    task = asyncio.create_task(succeeds(port, path, CALL_SECONDS))
-                    self.tasks.add(task)
-                    task.add_done_callback(self.tasks.discard)
-            await asyncio.sleep(1 / self.plan["rate"])
+        while True:
+            rate = self.fault.get("rate", self.plan["rate"])
+            for port, path in self.plan["calls"]["/"] if rate else []:
+                task = asyncio.create_task(self.call(port, path))
+                self.tasks.add(task)
+                task.add_done_callback(self.tasks.discard)
+            await asyncio.sleep(1 / (rate or 1))
+
+
+class GrpcApplication(Application):
+    """Its faults have a gRPC status. It cannot be stopped."""
+
+    def __init__(self, plan):
+        super().__init__(plan)
+        self.grpc = importlib.import_module("grpc")  # after the fork, which gRPC does not survive
+        self.channel = None
+
+    async def listen(self):
+        def handler(method):
+            async def respond(request, context):
+                status = await self.status_for(f"/bank.Ledger/{method}")
+                for code in self.grpc.StatusCode:
+                    if code.value[0] == status:
+                        await context.abort(code, "planted")
+                return request
+            return self.grpc.unary_unary_rpc_method_handler(respond)
+        methods = {method: handler(method) for method in ("Post", "Balance")}
+        service = self.grpc.method_handlers_generic_handler("bank.Ledger", methods)
+        server = self.grpc.aio.server(handlers=[service])
+        server.add_insecure_port(f"127.0.0.1:{self.plan['port']}")
+        await server.start()
+        return server
+
+    async def call(self, port, path):
+        self.channel = self.channel or self.grpc.aio.insecure_channel(f"127.0.0.1:{port}")
+        with contextlib.suppress(self.grpc.RpcError):
+            await self.channel.unary_unary(path)(b"entry", timeout=CALL_SECONDS)
 
 
 async def main(plan, parent):
     asyncio.get_running_loop().add_reader(parent, os._exit, 0)
-    application = Application(plan)
+    application = (GrpcApplication if plan["protocol"] == "grpc" else Application)(plan)
     await asyncio.gather(application.follow(sys.argv[1]), application.generate_load())
 
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/problems/symptom.h"
 #include "tests/test.h"
 
 namespace mesh::server::problem_finder_test {
@@ -18,12 +19,16 @@ struct Call {
   std::string path;
   std::string subset;
   std::string reason;
+  std::string zone;
   std::string retried_host;
+  std::string retried_reason = "CONNECT_REFUSED";
+  int grpc_status = 0;
+  bool responded = false;  // despite a reason
   int number = 0;
   int status = 200;
   double took = 0.004;
 
-  [[nodiscard]] bool failed() const { return status >= 500 || !reason.empty(); }
+  [[nodiscard]] bool failed() const { return status >= 500 || grpc_status != 0 || !reason.empty(); }
 };
 using Fault = std::function<void(Call&)>;
 
@@ -36,6 +41,7 @@ class Mesh {
       model::Node node;
       node.id = model::NodeId(host);
       node.name = host;
+      node.meta[std::string(model::kZoneMeta)] = host == "a" ? "north" : "south";
       put(model::kTableNodes, host, encode(node));
       for (const std::string service : {"edge", "web", "api", "db", "jobs", "mail"}) {
         model::ServiceInstance instance;
@@ -86,6 +92,14 @@ class Mesh {
     check.service_name = service;
     check.status = status;
     put(model::kTableChecks, model::key_on_node(host, check.check_id), encode(check));
+  }
+
+  void set_peer(bool linked) {
+    const model::Peering peering{.name = "east", .id = "1", .remote = model::PeerSite{.cluster_id = "east"}};
+    put(model::kTablePeerings, peering.name, encode(peering));
+    model::MeshGateway gateway{.node_id = model::NodeId("a")};
+    if (linked) gateway.linked_peers = {peering.name};
+    put(model::kTableMeshGateways, "a", encode(gateway));
   }
 
   void change(std::string kind, std::string name, std::vector<std::string> services) {
@@ -154,11 +168,15 @@ class Mesh {
     add(TrafficDimension::Path, done.path);
     add(TrafficDimension::Subset, done.subset);
     add(TrafficDimension::Reason, done.reason);
-    if (done.reason.empty()) add(TrafficDimension::Status, std::to_string(done.status));
+    add(TrafficDimension::Zone, done.zone);
+    if (done.grpc_status != 0)
+      add(TrafficDimension::Status, fmt::format("grpc-{}", done.grpc_status));
+    else if (done.reason.empty() || done.responded)
+      add(TrafficDimension::Status, std::to_string(done.status));
     if (done.retried_host.empty()) return;
     ++slice(pair, TrafficDimension::Instance, instance(done.retried_host)).retried;
     ++slice(pair, TrafficDimension::Host, done.retried_host).retried;
-    ++slice(pair, TrafficDimension::Reason, "CONNECT_REFUSED").retried;
+    if (!done.retried_reason.empty()) ++slice(pair, TrafficDimension::Reason, done.retried_reason).retried;
   }
 
   static Call call(model::PairCounts& pair, std::string source, std::string destination, int number,
@@ -229,6 +247,20 @@ TEST_CASE("problems: the common factor names the culprit") {
     EXPECT_EQ(problem.rule, "path");
     EXPECT_EQ(problem.service, "api");
     EXPECT(names(problem, "/refunds"));
+  }
+  SUBCASE("a path that round-robin ties to one instance") {
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.destination != "mail") return;
+      call.host = call.number % 2 == 0 ? "b" : "c";
+      call.path = call.number % 2 == 0 ? "/Post" : "/Balance";
+      if (call.path == "/Post") call.grpc_status = 13;
+    });
+    EXPECT(names(problem, "path /Post at instance mail-b on b"));
+  }
+  SUBCASE("an instance in a peer") {
+    EXPECT(split_instance("peer/east/node/e/rates/1") ==
+           std::pair<std::string, std::string>("peer/east/node/e", "rates/1"));
+    EXPECT_EQ(split_instance("peer/rates").first, "peer");
   }
   SUBCASE("destination host, for all its services") {
     const model::Problem problem = mesh.incident([](Call& call) {
@@ -387,6 +419,10 @@ TEST_CASE("problems: a check must fail for 20 s, and a dead agent covers its ser
   mesh.set_check("b", "db", CheckStatus::Passing);
   mesh.wait(seconds(1));
   EXPECT(mesh.wait(seconds(6)).empty());
+  for (const char* host : {"b", "c"}) mesh.set_check(host, "", CheckStatus::Critical);
+  mesh.wait(seconds(1));
+  REQUIRE_EQ(mesh.wait(seconds(20)).size(), 1U);
+  EXPECT(names(mesh.problems[0], "All agents in zone south"));
 }
 
 TEST_CASE("problems: a finding on several hosts is one problem, and it explains failing calls") {
@@ -424,6 +460,140 @@ TEST_CASE("problems: an hour of restarts raises nothing, but a lasting 3% is a w
   for (int i = 0; i < 8; ++i) mesh.step(rare, i, i + 1);
   REQUIRE_EQ(mesh.problems.size(), 1U);
   EXPECT(mesh.problems[0].severity == ProblemSeverity::Warning);
+}
+
+TEST_CASE("problems: a gRPC status is named, and 5% errors are a warning after three steps") {
+  Mesh mesh;
+  const Fault internal = [](Call& call) {
+    if (call.destination == "mail") call.grpc_status = 13;
+  };
+  REQUIRE(mesh.step(internal, 0, 3).empty());
+  REQUIRE(mesh.step(internal, 4, 5).empty());
+  REQUIRE_EQ(mesh.step(internal, 5, 7).size(), 1U);
+  EXPECT(names(mesh.problems[0], "gRPC status 13 (INTERNAL)"));
+  EXPECT(mesh.problems[0].severity == ProblemSeverity::Warning);
+}
+
+TEST_CASE("problems: errors that retries hide on all instances are a warning, unless restarts cause them") {
+  Mesh mesh;
+  std::string reason = "CONNECT_REFUSED";
+  const Fault retried = [&reason](Call& call) {
+    if (call.destination != "mail") return;
+    call.retried_host = call.host;
+    call.retried_reason = reason;
+  };
+  for (int i = 0; i < 20; ++i) REQUIRE(mesh.step(retried, 0, 5).empty());
+  reason.clear();
+  for (int i = 0; i < 2; ++i) REQUIRE(mesh.step(retried, 0, 5).empty());
+  REQUIRE_EQ(mesh.step(retried, 0, 5).size(), 1U);
+  EXPECT(names(mesh.problems[0], "mail returns errors that retries hide"));
+  EXPECT(mesh.problems[0].services == std::vector<std::string>({"mail"}));
+  mesh.step();
+  EXPECT(mesh.step().empty());
+}
+
+TEST_CASE("problems: a crash loop is reported at its third fall, and until it has stopped for 30 s") {
+  Mesh mesh;
+  const auto crash = [&mesh](Duration then_up) {
+    mesh.set_check("b", "db", CheckStatus::Critical);
+    mesh.wait(seconds(1));
+    mesh.set_check("b", "db", CheckStatus::Passing);
+    mesh.wait(seconds(6));
+    return mesh.wait(then_up).size();
+  };
+  for (int i = 0; i < 5; ++i) REQUIRE_EQ(crash(seconds(20)), 0U);
+  REQUIRE_EQ(crash(minutes(1)), 0U);
+  for (int i = 0; i < 2; ++i) REQUIRE_EQ(crash(seconds(5)), 0U);
+  for (int i = 0; i < 3; ++i) REQUIRE_EQ(crash(seconds(5)), 1U);
+  EXPECT_EQ(mesh.problems[0].rule, "flapping");
+  EXPECT(names(mesh.problems[0], "db-b"));
+  EXPECT(mesh.wait(seconds(30)).empty());
+}
+
+TEST_CASE("problems: a missing imported service is explained by the state of its peer") {
+  Mesh mesh;
+  const model::Problem unknown = mesh.incident([](Call& call) {
+    if (call.destination != "mail") return;
+    call.destination = "peer/east/rates";
+    call.host.clear();
+    call.reason = "NO_HEALTHY_INSTANCE";
+  });
+  EXPECT(names(unknown, "there is no peer east"));
+  mesh.set_peer(true);
+  EXPECT(names(mesh.wait(seconds(1)).at(0), "Peer east does not export rates"));
+  mesh.set_peer(false);
+  EXPECT(names(mesh.wait(seconds(1)).at(0), "No mesh gateway has a link to peer east"));
+  EXPECT_EQ(mesh.problems[0].actions.at(1).command, "meshctl peer show east");
+}
+
+TEST_CASE("problems: the intentions for an imported service are the peer's") {
+  Mesh mesh;
+  const model::Problem problem = mesh.incident([](Call& call) {
+    if (call.destination != "mail") return;
+    call.destination = "peer/east/rates";
+    call.reason = "DENIED_BY_INTENTION";
+  });
+  EXPECT(problem.actions.at(0).text.starts_with("Ask the operators of peer east"));
+}
+
+TEST_CASE("problems: a blocked zone is one problem, even if no instance is outside it") {
+  Mesh mesh;
+  const model::Problem problem = mesh.incident([](Call& call) {
+    call.caller_host = "a";
+    call.host = call.number % 2 == 0 ? "a" : "d";
+    if (call.destination != "mail") return;
+    call.host = call.number % 2 == 0 ? "b" : "c";
+    call.zone = "south";
+    call.reason = "HOST_TIMEOUT";
+  });
+  EXPECT_EQ(problem.rule, "zone");
+  EXPECT(names(problem, "zone south"));
+}
+
+TEST_CASE("problems: errors in one zone are compared with the calls that stay in another") {
+  Mesh mesh;
+  const model::Problem problem = mesh.incident([](Call& call) {
+    if (call.destination != "mail" && call.destination != "db") return;
+    const bool south = std::exchange(call.destination, "db") == "mail";
+    call.host = !south ? "a" : call.number % 2 == 0 ? "b" : "c";
+    call.zone = south ? "south" : "north";
+    if (south) call.status = 500;
+  });
+  EXPECT(names(problem, "db returns 500, but only for zone south"));
+}
+
+TEST_CASE("problems: an unresponsive TCP service explains its callers' errors") {
+  Mesh mesh;
+  const model::Problem problem = mesh.incident([](Call& call) {
+    if (call.destination == "db") call.reason = "ANSWER_TIMEOUT";
+    if (call.destination == "api" || call.destination == "web") call.took = 2;
+  });
+  EXPECT(names(problem, "db does not respond"));
+  EXPECT_EQ(problem.services.size(), 4U);
+}
+
+TEST_CASE("problems: a response that breaks off differs from a reset connection") {
+  Mesh mesh;
+  EXPECT(names(mesh.incident(fail_with("db", "RESET_BY_DESTINATION")), "accepts connections"));
+  const Fault truncated = [](Call& call) {
+    if (call.destination != "db") return;
+    call.reason = "RESET_BY_DESTINATION";
+    call.responded = true;
+  };
+  mesh.step(truncated);
+  EXPECT(names(mesh.step(truncated).at(0), "db begins its responses"));
+}
+
+TEST_CASE("problems: missing JWT keys are one problem with the hosts' finding") {
+  Mesh mesh;
+  const Fault no_keys = fail_with("mail", "NO_TOKEN_KEYS");
+  mesh.step(no_keys);
+  EXPECT(names(mesh.step(no_keys).at(0), "JWT signing keys"));
+  mesh.find("b", "tokens");
+  mesh.find("c", "tokens");
+  REQUIRE_EQ(mesh.step(no_keys).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].rule, "finding");
+  EXPECT_EQ(mesh.problems[0].service, "mail");
 }
 
 TEST_CASE("problems: a token sees no name that it cannot read") {

@@ -43,6 +43,7 @@ TEST_CASE("a server that is down is a problem, and critical without failure tole
   REQUIRE_EQ(merged.size(), 2u);
   EXPECT(merged[0].id == "host");
   EXPECT(merged[0].severity == model::ProblemSeverity::Critical);
+  EXPECT_EQ(problems_with({{.rule = "zone", .node = "a", .named_nodes = {"a", "b"}}}).size(), 1u);
 }
 
 }  // namespace mesh::server::problem_inputs_test

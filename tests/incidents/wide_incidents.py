@@ -1,0 +1,120 @@
+"""The incidents that are planted in the mesh of wide_mesh.py."""
+
+import base64
+import json
+import time
+
+from incidents import AGENT, LISTENER, Incident
+
+UNAVAILABLE, INTERNAL = 14, 13  # gRPC statuses
+KEY_SET = {"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}
+LOCAL_KEYS = {"Local": {"JWKS": base64.b64encode(json.dumps(KEY_SET).encode()).decode()}}
+UNREACHABLE_KEYS = {"Remote": {"URI": "http://127.0.0.1:9/keys"}}
+
+
+def zone_is_down(mesh):
+    for letter in "cd":
+        mesh.kill_agent(letter)
+
+
+def zone_is_blocked(mesh):
+    for letter in "cd":
+        mesh.firewall(letter, "input", "ip saddr { 10.77.0.11, 10.77.0.12 } tcp dport 8303 drop")
+
+
+def zone_returns_errors(mesh):
+    for instance in ("search-c", "search-d"):
+        mesh.misbehave(instance, status=500)
+
+
+def retried_errors(mesh):
+    mesh.route("search", NumRetries=3, RetryOn=["5xx"])
+    mesh.misbehave("search", status=503, share=0.15)
+
+
+def outage_before_traffic(mesh):
+    mesh.misbehave("archive", status=500)
+    mesh.misbehave("importer", rate=3)
+
+
+def rolling_deploy(mesh):
+    for letter in "cd":
+        mesh.redefine("payments", letter, meta={"version": "3"})
+        mesh.misbehave(f"payments-{letter}", status=500)
+        time.sleep(5)
+
+
+def three_faults(mesh):
+    mesh.misbehave("redis", down=True)
+    mesh.misbehave("ledger", status=INTERNAL)
+    mesh.deny("client", "search")
+
+
+WIDE_INCIDENTS = [
+    Incident("a gRPC method fails",
+             lambda mesh: mesh.misbehave("ledger", status=INTERNAL, path="/bank.Ledger/Post"),
+             [["ledger", "bank.Ledger/Post", "13"]], "ledger teller", ("traffic ledger --by path",)),
+    Incident("a gRPC instance fails", lambda mesh: mesh.misbehave("ledger-d", status=UNAVAILABLE),
+             [["ledger-d"]], "ledger", ("traffic ledger --by instance",)),
+    Incident("the link to a peer is cut",
+             lambda mesh: mesh.firewall("e", "input", "tcp dport 8304 drop; tcp sport 8304 drop"),
+             [["peer east", "link|reach"]], "shipping", ("peer show east",)),
+    Incident("a peer withdraws an export",
+             lambda mesh: mesh.change_peer("peer unexport west rates", "peer export west rates"),
+             [["rates", "export"]], "shipping", ("peer show east",)),
+    Incident("a peer's service returns 500", lambda mesh: mesh.misbehave("rates", status=500),
+             [["rates", "500"]], "shipping", ("traffic peer/east/rates",)),
+    Incident("a peer's service stops", lambda mesh: mesh.misbehave("rates", down=True),
+             [["rates", f"check|{LISTENER}"]], "shipping",
+             ("explain --probe shipping peer/east/rates", "services show peer/east/rates")),
+    Incident("a peer denies a caller",
+             lambda mesh: mesh.change_peer("intentions deny peer/west/shipping rates",
+                                           "intentions allow peer/west/shipping rates"),
+             [["shipping", "rates", "intention"]], "shipping"),
+    Incident("a zone is down", zone_is_down, [["zone south", AGENT]], "orders payments web", ("members",)),
+    Incident("a server is killed", lambda mesh: mesh.kill_agent("c"), [["host-c", AGENT]], "",
+             ("cluster status",)),
+    Incident("a zone is blocked", zone_is_blocked, [["zone south", "reach"]], "orders web ledger"),
+    Incident("the instances in a zone return 500", zone_returns_errors, [["search", "zone south"]], "search",
+             ("traffic search --by zone",)),
+    Incident("a gateway's backend fails", lambda mesh: mesh.misbehave("shop", status=502, path="/cart"),
+             [["shop", "502"]], "shop edge", ("tap --hosts shop", "history --service shop")),
+    Incident("an intention denies a gateway", lambda mesh: mesh.deny("edge", "shop"),
+             [["edge", "shop", "intention"]], "edge", ("intentions list", "history show", "history undo")),
+    Incident("a gateway names a missing service", lambda mesh: mesh.change_gateway("shpo"),
+             [["shpo"]], "edge"),
+    Incident("a gateway cannot open its listener", lambda mesh: mesh.change_gateway("shop", "10.77.0.99"),
+             [["edge", "8000"]], "edge", ("doctor --node host-b",), 60),
+    Incident("a TCP service never responds", lambda mesh: mesh.misbehave("redis", mute=True),
+             [["redis", "respond"]], "redis catalog web"),
+    Incident("packet loss slows a host",
+             lambda mesh: mesh.firewall("d", "input", "iifname eth0 numgen random mod 3 0 drop"),
+             [["host-d"]], "", seconds=60),
+    Incident("responses break off after the headers", lambda mesh: mesh.misbehave("payments", truncate=True),
+             [["payments", "begins its responses"]], "payments orders web"),
+    Incident("5% of the calls fail", lambda mesh: mesh.misbehave("ledger", status=INTERNAL, share=0.05),
+             [["ledger", "13"]], "ledger", seconds=60),
+    Incident("a quiet service fails", lambda mesh: mesh.misbehave("reports", status=500),
+             [["reports", "500"]], "reports cron"),
+    Incident("retries hide errors on every instance", retried_errors, [["search", "retr"]], "search",
+             seconds=60),
+    Incident("a service is already failing when its traffic starts", outage_before_traffic,
+             [["archive", "500"]], "archive importer"),
+    Incident("an instance is in a crash loop", lambda mesh: mesh.misbehave("archive", cycle=(5, 7)),
+             [["archive", "crash loop"]], "archive", seconds=45),
+    Incident("a caller has no valid JWT",
+             lambda mesh: mesh.require_token("orders", "payments", JSONWebKeySet=LOCAL_KEYS),
+             [["orders", "payments", "JWT"]], "orders web"),
+    Incident("the JWT keys cannot be fetched",
+             lambda mesh: mesh.require_token("orders", "payments", JSONWebKeySet=UNREACHABLE_KEYS),
+             [["JWT|token"]], "orders web"),
+    Incident("a bad version is rolled out", rolling_deploy, [["payments", "500", "changed"]],
+             "payments orders web"),
+    Incident("the check of a service without callers fails",
+             lambda mesh: mesh.misbehave("archive", unhealthy=True),
+             [["archive", "check"]], "archive", ("services show archive", "health --state critical")),
+    Incident("a check warns", lambda mesh: mesh.misbehave("archive", overloaded=True),
+             [["archive", "warning"]], "archive", ("health --state warning",)),
+    Incident("three unrelated faults", three_faults,
+             [["redis", LISTENER], ["ledger", "13"], ["search", "intention"]], "redis catalog ledger client"),
+]

@@ -1,0 +1,58 @@
+"""The mesh of tiers.py with three servers, gRPC, a gateway, a peered cluster, and quiet and one-way callers.
+
+teller -> ledger (gRPC)                  visitor (outside) -> edge (gateway) -> shop
+cron -> reports (a call every 5 s)       importer (idle) -> archive
+indexer -> search (from zone south)
+shipping -> rates (in peer east), syslog (one-way), postgres (port probes)
+"""
+
+import json
+from pathlib import Path
+
+from tiers import ALL_SERVICES, RATE, Tiers
+from sites import await_active
+
+EDGE_PORT = 8000
+
+
+class WideMesh(Tiers):
+    services = ALL_SERVICES
+    letters = "abcde"
+    followers = "bc"
+
+    def extend(self):
+        east = self.on["e"]
+        self.install("e")
+        east.be_first()
+        token = Path(self.server.host.path("peering-token"))
+        token.write_text(east.ctl("peer", "token", "west"))
+        self.server.ctl("peer", "join", "east", "--token-file", str(token), timeout=60)
+        await_active(east, self.server)
+        east.ctl("peer", "export", "west", "rates")
+        east.ctl("intentions", "allow", "peer/west/shipping", "rates")
+
+        self.set_intention("edge", "shop", "allow")
+        self.write_gateway("shop")
+        edge = f"{self.on['b'].host.address}:{EDGE_PORT}"
+        visitor = {"id": "visitor", "uid": 49999, "port": 6999, "protocol": "http", "tier": 0, "rate": RATE,
+                   "calls": {"/": [[edge, "/cart"], [edge, "/wp-admin"]]}}
+        self.run_applications("e", [visitor], "visitor")
+
+    def write_gateway(self, backend, address="0.0.0.0"):
+        edge = {"name": "edge", "ingress": [{"bind": f"{address}:{EDGE_PORT}", "service": backend}]}
+        self.on["b"].add_service_file("edge", json.dumps({"services": [edge]}))
+        self.on["b"].ctl("reload")
+
+    def change_gateway(self, *listener):
+        self.write_gateway(*listener)
+        self.repairs.callback(self.write_gateway, "shop")
+
+    def change_peer(self, fault, repair):
+        """Runs a meshctl command in the other cluster."""
+        self.on["e"].ctl(*fault.split())
+        self.repairs.callback(self.on["e"].ctl, *repair.split())
+
+    def require_token(self, source, destination, **provider):
+        self.configure("jwt-provider", "sso", **provider)
+        self.server.ctl("intentions", "allow", source, destination, "--jwt", "sso")
+        self.repairs.callback(self.set_intention, source, destination, "allow")
