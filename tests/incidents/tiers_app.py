@@ -9,6 +9,7 @@ a connection without data. FAULTS is a JSON file with the current misbehavior of
 """
 
 import asyncio
+import base64
 import contextlib
 import importlib
 import json
@@ -22,6 +23,9 @@ import sys
 import time
 
 CALL_SECONDS = 4
+# A well-formed token that no key verifies.
+JWT = ".".join(base64.urlsafe_b64encode(part).decode().rstrip("=")
+               for part in (b'{"alg":"EdDSA","kid":"retired"}', b'{"sub":"shop"}', bytes(64)))
 BROKEN = (OSError, asyncio.IncompleteReadError, asyncio.TimeoutError)
 
 
@@ -39,7 +43,7 @@ async def exchange(port, path):
             await reader.readuntil(b"\n")
             return 200
         path = path.replace("{}", str(random.randrange(10 ** 6)))
-        writer.write(f"GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n".encode())
+        writer.write(f"GET {path} HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {JWT}\r\n\r\n".encode())
         head = await reader.readuntil(b"\r\n\r\n")
         length = re.search(rb"(?i)content-length: (\d+)", head)
         await reader.readexactly(int(length[1]) if length else 0)

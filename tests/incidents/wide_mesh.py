@@ -38,13 +38,13 @@ class WideMesh(Tiers):
                    "calls": {"/": [[edge, "/cart"], [edge, "/wp-admin"]]}}
         self.run_applications("e", [visitor], "visitor")
 
-    def write_gateway(self, backend, address="0.0.0.0"):
-        edge = {"name": "edge", "ingress": [{"bind": f"{address}:{EDGE_PORT}", "service": backend}]}
+    def write_gateway(self, backend):
+        edge = {"name": "edge", "ingress": [{"bind": f"0.0.0.0:{EDGE_PORT}", "service": backend}]}
         self.on["b"].add_service_file("edge", json.dumps({"services": [edge]}))
         self.on["b"].ctl("reload")
 
-    def change_gateway(self, *listener):
-        self.write_gateway(*listener)
+    def change_gateway(self, backend):
+        self.write_gateway(backend)
         self.repairs.callback(self.write_gateway, "shop")
 
     def change_peer(self, fault, repair):
