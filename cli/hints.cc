@@ -78,15 +78,24 @@ double rate_at(const JsonValue& row, std::string_view name) { return json_at(row
 
 }  // namespace
 
-void warn_of_unknown_names(Client& client, const CallPair& pair) {
-  std::vector<std::string> warnings;
+NameWarnings unknown_name_warnings(Client& client, const CallPair& pair) {
+  NameWarnings warnings;
   // A peer's callers are not imported, so their names cannot be checked.
   if (const auto source = model::RuleSource::parse(pair.source); !source.is_qualified())
-    warnings.push_back(unknown_endpoint_warning(client, source));
+    warnings.source = unknown_endpoint_warning(client, source);
   if (pair.destination != pair.source)
-    warnings.push_back(unknown_endpoint_warning(client, model::RuleSource::parse(pair.destination)));
-  std::erase(warnings, "");
-  print_warnings(warnings);
+    warnings.destination = unknown_endpoint_warning(client, model::RuleSource::parse(pair.destination));
+  return warnings;
+}
+
+void NameWarnings::print() const {
+  if (!source.empty()) print_warnings({source});
+  if (!destination.empty()) print_warnings({destination});
+}
+
+bool has_unreported_hosts(Client& client) {
+  const auto problems = query_for_hint(client, "/v1/mesh/problems");
+  return !problems.ok() || !json_at(*problems, "UnreportedNodes").items().empty();
 }
 
 std::string unknown_name_warning(std::string_view kind, std::string_view name,

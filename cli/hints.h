@@ -17,8 +17,17 @@ struct CallPair {
   std::string_view destination;
 };
 
-// Warns on standard error about each name that is not in the catalog, as far as the token can read it.
-void warn_of_unknown_names(Client& client, const CallPair& pair);
+// Each is empty if the name is in the catalog, as far as the token can read it.
+struct NameWarnings {
+  std::string source;
+  std::string destination;
+
+  void print() const;  // on standard error
+};
+[[nodiscard]] NameWarnings unknown_name_warnings(Client& client, const CallPair& pair);
+
+// Whether some host does not report its traffic. True if that is unknown.
+[[nodiscard]] bool has_unreported_hosts(Client& client);
 
 // Empty if `name` is among `known`. `kind` is "service" or "node".
 [[nodiscard]] std::string unknown_name_warning(std::string_view kind, std::string_view name,

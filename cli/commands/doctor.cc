@@ -292,6 +292,16 @@ void note_recent_failures(Invocation& run, Client& client) {
   else print_warnings({note});
 }
 
+// The agent takes any name that it does not run for a service of another host. Moves the warning into that step.
+void mark_unknown_caller(model::Diagnosis& diagnosis, NameWarnings& unknown) {
+  for (Finding& step : diagnosis.findings) {
+    if (unknown.source.empty() || step.check != "caller" || step.level != FindingLevel::Ok) continue;
+    step.level = FindingLevel::Warning;
+    step.what = std::exchange(unknown.source, {});
+    step.fix = "correct the name, or register the caller";
+  }
+}
+
 // Scripts ask by the exit status, as of 'intentions check'.
 Status explain(Invocation& run) {
   MESH_TRY(client, run.client());
@@ -302,8 +312,10 @@ Status explain(Invocation& run) {
   MESH_TRY(node, remote_node_query(run, *client));
   query += node;
   MESH_TRY(diagnosis, run.has("probe") ? probe_from_source(run, query) : request_explanation(run, query));
+  NameWarnings unknown = unknown_name_warnings(*client, {run.argument(0), run.argument(1)});
+  if (terminal().interactive && !run.json()) mark_unknown_caller(diagnosis, unknown);
   show_findings(run, diagnosis);
-  warn_of_unknown_names(*client, {run.argument(0), run.argument(1)});
+  unknown.print();
   note_recent_failures(run, *client);
   const auto is_denial = [](const Finding& finding) { return finding.level == FindingLevel::Error && finding.check == "policy"; };
   if (std::any_of(diagnosis.findings.begin(), diagnosis.findings.end(), is_denial)) run.set_exit(Exit::Denied);

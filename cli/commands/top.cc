@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
+#include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/live_screen.h"
 #include "cli/output.h"
@@ -128,11 +129,14 @@ Status show_mesh_traffic(Invocation& run) {
   for (const model::TrafficRates& row : history.pairs)
     traffic.pairs.push_back({"outbound", row.source, row.destination, row.connections, row.refused, row.requests,
                              row.failed, row.median, row.p99, row.sent, row.received, row.calls, row.errors});
-  if (traffic.pairs.empty() && !run.json() && terminal().interactive)
-    run.print(layout_note("No traffic was reported in this period. Hosts report it only with http_config.remote_diagnostics.", Tone::Warning, terminal()));
-  else if (traffic.pairs.empty() && !run.json())
+  if (traffic.pairs.empty() && !run.json() && terminal().interactive) {
+    MESH_TRY(client, run.client());
+    const char* cause = has_unreported_hosts(*client) ? " Hosts report it only with http_config.remote_diagnostics." : "";
+    run.print(layout_note(fmt::format("No traffic was reported in this period.{}", cause), Tone::Warning, terminal()));
+  } else if (traffic.pairs.empty() && !run.json()) {
     print_warnings({"no traffic to show; hosts report traffic only with http_config.remote_diagnostics, which is "
                     "off by default on hosts upgraded from 0.1.0"});
+  }
   return show_traffic(run, traffic);
 }
 

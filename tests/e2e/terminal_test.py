@@ -155,6 +155,13 @@ class Terminal:
         expect("HTTP rules" in self.shown("intentions", "list"), "a terminal does not get the UI's term")
         expect("by request" in self.piped("intentions", "list"), "the piped text changed")
 
+    def only_true_causes_are_shown(self):
+        steps = self.shown("explain", "wbe", "db", NO_COLOR="1")
+        expect(re.search(r"^warning +caller +wbe: no service named", steps, re.MULTILINE), steps)
+        expect(steps.count("no service named") == 1, steps)
+        traffic = self.shown("top", "--all", "--once")
+        expect("No traffic" in traffic and "remote_diagnostics" not in traffic, traffic)
+
     def bash_completes_names(self):
         def complete(line):
             script = 'source <("$1" completion); COMP_LINE=$2 COMP_POINT=${#2}; '
@@ -181,7 +188,7 @@ def main():
                          terminal.tables_are_colored_fitted_and_sorted,
                          terminal.top_refreshes_and_restores_the_terminal, terminal.entries_round_trip,
                          terminal.edit_saves_or_keeps_the_draft, terminal.http_rules_are_named,
-                         terminal.bash_completes_names):
+                         terminal.only_true_causes_are_shown, terminal.bash_completes_names):
                 steps.step(test.__name__.replace("_", " "), test)
         finally:
             dev.stop(signal.SIGTERM)
