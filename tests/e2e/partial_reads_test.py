@@ -235,7 +235,8 @@ class PartialReads:
         self.server.http.put("/v1/agent/service/register", {"Name": "tapped", "Port": 80})
         self.register(4, "tapped")
         wait_until("two instances", lambda: len(self.server.http.json("/v1/catalog/service/tapped")) == 2)
-        status, _, body = self.agent.http.call("GET", "/v1/mesh/tap?hosts=tapped&for=1s")
+        status, _, body = self.agent.http.call("GET", "/v1/mesh/tap?hosts=tapped&for=1s",
+                                               headers={"X-Consul-Token": self.admin})
         expect(status == 200, f"the agent did not load the service: {status} {body}")
         failed = [line["Node"] for line in map(json.loads, body.splitlines()) if "Error" in line]
         expect(failed == ["far-4"], f"only the node without an agent cannot be tapped: {body}")
