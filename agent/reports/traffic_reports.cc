@@ -63,6 +63,7 @@ TrafficReports::TrafficReports(net::Loop& loop, net::RpcChannel& servers, Metric
       take_calls_(std::move(take_calls)),
       backlog_(read_be64(net::random_bytes(sizeof(std::uint64_t)))),
       timer_(loop, [this] { collect(); }),
+      retry_timer_(loop, [this] { send(); }),
       flush_timer_(loop, [this] { std::exchange(on_flushed_, nullptr)(); }) {}
 
 void TrafficReports::flush(UniqueFunction<void()> done) {
@@ -85,10 +86,12 @@ void TrafficReports::report(std::vector<model::PairCounts> parts) {
   model::TrafficReport sampled = sampler_.sample(metrics_);
   for (model::PairCounts& pair : sampled.pairs) parts.push_back(std::move(pair));
   backlog_.add(std::move(parts), loop_.now());
-  if (call_ == nullptr) send();
+  may_retry_ = true;
+  send();
 }
 
 void TrafficReports::send() {
+  if (call_ != nullptr) return;
   const model::TrafficReport* traffic = backlog_.next(loop_.now());
   if (traffic == nullptr) return end_flush();
   sent_.add();
@@ -104,8 +107,11 @@ void TrafficReports::on_reply(const Result<Bytes>& reply) {
   else
     LOG_DEBUG("cannot report traffic to the leader", {"why", response.error()});
   // A server would refuse an invalid report again.
-  if (!reply.ok() && reply.error().code != Code::Invalid && reply.error().code != Code::Unsupported)
+  if (!reply.ok() && reply.error().code != Code::Invalid && reply.error().code != Code::Unsupported) {
+    // Another server may still deliver it before the step closes.
+    if (std::exchange(may_retry_, false)) retry_timer_.start_after(model::kTrafficReportWindow / 4);
     return end_flush();
+  }
   backlog_.acknowledge();
   send();
 }

@@ -65,8 +65,10 @@ class TrafficReports final : public AgentService {
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();
   std::unique_ptr<net::RpcCall> call_;
   std::size_t collecting_ = 0;  // requests to the workers
+  bool may_retry_ = false;      // once per collection
   UniqueFunction<void()> on_flushed_;
   net::Timer timer_;  // stopped only before start()
+  net::Timer retry_timer_;
   net::Timer flush_timer_;
 };
 

@@ -115,7 +115,8 @@ void TrafficService::on_role() {
     open_step();
     until_ = open_start_;
     elected_at_ = parts_.loop.now();
-    filter_.start_at(elected_at_);
+    // The reports that are still due describe the previous step.
+    filter_.start_at(std::max(elected_at_, close_at_ - model::kTrafficStep));
   } else {
     timer_.start_after(Duration::zero());
   }

@@ -108,6 +108,15 @@ TEST_CASE("a flush delivers the backlog and the latest counts in order") {
   EXPECT_EQ(agent.calls().size(), 3U);
 }
 
+TEST_CASE("a failed report is retried before the next step") {
+  Reporter agent;
+  agent.reports.start();
+  agent.flush();
+  FakeChannel::answer(*agent.calls().at(0), error(Code::Unavailable, "the server stopped"));
+  REQUIRE(agent.loop.run_until([&agent] { return agent.calls().size() == 2; }, model::kTrafficStep / 2));
+  EXPECT_EQ(decode<model::TrafficReport>(agent.calls().back()->request).value().sequence, 1U);
+}
+
 TEST_CASE("a flush sends nothing while reports are off, and gives up on a silent leader") {
   Reporter agent;
   agent.flush();
