@@ -132,6 +132,7 @@ class SymptomDiagnosis {
   bool blame_check();
   [[nodiscard]] bool is_reached_from_elsewhere() const;
   [[nodiscard]] std::string blocked_zone() const;
+  [[nodiscard]] bool loses_packets() const;
   bool blame_network();
   bool blame_stalled_dependency();
   bool blame_missing_instances();
@@ -317,6 +318,15 @@ std::string SymptomDiagnosis::blocked_zone() const {
   return callers_work && unreached.size() > 1 && unreached.size() * 2 > hosts.size() ? zone : std::string();
 }
 
+// Whether most attempts at the failing host still succeed.
+bool SymptomDiagnosis::loses_packets() const {
+  return reason_ == "HOST_TIMEOUT" && !caller_host_.stands_out &&
+         std::ranges::any_of(symptom_.slices, [this](const SliceTally& slice) {
+           return slice.dimension == model::TrafficDimension::Host && slice.value == host_.value &&
+                  slice.errors + slice.retried < 0.3F * (slice.calls + slice.retried);
+         });
+}
+
 bool SymptomDiagnosis::blame_network() {
   if (!is_among(reason_, kNetworkReasons)) return false;
   dimension_ = "host";
@@ -336,6 +346,11 @@ bool SymptomDiagnosis::blame_network() {
   if (!zone.empty()) {
     problem_.id = "zone " + zone;
     conclude("zone", fmt::format("The hosts in zone {} cannot be reached on their mesh port.", zone));
+  } else if (loses_packets()) {
+    problem_.node = to;
+    conclude("unreachable-host", fmt::format("Some connections to the mesh port of host {} time out: its "
+                                             "network loses packets, or it is overloaded.",
+                                             to));
   } else if (!from.empty() && others_reach_it) {
     problem_.node = from;
     conclude("caller-host", fmt::format("Host {} cannot reach the mesh port of {}.", from,
@@ -385,8 +400,8 @@ bool SymptomDiagnosis::blame_missing_instances() {
 
 // A call is counted when it ends, so a dependency that hangs shows only as the absence of its calls.
 bool SymptomDiagnosis::blame_stalled_dependency() {
-  const bool waits = symptom_.p99 >= std::max(1.0, 4 * symptom_.usual_p99);
-  if (context_.stalled.empty() || !waits || !(reason_.empty() || is_among(reason_, kTimeoutReasons)))
+  if (context_.stalled.empty() || !takes_unusually_long(symptom_) ||
+      !(reason_.empty() || is_among(reason_, kTimeoutReasons)))
     return false;
   const std::string& dependency = context_.stalled.front();
   conclude(

@@ -28,6 +28,13 @@ struct SymptomGroup {
   bool critical = false;
 };
 
+// A host to which a service's connections time out.
+struct SilentHost {
+  std::string host;
+  std::string service;
+  std::string problem_id;
+};
+
 void file_problem(ProblemsByKey& problems, model::Problem problem) {
   const auto [at, added] = problems.try_emplace(problem.id);
   if (added)
@@ -204,6 +211,19 @@ struct ProblemFinder::State {
            catalog.instance(catalog.node_id_of(node), id) == nullptr;
   }
 
+  // Packet loss also delays the calls that do not time out, so it explains the waits of other pairs.
+  [[nodiscard]] const SilentHost* delaying_host(const Symptom& symptom,
+                                                std::span<const SilentHost> silent) const {
+    if (silent.empty() || (symptom.kind != SymptomKind::Slow && !takes_unusually_long(symptom)))
+      return nullptr;
+    const std::string host = common_factor(symptom, model::TrafficDimension::Host).value;
+    for (const SilentHost& candidate : silent) {
+      if (candidate.host == host || pairs.contains({symptom.destination, candidate.service}))
+        return &candidate;
+    }
+    return nullptr;
+  }
+
   std::map<std::pair<std::string, std::string>, PairWindow> pairs;  // by source and destination
   std::optional<WallTime> last_step;
   std::size_t slice_count = 0;
@@ -255,6 +275,8 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   State& state = *state_;
   state.checks.update(input.catalog, input.now);
   ProblemsByKey problems;
+  std::vector<SilentHost> silent;
+  std::vector<std::pair<const Symptom*, model::Problem>> diagnosed;
   for (const SymptomGroup& group : state.groups) {
     const Symptom& symptom = group.merged;
     if (state.is_settled(symptom, input.catalog)) continue;
@@ -264,8 +286,21 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
     if (group.critical) problem.severity = model::ProblemSeverity::Critical;
     problem.callers = group.callers;
     problem.services.insert(problem.services.end(), group.services.begin(), group.services.end());
-    file_problem(problems, std::move(problem));
+    if (problem.rule == "unreachable-host" && !problem.node.empty() && main_reason(symptom) == "HOST_TIMEOUT")
+      silent.push_back({problem.node, symptom.destination, problem.id});
+    diagnosed.emplace_back(&symptom, std::move(problem));
   }
+  std::vector<model::Problem> delayed;
+  for (auto& [symptom, problem] : diagnosed) {
+    const bool vague = is_among(problem.rule, "unknown instance host path timeout");
+    if (const SilentHost* host = vague ? state.delaying_host(*symptom, silent) : nullptr) {
+      problem.id = host->problem_id;
+      delayed.push_back(std::move(problem));
+    } else {
+      file_problem(problems, std::move(problem));
+    }
+  }
+  for (model::Problem& problem : delayed) file_problem(problems, std::move(problem));
   for (const CheckProblem& failing : state.checks.problems()) {
     if (!failing.lasting) continue;
     model::Problem problem = failing.problem;

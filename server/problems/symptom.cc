@@ -64,6 +64,10 @@ std::string main_reason(const Symptom& symptom) {
   return reason;
 }
 
+bool takes_unusually_long(const Symptom& symptom) {
+  return symptom.p99 >= std::max(1.0, 4 * symptom.usual_p99);
+}
+
 void add_slice(std::vector<SliceTally>& slices, const SliceTally& slice) {
   for (SliceTally& known : slices) {
     if (known.dimension != slice.dimension || known.value != slice.value) continue;

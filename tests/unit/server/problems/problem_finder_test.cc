@@ -584,6 +584,33 @@ TEST_CASE("problems: a response that breaks off differs from a reset connection"
   EXPECT(names(mesh.step(truncated).at(0), "db begins its responses"));
 }
 
+TEST_CASE("problems: packet loss at a host explains the slow calls that depend on it") {
+  Mesh mesh;
+  const Fault loss = [](Call& call) {
+    const bool lossy = call.destination == "db" || call.destination == "mail";
+    if (lossy) call.host = "c";
+    if (call.destination == "db") call.source = "jobs";
+    if (call.destination == "db" && call.number % 8 == 0) call.reason = "HOST_TIMEOUT";
+    if (call.destination == "mail") call.took = 1.4;
+    if (!lossy) call.status = 200;
+  };
+  mesh.step(loss);
+  REQUIRE_EQ(mesh.step(loss).size(), 1U);
+  EXPECT(names(mesh.problems[0], "host c time out: its network loses packets"));
+  EXPECT(mesh.problems[0].services == std::vector<std::string>({"db", "jobs", "mail"}));
+
+  const Fault caller_waits = [&loss](Call& call) {
+    loss(call);
+    if (call.destination != "web") return;
+    call.destination = "jobs";
+    call.took = 4;
+    if (call.number % 2 == 0) call.status = 500;
+  };
+  mesh.step(caller_waits);
+  REQUIRE_EQ(mesh.step(caller_waits).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].node, "c");
+}
+
 TEST_CASE("problems: missing JWT keys are one problem with the hosts' finding") {
   Mesh mesh;
   const Fault no_keys = fail_with("mail", "NO_TOKEN_KEYS");
