@@ -16,6 +16,7 @@ http {{ access_log off; sendfile on; tcp_nodelay on; keepalive_requests 10000000
   open_file_cache max=16;
   server {{ listen 0.0.0.0:{port} backlog=1024; root {folder}/page;
     location = /bench.Echo/Call {{ default_type application/grpc; add_trailer grpc-status 0; return 200 "{message}"; }}
+    location /api/ {{ return 200 "{message}"; }}
     location = /small {{ sendfile off; }} }} }}  # head and body in one packet
 """
 

@@ -1,8 +1,9 @@
-// Measures the peak memory and the CPU time of a leader's traffic history with 2,000 services.
+// Measures the peak memory and CPU time of a leader's traffic history and problem finder with 2,000 services.
 #include <sys/resource.h>
 
 #include "base/os/file.h"
 #include "bench/cpu_time.h"
+#include "server/problems/problem_finder.h"
 #include "server/traffic/fair_traffic_table.h"
 #include "server/traffic/traffic_store.h"
 
@@ -48,13 +49,15 @@ void measure(const std::string& folder) {
   const long baseline = peak_mebibytes();
   server::FairTrafficTable table;
   server::TrafficStore store(folder);
+  server::ProblemFinder finder;
   WallTime now(hours(500'000));
   double started = cpu_milliseconds();
   for (int round = 0; round < kSteps; ++round, now += model::kTrafficStep) {
     // The next step is already full while this one is stored, as after a slow write.
-    const model::TrafficStep step = table.close(now);
+    const auto step = std::make_shared<const model::TrafficStep>(table.close(now));
     for (std::size_t i = 0; i < kServices; ++i) table.add(fmt::format("host-{}", i % 500), report_of(i));
-    store.record(step);
+    store.record(*step);
+    finder.add_step(step);
   }
   fmt::print("one step: {:.0f} ms\n", (cpu_milliseconds() - started) / kSteps);
   for (const char* by : {"", "instance"}) {
