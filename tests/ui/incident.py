@@ -20,6 +20,8 @@ def find_action(shop, service, kind):
 def expand_problems(page, service):
     page.open(f"services/{service}", "Began")
     page.run("document.querySelectorAll('.problem [aria-expanded=false]').forEach((each) => each.click())")
+    page.see("What to do")
+    page.run("document.querySelectorAll('.problem .actions .small').forEach((each) => each.click())")
 
 
 def problems_match_the_api(shop, page):
@@ -33,6 +35,15 @@ def problems_match_the_api(shop, page):
     expect("No problems" not in page.text(), "the overview denies its problems")
     page.open("services/payments")
     page.wait("listing the problems of payments", lambda: shows(service="payments"))
+    expect(not page.count(".problem .details"), "an expanded problem displaces the service's figures")
+
+
+def follow_an_action(shop, page):
+    wait_until("a problem that suggests a command", lambda: any(
+        problem["Kind"] == "errors" for problem in problems_of(shop, service="payments")), 90)
+    expand_problems(page, "payments")
+    page.click("Breakdown", row="meshctl traffic payments")
+    page.see("Calls from any service to payments", "Errors now")
 
 
 def a_failing_tcp_service_is_not_green(shop, page):
@@ -51,16 +62,21 @@ def a_failing_tcp_service_is_not_green(shop, page):
     call_until("an unhealthy service", lambda: page.count(".vertex.bad, .vertex.warn"))
     page.open(f"explain?source={source}&destination=ghost", "of calls failed", "CONNECT_REFUSED")
     expect(not page.count(".verdict.good"), "a failing call is shown as fine")
+    page.open("services/ghost", "No HTTP or gRPC responses")
+    page.open("services?q=ghost", "1 of 1 instance")
+    call_until("an unhealthy row", lambda: not page.count("tbody .good"))
     call_until("a problem that offers a probe", lambda: find_action(shop, "ghost", "probe"))
     expand_problems(page, "ghost")
-    page.see("Checks pass on 1 instance")
+    page.see("No failing checks")
     page.click("Probe")
     page.see("Probed from", "This call has a problem")
     shop.api.put("/v1/agent/service/deregister/ghost")
 
 
 def undo_from_a_problem(shop, page):
+    page.open("graph?service=redis&since=1h", "conn/s")
     shop.set_intention("cart", "redis", "deny")
+    page.wait("a red edge", lambda: page.count(".wire.bad"))
     action = wait_until("a problem that offers an undo", lambda: find_action(shop, "redis", "undo"), 60)
     expand_problems(page, "redis")
     page.click(f"Undo change {action['Change']}…")
@@ -69,6 +85,35 @@ def undo_from_a_problem(shop, page):
     page.gone("dialog")
     allowed = shop.api.json("/v1/connect/intentions/check", source="cart", destination="redis")["Allowed"]
     expect(allowed, "the intention was not restored")
+
+
+def colors_follow_a_recovery(shop, page):
+    """The errors are still a large part of the period's calls."""
+    shop.api.put("/v1/config", {"Kind": "service-router", "Name": "search", "Routes": [
+        {"Destination": {"Service": "serach"}}]})
+    page.open("services/search?tab=routing", "serach Not registered")
+    page.open("graph?service=search&since=1h", "100% errors")
+    page.open("services/search", "failed without reaching an instance")
+    page.click("Group by reason")
+    page.see("NO_HEALTHY_INSTANCE")
+    shop.api.call("DELETE", "/v1/config/service-router/search")
+    wait_until("the problem clears", lambda: not problems_of(shop, service="search"), 90, 1)
+    page.open("graph?service=search&since=1h&selected=storefront → search",
+              "Errors now 0%", "Allowed, but earlier calls failed")
+    page.gone(".wire:not(.neutral)")
+
+
+def a_canary_is_rolled_back(shop, page):
+    page.open("services/catalog?tab=routing")
+    shop.api.put("/v1/config", {
+        "Kind": "service-splitter", "Name": "catalog",
+        "Canary": {"Service": "retired", "Steps": [50, 100], "Interval": "1h"},
+        "Splits": [{"Weight": 100, "ServiceSubset": "v1"}, {"Weight": 0, "Service": "retired"}]})
+    page.see("Rolled back", "Receives 0% of requests")
+    page.open("overview", "The canary of catalog was rolled back")
+    page.open("history?service=catalog", "canary retired started at 50%")
+    expect("CanaryStatus" not in page.text(), "the history shows the status record")
+    shop.split(50, shop.token)
 
 
 def break_down_and_tap(shop, page):
@@ -109,4 +154,5 @@ def periods_persist_and_charts_zoom(shop, page):
 
 
 INCIDENT_STEPS = [problems_match_the_api, break_down_and_tap, periods_persist_and_charts_zoom,
-                  a_failing_tcp_service_is_not_green, undo_from_a_problem]
+                  a_failing_tcp_service_is_not_green, undo_from_a_problem, follow_an_action,
+                  colors_follow_a_recovery, a_canary_is_rolled_back]

@@ -43,6 +43,14 @@ window.fetch = async (path, options) => {
   return send(path, options);
 };
 """
+WIRES_BEHIND_BOXES = """
+const boxes = [...document.querySelectorAll('.vertex rect')].map((each) => each.getBoundingClientRect());
+const isInside = ({x, y}) =>
+  boxes.some((b) => x > b.left + 2 && x < b.right - 2 && y > b.top && y < b.bottom);
+return [...document.querySelectorAll('.wire .hit')].filter((path) => Array.from({length: 50}, (_, i) =>
+  path.getPointAtLength(path.getTotalLength() * i / 50).matrixTransform(path.getScreenCTM())).some(isInside)
+).length;
+"""
 
 
 def static_files(shop, page):
@@ -228,6 +236,25 @@ def graph_traces_and_groups(shop, page):
     page.wait("expanding the group", lambda: names(".vertex") == {"shop", "postgres", "redis"})
 
 
+def a_large_graph_is_traceable(shop, page):
+    names = [f"extra-{number}" for number in range(20)]
+    for name in names:
+        shop.api.put("/v1/agent/service/register", {"Name": name, "Port": 1, "Protocol": "http"})
+    page.open("graph")
+
+    def all_are_drawn():
+        for name in (name for name in names if f"{name} " not in page.text()):
+            shop.agent.curl(f"http://{name}.mesh:1/", check=False)
+        return page.count(".dense .vertex") > len(names) + len(shop.services)
+    page.wait("drawing all services", all_are_drawn)
+    expect(not page.run(WIRES_BEHIND_BOXES), "an edge runs behind a service")
+    pair = page.run("return document.querySelector('.failing-calls button').textContent")
+    page.click(pair)
+    page.wait("selecting a failing pair", lambda: page.count(".edge[aria-pressed=true]"))
+    for name in names:
+        shop.api.put(f"/v1/agent/service/deregister/{name}")
+
+
 def allow_from_an_edge_and_undo(shop, page):
     page.open("graph")
     page.click("reports → orders: denied")
@@ -252,6 +279,11 @@ def long_lists_scroll_and_sort(shop, page):
     page.see("key-001 key-000")
     page.fill("Search key names", "key-50")
     page.see("key-509", "key-500")
+    page.resize(390, 800)
+    page.open("kv?prefix=many/", "key-049")
+    page.click("Show 50 more")
+    page.see("key-099")
+    page.resize(1280, 800)
 
 
 def routes_and_canary(shop, page):
@@ -280,6 +312,12 @@ def routes_and_canary(shop, page):
     page.fill("Reason", "too fast")
     save(page, "Undo change")
     page.see("Receives 5% of requests")
+    page.click("Promote…")
+    save(page, "Confirm")
+    page.see("Receives 25% of requests")
+    page.click("Abort…")
+    save(page, "Roll back")
+    page.see("Rolled back", "Receives 0% of requests")
 
 
 def ten_windows(shop, page):
@@ -376,7 +414,7 @@ def create_search_and_delete_a_key(shop, page):
 
 
 def entry_errors_and_conflict(shop, page):
-    page.open("config?kind=service-splitter&name=catalog")
+    page.open("config?kind=service-splitter&name=catalog", "service_subset: v1")
     page.click("Edit")
     page.fill("YAML", "kind: service-splitter\nname: catalog\nsplits: [{weight: heavy}]")
     page.see("Line 3")
@@ -475,6 +513,7 @@ def suggestions_and_http_rules(shop, page):
     page.click("Done")
     rule = shop.api.json("/v1/connect/intentions/exact", source="checkout", destination="payments")
     expect(rule["Description"] == "card payments" and rule["Permissions"], rule)
+    page.open("history?service=payments", "allow → HTTP rules")
     page.open("explain?source=checkout&destination=payments&method=GET&path=/refunds")
     for button in ("Allow…", "Save", "Done"):
         page.click(button)
@@ -628,6 +667,8 @@ def tabs_share_the_session(shop, page):
     page.driver.close()
     page.driver.switch_to.window(first)
     page.find("button", "Sign in")
+    page.open("traffic?since=1h")  # a remembered period must not overwrite the link's code
+    page.find("button", "1 hour")
     sign_in_with_a_link(shop, page)
     page.check_console(403)
 
@@ -641,6 +682,9 @@ def phone_layout(shop, page):
         page.see("global-management")
         page.gone(".sidebar.open")
         expect(page.count(".table.stacked"), "the rows are not stacked")
+        page.open("config?kind=service-splitter&name=catalog", "service_subset")
+        expect(page.run("return document.querySelector('.source').getBoundingClientRect().top < innerHeight"),
+               "the selected entry is below the list")
         page.open("graph")
         page.click("reports → orders")
         page.see("Tap requests")
@@ -680,7 +724,7 @@ GROUPS = {
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still, graph_traces_and_groups,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
               many_taps, peers, unused_files_take_no_heap, empty_graph_names_only_causes_that_apply,
-              gateway_pages, submit_while_the_server_stalls, servers_down],
+              gateway_pages, a_large_graph_is_traceable, submit_while_the_server_stalls, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,

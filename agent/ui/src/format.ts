@@ -19,6 +19,9 @@ export function errorsOf(rates: Rates): number | undefined {
   return callsOf(rates) ? Math.max(rates.Failed, rates.Refused) : undefined;
 }
 
+/** The latest error share. Without recent calls, that of the whole period. */
+export const currentErrorsOf = (rates: Rates) => errorsOf(rates.recent ?? rates);
+
 export function rate(rates: Rates): string {
   const calls = callsOf(rates);
   return `${number(calls)} ${rates.Requests || !calls ? "req/s" : "conn/s"}`;
@@ -58,6 +61,7 @@ export const duration = (text: string) =>
   text
     .replace(/(\.\d)\d+/, "$1")
     .replace("us", "µs")
+    .replace(/m(?!s)/, "min")
     .replace(/[a-zµ]+/g, " $& ")
     .trim();
 export const timeOfDay = (time: string | number) => new Date(time).toLocaleTimeString("en-GB");

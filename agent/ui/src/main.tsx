@@ -31,8 +31,9 @@ async function start() {
     setTimeout(() => void start(), 3000);
     return;
   }
-  await redeemCode();
-  addEventListener("hashchange", () => void redeemCode());
+  await redeemCode(location.hash);
+  // By the time this listener runs, a screen may have replaced the fragment with its own filters.
+  addEventListener("hashchange", (event) => void redeemCode(new URL(event.newURL).hash));
   if (!route.value.datacenter) setParams({});
   await joinSession();
   await connect();

@@ -1,6 +1,6 @@
 // Queries that several screens share.
 import { useMemo } from "preact/hooks";
-import { isListener, remoteName } from "../format";
+import { callsOf, isListener, remoteName } from "../format";
 import { useStore } from "../store";
 import { ApiError, site, url, type Params } from "./client";
 import { LINK_PROBLEMS, link } from "./live";
@@ -66,9 +66,10 @@ export const useInstances = (service: string | false) =>
 export const useIntentions = () => useReplica<T.Intention[]>("connect/intentions", POLICY);
 export const useEntries = () => useReplica<T.Entry[]>("mesh/config", POLICY);
 
-export function useTraffic(params?: Params): Result<T.Traffic> {
-  const result = useQuery<T.Traffic>(url("mesh/traffic/history", params), {
-    every: params?.from || params?.since === "6h" || params?.since === "24h" ? 30 : 5,
+export function useTraffic(params: Params | false): Result<T.Traffic> {
+  const isSlowToChange = params && (!!params.from || params.since === "6h" || params.since === "24h");
+  const result = useQuery<T.Traffic>(params && url("mesh/traffic/history", params), {
+    every: isSlowToChange ? 30 : 5,
   });
   return useMemo(() => {
     const { data } = result;
@@ -78,6 +79,33 @@ export function useTraffic(params?: Params): Result<T.Traffic> {
     const listeners = data.Pairs.filter((pair) => !isService(pair));
     return { ...result, data: { ...data, Pairs, Services, listeners } };
   }, [result]);
+}
+
+/** Two steps of the traffic history, which is also how long a problem takes to clear. */
+export const RECENT_SECONDS = 20;
+
+/** Adds `recent` to all figures unless the range is zoomed, because an average lags behind an incident. */
+export function useCurrentTraffic(params: Params): Result<T.Traffic> {
+  const result = useTraffic(params);
+  const latest = useTraffic(!params.from && { ...params, since: `${RECENT_SECONDS}s` });
+  const recent = latest.error ? undefined : latest.data;
+  return useMemo(() => {
+    const { data } = result;
+    if (!data || !recent) return result;
+    function join<Row>(rows: Row[], recentRows: Row[], key: (row: Row) => string): Row[] {
+      const byKey = new Map(recentRows.map((row) => [key(row), row]));
+      return rows.map((row) => ({ ...row, recent: byKey.get(key(row)) }));
+    }
+    const joined: T.Traffic = {
+      ...data,
+      Total: { ...data.Total, recent: callsOf(recent.Total) ? recent.Total : undefined },
+      Pairs: join(data.Pairs, recent.Pairs.filter(callsOf), (row) => `${row.Source} ${row.Destination}`),
+      Services: join(data.Services, recent.Services.filter(callsOf), (row) => row.Destination),
+      Groups:
+        data.Groups && join(data.Groups, recent.Groups?.filter((row) => row.Calls) ?? [], (row) => row.Name),
+    };
+    return { ...result, data: joined };
+  }, [result, recent]);
 }
 
 export const useFlows = (params: Params) =>

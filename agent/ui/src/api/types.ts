@@ -123,6 +123,8 @@ export interface Rates {
   P99: number;
   Sent: number;
   Received: number;
+  /** Not part of the response: the latest figures, which useCurrentTraffic() adds if there were calls. */
+  recent?: Rates;
 }
 
 export interface Pair {
@@ -153,6 +155,8 @@ export interface TrafficGroup {
   Retried: number;
   Median: number;
   P99: number;
+  /** As in `Rates`. */
+  recent?: TrafficGroup;
 }
 
 export interface ProblemAction {
@@ -412,7 +416,16 @@ export interface Chain {
       Resolver?: { Target: string; Failover?: { Targets: string[] } };
     }
   >;
-  Targets: Record<string, { Service: string; ServiceSubset: string; Subset?: { Filter?: string } }>;
+  Targets: Record<
+    string,
+    {
+      Service: string;
+      ServiceSubset: string;
+      Datacenter?: string;
+      Peer?: string;
+      Subset?: { Filter?: string };
+    }
+  >;
 }
 
 export interface Target {

@@ -10,6 +10,10 @@ export interface ChartSpec {
   format: (value: number) => string;
   /** The top of the axis if all values are zero. */
   idleMax: number;
+  /** Shown if the period has no values. */
+  empty: string;
+  /** Whether the caption adds the first line's latest value. */
+  showsLatest?: boolean;
   /** `value` returns undefined if nothing was measured. */
   lines: { value: (rates: Rates) => number | undefined; label: string; color: string }[];
 }
@@ -25,6 +29,9 @@ interface Props {
   traffic: Traffic;
   range: TimeRange;
   markers: Marker[];
+  /** Names the period that the caption's figures cover. */
+  period: string;
+  isLive: boolean;
   onZoom: (range: TimeRange) => void;
 }
 
@@ -42,7 +49,7 @@ function annotate(plot: uPlot, { traffic, markers }: Props, color: (name: string
   ctx.beginPath();
   ctx.rect(bbox.left, 0, bbox.width, bbox.top + bbox.height);
   ctx.clip();
-  ctx.fillStyle = color("inset");
+  ctx.fillStyle = `color-mix(in srgb, ${color("line")} 55%, transparent)`;
   for (const gap of traffic.Gaps ?? []) {
     const left = x(epochSeconds(gap.From));
     ctx.fillRect(left, bbox.top, x(epochSeconds(gap.To)) - left, bbox.height);
@@ -145,7 +152,7 @@ function pointsOf({ Series, StepSeconds }: Traffic) {
 }
 
 export function Chart(props: Props) {
-  const { spec, traffic, markers } = props;
+  const { spec, traffic, markers, period, isLive } = props;
   const [min, max] = props.range;
   const frame = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
@@ -185,15 +192,20 @@ export function Chart(props: Props) {
 
   const point = points[cursor];
   const rates = point ? point.step : traffic.Total;
+  const valueOf = (step?: Rates) => step && spec.lines[0]?.value(step);
+  const last = points.at(-1);
+  const isCurrent = isLive && !point && last && max - last.time < 2 * traffic.StepSeconds;
+  const current = spec.showsLatest && isCurrent ? valueOf(last.step) : undefined;
+  const isEmpty = points.every(({ step }) => valueOf(step) === undefined);
   return (
     <figure class="card chart">
       <figcaption>
         <p class="note">
           {spec.title}
-          {point && (point.step ? ` at ${timeOfDay(point.step.Time)}` : ": not recorded")}
+          {!point ? ` ${period}` : point.step ? ` at ${timeOfDay(point.step.Time)}` : ": not recorded"}
           {hovered && ` · ${hovered}`}
         </p>
-        <div class="inline">
+        <div class={`inline ${isEmpty ? "blank" : ""}`}>
           {spec.lines.map(({ label, color, value }) => {
             const figure = rates && value(rates);
             return (
@@ -202,9 +214,15 @@ export function Chart(props: Props) {
               </span>
             );
           })}
+          {current !== undefined && (
+            <span class="latest">
+              <strong>{spec.format(current)}</strong> latest
+            </span>
+          )}
         </div>
       </figcaption>
       <div ref={frame} class="plot" style={{ height: `${HEIGHT}px` }} />
+      {isEmpty && <p class="unmeasured">{spec.empty}</p>}
     </figure>
   );
 }

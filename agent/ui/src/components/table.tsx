@@ -2,9 +2,11 @@
 import { Virtualizer, elementScroll, observeElementOffset, observeElementRect } from "@tanstack/virtual-core";
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { NONE } from "../format";
 import { setParams, useParams } from "../router";
 import { phone, useStore } from "../store";
 import { NoMatches } from "./layout";
+import { usePaging } from "./paging";
 
 export interface Column<Row> {
   title: string;
@@ -13,6 +15,8 @@ export interface Column<Row> {
   cell?: (row: Row) => ComponentChildren;
   width?: number;
   right?: boolean;
+  /** Joins the title line of a stacked row, which otherwise ends with the first column without a width. */
+  inTitle?: boolean;
 }
 
 interface Props<Row> {
@@ -24,8 +28,6 @@ interface Props<Row> {
 }
 
 const ROW_HEIGHT = 32;
-/** Stacked rows vary in height, so they are paged instead of virtualized. */
-const STACKED_PAGE_SIZE = 50;
 const collator = new Intl.Collator("en", { numeric: true });
 
 function useVisibleRows(count: number) {
@@ -69,10 +71,13 @@ const Spacer = ({ rows }: { rows: number }) =>
 function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
   const param = `sort-${label.toLowerCase().replaceAll(" ", "-")}`;
   const order = useParams()[param] ?? "";
-  const { scroller, ...inView } = useVisibleRows(rows.length);
+  const { scroller, start: first, end } = useVisibleRows(rows.length);
   const stacked = useStore(phone);
-  const [shown, setShown] = useState(STACKED_PAGE_SIZE);
-  const { start, end } = stacked ? { start: 0, end: shown } : inView;
+  const sorted = sortRows(rows, columns, order);
+  // Stacked rows vary in height, so they are paged instead of virtualized.
+  const [page, more] = usePaging(sorted);
+  const start = stacked ? 0 : first;
+  const titleEnd = columns.findIndex((column) => !column.width);
 
   function heading({ title, value, width, right }: Column<Row>) {
     const cycle = right ? [`-${title}`, title] : [title, `-${title}`];
@@ -115,34 +120,29 @@ function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
         </thead>
         <tbody>
           <Spacer rows={start} />
-          {sortRows(rows, columns, order)
-            .slice(start, end)
-            .map((row, i) => (
-              <tr key={rowKey?.(row) ?? start + i} aria-rowindex={start + i + 2}>
-                {columns.map(({ title, value, cell, right, width }) => {
-                  const content = (cell ?? value)?.(row);
-                  return (
-                    <td
-                      key={title}
-                      class={right ? "right" : ""}
-                      data-label={title}
-                      data-wide={!width || width > 200 || undefined}
-                      title={typeof content === "string" ? content : undefined}
-                    >
-                      {content}
-                    </td>
-                  );
-                })}
-              </tr>
-            ))}
+          {(stacked ? page : sorted.slice(start, end)).map((row, i) => (
+            <tr key={rowKey?.(row) ?? start + i} aria-rowindex={start + i + 2}>
+              {columns.map(({ title, value, cell, right, inTitle }, n) => {
+                const content = (cell ?? value)?.(row);
+                if (stacked && content === NONE) return null;
+                return (
+                  <td
+                    key={title}
+                    class={right ? "right" : ""}
+                    data-label={title}
+                    data-title={n <= titleEnd || inTitle}
+                    title={typeof content === "string" ? content : undefined}
+                  >
+                    {content}
+                  </td>
+                );
+              })}
+            </tr>
+          ))}
           {!stacked && <Spacer rows={rows.length - end} />}
         </tbody>
       </table>
-      {stacked && rows.length > end && (
-        <button class="button" onClick={() => setShown(shown + STACKED_PAGE_SIZE)}>
-          Show more
-        </button>
-      )}
+      {stacked && more}
     </div>
   );
 }

@@ -13,7 +13,7 @@ const STATES: [Tone, string[]][] = [
   ["warn", ["warning", "audit", "audited", "granted", "partly denied", "establishing"]],
   [
     "bad",
-    ["critical", "error", "deny", "denied", "failed", "rolled-back", "revoked", "failing", "terminated"],
+    ["critical", "error", "deny", "denied", "failed", "rolled back", "revoked", "failing", "terminated"],
   ],
 ];
 
@@ -26,29 +26,38 @@ export const Status = ({ state, tone = toneOf(state) }: { state: string; tone?: 
   </span>
 );
 
-export const Tags = ({ tags }: { tags: string[] | null }) => (
-  <span title={tags?.join(", ")}>
-    {tags?.map((tag, i) => (
-      <span key={i} class="tag">
-        {tag}
-      </span>
-    ))}
-  </span>
-);
-
-export const HealthBar = ({ counts }: { counts: Counts }) => (
-  <span class="inline">
-    <span class="meter">
-      {(["Passing", "Warning", "Critical"] as const).map(
-        (state) =>
-          counts[state] > 0 && (
-            <span key={state} class={toneOf(state.toLowerCase())} style={{ flexGrow: counts[state] }} />
-          ),
-      )}
+export const Tags = ({ tags }: { tags: string[] | null }) =>
+  tags?.length ? (
+    <span title={tags.join(", ")}>
+      {tags.map((tag, i) => (
+        <span key={i} class="tag">
+          {tag}
+        </span>
+      ))}
     </span>
-    {count(counts.Passing)} of {plural(counts.Instances, "instance")}
-  </span>
-);
+  ) : null;
+
+export function HealthBar({ counts }: { counts: Counts }) {
+  // Passing checks are no good news if the service or node fails anyway.
+  const isMisleading = counts.Passing === counts.Instances && counts.Status !== "passing";
+  return (
+    <span class="inline">
+      <span class="meter">
+        {(["Passing", "Warning", "Critical"] as const).map(
+          (state) =>
+            counts[state] > 0 && (
+              <span
+                key={state}
+                class={isMisleading ? "neutral" : toneOf(state.toLowerCase())}
+                style={{ flexGrow: counts[state] }}
+              />
+            ),
+        )}
+      </span>
+      {count(counts.Passing)} of {plural(counts.Instances, "instance")}
+    </span>
+  );
+}
 
 export const NodeLink = ({ name }: { name: string }) => <a href={href("nodes", {}, name)}>{name}</a>;
 

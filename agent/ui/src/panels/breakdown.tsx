@@ -1,14 +1,14 @@
 // The calls to a service, or between two, grouped by one dimension.
-import { useTraffic } from "../api/reads";
-import type { TrafficGroup } from "../api/types";
+import { useCurrentTraffic } from "../api/reads";
+import type { Traffic, TrafficGroup } from "../api/types";
 import { Choice } from "../components/controls";
-import { Card, Empty, Loaded } from "../components/layout";
+import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Table, numeric } from "../components/table";
 import { NodeLink, isConcrete } from "../components/text";
-import { NONE, latency, number } from "../format";
+import { NONE, callsOf, errorsOf, latency, number, percent } from "../format";
 import { usePeriod } from "../period";
-import { useParams } from "../router";
-import { ErrorShare } from "./rates";
+import { hrefWith, useParams } from "../router";
+import { ErrorShare, HIGH_ERROR_RATE, errorsNowColumn } from "./rates";
 
 export const DIMENSIONS: Record<string, string> = {
   instance: "Instance",
@@ -46,16 +46,29 @@ export function DimensionValue({ dimension, value }: { dimension: string; value:
 
 const perSecond = (value: number) => (value ? `${number(value)}/s` : NONE);
 
+/** Calls that fail before an instance is chosen are in no instance's or host's row. */
+function Unassigned({ traffic: { Total, Groups = [], Filtered } }: { traffic: Traffic }) {
+  const assigned = Groups.reduce((sum, group) => sum + group.Calls * group.Errors, 0);
+  const share = (errorsOf(Total) ?? 0) - assigned / callsOf(Total);
+  return !Filtered && share >= HIGH_ERROR_RATE ? (
+    <Notice tone="warn">
+      {percent(share)} of calls failed without reaching an instance, and are not listed here.{" "}
+      <a href={hrefWith({ by: "reason" })}>Group by reason</a>
+    </Notice>
+  ) : null;
+}
+
 export function Breakdown({ source, destination }: { source?: string; destination?: string }) {
   const { by: chosen = "" } = useParams();
   const by = Object.hasOwn(DIMENSIONS, chosen) ? chosen : "instance";
-  const result = useTraffic({ ...usePeriod().params, source, destination, by });
+  const result = useCurrentTraffic({ ...usePeriod().params, source, destination, by });
   return (
     <Card
       title="Breakdown"
       note="Most errors first"
       actions={<Choice param="by" label="Group by" options={DIMENSIONS} />}
     >
+      {result.data && (by === "instance" || by === "host") && <Unassigned traffic={result.data} />}
       <Loaded result={result}>
         {({ Groups = [], Pairs, Filtered }) => (
           <Table<TrafficGroup>
@@ -83,8 +96,11 @@ export function Breakdown({ source, destination }: { source?: string; destinatio
                 width: 92,
                 right: true,
                 value: (row) => row.Errors,
-                cell: (row) => <ErrorShare share={row.Calls ? row.Errors : undefined} />,
+                cell: (row) => (
+                  <ErrorShare share={row.Calls ? row.Errors : undefined} current={row.recent?.Errors} />
+                ),
               },
+              ...errorsNowColumn(Groups, (row) => row.recent?.Errors),
               numeric("Retried", (row) => row.Retried, perSecond),
               numeric("Median", (row) => row.Median, latency, 82),
               numeric("p99", (row) => row.P99, latency, 86),

@@ -159,7 +159,7 @@ export function CanaryCard({ service }: { service: string }) {
       note={`Receives ${weightText(Weight)} of requests${step}`}
       actions={
         <>
-          <Status state={State} />
+          <Status state={State.replace("-", " ")} />
           {progress && <Actions progress={progress} />}
         </>
       }

@@ -29,12 +29,12 @@ export const TrafficUnknown = ({ summary }: { summary?: Summary }) => (
 
 export const problemColumn: Column<Counts> = {
   title: "Problem",
-  width: 200,
+  width: 240,
   value: (row) => row.Problem ?? "",
 };
 export const instancesColumn: Column<Counts> = {
   title: "Passing checks",
-  width: 220,
+  width: 190,
   value: (row) => row.Instances,
   cell: (row) => (row.Status ? <HealthBar counts={row} /> : <span class="muted">Requires node:read</span>),
 };

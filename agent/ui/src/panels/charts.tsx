@@ -28,6 +28,7 @@ const CHARTS: ChartSpec[] = [
     title: "Traffic",
     format: number,
     idleMax: 1,
+    empty: "No calls",
     lines: [
       { value: callsOf, label: "calls/s", color: "accent" },
       { value: (rates) => rates.Connections, label: "conn/s", color: "second" },
@@ -37,18 +38,23 @@ const CHARTS: ChartSpec[] = [
     title: "Error rate",
     format: percent,
     idleMax: 0.01,
+    empty: "No calls",
+    showsLatest: true,
     lines: [{ value: errorsOf, label: "of calls", color: "bad" }],
   },
   {
     title: "Latency",
     format: latency,
     idleMax: 0.01,
+    empty: "No HTTP or gRPC responses to measure",
     lines: [
       { value: (rates) => rates.P99 || undefined, label: "p99", color: "accent" },
       { value: (rates) => rates.Median || undefined, label: "median", color: "second" },
     ],
   },
 ];
+
+const PERIOD_NAMES = { "5m": "5 min", "15m": "15 min", "1h": "1 hour", "6h": "6 hours", "24h": "24 hours" };
 
 export function Period() {
   const { since, zoom } = usePeriod();
@@ -61,7 +67,7 @@ export function Period() {
   return (
     <Segments
       label="Period"
-      options={{ "5m": "5 min", "15m": "15 min", "1h": "1 hour", "6h": "6 hours", "24h": "24 hours" }}
+      options={PERIOD_NAMES}
       value={zoom ? "" : since}
       onChange={(value) => setParams({ since: value, from: "", to: "" })}
     />
@@ -166,6 +172,8 @@ export function TrafficCharts({ result, service }: { result: Result<Traffic>; se
                   <Chart
                     key={spec.title}
                     {...{ spec, traffic, range, markers }}
+                    period={zoom ? "in this range" : `over ${PERIOD_NAMES[since]}`}
+                    isLive={!zoom}
                     onZoom={(to) => zoomTo(to, now)}
                   />
                 ))}
@@ -183,7 +191,7 @@ export function TrafficCharts({ result, service }: { result: Result<Traffic>; se
             </button>
           )}
           {!!data?.Gaps?.length && <span class="gap">Not recorded</span>}
-          <span class="note right">
+          <span class={`note right ${zoom ? "" : "hint"}`}>
             {zoom ? zoom.map((time) => timeOfDay(time * 1000)).join(" to ") : "Drag across a chart to zoom"}
           </span>
           <ZoomButtons range={range} now={now} zoomed={!!zoom} />

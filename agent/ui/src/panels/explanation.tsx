@@ -3,14 +3,14 @@ import { useEffect, useState } from "preact/hooks";
 import { asApiError, json, site, token, url } from "../api/client";
 import { tables } from "../api/live";
 import { useQuery, type Result } from "../api/query";
-import { POLICY, nodeUrl, useNodeOf, usePermitted, useTraffic } from "../api/reads";
+import { POLICY, RECENT_SECONDS, nodeUrl, useCurrentTraffic, useNodeOf, usePermitted } from "../api/reads";
 import type { Diagnosis, Finding, Traffic } from "../api/types";
 import { WriteButton } from "../components/controls";
 import { dialog } from "../components/dialog";
 import { Icon } from "../components/icon";
 import { Loaded, Notice } from "../components/layout";
 import { Ago, type Tone } from "../components/text";
-import { callsOf, errorsOf, percent } from "../format";
+import { callsOf, currentErrorsOf, errorsOf, percent } from "../format";
 import { href } from "../router";
 import { useStore } from "../store";
 import { Findings } from "./findings";
@@ -64,7 +64,7 @@ function useProbe(call: Call, node?: string) {
 /** The leader of an older release cannot group by reason, but it still reports the error share. */
 function useRecentCalls({ source, destination }: Call): Result<Traffic> {
   const params = { since: "5m", source, destination };
-  const grouped = useTraffic({ ...params, by: "reason" });
+  const grouped = useCurrentTraffic({ ...params, by: "reason" });
   const isUnsupported = grouped.error?.status === 501;
   const plain = useQuery<Traffic>(isUnsupported && url("mesh/traffic/history", params), { every: 5 });
   return isUnsupported ? plain : grouped;
@@ -74,10 +74,11 @@ function judge(findings: Finding[], { data, error }: Result<Traffic>): [Tone, st
   const errors = findings.filter((finding) => finding.Level === "error");
   if (errors.some((finding) => finding.Check === "policy")) return ["bad", "This call is denied"];
   if (errors.length) return ["bad", "This call has a problem"];
-  const share = (data && errorsOf(data.Total)) ?? 0;
+  const share = (data && currentErrorsOf(data.Total)) ?? 0;
   if (share >= HIGH_ERROR_RATE) return [errorTone(share), "Allowed, but recent calls failed"];
   if (findings.some((finding) => finding.Level === "warning")) return ["warn", "Review the warnings below"];
   if (!data || error || !callsOf(data.Total)) return ["neutral", "The policy allows this call"];
+  if ((errorsOf(data.Total) ?? 0) >= HIGH_ERROR_RATE) return ["neutral", "Allowed, but earlier calls failed"];
   return ["good", "This call is allowed"];
 }
 
@@ -88,14 +89,15 @@ function RecentCalls({ result: { data, error }, call }: { result: Result<Traffic
   if (share === undefined)
     return <p>No calls {data.Filtered && "that you can read "}were recorded in the last 5 minutes.</p>;
   if (!share) return <p>No calls failed in the last 5 minutes.</p>;
-  const latest = data.Series.findLast((step) => callsOf(step) > 0);
+  const latest = data.Total.recent && errorsOf(data.Total.recent);
   const reasons = data.Groups?.filter((group) => group.Errors > 0).slice(0, REASONS_SHOWN) ?? [];
   return (
     <>
       <p>
-        {percent(share)} of calls failed in the last 5 minutes.
-        {latest && !errorsOf(latest) && " The latest calls succeeded."}{" "}
-        <a href={href("traffic", { source: call.source, destination: call.destination })}>Breakdown</a>
+        {percent(share)} of calls failed in the last 5 minutes
+        {latest !== undefined &&
+          `, and ${latest ? percent(latest) : "none"} in the last ${RECENT_SECONDS} seconds`}
+        . <a href={href("traffic", { source: call.source, destination: call.destination })}>Breakdown</a>
       </p>
       {reasons.map(({ Name, Calls, Errors }) => (
         <p key={Name}>
@@ -163,6 +165,12 @@ export function Explanation({ call, node: chosen }: { call: Call; node?: string 
                 These steps are from the probe that ran <Ago time={probe.time ?? 0} />.
               </Notice>
             )}
+            <Notice tone="neutral">
+              {!probe.data &&
+                !errors.length &&
+                (tone === "bad" || tone === "warn") &&
+                "These steps check only the configuration and the catalog. A probe also tries to connect."}
+            </Notice>
             <Findings findings={probe.data ? probed : explained} />
           </>
         );

@@ -44,24 +44,36 @@ export const OmittedFlows = ({ total = 0 }: { total?: number }) => (
   </Notice>
 );
 
-export const FlowTable = ({ flows, empty }: { flows: Flow[]; empty: ComponentChildren }) => (
-  <Table<Flow>
-    label="Flows"
-    rows={flows.toSorted((a, b) => Number(!a.Refused) - Number(!b.Refused))}
-    empty={empty}
-    columns={[
-      { title: "Verdict", width: 110, value: verdictOf, cell: (flow) => <Status state={verdictOf(flow)} /> },
-      pairColumn,
-      { title: "Request", value: requestText, cell: (flow) => <code>{requestText(flow)}</code> },
-      numeric("Total calls", (flow) => flow.Count, count),
-      {
-        title: "Last seen",
-        width: 110,
-        right: true,
-        value: (flow) => flow.LastSeen,
-        cell: (flow) => <Ago time={flow.LastSeen} />,
-      },
-      { title: "Actions", width: 96, right: true, cell: (flow) => <ExplainLink flow={flow} /> },
-    ]}
-  />
-);
+export function FlowTable({ flows, empty }: { flows: Flow[]; empty: ComponentChildren }) {
+  const denied = new Set(stillDenied(flows));
+  function verdict(flow: Flow) {
+    if (flow.Refused && !denied.has(flow)) return <span class="muted">Was denied</span>;
+    // An allowed call may still fail, so it is not green.
+    return verdictOf(flow) === "allowed" ? (
+      <span class="muted">Allowed</span>
+    ) : (
+      <Status state={verdictOf(flow)} />
+    );
+  }
+  return (
+    <Table<Flow>
+      label="Flows"
+      rows={flows.toSorted((a, b) => Number(denied.has(b)) - Number(denied.has(a)))}
+      empty={empty}
+      columns={[
+        { title: "Policy", width: 110, value: verdictOf, cell: verdict },
+        pairColumn,
+        { title: "Request", value: requestText, cell: (flow) => <code>{requestText(flow)}</code> },
+        numeric("Total calls", (flow) => flow.Count, count),
+        {
+          title: "Last seen",
+          width: 110,
+          right: true,
+          value: (flow) => flow.LastSeen,
+          cell: (flow) => <Ago time={flow.LastSeen} />,
+        },
+        { title: "Actions", width: 96, right: true, cell: (flow) => <ExplainLink flow={flow} /> },
+      ]}
+    />
+  );
+}

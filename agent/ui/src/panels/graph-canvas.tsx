@@ -1,9 +1,9 @@
 // Draws the service graph. The layout depends only on which edges exist, so new figures move nothing.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import type { Counts, Summary } from "../api/types";
+import type { Counts, Problem, Summary } from "../api/types";
 import { Icon, type IconName } from "../components/icon";
 import { pairText, toneOf, type Tone } from "../components/text";
-import { plural, remoteName } from "../format";
+import { plural, remoteName, sameName } from "../format";
 import { serviceState } from "./catalog";
 import type { Link, Point } from "./graph-columns";
 import {
@@ -11,16 +11,20 @@ import {
   TONE_ORDER,
   describe,
   endsOf,
+  isFailing,
   pathsThrough,
   volume,
+  worstEdgesFirst,
   worstTone,
   type Edge,
 } from "./graph-edges";
 import { layOut, placeLabel } from "./graph-layout";
+import { aboutService } from "./problems";
 
 interface Props {
   edges: Edge[];
   summary?: Summary;
+  problems?: Problem[];
   /** The group of each service that is drawn as part of one. */
   groups: Map<string, string>;
   /** A node's name, or an edge's pairText(). */
@@ -29,6 +33,7 @@ interface Props {
   onSelect: (id: string) => void;
 }
 
+const FAILING_LISTED = 8;
 const FITTED = { x: 0, y: 0, zoom: 1 };
 const PAN_KEYS: Partial<Record<string, [number, number]>> = {
   ArrowLeft: [60, 0],
@@ -37,12 +42,18 @@ const PAN_KEYS: Partial<Record<string, [number, number]>> = {
   ArrowDown: [0, -60],
 };
 
-function healthText({ Passing, Instances }: Counts, state: string): string {
+const SYMPTOMS: Partial<Record<string, string>> = { errors: "failing", slow: "slow" };
+const AFFECTED = "affected";
+
+function healthText({ Name, Passing, Instances }: Counts, state: string, problems: Problem[] = []): string {
   if (Passing < Instances || state === "passing") return `${Passing} of ${Instances} healthy`;
-  return state === "traffic unknown" ? state : "has a problem";
+  if (state === "traffic unknown") return state;
+  const own = problems.find((problem) => sameName(problem.Service ?? "", Name));
+  if (!own && problems.some(aboutService(Name))) return AFFECTED;
+  return SYMPTOMS[own?.Kind ?? ""] ?? "has a problem";
 }
 
-function describeNode(name: string, { summary, groups }: Props): [Tone, IconName, string] {
+function describeNode(name: string, { summary, problems, groups }: Props): [Tone, IconName, string] {
   const services = summary?.Services ?? [];
   const tones = services
     .filter((each) => groups.get(each.Name) === name)
@@ -51,7 +62,11 @@ function describeNode(name: string, { summary, groups }: Props): [Tone, IconName
   const counts = services.find((each) => each.Name === name);
   if (counts) {
     const state = serviceState(counts, summary);
-    return [toneOf(state), toneOf(state), counts.Status ? healthText(counts, state) : "no health data"];
+    return [
+      toneOf(state),
+      toneOf(state),
+      counts.Status ? healthText(counts, state, problems) : "no health data",
+    ];
   }
   if (remoteName(name)) return ["neutral", "peers", "in another cluster"];
   return ["neutral", "nodes", name.startsWith("node/") ? "host processes" : "no health data"];
@@ -99,6 +114,22 @@ function useViewport() {
   return { svg, view, zoomBy, handlers, fit: () => setView(FITTED) };
 }
 
+/** A dense graph is taller than the screen, so its failing calls are also listed above it. */
+function FailingCalls({ edges, onSelect }: Pick<Props, "edges" | "onSelect">) {
+  const failing = worstEdgesFirst(edges.filter(isFailing));
+  return (
+    <div class="failing-calls">
+      <span class="muted">{plural(failing.length, "failing pair")}</span>
+      {failing.slice(0, FAILING_LISTED).map((edge) => (
+        <button key={pairText(edge)} class="button small" onClick={() => onSelect(pairText(edge))}>
+          <Icon name={describe(edge)[0]} />
+          {pairText(edge)}
+        </button>
+      ))}
+    </div>
+  );
+}
+
 export function GraphCanvas(props: Props) {
   const { edges, selected, find, onSelect } = props;
   const topology = JSON.stringify(edges.map((edge) => [edge.Source, edge.Destination]));
@@ -108,10 +139,13 @@ export function GraphCanvas(props: Props) {
   const [pointed, setPointed] = useState("");
   // The side panel may cover the selection in a wide graph.
   useEffect(() => {
-    if (dense)
-      svg.current
-        ?.querySelector("[aria-pressed=true]")
-        ?.scrollIntoView({ block: "nearest", inline: "nearest" });
+    const element = dense && svg.current?.querySelector("[aria-pressed=true]");
+    if (!element) return;
+    const { top, bottom } = element.getBoundingClientRect();
+    element.scrollIntoView({
+      block: top < 0 || bottom > innerHeight ? "center" : "nearest",
+      inline: "nearest",
+    });
   }, [svg, dense, selected]);
 
   const traced = layout.nodes.has(pointed) ? pointed : selected;
@@ -126,7 +160,6 @@ export function GraphCanvas(props: Props) {
   const button = (id: string) => ({
     role: "button" as const,
     tabindex: 0,
-
     "aria-pressed": id === selected,
     onClick: () => onSelect(id),
     onKeyDown(event: KeyboardEvent) {
@@ -168,7 +201,7 @@ export function GraphCanvas(props: Props) {
     // The side panel lists the other edges of a dense graph.
     if (dense && tone === "neutral" && id !== selected) return null;
     const quiet = isFocused && emphasis !== "marked" && tone === "neutral" && (!!selected || !!find);
-    const shown = dense ? text.replace(" errors", "") : text;
+    const shown = dense ? text.replace("% errors", "%").replace("some ", "") : text;
     const half = shown.length * 2.8 + 6;
     const { x, y } = placeLabel(labels, taken);
     return (
@@ -205,7 +238,7 @@ export function GraphCanvas(props: Props) {
     return (
       <g
         key={name}
-        class={`vertex ${tone} ${emphasis}`}
+        class={`vertex ${tone} ${emphasis} ${text === AFFECTED ? "affected" : ""}`}
         transform={`translate(${x - nodeWidth / 2} ${y - nodeHeight / 2})`}
         onPointerMove={() => setPointed(name)}
         onPointerLeave={() => setPointed("")}
@@ -230,9 +263,10 @@ export function GraphCanvas(props: Props) {
     );
   }
 
-  const [width, height] = [Math.max(layout.width, 900), Math.max(layout.height, 420)];
+  const [width, height] = [Math.max(layout.width, 860), Math.max(layout.height, 420)];
   return (
     <div class={`canvas ${isFocused ? "focused" : ""} ${dense ? "dense" : ""}`}>
+      {dense && <FailingCalls edges={edges} onSelect={onSelect} />}
       <div class="scroller">
         <svg
           ref={svg}
@@ -271,7 +305,7 @@ export function GraphCanvas(props: Props) {
       </div>
       <div class="legend">
         <span class="series neutral">Traffic</span>
-        <span class="series warn">Errors</span>
+        <span class="series warn">Errors or slow</span>
         <span class="series bad">Failing</span>
         <span class="series bad denied">Denied</span>
         <span class="note right">Drag to pan, Ctrl + scroll to zoom</span>

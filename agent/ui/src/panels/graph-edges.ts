@@ -1,7 +1,7 @@
 // Which edges the graph has: collected from traffic and flows, grouped by tag, and limited in number.
-import type { Flow, Pair, Rates, Summary, Traffic } from "../api/types";
+import type { Flow, Pair, ProblemList, Rates, Summary, Traffic } from "../api/types";
 import { pairText, type Tone } from "../components/text";
-import { callsOf, errorsOf, isListener, plural, rate } from "../format";
+import { callsOf, currentErrorsOf, errorsOf, isListener, plural, rate } from "../format";
 import { stillDenied } from "./flows";
 import { HIGH_ERROR_RATE, errorTone } from "./rates";
 
@@ -10,6 +10,10 @@ export interface Edge extends Pair {
   denied?: boolean;
   /** A recorded call to explain: a denied one, if there is any. */
   flow?: Flow;
+  /** Set while a problem names this pair. */
+  symptom?: "slow" | "some errors";
+  /** Some calls succeeded, none were made lately, and no problem names the pair, so its errors are past. */
+  recovered?: boolean;
   /** The service pairs behind an edge to or from a group. */
   members?: Edge[];
 }
@@ -22,26 +26,44 @@ export const TONE_ORDER: Tone[] = ["bad", "warn", "neutral", "good"];
 
 export const worstTone = (tones: Tone[]) => TONE_ORDER.find((tone) => tones.includes(tone)) ?? "neutral";
 
-export function describe({ denied, rates, members }: Edge): [Tone, string] {
+export function describe({ denied, rates, symptom, recovered, members }: Edge): [Tone, string] {
   if (members) {
     const failing = members.filter(isFailing);
     const text = failing.length ? `${failing.length} failing` : plural(members.length, "pair");
     return [worstTone(failing.map((each) => describe(each)[0])), text];
   }
   if (denied) return ["bad", "denied"];
-  const share = (rates && errorsOf(rates)) ?? 0;
-  if (share >= HIGH_ERROR_RATE) return [errorTone(share), `${Math.round(share * 100)}% errors`];
+  const share = (rates && currentErrorsOf(rates)) ?? 0;
+  if (share >= HIGH_ERROR_RATE && !recovered) return [errorTone(share), `${Math.round(share * 100)}% errors`];
+  // Rare errors skip some steps, but their problem remains.
+  if (symptom) return ["warn", symptom];
   return ["neutral", rates ? rate(rates) : "no rate"];
 }
 
 export const isFailing = (edge: Edge): boolean => describe(edge)[0] !== "neutral";
+
+/** Failing edges come first, by their latest error share. */
+export function worstEdgesFirst(edges: Edge[]): Edge[] {
+  return edges
+    .map((edge) => {
+      const [tone] = describe(edge);
+      const share = (tone !== "neutral" && edge.rates && currentErrorsOf(edge.rates)) || 0;
+      return { edge, id: pairText(edge), rank: TONE_ORDER.indexOf(tone) - Math.round(share * 10) / 20 };
+    })
+    .sort((a, b) => a.rank - b.rank || (a.id < b.id ? -1 : 1))
+    .map(({ edge }) => edge);
+}
 
 export const volume = ({ rates, members = [] }: Edge): number =>
   members.reduce((sum, each) => sum + volume(each), rates ? callsOf(rates) : 0);
 
 export const endsOf = (edges: Pair[]) => new Set(edges.flatMap((edge) => [edge.Source, edge.Destination]));
 
-export function collectEdges(traffic: Traffic | undefined, flows: Flow[] | undefined): Edge[] {
+export function collectEdges(
+  traffic: Traffic | undefined,
+  flows: Flow[] | undefined,
+  problems: ProblemList | undefined,
+): Edge[] {
   const edges = new Map<string, Edge>();
   const add = (pair: Pair, fields: Partial<Edge>) =>
     edges.set(pairText(pair), {
@@ -50,10 +72,19 @@ export function collectEdges(traffic: Traffic | undefined, flows: Flow[] | undef
       ...edges.get(pairText(pair)),
       ...fields,
     });
-  for (const rates of traffic?.Pairs ?? []) add(rates, { rates, denied: rates.Denied > 0 });
-  // Flows also show whether a denied call has succeeded since.
-  for (const flow of flows ?? []) add(flow, { flow, denied: false });
+  for (const rates of traffic?.Pairs ?? []) add(rates, { rates, denied: (rates.recent ?? rates).Denied > 0 });
+  // Flows also show whether a denied call has succeeded since, but they are reported less often.
+  for (const flow of flows ?? [])
+    add(flow, { flow, denied: !!edges.get(pairText(flow))?.rates?.recent?.Denied });
   for (const flow of stillDenied(flows ?? [])) add(flow, { flow, denied: true });
+  for (const { Kind, Callers } of problems?.Problems ?? [])
+    for (const { Name, Via, Errors } of Callers) {
+      const edge = edges.get(pairText({ Source: Name, Destination: Via }));
+      if (edge && (Kind === "slow" || Errors > 0)) edge.symptom ??= Kind === "slow" ? "slow" : "some errors";
+    }
+  if (problems && !problems.Stale && !problems.Filtered)
+    for (const edge of edges.values())
+      edge.recovered = edge.rates && !edge.rates.recent && !edge.symptom && errorsOf(edge.rates) !== 1;
   return [...edges.values()].filter((edge) => !isListener(edge.Destination));
 }
 

@@ -49,9 +49,9 @@ function layered(links: Link[], nodeWidth: number): Placement {
   const graph = new graphlib.Graph();
   const size = {
     rankdir: "LR",
-    nodesep: links.length > 20 ? 16 : 44,
+    nodesep: links.length > 20 ? 16 : 28,
     edgesep: links.length > 20 ? 12 : 32,
-    ranksep: 120,
+    ranksep: 100,
     marginx: 20,
     marginy: 28,
     width: 0,
@@ -78,7 +78,10 @@ function layered(links: Link[], nodeWidth: number): Placement {
 export function layOut(links: Link[]): Layout {
   const names = [...new Set(links.flat())];
   const dense = links.length > LAYERED_EDGES_MAX || names.length > LAYERED_NODES_MAX;
-  const nameLength = Math.min(dense ? 18 : 28, Math.max(12, ...names.map((name) => name.length)));
+  const nameLength = Math.min(
+    dense ? 18 : 28,
+    Math.max(dense ? 12 : 11, ...names.map((name) => name.length)),
+  );
   const nodeWidth = dense ? 12 + 6 * nameLength : 44 + 8 * nameLength;
   const nodeHeight = dense ? DENSE_NODE_HEIGHT : NODE_HEIGHT;
   const { crossings, ...placement } = dense
@@ -95,7 +98,7 @@ export function layOut(links: Link[]): Layout {
       const bulge = x + Math.min(40, 22 + Math.abs(to.y - from.y) / 12);
       return {
         path: `M${x},${from.y - 6}C${bulge},${from.y - 6} ${bulge},${to.y + 6} ${x + 7},${to.y + 6}`,
-        labels: [{ x: x + 38, y: (from.y + to.y) / 2 }],
+        labels: [0, 28, -28].map((shift) => ({ x: x + 38, y: (from.y + to.y) / 2 + shift })),
       };
     }
     const direction = Math.sign(to.x - from.x);
@@ -114,8 +117,8 @@ export function layOut(links: Link[]): Layout {
     // A lane is too narrow for a label in a dense graph, so the label goes between two columns.
     const labels = dense
       ? [
-          ...pointsBetween(lanes.at(-1) ?? start, end).slice(0, 3),
-          ...pointsBetween(start, lanes[0] ?? end).slice(0, 3),
+          ...pointsBetween(lanes.at(-1) ?? start, end).slice(0, 5),
+          ...pointsBetween(start, lanes[0] ?? end).slice(0, 5),
         ]
       : pointsBetween(a, b);
     return { path: curve([start, ...lanes, end]), labels };

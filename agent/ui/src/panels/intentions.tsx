@@ -154,6 +154,7 @@ export const endpointColumns: Column<Intention | Grant>[] = [
   },
   {
     title: "Destination",
+    inTitle: true,
     value: (rule) => rule.DestinationName,
     cell: (rule) => <ServiceLink name={rule.DestinationName} />,
   },

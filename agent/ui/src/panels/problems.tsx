@@ -8,6 +8,7 @@ import { Copy, WriteButton } from "../components/controls";
 import { dialog } from "../components/dialog";
 import { Icon } from "../components/icon";
 import { Card, Loaded, Notice } from "../components/layout";
+import { usePaging } from "../components/paging";
 import { Ago, NodeLink, ServiceLink, Status, toneOf } from "../components/text";
 import { latency, nameList, percent, plural, sameName } from "../format";
 import { href } from "../router";
@@ -16,6 +17,7 @@ import { requestProbe } from "./explanation";
 import { UndoDialog, undoPermission } from "./timeline";
 
 const PROBLEMS_SHOWN = 5;
+const ITEMS_SHOWN = 3;
 
 type Concerns = (problem: Problem) => boolean;
 
@@ -61,10 +63,28 @@ function UndoButton({ change, problem }: { change: number; problem: Problem }) {
   );
 }
 
+/** The view that shows what a suggested command prints. */
+function viewOf(command = ""): [label: string, link: string] | undefined {
+  // Commands with quoted names stay without a link.
+  if (!/^[\w .-]+$/.test(command)) return undefined;
+  const [, first, second = "", third = "", fourth] = command.split(" ");
+  if (first === "traffic" && third === "--by")
+    return ["Breakdown", href("traffic", { destination: second, by: fourth })];
+  if (fourth) return undefined;
+  const views: Partial<Record<string, [string, string]>> = {
+    "tap --hosts": ["Tap", href("traffic", { tab: "tap", hosts: third })],
+    "history --service": ["History", href("history", { service: third })],
+    "doctor --node": ["Doctor", href("nodes", { tab: "doctor" }, third)],
+    "routes show": ["Routing", href("services", { tab: "routing" }, third)],
+  };
+  return views[`${first} ${second}`];
+}
+
 function Action({ action, problem }: { action: ProblemAction; problem: Problem }) {
   const { Kind, Text, Command, Source: source, Destination: destination, Change } = action;
+  const view = viewOf(Command);
   return (
-    <li>
+    <>
       <p class="sentence">{Text}</p>
       <div class="toolbar">
         {Kind === "probe" && source && destination && (
@@ -77,23 +97,33 @@ function Action({ action, problem }: { action: ProblemAction; problem: Problem }
           </a>
         )}
         {Kind === "undo" && !!Change && <UndoButton change={Change} problem={problem} />}
+        {view && (
+          <a class="button" href={view[1]}>
+            {view[0]}
+          </a>
+        )}
         {Command && <Copy text={Command} />}
       </div>
-    </li>
+    </>
   );
 }
 
-const Part = ({ title, items }: { title: string; items: ComponentChildren[] }) =>
-  items.length ? (
-    <div>
+/** Items are sorted by relevance, so the first few usually suffice. */
+function Part({ title, items, kind }: { title: string; items: ComponentChildren[]; kind?: "actions" }) {
+  // The button would take as much room as a single item.
+  const [shown, more] = usePaging(items, items.length > ITEMS_SHOWN + 1 ? ITEMS_SHOWN : ITEMS_SHOWN + 1);
+  return items.length ? (
+    <div class={kind}>
       <h3>{title}</h3>
       <ul>
-        {items.map((item, i) => (
+        {shown.map((item, i) => (
           <li key={i}>{item}</li>
         ))}
+        {more && <li>{more}</li>}
       </ul>
     </div>
   ) : null;
+}
 
 function Details({ problem }: { problem: Problem }) {
   const { Service, Node, Kind, Actions } = problem;
@@ -123,41 +153,28 @@ function Details({ problem }: { problem: Problem }) {
       </span>
     </>
   ));
-  const places = [
-    ...(Service
-      ? [
-          <>
-            Service <ServiceLink name={Service} />
-          </>,
-        ]
-      : []),
-    ...(Node
-      ? [
-          <>
-            Node <NodeLink name={Node} />
-          </>,
-        ]
-      : []),
-  ];
+  const place = (
+    <>
+      {Service && <ServiceLink name={Service} />}
+      {Node && (
+        <>
+          {Service ? " on node " : "Node "}
+          <NodeLink name={Node} />
+        </>
+      )}
+    </>
+  );
+  const actions = Actions.map((action, i) => <Action key={i} action={action} problem={problem} />);
   return (
     <div class="details">
+      <Part title="What to do" items={actions} kind="actions" />
       <div class="parts">
-        <Part title="Where" items={places} />
-        <Part title={isSlow ? "Slow calls have in common" : "Failures have in common"} items={common} />
+        <Part title="Where" items={(Service ?? Node) ? [place] : []} />
         <Part title="Affected callers" items={callers} />
         <Part title="Just before it began" items={events} />
+        <Part title={isSlow ? "Slow calls have in common" : "Failures have in common"} items={common} />
         <Part title="Evidence" items={problem.Evidence} />
       </div>
-      {Actions.length > 0 && (
-        <div class="actions">
-          <h3>What to do</h3>
-          <ol>
-            {Actions.map((action, i) => (
-              <Action key={i} action={action} problem={problem} />
-            ))}
-          </ol>
-        </div>
-      )}
     </div>
   );
 }
@@ -180,20 +197,14 @@ function Item({ problem, expanded }: { problem: Problem; expanded: boolean }) {
   );
 }
 
-function ProblemItems({ problems, expand }: { problems: Problem[]; expand: boolean }) {
-  const [all, setAll] = useState(false);
+function ProblemItems({ problems, expand = false }: { problems: Problem[]; expand?: boolean }) {
+  const [shown, more] = usePaging(problems, PROBLEMS_SHOWN);
   return (
     <ul class="list">
-      {problems.slice(0, all ? undefined : PROBLEMS_SHOWN).map((problem, i) => (
+      {shown.map((problem, i) => (
         <Item key={problem.ID} problem={problem} expanded={expand && i === 0} />
       ))}
-      {!all && problems.length > PROBLEMS_SHOWN && (
-        <li>
-          <button class="button small" onClick={() => setAll(true)}>
-            Show {plural(problems.length - PROBLEMS_SHOWN, "more problem")}
-          </button>
-        </li>
-      )}
+      {more && <li>{more}</li>}
     </ul>
   );
 }
@@ -242,8 +253,8 @@ export function Problems() {
   );
 }
 
-/** The problems of a service, node or edge. Renders nothing if it is known to have none. */
-export function RelatedProblems({ about, expand = true }: { about: Concerns; expand?: boolean }) {
+/** The problems of a service, node or edge, collapsed. Renders nothing if it is known to have none. */
+export function RelatedProblems({ about }: { about: Concerns }) {
   const result = useProblems();
   const problems = result.data?.Problems.filter(about) ?? [];
   if (!problems.length && !result.error && !result.data?.Stale) return null;
@@ -253,7 +264,7 @@ export function RelatedProblems({ about, expand = true }: { about: Concerns; exp
         {(list) => (
           <>
             <Caveats list={list} />
-            {problems.length > 0 && <ProblemItems problems={problems} expand={expand} />}
+            {problems.length > 0 && <ProblemItems problems={problems} />}
           </>
         )}
       </Loaded>

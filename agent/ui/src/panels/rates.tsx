@@ -5,23 +5,47 @@ import type { Pair, Rates, Tax } from "../api/types";
 import { Card, Empty, Loaded } from "../components/layout";
 import { Table, numeric, type Column } from "../components/table";
 import { Facts, PairLinks, Status, pairText, type Tone } from "../components/text";
-import { NONE, callsOf, count, errorsOf, latency, percent, rate } from "../format";
+import { NONE, callsOf, count, currentErrorsOf, errorsOf, latency, percent, rate } from "../format";
 
 /** Error rates from this share up are highlighted. */
 export const HIGH_ERROR_RATE = 0.01;
-const SEVERE_ERROR_RATE = 0.5;
+/** From this share up, a problem is critical. */
+const SEVERE_ERROR_RATE = 0.1;
 
 export const errorTone = (share = 0): Tone =>
   share >= SEVERE_ERROR_RATE ? "bad" : share >= HIGH_ERROR_RATE ? "warn" : "neutral";
 
-/** A dash if there were no calls. */
-export function ErrorShare({ share }: { share?: number }) {
+/** A dash if there were no calls. The share is not highlighted if the `current` one shows a recovery. */
+export function ErrorShare({ share, current = share }: { share?: number; current?: number }) {
   if (share === undefined) return <>{NONE}</>;
-  if (share >= HIGH_ERROR_RATE) return <Status tone={errorTone(share)} state={percent(share)} />;
+  if (Math.min(share, current ?? share) >= HIGH_ERROR_RATE)
+    return <Status tone={errorTone(share)} state={percent(share)} />;
   return <span class="muted">{percent(share)}</span>;
 }
 
-export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined): Column<Row>[] {
+/** The error share of the last seconds. Omitted if no row has one, as in a zoomed range. */
+export function errorsNowColumn<Row>(rows: Row[], shareOf: (row: Row) => number | undefined): Column<Row>[] {
+  const column: Column<Row> = {
+    title: "Errors now",
+    width: 96,
+    right: true,
+    value: (row) => shareOf(row) ?? -1,
+    cell: (row) => <ErrorShare share={shareOf(row)} />,
+  };
+  return rows.some((row) => shareOf(row) !== undefined) ? [column] : [];
+}
+
+/** Moves the rows with many errors to the top, and keeps the order of the others. */
+export function failingFirst<Row extends Rates>(rows: Row[]): Row[] {
+  function errors(rates: Rates) {
+    const share = currentErrorsOf(rates) ?? 0;
+    return share >= HIGH_ERROR_RATE ? share : 0;
+  }
+  return rows.toSorted((a, b) => errors(b) - errors(a));
+}
+
+/** With `rows` from useCurrentTraffic(), there is also a column for the latest errors. */
+export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined, rows: Row[] = []): Column<Row>[] {
   const column = (
     title: string,
     width: number,
@@ -41,13 +65,17 @@ export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined): Colu
     },
   });
   return [
-    column("Rate", 108, callsOf, rate),
+    column("Rate", 100, callsOf, rate),
     column(
       "Errors",
       92,
       (r) => errorsOf(r) ?? -1,
-      (r) => <ErrorShare share={errorsOf(r)} />,
+      (r) => <ErrorShare share={errorsOf(r)} current={currentErrorsOf(r)} />,
     ),
+    ...errorsNowColumn(rows, (row) => {
+      const recent = ratesOf(row)?.recent;
+      return recent && errorsOf(recent);
+    }),
     column(
       "Median",
       82,

@@ -1,9 +1,10 @@
-import { POLICY, useEntries, useReplica } from "../api/reads";
+import { site } from "../api/client";
+import { POLICY, useEntries, useReplica, useSummary } from "../api/reads";
 import type { Chain, Router } from "../api/types";
 import { WriteButton } from "../components/controls";
 import { dialog } from "../components/dialog";
 import { Card, Loaded } from "../components/layout";
-import { ServiceLink } from "../components/text";
+import { ServiceLink, Status } from "../components/text";
 import { matchText, percent, sameName } from "../format";
 import { href } from "../router";
 import { CanaryCard, useSplitters } from "./canary";
@@ -12,11 +13,19 @@ import { SplitDialog } from "./split-form";
 
 function Target({ chain, id }: { chain: Chain; id: string }) {
   const target = chain.Targets[id];
+  const summary = useSummary("services").data;
+  const isLocal = target && !target.Peer && (target.Datacenter ?? site.Datacenter) === site.Datacenter;
+  const isMissing =
+    isLocal &&
+    summary &&
+    !summary.Filtered &&
+    !summary.Services.some((row) => sameName(row.Name, target.Service));
   return (
     <>
       <ServiceLink name={target?.Service ?? id} />
       {target?.ServiceSubset && <span class="tag">{target.ServiceSubset}</span>}
       <code class="muted">{target?.Subset?.Filter}</code>
+      {isMissing && <Status tone="warn" state="not registered" />}
     </>
   );
 }
@@ -84,7 +93,9 @@ function FormButtons({ service }: { service: string }) {
 
 export function Routing({ service }: { service: string }) {
   const result = useReplica<{ Chain: Chain }>(`discovery-chain/${encodeURIComponent(service)}`, POLICY);
-  const entries = useEntries().data?.filter((entry) => entry.Name === service);
+  const entries = useEntries().data?.filter(
+    (entry) => entry.Name === service && entry.Kind !== "service-intentions",
+  );
   return (
     <>
       <Card
@@ -103,7 +114,7 @@ export function Routing({ service }: { service: string }) {
       >
         <Loaded result={result}>
           {({ Chain: chain }) => (
-            <div class="padded inline">
+            <div class="padded inline chain">
               <span class="match">{chain.Protocol.toUpperCase()} traffic</span>→
               <ChainNode chain={chain} id={chain.StartNode} />
             </div>

@@ -1,22 +1,44 @@
 import { useEffect, useState } from "preact/hooks";
 import { asApiError, jsonLines, token, url, type Params } from "../api/client";
-import { nodeUrl, useRights } from "../api/reads";
+import { nodeUrl, useRights, useTraffic } from "../api/reads";
 import { STREAMS_MAX, registerStream } from "../api/streams";
 import type { TapEvent, TapFailure } from "../api/types";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Table } from "../components/table";
-import { NodeLink, Status } from "../components/text";
+import { NodeLink, Status, isConcrete } from "../components/text";
 import { count, duration, plural, timeOfDay } from "../format";
+import { hrefWith } from "../router";
 import { useStore, visible } from "../store";
-import { pairColumn } from "./rates";
+import { failingFirst, pairColumn } from "./rates";
 
 const EVENTS_MAX = 1000;
 const REDRAW_MS = 250;
+const CALLERS_SHOWN = 5;
 
 function Outcome({ event: { Status: status, Reason, Event } }: { event: TapEvent }) {
   const tone =
     Reason !== "CONNECTED" || (status ?? 0) >= 500 ? "bad" : (status ?? 0) >= 400 ? "warn" : "good";
   return <Status state={String(status ?? Event)} tone={tone} />;
+}
+
+/** Calls that never reach a service are visible only on the hosts of its callers. */
+function TapCallers({ service }: { service: string }) {
+  const pairs = useTraffic({ since: "5m", destination: service }).data?.Pairs ?? [];
+  const callers = failingFirst(pairs)
+    .map((pair) => pair.Source)
+    .filter((name) => isConcrete(name) && !name.includes("/"));
+  return callers.length ? (
+    <>
+      {" "}
+      To see calls that do not arrive, tap the hosts of a caller:
+      {callers.slice(0, CALLERS_SHOWN).map((name, i) => (
+        <span key={name}>
+          {i ? ", " : " "}
+          <a href={hrefWith({ hosts: name })}>{name}</a>
+        </span>
+      ))}
+    </>
+  ) : null;
 }
 
 /** One node, or all hosts of a service. */
@@ -119,7 +141,8 @@ export function Tap({ scope: { node, hosts }, filter }: { scope: TapScope; filte
         rows={events}
         empty={
           <Empty icon="traffic" title="No matching requests yet">
-            Only calls to or from {place} appear here.
+            Only calls seen on {place} appear here.
+            {hosts && hosts === filter.destination && <TapCallers service={hosts} />}
           </Empty>
         }
         columns={[
@@ -143,7 +166,9 @@ export function Tap({ scope: { node, hosts }, filter }: { scope: TapScope; filte
           {
             title: "Reason and instance",
             cell: ({ Reason, Instance, Endpoint }) =>
-              [Reason !== "CONNECTED" && Reason, Instance, Endpoint].filter(Boolean).join(" · "),
+              [Reason !== "CONNECTED" && Reason, Instance, Endpoint !== Instance && Endpoint]
+                .filter(Boolean)
+                .join(" · "),
           },
         ]}
       />

@@ -5,10 +5,10 @@ import type { HistoryEntry } from "../api/types";
 import { Field, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
+import { usePaging } from "../components/paging";
 import { Ago, Diff, Status } from "../components/text";
 import { href } from "../router";
 
-const PAGE_SIZE = 100;
 const nameOf = (entry: HistoryEntry) =>
   (entry.Kind === "token" && (entry.After ?? entry.Before)?.Description) || entry.Name.replace("->", "→");
 const verbOf = (entry: HistoryEntry) => (!entry.Before ? "created" : entry.After ? "changed" : "deleted");
@@ -123,27 +123,18 @@ function Item({ entry, expanded }: { entry: HistoryEntry; expanded: boolean }) {
 
 /** Shows the newest entry first. With `expand`, modifications start with their diff open. */
 export function Timeline({ entries, expand = false }: { entries: HistoryEntry[]; expand?: boolean }) {
-  const [shown, setShown] = useState(PAGE_SIZE);
+  const [shown, more] = usePaging(entries.toSorted((a, b) => (b.Index ?? 0) - (a.Index ?? 0)));
   if (!entries.length) return <Empty icon="history" title="No matching changes" />;
   return (
     <ul class="list timeline">
-      {entries
-        .toSorted((a, b) => (b.Index ?? 0) - (a.Index ?? 0))
-        .slice(0, shown)
-        .map((entry) => (
-          <Item
-            key={[entry.Index, entry.Kind, entry.Node, entry.Name].join()}
-            entry={entry}
-            expanded={expand && !!entry.Undoable && verbOf(entry) === "changed"}
-          />
-        ))}
-      {entries.length > shown && (
-        <li>
-          <button class="button" onClick={() => setShown(shown + PAGE_SIZE)}>
-            Show more
-          </button>
-        </li>
-      )}
+      {shown.map((entry) => (
+        <Item
+          key={[entry.Index, entry.Kind, entry.Node, entry.Name].join()}
+          entry={entry}
+          expanded={expand && !!entry.Undoable && verbOf(entry) === "changed"}
+        />
+      ))}
+      {more && <li>{more}</li>}
     </ul>
   );
 }

@@ -110,7 +110,7 @@ export function ConfigScreen() {
       <div class="toolbar">
         <Filter label="Filter by name or kind" />
       </div>
-      <div class="browser">
+      <div class={`browser ${kind && name ? "selected" : ""}`}>
         <div class="card">
           <Loaded result={useEntries()}>
             {(entries) => (
@@ -138,7 +138,7 @@ export function ConfigScreen() {
                       </a>
                     ),
                   },
-                  { title: "Kind", value: (entry) => entry.Kind },
+                  { title: "Kind", inTitle: true, value: (entry) => entry.Kind },
                 ]}
               />
             )}

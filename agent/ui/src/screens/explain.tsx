@@ -4,6 +4,7 @@ import { Card, Empty, Loaded, Page } from "../components/layout";
 import { meshctl } from "../format";
 import { Explanation } from "../panels/explanation";
 import { FlowTable, OmittedFlows } from "../panels/flows";
+import { RelatedProblems, aboutPair } from "../panels/problems";
 import { useParams } from "../router";
 
 function RecentCalls() {
@@ -54,9 +55,12 @@ export function ExplainScreen() {
         }}
       />
       {source && destination ? (
-        <div class="card">
-          <Explanation call={{ source, destination, method, path, header }} node={node} />
-        </div>
+        <>
+          <RelatedProblems about={aboutPair({ Source: source, Destination: destination })} />
+          <div class="card">
+            <Explanation call={{ source, destination, method, path, header }} node={node} />
+          </div>
+        </>
       ) : (
         <RecentCalls />
       )}

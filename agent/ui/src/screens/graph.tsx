@@ -1,11 +1,12 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { useFlows, useSummary, useTraffic } from "../api/reads";
+import { useProblems } from "../api/problems";
+import { useCurrentTraffic, useFlows, useSummary } from "../api/reads";
 import type { Pair, Rates, Summary, Traffic } from "../api/types";
 import { Filter } from "../components/controls";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded, NoMatches, Notice, Page } from "../components/layout";
 import { Facts, HealthBar, ServiceLink, Status, isConcrete, pairText } from "../components/text";
-import { errorsOf, latency, meshctl, nameList, plural, rate, search } from "../format";
+import { currentErrorsOf, errorsOf, latency, meshctl, nameList, plural, rate, search } from "../format";
 import { Breakdown } from "../panels/breakdown";
 import { serviceState } from "../panels/catalog";
 import { NoTraffic, Period } from "../panels/charts";
@@ -43,14 +44,21 @@ function select(selected: string) {
 const RateFacts = ({ rates }: { rates?: Rates }) =>
   rates ? (
     <Facts
-      facts={{ Rate: rate(rates), Errors: <ErrorShare share={errorsOf(rates)} />, p99: latency(rates.P99) }}
+      facts={{
+        Rate: rate(rates),
+        "Errors now": rates.recent && <ErrorShare share={errorsOf(rates.recent)} />,
+        [rates.recent ? "In period" : "Errors"]: (
+          <ErrorShare share={errorsOf(rates)} current={currentErrorsOf(rates)} />
+        ),
+        p99: latency(rates.P99),
+      }}
     />
   ) : null;
 
 const EdgeDetails = ({ edge }: { edge: Edge }) => (
   <>
     <RateFacts rates={edge.rates} />
-    <RelatedProblems about={aboutPair(edge)} expand={false} />
+    <RelatedProblems about={aboutPair(edge)} />
     {isConcrete(edge.Source) && isConcrete(edge.Destination) && (
       <>
         <div class="padded inline">
@@ -86,7 +94,7 @@ function NodeDetails({ name, traffic, summary }: { name: string; traffic?: Traff
           Details: <ServiceLink name={name} />,
         }}
       />
-      <RelatedProblems about={aboutService(name)} expand={false} />
+      <RelatedProblems about={aboutService(name)} />
       {isConcrete(name) && (
         <div class="padded">
           <a class="button small" href={hrefWith({ service: name, selected: "" })}>
@@ -157,7 +165,8 @@ function Omitted({ all, drawn }: { all: Edge[]; drawn: Edge[] }) {
 export function GraphScreen() {
   const { since } = usePeriod();
   const { service, selected = "", q = "", hide = "", group = "", expand = "" } = useParams();
-  const traffic = useTraffic({ since, service });
+  const traffic = useCurrentTraffic({ since, service });
+  const problems = useProblems();
   const flows = useFlows({ since, service });
   const catalog = useSummary("services");
   const summary = catalog.data;
@@ -165,7 +174,11 @@ export function GraphScreen() {
   const fullScreen = useFullScreen();
   const hidden = hide.split(/[\s,]+/).filter(Boolean);
   const isShown = (pair: Pair) => !hidden.some((word) => pairText(pair).includes(word));
-  const calls = collectEdges(traffic.data, flows.data?.Flows).filter(isShown);
+  const calls = collectEdges(
+    traffic.data,
+    flows.data?.Flows,
+    problems.error ? undefined : problems.data,
+  ).filter(isShown);
   const groups = new Map([...groupsOf(summary, asList ? "" : group)].filter(([, name]) => name !== expand));
   const all = groupEdges(calls, groups);
   const drawn = useRef(new Set<string>());
@@ -229,6 +242,7 @@ export function GraphScreen() {
                     key={service}
                     edges={edges}
                     summary={summary}
+                    problems={problems.data?.Problems}
                     groups={groups}
                     selected={selected}
                     find={q}

@@ -108,7 +108,7 @@ export function KvScreen() {
           <button class="button">Go</button>
         </Form>
       </div>
-      <div class="browser">
+      <div class={`browser ${key ? "selected" : ""}`}>
         <div class="card">
           <Breadcrumbs prefix={prefix} />
           <KeyList prefix={prefix} />

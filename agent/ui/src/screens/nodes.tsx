@@ -7,7 +7,7 @@ import { Filter, Tabs } from "../components/controls";
 import { Card, Empty, Loaded, Page } from "../components/layout";
 import { Table, numeric } from "../components/table";
 import { Facts, NodeLink, Status, Tags, pairText } from "../components/text";
-import { NONE, SEVERITY, bytes, count, duration, meshctl, pairs, plural, search } from "../format";
+import { NONE, SEVERITY, bytes, count, duration, meshctl, pairs, plural, sameName, search } from "../format";
 import {
   FailingChecks,
   HealthFilter,
@@ -69,21 +69,25 @@ export function NodesScreen() {
                   cell: (row) => (
                     <>
                       <NodeLink name={row.Name} />{" "}
-                      {row.Name === site.Node && <span class="tag">this agent</span>}
+                      {row.Name === site.Node && (
+                        <span class="tag" title="The agent that serves this page">
+                          local
+                        </span>
+                      )}
                     </>
                   ),
                 },
                 { title: "Address", value: (row) => row.Address },
                 instancesColumn,
                 ...(Nodes.some((row) => row.Problem) ? [problemColumn] : []),
-                { title: "Role", width: 90, value: (row) => (row.Server ? "Server" : "Client") },
+                { title: "Role", width: 64, value: (row) => (row.Server ? "Server" : "Client") },
                 {
                   title: "Gossip",
-                  width: 120,
+                  width: 100,
                   value: gossip,
                   cell: (row) => members && <Status state={gossip(row)} />,
                 },
-                { title: "Version", width: 100, value: version },
+                { title: "Version", width: 76, value: version },
               ]}
             />
           )}
@@ -151,13 +155,16 @@ function Doctor({ name }: { name: string }) {
       title="Findings"
       note={
         result.data &&
-        `${plural(findings.filter((each) => each.Level !== "ok").length, "problem")} in ${plural(findings.length, "check")}`
+        `${plural(findings.filter((each) => each.Level !== "ok").length, "problem")} in ${plural(findings.length, "local check")}`
       }
     >
       <Loaded result={result}>{() => <Findings findings={findings} />}</Loaded>
     </Card>
   );
 }
+
+/** Connections that carry HTTP requests report zero. */
+const countedBytes = (value: number) => (value ? bytes(value) : NONE);
 
 function OpenConnections({ name }: { name: string }) {
   const { q } = useParams();
@@ -183,8 +190,8 @@ function OpenConnections({ name }: { name: string }) {
               },
               { title: "Peer node", value: (row) => row.Peer || NONE },
               { title: "Client address", value: (row) => row.From },
-              numeric("Sent", (row) => row.Sent, bytes),
-              numeric("Received", (row) => row.Received, bytes),
+              numeric("Sent", (row) => row.Sent, countedBytes),
+              numeric("Received", (row) => row.Received, countedBytes),
               { title: "Age", width: 110, right: true, cell: (row) => duration(row.Age) },
             ]}
           />
@@ -196,9 +203,12 @@ function OpenConnections({ name }: { name: string }) {
 
 export function NodeScreen({ name }: { name: string }) {
   const { tab = "" } = useParams();
+  const { data, error } = useSummary("nodes");
+  const state = data?.Nodes.find((row) => sameName(row.Name, name))?.Status;
   return (
     <Page
       title={name}
+      note={state && !error && <Status state={state} />}
       command={
         ["doctor", "connections", "history"].includes(tab)
           ? meshctl(tab, [], { node: name })
@@ -211,7 +221,7 @@ export function NodeScreen({ name }: { name: string }) {
       }
     >
       <Tabs tabs={{ "": "Summary", doctor: "Doctor", connections: "Connections", history: "History" }} />
-      {!tab && <RelatedProblems about={aboutNode(name)} />}
+      {(!tab || tab === "doctor") && <RelatedProblems about={aboutNode(name)} />}
       {!tab && <NodeSummary name={name} />}
       {tab === "doctor" && <Doctor name={name} />}
       {tab === "connections" && <OpenConnections name={name} />}

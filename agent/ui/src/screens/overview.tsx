@@ -5,24 +5,24 @@ import {
   useAuthority,
   useAutopilot,
   useCertificates,
+  useCurrentTraffic,
   useFlows,
   useHistory,
   useRollout,
   useSummary,
-  useTraffic,
 } from "../api/reads";
 import type { Authority, Autopilot, Certificates, Counts, Rates, Rollout } from "../api/types";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, PairLinks, ServiceLink, Status, pairText, toneOf, type Tone } from "../components/text";
-import { NONE, SEVERITY, count, errorsOf, plural, span, worstFirst } from "../format";
+import { NONE, SEVERITY, count, plural, span, worstFirst } from "../format";
 import { CanaryNotices } from "../panels/canary";
 import { Period, TrafficCharts } from "../panels/charts";
 import { Checks } from "../panels/findings";
 import { ExplainLink, OmittedFlows, requestText, stillDenied } from "../panels/flows";
 import { Problems } from "../panels/problems";
-import { HIGH_ERROR_RATE, rateColumns } from "../panels/rates";
+import { failingFirst, rateColumns } from "../panels/rates";
 import { Timeline } from "../panels/timeline";
 import { usePeriod } from "../period";
 import { href } from "../router";
@@ -146,13 +146,9 @@ function DeniedCalls({ since }: { since: string }) {
 export function OverviewScreen() {
   const { since, params } = usePeriod();
   const summary = useSummary();
-  const traffic = useTraffic(params);
+  const traffic = useCurrentTraffic(params);
   const authority = useAuthority().data;
-  function errors(rates: Rates) {
-    const share = errorsOf(rates) ?? 0;
-    return share >= HIGH_ERROR_RATE ? share : 0;
-  }
-  const top = traffic.data?.Services.toSorted((a, b) => errors(b) - errors(a)).slice(0, ITEMS_SHOWN) ?? [];
+  const top = failingFirst(traffic.data?.Services ?? []).slice(0, ITEMS_SHOWN);
   return (
     <Page
       title="Overview"
@@ -188,6 +184,23 @@ export function OverviewScreen() {
       <TrafficCharts result={traffic} />
       <div class="columns">
         <div class="stack">
+          {top.length > 0 && (
+            <Card
+              title="Top services"
+              note="By errors, then traffic"
+              actions={<a href={href("traffic", params)}>View traffic</a>}
+            >
+              <Table
+                label="Top services"
+                rows={top}
+                rowKey={(row) => row.Destination}
+                columns={[
+                  { title: "Service", cell: (row) => <ServiceLink name={row.Destination} /> },
+                  ...rateColumns((row: Rates) => row, top).filter((column) => column.title !== "Median"),
+                ]}
+              />
+            </Card>
+          )}
           <Card
             title="Failing checks"
             note={shownOf(summary.data?.FailingTotal)}
@@ -206,23 +219,6 @@ export function OverviewScreen() {
             </Loaded>
           </Card>
           <DeniedCalls since={since} />
-          {top.length > 0 && (
-            <Card
-              title="Top services"
-              note="By errors, then traffic"
-              actions={<a href={href("traffic", params)}>View traffic</a>}
-            >
-              <Table
-                label="Top services"
-                rows={top}
-                rowKey={(row) => row.Destination}
-                columns={[
-                  { title: "Service", cell: (row) => <ServiceLink name={row.Destination} /> },
-                  ...rateColumns((row: Rates) => row),
-                ]}
-              />
-            </Card>
-          )}
         </div>
         <Card title="Latest policy and route changes" actions={<a href={href("history")}>View history</a>}>
           <Loaded result={useHistory({ undoable: true, limit: 8 })}>

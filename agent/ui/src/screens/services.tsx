@@ -2,12 +2,12 @@ import { useMemo } from "preact/hooks";
 import { site } from "../api/client";
 import { useGateway, type Gateway } from "../api/gateways";
 import type { Result } from "../api/query";
-import { useInstances, useNodeOf, useSummary, useTraffic } from "../api/reads";
+import { useCurrentTraffic, useInstances, useNodeOf, useSummary, useTraffic } from "../api/reads";
 import type { Counts, Instance, Pair, Rates, Traffic } from "../api/types";
 import { ParamForm, Tabs, WriteButton } from "../components/controls";
 import { dialog } from "../components/dialog";
 import { Card, Empty, Loaded, Loading, Page } from "../components/layout";
-import { Table } from "../components/table";
+import { Table, type Column } from "../components/table";
 import { ServiceLink, Status, Tags, isConcrete, pairText } from "../components/text";
 import { meshctl, plural, sameName, search, worst } from "../format";
 import { Breakdown } from "../panels/breakdown";
@@ -25,16 +25,18 @@ import { Period, TrafficCharts } from "../panels/charts";
 import { GatewayPanels } from "../panels/gateway";
 import { IntentionDialog, IntentionTable } from "../panels/intentions";
 import { RelatedProblems, aboutService } from "../panels/problems";
-import { Overhead, rateColumns } from "../panels/rates";
+import { Overhead, failingFirst, rateColumns } from "../panels/rates";
 import { Routing } from "../panels/routing";
 import { HistoryCard } from "../panels/timeline";
 import { usePeriod } from "../period";
 import { href, useParams } from "../router";
 
+const tagsColumn: Column<{ Tags: string[] }> = { title: "Tags", cell: (row) => <Tags tags={row.Tags} /> };
+
 export function ServicesScreen() {
   const { q, status } = useParams();
   const summary = useSummary("services");
-  const { data, error } = useTraffic({ since: "5m" });
+  const { data, error } = useTraffic({ since: "1m" });
   const traffic = error ? undefined : data;
   const rates = useMemo(() => new Map(traffic?.Services.map((row) => [row.Destination, row])), [traffic]);
   return (
@@ -43,7 +45,7 @@ export function ServicesScreen() {
       note={
         summary.data?.Filtered
           ? "Limited to what your token can read"
-          : "Health, and inbound traffic over the last 5 minutes"
+          : "Health, and inbound traffic over the last minute"
       }
       command="meshctl services list"
     >
@@ -75,7 +77,7 @@ export function ServicesScreen() {
               columns={[
                 {
                   ...statusColumn,
-                  width: 140,
+                  width: summary.data?.TrafficKnown ? 104 : 140,
                   cell: (row) => <Status state={serviceState(row, summary.data)} />,
                 },
                 {
@@ -85,8 +87,10 @@ export function ServicesScreen() {
                 },
                 instancesColumn,
                 ...(Services.some((row) => row.Problem) ? [problemColumn] : []),
-                { title: "Tags", cell: (row) => <Tags tags={row.Tags} /> },
-                ...rateColumns((row: Counts) => rates.get(row.Name)),
+                ...(Services.some((row) => row.Tags.length) ? [tagsColumn] : []),
+                ...rateColumns((row: Counts) => rates.get(row.Name)).filter(
+                  (column) => column.title !== "Median",
+                ),
               ]}
             />
           )}
@@ -104,7 +108,7 @@ function Neighbors({ title, result, end }: { title: string; result: Result<Traff
         {({ Pairs, Filtered }) => (
           <Table
             label={title}
-            rows={Pairs}
+            rows={failingFirst(Pairs)}
             rowKey={pairText}
             empty={<Empty title={Filtered ? "No calls that you can read" : "No calls in this period"} />}
             columns={[
@@ -118,7 +122,7 @@ function Neighbors({ title, result, end }: { title: string; result: Result<Traff
                   </span>
                 ),
               },
-              ...rateColumns((row: Rates) => row).filter((column) => column.title !== "Median"),
+              ...rateColumns((row: Rates) => row, Pairs),
               {
                 title: "Actions",
                 width: 84,
@@ -149,12 +153,11 @@ interface SummaryProps {
 
 function ServiceSummary({ name, instances, gateway }: SummaryProps) {
   const { params } = usePeriod();
-  const inbound = useTraffic({ ...params, destination: name });
-  const outbound = useTraffic({ ...params, source: name });
+  const inbound = useCurrentTraffic({ ...params, destination: name });
+  const outbound = useCurrentTraffic({ ...params, source: name });
   const isCalled = !gateway?.data?.dedicated;
   return (
     <>
-      <RelatedProblems about={aboutService(name)} />
       <FailingChecks checks={instances.data?.flatMap((each) => each.Checks) ?? []} />
       {isCalled && <TrafficCharts result={inbound} service={name} />}
       {isCalled && inbound.data?.Pairs.length !== 0 && !inbound.error && <Breakdown destination={name} />}
@@ -165,10 +168,10 @@ function ServiceSummary({ name, instances, gateway }: SummaryProps) {
         <Loaded result={instances}>{(data) => <InstanceTable instances={data} linkTo="Node" />}</Loaded>
       </Card>
       {isCalled && (
-        <div class="columns">
+        <>
           <Neighbors title="Callers" result={inbound} end="Source" />
           <Neighbors title="Upstreams" result={outbound} end="Destination" />
-        </div>
+        </>
       )}
     </>
   );
@@ -205,7 +208,7 @@ function ServiceHealth({ name, instances }: { name: string; instances: Instance[
       {(data ?? error) && <Status state={state} />}
       {instances.length > 0 &&
         (checks === "passing" && state !== "passing"
-          ? ` · Checks pass on ${total}`
+          ? " · No failing checks"
           : ` · ${healthy} of ${total} healthy`)}
     </>
   );
@@ -260,6 +263,7 @@ export function ServiceScreen({ name }: { name: string }) {
           history: "History",
         }}
       />
+      {(!tab || tab === "routing") && <RelatedProblems about={aboutService(name)} />}
       {!tab && <ServiceSummary name={name} instances={instances} gateway={gateway} />}
       {tab === "routing" && gateway && (
         <Loaded result={gateway}>{(data) => <GatewayPanels gateway={data} />}</Loaded>

@@ -1,4 +1,4 @@
-import { useNodeOf, useTraffic } from "../api/reads";
+import { useCurrentTraffic, useNodeOf } from "../api/reads";
 import type { Pair, Rates } from "../api/types";
 import { Filter, ParamForm, Tabs } from "../components/controls";
 import { Card, Page } from "../components/layout";
@@ -9,14 +9,14 @@ import { Breakdown } from "../panels/breakdown";
 import { Period, TrafficCharts } from "../panels/charts";
 import { ExplainLink, callOf } from "../panels/flows";
 import { RelatedProblems, aboutPair, aboutService } from "../panels/problems";
-import { Overhead, pairColumn, rateColumns } from "../panels/rates";
+import { Overhead, failingFirst, pairColumn, rateColumns } from "../panels/rates";
 import { Tap } from "../panels/tap";
 import { usePeriod } from "../period";
 import { href, hrefWith, useParams } from "../router";
 
 function Top() {
   const { q, source, destination } = useParams();
-  const traffic = useTraffic({ ...usePeriod().params, source, destination });
+  const traffic = useCurrentTraffic({ ...usePeriod().params, source, destination });
   const service = destination ?? source;
   return (
     <>
@@ -44,19 +44,19 @@ function Top() {
       {!!traffic.data?.Pairs.length && (
         <Card
           title="Service pairs"
-          note={service ? "Busiest first" : "Whole mesh, busiest first"}
+          note={service ? "By errors, then traffic" : "Whole mesh, by errors, then traffic"}
           actions={<Filter label="Filter by service" />}
         >
           <Table<Rates & Pair>
             label="Pairs"
-            rows={search(traffic.data.Pairs, q, pairText)}
+            rows={search(failingFirst(traffic.data.Pairs), q, pairText)}
             rowKey={pairText}
             columns={[
               pairColumn,
-              ...rateColumns((row: Rates) => row),
+              ...rateColumns((row: Rates) => row, traffic.data.Pairs),
               {
                 title: "Denied",
-                width: 100,
+                width: 84,
                 right: true,
                 value: (row) => row.Denied,
                 cell: (row) => (row.Denied ? <Status tone="bad" state={`${number(row.Denied)}/s`} /> : NONE),
@@ -64,12 +64,13 @@ function Top() {
               numeric(
                 "Throughput",
                 (row) => row.Sent + row.Received,
-                (value) => `${bytes(value)}/s`,
-                110,
+                // Most HTTP calls do not count their bytes.
+                (value) => (value ? `${bytes(value)}/s` : NONE),
+                96,
               ),
               {
                 title: "Actions",
-                width: 210,
+                width: 196,
                 right: true,
                 cell: (row) => (
                   <>

@@ -17,8 +17,8 @@ function signIn(secret: string) {
 }
 
 /** Exchanges the code in a link from `meshctl ui` for a session, and removes it from the address bar. */
-export async function redeemCode() {
-  const Code = /^#code=(.+)/.exec(location.hash)?.[1];
+export async function redeemCode(fragment: string) {
+  const Code = /^#code=(.+)/.exec(fragment)?.[1];
   if (!Code) return;
   setParams({});
   try {
