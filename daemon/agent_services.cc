@@ -153,6 +153,7 @@ void AgentServices::reload(const model::Config& config) {
 }
 
 void AgentServices::add_facts(agent::DoctorFacts& facts) const {
+  facts.has_unopened_listener = data_plane_->proxy->has_unopened_listener();
   for (const auto& service : services_) service->add_facts(facts);
 }
 

@@ -141,6 +141,7 @@ struct DoctorFacts {
   std::string node{};
   WallTime now{};
   std::vector<PortFact> ports{};
+  bool has_unopened_listener = false;
   std::optional<Duration> clock_ahead{};  // of the servers'; none: not known
   std::optional<ServersFact> servers{};
   std::optional<KeysFact> keys{};  // none: not known

@@ -130,6 +130,8 @@ void Proxy::take_over(std::vector<HandedConnection> handed) {
 
 std::size_t Proxy::open_connections() const { return metrics_->open_now.load(std::memory_order_relaxed); }
 
+bool Proxy::has_unopened_listener() const { return metrics_->any_bind_failed; }
+
 std::shared_ptr<Taps> Proxy::taps() const { return budgets_->taps; }
 
 model::CanaryReport Proxy::take_canary_report() { return budgets_->canaries.take(); }

@@ -121,6 +121,8 @@ class Proxy {
 
   // Of both directions. Any thread.
   [[nodiscard]] std::size_t open_connections() const;
+  // Whether an upstream or gateway listener could not be opened. Any thread.
+  [[nodiscard]] bool has_unopened_listener() const;
 
   // The open connections that match, kConnectionsListedMax at most. done: on `where`; never, if the workers stop meanwhile.
   void list_connections(ConnectionQuery query, net::LoopRef where, UniqueFunction<void(model::LiveConnections)> done) const;

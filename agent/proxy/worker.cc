@@ -167,7 +167,10 @@ void Worker::open_binds() {
     if (bind.listener == nullptr) open_bind(bind);
     if (bind.listener == nullptr) ++failed;
   }
-  if (options_.makes_binds) metrics_.families().binds_failed.set(static_cast<double>(failed));
+  if (options_.makes_binds) {
+    metrics_.families().binds_failed.set(static_cast<double>(failed));
+    metrics_.families().any_bind_failed = failed != 0;
+  }
   if (failed != 0) bind_timer_.start_after(limits().bind_retry);
 }
 

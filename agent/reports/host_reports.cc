@@ -24,8 +24,9 @@ bool is_present_fault(const model::Finding& finding) {
 
 // Blocks on the file system.
 std::vector<model::Finding> run_local_checks(DoctorFacts facts, bool server) {
-  facts.ports.clear();  // finding a port's owner scans /proc
-  facts.dns.reset();    // queries the resolver
+  // Finding a port's owner scans /proc.
+  if (!facts.has_unopened_listener) facts.ports.clear();
+  facts.dns.reset();  // queries the resolver
   facts.servers.reset();
   const DescriptorUsage descriptors = own_descriptor_usage();
   (void)look_at_host(facts);  // a check that could not run is not a fault

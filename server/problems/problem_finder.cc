@@ -134,21 +134,30 @@ bool is_reportable(const HostFinding& found, const ProblemsByKey& problems, Wall
          });
 }
 
+// Empty if the finding concerns the whole host.
+std::string service_of_finding(const HostFinding& found, const model::Catalog& catalog) {
+  const std::string& where = found.finding.where;
+  if (found.finding.check == "services") {
+    const model::ServiceInstance* instance = catalog.instance(catalog.node_id_of(found.node), where);
+    return instance != nullptr ? instance->name : "";
+  }
+  // For example, "tcp 0.0.0.0:443 (ingress of edge)".
+  const std::size_t of = where.rfind(" of ");
+  if (found.finding.check != "ports" || of == std::string::npos || !where.ends_with(')')) return "";
+  return where.substr(of + 4, where.size() - of - 5);
+}
+
 void file_findings(ProblemsByKey& problems, const ProblemInput& input) {
   ProblemsByKey found_problems;
   for (const model::FindingLevel level : {model::FindingLevel::Error, model::FindingLevel::Warning}) {
     for (const HostFinding& found : input.findings) {
       if (found.finding.level != level || !is_reportable(found, problems, input.now)) continue;
       model::Problem problem = finding_problem(found);
-      const model::ServiceInstance* instance =
-          found.finding.check == "services"
-              ? input.catalog.instance(input.catalog.node_id_of(found.node), found.finding.where)
-              : nullptr;
-      if (instance != nullptr) {
-        problem.id = "service " + instance->name;
-        problem.service = instance->name;
-        problem.services = {instance->name};
-        problem.title = fmt::format("{} has a fault on {}", instance->name, found.node);
+      if (const std::string service = service_of_finding(found, input.catalog); !service.empty()) {
+        problem.id = "service " + service;
+        problem.service = service;
+        problem.services = {service};
+        problem.title = fmt::format("{} has a fault on {}", service, found.node);
       }
       file_problem(found_problems, std::move(problem));
     }

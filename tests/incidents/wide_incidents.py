@@ -83,6 +83,8 @@ WIDE_INCIDENTS = [
              [["edge", "shop", "intention"]], "edge", ("intentions list", "history show", "history undo")),
     Incident("a gateway names a missing service", lambda mesh: mesh.change_gateway("shpo"),
              [["shpo"]], "edge"),
+    Incident("a gateway's port is in use", lambda mesh: mesh.move_gateway_to_a_used_port(),
+             [["edge", "in use by python"]], "edge", ("doctor --node",)),
     Incident("a TCP service never responds", lambda mesh: mesh.misbehave("redis", mute=True),
              [["redis", "respond"]], "redis catalog web"),
     Incident("heavy packet loss slows a host",

@@ -10,6 +10,8 @@ import json
 from pathlib import Path
 
 from tiers import ALL_SERVICES, RATE, Tiers
+from harness import wait_until
+from mesh import open_port
 from sites import await_active
 
 EDGE_PORT = 8000
@@ -38,13 +40,20 @@ class WideMesh(Tiers):
                    "calls": {"/": [[edge, "/cart"], [edge, "/wp-admin"]]}}
         self.run_applications("e", [visitor], "visitor")
 
-    def write_gateway(self, backend):
-        edge = {"name": "edge", "ingress": [{"bind": f"0.0.0.0:{EDGE_PORT}", "service": backend}]}
+    def write_gateway(self, backend, port=EDGE_PORT):
+        edge = {"name": "edge", "ingress": [{"bind": f"0.0.0.0:{port}", "service": backend}]}
         self.on["b"].add_service_file("edge", json.dumps({"services": [edge]}))
         self.on["b"].ctl("reload")
 
     def change_gateway(self, backend):
         self.write_gateway(backend)
+        self.repairs.callback(self.write_gateway, "shop")
+
+    def move_gateway_to_a_used_port(self):
+        other = self.on["b"].host.start(["python3", "-m", "http.server", str(EDGE_PORT + 1)], "other")
+        self.repairs.callback(other.stop)
+        wait_until("the other server listens", lambda: open_port(self.on["b"].host, EDGE_PORT + 1), 20)
+        self.write_gateway("shop", EDGE_PORT + 1)
         self.repairs.callback(self.write_gateway, "shop")
 
     def change_peer(self, fault, repair):
