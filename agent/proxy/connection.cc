@@ -190,6 +190,7 @@ Duration Connection::visit(MonoTime now) {
 
 Duration Connection::visit_relay(MonoTime now) {
   if (call_state_ == CallState::Pending) {
+    tally_open();
     if (awaits_response()) return relay_->has_limit() ? std::min(kCountCallAfter, relay_->visit(now)) : kCountCallAfter;
     count_call(ReasonCode::Connected);
     if (tried_) tried_ = std::make_shared<const MeshEndpoint>(*tried_);  // the original keeps its whole list alive
@@ -197,6 +198,12 @@ Duration Connection::visit_relay(MonoTime now) {
   if (relay_->has_limit()) return relay_->visit(now);
   worker_.rounds().leave(*this);
   return {};
+}
+
+void Connection::tally_open() {
+  if (tallied_open_ || destination_.empty() || !worker_.call_tally().enabled()) return;
+  if (direction_ == Direction::Outbound || source_.is_remote())
+    tallied_open_ = worker_.call_tally().count_open(source_, destination_);
 }
 
 bool Connection::awaits_response() const {
@@ -344,6 +351,7 @@ void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteS
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination) {
   take_state(before);
   make_relay(std::move(source), std::move(destination), before.relay.idle, before.relay.half_close);
+  tally_open();
   relay_->go_on(before.relay);
 }
 
@@ -402,6 +410,7 @@ void Connection::finish(EndReport report) {
                               worker_.loop().now());
   }
   count_call(report.reason);
+  if (tallied_open_) worker_.call_tally().count_closed(source_, destination_);
   worker_.metrics().closed(direction_, source_.text(), destination_, report.reason);
   if (!party_.service.empty()) worker_.leave(party_);
   worker_.remove(*this);

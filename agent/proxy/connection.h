@@ -123,6 +123,7 @@ class Connection : private Rounds::Visited {
   std::string subset_;                         // likewise
   std::uint64_t response_key_ = 0;             // in the worker's ResponseHistory; 0: responses are not tracked
   CallState call_state_ = CallState::None;
+  bool tallied_open_ = false;
 
  private:
   class Resting;
@@ -130,6 +131,7 @@ class Connection : private Rounds::Visited {
   Duration visit_relay(MonoTime now);
   [[nodiscard]] bool awaits_response() const;
   [[nodiscard]] bool record_response();
+  void tally_open();
   void count_call(model::ReasonCode reason);
   Duration rest_if_silent();
   void wake(ByteView first);

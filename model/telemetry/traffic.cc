@@ -21,6 +21,7 @@ constexpr std::string_view kGatewayMetricPrefix = "meshd_gateway_";
 
 struct FlowSums {
   TrafficCounts counts{};
+  double failed_calls = 0;
   std::map<double, double> took;  // requests by the bound of their seconds; each holds those before it, too
 };
 using PairKey = std::tuple<std::string, std::string, std::string>;  // direction, source, destination
@@ -51,8 +52,16 @@ void add(std::map<PairKey, FlowSums>& pairs, const MetricSeries& series, double 
   if (!series.name.starts_with(kPrefix) || !series.labels.contains("source")) return;
   const std::string_view name = series.name.substr(kPrefix.size());
   FlowSums& sums = pairs[{series.label("direction"), series.label("source"), series.label("destination")}];
+  if (name == "calls_total" && series.label("result") == enum_text(CallResult::Failed)) sums.failed_calls += value;
   if (name == "http_request_seconds_bucket") sums.took[number_of(series.label("le"))] += value;
   else count_traffic(sums.counts, series.name, series.label(name == "closed_total" ? "reason" : name == "calls_total" ? "result" : "code"), value);
+}
+
+// Statuses miss the requests that a client gave up on or whose response broke off. Failed calls include those, but
+// also the pair's TCP connections.
+void count_all_failed_requests(FlowSums& sums) {
+  const double connections = std::max(0.0, sums.counts[TrafficColumn::Calls] - sums.counts[TrafficColumn::Requests]);
+  sums.counts[TrafficColumn::Failed] = std::max(sums.counts[TrafficColumn::Failed], sums.failed_calls - connections);
 }
 
 }  // namespace
@@ -68,6 +77,7 @@ Traffic traffic_between(std::string_view before, std::string_view after, Duratio
   const bool counts_calls = after.find("meshd_proxy_calls_total") != std::string_view::npos;  // released agents do not
   for (auto& [pair, sums] : pairs) {
     if (!counts_calls) complete_counts(sums.counts);
+    count_all_failed_requests(sums);
     const TrafficRates rates = traffic_rates(sums.counts, apart);
     if (rates.connections <= 0 && rates.requests <= 0 && rates.calls <= 0 && rates.sent + rates.received <= 0) continue;
     const auto& [direction, source, destination] = pair;

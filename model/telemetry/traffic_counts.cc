@@ -76,7 +76,7 @@ TrafficRates traffic_rates(const TrafficCounts& counts, Duration period) {
   const std::map<double, double> latency = cumulative_latency(counts);
   return {.requests = ratio_or_zero(requests, time),
           .connections = ratio_or_zero(connections, time),
-          .failed = ratio_or_zero(counts[TrafficColumn::Failed], requests),
+          .failed = std::min(1.0, ratio_or_zero(counts[TrafficColumn::Failed], requests)),
           .refused =
               ratio_or_zero(not_connected + rejected, rejected == 0 ? connections : not_connected + requests),
           .denied = ratio_or_zero(counts[TrafficColumn::Denied], time),

@@ -160,7 +160,7 @@ TrafficHistory TrafficAggregator::finish() const {
   CountsByPair pairs;
   CountsByPair services;
   for (const auto& [names, row] : rows_) {
-    if (row.counts == TrafficCounts{}) continue;
+    if (!row.selected) continue;
     add_counts(pairs[row.shown], row.counts);
     add_counts(services[{{}, row.shown.second}], row.counts);
   }

@@ -26,6 +26,13 @@ std::uint64_t status_key(const model::CallEnd& end) {
                               : static_cast<std::uint32_t>(end.status);
 }
 
+// Whether the metrics record the request as canceled (499) or with a status that is not a server error.
+bool lacks_error_status(const model::CallEnd& end) {
+  if (!end.http) return false;
+  if (end.status == 0) return end.reason == ReasonCode::ResetBySource;
+  return end.status < 500 && !model::is_grpc_server_error(end.grpc_status);
+}
+
 // An application's own error has a status instead.
 bool has_reason_slice(ReasonCode reason) {
   return reason != ReasonCode::Connected && reason != ReasonCode::FailureAnswered;
@@ -33,6 +40,7 @@ bool has_reason_slice(ReasonCode reason) {
 
 std::string slice_value(TrafficDimension dimension, std::uint64_t key, std::string text) {
   if (dimension == TrafficDimension::Reason) return std::string(enum_text(static_cast<ReasonCode>(key)));
+  if (dimension == TrafficDimension::Status && key == 0) return "no response";
   if (dimension == TrafficDimension::Status)
     return key >= kGrpcStatusKey ? fmt::format("grpc-{}", key - kGrpcStatusKey) : std::to_string(key);
   // Clients choose paths, which end up in JSON and on terminals.
@@ -76,17 +84,19 @@ void CallTally::count(const TalliedCall& call) {
   const std::size_t bucket = end.http ? traffic_latency_bucket(end.took) : kBuckets;
   pair->total.add(error, bucket);
   if (call.via_gateway) {
-    ++pair->gateway.requests;
-    pair->gateway.failed += call.result == model::CallResult::Failed ? 1U : 0U;
-    pair->gateway.rejected += call.result == model::CallResult::Rejected ? 1U : 0U;
-    pair->gateway.sent += call.sent;
-    pair->gateway.received += call.received;
+    ++pair->extra.requests;
+    pair->extra.failed += call.result == model::CallResult::Failed ? 1U : 0U;
+    pair->extra.rejected += call.result == model::CallResult::Rejected ? 1U : 0U;
+    pair->extra.sent += call.sent;
+    pair->extra.received += call.received;
+  } else if (call.result == model::CallResult::Failed && lacks_error_status(end)) {
+    ++pair->extra.failed;
   }
   if (!call.instance.id.empty()) instance_row(*pair, call.instance, error).counts.add(error, bucket);
   if (!call.subset.empty())
     row(pair->subsets, xxh3_64(call.subset), error, call.subset).counts.add(error, bucket);
   if (!call.path.empty()) path_row(*pair, call, error).counts.add(error, bucket);
-  if (end.status != 0) row(pair->statuses, status_key(end), error).counts.add(error, bucket);
+  if (end.http) row(pair->statuses, status_key(end), error).counts.add(error, bucket);
   if (has_reason_slice(end.reason))
     row(pair->reasons, static_cast<std::uint64_t>(end.reason), error).counts.add(error, bucket);
 }
@@ -98,6 +108,16 @@ void CallTally::count_retry(const CallerName& source, const ServiceName& destina
   ++pair->total.retried;
   if (!instance.id.empty()) ++instance_row(*pair, instance, true).counts.retried;
   if (has_reason_slice(reason)) ++row(pair->reasons, static_cast<std::uint64_t>(reason), true).counts.retried;
+}
+
+bool CallTally::count_open(const CallerName& source, const ServiceName& destination) {
+  Pair* pair = find_pair(source, destination);
+  if (pair != nullptr) ++pair->open;
+  return pair != nullptr;
+}
+
+void CallTally::count_closed(const CallerName& source, const ServiceName& destination) {
+  if (Pair* pair = find_pair(source, destination)) --pair->open;
 }
 
 CallTally::Pair* CallTally::find_pair(const CallerName& source, const ServiceName& destination) {
@@ -151,10 +171,10 @@ std::vector<model::PairCounts> CallTally::take(const ProxySnapshot& snapshot) {
   std::vector<model::PairCounts> taken;
   for (auto at = pairs_.begin(); at != pairs_.end();) {
     Pair& pair = at->second;
-    const bool idle = pair.total.empty();
+    const bool idle = pair.total.empty() && pair.open == 0;
     if (!idle) taken.push_back(list(pair, snapshot));
     pair.total = {};
-    pair.gateway = {};
+    pair.extra = {};
     for (Dimension* dimension : {&pair.instances, &pair.subsets, &pair.paths, &pair.statuses, &pair.reasons})
       reset(*dimension);
     at = idle ? pairs_.erase(at) : std::next(at);
@@ -178,11 +198,11 @@ model::PairCounts CallTally::list(const Pair& pair, const ProxySnapshot& snapsho
   out.counts.resize(model::TrafficColumn::End);
   out.counts[model::TrafficColumn::Calls] = pair.total.calls;
   out.counts[model::TrafficColumn::Errors] = pair.total.errors;
-  out.counts[model::TrafficColumn::Requests] = pair.gateway.requests;
-  out.counts[model::TrafficColumn::Failed] = pair.gateway.failed;
-  out.counts[model::TrafficColumn::Rejected] = pair.gateway.rejected;
-  out.counts[model::TrafficColumn::Sent] = pair.gateway.sent;
-  out.counts[model::TrafficColumn::Received] = pair.gateway.received;
+  out.counts[model::TrafficColumn::Requests] = pair.extra.requests;
+  out.counts[model::TrafficColumn::Failed] = pair.extra.failed;
+  out.counts[model::TrafficColumn::Rejected] = pair.extra.rejected;
+  out.counts[model::TrafficColumn::Sent] = pair.extra.sent;
+  out.counts[model::TrafficColumn::Received] = pair.extra.received;
   std::ranges::copy(pair.total.latencies, &out.counts[model::TrafficColumn::Latency]);
   list_instances(pair, snapshot, out);
   list_values(pair.subsets, TrafficDimension::Subset, out);

@@ -52,6 +52,10 @@ class CallTally {
   // A failed attempt that another attempt followed.
   void count_retry(const CallerName& source, const ServiceName& destination, const TalliedInstance& instance,
                    model::ReasonCode reason);
+  // A pair with a long-lived connection is reported even while it is idle. If count_open() returns true,
+  // count_closed() must follow.
+  [[nodiscard]] bool count_open(const CallerName& source, const ServiceName& destination);
+  void count_closed(const CallerName& source, const ServiceName& destination);
 
   // The slices and the Calls, Errors and latency columns since the previous call. A pair may have several
   // slices with the same value, which the caller adds up.
@@ -83,7 +87,8 @@ class CallTally {
     std::unordered_map<std::uint64_t, Row> rows;  // by status or reason code, or by the hash of the text
     Row other;
   };
-  struct GatewayCounts {
+  // What the metrics lack for the pair: all of a gateway's requests, and failures without an error status.
+  struct ExtraCounts {
     std::uint64_t requests = 0;
     std::uint64_t failed = 0;
     std::uint64_t rejected = 0;
@@ -94,7 +99,8 @@ class CallTally {
     CallerName source;
     ServiceName destination;
     Counts total;
-    GatewayCounts gateway;
+    ExtraCounts extra;
+    std::size_t open = 0;
     Dimension instances, subsets, paths, statuses, reasons;
   };
 

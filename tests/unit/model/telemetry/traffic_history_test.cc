@@ -54,4 +54,11 @@ TEST_CASE("traffic groups hide unreadable nodes and the details of hidden endpoi
   EXPECT(grouped("path", reader_of("other")).groups.empty());
 }
 
+TEST_CASE("a pair with only an idle connection is listed") {
+  TrafficAggregator aggregator({}, {}, {kStart, kStart + kTrafficStep, kTrafficStep});
+  const PairCounts idle{"api", "redis", std::vector<std::uint64_t>(TrafficColumn::End)};
+  aggregator.add({.start = kStart, .pairs = {idle}, .recorded = 1});
+  EXPECT_EQ(aggregator.finish().pairs.size(), 1U);
+}
+
 }  // namespace mesh::model::traffic_history_test

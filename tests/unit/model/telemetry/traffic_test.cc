@@ -43,6 +43,15 @@ TEST_CASE("calls and errors come from the calls metric") {
   EXPECT_EQ(fmt::format("{} {:.2f}", seen.pairs[0].calls, seen.pairs[0].errors), "6 0.67");
 }
 
+TEST_CASE("a request that its client gave up on has failed, but an early cancellation has not") {
+  const std::string after = fmt::format("meshd_proxy_http_requests_total{{{0},code=\"200\"}} 4\n"
+                                        "meshd_proxy_http_requests_total{{{0},code=\"499\"}} 6\n"
+                                        "meshd_proxy_calls_total{{{0},result=\"succeeded\"}} 5\n"
+                                        "meshd_proxy_calls_total{{{0},result=\"failed\"}} 5\n",
+                                        R"(direction="outbound",source="web",destination="api")");
+  EXPECT_EQ(traffic_between({}, after, seconds(1)).pairs.at(0).failed, 0.5);
+}
+
 TEST_CASE("a gateway's requests belong to their backends, and its rejected connections to the listener") {
   const std::string listener = R"(direction="outbound",source="gw",destination="gw:8443")";
   std::string after = fmt::format("meshd_proxy_calls_total{{{0},result=\"succeeded\"}} 6\n"

@@ -52,6 +52,25 @@ TEST_CASE("the caller's host tallies requests with the reason that the other age
   EXPECT(taken_from(site.two, site.two.b).empty());
 }
 
+TEST_CASE("a request that its client gave up on has the status 'no response', and has failed") {
+  CallTally tally;
+  count_request(tally, "/", 200);
+  count_request(tally, "/", 500);  // the metrics already count it as failed
+  const model::CallEnd end{.reason = model::ReasonCode::ResetBySource, .http = true, .took = seconds(2)};
+  tally.count({.source = "web", .destination = "api", .end = end, .result = model::classify_call(end)});
+  const auto pairs = tally.take(ProxySnapshot());
+  EXPECT_EQ(slices_of(pairs, TrafficDimension::Status)["no response"], "1 1 0");
+  EXPECT_EQ(pairs.at(0).counts[model::TrafficColumn::Failed], 1U);
+}
+
+TEST_CASE("an idle pair is reported while it has an open connection") {
+  CallTally tally;
+  REQUIRE(tally.count_open("api", "redis"));
+  for (int report = 0; report < 2; ++report) EXPECT_EQ(tally.take(ProxySnapshot()).size(), 1U);
+  tally.count_closed("api", "redis");
+  EXPECT(tally.take(ProxySnapshot()).empty());
+}
+
 TEST_CASE("a gateway's requests count for their backend, and never for its listener") {
   CallTally tally;
   const model::CallEnd end{.http = true, .status = 200, .responded = true};
