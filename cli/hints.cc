@@ -12,6 +12,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/names.h"
+#include "model/peering/service_key.h"
 #include "model/policy/authorize.h"
 #include "model/policy/rule_source.h"
 #include "net/http/client.h"
@@ -23,6 +24,7 @@ namespace {
 constexpr Duration kHintTimeout = seconds(2);
 constexpr std::size_t kHintBytesMax = std::size_t{16} << 20U;
 constexpr std::size_t kHintReasonsMax = 3;
+constexpr double kFailingInstanceShare = 0.1;
 
 Result<JsonValue> query_for_hint(Client& client, const std::string& path) {
   std::optional<Result<net::HttpResponse>> response;
@@ -76,6 +78,13 @@ std::string unknown_endpoint_warning(Client& client, const model::RuleSource& en
 
 double rate_at(const JsonValue& row, std::string_view name) { return json_at(row, name).real().value_or(0); }
 
+Result<JsonValue> last_minute_by(Client& client, const CallPair& pair, std::string_view dimension) {
+  return query_for_hint(client,
+                        fmt::format("/v1/mesh/traffic/history?source={}&destination={}&since=1m&by={}",
+                                    url_escape(model::fold_name(pair.source)),
+                                    url_escape(model::fold_name(pair.destination)), dimension));
+}
+
 }  // namespace
 
 NameWarnings unknown_name_warnings(Client& client, const CallPair& pair) {
@@ -93,6 +102,11 @@ void NameWarnings::print() const {
   if (!destination.empty()) print_warnings({destination});
 }
 
+std::string unknown_target_warning(Client& client, std::string_view service) {
+  if (model::is_peer_key(service)) return {};
+  return unknown_service_warning(client, model::RuleSource::parse(service));
+}
+
 bool has_unreported_hosts(Client& client) {
   const auto problems = query_for_hint(client, "/v1/mesh/problems");
   return !problems.ok() || !json_at(*problems, "UnreportedNodes").items().empty();
@@ -108,10 +122,7 @@ std::string unknown_name_warning(std::string_view kind, std::string_view name,
 }
 
 std::string recent_failures(Client& client, const CallPair& pair) {
-  const auto history = query_for_hint(
-      client,
-      fmt::format("/v1/mesh/traffic/history?source={}&destination={}&since=1m&by=reason",
-                  url_escape(model::fold_name(pair.source)), url_escape(model::fold_name(pair.destination))));
+  const auto history = last_minute_by(client, pair, "reason");
   return history.ok() ? describe_failures(*history) : std::string();
 }
 
@@ -127,6 +138,30 @@ std::string describe_failures(const JsonValue& history) {
   return fmt::format("{} of these calls failed in the last minute{}",
                      percent < 1 ? "less than 1%" : fmt::format("{:.0f}%", percent),
                      reasons.empty() ? "" : fmt::format(" ({})", fmt::join(reasons, ", ")));
+}
+
+std::vector<FailingInstance> failing_instances(Client& client, const CallPair& pair) {
+  const auto history = last_minute_by(client, pair, "instance");
+  return history.ok() ? find_failing_instances(*history) : std::vector<FailingInstance>();
+}
+
+std::vector<FailingInstance> find_failing_instances(const JsonValue& history) {
+  std::vector<FailingInstance> found;
+  const double all_calls = rate_at(json_at(history, "Total"), "Calls");
+  for (const JsonValue& group : json_at(history, "Groups").items()) {
+    const std::string name = string_at(group, "Name");
+    const std::size_t slash = name.rfind('/');
+    const double calls = rate_at(group, "Calls");
+    const double retried = rate_at(group, "Retried");
+    if (slash == std::string::npos || all_calls <= 0 || calls + retried <= 0) continue;
+    const double failed = (calls * rate_at(group, "Errors") + retried) / (calls + retried);
+    if (failed < kFailingInstanceShare) continue;
+    found.push_back({fmt::format("{} on {}", name.substr(slash + 1), name.substr(0, slash)),
+                     fmt::format("{:.0f}% of the attempts on it failed in the last minute, and it handled "
+                                 "{:.0f}% of the calls",
+                                 100 * failed, 100 * calls / all_calls)});
+  }
+  return found;
 }
 
 }  // namespace mesh::cli

@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/text/json.h"
 
@@ -26,6 +27,9 @@ struct NameWarnings {
 };
 [[nodiscard]] NameWarnings unknown_name_warnings(Client& client, const CallPair& pair);
 
+// The same for a service of this datacenter that a route names.
+[[nodiscard]] std::string unknown_target_warning(Client& client, std::string_view service);
+
 // Whether some host does not report its traffic. True if that is unknown.
 [[nodiscard]] bool has_unreported_hosts(Client& client);
 
@@ -37,5 +41,14 @@ struct NameWarnings {
 [[nodiscard]] std::string recent_failures(Client& client, const CallPair& pair);
 // The same, from a response of /v1/mesh/traffic/history?by=reason.
 [[nodiscard]] std::string describe_failures(const JsonValue& history);
+
+struct FailingInstance {
+  std::string name;  // "ID on NODE"
+  std::string evidence;
+};
+// The instances on which at least a tenth of the pair's attempts failed in the last minute.
+[[nodiscard]] std::vector<FailingInstance> failing_instances(Client& client, const CallPair& pair);
+// The same, from a response of /v1/mesh/traffic/history?by=instance.
+[[nodiscard]] std::vector<FailingInstance> find_failing_instances(const JsonValue& history);
 
 }  // namespace mesh::cli

@@ -27,6 +27,16 @@ constexpr std::string_view kExportFix = "check that the peer runs the service an
 using Parts = std::vector<std::string>;
 std::string joined(const Parts& parts) { return fmt::format("{}", fmt::join(parts, "; ")); }
 
+std::string retry_conditions(const model::ServiceHttp& http) {
+  std::vector<std::uint32_t> statuses;
+  std::vector<std::uint32_t> grpc_statuses;
+  for (const std::uint32_t status : http.retry_on) (status < 100 ? grpc_statuses : statuses).push_back(status);
+  std::string text = "a connection failure";
+  if (!statuses.empty()) text += fmt::format(" or status {}", fmt::join(statuses, ", "));
+  if (!grpc_statuses.empty()) text += fmt::format(" or gRPC status {}", fmt::join(grpc_statuses, ", "));
+  return text;
+}
+
 // Which processes are the service, and which clients from outside call as it; empty: none.
 std::string processes_of(const ProxySnapshot& snapshot, const std::string& service) {
   Parts who;
@@ -415,7 +425,7 @@ class Explanation {
 
   void requests(const std::string& whose, const model::ServiceHttp& http) {
     Parts what;
-    if (http.retries != 0) what.push_back(fmt::format("retried up to {} times after a connection failure or status {}", http.retries, fmt::join(http.retry_on, ", ")));
+    if (http.retries != 0) what.push_back(fmt::format("retried up to {} times after {}", http.retries, retry_conditions(http)));
     for (const auto& [time, text] : {std::pair(http.try_timeout, "per-try timeout"), std::pair(http.idle_timeout, "idle timeout"), std::pair(http.timeout, "total timeout")})
       if (time != Duration{}) what.push_back(fmt::format("{} {}", format_duration(time), text));
     if (const model::Hedge& hedge = http.hedge; hedge != model::Hedge{})

@@ -1,17 +1,35 @@
 #include <fmt/ranges.h>
 
+#include <set>
+
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
+#include "cli/hints.h"
 #include "model/names.h"
 #include "model/plan/config_entries.h"
 #include "model/plan/intention_file.h"
+#include "model/routing/route_chain.h"
 #include "cli/policy/intention_notes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 
 namespace mesh::cli {
 namespace {
+
+constexpr std::size_t kCheckedTargetsMax = 32;  // each costs a query
+
+// The services that the changed entries send traffic to, except those that the file itself describes.
+std::set<std::string> route_targets_of(const std::vector<model::EntryChange>& changes, const model::Catalog& after) {
+  std::set<std::string> targets;
+  for (const model::EntryChange& change : changes) {
+    if (change.kind == model::PolicyChange::Kind::Same || !has_trait(change.entry.kind, model::kPerService)) continue;
+    const auto chain = model::RouteChain::of(after, model::fold_name(change.entry.name));
+    if (chain.ok()) (*chain)->collect_services(targets);
+  }
+  for (const model::EntryChange& change : changes) targets.erase(model::fold_name(change.entry.name));
+  return targets;
+}
 
 class Applying {
  public:
@@ -50,7 +68,7 @@ class Applying {
   Result<Plan> plan(const model::PolicyFile& file) {
     MESH_TRY(present, present_entries(client_));
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, present.entries);
-    MESH_TRY(after, run_.has("diff") ? catalog_with(present.catalog, wanted) : model::Catalog());
+    MESH_TRY(after, catalog_with(present.catalog, wanted));
     MESH_TRY(changes, plan_changes(present.catalog, wanted));
     MESH_TRY(intentions, file.intentions.empty() ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
@@ -62,6 +80,7 @@ class Applying {
   Status write(Plan planned) {
     auto& [after, changes, intentions, rules] = planned;
     std::fputs(inactive_rule_notes(rules).c_str(), stderr);
+    warn_of_unknown_targets(route_targets_of(changes, after));
     const auto others = std::stable_partition(changes.begin(), changes.end(), [](const model::EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
     MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
     const std::vector<model::Intention> all = laid_over(intentions, rules);
@@ -71,6 +90,15 @@ class Applying {
       tell(pair_name(one), change, effects(change, one, all));
     }
     return write_entries({others, changes.end()}, after);
+  }
+
+  void warn_of_unknown_targets(const std::set<std::string>& targets) {
+    std::size_t checked = 0;
+    for (const std::string& target : targets) {
+      if (++checked > kCheckedTargetsMax) return;
+      const std::string warning = unknown_target_warning(client_, target);
+      if (!warning.empty()) print_warnings({"route target: " + warning});
+    }
   }
 
   Status write_entries(std::span<const model::EntryChange> changes, const model::Catalog& after) {

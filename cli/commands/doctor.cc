@@ -302,6 +302,42 @@ void mark_unknown_caller(model::Diagnosis& diagnosis, NameWarnings& unknown) {
   }
 }
 
+// Health checks can pass on an instance whose calls fail.
+std::vector<std::string> mark_failing_instances(Invocation& run, Client& client, model::Diagnosis& diagnosis) {
+  std::vector<std::string> warnings;
+  if (count(diagnosis, FindingLevel::Error) > 0) return warnings;  // it explains the failures
+  for (const FailingInstance& instance : failing_instances(client, {run.argument(0), run.argument(1)})) {
+    const auto step = std::ranges::find_if(diagnosis.findings, [&instance](const Finding& one) {
+      return one.check == "instances" && one.level == FindingLevel::Ok && one.where == instance.name;
+    });
+    if (step == diagnosis.findings.end()) continue;
+    const std::string what = fmt::format("passes its checks, but {}; callers may be ejecting it", instance.evidence);
+    if (!terminal().interactive || run.json()) {
+      warnings.push_back(fmt::format("{} {}", printable(instance.name), what));
+      continue;
+    }
+    step->level = FindingLevel::Warning;
+    step->what = what;
+    step->fix = "read the instance's log, and see 'meshctl problems'";
+  }
+  return warnings;
+}
+
+// Registering and allowing a mistyped service would be the wrong fix.
+void suggest_route_targets(Invocation& run, Client& client, model::Diagnosis& diagnosis) {
+  for (const Finding& missing : diagnosis.findings) {
+    if (missing.check != "instances" || !missing.what.starts_with("has no instances") || missing.where == run.argument(1)) continue;
+    const std::string warning = unknown_target_warning(client, missing.where);
+    if (!warning.ends_with('?')) continue;  // no similar name
+    const std::string pair = fmt::format("{} -> {} ", run.argument(0), missing.where);
+    for (Finding& step : diagnosis.findings) {
+      const bool denied = step.check == "policy" && step.level != FindingLevel::Ok && (step.where + ' ').starts_with(pair);
+      if (&step == &missing) step.fix = "correct the route: " + warning;
+      else if (denied) step.fix = "correct the route first";
+    }
+  }
+}
+
 // Scripts ask by the exit status, as of 'intentions check'.
 Status explain(Invocation& run) {
   MESH_TRY(client, run.client());
@@ -314,8 +350,11 @@ Status explain(Invocation& run) {
   MESH_TRY(diagnosis, run.has("probe") ? probe_from_source(run, query) : request_explanation(run, query));
   NameWarnings unknown = unknown_name_warnings(*client, {run.argument(0), run.argument(1)});
   if (terminal().interactive && !run.json()) mark_unknown_caller(diagnosis, unknown);
+  suggest_route_targets(run, *client, diagnosis);
+  const std::vector<std::string> failing = mark_failing_instances(run, *client, diagnosis);
   show_findings(run, diagnosis);
   unknown.print();
+  print_warnings(failing);
   note_recent_failures(run, *client);
   const auto is_denial = [](const Finding& finding) { return finding.level == FindingLevel::Error && finding.check == "policy"; };
   if (std::any_of(diagnosis.findings.begin(), diagnosis.findings.end(), is_denial)) run.set_exit(Exit::Denied);

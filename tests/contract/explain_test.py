@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 """`meshctl explain` names the reason why a registered service is not in the mesh."""
 
-from cases import MESHCTL, Suite, ctl, on, put, run, soon, story, write
+import json
+import os
+
+from cases import MESHCTL, Case, Suite, ctl, on, put, run, soon, story, write
 from loopback_site import Host
 from patterns import Text
 
@@ -21,6 +24,15 @@ def explains(words, *texts, status=1):
     return soon(ctl("", f"explain {words}", Text(*texts, MISLEADING), status))
 
 
+def apply_warns(path, entry, want):
+    def apply(agent):
+        write(path, json.dumps(entry))
+        code, _, err = run([MESHCTL, "apply", "-f", path], 30, False,
+                           {**os.environ, "MESHD_HTTP_ADDR": agent.http.address})
+        return agent.require([0, want], [code, err])
+    return Case("apply warns", apply)
+
+
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("allow")
     agent = Host(suite, "a", 2, services=[{"name": "vault", "port": 80}])
@@ -29,6 +41,8 @@ with Suite() as suite:
     agent.start("agent")
     gateway = {"Kind": "terminating-gateway", "Name": "egress", "Services": [{"Name": "billing"}]}
     redirect = {"Kind": "service-resolver", "Name": "old", "Redirect": {"Service": "my_app"}}
+    mistyped = {"Kind": "service-resolver", "Name": "shop", "Redirect": {"Service": "catalgo"}}
+    suggestion = Text("did you mean 'catalog'")
     suite.run(server.socket, [
         *[story(name, register(name, Port=80), explains(f"node/s {name}", why, "rename"),
                 on(agent.socket, explains(f"node/a {name}", why, "rename")))
@@ -38,6 +52,10 @@ with Suite() as suite:
               on(agent.socket, explains("my_app web", "not a DNS label", status=0))),
         story("as a route's target", register("old", Port=80), put("", "config", redirect),
               explains("node/s old", "my_app.*not a DNS label")),
+        story("a mistyped target", register("shop", Port=80), register("catalog", Port=80),
+              soon(ctl("", "explain node/s catalog")),
+              apply_warns(suite.path("shop.json"), mistyped, suggestion),
+              soon(ctl("", "explain node/s shop", Text("correct the route: .*did you mean 'catalog'"), 1))),
         story("with --probe", explains("node/s my_app --probe", "not a DNS label")),
         story("no port", register("batch"),
               on(agent.socket, explains("node/a batch", "batch on s has no port"))),

@@ -29,6 +29,17 @@ TEST_CASE("recent failures are described by their share and reason codes") {
   EXPECT_EQ(describe_failures(history.value()), "15% of these calls failed in the last minute (CONNECT_REFUSED)");
 }
 
+TEST_CASE("an instance is failing if a tenth of its attempts fail, even if retries hide them") {
+  const auto history = parse_json(R"json({"Total":{"Calls":10},"Groups":[
+      {"Name":"b/api-1","Calls":0.5,"Errors":1},{"Name":"c/api-2","Calls":1,"Retried":1},
+      {"Name":"d/api-3","Calls":8,"Errors":0.01},{"Name":"(other)","Calls":0.5,"Errors":1}]})json");
+  const auto failing = find_failing_instances(history.value());
+  REQUIRE_EQ(failing.size(), 2U);
+  EXPECT_EQ(failing[0].name, "api-1 on b");
+  EXPECT_EQ(failing[0].evidence, "100% of the attempts on it failed in the last minute, and it handled 5% of the calls");
+  EXPECT(failing[1].evidence.starts_with("50% "));
+}
+
 TEST_CASE("a command line is parsed by the table") {
   const Parsed parsed = parse_words({"kv", "put", "a/b", "1", "--cas", "7", "--json"}).value();
   EXPECT_EQ(parsed.command->path, "kv put");

@@ -90,7 +90,7 @@ TEST_CASE("times and retries that a service declares are told") {
   auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(made, "db"));
   db->http = std::make_shared<const model::ServiceHttp>(model::ServiceHttp{.timeout = seconds(10), .try_timeout = seconds(1), .retries = 2, .retry_on = {503, 14}});
   made.endpoints = table_of<EndpointTable>({{"db", db}});
-  EXPECT(text(made, "web", "db").find("ok requests db: retried up to 2 times after a connection failure or status 503, 14; "
+  EXPECT(text(made, "web", "db").find("ok requests db: retried up to 2 times after a connection failure or status 503 or gRPC status 14; "
                                       "1s per-try timeout; 10s total timeout\n") != std::string::npos);
 }
 
