@@ -289,7 +289,9 @@ def long_lists_scroll_and_sort(shop, page):
 def routes_and_canary(shop, page):
     page.open("services/catalog?tab=routing")
     shop.api.put("/v1/config", {"Kind": "service-router", "Name": "catalog", "Routes": [
-        {"Match": {"HTTP": {"PathPrefix": "/beta/"}}, "Destination": {"ServiceSubset": "v2"}}]})
+        {"Match": {"HTTP": {"PathPrefix": "/beta/"}},
+         "Destination": {"ServiceSubset": "v2", "RequestHeaders": {"Set": {"x-beta": "Yes"}}}}],
+        "Meta": {"OwnerTeam": "Shop"}})
     shop.api.put("/v1/config", {
         "Kind": "service-splitter", "Name": "catalog", "Canary": {"ServiceSubset": "v2", "Interval": "1h"},
         "Splits": [{"Weight": 100, "ServiceSubset": "v1"}, {"Weight": 0, "ServiceSubset": "v2"}]})
@@ -299,6 +301,9 @@ def routes_and_canary(shop, page):
     page.see("Paused", "Waiting for an operator")
     page.click("Edit routes")
     page.fill("Path 1", "/preview/")
+    page.click("Continue in YAML")
+    text = page.find("textarea", "YAML").get_property("value")
+    expect("path_prefix: /preview/" in text and "OwnerTeam: Shop" in text, f"the form's YAML is {text}")
     page.click("Save")
     page.click("Done")
     page.see("/preview/* → catalog v2")
@@ -619,6 +624,8 @@ def servers_down(shop, page):
     page.driver.refresh()
     page.see("Showing cached data from", "s ago", "2 of 3 instances")
     page.open("services/payments", "connection pool exhausted")
+    page.open("overview", "At least 1 unhealthy", "No server is reachable")
+    expect(not page.count(".tile .status.good"), "cached data is shown as healthy")
     page.open("intentions", "storefront")
     see_disabled(page, "cannot reach a cluster leader")
     shop.server.start_daemon("server")

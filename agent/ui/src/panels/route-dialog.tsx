@@ -10,6 +10,8 @@ import { sameName } from "../format";
 import { Review, ReviewButtons, YamlDialog, useReview } from "./review";
 
 const MAINTAINED = ["CreateIndex", "ModifyIndex", "UpdatedBy", "CanaryStatus"];
+/** The fields of routers and splitters whose keys the user chooses. */
+const MAPS = ["Meta", "Add", "Set"];
 
 /** Text that is not a number is kept, so that the preview reports it. */
 export const toNumber = (text: string | number = "") =>
@@ -25,16 +27,21 @@ const scalar = (value: unknown) =>
 const isBlock = (value: unknown): value is object =>
   typeof value === "object" && value !== null && Object.values(value).some((each) => each != null);
 
-function yamlLines(value: object): string[] {
+const snakeCase = (name: string) =>
+  name.replace(/(?<=[a-z\d])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|(?=5xx$)/g, "_").toLowerCase();
+
+/** Spells field names as the manual does. The keys of a map are data, and stay as they are. */
+function yamlLines(value: object, isMap = false): string[] {
   if (Array.isArray(value))
     return value.flatMap((item: unknown) =>
       isBlock(item) ? yamlLines(item).map((line, i) => (i ? "  " : "- ") + line) : `- ${scalar(item)}`,
     );
   return Object.entries(value).flatMap(([name, member]: [string, unknown]) => {
     if (member == null) return [];
+    const key = scalar(isMap ? name : snakeCase(name));
     return isBlock(member)
-      ? [`${scalar(name)}:`, ...yamlLines(member).map((line) => `  ${line}`)]
-      : `${scalar(name)}: ${scalar(member)}`;
+      ? [`${key}:`, ...yamlLines(member, MAPS.includes(name)).map((line) => `  ${line}`)]
+      : `${key}: ${scalar(member)}`;
   });
 }
 

@@ -11,7 +11,7 @@ import { YamlDialog } from "../panels/review";
 import { HistoryCard } from "../panels/timeline";
 import { hrefWith, setParams, useParams } from "../router";
 
-const EXAMPLE = `Kind: service-defaults\nName: example\nProtocol: http\n`;
+const EXAMPLE = `kind: service-defaults\nname: example\nprotocol: http\n`;
 
 function EntryView({ kind, name }: { kind: string; name: string }) {
   const path = `config/${encodeURIComponent(kind)}/${encodeURIComponent(name)}`;

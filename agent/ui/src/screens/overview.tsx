@@ -52,7 +52,7 @@ function Tile<T>({
   const [tone, value, detail]: Reading =
     result.data && !result.error ? read(result.data) : ["neutral", NONE, missing];
   // Cached data cannot vouch for the present.
-  const isStale = useStore(link) !== "live" && tone === "good";
+  const isStale = useStore(link) !== "live" && (tone === "good" || tone === "neutral") && value !== NONE;
   return (
     <a class={`card tile ${tone}`} href={to}>
       <span class="muted">{title}</span>
@@ -67,7 +67,8 @@ function readHealth(all: Counts[], isComplete = true): Reading {
   if (!states[0]) return ["neutral", count(all.length), all.length ? "Requires node:read" : "None visible"];
   const failing = states.filter((state) => state !== "passing").length;
   const value = `${count(states.length - failing)} of ${count(states.length)}`;
-  if (failing) return [toneOf(states[0]), value, `${count(failing)} unhealthy`];
+  if (failing)
+    return [toneOf(states[0]), value, `${isComplete ? "" : "At least "}${count(failing)} unhealthy`];
   return isComplete ? ["good", value, "All healthy"] : ["neutral", value, "Traffic unknown"];
 }
 

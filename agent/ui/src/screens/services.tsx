@@ -77,7 +77,7 @@ export function ServicesScreen() {
               columns={[
                 {
                   ...statusColumn,
-                  width: summary.data?.TrafficKnown ? 104 : 140,
+                  width: summary.data?.TrafficKnown ? 104 : 156,
                   cell: (row) => <Status state={serviceState(row, summary.data)} />,
                 },
                 {
