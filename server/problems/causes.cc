@@ -4,9 +4,10 @@
 
 #include <cmath>
 
-#include "base/text/shell.h"
 #include "model/policy/authorize.h"
+#include "server/problems/misspellings.h"
 #include "server/problems/problem_text.h"
+#include "server/problems/standalone_problems.h"
 
 namespace mesh::server {
 namespace {
@@ -81,15 +82,6 @@ std::string status_text(const std::string& status) {
   return status;
 }
 
-model::ProblemAction probe_action(const std::string& source, const std::string& destination) {
-  model::ProblemAction probe = command_action("Test each hop of the call.", "explain --probe", source);
-  probe.kind = "probe";
-  probe.command += " " + shell_word(destination);
-  probe.source = source;
-  probe.destination = destination;
-  return probe;
-}
-
 class SymptomDiagnosis {
  public:
   SymptomDiagnosis(const Symptom& symptom, const CauseContext& context)
@@ -99,14 +91,18 @@ class SymptomDiagnosis {
         reason_(main_reason(symptom)),
         instance_(factor(model::TrafficDimension::Instance)),
         host_(factor(model::TrafficDimension::Host)),
-        caller_host_(factor(model::TrafficDimension::CallerHost)) {}
+        caller_host_(factor(model::TrafficDimension::CallerHost)),
+        mistyped_(reason_ == "DENIED_BY_DEFAULT" ? mistyped_intention(context.input, symptom.source, service_)
+                                                 : nullptr) {}
 
   model::Problem run() {
     describe_symptom();
     const bool explained = blame_peer() || blame_finding() || blame_check() || blame_network() ||
-                           blame_missing_instances() || blame_stalled_dependency();
+                           blame_missing_instances() || blame_silent_dependency() ||
+                           blame_stalled_dependency();
     if (!explained && !blame_reason()) blame_application();
     add_events();
+    if (!explained) add_hints();
     add_general_actions();
     return std::move(problem_);
   }
@@ -130,20 +126,28 @@ class SymptomDiagnosis {
   [[nodiscard]] bool fails_on(std::string_view host) const;
   bool blame_finding();
   bool blame_check();
+  bool blame_recovered_check();
   [[nodiscard]] bool is_reached_from_elsewhere() const;
   [[nodiscard]] std::string blocked_zone() const;
   [[nodiscard]] bool loses_packets() const;
   bool blame_network();
+  [[nodiscard]] bool waits() const;
+  [[nodiscard]] bool coincides_with(const Silence& silence) const;
+  bool blame_silent_dependency();
   bool blame_stalled_dependency();
+  void suggest_service(const std::string& missing);
   bool blame_missing_instances();
   bool blame_reason();
   void blame_application();
   [[nodiscard]] bool works_only_outside(const std::string& zone) const;
   std::string locate();
+  [[nodiscard]] const model::ConfigEntry* rolled_back_canary(const model::ProblemEvent& event) const;
   [[nodiscard]] bool concerns(const model::ProblemEvent& event) const;
   [[nodiscard]] bool can_cause(const model::ProblemEvent& event) const;
   void add_events();
   void blame_event(const model::ProblemEvent& event);
+  void add_hints();
+  [[nodiscard]] std::string probe_host() const;
   void add_general_actions();
 
   const Symptom& symptom_;
@@ -153,6 +157,7 @@ class SymptomDiagnosis {
   Factor instance_;
   Factor host_;
   Factor caller_host_;
+  const model::Intention* mistyped_;  // null unless it was probably meant to allow the denied calls
   model::Problem problem_;
   std::string changes_;               // the kinds of change that the rule accepts as a cause
   std::string dimension_ = "reason";  // the most useful breakdown
@@ -173,7 +178,7 @@ void SymptomDiagnosis::describe_symptom() {
   problem_.has_traffic = true;
   if (symptom_.kind == SymptomKind::Errors) {
     problem_.title =
-        fmt::format("{} to {} are failing", recent.error_share() < 0.5 ? "Some calls" : "Calls", service_);
+        fmt::format("{} to {} are failing", symptom_.critical ? "Calls" : "Some calls", service_);
     problem_.evidence = {fmt::format("{:.0f} of {:.0f} recent calls from {} to {} failed ({:.0f}%).",
                                      recent.errors, recent.calls, callers, service_,
                                      100 * recent.error_share())};
@@ -268,7 +273,7 @@ bool SymptomDiagnosis::blame_check() {
   const bool none = is_among(reason_, kNoInstanceReasons);
   if (!none && (host_.value.empty() || is_denial_reason(reason_))) return false;
   const CheckProblem* outage = context_.checks.outage_of(service_, none ? std::string_view() : host_.value);
-  if (outage == nullptr) return false;
+  if (outage == nullptr) return none && blame_recovered_check();
   const model::Problem& cause = outage->problem;
   const bool agent_down = cause.kind == "host";
   if (!none && !agent_down) return false;
@@ -282,6 +287,18 @@ bool SymptomDiagnosis::blame_check() {
   if (agent_down) problem_.title = cause.title;
   conclude(cause.rule, cause.cause);
   merge_problem(problem_, cause);
+  return true;
+}
+
+// A symptom outlasts its cause until good calls prove the recovery.
+bool SymptomDiagnosis::blame_recovered_check() {
+  const CheckRecovery* recovery =
+      context_.checks.recovery_after(service_, symptom_.latest - model::kTrafficStep);
+  if (recovery == nullptr || !recovery->ended_outage) return false;
+  problem_.id = recovery->id;
+  problem_.node = recovery->node;
+  conclude(recovery->rule, recovery->cause);
+  problem_.actions = {advice_action("No action is needed if this problem clears within a minute.")};
   return true;
 }
 
@@ -374,13 +391,33 @@ bool SymptomDiagnosis::blame_network() {
   return true;
 }
 
+void SymptomDiagnosis::suggest_service(const std::string& missing) {
+  const std::string similar = similar_service(catalog(), missing);
+  if (!similar.empty()) problem_.cause += fmt::format(" Did you mean {}?", similar);
+  add_name(problem_.named_services, missing);
+  add_name(problem_.named_services, similar);
+}
+
 bool SymptomDiagnosis::blame_missing_instances() {
   if (!is_among(reason_, kNoInstanceReasons)) return false;
   changes_ = fmt::format("{} service exported-services peering", kRoutingKinds);
   const std::vector<model::InstanceView> instances = catalog().instances_of(service_);
   const Factor subset = factor(model::TrafficDimension::Subset);
-  if (instances.empty()) {
+  const std::string target = subset.value.empty() ? missing_route_target(catalog(), service_) : "";
+  const bool routed = std::ranges::any_of(
+      std::array{model::ConfigKind::ServiceRouter, model::ConfigKind::ServiceSplitter,
+                 model::ConfigKind::ServiceResolver},
+      [this](model::ConfigKind kind) { return catalog().config_entry(kind, service_) != nullptr; });
+  problem_.actions = {
+      routed ? command_action("Show where its calls are routed.", "routes show", service_)
+             : command_action("List the instances and their health.", "services show", service_)};
+  if (!target.empty()) {
+    conclude("no-instance", fmt::format("Calls to {} are routed to {}, which has no registered instance.",
+                                        service_, target));
+    suggest_service(target);
+  } else if (instances.empty()) {
     conclude("no-instance", fmt::format("{} has no registered instance.", service_));
+    suggest_service(service_);
     problem_.actions = {advice_action(fmt::format(
         "Register an instance of {}, or correct the name that {} calls.", service_, symptom_.source))};
   } else if (std::ranges::all_of(
@@ -388,29 +425,61 @@ bool SymptomDiagnosis::blame_missing_instances() {
     conclude("no-instance", fmt::format("Every instance of {} fails a health check.", service_));
     changes_.clear();
     problem_.actions = {command_action("List the instances and their health.", "services show", service_)};
+  } else if (!routed) {
+    conclude(
+        "no-instance",
+        fmt::format("The callers of {} found no healthy instance for the port that they call.", service_));
   } else {
     conclude(
         "no-instance",
         fmt::format("Calls to {} are routed to {} that has no healthy instance.", service_,
                     subset.value.empty() ? "a service, subset or port" : "a subset, " + subset.value + ","));
-    problem_.actions = {command_action("Show where its calls are routed.", "routes show", service_)};
   }
+  return true;
+}
+
+bool SymptomDiagnosis::waits() const {
+  return reason_.empty() ? takes_unusually_long(symptom_) : is_among(reason_, kTimeoutReasons);
+}
+
+bool SymptomDiagnosis::coincides_with(const Silence& silence) const {
+  return symptom_.since >= silence.since - model::kTrafficStep * 3 &&
+         symptom_.since <= silence.since + minutes(1) &&
+         symptom_.latest <= silence.latest + model::kTrafficStep * 2;
+}
+
+bool SymptomDiagnosis::blame_silent_dependency() {
+  if (!reason_.empty() && reason_ != "RESET_BY_DESTINATION" && !waits()) return false;
+  const auto silent = std::ranges::find_if(context_.dependencies, [this](const CalledService& called) {
+    return called.silence.unanswered && coincides_with(called.silence);
+  });
+  if (silent == context_.dependencies.end()) return false;
+  const model::Problem cause = unresponsive_problem(service_, silent->name, symptom_.since);
+  problem_.id = cause.id;
+  problem_.title = cause.title;
+  problem_.service = cause.service;
+  problem_.services.push_back(cause.service);
+  problem_.actions = cause.actions;
+  conclude(cause.rule, cause.cause);
+  dimension_ = "path";
   return true;
 }
 
 // A call is counted when it ends, so a dependency that hangs shows only as the absence of its calls.
 bool SymptomDiagnosis::blame_stalled_dependency() {
-  if (context_.stalled.empty() || !takes_unusually_long(symptom_) ||
-      !(reason_.empty() || is_among(reason_, kTimeoutReasons)))
-    return false;
-  const std::string& dependency = context_.stalled.front();
+  std::vector<std::string> stalled;
+  for (const CalledService& called : context_.dependencies) {
+    if (called.stalled) stalled.push_back(called.name);
+  }
+  if (stalled.empty() || !takes_unusually_long(symptom_) || !waits()) return false;
+  const std::string& dependency = stalled.front();
   conclude(
       "stalled",
       fmt::format(
           "{0} probably does not respond: {1} takes unusually long, and its calls to {0} no longer complete.",
-          name_list(context_.stalled), service_));
+          name_list(stalled), service_));
   problem_.id = "service " + dependency;
-  problem_.services.insert(problem_.services.end(), context_.stalled.begin(), context_.stalled.end());
+  problem_.services.insert(problem_.services.end(), stalled.begin(), stalled.end());
   if (catalog().has_service(service_) && !model::is_peer_key(service_))
     problem_.actions = {probe_action(service_, dependency)};
   dimension_ = "path";
@@ -518,18 +587,33 @@ void SymptomDiagnosis::blame_application() {
                                   instance_.value.empty() ? "" : " at " + instance_text()));
 }
 
+// The splitter that the event changed, if its canary was rolled back after the symptom began.
+const model::ConfigEntry* SymptomDiagnosis::rolled_back_canary(const model::ProblemEvent& event) const {
+  if (event.kind != "service-splitter") return nullptr;
+  const model::ConfigEntry* splitter = catalog().config_entry(model::ConfigKind::ServiceSplitter, event.name);
+  if (splitter == nullptr || !splitter->canary_status) return nullptr;
+  const model::CanaryStatus& status = *splitter->canary_status;
+  const bool rolled_back = status.state == model::CanaryState::RolledBack && !status.history.empty();
+  return rolled_back && status.history.back().at >= symptom_.since - model::kTrafficStep ? splitter : nullptr;
+}
+
 bool SymptomDiagnosis::concerns(const model::ProblemEvent& event) const {
   const auto names = [&](std::string_view name) {
     return has_name(event.services, name) || has_name(event.services, "*");
   };
   if (is_among(event.kind, "intention grant"))
-    return is_denial_reason(reason_) && names(service_) && names(symptom_.source);
+    return (is_denial_reason(reason_) && names(service_) && names(symptom_.source)) ||
+           (mistyped_ != nullptr && names(mistyped_->destination) && names(mistyped_->source));
+  if (event.kind == "check") return names(service_) && (host_.value.empty() || event.node == host_.value);
+  if (event.kind == "service" && event.action == "created" && instance_.stands_out)
+    return event.name == instance_.value;
   if (event.kind == "restart")
     return !event.node.empty() && (event.node == problem_.node || event.node == host_.value);
   if (reason_ == "UPSTREAM_LIMIT" && names(symptom_.source)) return true;
   // A route of another service that the caller uses may have redirected the calls to a missing service.
   if (is_among(event.kind, kRoutingKinds) && problem_.rule == "no-instance" &&
-      !catalog().has_service(service_) && has_name(context_.related, event.name))
+      !catalog().has_service(service_) &&
+      std::ranges::count(context_.related, event.name, &CalledService::name) > 0)
     return true;
   return names(service_);
 }
@@ -537,6 +621,15 @@ bool SymptomDiagnosis::concerns(const model::ProblemEvent& event) const {
 bool SymptomDiagnosis::can_cause(const model::ProblemEvent& event) const {
   if (!is_among(event.kind, changes_)) return false;
   if (only_latest_changes_ && event.time < symptom_.since - model::kTrafficStep) return false;
+  if (mistyped_ != nullptr && has_name(event.services, mistyped_->source) &&
+      has_name(event.services, mistyped_->destination))
+    return false;
+  // A rollback causes nothing, and a canary does not explain calls that still fail after it.
+  if (const model::ConfigEntry* splitter = rolled_back_canary(event);
+      splitter != nullptr &&
+      (event.change == splitter->modify_index ||
+       symptom_.latest > splitter->canary_status->history.back().at + model::kTrafficStep))
+    return false;
   const bool deleted = event.action == "deleted";
   if (event.kind != "service") return !deleted || is_among(problem_.rule, "denied no-instance authorizer");
   if (problem_.rule == "no-instance") return event.action != "created";
@@ -553,6 +646,10 @@ void SymptomDiagnosis::add_events() {
   std::stable_partition(events.begin(), events.end(), [&](const auto& event) { return can_cause(event); });
   if (!events.empty() && can_cause(events.front())) {
     blame_event(events.front());
+  } else if (problem_.rule == "instance" && !events.empty() && events.front().kind == "check" &&
+             events.front().time >= symptom_.since - kRegistrationLead) {
+    problem_.since = std::max(problem_.since, events.front().time);
+    problem_.cause += " This began just after the status of its check changed, as in a restart.";
   } else if (problem_.rule == "unknown") {
     problem_.cause +=
         " The cause is unknown: no single instance, path, dependency or change accounts for it.";
@@ -563,15 +660,23 @@ void SymptomDiagnosis::blame_event(const model::ProblemEvent& event) {
   const bool instance = event.kind == "service";
   std::string_view action = event.action;
   if (instance && action != "changed") action = action == "deleted" ? "deregistered" : "registered";
-  problem_.cause += fmt::format(" This began just after {} {} was {}.", instance ? "instance" : event.kind,
-                                event.name, action);
+  const bool rolled_back = rolled_back_canary(event) != nullptr;
+  problem_.since = std::max(problem_.since, event.time);  // a symptom is only timed to the start of its step
+  problem_.cause += rolled_back ? fmt::format(
+                                      " This began just after the canary of {} started to receive these "
+                                      "calls. It has been rolled back.",
+                                      event.name)
+                                : fmt::format(" This began just after {} {} was {}.",
+                                              instance ? "instance" : event.kind, event.name, action);
+  if (rolled_back)
+    problem_.actions = {advice_action("No action is needed: the canary no longer receives calls.")};
   if (problem_.rule == "unknown" ||
       (!instance && is_among(problem_.rule, "no-instance timeout subset instance path")))
     problem_.rule = "change";
   if (event.change == 0) return;
   const std::string number = std::to_string(event.change);
   problem_.actions.push_back(command_action("Review the change.", "history show", number));
-  if (!event.undoable ||
+  if (!event.undoable || rolled_back ||
       std::ranges::count(context_.input.events, event.change, &model::ProblemEvent::change) > 1)
     return;
   model::ProblemAction undo = command_action(fmt::format("Undo the change to {} {}.", event.kind, event.name),
@@ -585,13 +690,59 @@ void SymptomDiagnosis::blame_event(const model::ProblemEvent& event) {
   problem_.actions.insert(widens ? problem_.actions.end() : problem_.actions.begin(), std::move(undo));
 }
 
+// Adds what may help although it does not name a cause.
+void SymptomDiagnosis::add_hints() {
+  if (mistyped_ != nullptr) {
+    problem_.cause += fmt::format(" There is an intention {} -> {}; did you mean {} -> {}?",
+                                  mistyped_->source, mistyped_->destination, symptom_.source, service_);
+    problem_.named_services.insert(problem_.named_services.end(),
+                                   {mistyped_->source, mistyped_->destination});
+    add_name(problem_.named_kinds, "intention");
+  }
+  const auto instances =
+      std::ranges::count(symptom_.slices, model::TrafficDimension::Instance, &SliceTally::dimension);
+  if (instance_.stands_out && symptom_.kind == SymptomKind::Errors &&
+      !factor(model::TrafficDimension::Subset).stands_out &&
+      instance_.call_share * static_cast<double>(instances) < 0.6)
+    problem_.evidence.push_back(
+        fmt::format("The instance gets only {:.0f}% of the calls, probably because its callers have ejected "
+                    "it for failing.",
+                    100 * instance_.call_share));
+  if (problem_.rule == "change" || !(reason_.empty() || waits())) return;
+  std::vector<std::string> tcp;
+  std::vector<std::string> silent;
+  for (const CalledService& called : context_.dependencies) {
+    if (called.tcp) tcp.push_back(called.name);
+    if (waits() && coincides_with(called.silence)) silent.push_back(called.name);
+  }
+  if (tcp.empty()) return;
+  if (!silent.empty())
+    problem_.cause += fmt::format(
+        " Its traffic with {} stopped at the same time, as when all pooled connections wait for a lock.",
+        name_list(silent));
+  const std::vector<std::string>& suspects = silent.empty() ? tcp : silent;
+  problem_.named_services.insert(problem_.named_services.end(), suspects.begin(), suspects.end());
+  problem_.actions.push_back(advice_action(fmt::format(
+      "Also check {}, which {} calls over TCP: the mesh cannot see errors inside those connections.",
+      name_list(suspects), service_)));
+}
+
+// The caller's host from which the calls fail, if the source also runs elsewhere.
+std::string SymptomDiagnosis::probe_host() const {
+  if (!caller_host_.stands_out && !is_among(reason_, kNetworkReasons)) return {};
+  const std::vector<model::InstanceView> callers = catalog().instances_of(symptom_.source);
+  const auto there = std::ranges::count_if(
+      callers, [this](const auto& view) { return view.node->name == caller_host_.value; });
+  return there > 0 && there < std::ssize(callers) ? caller_host_.value : std::string();
+}
+
 void SymptomDiagnosis::add_general_actions() {
   std::vector<model::ProblemAction>& actions = problem_.actions;
   const bool registered = catalog().has_service(service_);
   const bool local = !model::is_peer_key(service_);
   const bool has_host = model::is_node_source(symptom_.source) || catalog().has_service(symptom_.source);
   if (registered && !reason_.empty() && has_host && !model::is_peer_key(symptom_.source))
-    actions.push_back(probe_action(symptom_.source, service_));
+    actions.push_back(probe_action(symptom_.source, service_, probe_host()));
   actions.push_back(command_action(fmt::format("Compare the calls by {}.", dimension_), "traffic", service_));
   actions.back().command += " --by " + dimension_;
   if (registered && local && reason_.empty())
@@ -618,26 +769,11 @@ model::Problem diagnose_symptom(const Symptom& symptom, const CauseContext& cont
   return SymptomDiagnosis(symptom, context).run();
 }
 
-model::Problem finding_problem(const HostFinding& found) {
-  const model::Finding& finding = found.finding;
-  model::Problem problem;
-  problem.id = "finding " + finding.check;
-  if (is_among(finding.check, "services protocol gateways peering")) problem.id += " " + finding.where;
-  problem.kind = "host";
-  problem.rule = "finding";
-  problem.severity = finding.level == model::FindingLevel::Error ? model::ProblemSeverity::Critical
-                                                                 : model::ProblemSeverity::Warning;
-  problem.node = found.node;
-  problem.since = found.since;
-  problem.named_nodes = {found.node};
-  problem.named_agents = {found.node};
-  problem.title = fmt::format("Doctor's {} check fails on {}", finding.check, found.node);
-  problem.cause = fmt::format("On {}, doctor's {} check reports: {}{}{}", found.node, finding.check,
-                              finding.where, finding.where.empty() ? "" : ": ", finding.what);
-  if (!finding.fix.empty())
-    problem.actions.push_back(advice_action(fmt::format("On {}: {}", found.node, finding.fix)));
-  problem.actions.push_back(doctor_action(found.node));
-  return problem;
+bool may_repair(const model::ProblemEvent& event, const Symptom& symptom) {
+  if (event.time <= symptom.latest - model::kTrafficReportWindow ||
+      !has_name(event.services, symptom.destination))
+    return false;
+  return is_among(event.kind, is_denial_reason(main_reason(symptom)) ? "intention grant" : kRoutingKinds);
 }
 
 bool precedes_problem(const model::ProblemEvent& event, WallTime since) {

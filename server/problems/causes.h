@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "server/problems/byte_flow.h"
 #include "server/problems/check_watch.h"
 #include "server/problems/problem_finder.h"
 #include "server/problems/symptom.h"
@@ -19,19 +20,28 @@ struct WorkingHosts {
   void note_blocked(const Symptom& symptom);
 };
 
+// A service that the destination of a symptom calls.
+struct CalledService {
+  std::string name;
+  bool tcp = false;
+  bool stalled = false;  // a steady flow of completed calls has nearly stopped
+  Silence silence;
+};
+
 struct CauseContext {
   const ProblemInput& input;
   const CheckWatch& checks;
   const WorkingHosts& working;
-  std::vector<std::string> sources;  // of the symptom, which may cover several pairs
-  std::vector<std::string> stalled;  // the destination's dependencies whose calls no longer complete
-  std::vector<std::string> related;  // the other services that the first source calls
+  std::vector<std::string> sources;         // of the symptom, which may cover several pairs
+  std::vector<CalledService> dependencies;  // of the destination
+  std::vector<CalledService> related;       // the services that the first source calls
 };
 
 // The result's ID is the key under which problems with the same cause merge. It has no callers yet.
 [[nodiscard]] model::Problem diagnose_symptom(const Symptom& symptom, const CauseContext& context);
 
-[[nodiscard]] model::Problem finding_problem(const HostFinding& found);
+// Whether the event is a change of routing or intentions that may have ended the symptom.
+[[nodiscard]] bool may_repair(const model::ProblemEvent& event, const Symptom& symptom);
 
 // Whether the event happened shortly before a problem that began in the step starting at `since`.
 [[nodiscard]] bool precedes_problem(const model::ProblemEvent& event, WallTime since);

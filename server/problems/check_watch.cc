@@ -27,6 +27,11 @@ bool has_usable_instance(const model::Catalog& catalog, std::string_view service
                              [](const auto& view) { return view.status != model::CheckStatus::Critical; });
 }
 
+std::string check_subject(const model::Check& check, std::string_view node) {
+  if (check.service_id.empty()) return fmt::format("Host {}", node);
+  return fmt::format("Instance {} of {} on {}", check.service_id, check.service_name, node);
+}
+
 }  // namespace
 
 void CheckWatch::update(const model::Catalog& catalog, WallTime now) {
@@ -45,7 +50,7 @@ void CheckWatch::update(const model::Catalog& catalog, WallTime now) {
     failing.lasting = true;
     changed = true;
   }
-  std::erase_if(recoveries_, [&](const auto& entry) { return now - entry.second > kRecoveryMemory; });
+  std::erase_if(recoveries_, [&](const auto& entry) { return now - entry.second.time > kRecoveryMemory; });
   std::erase_if(falls_, [&](const auto& entry) { return now - entry.second.back() > kFlapPeriod; });
   if (changed) describe(catalog);
 }
@@ -63,15 +68,26 @@ void CheckWatch::note_fall(const CheckKey& key, Failing& failing, WallTime now) 
   failing.lasting = true;
 }
 
+void CheckWatch::note_recovery(const Failing& failing, const model::Catalog& catalog, WallTime now) {
+  const model::Problem problem = describe(failing, catalog);
+  const std::string subject = check_subject(failing.check, failing.node);
+  std::string cause =
+      fmt::format("{} failed its check {}, which has since passed.", subject, failing.check.check_id);
+  if (problem.kind == "host")
+    cause = fmt::format("The agent on {} was down, and has since returned.", failing.node);
+  if (problem.rule == "maintenance") cause = subject + " was in maintenance mode, which has since ended.";
+  for (const std::string& service : failing.services) {
+    if (has_usable_instance(catalog, service))
+      recoveries_[service] = {now, failing.outage, problem.id, problem.rule, failing.node, cause};
+  }
+}
+
 void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
   for (auto& [key, failing] : failing_) {
     const model::Check* check = catalog.check(key.first, key.second);
     if (failing.recovered || (check != nullptr && check->status != model::CheckStatus::Passing)) continue;
     failing.recovered = now;
-    if (failing.check.status != model::CheckStatus::Critical) continue;
-    for (const std::string& service : failing.services) {
-      if (has_usable_instance(catalog, service)) recoveries_[service] = now;
-    }
+    if (failing.check.status == model::CheckStatus::Critical) note_recovery(failing, catalog, now);
   }
   for (const model::CheckStatus status : {model::CheckStatus::Critical, model::CheckStatus::Warning}) {
     for (const model::Check* check : catalog.checks_in(status)) {
@@ -128,7 +144,7 @@ void CheckWatch::describe(const model::Catalog& catalog) {
   }
   problems_.clear();
   std::map<std::string, bool> usable;
-  for (const auto& [key, failing] : failing_) {
+  for (auto& [key, failing] : failing_) {
     // The other checks of a host whose agent is down are stale.
     if (key.second != model::kSerfHealth && down.contains(failing.node)) continue;
     model::Problem problem = describe(failing, catalog);
@@ -137,6 +153,7 @@ void CheckWatch::describe(const model::Catalog& catalog) {
       if (added) at->second = has_usable_instance(catalog, service);
       if (at->second || failing.check.status != model::CheckStatus::Critical) continue;
       problem.severity = model::ProblemSeverity::Critical;
+      failing.outage = true;
       problem.evidence.push_back(fmt::format("{} has no healthy instance.", service));
     }
     problems_.push_back({std::move(problem), failing.lasting});
@@ -146,9 +163,7 @@ void CheckWatch::describe(const model::Catalog& catalog) {
 model::Problem CheckWatch::describe(const Failing& failing, const model::Catalog& catalog) {
   const model::Check& check = failing.check;
   const bool of_node = check.service_id.empty();
-  const std::string subject =
-      of_node ? fmt::format("Host {}", failing.node)
-              : fmt::format("Instance {} of {} on {}", check.service_id, check.service_name, failing.node);
+  const std::string subject = check_subject(check, failing.node);
   model::Problem problem;
   problem.id = of_node ? "node " + failing.node : "service " + check.service_name;
   problem.kind = "check";
@@ -219,9 +234,9 @@ const CheckProblem* CheckWatch::outage_of(std::string_view service, std::string_
   return best;
 }
 
-bool CheckWatch::recovered_after(std::string_view service, WallTime time) const {
+const CheckRecovery* CheckWatch::recovery_after(std::string_view service, WallTime time) const {
   const auto found = recoveries_.find(service);
-  return found != recoveries_.end() && found->second > time;
+  return found != recoveries_.end() && found->second.time > time ? &found->second : nullptr;
 }
 
 }  // namespace mesh::server

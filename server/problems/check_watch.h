@@ -13,6 +13,16 @@ struct CheckProblem {
   bool lasting = false;    // if false, it may be a restart and only serves to explain failing calls
 };
 
+// A service's critical check that passed again.
+struct CheckRecovery {
+  WallTime time;
+  bool ended_outage = false;  // the service had no healthy instance
+  std::string id;             // these are for the problem of the calls that failed meanwhile
+  std::string rule;
+  std::string node;
+  std::string cause;
+};
+
 class CheckWatch {
  public:
   void update(const model::Catalog& catalog, WallTime now);
@@ -21,8 +31,8 @@ class CheckWatch {
   // The problem that takes the service's instances out of load balancing; only those on `node`, unless it is
   // empty.
   [[nodiscard]] const CheckProblem* outage_of(std::string_view service, std::string_view node) const;
-  // Whether a critical check of the service or its hosts passed again after `time`.
-  [[nodiscard]] bool recovered_after(std::string_view service, WallTime time) const;
+  // Null unless a critical check of the service or its hosts passed again after `time`.
+  [[nodiscard]] const CheckRecovery* recovery_after(std::string_view service, WallTime time) const;
 
  private:
   struct Failing {
@@ -34,19 +44,21 @@ class CheckWatch {
     std::optional<WallTime> recovered;
     bool lasting = false;
     bool flapping = false;
+    bool outage = false;  // it has left a service without a healthy instance
   };
   using CheckKey = std::pair<std::string, std::string>;  // node ID and check ID
 
   void scan(const model::Catalog& catalog, WallTime now);
   void note_fall(const CheckKey& key, Failing& failing, WallTime now);
+  void note_recovery(const Failing& failing, const model::Catalog& catalog, WallTime now);
   void mark_lost_zones(const model::Catalog& catalog);
   void describe(const model::Catalog& catalog);
   [[nodiscard]] static model::Problem describe(const Failing& failing, const model::Catalog& catalog);
 
   std::pair<std::uint64_t, std::uint64_t> indexes_{};
   std::map<CheckKey, Failing> failing_;
-  std::map<CheckKey, std::vector<WallTime>> falls_;          // when each check recently turned critical
-  std::map<std::string, WallTime, std::less<>> recoveries_;  // by service
+  std::map<CheckKey, std::vector<WallTime>> falls_;               // when each check recently turned critical
+  std::map<std::string, CheckRecovery, std::less<>> recoveries_;  // by service
   std::vector<CheckProblem> problems_;
 };
 

@@ -113,7 +113,7 @@ void PairWindow::Episode::add_bad(const CallTally& step, SymptomKind kind, WallT
   good_calls = 0;
 }
 
-bool PairWindow::Episode::add_good(const CallTally& step, SymptomKind kind) {
+bool PairWindow::Episode::add_good(const CallTally& step, SymptomKind kind, bool flowing) {
   streak = 0;
   streak_bad = 0;
   if (!active) return false;
@@ -121,7 +121,10 @@ bool PairWindow::Episode::add_good(const CallTally& step, SymptomKind kind) {
   good_calls += step.calls;
   // Good calls prove a recovery only if several of them would have been bad before.
   const double share = (bad_calls(kind, last) + bad_calls(kind, previous)) / (last.calls + previous.calls);
-  if (good_steps < 2 || (good_calls * share < (critical ? 2 : 6) && good_steps < kPastSteps)) return false;
+  // A pool opens few connections, so its data has to serve as the proof.
+  const bool proven = good_calls * share >= (critical ? 2 : 6) || good_steps >= kPastSteps ||
+                      (flowing && (step.calls == 0 || share >= 0.5));
+  if (good_steps < 2 || !proven) return false;
   active = false;
   critical = false;
   return true;
@@ -130,8 +133,9 @@ bool PairWindow::Episode::add_good(const CallTally& step, SymptomKind kind) {
 void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_slices) {
   CallTally step;
   step.calls = pair_column(pair, model::TrafficColumn::Calls);
-  if (step.calls <= 0) return;
   step.errors = std::min(step.calls, pair_column(pair, model::TrafficColumn::Errors));
+  track_flow(pair, step);
+  if (step.calls <= 0 && !flow_.works()) return;
   for (const model::TrafficSlice& slice : pair.slices) {
     if (slice_is(slice, model::TrafficDimension::Instance)) step.retried += static_cast<float>(slice.retried);
   }
@@ -164,7 +168,23 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
   last_calls_ = step.calls;
 }
 
+void PairWindow::track_flow(const model::PairCounts& pair, const CallTally& step) {
+  using model::TrafficColumn;
+  if (pair_column(pair, TrafficColumn::Requests) > 0)
+    http_ = true;
+  else if (step.calls > step.errors)
+    http_ = false;
+  if (http_) {
+    flow_ = {};
+    return;
+  }
+  flow_.add({.sent = pair_column(pair, TrafficColumn::Sent),
+             .received = pair_column(pair, TrafficColumn::Received),
+             .only_closes = step.calls == 0 && pair_column(pair, TrafficColumn::Connections) > 0});
+}
+
 bool PairWindow::end_step(WallTime start) {
+  flow_.end_step(start);
   idle_steps_ = static_cast<std::uint16_t>(last_step_ == start ? 0 : idle_steps_ + 1);
   if (idle_steps_ == (last_calls_ >= kBusyCalls ? kBusyIdleSteps : kQuietIdleSteps)) {
     errors_ = {};
@@ -179,7 +199,7 @@ bool PairWindow::end_step(WallTime start) {
     high_error_steps_ = 0;
     high_slow_steps_ = 0;
   }
-  return idle_steps_ < kForgetPairSteps;
+  return idle_steps_ < kForgetPairSteps || flow_.unresponsive();
 }
 
 void PairWindow::judge_errors(const CallTally& step, WallTime start) {
@@ -190,11 +210,11 @@ void PairWindow::judge_errors(const CallTally& step, WallTime start) {
   const bool straggler = errors_.active && share < errors_.last.error_share() / 10;
   if (share < 0.005 || straggler) {
     outage_steps_ = 0;
-    if (errors_.add_good(step, SymptomKind::Errors)) {
+    if (errors_.add_good(step, SymptomKind::Errors, flow_.works())) {
       past_ = {};
       retries_ = {};
       // After an outage of the whole service, instances may still be ejected although they work.
-      if (errors_.previous.error_share() >= 0.8) outages_.clear();
+      if (errors_.previous.error_share() >= 0.8 || step.calls == 0) outages_.clear();
     }
     return;
   }
@@ -202,7 +222,9 @@ void PairWindow::judge_errors(const CallTally& step, WallTime start) {
   if (!errors_.critical && share >= 0.1 && errors_.last.error_share() < 0.05) errors_.since = start;
   errors_.add_bad(step, SymptomKind::Errors, start);
   // Callers that wait for failures complete fewer calls, so the missing successes count too.
-  const float lost = 1 - (step.calls - step.errors) / std::max(step.calls, usual_calls_);
+  float lost = 1 - (step.calls - step.errors) / std::max(step.calls, usual_calls_);
+  // A pool connects mostly while its destination is down, which would exaggerate a brief restart.
+  if (usual_calls_ < kBusyCalls) lost = std::min(lost, flow_.missing_share());
   outage_steps_ = share < 0.1 ? 0 : outage_steps_ + lost;
 
   const Outage* outage = confirmed_outage();
@@ -240,8 +262,8 @@ void PairWindow::judge_retries(const model::PairCounts& pair, const CallTally& s
   for (const model::TrafficSlice& slice : pair.slices) {
     if (is_restart_reason(slice)) retried -= static_cast<float>(slice.retried);
   }
-  if (retried < 0.05F * step.calls) {
-    retries_.add_good(step, SymptomKind::Retried);
+  if (retried <= 0 || retried < 0.05F * step.calls) {
+    retries_.add_good(step, SymptomKind::Retried, flow_.works());
     return;
   }
   retries_.add_bad(step, SymptomKind::Retried, start);
@@ -316,6 +338,7 @@ Symptom PairWindow::describe_avoided() const {
   Symptom out;
   out.kind = SymptomKind::Slow;
   out.instance_outage = true;
+  out.recovering = true;
   out.since = avoided_->since;
   out.latest = avoided_->latest;
   out.recent = {.calls = avoided_->calls, .slow = avoided_->slow};
@@ -345,7 +368,7 @@ void PairWindow::track_outages(const model::PairCounts& pair, const CallTally& s
     float down = failures / std::max(1.0F, failures + successes);
     // An ejected instance gets few attempts, so compare its successes with an even share of the calls.
     if (instance && failures > 0)
-      down = std::max(down, 1 - successes * static_cast<float>(instances) / step.calls);
+      down = std::max(down, 1 - successes * static_cast<float>(instances) / std::max(1.0F, step.calls));
     if (down < 0.1F) {
       if (found != outages_.end() && successes > 0) outages_.erase(found);
       continue;
@@ -406,6 +429,8 @@ Symptom PairWindow::describe(const Episode& episode, SymptomKind kind) const {
   out.ended = !episode.active && episode.streak == 0;
   out.critical = episode.critical;
   out.restart_like = kind == SymptomKind::Errors && restart_like_;
+  out.tcp = !http_;
+  out.recovering = episode.streak == 0;
   out.since = episode.since;
   out.latest = episode.latest;
   out.recent = episode.last;
@@ -452,7 +477,7 @@ std::vector<Symptom> PairWindow::symptoms() const {
 }
 
 bool PairWindow::stalled() const {
-  return usual_calls_ >= kBusyCalls && idle_steps_ < kQuietIdleSteps &&
+  return (http_ || flow_.silent()) && usual_calls_ >= kBusyCalls && idle_steps_ < kQuietIdleSteps &&
          (idle_steps_ > 0 || last_calls_ < usual_calls_ / 5);
 }
 

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "model/telemetry/traffic_history.h"
+#include "server/problems/byte_flow.h"
 #include "server/problems/symptom.h"
 
 namespace mesh::server {
@@ -13,7 +14,7 @@ class PairWindow {
  public:
   using Buckets = std::array<float, model::kTrafficLatencyBounds.size() + 1>;
 
-  // A recorded step with calls. Without `keep_slices`, the pair's symptoms have no common factors.
+  // A recorded step with traffic. Without `keep_slices`, the pair's symptoms have no common factors.
   void add(const model::PairCounts& pair, WallTime start, bool keep_slices);
   // Call it at the end of every recorded step. Returns false once the pair can be forgotten.
   [[nodiscard]] bool end_step(WallTime start);
@@ -22,6 +23,8 @@ class PairWindow {
   [[nodiscard]] std::vector<Symptom> symptoms() const;
   // Whether a steady flow of completed calls has nearly stopped.
   [[nodiscard]] bool stalled() const;
+  [[nodiscard]] bool is_tcp() const { return !http_; }
+  [[nodiscard]] const ByteFlow& flow() const { return flow_; }
   [[nodiscard]] std::size_t slice_count() const { return slices_.capacity() + outages_.capacity(); }
 
  private:
@@ -40,8 +43,8 @@ class PairWindow {
     bool critical = false;
 
     void add_bad(const CallTally& step, SymptomKind kind, WallTime start);
-    // Returns true if this step ends an active episode.
-    bool add_good(const CallTally& step, SymptomKind kind);
+    // Returns true if this step ends an active episode. `flowing`: TCP connections carried data in it.
+    bool add_good(const CallTally& step, SymptomKind kind, bool flowing = false);
   };
   // An instance or a caller's host whose attempts fail.
   struct Outage {
@@ -70,6 +73,7 @@ class PairWindow {
   };
   static constexpr std::size_t kPastSteps = 12;
 
+  void track_flow(const model::PairCounts& pair, const CallTally& step);
   void judge_errors(const CallTally& step, WallTime start);
   [[nodiscard]] bool has_lasting_errors() const;
   void judge_retries(const model::PairCounts& pair, const CallTally& step, WallTime start);
@@ -83,6 +87,7 @@ class PairWindow {
   [[nodiscard]] const Outage* confirmed_outage() const;
   [[nodiscard]] Symptom describe(const Episode& episode, SymptomKind kind) const;
 
+  ByteFlow flow_;
   Episode errors_;
   Episode slow_;
   Episode retries_;
@@ -103,6 +108,7 @@ class PairWindow {
   std::uint8_t high_error_steps_ = 0;
   std::uint8_t high_slow_steps_ = 0;
   bool restart_like_ = false;
+  bool http_ = false;
 };
 
 }  // namespace mesh::server

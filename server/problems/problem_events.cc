@@ -12,17 +12,35 @@ bool is_config_change(const model::HistoryEntry& entry) {
   return entry.table_id == model::kTableConfig || entry.table_id == model::kTableExtendedConfig;
 }
 
-std::vector<model::HistoryEntry> newest_history(const HistoryTable& history, model::HistoryPart part,
+bool is_policy_change(const model::HistoryEntry& entry) {
+  return is_config_change(entry) || entry.table_id == model::kTableIntentions ||
+         entry.table_id == model::kTableCluster;
+}
+
+bool is_registration(const model::HistoryEntry& entry) { return entry.table_id == model::kTableInstances; }
+
+bool is_check_change(const model::HistoryEntry& entry) {
+  return entry.table_id == model::kTableChecks && entry.before && entry.after;
+}
+
+// Each source has a separate limit, so that flapping checks cannot displace the other events.
+struct EventSource {
+  model::HistoryPart part;
+  bool (*includes)(const model::HistoryEntry&);
+};
+constexpr EventSource kEventSources[] = {{model::HistoryPart::Policy, is_policy_change},
+                                         {model::HistoryPart::Catalog, is_registration},
+                                         {model::HistoryPart::Catalog, is_check_change}};
+
+std::vector<model::HistoryEntry> newest_history(const HistoryTable& history, const EventSource& source,
                                                 WallTime since) {
-  const Bytes prefix = model::history_key(part);
+  const Bytes prefix = model::history_key(source.part);
   const auto& rows = history.rows().rows();
   std::deque<const model::HistoryEntry*> newest;
-  for (auto row = rows.lower_bound(model::history_key(part, since, 0, 0));
+  for (auto row = rows.lower_bound(model::history_key(source.part, since, 0, 0));
        row != rows.end() && row->first.starts_with(prefix); ++row) {
     const model::HistoryEntry& entry = *row->second.value;
-    const bool relevant = is_config_change(entry) || entry.table_id == model::kTableIntentions ||
-                          entry.table_id == model::kTableInstances || entry.table_id == model::kTableCluster;
-    if (!relevant || entry.time < since) continue;
+    if (!source.includes(entry) || entry.time < since) continue;
     newest.push_back(&entry);
     if (newest.size() > kProblemEventsMax) newest.pop_front();
   }
@@ -48,8 +66,12 @@ bool describe_config_change(const model::HistoryEntry& entry, model::ProblemEven
   if (*before != *after) return true;
   if (!after->canary_status || (old_status && old_status->weight == after->canary_status->weight))
     return false;
+  const model::CanaryStatus& status = *after->canary_status;
   event.summary =
-      fmt::format("The canary of {} moved to {:g}% of the calls.", event.name, after->canary_status->weight);
+      status.state == model::CanaryState::RolledBack
+          ? fmt::format("The canary of {} was rolled back.", event.name)
+          : fmt::format("The canary of {} {} {:g}% of the calls.", event.name,
+                        old_status && old_status->weight > 0 ? "moved to" : "started with", status.weight);
   return true;
 }
 
@@ -80,6 +102,15 @@ bool describe_registration(const model::HistoryEntry& entry, model::ProblemEvent
   return true;
 }
 
+bool describe_check_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
+  const auto before = decode<model::Check>(entry.before.value_or(""));
+  const auto after = decode<model::Check>(entry.after.value_or(""));
+  if (!before.ok() || !after.ok() || before->status == after->status) return false;
+  event.summary = fmt::format("Check {} on {} changed from {} to {}.", event.name, entry.node,
+                              enum_text(before->status), enum_text(after->status));
+  return true;
+}
+
 std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& entry) {
   auto subject = model::subject_of(entry);
   if (!subject.ok()) return std::nullopt;
@@ -96,6 +127,7 @@ std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& en
   if (entry.table_id == model::kTableIntentions) describe = describe_intention_change;
   if (entry.table_id == model::kTableCluster) describe = describe_cluster_change;
   if (entry.table_id == model::kTableInstances) describe = describe_registration;
+  if (entry.table_id == model::kTableChecks) describe = describe_check_change;
   if (!describe(entry, event)) return std::nullopt;
   return event;
 }
@@ -114,8 +146,8 @@ bool undo_would_succeed(const model::Catalog& catalog, std::span<const model::Hi
 std::vector<model::ProblemEvent> recent_changes(const model::Catalog& catalog, const HistoryTable& history,
                                                 WallTime since) {
   std::vector<model::ProblemEvent> events;
-  for (const model::HistoryPart part : {model::HistoryPart::Policy, model::HistoryPart::Catalog}) {
-    const std::vector<model::HistoryEntry> entries = newest_history(history, part, since);
+  for (const EventSource& source : kEventSources) {
+    const std::vector<model::HistoryEntry> entries = newest_history(history, source, since);
     for (const model::HistoryEntry& entry : entries) {
       std::optional<model::ProblemEvent> event = event_of_change(entry);
       if (!event) continue;

@@ -7,9 +7,10 @@
 namespace mesh::server {
 
 inline constexpr Duration kProblemEventPeriod = minutes(15);
-inline constexpr std::size_t kProblemEventsMax = 256;  // each of policy changes, registrations and restarts
+inline constexpr std::size_t kProblemEventsMax =
+    256;  // each of policy changes, registrations, check changes and restarts
 
-// The newest changes of intentions, configuration entries and instances since `since`, oldest first.
+// The newest changes of intentions, configuration entries, instances and checks since `since`, oldest first.
 // Summaries contain no values from configuration entries, because those can be secret.
 [[nodiscard]] std::vector<model::ProblemEvent> recent_changes(const model::Catalog& catalog,
                                                               const HistoryTable& history, WallTime since);

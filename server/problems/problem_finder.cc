@@ -7,6 +7,7 @@
 #include "server/problems/causes.h"
 #include "server/problems/pair_window.h"
 #include "server/problems/problem_text.h"
+#include "server/problems/standalone_problems.h"
 #include "server/problems/tracing.h"
 
 namespace mesh::server {
@@ -25,6 +26,7 @@ struct SymptomGroup {
   std::vector<std::string> sources;
   std::vector<model::AffectedCaller> callers;  // nearest first
   std::vector<std::string> services;
+  WallTime latest;  // start of the last step that showed any of them
   bool critical = false;
 };
 
@@ -69,6 +71,7 @@ void note_working_hosts(WorkingHosts& working, const model::PairCounts& pair) {
 
 void add_affected_caller(SymptomGroup& group, const Symptom& symptom) {
   group.critical = group.critical || symptom.critical;
+  group.latest = std::max(group.latest, symptom.latest);
   model::AffectedCaller& caller = group.callers.emplace_back();
   caller.name = symptom.source;
   caller.via = symptom.destination;
@@ -180,6 +183,20 @@ void add_preceding_events(model::Problem& problem, std::span<const model::Proble
   }
 }
 
+// A host that is down or unreachable also silences the connections to its services.
+void file_stalled_problem(ProblemsByKey& problems, model::Problem stalled, const model::Catalog& catalog) {
+  for (const model::InstanceView& view : catalog.instances_of(stalled.service)) {
+    const auto zone = view.node->meta.find(model::kZoneMeta);
+    for (const std::string& id :
+         {"node " + view.node->name, "zone " + (zone == view.node->meta.end() ? "" : zone->second)}) {
+      const auto known = problems.find(id);
+      if (known != problems.end() && is_among(known->second.rule, "agent-down unreachable-host zone"))
+        stalled.id = id;
+    }
+  }
+  file_problem(problems, std::move(stalled));
+}
+
 std::vector<model::Problem> rank_problems(ProblemsByKey& by_key) {
   std::vector<model::Problem> problems;
   problems.reserve(by_key.size());
@@ -198,18 +215,31 @@ std::vector<model::Problem> rank_problems(ProblemsByKey& by_key) {
 }  // namespace
 
 struct ProblemFinder::State {
-  // Either the services that `source` calls, or those of them whose calls have stalled.
-  [[nodiscard]] std::vector<std::string> dependencies(const std::string& source, bool only_stalled) const {
-    std::vector<std::string> names;
+  [[nodiscard]] std::vector<CalledService> dependencies(const std::string& source) const {
+    std::vector<CalledService> called;
     for (auto at = pairs.lower_bound({source, {}}); at != pairs.end() && at->first.first == source; ++at) {
-      if (!only_stalled || at->second.stalled()) names.push_back(at->first.second);
+      const PairWindow& window = at->second;
+      called.push_back({at->first.second, window.is_tcp(), window.stalled(), window.flow().last_silence()});
     }
-    return names;
+    return called;
+  }
+
+  // Whether two steps have passed without a bad call since a check recovered or a change was made.
+  [[nodiscard]] bool is_repaired(const SymptomGroup& group, const ProblemInput& input) const {
+    const Symptom& symptom = group.merged;
+    if (last_step < group.latest + model::kTrafficStep * 2) return false;
+    if (symptom.restart_like) {
+      const CheckRecovery* recovery =
+          checks.recovery_after(symptom.destination, symptom.latest - model::kTrafficStep);
+      if (recovery != nullptr && recovery->ended_outage) return true;
+    }
+    return symptom.recovering &&
+           std::ranges::any_of(input.events, [&](const auto& event) { return may_repair(event, symptom); });
   }
 
   // Whether the symptom was a restart, or ended when its instance recovered or was removed.
   [[nodiscard]] bool is_settled(const Symptom& symptom, const model::Catalog& catalog) const {
-    if (symptom.restart_like && checks.recovered_after(symptom.destination, symptom.latest) &&
+    if (symptom.restart_like && checks.recovery_after(symptom.destination, symptom.latest) != nullptr &&
         symptom.latest - symptom.since < kRestartEcho)
       return true;
     if (!symptom.instance_outage || model::is_peer_key(symptom.destination)) return false;
@@ -237,7 +267,8 @@ struct ProblemFinder::State {
   std::optional<WallTime> last_step;
   std::size_t slice_count = 0;
   WorkingHosts working;
-  std::vector<SymptomGroup> groups;  // as of the last step
+  std::vector<SymptomGroup> groups;          // as of the last step
+  std::vector<model::Problem> unresponsive;  // likewise
   CheckWatch checks;
 };
 
@@ -261,6 +292,7 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
     note_working_hosts(state.working, pair);
   }
   state.slice_count = 0;
+  state.unresponsive.clear();
   std::vector<Symptom> symptoms;
   for (auto at = state.pairs.begin(); at != state.pairs.end();) {
     if (!at->second.end_step(step->start)) {
@@ -268,11 +300,18 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
       continue;
     }
     state.slice_count += at->second.slice_count();
+    bool failing = false;
     for (Symptom& symptom : at->second.symptoms()) {
+      failing = failing || symptom.confirmed;
       symptom.source = at->first.first;
       symptom.destination = at->first.second;
       state.working.note_blocked(symptom);
       symptoms.push_back(std::move(symptom));
+    }
+    const ByteFlow& flow = at->second.flow();
+    if (flow.unresponsive() && !failing && state.unresponsive.size() < kFinderProblemsMax) {
+      const auto& [source, destination] = at->first;
+      state.unresponsive.push_back(unresponsive_problem(source, destination, flow.last_silence().since));
     }
     ++at;
   }
@@ -288,10 +327,10 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   std::vector<std::pair<const Symptom*, model::Problem>> diagnosed;
   for (const SymptomGroup& group : state.groups) {
     const Symptom& symptom = group.merged;
-    if (state.is_settled(symptom, input.catalog)) continue;
+    if (state.is_settled(symptom, input.catalog) || state.is_repaired(group, input)) continue;
     model::Problem problem = diagnose_symptom(
-        symptom, {input, state.checks, state.working, group.sources,
-                  state.dependencies(symptom.destination, true), state.dependencies(symptom.source, false)});
+        symptom, {input, state.checks, state.working, group.sources, state.dependencies(symptom.destination),
+                  state.dependencies(symptom.source)});
     if (group.critical) problem.severity = model::ProblemSeverity::Critical;
     problem.callers = group.callers;
     problem.services.insert(problem.services.end(), group.services.begin(), group.services.end());
@@ -300,11 +339,14 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
     diagnosed.emplace_back(&symptom, std::move(problem));
   }
   std::vector<model::Problem> delayed;
+  std::vector<model::Problem> stalled;
   for (auto& [symptom, problem] : diagnosed) {
     const bool vague = is_among(problem.rule, "unknown instance host path timeout");
     if (const SilentHost* host = vague ? state.delaying_host(*symptom, silent) : nullptr) {
       problem.id = host->problem_id;
       delayed.push_back(std::move(problem));
+    } else if (problem.rule == "stalled" && problem.service != symptom->destination) {
+      stalled.push_back(std::move(problem));
     } else {
       file_problem(problems, std::move(problem));
     }
@@ -316,6 +358,8 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
     add_preceding_events(problem, input.events);
     file_problem(problems, std::move(problem));
   }
+  stalled.insert(stalled.end(), state.unresponsive.begin(), state.unresponsive.end());
+  for (model::Problem& problem : stalled) file_stalled_problem(problems, std::move(problem), input.catalog);
   file_findings(problems, input);
   return rank_problems(problems);
 }

@@ -84,6 +84,20 @@ model::ProblemAction doctor_action(std::string_view node) {
   return action;
 }
 
+model::ProblemAction probe_action(const std::string& source, const std::string& destination,
+                                  std::string_view node) {
+  model::ProblemAction probe = command_action("Test each hop of the call.", "explain --probe", source);
+  probe.command += " " + shell_word(destination);
+  if (!node.empty()) {  // a plain command, because an action of the kind "probe" cannot name a host
+    probe.command += fmt::format(" --node {} --timeout 45s", shell_word(node));
+    return probe;
+  }
+  probe.kind = "probe";
+  probe.source = source;
+  probe.destination = destination;
+  return probe;
+}
+
 void merge_problem(model::Problem& into, const model::Problem& other) {
   into.severity = std::max(into.severity, other.severity);
   into.since = std::min(into.since, other.since);

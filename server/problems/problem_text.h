@@ -17,6 +17,9 @@ void add_name(std::vector<std::string>& names, std::string_view value);
                                                   std::string_view argument = {});
 [[nodiscard]] model::ProblemAction advice_action(std::string text);
 [[nodiscard]] model::ProblemAction doctor_action(std::string_view node);
+// Without `node`, the command selects any host of the source.
+[[nodiscard]] model::ProblemAction probe_action(const std::string& source, const std::string& destination,
+                                                std::string_view node = {});
 
 // Removes the digits that the finder's single-precision counts cannot support.
 [[nodiscard]] double rounded_figure(double value);

@@ -88,6 +88,7 @@ void add_slice(std::vector<SliceTally>& slices, const SliceTally& slice) {
 
 void merge_symptom(Symptom& into, const Symptom& other) {
   into.critical = into.critical || other.critical;
+  into.recovering = into.recovering && other.recovering;
   into.since = std::min(into.since, other.since);
   into.latest = std::max(into.latest, other.latest);
   into.recent.add(other.recent);

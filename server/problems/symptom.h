@@ -38,6 +38,8 @@ struct Symptom {
       false;  // one instance fails every attempt, while retries or ejection shield the callers
   bool critical = false;
   bool restart_like = false;  // a restart produces such failures too
+  bool tcp = false;           // a call is a connection, which may carry any number of requests
+  bool recovering = false;    // good calls have followed the last bad step
   WallTime since;
   WallTime latest;   // start of the last step that showed it
   CallTally recent;  // the last two steps that showed it

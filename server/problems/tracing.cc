@@ -34,18 +34,22 @@ double accounted_calls(const Symptom& caller, const SymptomTraits& above, const 
     return 0;
   if (lead > minutes(2) && !dependency.critical && !waits) return 0;
   if (!dependency.confirmed && lead > model::kTrafficStep * 2 && !dependency.restart_like) return 0;
-  if (!dependency.confirmed && dependency.latest + model::kTrafficStep * (waits ? 1 : 0) < caller.latest)
+  // While a pool waits to reconnect, any number of requests fail without a connection attempt.
+  const bool pool_down = dependency.tcp && std::chrono::abs(lead) <= model::kTrafficStep * 3 &&
+                         (dependency.critical || dependency.recent.error_share() >= 0.5);
+  if (!dependency.confirmed &&
+      dependency.latest + model::kTrafficStep * (waits || pool_down ? 1 : 0) < caller.latest)
     return 0;
   // If only one of the caller's hosts fails, the dependency must fail for that host in particular.
   if (above.host.stands_out && below.caller_host.value != above.host.value) return 0;
 
   const CallTally& calls = dependency.recent;
   const bool times_out = below.reason.ends_with("_TIMEOUT") || below.reason == "RESET_BY_SOURCE";
-  double count = std::max<double>(calls.slow, !waits || times_out ? calls.errors : 0);
+  double count = std::max<double>(calls.slow, !waits || times_out || pool_down ? calls.errors : 0);
   if (waits && times_out) count += calls.retried;
   const double needed = bad_calls(caller.kind, caller.recent) * (waits ? 0.2 : 0.4);
   // A circuit breaker rejects any number of calls while a few slow ones occupy it.
-  return count >= needed || above.reason == "UPSTREAM_LIMIT" ? count : 0;
+  return count >= needed || pool_down || above.reason == "UPSTREAM_LIMIT" ? count : 0;
 }
 
 // In a call cycle, the symptom that began first is the root.

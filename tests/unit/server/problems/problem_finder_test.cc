@@ -1,215 +1,8 @@
 #include "server/problems/problem_finder.h"
 
-#include <fmt/format.h>
-
-#include "server/problems/symptom.h"
-#include "tests/test.h"
+#include "tests/unit/server/problems/simulated_mesh.h"
 
 namespace mesh::server::problem_finder_test {
-
-using model::CheckStatus;
-using model::ProblemSeverity;
-using model::TrafficDimension;
-
-struct Call {
-  std::string source;
-  std::string destination;
-  std::string host;  // of the instance; empty if none was chosen
-  std::string caller_host;
-  std::string path;
-  std::string subset;
-  std::string reason;
-  std::string zone;
-  std::string retried_host;
-  std::string retried_reason = "CONNECT_REFUSED";
-  int grpc_status = 0;
-  bool responded = false;  // despite a reason
-  int number = 0;
-  int status = 200;
-  double took = 0.004;
-
-  [[nodiscard]] bool failed() const { return status >= 500 || grpc_status != 0 || !reason.empty(); }
-};
-using Fault = std::function<void(Call&)>;
-
-// edge calls web, web calls api, api calls db, and jobs calls mail. Each service runs on hosts a, b and c.
-// A pair makes 30 calls per step, and a call fails or waits if the call that it depends on does.
-class Mesh {
- public:
-  Mesh() {
-    for (const std::string host : {"a", "b", "c"}) {
-      model::Node node;
-      node.id = model::NodeId(host);
-      node.name = host;
-      node.meta[std::string(model::kZoneMeta)] = host == "a" ? "north" : "south";
-      put(model::kTableNodes, host, encode(node));
-      for (const std::string service : {"edge", "web", "api", "db", "jobs", "mail"}) {
-        model::ServiceInstance instance;
-        instance.node_id = node.id;
-        instance.id = fmt::format("{}-{}", service, host);
-        instance.name = service;
-        put(model::kTableInstances, model::key_on_node(host, instance.id), encode(instance));
-      }
-    }
-    for (int i = 0; i < 3; ++i) REQUIRE(step().empty());
-  }
-
-  // The fault applies to the calls numbered from `first` up to `last`.
-  const std::vector<model::Problem>& step(const Fault& fault = {}, int first = 0, int last = 30) {
-    auto traffic = std::make_shared<model::TrafficStep>();
-    traffic->start = now;
-    traffic->pairs.resize(4);
-    for (int number = 0; number < 30; ++number) {
-      const Fault& active = number >= first && number < last ? fault : none_;
-      const Call db = call(traffic->pairs[0], "api", "db", number, active, {});
-      const Call api = call(traffic->pairs[1], "web", "api", number, active, db);
-      call(traffic->pairs[2], "edge", "web", number, active, api);
-      call(traffic->pairs[3], "jobs", "mail", number, active, {});
-    }
-    finder.add_step(traffic);
-    return wait(seconds(10));
-  }
-
-  const std::vector<model::Problem>& wait(Duration time) {
-    now += time;
-    problems = finder.evaluate({catalog, findings, events, now});
-    return problems;
-  }
-
-  // The fault begins 3 s into a step and lasts through the next one.
-  model::Problem incident(const Fault& fault) {
-    REQUIRE(step(fault, 9).empty());
-    REQUIRE_EQ(step(fault).size(), 1U);
-    return problems[0];
-  }
-
-  // Without a service, it is the host's serfHealth.
-  void set_check(const std::string& host, const std::string& service, CheckStatus status) {
-    model::Check check;
-    check.node_id = model::NodeId(host);
-    check.check_id = service.empty() ? std::string(model::kSerfHealth) : service;
-    check.service_id = service.empty() ? "" : fmt::format("{}-{}", service, host);
-    check.service_name = service;
-    check.status = status;
-    put(model::kTableChecks, model::key_on_node(host, check.check_id), encode(check));
-  }
-
-  void set_peer(bool linked) {
-    const model::Peering peering{.name = "east", .id = "1", .remote = model::PeerSite{.cluster_id = "east"}};
-    put(model::kTablePeerings, peering.name, encode(peering));
-    model::MeshGateway gateway{.node_id = model::NodeId("a")};
-    if (linked) gateway.linked_peers = {peering.name};
-    put(model::kTableMeshGateways, "a", encode(gateway));
-  }
-
-  void change(std::string kind, std::string name, std::vector<std::string> services) {
-    model::ProblemEvent& event = events.emplace_back();
-    event.time = now + seconds(2);
-    event.kind = std::move(kind);
-    event.name = std::move(name);
-    event.action = "changed";
-    event.services = std::move(services);
-    event.change = 40 + events.size();
-    event.undoable = true;
-  }
-
-  void find(const std::string& host, const std::string& check) {
-    findings.push_back(
-        {host, {model::FindingLevel::Error, check, "here", "it is broken", "Repair it."}, now});
-  }
-
-  ProblemFinder finder;
-  model::Catalog catalog;
-  std::vector<HostFinding> findings;
-  std::vector<model::ProblemEvent> events;
-  std::vector<model::Problem> problems;
-  WallTime now{hours(500'000)};
-
- private:
-  void put(model::TableId table, Bytes key, Bytes value) {
-    REQUIRE(catalog.change({table, std::move(key), std::move(value)}, ++index_).ok());
-  }
-
-  static model::TrafficSlice& slice(model::PairCounts& pair, TrafficDimension dimension,
-                                    const std::string& value) {
-    for (model::TrafficSlice& known : pair.slices) {
-      if (known.dimension == static_cast<std::uint32_t>(dimension) && known.value == value) return known;
-    }
-    model::TrafficSlice& added = pair.slices.emplace_back();
-    added.dimension = static_cast<std::uint32_t>(dimension);
-    added.value = value;
-    added.latencies.resize(model::kTrafficLatencyBounds.size() + 1);
-    return added;
-  }
-
-  static void count(model::PairCounts& pair, const Call& done) {
-    const auto& bounds = model::kTrafficLatencyBounds;
-    const auto bucket =
-        static_cast<std::size_t>(std::ranges::lower_bound(bounds, done.took) - bounds.begin());
-    pair.source = done.source;
-    pair.destination = done.destination;
-    pair.counts.resize(model::TrafficColumn::End);
-    ++pair.counts[model::TrafficColumn::Calls];
-    ++pair.counts[model::TrafficColumn::Latency + bucket];
-    if (done.failed()) ++pair.counts[model::TrafficColumn::Errors];
-    const auto add = [&](TrafficDimension dimension, const std::string& value) {
-      if (value.empty()) return;
-      model::TrafficSlice& part = slice(pair, dimension, value);
-      ++part.calls;
-      ++part.latencies[bucket];
-      if (done.failed()) ++part.errors;
-    };
-    const auto instance = [&](const std::string& host) {
-      return fmt::format("{0}/{1}-{0}", host, done.destination);
-    };
-    if (!done.host.empty()) add(TrafficDimension::Instance, instance(done.host));
-    add(TrafficDimension::Host, done.host);
-    add(TrafficDimension::CallerHost, done.caller_host);
-    add(TrafficDimension::Path, done.path);
-    add(TrafficDimension::Subset, done.subset);
-    add(TrafficDimension::Reason, done.reason);
-    add(TrafficDimension::Zone, done.zone);
-    if (done.grpc_status != 0)
-      add(TrafficDimension::Status, fmt::format("grpc-{}", done.grpc_status));
-    else if (done.reason.empty() || done.responded)
-      add(TrafficDimension::Status, std::to_string(done.status));
-    if (done.retried_host.empty()) return;
-    ++slice(pair, TrafficDimension::Instance, instance(done.retried_host)).retried;
-    ++slice(pair, TrafficDimension::Host, done.retried_host).retried;
-    if (!done.retried_reason.empty()) ++slice(pair, TrafficDimension::Reason, done.retried_reason).retried;
-  }
-
-  static Call call(model::PairCounts& pair, std::string source, std::string destination, int number,
-                   const Fault& fault, const Call& dependency) {
-    Call made;
-    made.source = std::move(source);
-    made.destination = std::move(destination);
-    made.number = number;
-    // Each tier balances in a different order.
-    const int rotation = made.destination == "db" ? 0 : made.destination == "api" ? 1 : 2;
-    made.host = std::string(1, "abc"[(number + rotation * (number / 3)) % 3]);
-    made.caller_host = std::string(1, "abc"[number / 3 % 3]);
-    made.path = number % 4 == 0 ? "/refunds" : "/orders";
-    made.status = dependency.failed() ? 502 : number == 7 ? 404 : 200;
-    made.took = dependency.took;
-    if (fault) fault(made);
-    count(pair, made);
-    return made;
-  }
-
-  Fault none_;
-  std::uint64_t index_ = 0;
-};
-
-bool names(const model::Problem& problem, std::string_view text) {
-  return (problem.title + " " + problem.cause).find(text) != std::string::npos;
-}
-
-Fault fail_with(const char* service, const char* reason) {
-  return [=](Call& call) {
-    if (call.destination == service) call.reason = reason;
-  };
-}
 
 TEST_CASE("problems: a stopped service is one problem that includes its callers, and it clears") {
   Mesh mesh;
@@ -649,6 +442,102 @@ TEST_CASE("problems: a token sees no name that it cannot read") {
 
   model::Rights mail = reading("mail", false);
   EXPECT(visible_problems(mesh.problems, mail).empty());
+}
+
+TEST_CASE("problems: the probe runs on the host whose calls fail") {
+  Mesh mesh;
+  const model::Problem problem = mesh.incident([](Call& call) {
+    if (call.caller_host == "b" && call.destination == "mail") call.reason = "HOST_TIMEOUT";
+  });
+  EXPECT(advises(problem, "meshctl explain --probe jobs mail --node b"));
+}
+
+TEST_CASE("problems: a canary that was rolled back needs no action, and its problem clears") {
+  Mesh mesh;
+  const Fault canary = [](Call& call) {
+    if (call.destination != "mail") return;
+    call.subset = call.host == "b" ? "v2" : "v1";
+    if (call.host == "b") call.status = 500;
+  };
+  const Fault baseline = [](Call& call) {
+    if (call.destination == "mail" && call.host == "b") call.host = "a";
+  };
+  mesh.change("service-splitter", "mail", {"mail"});
+  mesh.step(canary);
+  mesh.change("service-splitter", "mail", {"mail"});
+  model::ConfigEntry splitter{.kind = model::ConfigKind::ServiceSplitter, .name = "mail"};
+  splitter.canary_status = {.state = model::CanaryState::RolledBack,
+                            .history = {{.at = mesh.events[1].time}}};
+  splitter.modify_index = mesh.events[1].change;
+  mesh.configure(splitter);
+  REQUIRE_EQ(mesh.step([&](Call& call) { (call.number < 9 ? canary : baseline)(call); }).size(), 1U);
+  EXPECT(names(mesh.problems[0], "the canary of mail started"));
+  EXPECT(names(mesh.problems[0], "rolled back"));
+  EXPECT(mesh.problems[0].actions.at(0).text.starts_with("No action is needed"));
+  EXPECT(advises(mesh.problems[0], "history show 41"));
+  EXPECT(mesh.problems[0].since == mesh.events[0].time);
+  SUBCASE("the errors end") {
+    mesh.step(baseline);
+    EXPECT(mesh.step(baseline).empty());
+  }
+  SUBCASE("the errors continue") {
+    mesh.step(canary);
+    EXPECT_FALSE(advises(mesh.step(canary).at(0), "No action"));
+  }
+}
+
+TEST_CASE("problems: a restarted instance lists its own events, and its ejection is mentioned") {
+  Mesh mesh;
+  for (const char* host : {"a", "b"}) {
+    mesh.change("check", "alive", {"mail"});
+    mesh.events.back().node = host;
+  }
+  const Fault ejected = [](Call& call) {
+    if (call.destination != "mail" || call.host != "b") return;
+    if (call.number < 9)
+      call.status = 500;
+    else
+      call.host = "a";
+  };
+  mesh.step(ejected);
+  const model::Problem problem = mesh.step(ejected).at(0);
+  REQUIRE_EQ(problem.events.size(), 1U);
+  EXPECT_EQ(problem.events[0].node, "b");
+  EXPECT(names(problem, "as in a restart"));
+  EXPECT(problem.evidence.back().find("ejected") != std::string::npos);
+}
+
+TEST_CASE("problems: a mistyped name is pointed out") {
+  Mesh mesh;
+  SUBCASE("in a route") {
+    model::ConfigEntry resolver{.kind = model::ConfigKind::ServiceResolver, .name = "mail"};
+    resolver.redirect.service = "mial";
+    mesh.configure(resolver);
+    const model::Problem problem = mesh.incident(fail_with("mail", "NO_HEALTHY_INSTANCE"));
+    EXPECT(names(problem, "routed to mial, which has no registered instance. Did you mean mail?"));
+    EXPECT(advises(problem, "routes show mail"));
+  }
+  SUBCASE("in an intention") {
+    std::string source = "jobs";
+    std::string destination = "mail";
+    SUBCASE("source") { source = "jbos"; }
+    SUBCASE("destination") { destination = "mial"; }
+    mesh.allow(source, destination);
+    mesh.change("intention", "mistyped", {destination, source});
+    const model::Problem problem = mesh.incident(fail_with("mail", "DENIED_BY_DEFAULT"));
+    EXPECT(names(problem, fmt::format("{} -> {}; did you mean jobs -> mail?", source, destination)));
+    EXPECT_EQ(problem.events.size(), 1U);
+    EXPECT_FALSE(advises(problem, "history undo"));
+  }
+}
+
+TEST_CASE("problems: the title does not follow a share of errors around 50%") {
+  Mesh mesh;
+  const Fault errors = [](Call& call) {
+    if (call.destination == "mail") call.status = 500;
+  };
+  const std::string title = mesh.incident(errors).title;
+  for (const int last : {14, 14, 16, 16}) EXPECT_EQ(mesh.step(errors, 0, last).at(0).title, title);
 }
 
 }  // namespace mesh::server::problem_finder_test

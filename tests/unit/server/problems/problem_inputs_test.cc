@@ -22,6 +22,20 @@ TEST_CASE("only the latest change of an intention is an undoable event") {
   EXPECT(recent_changes(state.catalog(), state.history(), state.time() + seconds(1)).empty());
 }
 
+TEST_CASE("a change of a check's status is an event") {
+  Applier applier;
+  model::InitCommand init = first_init();
+  init.level = 2;
+  applier.run(init);
+  model::RegisterCommand body = registration("n");
+  body.checks = {{.check_id = "c"}};
+  applier.run(body);
+  applier.run(model::CheckUpdateCommand{"n", "c", model::CheckStatus::Passing, "fine"});
+  const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+  REQUIRE_EQ(std::ranges::count(events, "check", &model::ProblemEvent::kind), 1);
+  EXPECT_EQ(events.back().summary, "Check c on n changed from critical to passing.");
+}
+
 TEST_CASE("a server that is down is a problem, and critical without failure tolerance") {
   std::vector<model::ServerStatus> servers;
   for (const char* name : {"a", "b", "c", "d", "e"})
