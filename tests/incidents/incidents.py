@@ -11,6 +11,7 @@ class Incident(NamedTuple):
     affected: str  # services that must not be shown as healthy
     commands: tuple = ()  # the beginnings of meshctl commands that must be printed, and are therefore run
     seconds: int = 30  # within which the cause should be named
+    clears: int = 240  # seconds within which the list must be empty after the repair
 
 
 def splits(**weights):

@@ -15,7 +15,7 @@ from wide_mesh import WideMesh
 from harness import Failed, Steps, expect, wait_until
 
 PATIENCE_SECONDS = 120
-BASELINE_SECONDS = 40  # of healthy traffic, before a service can be called slow
+BASELINE_SECONDS = 40  # of healthy traffic, before a service can be called slow or frozen
 # A diagnostic command may report a failure (1) or a denial (4), and `timeout` ends one that streams (124).
 COMMAND_STATUSES = (0, 1, 4, 124)
 
@@ -46,13 +46,13 @@ class Investigation:
     def __init__(self, mesh, verbose):
         self.mesh, self.verbose, self.prompt = mesh, verbose, 0
 
-    def await_calm(self):
+    def await_calm(self, seconds=2 * PATIENCE_SECONDS):
         def calm():
             found = self.mesh.problems()
             statuses = set(self.mesh.statuses().values())
             return not found["Problems"] and not found["Stale"] and statuses == {"passing"}
         try:
-            wait_until("calm", calm, 2 * PATIENCE_SECONDS, 1)
+            wait_until("calm", calm, seconds, 1)
         except Failed:
             raise Failed(f"the list does not clear: {summary(self.mesh.problems()['Problems'])}") from None
 
@@ -99,7 +99,7 @@ class Investigation:
             self.run_commands(problems[:len(incident.causes)], incident.commands)
         finally:
             self.mesh.repair()
-            self.await_calm()
+            self.await_calm(incident.clears)
         return f"{took:.0f} s, {summary(problems)}"
 
     def mostly_prompt(self, count):
@@ -152,7 +152,7 @@ def main():
                        lambda: test.rolling_restarts(options.healthy_minutes))
         elif calm:
             for incident in incidents:
-                if "slow" in incident.name:
+                if re.search("slow|frozen", incident.name):
                     time.sleep(BASELINE_SECONDS)
                 steps.step(incident.name, lambda: test.investigate(incident))
             if options.timed:

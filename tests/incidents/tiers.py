@@ -49,6 +49,10 @@ WIDE_SERVICES = {
     "importer": (0, "a", "http", False, {"/": [("archive", "/files")]}),
     "archive": (3, "b", "http", True, {"/files": []}),
     "shop": (3, "ab", "http", True, {"/cart": []}),
+    "auditor": (0, "cd", "http", False, {"/": [("syslog", None)]}),
+    "buyer": (0, "a", "http", False, {"/": [("basket", "/items")]}),
+    "basket": (2, "b", "http", False, {"/items": [("cache", "pool")]}),
+    "cache": (3, "a", "tcp", True, {}),
 }
 ALL_SERVICES = {**SERVICES, **WIDE_SERVICES}
 PORTS = {name: port for port, name in enumerate(ALL_SERVICES, 7000)}

@@ -4,13 +4,15 @@ usage: tiers_app.py FAULTS PLANS
 
 PLANS is a JSON list with one object per instance: "id", "uid", "port", "protocol", "tier", "calls"
 (by request path, a list of [upstream port, target]) and "rate" (how often per second it makes each call on
-its own). A target is a path, a gRPC method, null for a TCP echo, "send" for a one-way message or "probe" for
-a connection without data. FAULTS is a JSON file with the current misbehavior of each instance.
+its own). A target is a path, a gRPC method, null for a TCP echo, "pool" for an echo on a long-lived
+connection, "send" for a one-way message or "probe" for a connection without data. FAULTS is a JSON file
+with the current misbehavior of each instance.
 """
 
 import asyncio
 import base64
 import contextlib
+import functools
 import importlib
 import json
 import os
@@ -23,14 +25,49 @@ import sys
 import time
 
 CALL_SECONDS = 4
+RECONNECT_SECONDS = 3
 # A well-formed token that no key verifies.
 JWT = ".".join(base64.urlsafe_b64encode(part).decode().rstrip("=")
                for part in (b'{"alg":"EdDSA","kid":"retired"}', b'{"sub":"shop"}', bytes(64)))
 BROKEN = (OSError, asyncio.IncompleteReadError, asyncio.TimeoutError)
 
 
+@functools.cache
+class Pool:
+    """One connection per port. As in a Redis client, it is pipelined and outlives a request's timeout."""
+
+    def __init__(self, port):
+        self.writer, self.waiting = None, {}
+        self.task = asyncio.create_task(self.stay_connected(port))
+
+    async def stay_connected(self, port):
+        while True:
+            with contextlib.suppress(*BROKEN):
+                reader, self.writer = await asyncio.open_connection("127.0.0.1", port)
+                with contextlib.closing(self.writer):
+                    while True:
+                        if echoed := self.waiting.get(await reader.readuntil(b"\n")):
+                            echoed.set()
+            self.writer = None
+            await asyncio.sleep(RECONNECT_SECONDS)
+
+    async def echo(self):
+        if not self.writer:
+            raise ConnectionError("the pool is not connected")
+        line = f"{time.monotonic_ns()}\n".encode()
+        self.waiting[line] = asyncio.Event()
+        try:
+            self.writer.write(line)
+            await self.waiting[line].wait()
+        finally:
+            del self.waiting[line]
+
+
 async def exchange(port, path):
     """Returns the HTTP status, or 200 after a TCP exchange. `port` may be HOST:PORT."""
+    if path == "pool":
+        await Pool(port).echo()
+        return 200
     host, _, port = str(port).rpartition(":")
     reader, writer = await asyncio.open_connection(host or "127.0.0.1", int(port))
     with contextlib.closing(writer):

@@ -4,7 +4,8 @@ import base64
 import json
 import time
 
-from incidents import AGENT, LISTENER, Incident
+from incidents import AGENT, LISTENER, Incident, splits
+from harness import wait_until
 
 UNAVAILABLE, INTERNAL = 14, 13  # gRPC statuses
 KEY_SET = {"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}
@@ -48,6 +49,20 @@ def three_faults(mesh):
     mesh.misbehave("redis", down=True)
     mesh.misbehave("ledger", status=INTERNAL)
     mesh.deny("client", "search")
+
+
+def outage_has_just_ended(mesh):
+    mesh.misbehave("cache", down=True)
+    time.sleep(50)  # longer than a restart
+    mesh.repair()
+
+
+def canary_is_rolled_back(mesh):
+    tolerant = {"ServiceSubset": "v2", "Steps": [50, 100], "Interval": "10m", "MaxErrorIncrease": 100}
+    mesh.configure("service-splitter", "catalog", Splits=splits(v1=100, v2=0), Canary=tolerant)
+    mesh.misbehave("catalog-b", status=500)
+    wait_until("the canary's errors are a problem", lambda: mesh.problems()["Problems"], 60, 1)
+    mesh.server.ctl("canary", "abort", "catalog")
 
 
 WIDE_INCIDENTS = [
@@ -115,6 +130,17 @@ WIDE_INCIDENTS = [
              [["archive", "check"]], "archive", ("services show archive", "health --state critical")),
     Incident("a check warns", lambda mesh: mesh.misbehave("archive", overloaded=True),
              [["archive", "warning"]], "archive", ("health --state warning",)),
+    Incident("a service with pooled connections stops", lambda mesh: mesh.misbehave("cache", down=True),
+             [["cache", f"check|{LISTENER}"]], "cache basket", clears=50),
+    Incident("an outage has just ended", outage_has_just_ended, [["cache", "has since passed"]], "",
+             clears=50),
+    Incident("a service with pooled connections is frozen", lambda mesh: mesh.misbehave("cache", mute=True),
+             [["cache", "receives none"]], "cache basket", clears=50),
+    Incident("one host of a caller is blocked",
+             lambda mesh: mesh.firewall("a", "input", "ip saddr 10.77.0.13 tcp dport 8303 drop"),
+             [["host-c", "reach"]], "auditor", ("explain --probe auditor syslog --node host-c",)),
+    Incident("a canary is rolled back", canary_is_rolled_back, [["canary of catalog", "rolled back"]], "",
+             ("history show",), clears=50),
     Incident("three unrelated faults", three_faults,
              [["redis", LISTENER], ["ledger", "13"], ["search", "intention"]], "redis catalog ledger client"),
 ]

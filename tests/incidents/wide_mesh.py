@@ -2,7 +2,8 @@
 
 teller -> ledger (gRPC)                  visitor (outside) -> edge (gateway) -> shop
 cron -> reports (a call every 5 s)       importer (idle) -> archive
-indexer -> search (from zone south)
+indexer -> search (from zone south)      buyer -> basket -> cache (a pooled TCP connection)
+auditor (on two hosts) -> syslog
 shipping -> rates (in peer east), syslog (one-way), postgres (port probes)
 """
 
