@@ -107,10 +107,14 @@ void FlowTable::make_room() {
   const auto is_remote = [](const auto& row) { return is_peer_key(row.first.source); };
   const bool spare_local = static_cast<std::size_t>(std::ranges::count_if(rows_, is_remote)) >= rows_max_ / 2;
   const auto rank = [&](const auto& row) { return std::pair(spare_local && !is_remote(row), row.second.flow.last_seen); };
-  const auto oldest = std::min_element(rows_.begin(), rows_.end(), [&](const auto& a, const auto& b) { return rank(a) < rank(b); });
-  rows_.erase(oldest);
+  std::vector<std::pair<std::pair<bool, WallTime>, Rows::iterator>> ranked;
+  ranked.reserve(rows_.size());
+  for (auto row = rows_.begin(); row != rows_.end(); ++row) ranked.emplace_back(rank(*row), row);
+  // Evicting a batch spreads the cost of this scan over many new rows.
+  const auto end = ranked.begin() + static_cast<std::ptrdiff_t>(std::max<std::size_t>(1, ranked.size() / 32));
+  std::nth_element(ranked.begin(), end, ranked.end(), [](const auto& a, const auto& b) { return a.first < b.first; });
+  for (auto row = ranked.begin(); row != end; ++row, ++left_out_) rows_.erase(row->second);
   gone_at_ = ++revision_;
-  ++left_out_;
 }
 
 void FlowTable::forget(WallTime before) {

@@ -75,6 +75,16 @@ TEST_CASE("a full table loses what was not seen for longest, and says so") {
   EXPECT_EQ(table.rows()[0].source, "web1");
 }
 
+TEST_CASE("a large table evicts its oldest rows in batches") {
+  FlowTable table(320);
+  for (int n = 1; n <= 330; ++n) table.add(request("web" + std::to_string(n), "api", "GET", "/", n));
+  EXPECT_EQ(table.size(), 320u);
+  table.add(request("web331", "api", "GET", "/", 331));
+  EXPECT_EQ(table.size(), 311u);
+  EXPECT_EQ(table.left_out(), 20u);
+  for (const Flow& flow : table.rows()) EXPECT(std::stoi(flow.source.substr(3)) > 20);
+}
+
 TEST_CASE("proposed intentions allow what got through, as narrowly as it is known") {
   const Proposal made = propose({request("web", "api", "GET", "/v1/items"), request("web", "api", "POST", "/v1/items"), request("web", "api", "GET", "/v1/items/{}"),
                                         request("web", "api", "GET", "/v1/items/new"), refused(request("web", "api", "DELETE", "/v1/items/{}")), connection("web", "db"),
