@@ -286,7 +286,7 @@ bool SymptomDiagnosis::blame_check() {
   problem_.node = cause.node;
   if (agent_down) problem_.title = cause.title;
   conclude(cause.rule, cause.cause);
-  merge_problem(problem_, cause);
+  merge_details(problem_, cause);  // a host may have thousands of services, each with a symptom
   return true;
 }
 

@@ -99,12 +99,16 @@ model::ProblemAction probe_action(const std::string& source, const std::string& 
 }
 
 void merge_problem(model::Problem& into, const model::Problem& other) {
+  append_items(into.services, other.services);
+  merge_details(into, other);
+}
+
+void merge_details(model::Problem& into, const model::Problem& other) {
   into.severity = std::max(into.severity, other.severity);
   into.since = std::min(into.since, other.since);
   into.has_traffic = into.has_traffic || other.has_traffic;
   if (other.cause != into.cause) into.evidence.push_back(other.cause);
   append_items(into.evidence, other.evidence);
-  append_items(into.services, other.services);
   append_items(into.callers, other.callers);
   append_items(into.events, other.events);
   append_items(into.actions, other.actions);

@@ -26,6 +26,8 @@ void add_name(std::vector<std::string>& names, std::string_view value);
 
 // Adds what `other` knows to `into`, which keeps its title and cause.
 void merge_problem(model::Problem& into, const model::Problem& other);
+// The same, without the services that `other` affects.
+void merge_details(model::Problem& into, const model::Problem& other);
 // Removes duplicates and applies the limits on lists and texts.
 void trim_problem(model::Problem& problem);
 
