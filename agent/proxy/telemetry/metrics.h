@@ -70,7 +70,7 @@ struct ProxyMetrics {
   Gauge panics;                      // services all of whose instances are used since too few are healthy
   Gauge binds_failed;                // listeners of upstreams that could not be opened
   std::atomic<std::size_t> open_now{0};  // both directions of `open`, for who has to read it
-  std::atomic<bool> any_bind_failed{false};
+  mutable std::atomic<bool> any_bind_failed{false};
 };
 
 // Handles for one direction and pair of names.
