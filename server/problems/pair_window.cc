@@ -141,9 +141,9 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
   }
   if (step.errors > 0) {
     const bool was_restart_like = std::exchange(restart_like_, fails_like_restart(pair, step.errors));
-    // Another kind of failure, or one after a clean step, is a new incident even if the last has not cleared.
-    const bool differs = was_restart_like != restart_like_ || errors_.good_calls >= kBusyCalls;
-    if (errors_.critical && differs && step.error_share() >= 0.1) errors_.since = start;
+    // Another kind of failure is a new incident, even if the last has not cleared.
+    if (errors_.critical && was_restart_like != restart_like_ && step.error_share() >= 0.1)
+      errors_.since = start;
   }
 
   const std::size_t slow_bucket = judge_latency(pair, step, start);
@@ -220,6 +220,7 @@ void PairWindow::judge_errors(const CallTally& step, WallTime start) {
   }
   // A sharp rise is a new incident, which earlier stray errors must not backdate.
   if (!errors_.critical && share >= 0.1 && errors_.last.error_share() < 0.05) errors_.since = start;
+  if (errors_.critical && errors_.good_calls >= kBusyCalls) errors_.since = start;  // after a clean step
   errors_.add_bad(step, SymptomKind::Errors, start);
   // Callers that wait for failures complete fewer calls, so the missing successes count too.
   float lost = 1 - (step.calls - step.errors) / std::max(step.calls, usual_calls_);

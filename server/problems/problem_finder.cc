@@ -250,6 +250,16 @@ struct ProblemFinder::State {
            catalog.instance(catalog.node_id_of(node), id) == nullptr;
   }
 
+  // Calls that still fail well after an outage has ended have a new cause, which the outage must not
+  // backdate.
+  [[nodiscard]] Symptom since_last_outage(Symptom symptom) const {
+    const CheckRecovery* recovery = checks.recovery_after(symptom.destination, symptom.since);
+    if (recovery != nullptr && recovery->ended_outage &&
+        recovery->time + model::kTrafficStep <= symptom.latest)
+      symptom.since = recovery->time + model::kTrafficStep;
+    return symptom;
+  }
+
   // Packet loss also delays the calls that do not time out, so it explains the waits of other pairs.
   [[nodiscard]] const SilentHost* delaying_host(const Symptom& symptom,
                                                 std::span<const SilentHost> silent) const {
@@ -328,9 +338,10 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   for (const SymptomGroup& group : state.groups) {
     const Symptom& symptom = group.merged;
     if (state.is_settled(symptom, input.catalog) || state.is_repaired(group, input)) continue;
-    model::Problem problem = diagnose_symptom(
-        symptom, {input, state.checks, state.working, group.sources, state.dependencies(symptom.destination),
-                  state.dependencies(symptom.source)});
+    model::Problem problem =
+        diagnose_symptom(state.since_last_outage(symptom),
+                         {input, state.checks, state.working, group.sources,
+                          state.dependencies(symptom.destination), state.dependencies(symptom.source)});
     if (group.critical) problem.severity = model::ProblemSeverity::Critical;
     problem.callers = group.callers;
     problem.services.insert(problem.services.end(), group.services.begin(), group.services.end());

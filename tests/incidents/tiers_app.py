@@ -73,7 +73,7 @@ async def exchange(port, path):
     with contextlib.closing(writer):
         if path in ("send", "probe"):
             writer.write(b"log line\n" if path == "send" else b"")
-            await asyncio.sleep(random.choice((0.1, 1.5)))
+            await asyncio.sleep(random.choice((0.6, 1.5)))
             return 200
         if path is None:
             writer.write(b"ping\n")

@@ -8,6 +8,7 @@ shipping -> rates (in peer east), syslog (one-way), postgres (port probes)
 """
 
 import json
+import signal
 from pathlib import Path
 
 from tiers import ALL_SERVICES, RATE, Tiers
@@ -52,7 +53,7 @@ class WideMesh(Tiers):
 
     def move_gateway_to_a_used_port(self):
         other = self.on["b"].host.start(["python3", "-m", "http.server", str(EDGE_PORT + 1)], "other")
-        self.repairs.callback(other.stop)
+        self.repairs.callback(other.stop, signal.SIGTERM)
         wait_until("the other server listens", lambda: open_port(self.on["b"].host, EDGE_PORT + 1), 20)
         self.write_gateway("shop", EDGE_PORT + 1)
         self.repairs.callback(self.write_gateway, "shop")

@@ -173,6 +173,23 @@ TEST_CASE("problems: a change is blamed only if it fits the symptom") {
   }
 }
 
+TEST_CASE("problems: a bad change right after an outage is blamed, although the errors never paused") {
+  Mesh mesh;
+  const Fault unrouted = [](Call& call) {
+    if (call.destination != "mail") return;
+    call.reason = "NO_HEALTHY_INSTANCE";
+    call.host.clear();
+  };
+  for (const char* host : {"a", "b", "c"}) mesh.set_check(host, "mail", CheckStatus::Critical);
+  for (int i = 0; i < 4; ++i) mesh.step(unrouted);
+  for (const char* host : {"a", "b", "c"}) mesh.set_check(host, "mail", CheckStatus::Passing);
+  mesh.wait(Duration{});
+  mesh.change("service-router", "mail", {"mail"});
+  for (int i = 0; i < 3; ++i) mesh.step(unrouted);
+  REQUIRE(!mesh.problems.empty());
+  EXPECT(names(mesh.problems[0], "just after service-router mail"));
+}
+
 TEST_CASE("problems: a dependency does not explain refused connections") {
   Mesh mesh;
   const Fault both = [](Call& call) {
