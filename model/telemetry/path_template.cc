@@ -1,6 +1,7 @@
 #include "model/telemetry/path_template.h"
 
 #include <algorithm>
+#include <array>
 #include <set>
 #include <utility>
 
@@ -18,23 +19,38 @@ constexpr std::size_t kSegmentBytesMax = 64;
 // As is_id() has it, but for what needs to look at a segment twice.
 constexpr std::string_view kIdRegex = R"((?:[\d-]+|[\da-fA-F-]{8,}|(?:[^/\d]*\d){4}[^/]*|[^/]+@[^/]*))";
 
-bool is_id(std::string_view segment) {
-  std::size_t digits = 0, hex = 0, dashes = 0;
-  for (const char c : segment) {
-    digits += is_digit(c) ? 1 : 0;
-    hex += hex_value(c) >= 0 ? 1 : 0;
-    dashes += c == '-' ? 1 : 0;
-  }
+// The kinds of character in a segment, as bits. Each request's path is scanned, so this is a table.
+constexpr unsigned kPathDigit = 1;
+constexpr unsigned kPathHexLetter = 2;
+constexpr unsigned kPathDash = 4;
+constexpr unsigned kPathAtSign = 8;
+constexpr unsigned kPathSemicolon = 16;
+constexpr unsigned kPathOther = 32;
+constexpr auto kPathCharKinds = [] {
+  std::array<std::uint8_t, 256> kinds{};
+  kinds.fill(kPathOther);
+  for (const char c : std::string_view("0123456789")) kinds[static_cast<unsigned char>(c)] = kPathDigit;
+  for (const char c : std::string_view("abcdefABCDEF")) kinds[static_cast<unsigned char>(c)] = kPathHexLetter;
+  kinds['-'] = kPathDash;
+  kinds['@'] = kPathAtSign;
+  kinds[';'] = kPathSemicolon;
+  return kinds;
+}();
+
+bool is_id(std::string_view segment, unsigned kinds) {
+  if ((kinds & kPathAtSign) != 0 && segment.find('@', 1) != segment.npos) return true;
+  if ((kinds & kPathDigit) == 0) return false;
+  const auto only = [kinds](unsigned allowed) { return (kinds & ~allowed) == 0; };
   const std::size_t size = segment.size();
-  if (segment.find('@', 1) != segment.npos) return true;
-  if (digits == 0) return false;
-  const bool number = digits + dashes == size, uuid = size == kUuidBytes && dashes == 4 && hex + dashes == size;
-  return number || uuid || (size >= 8 && hex == size) || (size >= 16 && digits >= 4);
+  if (only(kPathDigit | kPathDash) || (size >= 8 && only(kPathDigit | kPathHexLetter))) return true;
+  if (size >= 16 && std::ranges::count_if(segment, is_digit) >= 4) return true;
+  return size == kUuidBytes && only(kPathDigit | kPathHexLetter | kPathDash) && std::ranges::count(segment, '-') == 4;
 }
 
-std::string_view templated(std::string_view segment) {
-  if (segment.size() > kSegmentBytesMax || segment == kRest || segment.starts_with('{') || segment.find(';') != segment.npos) return kAny;
-  return is_id(segment) ? kId : segment;
+// Empty if the segment stays as it is.
+std::string_view placeholder_of(std::string_view segment, unsigned kinds) {
+  if (segment.size() > kSegmentBytesMax || segment == kRest || segment.starts_with('{') || (kinds & kPathSemicolon) != 0) return kAny;
+  return is_id(segment, kinds) ? kId : std::string_view();
 }
 
 // The segment from `at` on; `at` is then behind the slash after it, beyond the end if there is none.
@@ -144,16 +160,22 @@ std::string regex_of(std::string_view path_template) {
 }  // namespace
 
 void append_path_template(std::string& out, std::string_view path) {
-  const std::size_t begin = out.size();
-  std::size_t depth = 0;
-  for (std::size_t at = 1; at <= path.size();) {
-    const std::string_view segment = templated(next_segment(path, at));
-    if (++depth > kTemplateDepthMax || out.size() - begin + segment.size() + 1 > kTemplateBytesMax) {
-      (out += '/').append(kRest);
+  std::array<char, kTemplateBytesMax> text;
+  std::size_t size = 0, depth = 0;
+  for (std::size_t at = 1; at <= path.size(); ++at) {
+    const std::size_t begin = at;
+    unsigned kinds = 0;
+    for (; at < path.size() && path[at] != '/'; ++at) kinds |= kPathCharKinds[static_cast<unsigned char>(path[at])];
+    std::string_view segment = path.substr(begin, at - begin);
+    if (const std::string_view placeholder = placeholder_of(segment, kinds); !placeholder.empty()) segment = placeholder;
+    if (++depth > kTemplateDepthMax || size + segment.size() + 1 > text.size()) {
+      (out.append(text.data(), size) += '/').append(kRest);
       return;
     }
-    (out += '/').append(segment);
+    text[size++] = '/';
+    size += segment.copy(text.data() + size, segment.size());
   }
+  out.append(text.data(), size);
 }
 
 bool covers(std::string_view whole, std::string_view part) {
