@@ -18,8 +18,8 @@
 #include "agent/proxy/service_loader.h"
 #include "agent/proxy/tcp/tcp_pool.h"
 #include "agent/proxy/telemetry/call_tally.h"
-#include "agent/proxy/telemetry/response_history.h"
 #include "agent/proxy/telemetry/canary_tally.h"
+#include "agent/proxy/telemetry/response_history.h"
 #include "agent/proxy/telemetry/taps.h"
 
 namespace mesh::proxy {

@@ -79,7 +79,8 @@ model::CallEnd HttpCall::end(ReasonCode reason, Duration elapsed) const {
 }
 
 ServiceName HttpCall::backend(model::CallResult result) const {
-  const ServiceName& attempted = failed_attempt_ && !instances_.has_chosen() ? failed_attempt_->service : service();
+  const ServiceName& attempted =
+      failed_attempt_ && !instances_.has_chosen() ? failed_attempt_->service : service();
   // A fault or a limit ends a request before its backend is selected.
   if (result != model::CallResult::Succeeded && attempted == calls_.from_.destination && way() != nullptr &&
       !(way()->acts && answers_itself(*way()->acts)))
@@ -88,7 +89,8 @@ ServiceName HttpCall::backend(model::CallResult result) const {
 }
 
 // A call counts at its source, unless that reports to another cluster.
-void HttpCall::tally(const model::CallEnd& ended, model::CallResult result, const ServiceName* gateway_backend) const {
+void HttpCall::tally(const model::CallEnd& ended, model::CallResult result,
+                     const ServiceName* gateway_backend) const {
   const HttpOrigin& from = calls_.from_;
   if (from.direction == Direction::Inbound && !from.source.is_remote()) return;
   const MeshEndpoint* chosen = instances_.has_chosen() ? &instances_.endpoint() : nullptr;
