@@ -82,8 +82,9 @@ def history(build: str) -> None:
             agent.enter(server)
         wait_until("all certificates", lambda: destination.curl("http://127.0.0.1:8500/metrics")[1].count(
             "meshd_certificate_expires_seconds{service=") >= SERVICES, 300, pause=5)
-        before = peak = server.daemon.memory_mib()
-        cpu_before = server.daemon.cpu_seconds()
+        leader: Any = server.daemon
+        before = peak = leader.memory_mib()
+        cpu_before = leader.cpu_seconds()
         for caller in callers:
             caller.host.start(["python3", "-c", CALLER, str(SERVICES), str(HISTORY_MINUTES * 10)], "caller")
         for _ in range(HISTORY_MINUTES * 2):
@@ -91,8 +92,8 @@ def history(build: str) -> None:
             pairs = len(read(server, "traffic/history?since=5m")["Pairs"])
             read(server, "traffic/history?since=24h&service=service-1&by=path")
             problems = read(server, "problems")["Problems"]
-            peak = max(peak, server.daemon.memory_mib("VmHWM"))
-        cpu = (server.daemon.cpu_seconds() - cpu_before) / (HISTORY_MINUTES * 60)
+            peak = max(peak, leader.memory_mib("VmHWM"))
+        cpu = (leader.cpu_seconds() - cpu_before) / (HISTORY_MINUTES * 60)
     print_table(f"A server with the traffic of {SERVICES:,} services, over {HISTORY_MINUTES} minutes",
                 ["Pairs", "RSS before (MiB)", "Peak growth (MiB)", "Share of a core", "Problems"],
                 [[f"{pairs:,}", f"{before:.0f}", f"{peak - before:.0f}", f"{cpu:.1%}", str(len(problems))]])
