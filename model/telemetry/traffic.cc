@@ -43,7 +43,7 @@ void add_gateway_series(std::map<PairKey, FlowSums>& pairs, const MetricSeries& 
 // The gateway metrics have a listener's requests by backend. Only its rejected connections remain its own.
 bool is_counted_by_backend(const MetricSeries& series) {
   if (!is_gateway_listener(series.label("destination"))) return false;
-  TrafficCounts counts;
+  TrafficCounts counts{};
   count_traffic(counts, series.name, series.label("reason"), 1);
   return counts[TrafficColumn::NotConnected] == 0;
 }
