@@ -192,7 +192,12 @@ class AgentFaults(History):
         self.manager = Manager(self.agent)
 
     def steps(self):
-        return [self.start, self.hot_restart, self.graceful_replacement, self.stop, self.blocked_rpc_port]
+        return [self.start, self.warm_up, self.hot_restart, self.graceful_replacement, self.stop,
+                self.blocked_rpc_port]
+
+    def warm_up(self):
+        """Within 20 s of an election, a restart turns its step into a gap."""
+        wait_until("three recorded steps", lambda: len(self.history()["Series"]) >= 3, 90, pause=1)
 
     def count(self):
         history = self.history(destination="counted")
