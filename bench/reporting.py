@@ -24,6 +24,7 @@ CALLERS = 3
 HISTORY_MINUTES = 12  # includes a ten-minute rollup
 GROWTH_MIB_MAX = 64
 
+RESOLVER = "import socket, sys; [socket.gethostbyname(f'service-{n}.mesh') for n in range(int(sys.argv[1]))]"
 # Calls each service about every ten seconds, on a new path each time; one call in 100 gets a 404.
 CALLER = """
 import resource, socket, sys, time
@@ -82,6 +83,8 @@ def history(build: str) -> None:
             agent.enter(server)
         wait_until("all certificates", lambda: destination.curl("http://127.0.0.1:8500/metrics")[1].count(
             "meshd_certificate_expires_seconds{service=") >= SERVICES, 300, pause=5)
+        for caller in callers:  # their subscriptions are not part of the history
+            caller.host.run(["python3", "-c", RESOLVER, str(SERVICES)], timeout=600)
         leader: Any = server.daemon
         before = peak = leader.memory_mib()
         cpu_before = leader.cpu_seconds()
