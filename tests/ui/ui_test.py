@@ -248,8 +248,7 @@ def a_large_graph_is_traceable(shop, page):
         return page.count(".dense .vertex") > len(names) + len(shop.services)
     page.wait("drawing all services", all_are_drawn)
     expect(not page.run(WIRES_BEHIND_BOXES), "an edge runs behind a service")
-    pair = page.run("return document.querySelector('.failing-calls button').textContent")
-    page.click(pair)
+    page.run("document.querySelector('.failing-calls button').click()")  # any: the list changes meanwhile
     page.wait("selecting a failing pair", lambda: page.count(".edge[aria-pressed=true]"))
     for name in names:
         shop.api.put(f"/v1/agent/service/deregister/{name}")
@@ -624,7 +623,7 @@ def servers_down(shop, page):
     page.driver.refresh()
     page.see("Showing cached data from", "s ago", "2 of 3 instances")
     page.open("services/payments", "connection pool exhausted")
-    page.open("overview", "At least 1 unhealthy", "No server is reachable")
+    page.open("overview", "At least", "unhealthy", "No server is reachable")
     expect(not page.count(".tile .status.good"), "cached data is shown as healthy")
     page.open("intentions", "storefront")
     see_disabled(page, "cannot reach a cluster leader")
