@@ -38,6 +38,13 @@ bool is_dns_name(std::string_view name) {
   }
 }
 
+bool is_agent_name(std::string_view name) {
+  if (name.empty() || name.size() > kDnsNameMax || name.front() == '-') return false;
+  // DNS drops a final dot, so "a." would be confused with "a".
+  if (name.front() == '.' || name.back() == '.' || name.find("..") != std::string_view::npos) return false;
+  return std::ranges::all_of(name, [](char c) { return is_label_char(c) || c == '_' || c == '.'; });
+}
+
 bool is_ip(const std::string& text) {
   in6_addr buffer{};
   if (text.find('\0') != std::string::npos) return false;

@@ -15,6 +15,11 @@ inline constexpr std::size_t kServiceNameMax = 255;  // bytes, names that are no
 [[nodiscard]] bool is_dns_label(std::string_view name);
 // One or more such labels with dots between them, at most 253 letters.
 [[nodiscard]] bool is_dns_name(std::string_view name);
+// Whether an agent can have this node name: at most 253 letters, digits, hyphens, underscores and dots, with no
+// hyphen first and no empty part between dots. Nodes without an agent only need to pass name_fault().
+[[nodiscard]] bool is_agent_name(std::string_view name);
+inline constexpr std::string_view kAgentNameRule =
+    "use at most 253 letters, digits, hyphens and underscores, with single dots between them and no hyphen first";
 // An IPv4 or IPv6 address, without brackets or a port.
 [[nodiscard]] bool is_ip(const std::string& text);
 // Labels that the DNS tree uses itself: service node query addr virtual connect ingress.
