@@ -29,5 +29,6 @@ template <std::uint32_t Level>
   requires(Level > 3)  // the checks of the earlier levels are frozen
 inline constexpr Feature kSecuritySince{Level, OlderAgents::Excluded};
 inline constexpr Feature kOptionalSince4{4, OlderAgents::FieldDropped};
+inline constexpr Feature kLimitSince4{4, OlderAgents::FieldDropped};  // the writer is warned if it is dropped
 
 }  // namespace mesh

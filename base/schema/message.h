@@ -66,6 +66,7 @@ inline constexpr FieldFlags kOutput = 8;      // written to JSON; ignored when r
 inline constexpr FieldFlags kShorthand = 16;  // the field that a bare text stands for where the message is expected
 inline constexpr FieldFlags kBare = 32;       // only field of its message, whose JSON form is this field's own
 inline constexpr FieldFlags kEmptyNull = 64;  // JSON writes null for an empty value
+inline constexpr FieldFlags kOpaque = 128;    // untyped in Consul: a number may be quoted, and only a strict reader rejects a bad value
 
 // For a message that has several kinds: the kinds that accept a field. All zero: every kind.
 using FieldOwners = std::array<std::uint8_t, 3>;

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "base/schema/message.h"
+#include "base/text/integer.h"
 
 namespace mesh {
 
@@ -113,8 +114,16 @@ class TreeReader {
         fault(view.name_mark(i), "given twice, in two spellings");
       }
       seen.push_back(row);
+      const std::size_t faults_before = faults_.size();
       if (!row->has(kOutput)) field(*row, row->in(message), view.value(i));
+      if (row->has(kOpaque) && !options_.strict && faults_.size() != faults_before) ignore_invalid(*row, row->in(message));
     }
+  }
+
+  void ignore_invalid(const FieldRow& row, void* member) {
+    if (row.container != nullptr) row.container->clear(member);
+    if (options_.may_ignore != nullptr && ignored_.size() < kTreeFaultsMax) ignored_.push_back(std::move(faults_.back()));
+    faults_.pop_back();
   }
 
   static bool is_idle(std::string_view name, View value, const FieldRow* row) {
@@ -180,7 +189,11 @@ class TreeReader {
       case FieldKind::Message: return message(row.element->message(), element, view);
       case FieldKind::Bool: return number(row, element, view, view.typed().boolean());
       case FieldKind::Int: return number(row, element, view, view.typed().integer());
-      case FieldKind::Uint: return number(row, element, view, view.typed().unsigned_integer());
+      case FieldKind::Uint: {
+        std::optional<std::uint64_t> parsed = view.typed().unsigned_integer();
+        if (!parsed && row.has(kOpaque)) parsed = parse_integer<std::uint64_t>(view.text().value_or(""));
+        return number(row, element, view, parsed);
+      }
       case FieldKind::Double: return real(row, element, view);
       case FieldKind::Interval:
         if (View::kNumbersAreNanoseconds && view.integer()) return number(row, element, view, view.integer());

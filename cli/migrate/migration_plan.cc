@@ -230,9 +230,9 @@ void omit_optional_settings(const model::Catalog& mesh, Converted& wanted) {
   for (auto& [name, item] : wanted.items) {
     if (!item.entry || !model::has_optional_settings(*item.entry)) continue;
     model::Command put = model::make_command(model::ConfigPutCommand{.entry = std::move(*item.entry)});
-    if (model::enables_direct_dialing(put))
+    if (const std::string lost = model::effective_optional_settings(put); !lost.empty())
       wanted.report(MigrationSeverity::Note, name,
-                    "DialedDirectly is not copied until every host is upgraded and the command level is 4");
+                    "not copied until every host is upgraded and the command level is 4: " + lost);
     model::drop_optional_settings(put);
     item.entry = std::move(put.config_put()->entry);
   }

@@ -59,21 +59,13 @@ constexpr std::string_view kInertEntryFields[] = {"AccessLogs",
                                                   "HandshakeTimeoutMs",
                                                   "Hash",
                                                   "LeastRequestConfig",
-                                                  "LocalConnectTimeoutMs",
                                                   "LocalIdleTimeoutMs",
-                                                  "LocalRequestTimeoutMs",
-                                                  "MaxInboundConnections",
-                                                  "MaxRequestHeadersKB",
                                                   "MeshGateway",
                                                   "OutboundListenerPort",
                                                   "PrioritizeByLocality",
                                                   "RingHashConfig",
                                                   "TransparentProxy",
                                                   "XDSFetchTimeoutMs"};
-
-// Here, the gateway's service-defaults entry sets these for each listener.
-constexpr std::string_view kIngressServiceLimits[] = {"MaxConcurrentRequests", "MaxConnections",
-                                                      "MaxPendingRequests", "PassiveHealthCheck"};
 
 // These replace a listener or cluster, and can contain any filter or destination.
 constexpr std::string_view kEnvoyOverrides[] = {"envoy_bootstrap_json_tpl", "envoy_cluster_json",
@@ -95,6 +87,7 @@ std::string tenancy_error(const UnknownField& field) {
 }  // namespace
 
 std::string unsafe_to_ignore(const MessageTable& table, const UnknownField& field) {
+  if (table.name == "SidecarConfig") return {};  // free-form in Consul
   if (lists_field(kNamespaceFields, field.name) || lists_field(kPartitionFields, field.name) ||
       lists_field(kPeerFields, field.name))
     return tenancy_error(field);
@@ -118,9 +111,7 @@ bool is_inert_entry_field(const MessageTable& table, std::string_view name, std:
   if (table.name == "ProxyConfig" && name == "bind_address") return text == "0.0.0.0";
   if (table.name == "UpstreamSettings" && same_spelling(name, "Protocol")) return true;
   if (table.name == "ConfigEntry" && same_spelling(name, "Peering")) return true;  // always through gateways
-  if (table.name == "ConfigEntry" && (same_spelling(name, "Defaults") || same_spelling(name, "Status")))
-    return true;  // an ingress-gateway's limits, and what Consul reports about a gateway or route
-  if (table.name == "IngressService" && lists_field(kIngressServiceLimits, name)) return true;
+  if (table.name == "ConfigEntry" && same_spelling(name, "Status")) return true;  // of a gateway or route
   if (table.name == "ServiceFailover" && same_spelling(name, "Policy")) return true;  // order by locality
   if (same_spelling(name, "Mode")) return text == "direct" || text == "transparent";
   if (same_spelling(name, "MutualTLSMode")) return text == "strict";

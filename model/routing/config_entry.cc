@@ -41,6 +41,7 @@ MESH_MESSAGE_TABLE(RateLimitLevel, MESH_RATE_LIMIT_LEVEL_FIELDS)
 MESH_MESSAGE_TABLE(RateLimits, MESH_RATE_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(UpstreamLimits, MESH_UPSTREAM_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(PassiveHealthCheck, MESH_PASSIVE_HEALTH_CHECK_FIELDS)
+MESH_MESSAGE_TABLE(GatewayDefaults, MESH_GATEWAY_DEFAULTS_FIELDS)
 MESH_MESSAGE_TABLE(UpstreamSettings, MESH_UPSTREAM_SETTINGS_FIELDS)
 MESH_MESSAGE_TABLE(UpstreamConfig, MESH_UPSTREAM_CONFIG_FIELDS)
 MESH_MESSAGE_TABLE(ProxyConfig, MESH_PROXY_CONFIG_FIELDS)
@@ -237,12 +238,7 @@ void balancer_faults(const LoadBalancer& balancer, Faults& faults) {
 void upstream_faults(std::string_view at, const UpstreamSettings& settings, Faults& faults) {
   if (settings.limits && settings.limits->max_pending_requests == 0U)
     faults.add("{}.Limits.MaxPendingRequests 0 would block the first connection; use at least 1", at);
-  if (!settings.passive_health_check) return;
-  const PassiveHealthCheck& check = *settings.passive_health_check;
-  for (const auto& [field, percent] : {std::pair("EnforcingConsecutive5xx", check.enforcing_consecutive_5xx), std::pair("MaxEjectionPercent", check.max_ejection_percent)})
-    if (percent.value_or(0) > kPercent) faults.add("{}.PassiveHealthCheck.{} {} is not a valid percentage", at, field, *percent);
-  faults.duration(fmt::format("{}.PassiveHealthCheck.Interval", at), check.interval, kPassiveTimeMin, kPassiveTimeMax);
-  faults.duration(fmt::format("{}.PassiveHealthCheck.BaseEjectionTime", at), check.base_ejection_time, kPassiveTimeMin, kPassiveTimeMax);
+  passive_check_faults(at, settings.passive_health_check, faults);
 }
 
 void upstreams_faults(const UpstreamConfig& config, Faults& faults) {
@@ -347,6 +343,14 @@ void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& 
     if (!is_host_pattern(host)) faults.add("{}: {} is not a valid host name; write it as shop.example.com or *.example.com, without a port", at, host.substr(0, 64));
 }
 
+void passive_check_faults(std::string_view at, const std::optional<PassiveHealthCheck>& check, Faults& faults) {
+  if (!check) return;
+  for (const auto& [field, percent] : {std::pair("EnforcingConsecutive5xx", check->enforcing_consecutive_5xx), std::pair("MaxEjectionPercent", check->max_ejection_percent)})
+    if (percent.value_or(0) > kPercent) faults.add("{}.PassiveHealthCheck.{} {} is not a valid percentage", at, field, *percent);
+  faults.duration(fmt::format("{}.PassiveHealthCheck.Interval", at), check->interval, kPassiveTimeMin, kPassiveTimeMax);
+  faults.duration(fmt::format("{}.PassiveHealthCheck.BaseEjectionTime", at), check->base_ejection_time, kPassiveTimeMin, kPassiveTimeMax);
+}
+
 Result<ConfigKind> config_kind(std::string_view text) {
   const auto kind = enum_from_text<ConfigKind>(text);
   if (kind && *kind != ConfigKind::None) return *kind;
@@ -443,6 +447,7 @@ UpstreamSettings upstream_settings(const UpstreamConfig& config, std::string_vie
     if (!same_name(one.name, key.name) || !same_name(one.peer, key.peer)) continue;
     if (one.limits) out.limits = one.limits;
     if (one.passive_health_check) out.passive_health_check = one.passive_health_check;
+    if (one.connect_timeout_ms != 0) out.connect_timeout_ms = one.connect_timeout_ms;
   }
   return out;
 }

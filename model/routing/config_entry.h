@@ -269,22 +269,12 @@ struct UpstreamLimits {
   MESH_VERSIONED_MESSAGE(UpstreamLimits, MESH_UPSTREAM_LIMITS_FIELDS)
 };
 
-// When an instance is left out for a while (agent/proxy/balancing/candidates.h). 0 or none: as without this.
-#define MESH_PASSIVE_HEALTH_CHECK_FIELDS(F)                                                                  \
-  F(1, Duration, interval, "Interval", "between two comparisons of an instance with the others", kOmitEmpty, kSince<2>) \
-  F(2, std::uint32_t, max_failures, "MaxFailures", "requests in a row", kOmitEmpty, kSince<2>)               \
-  F(3, std::optional<std::uint32_t>, enforcing_consecutive_5xx, "EnforcingConsecutive5xx", "percent of the ejections that are carried out; 0: none", kOmitEmpty, kSince<2>) \
-  F(4, std::optional<std::uint32_t>, max_ejection_percent, "MaxEjectionPercent", "of the instances at a time; one always", kOmitEmpty, kSince<2>) \
-  F(5, Duration, base_ejection_time, "BaseEjectionTime", "of the first ejection; each that follows is twice as long", kOmitEmpty, kSince<2>)
-struct PassiveHealthCheck {
-  MESH_VERSIONED_MESSAGE(PassiveHealthCheck, MESH_PASSIVE_HEALTH_CHECK_FIELDS)
-};
-
 #define MESH_UPSTREAM_SETTINGS_FIELDS(F)                                                                     \
   F(1, std::string, name, "Name", "of the service that is called; none in Defaults", kOmitEmpty, kSince<2>)  \
   F(2, std::optional<UpstreamLimits>, limits, "Limits", "", kOmitEmpty, kSince<2>)                           \
   F(3, std::optional<PassiveHealthCheck>, passive_health_check, "PassiveHealthCheck", "", kOmitEmpty, kSince<2>) \
-  F(4, std::string, peer, "Peer", "the peer that exports the service", kOmitEmpty, kPeerReference)
+  F(4, std::string, peer, "Peer", "the peer that exports the service", kOmitEmpty, kPeerReference) \
+  F(10, std::uint32_t, connect_timeout_ms, "ConnectTimeoutMs", "to another host; overrides the resolver's ConnectTimeout", kOmitEmpty, kLimitSince4)
 struct UpstreamSettings {
   MESH_VERSIONED_MESSAGE(UpstreamSettings, MESH_UPSTREAM_SETTINGS_FIELDS)
 };
@@ -297,7 +287,14 @@ struct UpstreamConfig {
   MESH_VERSIONED_MESSAGE(UpstreamConfig, MESH_UPSTREAM_CONFIG_FIELDS)
 };
 
-#define MESH_PROXY_CONFIG_FIELDS(F) F(1, std::optional<Protocol>, protocol, "protocol", "", kOmitEmpty, kSince<2>)
+// SidecarConfig describes the limits.
+#define MESH_PROXY_CONFIG_FIELDS(F) \
+  F(1, std::optional<Protocol>, protocol, "protocol", "", kOmitEmpty, kSince<2>) \
+  F(10, std::optional<std::uint32_t>, max_inbound_connections, "max_inbound_connections", "", kOmitEmpty | kOpaque, kLimitSince4) \
+  F(11, std::optional<std::uint32_t>, local_connect_timeout_ms, "local_connect_timeout_ms", "", kOmitEmpty | kOpaque, kLimitSince4) \
+  F(12, std::optional<std::uint32_t>, local_request_timeout_ms, "local_request_timeout_ms", "", kOmitEmpty | kOpaque, kLimitSince4) \
+  F(13, std::optional<std::uint32_t>, local_idle_timeout_ms, "local_idle_timeout_ms", "", kOmitEmpty | kOpaque, kLimitSince4) \
+  F(14, std::optional<std::uint32_t>, max_request_headers_kb, "max_request_headers_kb", "", kOmitEmpty | kOpaque, kLimitSince4)
 struct ProxyConfig {
   MESH_VERSIONED_MESSAGE(ProxyConfig, MESH_PROXY_CONFIG_FIELDS)
 };
@@ -316,7 +313,7 @@ struct ProxyConfig {
   F(43, MapOf<ServiceFailover>, failover, "Failover", "by subset; *: every other one", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceResolver)) \
   F(44, Duration, request_timeout, "RequestTimeout", "as http.timeout of the service", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceResolver)) \
   F(45, LoadBalancer, load_balancer, "LoadBalancer", "", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceResolver)) \
-  F(46, Duration, connect_timeout, "ConnectTimeout", "no effect: an instance that does not answer in 2 s is passed over, but for the last one", kOmitEmpty, kSince<2>) \
+  F(46, Duration, connect_timeout, "ConnectTimeout", "of a service-resolver: to another host; it can only shorten the default", kOmitEmpty, kSince<2>) \
   F(50, UpstreamConfig, upstream_config, "UpstreamConfig", "of service-defaults: limits towards the services that it calls", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
   F(51, std::uint32_t, panic_threshold, "PanicThreshold", "of a service-resolver: with fewer healthy instances than this, in percent, all are used; 0: never", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceResolver)) \
   F(60, RateLimits, rate_limits, "RateLimits", "of service-defaults: of HTTP requests", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
@@ -349,7 +346,12 @@ struct ProxyConfig {
   F(126, Bytes, sealed_key, "SealedKey", "PrivateKey, encrypted with the servers' ca.key", kBytes | kHidden, kWithLevel3, only_in(ConfigKind::InlineCertificate)) \
   F(127, ListOf<SamenessMember>, members, "Members", "sameness-group only, in failover order", kOmitEmpty, kWithLevel3, only_in(ConfigKind::SamenessGroup)) \
   F(128, bool, include_local, "IncludeLocal", "this cluster is the first member", kOmitEmpty, kWithLevel3, only_in(ConfigKind::SamenessGroup)) \
-  F(129, bool, default_for_failover, "DefaultForFailover", "for services without a Failover", kOmitEmpty, kWithLevel3, only_in(ConfigKind::SamenessGroup))
+  F(129, bool, default_for_failover, "DefaultForFailover", "for services without a Failover", kOmitEmpty, kWithLevel3, only_in(ConfigKind::SamenessGroup)) \
+  F(150, std::uint32_t, max_inbound_connections, "MaxInboundConnections", "of each instance; see SidecarConfig, also for the next three", kOmitEmpty | kOpaque, kLimitSince4, only_in(ConfigKind::ServiceDefaults)) \
+  F(151, std::uint32_t, local_connect_timeout_ms, "LocalConnectTimeoutMs", "", kOmitEmpty | kOpaque, kLimitSince4, only_in(ConfigKind::ServiceDefaults)) \
+  F(152, std::uint32_t, local_request_timeout_ms, "LocalRequestTimeoutMs", "", kOmitEmpty | kOpaque, kLimitSince4, only_in(ConfigKind::ServiceDefaults)) \
+  F(153, std::uint32_t, max_request_headers_kb, "MaxRequestHeadersKB", "", kOmitEmpty | kOpaque, kLimitSince4, only_in(ConfigKind::ServiceDefaults)) \
+  F(154, std::optional<GatewayDefaults>, defaults, "Defaults", "of a gateway: limits for each of its services", kOmitEmpty, kLimitSince4, only_in(ConfigKind::IngressGateway, ConfigKind::ApiGateway))
 struct ConfigEntry {
   MESH_VERSIONED_MESSAGE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)
 };
@@ -407,6 +409,7 @@ void path_faults(std::string_view at, const std::string& path, Faults& faults);
 void time_faults(const std::string& at, const RouteDestination& to, Faults& faults);
 void retry_faults(const std::string& at, const RouteDestination& to, Faults& faults);
 void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& faults);
+void passive_check_faults(std::string_view at, const std::optional<PassiveHealthCheck>& check, Faults& faults);
 
 // What is spoken at a port of the instance: as its definition says, else, at the main one, as the entries do (default_protocol in route_chain.h).
 [[nodiscard]] Protocol protocol_of(const ServiceInstance& instance, const ServicePort& port, Protocol by_default);

@@ -92,7 +92,8 @@ void ingress_listener_faults(const std::string& at, const GatewayListener& liste
     const std::string field = fmt::format("{}.Services[{}]", at, i);
     if (service.name == kAnyService) faults.add("{}: list each service that external clients may reach; {} is not allowed", field, kAnyService);
     else backend_name_faults(field + ".Name", service.name, faults);
-    if (listener.protocol == Protocol::Tcp && service != IngressService{.name = service.name}) faults.add("{}: Hosts and headers require Protocol http", field);
+    const bool needs_http = !service.hosts.empty() || service.request_headers != HeaderChanges{} || service.response_headers != HeaderChanges{};
+    if (listener.protocol == Protocol::Tcp && needs_http) faults.add("{}: Hosts and headers require Protocol http", field);
     ListOf<std::string> named = service.hosts;
     std::erase(named, "*");
     host_faults(field + ".Hosts", named, faults);
@@ -100,6 +101,7 @@ void ingress_listener_faults(const std::string& at, const GatewayListener& liste
       if (!taken.insert(fold_name(host)).second) faults.add("{}: the host {} is given twice", field, host.substr(0, 64));
     header_faults(field + ".RequestHeaders", service.request_headers, faults);
     header_faults(field + ".ResponseHeaders", service.response_headers, faults);
+    passive_check_faults(field, service.passive_health_check, faults);
   }
 }
 
@@ -201,6 +203,7 @@ void listener_faults(const ConfigEntry& entry, Faults& faults) {
   }
   if (!entry.tls.certificates.empty()) faults.add("TLS.Certificates is valid only in api-gateway listeners");
   faults.at_most("Hosts of listeners with TLS", tls_hosts_of(entry).size(), kGatewayTlsHostsMax);
+  if (entry.defaults) passive_check_faults("Defaults", entry.defaults->passive_health_check, faults);
 }
 
 void terminating_gateway_faults(const ConfigEntry& entry, Faults& faults) {

@@ -13,6 +13,7 @@
 #include "model/routing/header_changes.h"
 #include "model/policy/intention.h"
 #include "model/routing/mesh_entry.h"
+#include "model/routing/upstream_settings.h"
 #include "model/service/service.h"
 
 namespace mesh::model {
@@ -44,7 +45,11 @@ struct GatewayTls {
   F(1, std::string, name, "Name", "", kShorthand, kSince<2>)                                                 \
   F(2, ListOf<std::string>, hosts, "Hosts", "names, or *.DOMAIN, or * for all; none: NAME.ingress.*", kOmitEmpty, kMixedCatchAllHost) \
   F(3, HeaderChanges, request_headers, "RequestHeaders", "", kOmitEmpty, kSince<2>)                          \
-  F(4, HeaderChanges, response_headers, "ResponseHeaders", "", kOmitEmpty, kSince<2>)
+  F(4, HeaderChanges, response_headers, "ResponseHeaders", "", kOmitEmpty, kSince<2>)                        \
+  F(10, std::uint32_t, max_connections, "MaxConnections", "overrides the gateway's Defaults, like the rest", kOmitEmpty, kLimitSince4) \
+  F(11, std::uint32_t, max_pending_requests, "MaxPendingRequests", "", kOmitEmpty, kLimitSince4)             \
+  F(12, std::uint32_t, max_concurrent_requests, "MaxConcurrentRequests", "", kOmitEmpty, kLimitSince4)       \
+  F(13, std::optional<PassiveHealthCheck>, passive_health_check, "PassiveHealthCheck", "", kOmitEmpty, kLimitSince4)
 struct IngressService {
   MESH_VERSIONED_MESSAGE(IngressService, MESH_INGRESS_SERVICE_FIELDS)
 };

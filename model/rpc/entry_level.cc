@@ -1,5 +1,7 @@
 #include "model/rpc/entry_level.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <set>
 #include <type_traits>
@@ -116,10 +118,23 @@ void drop_optional_settings(Command& command) {
   command.level = level_of(command);
 }
 
-bool enables_direct_dialing(const Command& command) {
-  return std::ranges::any_of(written_entries(command), [](const ConfigEntry* entry) {
-    return entry->transparent_proxy.dialed_directly.value_or(false);
-  });
+std::string effective_optional_settings(const Command& command) {
+  std::set<std::string_view> names;
+  for (const ConfigEntry* entry : written_entries(command)) {
+    if (entry->transparent_proxy.dialed_directly.value_or(false)) names.insert("DialedDirectly");
+    for (const FeatureUse& use : features_in(*entry))
+      if (use.feature == &kLimitSince4) names.insert(use.row->json);
+  }
+  return fmt::to_string(fmt::join(names, ", "));
+}
+
+std::string dropped_settings_warning(const Command& command, std::string_view cause) {
+  std::string warning = effective_optional_settings(command);
+  if (warning.empty()) return warning;
+  const bool several = warning.find(',') != std::string::npos;
+  warning += several ? " have no effect yet and were not stored" : " has no effect yet and was not stored";
+  if (!cause.empty()) return fmt::format("{}, because {}, then write the entry again", warning, cause);
+  return warning + "; write the entry again once the cluster uses command level 4 (see 'meshctl cluster status')";
 }
 
 }  // namespace mesh::model

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "model/rpc/command.h"
@@ -13,9 +14,6 @@ namespace mesh::model {
 
 inline constexpr std::uint32_t kFrozenLevel = 3;  // up to here, each check has its own order and wording
 inline constexpr std::uint32_t kEntrySettingsLevel = 4;
-inline constexpr std::string_view kDirectDialingTooEarly =
-    "DialedDirectly has no effect yet and was not stored; write the entry again once the cluster uses "
-    "command level 4 (see 'meshctl cluster status')";
 
 // `table` describes ConfigEntry.
 [[nodiscard]] std::uint32_t entry_level(const ConfigEntry& entry, const MessageTable& table);
@@ -29,6 +27,9 @@ inline constexpr std::string_view kDirectDialingTooEarly =
 [[nodiscard]] bool has_optional_settings(const ConfigEntry& entry);
 // Applies to every entry that the command writes, and updates its level. REQUIRES is_whole().
 void drop_optional_settings(Command& command);
-[[nodiscard]] bool enables_direct_dialing(const Command& command);
+// Lists the settings whose removal by drop_optional_settings() would change traffic. Empty if there are none.
+[[nodiscard]] std::string effective_optional_settings(const Command& command);
+// The warning for dropping them, or empty. `cause` names an older host; without it, the cluster's level is too low.
+[[nodiscard]] std::string dropped_settings_warning(const Command& command, std::string_view cause = {});
 
 }  // namespace mesh::model

@@ -111,11 +111,12 @@ void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {
   // The typed fields take precedence, because permissions were checked against them.
   ServiceProxy typed = proxy;
   typed.upstreams.clear();
+  typed.config = {};
   const JsonValue registered = canonical_proxy(parsed_or_null(proxy.json));
   out.begin_object();
   write_members(out, typed);
   for (const auto& [name, value] : registered.members()) {
-    if (name != "Upstreams" && row_named(ServiceProxy::table(), name) != nullptr) continue;
+    if (name != "Upstreams" && name != "Config" && row_named(ServiceProxy::table(), name) != nullptr) continue;
     out.key(name);
     write_json(out, value);
   }

@@ -33,6 +33,7 @@ MESH_MESSAGE_TABLE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
 MESH_MESSAGE_TABLE(Ingress, MESH_INGRESS_FIELDS)
 MESH_ENUM_TABLE(ServiceKind, MESH_SERVICE_KIND_VALUES)
 MESH_MESSAGE_TABLE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
+MESH_MESSAGE_TABLE(SidecarConfig, MESH_SIDECAR_CONFIG_FIELDS)
 MESH_MESSAGE_TABLE(ServiceProxy, MESH_SERVICE_PROXY_FIELDS)
 MESH_MESSAGE_TABLE(Sidecar, MESH_SIDECAR_FIELDS)
 MESH_MESSAGE_TABLE(ServiceConnect, MESH_SERVICE_CONNECT_FIELDS)
@@ -417,6 +418,7 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
 #undef MESH_COPY_FIELD
   instance.upstreams = upstreams_of(definition);
   instance.connect = ServiceConnect{.native = definition.connect.native, .sidecar = {}};
+  if (instance.proxy->config != SidecarConfig{}) instance.proxy.edit().config = {};
   if (!instance.proxy->upstreams.empty()) trim_for_catalog(instance.proxy.edit().upstreams);
   if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
   if (instance.ports.empty() && instance.port != 0) {

@@ -183,12 +183,24 @@ struct ProxyUpstream {
   MESH_MESSAGE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
 };
 
+// The keys of a sidecar's Config that take effect. They override service-defaults and proxy-defaults; 0 selects the default.
+#define MESH_SIDECAR_CONFIG_FIELDS(F) \
+  F(1, std::optional<std::uint32_t>, max_inbound_connections, "max_inbound_connections", "open to the instance", kOmitEmpty | kOpaque) \
+  F(2, std::optional<std::uint32_t>, local_connect_timeout_ms, "local_connect_timeout_ms", "to connect to the application", kOmitEmpty | kOpaque) \
+  F(3, std::optional<std::uint32_t>, local_request_timeout_ms, "local_request_timeout_ms", "from the end of a request to the end of its response", kOmitEmpty | kOpaque) \
+  F(4, std::optional<std::uint32_t>, local_idle_timeout_ms, "local_idle_timeout_ms", "without a byte of a request or its response", kOmitEmpty | kOpaque) \
+  F(5, std::optional<std::uint32_t>, max_request_headers_kb, "max_request_headers_kb", "of a request's headers together", kOmitEmpty | kOpaque)
+struct SidecarConfig {
+  MESH_MESSAGE(SidecarConfig, MESH_SIDECAR_CONFIG_FIELDS)
+};
+
 #define MESH_SERVICE_PROXY_FIELDS(F)                                                        \
   F(1, std::string, service, "DestinationServiceName", "that it stands before", kOmitEmpty) \
   F(2, std::string, service_id, "DestinationServiceID", "", kOmitEmpty)                     \
   F(3, std::string, address, "LocalServiceAddress", "", kOmitEmpty)                         \
   F(4, std::uint16_t, port, "LocalServicePort", "", kOmitEmpty)                             \
   F(5, ListOf<ProxyUpstream>, upstreams, "Upstreams", "", kOmitEmpty)                       \
+  F(10, SidecarConfig, config, "Config", "never in the catalog", kOmitEmpty | kOpaque)      \
   F(20, std::string, json, "JSON", "the complete object as registered through the API", kHidden)
 struct ServiceProxy {
   MESH_MESSAGE(ServiceProxy, MESH_SERVICE_PROXY_FIELDS)

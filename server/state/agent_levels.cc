@@ -121,18 +121,15 @@ Status check_entry_rule(const State& state, const model::ConfigEntry& entry) {
 
 std::string drop_settings_for_older_hosts(const State& state, model::Command& command) {
   if (command.restore() || entries_level(command) < model::kEntrySettingsLevel) return {};
-  std::string warning(model::kDirectDialingTooEarly);
+  std::string cause;
   if (level_in_force(state) >= model::kEntrySettingsLevel) {
     const Status agents = check_agents_enforce(state, model::kEntrySettingsLevel, "it");
     // If an older host joined after such a setting was stored, dropping more of them would not help it.
     const auto in_use = [](const model::ConfigEntry* entry) { return model::has_optional_settings(*entry); };
     if (agents.ok() || std::ranges::any_of(state.catalog().config_entries(), in_use)) return {};
-    warning = fmt::format(
-        "DialedDirectly has no effect yet and was not stored, because {}, then write the "
-        "entry again",
-        agents.error().message);
+    cause = agents.error().message;
   }
-  if (!model::enables_direct_dialing(command)) warning.clear();
+  std::string warning = model::dropped_settings_warning(command, cause);
   model::drop_optional_settings(command);
   return warning;
 }

@@ -286,6 +286,6 @@ with Suite() as suite:
                               "TransparentProxy": {"DialedDirectly": True}})])
     pinned = Host(suite, "pinned", 3, autopilot={"command_level_max": 3}).be_first("allow")
     suite.run(pinned.socket, [
-        migrate("below level 4, DialedDirectly gets a note", "import", DIRECT, Text("is not copied until")),
+        migrate("below level 4, DialedDirectly gets a note", "import", DIRECT, Text("not copied until")),
         migrate("and is not a difference", "verify", DIRECT, Text("No differences")),
     ])
