@@ -170,6 +170,7 @@ test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e
 subdir('contract')
 subdir('clients')
 subdir('docs')
+test('docs_consul_differences', find_program('consul/listed.py'))
 subdir('ui')
 
 # docs/reference/cli.md is what the command table says: build/.../meshctl completion --format markdown > docs/reference/cli.md

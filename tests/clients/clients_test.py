@@ -44,6 +44,7 @@ FAMILIES = {
     "consul": "consul_cli.ConsulCli",
     "consul-lock": "consul_lock.ConsulLock",
     "datacenter": "remote_datacenter.RemoteDatacenter",
+    "differential": "consul_differential.ConsulDifferential",
     "migration": "consul_migration.ConsulMigration",
     "vault": "vault_pair.Vault",
     "nomad": "nomad_job.Nomad",

@@ -1,0 +1,141 @@
+"""Runs a sequence on both servers, checks wake-ups, and shrinks a sequence that fails."""
+
+import itertools
+
+from compare import Comparison, Difference, parse
+from harness import expect
+from operations import ANONYMOUS_ACCESSOR, MANAGEMENT, set_anonymous_policies
+
+WAKE_SECONDS_MAX = 10
+SHRINK_OPERATIONS_MAX = 6000
+BUILT_IN_POLICY = "00000000-0000-0000-0000-"
+
+
+def reset_acls(server):
+    server.require(set_anonymous_policies([]))
+    for token in server.api("GET", "/v1/acl/tokens"):
+        if token["AccessorID"] not in (ANONYMOUS_ACCESSOR, server.management_accessor):
+            server.api("DELETE", f"/v1/acl/token/{token['AccessorID']}")
+    for policy in server.api("GET", "/v1/acl/policies"):
+        if not policy["ID"].startswith(BUILT_IN_POLICY):
+            server.api("DELETE", f"/v1/acl/policy/{policy['ID']}")
+
+
+class Runner:
+    def __init__(self, servers, domains, trace=False):
+        self.servers, self.domains, self.trace = servers, domains, trace
+        self.run_numbers = itertools.count(1)
+        self.comparison, self.seen = None, {}
+        self.resets = 0
+
+    def reset(self, setup):
+        number = next(self.run_numbers)
+        for server in self.servers:
+            for domain in self.domains:
+                if hasattr(domain, "reset"):
+                    domain.reset(server)
+            reset_acls(server)
+            server.forget(number)
+            for op in setup:
+                server.require(op)
+        self.comparison, self.seen = Comparison(self.servers), {}
+
+    def run(self, sequence):
+        """Yields (position, difference), including the listed differences."""
+        setup = [op for op in sequence if op.setup]
+        self.reset(setup)
+        for position, op in enumerate(sequence):
+            if op.setup:
+                continue
+            found, responses = self.write_while_parked(op) if op.parked else self.step(op)
+            yield from ((position, difference) for difference in found)
+            if op.writes and responses[0].accepted != responses[1].accepted:
+                self.repair(op, setup)
+
+    def repair(self, op, setup):
+        if op.repair is None:
+            self.resets += 1
+            return self.reset(setup)
+        for step in op.repair:
+            step.token = MANAGEMENT
+            self.send(step)
+        self.comparison, self.seen = Comparison(self.servers), {}
+
+    def send(self, op):
+        for server in self.servers:
+            server.start(op)
+        responses = [server.finish(op) for server in self.servers]
+        if self.trace:
+            print(op, *(f"    {server.name}: {r.status} index {r.index} {b' '.join(r.body.split())[:600]}"
+                        for server, r in zip(self.servers, responses)), sep="\n", flush=True)
+        daemon = self.servers[1].daemon
+        if responses[1].status == 0:
+            expect(daemon.process.poll() is None, f"meshd exited during {op}:\n{daemon.log_tail()}")
+        return responses
+
+    def step(self, op):
+        responses = self.send(op)
+        if op.writes and op.path.startswith("/v1/acl/"):  # permissions change results, but not their indexes
+            self.seen = {key: value for key, value in self.seen.items() if key[1] == MANAGEMENT}
+        if op.method != "GET" or not op.watch:
+            return self.comparison.responses(op, *responses), responses
+        before, self.seen[op.path, op.token] = self.seen.get((op.path, op.token)), responses
+        if before and all(old.body == new.body and old.status == new.status
+                          for old, new in zip(before, responses)):
+            found = []
+        else:
+            found = self.comparison.responses(op, *responses)
+        if before and all(response.index for response in (*before, *responses)):
+            found += self.wake_by_index(op, before, responses)
+        return found, responses
+
+    def changed(self, op, before, after):
+        """For each server, whether the result of a read has changed."""
+        return [old.body != new.body and parse(server, op, old) != parse(server, op, new)
+                for server, old, new in zip(self.servers, before, after)]
+
+    def wake_by_index(self, op, before, after):
+        """A blocking query returns once the index exceeds that of the previous response."""
+        woke = [new.index > old.index for old, new in zip(before, after)]
+        words = ["wakes" if one else "blocks" for one in woke]
+        changed = self.changed(op, before, after)
+        if changed[1] and not woke[1]:
+            return [Difference(op, "missed-wake", *words)]
+        return [Difference(op, "wake", *words)] if woke[0] != woke[1] and not any(changed) else []
+
+    def write_while_parked(self, op):
+        """Checks that real blocking queries behave as their indexes predict."""
+        found, before = self.step(op.parked)
+        blocks = all(response.index for response in before) and not op.path.startswith("/v1/acl/")
+        parked = [server.park(op.parked, r.index) for server, r in zip(self.servers, before) if blocks]
+        of_write, responses = self.step(op)
+        of_read, after = self.step(op.parked)
+        found += of_write + of_read
+        if parked:
+            due = [changed and new.index > old.index
+                   for changed, old, new in zip(self.changed(op.parked, before, after), before, after)]
+            woke = [one.readable(WAKE_SECONDS_MAX if wait else 0) for one, wait in zip(parked, due)]
+            words = ["wakes" if one else "blocks" for one in woke]
+            if due[1] and not woke[1]:
+                found.append(Difference(op, "missed-wake", *words))
+            elif woke[1] and parked[1].receive().index <= before[1].index:
+                found.append(Difference(op, "wake", words[0], "returns without a new index"))
+        for connection in parked:
+            connection.close()
+        return found, responses
+
+    def shrink(self, sequence, signature):
+        """Removes ever smaller runs of operations, as long as the difference remains."""
+        setup = [op for op in sequence if op.setup]
+        rest = [op for op in sequence if not op.setup]
+        budget, size = SHRINK_OPERATIONS_MAX, len(rest)
+        while size > 1 and budget > 0:
+            size, start = (min(size, len(rest)) + 1) // 2, 0
+            while start < len(rest) - 1 and budget > 0:
+                shorter = rest[:start] + rest[min(start + size, len(rest) - 1):]
+                budget -= len(shorter) + 30  # the reset
+                if any(found.signature() == signature for _, found in self.run(setup + shorter)):
+                    rest = shorter
+                else:
+                    start += size
+        return setup + rest if any(op.token_name in ("restricted", "anonymous") for op in rest) else rest
