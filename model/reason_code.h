@@ -49,6 +49,7 @@ namespace mesh::model {
   E(50, Overloaded, "OVERLOADED")                                                                            \
   E(51, RateLimited, "RATE_LIMITED")                                                                         \
   E(52, MessageTooLarge, "MESSAGE_TOO_LARGE")                                                                \
+  E(53, ConnectionLimit, "CONNECTION_LIMIT")                                                                 \
   E(55, UpstreamLimit, "UPSTREAM_LIMIT")                                                                     \
   E(60, Internal, "INTERNAL")                                                                                \
   E(70, FaultInjected, "FAULT_INJECTED")

@@ -50,6 +50,8 @@ std::string failure_advice(const proxy::RecentFailure& failure) {
       return fmt::format(
           "reuse connections, or raise limits.max_connections of {}{}; the agent log names the limit", name,
           where);
+    case ReasonCode::ConnectionLimit:
+      return fmt::format("add instances of {}, or raise its MaxInboundConnections{}", name, where);
     case ReasonCode::RateLimited:
       return fmt::format(
           "send fewer requests, or raise RateLimits{}: 'meshctl config show service-defaults {}'", where,

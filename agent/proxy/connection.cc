@@ -79,6 +79,14 @@ model::Decision Connection::decide(const std::string& id, const LocalInstance* i
   return decision;
 }
 
+std::optional<EndReport> Connection::take_inbound_slot(const LocalInstance& instance) {
+  if (instance.limits.connections_max == 0) return std::nullopt;
+  auto slot = worker_.take_inbound_slot(instance, source_);
+  if (!slot.ok()) return EndReport{ReasonCode::ConnectionLimit, slot.error().message, {}};
+  inbound_slot_ = std::move(*slot);
+  return std::nullopt;
+}
+
 // Once for each connection, also for one that is older than the audit: those that never end are to be known, too.
 void Connection::note_audit(const model::Decision& decision) {
   if (!admission_.update(decision)) return;
@@ -95,7 +103,10 @@ void Connection::recheck() {
   const model::Decision decision = authorize_now();
   if (auto rejection = Admission::recheck(decision)) return cut(std::move(*rejection));
   note_audit(decision);
-  if (auto rejection = worker_.admission().recheck_instance(instance_, destination_)) cut(std::move(*rejection));
+  if (auto rejection = worker_.admission().recheck_instance(instance_, destination_)) return cut(std::move(*rejection));
+  // The connection may be older than the limit, or come from the previous process.
+  const LocalInstance* instance = relay_ && !inbound_slot_ ? find_instance(*worker_.snapshot(), instance_) : nullptr;
+  if (instance != nullptr && instance->limits.connections_max != 0) inbound_slot_ = worker_.force_inbound_slot(*instance);
 }
 
 std::optional<EndReport> Connection::take_peer(const net::TrustBundle& found_good_by, Peer peer) {
@@ -173,6 +184,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
         if (switched.peer) peer_ = std::move(switched.peer);
         use_ = std::move(switched.use);
         upstream_place_ = std::move(switched.place);
+        inbound_slot_ = std::move(switched.inbound_slot);
         start_relay(std::move(switched.client.stream), std::move(switched.server.stream),
                     {.for_source = switched.server.early, .for_destination = switched.client.early, .source_ended = switched.client.ended, .websocket = switched.websocket},
                     switched.timeouts);
@@ -392,6 +404,7 @@ void Connection::cut(EndReport report) {
 void Connection::finish(EndReport report) {
   if (finished_) return;
   finished_ = true;
+  inbound_slot_.reset();
   worker_.rounds().leave(*this);
   if (http_) {
     http_->stop(report);

@@ -91,6 +91,8 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] model::Decision decide(const std::string& id, const LocalInstance* instance);
   // An instance of another node is tried: policy is its node's.
   void leave_local() { instance_.clear(); }
+  // Counts the connection against the instance's limit, if it has one. A report is a rejection.
+  [[nodiscard]] std::optional<EndReport> take_inbound_slot(const LocalInstance& instance);
   // The other agent's certificate was found good by this bundle, and is checked again from here on. A report: it does not
   // count any more already, or its node was removed (PeerNoLongerTrusted), and the connection must end.
   [[nodiscard]] std::optional<EndReport> take_peer(const net::TrustBundle& found_good_by, Peer peer);
@@ -116,6 +118,7 @@ class Connection : private Rounds::Visited {
   model::InstanceHash pinned_ = model::kAnyInstance;  // outbound: the instance that the client addressed
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
+  InboundSlot inbound_slot_;
   InstanceUse use_;              // outbound, while bytes flow
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
   std::optional<PoolLease> lease_;            // set if the leg to the other agent is mesh-tcp/2

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "model/reason_code.h"
 
@@ -17,5 +18,8 @@ struct EndReport {
   std::string endpoint{};                     // the instance that was tried, if not the connection's own
   std::shared_ptr<const OwnAnswer> answer{};  // overrides the reason's default HTTP response
 };
+
+// Released agents do not know CONNECTION_LIMIT, so it travels between agents as OVERLOADED with this mark.
+inline constexpr std::string_view kConnectionLimitMark = "max_inbound_connections";
 
 }  // namespace mesh::proxy

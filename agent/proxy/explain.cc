@@ -395,7 +395,18 @@ class Explanation {
       if (!port.empty() || known->ports.size() == 1) port_instances(service, name, port, all);  // "": the main ones once more
     if (known->http) requests(service, *known->http);
     rate_limits(service, !known->http_ports.empty());
+    inbound_limits(service, known->inbound_limits);
     authorizer(service);
+  }
+
+  // The sidecars of other hosts' instances are unknown here.
+  void inbound_limits(const ServiceName& service, const model::InboundLimits& common) {
+    if (common != model::InboundLimits{}) add(FindingLevel::Ok, "limits", service, "each instance, unless its sidecar overrides this: " + describe(common));
+    for (const auto& [id, instance] : *snapshot_.instances)
+      if (instance.service == service.text() && instance.limits != common)
+        add(FindingLevel::Ok, "limits", id, "from its sidecar: " + (instance.limits == model::InboundLimits{} ? "none" : describe(instance.limits)));
+    if (const Duration timeout = connect_timeout(snapshot_, caller_, service); timeout != Duration{})
+      add(FindingLevel::Ok, "limits", service, fmt::format("connecting to another host takes at most {}", format_duration(timeout)));
   }
 
   void rate_limits(const std::string& service, bool speaks_http) {

@@ -27,6 +27,7 @@ ProxySnapshot::ProxySnapshot()
       authorizers(empty<AuthorizerTable>()),
       upstreams(empty<UpstreamTable>()),
       protocols(empty<ProtocolTable>()),
+      connect_timeouts(empty<ConnectTimeoutTable>()),
       instances(empty<LocalInstances>()),
       binds(empty<std::vector<ServiceBind>>()),
       rules(empty<model::IntentionRules>()),
@@ -130,6 +131,13 @@ std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot
   if (found == nullptr) return nullptr;
   auto settings = std::make_shared<model::UpstreamSettings>(upstream_settings(**found, service.text()));
   return settings->limits || settings->passive_health_check ? std::move(settings) : nullptr;
+}
+
+Duration connect_timeout(const ProxySnapshot& snapshot, const CallerName& source, const ServiceName& service) {
+  if (const auto* config = snapshot.upstreams->find(source.text()))
+    if (const std::uint32_t millis = upstream_settings(**config, service.text()).connect_timeout_ms; millis != 0) return milliseconds(millis);
+  const Duration* timeout = snapshot.connect_timeouts->find(service.text());
+  return timeout != nullptr ? *timeout : Duration{};
 }
 
 const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id) {

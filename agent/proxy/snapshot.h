@@ -31,6 +31,7 @@
 #include "base/persistent_map.h"
 #include "model/policy/authorize.h"
 #include "model/routing/config_entry.h"
+#include "model/routing/inbound_limits.h"
 #include "model/ids.h"
 #include "model/names.h"
 #include "model/routing/route_chain.h"
@@ -93,6 +94,7 @@ struct ServiceEndpoints {
   std::vector<DirectAddress> direct{};  // empty without DialedDirectly
   // Of an imported service: the peer's default subset, which gets all calls that are not for one instance.
   std::shared_ptr<const model::RouteTarget> default_target{};
+  model::InboundLimits inbound_limits{};  // of instances whose sidecar does not override them; for `explain`
 };
 // By service, and by model::RouteTarget::text() of its subsets.
 using EndpointTable = PersistentMap<std::string, std::shared_ptr<const ServiceEndpoints>>;
@@ -109,6 +111,7 @@ using ChainTable = PersistentMap<std::string, std::shared_ptr<const model::Route
 using RequestLimitTable = PersistentMap<std::string, RequestLimits>;  // by service; most have none
 
 using ProtocolTable = PersistentMap<std::string, model::Protocol>;  // from service-defaults, by service
+using ConnectTimeoutTable = PersistentMap<std::string, Duration>;   // from service-resolvers, by service
 using AuthorizerTable = PersistentMap<std::string, std::shared_ptr<const model::ExtAuthz>>;  // by service; most have none
 
 // A program that is called by TLS, and by which certificate it is known.
@@ -143,6 +146,7 @@ struct LocalInstance {
   bool is_told_caller = false;      // in a header of each request (forwarded.h)
   std::string host_header{};        // replaces the request's Host, unless empty
   std::optional<ExternalHost> external{};
+  model::InboundLimits limits{};
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -161,6 +165,7 @@ struct Ingress {
   std::vector<net::IpNetwork> trusted_proxies{};           // clients that may say whose requests they pass on
   bool by_entry = false;                                   // of a gateway: it yields to every address that the host itself has named
   model::DirectionalTls tls{};                             // of a gateway: allowed versions and cipher suites
+  std::shared_ptr<const model::UpstreamSettings> upstream{};  // of a gateway's TCP listener; replaces its service-defaults
 };
 
 // An explicit listener of a local service: for one of its upstreams, or for clients from outside.
@@ -235,6 +240,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const AuthorizerTable> authorizers;
   std::shared_ptr<const UpstreamTable> upstreams;
   std::shared_ptr<const ProtocolTable> protocols;
+  std::shared_ptr<const ConnectTimeoutTable> connect_timeouts;
   std::shared_ptr<const LocalInstances> instances;
   std::shared_ptr<const std::vector<ServiceBind>> binds;
   std::shared_ptr<const model::IntentionRules> rules;
@@ -279,6 +285,8 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] bool has_limits_by_path(const RequestLimitTable& limits, const std::string& service);
 // Limits and ejection for calls from the source to the service. Null: nothing is said of them.
 [[nodiscard]] std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const CallerName& source, const ServiceName& service);
+// The configured limit on connecting to another host of the service. Zero if there is none.
+[[nodiscard]] Duration connect_timeout(const ProxySnapshot& snapshot, const CallerName& source, const ServiceName& service);
 [[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id);
 // Also null if the instance belongs to another service.
 [[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id, std::string_view service);

@@ -33,7 +33,7 @@ net::HandshakePool& WorkerContext::outside_pool() {
 
 Result<BreakerPlace> WorkerContext::take_place(const std::shared_ptr<Breaker>& breaker, BreakerKind kind,
                                                std::optional<std::uint32_t> max, const std::string& caller,
-                                               const std::string& service) {
+                                               const std::string& service, BreakerOwner owner) {
   if (!max) return BreakerPlace();
   if (breaker->take(kind, *max)) return BreakerPlace(breaker, kind);
   const auto [limit, what] = kind == BreakerKind::Connections ? std::pair("MaxConnections", "connections")
@@ -42,9 +42,25 @@ Result<BreakerPlace> WorkerContext::take_place(const std::shared_ptr<Breaker>& b
                                  ? std::pair("Adaptive", "requests")
                                  : std::pair("MaxPendingRequests", "pending requests");
   metrics_.families().limited.with({caller, service, limit}).add();
-  return error(Code::Overloaded,
-               "circuit breaker: {} already has {} {} to {}, the {} limit in its service-defaults", caller,
-               *max, what, service, limit);
+  return error(Code::Overloaded, "circuit breaker: {} already has {} {} to {}, the {} limit in its {}",
+               caller, *max, what, service, limit,
+               owner == BreakerOwner::Gateway ? "gateway entry" : "service-defaults");
+}
+
+Result<InboundSlot> WorkerContext::take_inbound_slot(const LocalInstance& instance,
+                                                     const CallerName& source) {
+  std::shared_ptr<Breaker> counter = budgets_.inbound.of(instance.id);
+  if (counter->take(BreakerKind::Connections, instance.limits.connections_max))
+    return std::make_shared<const BreakerPlace>(std::move(counter), BreakerKind::Connections);
+  metrics_.families().inbound_limited.with({source.text(), instance.service}).add();
+  return error(Code::Overloaded, "{} has reached its limit of {} connections (MaxInboundConnections)",
+               instance.id, instance.limits.connections_max);
+}
+
+InboundSlot WorkerContext::force_inbound_slot(const LocalInstance& instance) {
+  std::shared_ptr<Breaker> counter = budgets_.inbound.of(instance.id);
+  CHECK(counter->take(BreakerKind::Connections, UINT32_MAX));
+  return std::make_shared<const BreakerPlace>(std::move(counter), BreakerKind::Connections);
 }
 
 void WorkerContext::report_ejection(const std::string& service, const std::string& endpoint,

@@ -32,6 +32,9 @@ struct WorkerOptions {
   bool makes_binds = false;  // opens the upstream listeners and logs bind failures
 };
 
+// The entry that configures a circuit breaker.
+enum class BreakerOwner : std::uint8_t { ServiceDefaults, Gateway };
+
 // Shared by all workers.
 struct SharedBudgets {
   explicit SharedBudgets(const ProxyLimits& limits)
@@ -42,6 +45,7 @@ struct SharedBudgets {
   RequestRates request_rates;
   ClusterRates cluster_rates;
   BreakerTable breakers;
+  BreakerTable inbound;  // by instance ID
   CanaryTally canaries;
   RecentFailures failures;
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();
@@ -95,7 +99,13 @@ class WorkerContext {
   // Takes a circuit breaker slot, or fails with Overloaded. Without `max` the slot is empty.
   [[nodiscard]] Result<BreakerPlace> take_place(const std::shared_ptr<Breaker>& breaker, BreakerKind kind,
                                                 std::optional<std::uint32_t> max, const std::string& caller,
-                                                const std::string& service);
+                                                const std::string& service, BreakerOwner owner);
+  // Fails with Overloaded if the instance has all the connections that it allows. REQUIRES that it has a
+  // limit.
+  [[nodiscard]] Result<InboundSlot> take_inbound_slot(const LocalInstance& instance,
+                                                      const CallerName& source);
+  // For a connection that is already open.
+  [[nodiscard]] InboundSlot force_inbound_slot(const LocalInstance& instance);
   void report_ejection(const std::string& service, const std::string& endpoint, std::string_view cause,
                        const EndReport& failure);
 

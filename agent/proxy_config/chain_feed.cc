@@ -49,6 +49,7 @@ bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string
   for (const model::ConfigChange& change : config_.update(catalog)) {
     if (change.kind == model::ConfigKind::ProxyDefaults)
       next.default_protocol = model::default_protocol(catalog, {});
+    if (change.kind == model::ConfigKind::ServiceResolver) update_connect_timeout(change);
     if (change.kind != model::ConfigKind::ServiceDefaults) continue;
     update_defaults(change);
     stale.services.insert(change.name);
@@ -73,6 +74,7 @@ bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string
   share_table(authorizers_, next.authorizers);
   share_table(upstreams_, next.upstreams);
   share_table(protocols_, next.protocols);
+  share_table(connect_timeouts_, next.connect_timeouts);
   return other_ports || stale.settings;
 }
 
@@ -125,6 +127,15 @@ void ChainFeed::update_chain(const model::Catalog& catalog, const std::string& s
     chains_.erase(service);
   } else if (present == nullptr || *present != chain) {
     chains_.set(service, std::move(chain));
+  }
+}
+
+void ChainFeed::update_connect_timeout(const model::ConfigChange& change) {
+  const Duration* present = connect_timeouts_.find(change.name);
+  if (change.entry == nullptr || change.entry->connect_timeout <= Duration{}) {
+    connect_timeouts_.erase(change.name);
+  } else if (present == nullptr || *present != change.entry->connect_timeout) {
+    connect_timeouts_.set(change.name, change.entry->connect_timeout);
   }
 }
 

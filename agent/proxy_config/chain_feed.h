@@ -1,6 +1,6 @@
 // Keeps the parts of a snapshot that come from configuration entries in step with the catalog: route chains,
-// rate limits, authorizers, protocols and upstream settings. It redoes only what a change affects. No I/O;
-// part of ProxyFeed.
+// rate limits, authorizers, protocols, connect timeouts and upstream settings. It redoes only what a change
+// affects. No I/O; part of ProxyFeed.
 #pragma once
 
 #include <map>
@@ -40,6 +40,7 @@ class ChainFeed {
                                      const ChainCache::Stale& stale);
   void update_chain(const model::Catalog& catalog, const std::string& service);
   void update_defaults(const model::ConfigChange& change);
+  void update_connect_timeout(const model::ConfigChange& change);
 
   model::ConfigWatch config_;
   model::RowTable<model::Name> names_;
@@ -56,6 +57,7 @@ class ChainFeed {
   proxy::AuthorizerTable authorizers_;
   proxy::UpstreamTable upstreams_;
   proxy::ProtocolTable protocols_;
+  proxy::ConnectTimeoutTable connect_timeouts_;
 };
 
 }  // namespace mesh::agent

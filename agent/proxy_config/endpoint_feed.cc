@@ -316,6 +316,7 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     const auto& targets = gateways.empty() ? selected : routed;
     const bool in_panic = held && is_panic(catalog, targets, resolver, subset);
     auto made = endpoints_of(service, targets, http, protocol, in_panic, own_);
+    if (key.is_local()) made->inbound_limits = model::inbound_limits(catalog, service, {});
     if (subset.empty() && model::is_dialed_directly(catalog, service))
       made->direct = direct_addresses(targets, own_);
     if (subset.empty() && !key.is_local() && resolver != nullptr && !resolver->default_subset.empty())

@@ -67,6 +67,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, row.name);
   instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
+  instance.limits = model::inbound_limits(input.catalog, row.name, service.sidecar ? service.sidecar->proxy->config : model::SidecarConfig{});
   if (!service.link && !service.container) instance.external = external_host(row, input);
   instance.is_told_caller = row.http->client_cert_header;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
@@ -161,6 +162,7 @@ std::optional<ServiceBind> bind_of(const std::string& gateway, const model::Ingr
   if (!ip.ok() || !ingress) return std::nullopt;
   ingress->by_entry = true;
   ingress->tls = port.tls;
+  ingress->upstream = port.upstream;
   for (const auto& [host, name] : port.certificates) ingress->certificates.push_back({host, gateway_identity(gateway, declared, name, input)});
   return ServiceBind{net::Endpoint(*ip, port.port), gateway, Route{model::ServiceName::parse(port.leads_to), {}, port.chain ? model::Protocol::Http : model::Protocol::Tcp},
                      std::make_shared<const proxy::Ingress>(std::move(*ingress))};

@@ -57,10 +57,42 @@ bool is_anothers(const std::string& host, const GatewayListener& listener, const
   return std::any_of(all.begin(), all.end(), [&](const GatewayListener* other) { return is_more_exact_host(other->hostname, listener.hostname) && host_pattern_covers(other->hostname, host); });
 }
 
+using UpstreamPtr = std::shared_ptr<const UpstreamSettings>;
+
+// As in Consul, each nonzero value overrides the gateway's Defaults.
+PassiveHealthCheck merged_passive_check(PassiveHealthCheck check, const PassiveHealthCheck& own) {
+  if (own.interval != Duration{}) check.interval = own.interval;
+  if (own.max_failures != 0) check.max_failures = own.max_failures;
+  if (own.base_ejection_time != Duration{}) check.base_ejection_time = own.base_ejection_time;
+  if (own.max_ejection_percent) check.max_ejection_percent = own.max_ejection_percent;
+  if (own.enforcing_consecutive_5xx.value_or(0) != 0) check.enforcing_consecutive_5xx = own.enforcing_consecutive_5xx;
+  return check;
+}
+
+// Null if the gateway sets no limit for the service.
+UpstreamPtr gateway_upstream(const ConfigEntry& gateway, const IngressService& service) {
+  const GatewayDefaults defaults = gateway.defaults.value_or(GatewayDefaults{});
+  const auto limit = [](std::uint32_t own, std::uint32_t inherited) -> std::optional<std::uint32_t> {
+    if (own == 0 && inherited == 0) return std::nullopt;
+    return own != 0 ? own : inherited;
+  };
+  const UpstreamLimits limits{.max_connections = limit(service.max_connections, defaults.max_connections),
+                              .max_pending_requests = limit(service.max_pending_requests, defaults.max_pending_requests),
+                              .max_concurrent_requests = limit(service.max_concurrent_requests, defaults.max_concurrent_requests)};
+  PassiveHealthCheck check;
+  for (const auto& level : {defaults.passive_health_check, service.passive_health_check})
+    if (level) check = merged_passive_check(check, *level);
+  UpstreamSettings settings{.name = fold_name(service.name)};
+  if (limits != UpstreamLimits{}) settings.limits = limits;
+  if (check != PassiveHealthCheck{}) settings.passive_health_check = check;
+  return settings.limits || settings.passive_health_check ? std::make_shared<const UpstreamSettings>(std::move(settings)) : nullptr;
+}
+
 // The way with changes of a gateway before its own.
-std::shared_ptr<const RouteWay> changed_first(const std::shared_ptr<const RouteWay>& way, const HeaderChangeList& request, const HeaderChangeList& response) {
-  if (request.empty() && response.empty()) return way;
+std::shared_ptr<const RouteWay> changed_first(const std::shared_ptr<const RouteWay>& way, const HeaderChangeList& request, const HeaderChangeList& response, const UpstreamPtr& upstream) {
+  if (request.empty() && response.empty() && upstream == nullptr) return way;
   auto out = std::make_shared<RouteWay>(*way);
+  out->upstream = upstream;
   out->request_headers.insert(out->request_headers.begin(), request.begin(), request.end());
   out->response_headers.insert(out->response_headers.begin(), response.begin(), response.end());
   out->has_templates = way->has_templates || has_templates(request) || has_templates(response);
@@ -88,6 +120,8 @@ class Ports {
       GatewayPort port{.port = number, .certificates = certificates_of(listeners), .tls = tls_parameters(*gateway_, *listeners.front())};
       if (listeners.front()->protocol != Protocol::Tcp) port.chain = chain_of(listeners);
       port.leads_to = port.chain ? fmt::format("{}:{}", name_, number) : service_of(*listeners.front());
+      if (const auto& services = listeners.front()->services; !port.chain)
+        port.upstream = gateway_upstream(*gateway_, services.empty() ? IngressService{.name = port.leads_to} : services.front());
       if (!port.leads_to.empty()) out.push_back(std::move(port));
     }
     return out;
@@ -146,10 +180,11 @@ class Ports {
       own = std::move(compiled);
     }
     const HeaderChangeList request = shared_with(gateway_, {{&service.request_headers, 1}}), response = shared_with(gateway_, {{&service.response_headers, 1}});
-    if (request.empty() && response.empty()) return own;
+    const UpstreamPtr upstream = gateway_upstream(*gateway_, service);
+    if (request.empty() && response.empty() && upstream == nullptr) return own;
     std::vector<RouteChain::Rule> rules = own->rules();
     for (RouteChain::Rule& rule : rules)
-      for (RouteChain::Share& share : rule.shares) share.way = changed_first(share.way, request, response);
+      for (RouteChain::Share& share : rule.shares) share.way = changed_first(share.way, request, response, upstream);
     return std::make_shared<const RouteChain>(std::move(rules), own->sticky_by());
   }
 
@@ -198,8 +233,9 @@ class Ports {
       if (!shares.ok()) return std::nullopt;
       const HeaderChangeList request = shared_with(route, {rule.filters.headers, backend.filters.headers});
       const HeaderChangeList response = shared_with(route, {rule.response_filters.headers, backend.response_filters.headers});
+      const UpstreamPtr upstream = gateway_upstream(*gateway_, {.name = backend.name});
       for (const RouteChain::Share& share : *shares)
-        out->shares.push_back({static_cast<std::uint32_t>((before * RouteChain::kDraws + weight(backend) * share.draws_end) / all), changed_first(share.way, request, response)});
+        out->shares.push_back({static_cast<std::uint32_t>((before * RouteChain::kDraws + weight(backend) * share.draws_end) / all), changed_first(share.way, request, response, upstream)});
       before += weight(backend);
     }
     return out;

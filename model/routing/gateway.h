@@ -27,6 +27,7 @@ struct GatewayPort {
   std::shared_ptr<const RouteChain> chain{};  // null: connections are passed on as they are
   std::vector<Certificate> certificates{};    // most exact host first; none: no TLS
   DirectionalTls tls{};                       // allowed versions and cipher suites
+  std::shared_ptr<const UpstreamSettings> upstream{};  // without a chain: the limits for its service; may be null
 };
 
 [[nodiscard]] constexpr bool defines_gateway_ports(ConfigKind kind) {

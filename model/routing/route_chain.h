@@ -63,6 +63,7 @@ struct RouteWay {
   std::vector<CanaryPart> canaries{};             // whose figures its requests belong to; mostly empty
   Priority priority = Priority::Normal;
   bool has_templates = false;  // change() needs HeaderVariables for its request or response headers
+  std::shared_ptr<const UpstreamSettings> upstream{};  // from a gateway's entry; replaces the caller's service-defaults
 
   // REQUIRES a normal path (http_match.h) that the route has matched. Normal, too. Error Invalid: it would leave prefix_rewrite.
   [[nodiscard]] Result<std::string> rewritten(std::string_view path) const;

@@ -80,6 +80,7 @@ CallResult classify_call(const CallEnd& call) {
     case NoTokenKeys:
     case NoAuthorizer:
     case Overloaded:
+    case ConnectionLimit:
     case UpstreamLimit:
     case Internal:
       break;

@@ -45,8 +45,11 @@ constexpr ReasonRule kReasonRules[] = {
     {"NO_AUTHORIZER", "authorizer", "The external authorizer of {0} is unavailable.", "service-defaults"},
     {"NO_TOKEN_KEYS", "authorizer", "The JWT signing keys that {0} needs are unavailable.", "jwt-provider"},
     {"RATE_LIMITED", "rate-limit", "The rate limit of {0} rejects calls from {1}.", "service-defaults"},
-    {"UPSTREAM_LIMIT", "circuit-breaker",
-     "The circuit breaker in the service-defaults of {1} rejects calls to {0}.", "service-defaults"},
+    {"CONNECTION_LIMIT", "connection-limit",
+     "{0} has reached its limit of inbound connections and rejects calls from {1}.",
+     "service service-defaults proxy-defaults"},
+    {"UPSTREAM_LIMIT", "circuit-breaker", "The circuit breaker of {1} rejects calls to {0}.",
+     "service-defaults ingress-gateway api-gateway"},
     {"OVERLOADED MESSAGE_TOO_LARGE", "limit", "Calls to {0} exceed a limit of the proxy.", "service"},
     {"FAULT_INJECTED", "fault-injection", "Fault injection in the service-router of {0} fails these calls.",
      "service-router"},
@@ -55,7 +58,7 @@ constexpr ReasonRule kReasonRules[] = {
     {"CONNECT_TIMEOUT", "not-accepting", "{0} does not accept connections in time.", "service"},
     {"RESET_BY_DESTINATION", "reset", "{0} accepts connections and then resets or closes them.", "service"},
     {kTimeoutReasons, "timeout", "{0} does not respond before its callers time out.",
-     "service service-router service-resolver service-defaults"},
+     "service service-router service-resolver service-defaults proxy-defaults"},
     {kTrustReasons, "tls", "Mutual TLS between {1} and {0} fails.", "mesh"},
 };
 
@@ -550,6 +553,15 @@ bool SymptomDiagnosis::blame_reason() {
   } else if (is_among(rule->rule, "rate-limit circuit-breaker")) {
     if (catalog().config_entry(model::ConfigKind::ServiceDefaults, limited) != nullptr)
       problem_.actions = {command_action("Review the limit.", "config show service-defaults", limited)};
+    for (const auto kind : {model::ConfigKind::IngressGateway, model::ConfigKind::ApiGateway})
+      if (rule->rule == "circuit-breaker" && catalog().config_entry(kind, limited) != nullptr)
+        problem_.actions.push_back(command_action("Review the gateway's limits.",
+                                                  fmt::format("config show {}", enum_text(kind)), limited));
+  } else if (rule->rule == "connection-limit") {
+    problem_.actions = {
+        advice_action(fmt::format("Add instances of {}, or raise MaxInboundConnections in its "
+                                  "service-defaults, proxy-defaults or sidecar.",
+                                  service_))};
   } else if (rule->rule == "fault-injection") {
     problem_.actions = {command_action("Find the route that injects the fault.", "routes show", service_)};
   } else if (rule->rule == "not-listening") {

@@ -48,8 +48,9 @@ double accounted_calls(const Symptom& caller, const SymptomTraits& above, const 
   double count = std::max<double>(calls.slow, !waits || times_out || pool_down ? calls.errors : 0);
   if (waits && times_out) count += calls.retried;
   const double needed = bad_calls(caller.kind, caller.recent) * (waits ? 0.2 : 0.4);
-  // A circuit breaker rejects any number of calls while a few slow ones occupy it.
-  return count >= needed || pool_down || above.reason == "UPSTREAM_LIMIT" ? count : 0;
+  // A circuit breaker or connection limit rejects any number of calls while a few slow ones occupy it.
+  const bool occupied = above.reason == "UPSTREAM_LIMIT" || above.reason == "CONNECTION_LIMIT";
+  return count >= needed || pool_down || occupied ? count : 0;
 }
 
 // In a call cycle, the symptom that began first is the root.

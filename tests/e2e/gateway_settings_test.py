@@ -21,8 +21,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
         self.end_headers()
+        if self.path == "/hold":
+            self.rfile.read(1)
         self.wfile.write(json.dumps({name.lower(): value for name, value in self.headers.items()}).encode())
 socketserver.ThreadingTCPServer(("", 9001), Handler).serve_forever()
+"""
+# Prints the statuses of six requests that stay open together.
+HOLDING_CLIENT = """
+import socket, sys
+held = []
+for _ in range(6):
+    held.append(socket.create_connection(("127.0.0.1", int(sys.argv[1])), 10))
+    held[-1].sendall(b"GET /hold HTTP/1.1\\r\\nHost: shop.test\\r\\n\\r\\n")
+    print(held[-1].recv(4096).split()[1].decode())
 """
 HOSTS_WITH_PORTS = """
 Kind = "ingress-gateway"
@@ -53,7 +64,7 @@ class GatewaySettings:
         self.path = self.server.host.path
 
     def steps(self):
-        return [self.start, self.below_level_4, self.dialed_directly, self.hosts_with_ports, self.tuning,
+        return [self.start, self.below_level_4, self.dialed_directly, self.hosts_with_ports, self.limits,
                 self.header_values, self.client_address, self.tls_parameters, self.several_certificates,
                 self.invalid_entries, self.file_formats]
 
@@ -136,7 +147,7 @@ class GatewaySettings:
 
     def hosts_with_ports(self):
         text = self.apply(HOSTS_WITH_PORTS)
-        expect("Defaults has no effect" in text and "MaxConnections has no effect" in text, text)
+        expect("has no effect" not in text, text)
         for host in ("shop.test", "shop.test:8080", "my.blog.test:8080"):
             wait_until(f"a route for {host}", lambda: self.get(8080, f"Host: {host}"), 30, 0.1)
         expect(self.get(8080, "Host: other.test:8080") is None, "an unlisted host is served")
@@ -148,11 +159,35 @@ class GatewaySettings:
              "Services": [{"Name": "web", "Hosts": ["a.test:80", "*:8080"]}]}]})
         wait_until("a route for all hosts", lambda: self.get(8080, "Host: other.test:8080"), 30, 0.1)
 
-    def tuning(self):
-        config = {"max_request_headers_kb": 96, "max_inbound_connections": 1000}
-        text = self.apply([{"kind": "proxy-defaults", "name": "global", "config": config},
-                           {"Kind": "service-defaults", "Name": "db", "MaxInboundConnections": 10}])
-        expect(all(f"{field} has no effect" in text for field in (*config, "MaxInboundConnections")), text)
+    def await_limit(self, count, port=8000):
+        command = [sys.executable, "-c", HOLDING_CLIENT, str(port)]
+        expected = ["200"] * count + ["503"] * (6 - count)
+        run = self.server.host.run
+        wait_until(f"a limit of {count}", lambda: run(command, check=False)[1].split() == expected, 30, 0.1)
+
+    def limits(self):
+        def define_web(config):
+            self.agent.add_service_file("web", json.dumps({"services": [
+                {"name": "web", "port": 9001, "protocol": "http",
+                 **({"connect": {"sidecar_service": {"proxy": {"config": config}}}} if config else {})}]}))
+            self.agent.reload()
+
+        self.apply({"kind": "proxy-defaults", "name": "global", "config": {"max_inbound_connections": 4}})
+        self.await_limit(4)
+        self.apply({"Kind": "service-defaults", "Name": "web", "MaxInboundConnections": 3})
+        self.await_limit(3)
+        expect(self.stored("service-defaults/web")["MaxInboundConnections"] == 3, "not read back")
+        expect("at most 3 connections" in self.ctl("explain", "edge", "web")[1], "explain omits the limit")
+        define_web({"max_inbound_connections": 2})
+        self.await_limit(2)
+        define_web(None)
+        self.apply({"Kind": "service-defaults", "Name": "web"})
+        self.apply({"kind": "proxy-defaults", "name": "global"})
+        self.await_limit(6)
+        listener = {"Port": 8080, "Protocol": "http", "Services": [{"Name": "web", "Hosts": ["shop.test"]}]}
+        self.apply({"Kind": "ingress-gateway", "Name": "edge", "Defaults": {"MaxConcurrentRequests": 5},
+                    "Listeners": [listener]})
+        self.await_limit(5, 8080)
 
     def header_values(self):
         values = {"x-long": "v" * 8192, "x-url": "https%3A%2F%2Fa.test%2F%E2%82%AC%C3%A9", "x-one": "100%"}

@@ -47,6 +47,9 @@ struct CandidateOptions {
 [[nodiscard]] CandidateOptions options_with(CandidateOptions options, const model::PassiveHealthCheck& wanted);
 
 // What a worker knows of an instance. Only Candidates looks inside.
+// How long other instances are preferred to one that has reached its connection limit.
+inline constexpr Duration kFullInstanceRest = seconds(1);
+
 struct InstanceState;
 
 // A connection that an instance has, or is being asked for: it counts as open there until this is destroyed.

@@ -113,8 +113,26 @@ Step SettingsStage::operator()(StageContext& context) {
   return Step::Continue;
 }
 
+const model::UpstreamSettings* StageContext::upstream_settings() const {
+  const model::RouteWay* way = call.way();
+  return way != nullptr && way->upstream != nullptr ? way->upstream.get() : connection.upstream();
+}
+
+// A gateway's limits apply to all clients and listeners of a service together.
+Result<BreakerPlace> StageContext::take_breaker_slot(BreakerKind kind,
+                                                     std::optional<std::uint32_t> max) const {
+  const model::RouteWay* way = call.way();
+  const std::string& caller = from.source.text();
+  if (!max || way == nullptr || way->upstream == nullptr)
+    return worker.take_place(connection.breaker(), kind, max, caller, from.destination,
+                             BreakerOwner::ServiceDefaults);
+  const std::string& backend = way->upstream->name;
+  return worker.take_place(worker.breaker({caller, backend}), kind, max, caller, backend,
+                           BreakerOwner::Gateway);
+}
+
 Step BreakerStage::operator()(StageContext& context) {
-  const model::UpstreamSettings* upstream = context.connection.upstream();
+  const model::UpstreamSettings* upstream = context.upstream_settings();
   if (upstream == nullptr || !upstream->limits) return Step::Continue;
   const auto& breaker = context.connection.breaker();
   const model::Priority priority = context.call.terms().priority;
@@ -123,8 +141,7 @@ Step BreakerStage::operator()(StageContext& context) {
   if (adaptive) max = breaker->allowed();
   if (max) max = limit_for(priority, *max);
   const BreakerKind kind = adaptive ? BreakerKind::AdaptiveRequests : BreakerKind::Requests;
-  auto slot =
-      context.worker.take_place(breaker, kind, max, context.from.source.text(), context.from.destination);
+  auto slot = context.take_breaker_slot(kind, max);
   if (slot.ok()) {
     slot_ = std::move(*slot);
     return Step::Continue;

@@ -63,11 +63,10 @@ net::HttpRequest head_for_application(const StageContext& context) {
 }
 
 Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRequest&& head) {
-  const model::UpstreamSettings* upstream = context.connection.upstream();
+  const model::UpstreamSettings* upstream = context.upstream_settings();
   if (upstream != nullptr && upstream->limits && upstream->limits->max_pending_requests && !pool.ready()) {
-    auto slot = context.worker.take_place(context.connection.breaker(), BreakerKind::PendingRequests,
-                                          upstream->limits->max_pending_requests, context.from.source.text(),
-                                          context.from.destination);
+    auto slot =
+        context.take_breaker_slot(BreakerKind::PendingRequests, upstream->limits->max_pending_requests);
     if (!slot.ok()) return context.respond({ReasonCode::UpstreamLimit, slot.error().message, {}});
     context.attempt.waits = std::move(*slot);
   }
@@ -87,7 +86,7 @@ void report_audit(const StageContext& context, ReasonCode reason, const std::str
 Step select_instance(StageContext& context) {
   const HttpOrigin& from = context.from;
   const RouteStage& route = context.call.stages().route;
-  Asked asked{from.destination, from.port, {}, route.hash(), &from.source, context.connection.upstream()};
+  Asked asked{from.destination, from.port, {}, route.hash(), &from.source, context.upstream_settings()};
   if (route.way() != nullptr) asked.targets = route.way()->targets;
   // A route may have sent the request to another service; see pinned_way().
   const auto is_own = [&from](const model::RouteTarget& to) { return to.text() == from.destination; };
@@ -119,6 +118,36 @@ Step resolve_port(StageContext& context) {
   const LocalPort port = select_port(context.instance, context.port, Payload::Http);
   context.address = port.address;
   return port.address != nullptr ? Step::Continue : context.respond(port.failure());
+}
+
+std::size_t forwarded_header_bytes(const net::HttpRequest& head) {
+  std::size_t bytes = head.target.size();
+  for (const auto& [name, value] : head.headers.fields())
+    if (!stays_here(name, true)) bytes += name.size() + value.size();
+  return bytes;
+}
+
+Step limit_inbound(StageContext& context) {
+  const LocalInstance& instance = *context.instance;
+  const model::InboundLimits& limits = instance.limits;
+  const net::HttpRequest& head = context.request.head;
+  if (limits.headers_kib_max != 0 &&
+      forwarded_header_bytes(head) > std::size_t{limits.headers_kib_max} * 1024)
+    return context.respond(bad_request(
+        fmt::format("the request headers exceed {} KiB (max_request_headers_kb)", limits.headers_kib_max),
+        431));
+  if (limits.connections_max != 0) {
+    // A request to an HTTP/1.1 application occupies a connection, whichever protocol the caller speaks.
+    auto slot = protocol_of(instance, context.port) == model::Protocol::Http
+                    ? context.worker.take_inbound_slot(instance, context.from.source)
+                    : context.connection.share_inbound_slot(instance);
+    if (!slot.ok()) return context.respond({ReasonCode::ConnectionLimit, slot.error().message, {}});
+    context.attempt.inbound_slot = std::move(*slot);
+  }
+  if (!head.upgrade.empty()) return Step::Continue;  // it has the timeouts of a connection
+  context.attempt.timeout = limits.request_timeout;
+  if (limits.idle_timeout != Duration{}) context.call.limit_idle_time(limits.idle_timeout);
+  return Step::Continue;
 }
 
 // See CallerName::budget_name().
@@ -228,7 +257,7 @@ Step filter_at_destination(StageContext& context) {
 }
 
 Step deliver_locally(StageContext& context) {
-  return run_stages(context, resolve_port, limit_rate, forward_to_application);
+  return run_stages(context, resolve_port, limit_inbound, limit_rate, forward_to_application);
 }
 
 }  // namespace

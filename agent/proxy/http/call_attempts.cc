@@ -94,8 +94,8 @@ void HttpCall::try_elsewhere(EndReport why) {
   if (hedge_ && hedge_->take_over(why)) return;
   failed(why);
   server_.reset();
-  current_.waits.release();
-  instances_.exclude(was_reached(why.reason));
+  current_.release();
+  instances_.exclude(was_reached(why.reason) || why.reason == ReasonCode::ConnectionLimit);
   last_failure_ = std::make_unique<EndReport>(std::move(why));
   if (!replayable_) return refuse(last_failure());
   if (calls_.from_.direction == Direction::Inbound ||
@@ -144,17 +144,33 @@ bool HttpCall::declares_failure(std::uint32_t status) const {
 // The complete request has been sent.
 void HttpCall::await_answer() {
   if (server_ && !server_->waits()) current_.asked = calls_.worker_.loop().now();
+  start_instance_timeout();
   if (settings() && settings()->try_timeout != Duration{})
     wake_at(calls_.worker_.loop().now() + settings()->try_timeout);
   if (settings() && settings()->hedge != model::Hedge{} && HttpHedge::allows(*this))
     hedge_ = std::make_unique<HttpHedge>(calls_, *this, settings()->hedge);
 }
 
+void HttpCall::start_instance_timeout() {
+  if (current_.timeout == Duration{}) return;
+  current_.deadline = calls_.worker_.loop().now() + current_.timeout;
+  wake_at(step_at_);
+}
+
+void HttpCall::instance_timed_out(Duration timeout) {
+  EndReport report{
+      ReasonCode::AnswerTimeout,
+      fmt::format("no complete response within {} (local_request_timeout_ms)", format_duration(timeout)),
+      {},
+      current_.endpoint};
+  status_ == 0 ? failed_here(report) : out_of_time(std::move(report));
+}
+
 // Only the caller's agent enforces the deadline, because a second timer would race with it.
 void HttpCall::wake_at(MonoTime step) {
   step_at_ = step;
-  const MonoTime next =
-      std::min({step_at_, idle_at_, calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
+  const MonoTime next = std::min({step_at_, idle_at_, current_.deadline,
+                                  calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
   if (next == kNever && !timer_) return;
   if (!timer_) timer_.emplace(calls_.worker_.loop(), recycled([this] { time_passed(); }));
   timer_->start_at(next);
@@ -162,8 +178,9 @@ void HttpCall::wake_at(MonoTime step) {
 
 void HttpCall::time_passed() {
   if (owed_to_server_ != 0) moved();  // not idle: the client is reading slowly
-  const MonoTime due = std::min({step_at_, idle_at_, deadline_});
+  const MonoTime due = std::min({step_at_, idle_at_, deadline_, current_.deadline});
   if (calls_.worker_.loop().now() < due) return wake_at(step_at_);  // there was traffic
+  const Duration instance_timeout = due == current_.deadline ? current_.timeout : Duration{};
   wake_at(kNever);
   if (hedge_) hedge_->time_passed();
   hedge_.reset();
@@ -175,6 +192,7 @@ void HttpCall::time_passed() {
   if (due == idle_at_)
     return out_of_time(
         {ReasonCode::IdleTimeout, "idle for " + format_duration(idle_time_), {}, current_.endpoint});
+  if (instance_timeout != Duration{}) return instance_timed_out(instance_timeout);
   if (tries_ == 0 && stages_.policy.awaits_keys(calls_.worker_))
     return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
   if (server_ == nullptr) return attempt();

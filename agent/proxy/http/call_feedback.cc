@@ -43,7 +43,9 @@ void HttpCall::failed(const EndReport& report) {
         FailedAttempt{service(), instances_.chosen().endpoint, report.reason, tries_});
   }
   if (!instances_.has_chosen() || (calls_.is_mirror() && was_reached(report.reason)))
-    return;  // its time is not that of the clients
+    return;                                          // its time is not that of the clients
+  if (report.reason == ReasonCode::ConnectionLimit)  // the instance is healthy
+    return Candidates::rest(instances_.chosen().use, calls_.worker_.loop().now() + kFullInstanceRest);
   Candidates& candidates = instances_.candidates();
   const InstanceUse& use = instances_.chosen().use;
   const MonoTime now = calls_.worker_.loop().now();

@@ -29,11 +29,14 @@ constexpr Duration kHalfClosedTimeMax = seconds(10);
 // What another agent says of a request that it has refused. Nothing: the answer is a program's.
 std::optional<ReasonCode> refusal_in(const net::HttpResponse& answer) {
   const auto name = answer.headers.get(kReasonHeader);
-  return name ? enum_from_text<ReasonCode>(*name) : std::nullopt;
+  const auto reason = name ? enum_from_text<ReasonCode>(*name) : std::nullopt;
+  if (reason == ReasonCode::Overloaded && answer.headers.get(kLimitHeader) == kConnectionLimitMark) return ReasonCode::ConnectionLimit;
+  return reason;
 }
 
 // `endpoint` is "INSTANCE at ADDRESS", with the address of the destination agent.
 std::string refusal_text(ReasonCode reason, std::string_view endpoint) {
+  if (reason == ReasonCode::ConnectionLimit) return fmt::format("{} has reached its limit of connections (MaxInboundConnections)", endpoint);
   if (reason != ReasonCode::ConnectRefused && reason != ReasonCode::ConnectTimeout)
     return fmt::format("the agent of {} rejected the request", endpoint);
   const std::size_t at = std::min(endpoint.rfind(" at "), endpoint.size());
@@ -167,6 +170,12 @@ void HttpCall::begin() {
 // No byte costs a look at the timer: that finds the new time when it fires.
 void HttpCall::moved() {
   if (idle_time_ != Duration{}) idle_at_ = calls_.worker_.loop().turn_began() + idle_time_;
+}
+
+void HttpCall::limit_idle_time(Duration limit) {
+  idle_time_ = idle_time_ == Duration{} ? limit : std::min(idle_time_, limit);
+  moved();
+  wake_at(step_at_);
 }
 
 // ---- the request ----
@@ -441,6 +450,7 @@ void HttpCall::refuse(const EndReport& report) {
   const int grpc = report.answer && is_grpc(request_.head.headers) ? report.answer->grpc_status : 0;
   if (grpc != 0) count_grpc(grpc);
   net::HttpResponse answer = local_response(report, grpc);
+  if (calls_.from_.direction == Direction::Inbound) adapt_reason_for_agent(report.reason, answer.headers);
   const Bytes generated = std::exchange(answer.body, {});
   ByteView body = generated;
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, &report);
@@ -466,6 +476,7 @@ void HttpCall::let_go() {
   if (authorization()) authorization()->stop();
   for (const auto& filter : stages_.filters) filter->on_finish();
   stages_.breaker.release();  // the client's next request may come before this is destroyed
+  current_.inbound_slot.reset();
   timer_.reset();
   hedge_.reset();
   server_.reset();

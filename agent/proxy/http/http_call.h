@@ -84,6 +84,7 @@ class HttpCall : public Recycled {
   void speak_grpc();  // translates gRPC-Web
   [[nodiscard]] InjectedFault& inject_fault();
   void resume(std::string_view port);
+  void limit_idle_time(Duration limit);  // never raises it
   // For credentials from a client that cannot be told from others. It ends with the request.
   [[nodiscard]] BoundLogin& single_use_login();
   [[nodiscard]] bool is_login() const;  // it may use or create a login that belongs to a connection
@@ -162,6 +163,8 @@ class HttpCall : public Recycled {
   [[nodiscard]] bool instance_has_all() const { return server_ && !server_->waits() && (ends_ || request_ended_); }
   [[nodiscard]] bool has_whole_request() const { return request_ended_ || (ends_ && status_ != kSwitchingStatus); }
   void await_answer();
+  void start_instance_timeout();
+  void instance_timed_out(Duration timeout);
   void wake_at(MonoTime step);
   void time_passed();
   void try_timed_out();

@@ -110,6 +110,15 @@ const model::UpstreamSettings* HttpCalls::upstream() {
   return upstream_.get();
 }
 
+Result<InboundSlot> HttpCalls::share_inbound_slot(const LocalInstance& instance) {
+  std::erase_if(inbound_slots_, [](const auto& entry) { return entry.second.expired(); });
+  for (const auto& [id, slot] : inbound_slots_)
+    if (id == instance.id) return slot.lock();
+  MESH_TRY(taken, worker_.take_inbound_slot(instance, from_.source));
+  inbound_slots_.emplace_back(instance.id, taken);
+  return taken;
+}
+
 void HttpCalls::learn(Duration took, MonoTime now) {
   if (upstream_ && upstream_->limits && upstream_->limits->adaptive) breaker_->answered(took, now);
 }
@@ -136,6 +145,7 @@ void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::
   record(call, {});
   Switched out{std::move(client), std::move(server), call.service(), call.current().instance, {call.request().head.method_text, std::string(call.request().head.path()), {}, std::string(call.request().head.query())}, {}, {}, std::move(use), std::move(place)};
   out.websocket = net::is_websocket(call.request().head);
+  out.inbound_slot = call.current().inbound_slot;
   if (call.current().dedicated != nullptr) out.peer = call.current().dedicated->peer();
   else if (from_.direction == Direction::Outbound && out.instance.empty())
     out.peer = worker_.http().agent(HttpPools::AgentKey::of(from_.source, out.service, call.instances().endpoint(), net::HttpPoolOptions::Version::Http1)).peer();

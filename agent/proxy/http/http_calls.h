@@ -38,6 +38,7 @@ class HttpCalls final : net::HttpServerObserver {
     InstanceUse use;
     BreakerPlace place;
     bool websocket = false;
+    InboundSlot inbound_slot{};
   };
   struct Totals {
     std::uint64_t requests = 0;
@@ -83,6 +84,8 @@ class HttpCalls final : net::HttpServerObserver {
   // What the caller's service-defaults say of the service now; null: nothing.
   [[nodiscard]] const model::UpstreamSettings* upstream();
   [[nodiscard]] const std::shared_ptr<Breaker>& breaker() const { return breaker_; }  // set if upstream() has limits
+  // As WorkerContext::take_inbound_slot(), but all requests of this connection to the instance share one slot.
+  [[nodiscard]] Result<InboundSlot> share_inbound_slot(const LocalInstance& instance);
   // Called for a request with NTLM or Negotiate credentials. http1: the client speaks HTTP/1.1.
   void bind_login(bool http1);
   [[nodiscard]] BoundLogin* login() const { return login_.get(); }  // null before that
@@ -121,6 +124,7 @@ class HttpCalls final : net::HttpServerObserver {
   std::shared_ptr<const UpstreamTable> upstreams_;  // from which upstream_ is
   std::shared_ptr<const model::UpstreamSettings> upstream_;
   std::shared_ptr<Breaker> breaker_;  // with limits of upstream_
+  std::vector<std::pair<std::string, InboundSlot::weak_type>> inbound_slots_;  // by instance ID
   std::unique_ptr<BoundLogin> login_;
   std::unique_ptr<net::HttpServerSession> session_;
 };

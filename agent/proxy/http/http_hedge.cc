@@ -37,9 +37,11 @@ void HttpHedge::ask() {
     ++call_.tries_;
     call_.server_ = std::move(context.upstream);
     call_.instances_.set_reached(!server_->waits());
+    call_.start_instance_timeout();
     return call_.send_kept();
   }
   change_places();  // nobody else can be asked
+  now_.release();
   instances_ = {};
 }
 
@@ -50,6 +52,7 @@ void HttpHedge::change_places() {
   if (server_) server_->set_observer(this);
   if (call_.server_) call_.server_->set_observer(&call_.observer());
   own_is_second_ = !own_is_second_;
+  if (call_.current_.deadline != kNever) call_.wake_at(call_.step_at_);
 }
 
 // Policy may have changed since it was asked: HttpCalls::recheck() looks at the call's own instance.
@@ -75,6 +78,7 @@ void HttpHedge::on_reset(net::HttpReset reset) {
     call_.failed(why);
     change_places();
   }
+  now_.release();
   server_.reset();
 }
 
@@ -88,7 +92,7 @@ bool HttpHedge::take_over() {
   if (!other_may_answer()) return false;
   change_places();
   call_.instances_.exclude_too(instances_);
-  now_.waits.release();
+  now_.release();
   server_.reset();
   return true;
 }
@@ -108,6 +112,7 @@ void HttpHedge::time_passed() {
 // It did not answer so far: that is load, and no failure.
 void HttpHedge::give_up() {
   if (server_ && instances_.has_chosen()) Candidates::waited(instances_.chosen().use, calls_.worker_.loop().now() - now_.asked, calls_.worker_.loop().now());
+  now_.release();
   server_.reset();
 }
 

@@ -64,6 +64,14 @@ net::HttpResponse local_response(const EndReport& report, int grpc_status) {
   return response;
 }
 
+void adapt_reason_for_agent(ReasonCode reason, net::HttpHeaders& headers) {
+  // A reason would tell the caller that the application has not seen the request.
+  if (reason == ReasonCode::AnswerTimeout || reason == ReasonCode::IdleTimeout) headers.remove(kReasonHeader);
+  if (reason != ReasonCode::ConnectionLimit) return;
+  headers.set(kReasonHeader, enum_text(ReasonCode::Overloaded));
+  headers.add(kLimitHeader, kConnectionLimitMark);
+}
+
 void add_grpc_status(net::HttpHeaders& headers, int status, const EndReport& report) {
   constexpr std::size_t kGrpcMessageBytesMax = 1024;
   headers.add("grpc-status", std::to_string(status));

@@ -26,4 +26,9 @@ struct OwnAnswer {
 [[nodiscard]] net::HttpResponse local_response(const EndReport& report, int grpc_status = 0);
 void add_grpc_status(net::HttpHeaders& headers, int status, const EndReport& report);
 
+inline constexpr std::string_view kLimitHeader = "x-meshd-limit";  // between agents: kConnectionLimitMark
+// Changes the headers of a local_response() so that a calling agent of any release retries it only if that is
+// safe.
+void adapt_reason_for_agent(model::ReasonCode reason, net::HttpHeaders& headers);
+
 }  // namespace mesh::proxy

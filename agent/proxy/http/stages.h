@@ -30,7 +30,17 @@ struct HttpAttempt {
   bool beside = false;   // a hedged attempt, which must not pause
   // Set if the request travels on a connection that serves only its client. Valid while the request is open.
   const HttpPools::Agent* dedicated = nullptr;
+  // From the limits of a local instance.
+  InboundSlot inbound_slot{};
+  Duration timeout{};
+  MonoTime deadline = kNever;  // set once the request is complete
 
+  // Gives up the attempt's share of all limits.
+  void release() {
+    waits.release();
+    inbound_slot.reset();
+    deadline = kNever;
+  }
   [[nodiscard]] EndReport failure(net::HttpReset reset) const;
 };
 
@@ -60,6 +70,11 @@ struct StageContext {
     return Step::Respond;
   }
   [[nodiscard]] const ServiceName& service() const { return instances.service(from.destination); }
+  // The caller's limits and passive health check for this request. Null if there are none.
+  [[nodiscard]] const model::UpstreamSettings* upstream_settings() const;
+  // REQUIRES upstream_settings() with limits. Fails with Overloaded.
+  [[nodiscard]] Result<BreakerPlace> take_breaker_slot(BreakerKind kind,
+                                                       std::optional<std::uint32_t> max) const;
 };
 
 // Runs the stages in order until one pauses or responds.

@@ -84,6 +84,9 @@ class BreakerPlace {
   BreakerKind kind_ = BreakerKind::Connections;
 };
 
+// One of an instance's inbound connections. The requests of an HTTP/2 connection share it. Null without a limit.
+using InboundSlot = std::shared_ptr<const BreakerPlace>;
+
 // Of all pairs that have one in use. Any thread; a lock for each question.
 class BreakerTable {
  public:

@@ -80,6 +80,7 @@ HostTarget target_for(const ProxySnapshot& snapshot, const CallerName& source, c
     target.host_name = host_name(snapshot, service, target.node_id);
   }
   target.tls13_only = snapshot.outgoing_tls13;
+  target.connect_timeout = connect_timeout(snapshot, source, service);
   return target;
 }
 
@@ -89,7 +90,8 @@ MonoTime attempt_deadline(const HostTarget& target, MonoTime now) {
 
 HostDial::HostDial(net::Loop& loop, net::HandshakePool& pool, const HostTarget& target, OnDone on_done)
     : loop_(loop), pool_(pool), target_(target), on_done_(std::move(on_done)), asked_at_(loop.now()) {
-  const MonoTime deadline = attempt_deadline(target, asked_at_);
+  MonoTime deadline = attempt_deadline(target, asked_at_);
+  if (target.connect_timeout != Duration{} && target.connect_timeout < deadline - asked_at_) deadline = asked_at_ + target.connect_timeout;
   const auto on_connected = [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); };
   if (target.trust == nullptr) {  // an HTTP pool can outlive its peering
     failure_timer_ = std::make_unique<net::Timer>(loop, [this] { connected(error(Code::Unavailable, "the peering was deleted")); });

@@ -52,6 +52,7 @@ struct HostTarget {
   std::shared_ptr<const RemoteSite> site{};  // null: this cluster, or a site that is no longer trusted
   std::string node_id{};                     // identifies the host within `site`
   std::string host_name{};                   // for error messages; set with `site`
+  Duration connect_timeout{};                // shortens attempt_time for the TCP connection or tunnel, unless zero
 };
 
 // To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.

@@ -211,6 +211,7 @@ void InboundConnection::call(const Preface& preface) {
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
   const LocalPort port = select_port(instance, preface.port, Payload::Opaque);
   if (port.address == nullptr) return refuse(port.failure());
+  if (auto full = take_inbound_slot(*instance)) return refuse(std::move(*full));
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)
     early_.insert(0, caller_header(instance->proxy_protocol, original_client(preface.source_address, stream_->remote(), source_), *port.address, source_.text()));
@@ -234,13 +235,19 @@ void InboundConnection::dialled(Result<std::unique_ptr<net::ByteStream>> result)
 // ---- refusing ----
 
 void InboundConnection::answer(const EndReport& report) {
-  stream_->write_owned(encode_status({static_cast<std::uint32_t>(report.reason), report.text, report.rule}));
+  PrefaceStatus status{static_cast<std::uint32_t>(report.reason), report.text, report.rule};
+  if (report.reason == ReasonCode::ConnectionLimit) {
+    status.reason = static_cast<std::uint32_t>(ReasonCode::Overloaded);
+    status.rule = kConnectionLimitMark;
+  }
+  stream_->write_owned(encode_status(std::move(status)));
 }
 
 // The status, the end, and a while for the source to read them; then the connection is over.
 void InboundConnection::refuse(EndReport report) {
   if (stream_ == nullptr || stream_->failed() || !timer_) return cut(std::move(report));
   no_longer_pending();
+  inbound_slot_.reset();
   answer(report);
   refusal_ = std::make_unique<EndReport>(std::move(report));
   stream_->shutdown_write();

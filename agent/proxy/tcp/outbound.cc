@@ -72,7 +72,7 @@ void OutboundConnection::call(const std::string& client) {
   }
   tries_ = std::make_unique<Tries>();
   tries_->service = destination_;
-  tries_->upstream = find_upstream(*snapshot_, source_, destination_);
+  tries_->upstream = has_gateway_limits() ? bind_->ingress->upstream : find_upstream(*snapshot_, source_, destination_);
   if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
   if (place.ok()) place = worker_.admission().begin_setup(party_);
   if (!place.ok()) {
@@ -128,7 +128,9 @@ void OutboundConnection::await_certificate() {
 // Of those that the caller's service-defaults let it have open.
 std::optional<EndReport> OutboundConnection::take_place() {
   if (tries_->upstream == nullptr || !tries_->upstream->limits || !tries_->upstream->limits->max_connections) return std::nullopt;
-  auto place = worker_.take_place(worker_.breaker(party_), BreakerKind::Connections, tries_->upstream->limits->max_connections, source_.text(), destination_);
+  const bool gateway = has_gateway_limits();  // they apply to all clients together
+  auto place = worker_.take_place(worker_.breaker(gateway ? Party{source_.text(), destination_} : party_), BreakerKind::Connections, tries_->upstream->limits->max_connections,
+                                  source_.text(), destination_, gateway ? BreakerOwner::Gateway : BreakerOwner::ServiceDefaults);
   if (!place.ok()) return EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
   upstream_place_ = std::move(*place);
   return std::nullopt;
@@ -246,6 +248,7 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   if (port.address == nullptr) return attempt_failed(port.failure());
   const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
+  if (auto full = take_inbound_slot(*instance)) return attempt_failed(std::move(*full));
   tries_->connect = std::make_unique<ProgramDial>(
       worker_, *instance, *port.address, tries_->deadline,
       [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
@@ -280,11 +283,15 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
 void OutboundConnection::attempt_failed(EndReport report) {
   worker_.metrics().attempt_failed(destination_, report.reason);
   const MonoTime now = worker_.loop().now();
-  if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now))
+  inbound_slot_.reset();
+  const bool full = report.reason == ReasonCode::ConnectionLimit;  // the instance is healthy: no ejection or failover
+  if (full)
+    Candidates::rest(tries_->attempts.chosen().use, now + kFullInstanceRest);
+  else if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now))
     worker_.report_ejection(destination_, tries_->attempts.endpoint().instance_id, "unreachable", report);
   tries_->last_failure = std::move(report);
   tries_->retry_due = true;
-  tries_->attempts.exclude();
+  tries_->attempts.exclude(full);
   next_attempt();
 }
 

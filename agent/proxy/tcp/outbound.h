@@ -70,6 +70,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void no_longer_pending();
   [[nodiscard]] std::string with_caller(std::string text) const;
   [[nodiscard]] Asked asked() const;
+  [[nodiscard]] bool has_gateway_limits() const { return from_elsewhere() && bind_->ingress->upstream != nullptr; }
   [[nodiscard]] std::optional<EndReport> take_place();
 
   // The client before the status (StreamObserver).

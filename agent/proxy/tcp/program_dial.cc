@@ -11,7 +11,8 @@ ProgramDial::ProgramDial(WorkerContext& worker, const LocalInstance& instance, c
     : worker_(worker), on_done_(std::move(on_done)), tls_(instance.tls) {
   const ProxyLimits& limits = worker.limits();
   const bool plain_here = where.address().ip.is_loopback() && !tls_;
-  deadline_ = std::min(latest, worker.loop().now() + (plain_here ? limits.dial_time : limits.outside_dial_time));
+  const Duration by_default = plain_here ? limits.dial_time : limits.outside_dial_time;
+  deadline_ = std::min(latest, worker.loop().now() + (instance.limits.connect_timeout != Duration{} ? instance.limits.connect_timeout : by_default));
   for (auto ip = instance.more_addresses.rbegin(); ip != instance.more_addresses.rend(); ++ip) left_.emplace_back(*ip, where.address().port);
   left_.push_back(where);
   if (left_.size() > 1) next_.emplace(worker.loop(), [this] { try_next(); });

@@ -101,6 +101,7 @@ void RemoteDial::on_data(ByteView data) {
   if (!status.ok()) return fail({ReasonCode::ProtocolError, status.error().message, {}});
   const ReasonCode reason = model::reason_code_of(status->reason);
   has_early_ = false;
+  if (reason == ReasonCode::Overloaded && status->rule == kConnectionLimitMark) return fail({ReasonCode::ConnectionLimit, status->text, {}});
   if (reason != ReasonCode::Connected) return fail({reason, status->text, status->rule});
   status_timer_.stop();
   answer_time_ += loop_.now() - asked_at_;

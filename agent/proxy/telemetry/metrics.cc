@@ -140,6 +140,10 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
           "meshd_proxy_upstream_limited_total",
           "Connections and HTTP requests rejected by a circuit breaker in the caller's service-defaults.",
           {"source", "destination", "limit"}))),
+      inbound_limited(registry.counters(expiring(
+          "meshd_proxy_inbound_limited_total",
+          "Connections and HTTP requests that a local instance rejected at its MaxInboundConnections.",
+          {"source", "destination"}))),
       gateway_requests(registry.counters(expiring(
           "meshd_gateway_requests_total",
           "HTTP requests by gateway, backend and result. The destination is GATEWAY:PORT if a request had no backend.",

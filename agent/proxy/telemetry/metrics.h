@@ -63,6 +63,7 @@ struct ProxyMetrics {
   CounterFamily http_authorized;     // destination, result
   CounterFamily tokens_checked;      // provider, result
   CounterFamily limited;             // source, destination, limit
+  CounterFamily inbound_limited;     // source, destination
   CounterFamily gateway_requests;        // source, destination: the backend; result
   HistogramFamily gateway_seconds;       // source, destination
   CounterFamily gateway_sent_bytes;      // source, destination

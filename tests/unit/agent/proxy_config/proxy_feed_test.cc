@@ -1,5 +1,6 @@
 #include "agent/proxy_config/proxy_feed.h"
 
+#include "base/schema/message_json.h"
 #include "model/catalog/tables.h"
 #include "net/tls/certificate.h"
 #include "tests/test.h"
@@ -482,6 +483,36 @@ TEST_CASE("limits for calls reach the data plane of every host, and go with thei
   deleted.value.reset();
   world.apply({deleted});
   EXPECT(proxy::find_upstream(*world.update(), "web", "db") == nullptr);
+}
+
+TEST_CASE("an inbound limit comes from the sidecar, else service-defaults, else proxy-defaults") {
+  World world;
+  const auto put = [&world](std::string_view json) {
+    auto entry = from_json<model::ConfigEntry>(*parse_json(json), {.refuse_unknown = true});
+    REQUIRE(entry.ok());
+    entry->modify_index = world.index + 1;
+    world.apply({row_of(*entry)});
+  };
+  const auto add_sidecar = [&world](std::string_view config) {
+    const auto service = from_json<model::ServiceDefinition>(*parse_json(
+        fmt::format(R"({{"Name":"db","ID":"db-1","Port":5432,"Connect":{{"SidecarService":{{"Proxy":{{"Config":{}}}}}}}}})", config)));
+    REQUIRE(service.ok());
+    world.add_local(*service);
+  };
+  const auto limits = [&world] { return proxy::find_instance(*world.update(), "db-1")->limits; };
+  EXPECT(limits() == model::InboundLimits{});
+  put(R"({"Kind":"proxy-defaults","Name":"global","Config":{"max_inbound_connections":"30","local_idle_timeout_ms":5000,"max_request_headers_kb":96}})");
+  EXPECT(limits() == model::InboundLimits({.connections_max = 30, .idle_timeout = seconds(5)}));
+  put(R"({"Kind":"service-defaults","Name":"db","MaxInboundConnections":20,"LocalConnectTimeoutMs":3000})");
+  EXPECT(limits() == model::InboundLimits({.connections_max = 20, .connect_timeout = seconds(3), .idle_timeout = seconds(5)}));
+  add_sidecar(R"({"max_inbound_connections":10,"local_idle_timeout_ms":0,"local_connect_timeout_ms":"soon","other":[]})");
+  EXPECT(limits() == model::InboundLimits({.connections_max = 10, .connect_timeout = seconds(3)}));
+  EXPECT_EQ(proxy::find_endpoints(*world.update(), "db")->inbound_limits.connections_max, 20U);
+
+  put(R"({"Kind":"service-resolver","Name":"db","ConnectTimeout":"1s"})");
+  put(R"({"Kind":"service-defaults","Name":"web","UpstreamConfig":{"Overrides":[{"Name":"db","ConnectTimeoutMs":300}]}})");
+  EXPECT(proxy::connect_timeout(*world.update(), "web", "db") == milliseconds(300));
+  EXPECT(proxy::connect_timeout(*world.update(), "api", "db") == seconds(1));
 }
 
 TEST_CASE("binds of upstreams are taken from local services") {

@@ -62,6 +62,27 @@ TEST_CASE("a host is matched in any case, with or without its port and last dot"
     for (const char* pattern : {"shop.example.com", "*.example.com", "web.ingress.*"}) EXPECT_FALSE(host_matches(pattern, host));
 }
 
+TEST_CASE("a service of an ingress-gateway overrides each of the gateway's default limits separately") {
+  const auto all = ports(R"(
+- kind: ingress-gateway
+  name: edge
+  defaults: {max_connections: 9, max_concurrent_requests: 8, passive_health_check: {max_failures: 2, interval: 3s}}
+  listeners:
+    - {port: 80, protocol: http, services: [{name: web, hosts: [a.test], max_concurrent_requests: 4, passive_health_check: {max_failures: 7}}]}
+    - {port: 5432, services: [{name: db, max_connections: 5}]}
+)");
+  REQUIRE_EQ(all.size(), 2U);
+  const auto web = rule(all[0], "a.test", "/").shares.front().way->upstream;
+  REQUIRE((web != nullptr && all[1].upstream != nullptr));
+  EXPECT_EQ(web->name, "web");
+  EXPECT(web->limits == UpstreamLimits({.max_connections = 9, .max_concurrent_requests = 4}));
+  EXPECT(web->passive_health_check == PassiveHealthCheck({.interval = seconds(3), .max_failures = 7}));
+  EXPECT(all[1].upstream->limits->max_connections == 5U);
+  EXPECT(ports("- {kind: ingress-gateway, name: edge, listeners: [{port: 1, services: [db]}]}").front().upstream == nullptr);
+  EXPECT_EQ(faults_of("{kind: ingress-gateway, name: edge, defaults: {passive_health_check: {max_ejection_percent: 101}}}"),
+            "Defaults.PassiveHealthCheck.MaxEjectionPercent 101 is not a valid percentage");
+}
+
 TEST_CASE("a route of a service can be for some hosts alone") {
   const auto chain = *RouteChain::compile(with("- {kind: service-router, name: web, routes: [{match: {hosts: [a.test, '*.b.test']}, destination: {service: other}}]}"), "web");
   const GatewayPort port{.chain = chain};

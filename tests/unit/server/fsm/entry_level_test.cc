@@ -131,6 +131,19 @@ TEST_CASE("optional settings are dropped while a server or agent is older") {
   }
 }
 
+TEST_CASE("a limit that is dropped for an older agent is named in a warning") {
+  Cluster mixed(4);
+  REQUIRE_EQ(mixed.join_at_level_3().code, 0);
+  EXPECT(mixed.write(put("{kind: service-defaults, name: db, max_inbound_connections: 5}"))
+             .starts_with("MaxInboundConnections has no effect yet and was not stored, because"));
+  EXPECT(mixed
+             .write(put("{kind: ingress-gateway, name: e, defaults: {max_connections: 9}, listeners: [{port: "
+                        "1, services: [{name: db, max_connections: 5}]}]}"))
+             .starts_with("Defaults, MaxConnections have no effect yet"));
+  for (const model::ConfigEntry* entry : mixed.catalog().config_entries())
+    EXPECT_FALSE(has_optional_settings(*entry));
+}
+
 TEST_CASE("DialedDirectly of service-defaults overrides proxy-defaults, also after an older agent joins") {
   Cluster cluster(4);
   EXPECT_EQ(

@@ -24,6 +24,13 @@ TEST_CASE("problems: a stopped service is one problem that includes its callers,
   EXPECT(mesh.step().empty());
 }
 
+TEST_CASE("problems: a connection limit is named as the cause") {
+  Mesh mesh;
+  const model::Problem problem = mesh.incident(fail_with("db", "CONNECTION_LIMIT"));
+  EXPECT_EQ(problem.rule, "connection-limit");
+  EXPECT_EQ(problem.service, "db");
+}
+
 TEST_CASE("problems: the common factor names the culprit") {
   Mesh mesh;
   SUBCASE("instance") {
