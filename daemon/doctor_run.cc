@@ -114,14 +114,19 @@ void Doctor::run_checks() {
       });
   // The host checks report a missing connection or leader.
   const bool has_leader = input.servers != nullptr && input.view->connected && !input.view->leader.empty();
-  if (!has_leader || input.view->catalog.peerings().empty()) {
+  const bool has_peers = !input.view->catalog.peerings().empty();
+  const bool readable_secrets = input.view->catalog.has_readable_secrets();
+  if (!has_leader || (!has_peers && !readable_secrets)) {
     report->set(Outdated, {});
   } else {
     input.servers->ask<model::Rollout>(
         {model::kRolloutPath}, {}, now + kLeaderStatusTimeout,
-        [report](const Result<model::Rollout>& result) {
-          report->set(Outdated,
-                      result.ok() ? doctor::outdated_host_findings(result->outdated) : doctor::Findings());
+        [report, has_peers, readable_secrets](const Result<model::Rollout>& result) {
+          doctor::Findings findings;
+          if (result.ok() && has_peers) findings = doctor::outdated_host_findings(result->outdated);
+          if (result.ok() && readable_secrets)
+            findings.push_back(doctor::readable_secrets_finding(result->outdated));
+          report->set(Outdated, std::move(findings));
         });
   }
   if (!has_leader) {

@@ -18,6 +18,7 @@
 #include "server/bootstrap/server_folder.h"
 #include "server/auth/identity_service.h"
 #include "server/auth/login_service.h"
+#include "server/auth/token_secret_service.h"
 #include "server/ca/ca_service.h"
 #include "server/forwarding/forward_service.h"
 #include "server/forwarding/policy_read_service.h"
@@ -141,6 +142,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<CaService>();
   add_service<GatewayKeyService>();
   add_service<LoginService>();
+  add_service<TokenSecretService>();
   add_service<SessionService>();
   add_service<CanaryDuty>();
   add_service<FlowService>();

@@ -181,4 +181,14 @@ Findings server_findings(const model::StatusResponse& status) {
   return out;
 }
 
+model::Finding readable_secrets_finding(const std::vector<std::string>& outdated) {
+  const Place place{"acl", "token secrets"};
+  if (outdated.empty()) return ok(place, "readable with acl:write");
+  const std::size_t others = outdated.size() - 1;
+  return warning(place,
+                 fmt::format("readable, but hosts with an older release neither store nor return them: {}{}",
+                             outdated.front(), others == 0 ? "" : fmt::format(" and {} more", others)),
+                 "upgrade them; 'meshctl rollout' has the complete list");
+}
+
 }  // namespace mesh::agent::doctor

@@ -22,4 +22,7 @@ inline constexpr std::size_t kFailedPeersListedMax = 8;
 // REQUIRES the leader's status.
 [[nodiscard]] Findings server_findings(const model::StatusResponse& status);
 
+// For a cluster with readable token secrets. `outdated` names the hosts that run an older release.
+[[nodiscard]] model::Finding readable_secrets_finding(const std::vector<std::string>& outdated);
+
 }  // namespace mesh::agent::doctor

@@ -142,6 +142,9 @@ std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret) 
 
 std::string rejected_token_hint(const AgentView& view, std::string_view secret) {
   if (secret.starts_with(kUiSessionPrefix)) return "the UI session has expired or belongs to another agent; run 'meshctl ui' for a new link";
+  if (secret == model::kHiddenSecret)
+    return "the token is the placeholder <hidden>, not a secret; a secret can be read back only with acl:write, and only if "
+           "'meshctl acl secrets readable' was run before its token was created";
   if (secret.starts_with(model::kJoinTicketPrefix))
     return "this is a join token, not an ACL token; create one with 'meshctl acl token create'";
   const model::AclObject* token = view.catalog.token_with(net::sha256(secret));

@@ -7,6 +7,7 @@
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/sites.h"
+#include "agent/http_api/token_secrets.h"
 #include "agent/http_api/v1/peering_status.h"
 #include "base/telemetry/log.h"
 #include "base/near_miss.h"
@@ -56,6 +57,11 @@ bool must_be_known(const Route& route, const model::Catalog& catalog) {
   if (route.access == Access::Free) return false;
   const bool by_rule = need_of(route.access, {}).value_or(model::Need{}).by_rule;
   return catalog.acl_mode() == model::AclMode::Deny || (by_rule && !catalog.cluster()->bootstrap_open);
+}
+
+// An agent whose default token is the placeholder treats it like any other unknown token.
+bool presents_placeholder(const ApiCaller& caller, const model::AgentTokens& tokens) {
+  return caller.token == model::kHiddenSecret && !caller.trusted && tokens.for_anybody != model::kHiddenSecret;
 }
 
 class ExchangeResponder final : public Responder {
@@ -160,6 +166,9 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
 void HttpApi::identify(Request&& request) {
   if (!mesh_.sessions.resolve(request.caller, request.http.headers, parts_.access.tokens, parts_.loop.now()) && request.route->access != Access::Free)
     return on_token(std::move(request), model::acl_not_found());
+  // In every mode, and without the words "ACL not found", on which Terraform drops tokens from its state.
+  if (request.route->access != Access::Free && presents_placeholder(request.caller, parts_.access.tokens))
+    return on_token(std::move(request), error(Code::Denied, "Permission denied: {}", rejected_token_hint(*view_, model::kHiddenSecret)));
   request.target.bearer.may_do_all = request.caller.trusted;
   const auto known = request.caller.trusted ? Bearer{} : bearer_of(*view_, request.caller.token);
   if (known) request.target.bearer.accessor = known->accessor;
@@ -201,17 +210,18 @@ void HttpApi::route(Request&& request) {
     if (!need || call->permits(*need)) (*handler)(std::move(call));
   } else if (route.blocking()) {
     read_shared({&route, std::move(request.target), std::move(request.caller.client), std::move(request.exchange)},
-                request.caller.token);
+                &request.caller);
   } else {
     read_own(std::move(request));
   }
 }
 
-void HttpApi::read_shared(ReadForwarder::Read&& read, std::string_view token) {
+void HttpApi::read_shared(ReadForwarder::Read&& read, const ApiCaller* caller) {
   net::HttpExchange& open = *read.exchange;  // lives as long as the read waits
   std::unique_ptr<Responder> responder = std::make_unique<ExchangeResponder>(parts_, std::move(read.client), std::move(read.exchange));
   if (read.route->access == Access::PeeringRead)
-    responder = with_stream_status(parts_, read.target, std::string(token), std::move(responder));
+    responder = with_stream_status(parts_, read.target, caller == nullptr ? std::string() : caller->token, std::move(responder));
+  if (caller != nullptr && can_return_secrets(*read.route)) responder = with_token_secrets(parts_, *caller, std::move(responder));
   const auto id = reads_.start(*read.route, std::move(read.target), view_, std::move(responder));
   if (id) open.set_on_closed([this, id] { reads_.cancel(*id); });
 }

@@ -78,7 +78,7 @@ class HttpApi final : public net::HttpHandler {
   void identify(Request&& request);
   void on_token(Request request, const Result<model::TokenCheckResponse>& known);
   void route(Request&& request);
-  void read_shared(ReadForwarder::Read&& read, std::string_view token = {});
+  void read_shared(ReadForwarder::Read&& read, const ApiCaller* caller = nullptr);  // null: the forwarder returned the read
   void read_own(Request&& request);
 
   ApiParts parts_;

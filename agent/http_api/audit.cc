@@ -1,5 +1,6 @@
 #include "agent/http_api/audit.h"
 
+#include "agent/http_api/token_secrets.h"
 #include "base/clock.h"
 #include "net/crypto/crypto.h"
 
@@ -38,7 +39,7 @@ std::string holder_of(const Bearer& bearer, const ApiCaller& caller) {
 // Strangers who fail cannot turn the files over: they have kLogBurst lines a second.
 void write_audit_line(LogSink* sink, const AuditLine& line, const net::HttpResponse& response) {
   static constinit LogSite strangers(__FILE__, __LINE__);
-  if (!line.always && response.status != 403) return;
+  if (!line.always && response.status != 403 && !response.headers.get(kSecretsHeader)) return;
   std::uint64_t left_out = 0;
   if (!line.known && response.status >= 400 && !strangers.admit(duration_cast<seconds>(mono_now().time_since_epoch()).count(), left_out)) return;
   const std::string_view why = response.status == 403 ? std::string_view(response.body) : "";  // other errors quote the request's body

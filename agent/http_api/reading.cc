@@ -109,6 +109,17 @@ bool Reading::defer_instances(std::string_view name) {
   return defer(rows);
 }
 
+void Reading::write_hidden_secret(std::string_view key, std::string owner) {
+  json_.key(key);
+  const std::size_t begin = body_.size();
+  json_.string(model::kHiddenSecret);
+  if (target_.flag("redact")) return;
+  if (secrets_ == nullptr)
+    secrets_ = std::make_shared<HiddenSecrets>(
+        HiddenSecrets{catalog().has_readable_secrets(), rights().allows(by_rule(to_write(model::AclResource::Acl)))});
+  if (secrets_->readable && secrets_->permitted) secrets_->places.push_back({begin, body_.size(), std::move(owner)});
+}
+
 std::string Reading::take_response_body() {
   if (target_.flag("pretty")) body_ += '\n';
   return take_body();

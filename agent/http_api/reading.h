@@ -3,9 +3,11 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "agent/http_api/target.h"
 #include "agent/membership/nearness.h"
@@ -28,6 +30,19 @@ inline constexpr std::size_t kApiTopicsMax = kUsedTopicsMax * 3 / 4;
 // Why a handler has not written its response.
 enum class ReadNeed : std::uint8_t { None, Topic, Server, Thread };
 
+// The placeholder of a token secret in a body.
+struct HiddenSecret {
+  std::size_t begin = 0;  // the offsets of the JSON string, with its quotes
+  std::size_t end = 0;
+  std::string owner;
+};
+
+struct HiddenSecrets {
+  bool readable = false;               // the cluster setting
+  bool permitted = false;              // the caller has acl:write on this agent
+  std::vector<HiddenSecret> places{};  // in order; empty unless both are true
+};
+
 struct Rendered {
   ReadNeed need = ReadNeed::None;
   model::Topic topic{};  // for ReadNeed::Topic
@@ -35,6 +50,7 @@ struct Rendered {
   bool filtered = false;
   bool repeats = false;
   net::SharedBytes body = nullptr;
+  std::shared_ptr<const HiddenSecrets> secrets = nullptr;
 };
 
 class Reading {
@@ -76,7 +92,7 @@ class Reading {
   // Makes this a trial run, which only determines need().
   void probe() { probing_ = true; }
   [[nodiscard]] ReadNeed need() const { return catalog_wide_ && view_.catalog.is_partial() ? ReadNeed::Server : need_; }
-  [[nodiscard]] Rendered outcome() const { return {need(), missing_, index_, filtered(), repeats()}; }  // without the body
+  [[nodiscard]] Rendered outcome() const { return {need(), missing_, index_, filtered(), repeats(), nullptr, secrets_}; }  // without the body
 
   // Says by which index the answer is known. False: the caller has seen that already, so no body is wanted now.
   // A handler of replicated data calls this first, once.
@@ -111,6 +127,8 @@ class Reading {
   [[nodiscard]] bool repeats() const { return !varies_ && (!rights_ || rights_->refusal().empty()); }
 
   [[nodiscard]] JsonWriter& json() { return json_; }
+  // Writes a member whose value is the placeholder, and records it for token_secrets.h unless ?redact is set.
+  void write_hidden_secret(std::string_view key, std::string owner);
   [[nodiscard]] std::string take_body() { return std::move(body_); }
   [[nodiscard]] std::string take_response_body();  // with the newline of ?pretty
 
@@ -132,6 +150,7 @@ class Reading {
   std::optional<model::Rights> rights_;  // once they are asked for
   Bearer bearer_;                        // likewise: the target may go before this
   std::optional<Filter> filter_;
+  std::shared_ptr<HiddenSecrets> secrets_;
   std::string body_;
   JsonWriter json_;
 };

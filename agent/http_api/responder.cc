@@ -48,6 +48,11 @@ void Responder::send(net::HttpResponse headers, const net::SharedBytes& body) {
   reply(std::move(headers));
 }
 
+void Responder::send_with_secrets(net::HttpResponse headers, const net::SharedBytes& body,
+                                  const std::shared_ptr<const HiddenSecrets>& /*hidden*/) {
+  send(std::move(headers), body);
+}
+
 void Responder::forward(const Route& /*route*/, const Target& /*target*/, Duration /*wait*/) {
   reply(
       error_response(error(Code::Unavailable, "this read needs the complete catalog; send it to a server")));

@@ -8,6 +8,7 @@
 
 namespace mesh::agent {
 
+struct HiddenSecrets;
 struct Route;
 
 inline constexpr std::size_t kUnstreamedBytesMax = std::size_t{1} << 20;
@@ -23,6 +24,9 @@ class Responder {
   virtual void reply(net::HttpResponse response) = 0;
   // For a body that may be large, or shared with other requests.
   virtual void send(net::HttpResponse headers, const net::SharedBytes& body);
+  // For a body with placeholders of token secrets. The default sends it unchanged.
+  virtual void send_with_secrets(net::HttpResponse headers, const net::SharedBytes& body,
+                                 const std::shared_ptr<const HiddenSecrets>& hidden);
   // Hands the read to a server. `wait` is what remains of a blocking query's time. The default fails.
   virtual void forward(const Route& route, const Target& target, Duration wait);
   // Fails a read that can succeed if it is repeated. An agent that forwarded it does so automatically.

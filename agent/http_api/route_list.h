@@ -102,13 +102,13 @@
       "Sends an event of at most 512 bytes to all nodes")                                                              \
   READ(Pool, Rows, Get, "/v1/event/list", event_list, "name", "Lists recent events for this node")                     \
   ACT(Named, Post, "/v1/query", query_put, "dc", "Creates a prepared query and returns its ID")                        \
-  READ(Policy, Rows, Get, "/v1/query", query_list, "", "Lists prepared queries")                                       \
-  READ(Policy, Named, Get, "/v1/query/:id", query_show, "", "Returns a list with one prepared query")                  \
+  READ(Policy, Rows, Get, "/v1/query", query_list, "redact", "Lists prepared queries")                                 \
+  READ(Policy, Named, Get, "/v1/query/:id", query_show, "redact", "Returns a list with one prepared query")            \
   ACT(Named, Put, "/v1/query/:id", query_put, "dc", "Replaces a prepared query")                                       \
   ACT(Named, Delete, "/v1/query/:id", query_delete, "dc", "Deletes a prepared query")                                  \
   READ(Shared, Rows, Get, "/v1/query/:id/execute", query_execute, "near limit connect",                                \
       "Executes a query by ID or name; returns healthy instances, shuffled or nearest first")                          \
-  READ(Policy, Named, Get, "/v1/query/:id/explain", query_explain, "",                                                 \
+  READ(Policy, Named, Get, "/v1/query/:id/explain", query_explain, "redact",                                           \
       "Shows how a query template expands for a name")                                                                 \
   READ(Policy, Rows, Get, "/v1/connect/intentions", intentions_list, "filter", "Lists intentions")                     \
   READ(Policy, Named, Get, "/v1/connect/intentions/exact", intention_exact, "source destination",                      \
@@ -172,12 +172,12 @@
   ACT(Free, Put, "/v1/acl/bootstrap", acl_bootstrap, "",                                                               \
       "Creates the first token of a cluster that has never had one, such as `meshd dev`")                              \
   READ(Own, Free, Get, "/v1/acl/replication", acl_replication, "", "Reports that ACL replication is disabled")         \
-  READ(Policy, AclRead, Get, "/v1/acl/tokens", acl_tokens, "policy role servicename authmethod",                       \
-      "Lists tokens, without their secrets")                                                                           \
+  READ(Policy, AclRead, Get, "/v1/acl/tokens", acl_tokens, "policy role servicename authmethod redact",                \
+      "Lists tokens")                                                                                                  \
   ACT(Rows, Get, "/v1/acl/token/self", acl_token_self, "", "Returns the request's token")                              \
-  READ(Policy, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded", "Returns a token")                            \
-  ACT(AclWrite, Put, "/v1/acl/token", acl_token_put, "dc", "Creates a token; only this response contains its secret")  \
-  ACT(AclWrite, Put, "/v1/acl/token/:id", acl_token_put, "dc cas",                                                     \
+  READ(Policy, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded redact", "Returns a token")                     \
+  ACT(AclWrite, Put, "/v1/acl/token", acl_token_put, "dc", "Creates a token and returns its secret")                   \
+  ACT(AclWrite, Put, "/v1/acl/token/:id", acl_token_put, "dc cas redact",                                              \
       "Replaces a token's description, policies, roles and identities")                                                \
   ACT(AclWrite, Put, "/v1/acl/token/:id/clone", acl_token_clone, "dc", "Creates a token with the same permissions")    \
   ACT(AclWrite, Delete, "/v1/acl/token/:id", acl_token_delete, "dc cas", "Deletes a token")                            \
@@ -216,6 +216,10 @@
   READ(Policy, OperatorRead, Get, "/v1/mesh/acl", acl_mode, "",                                                        \
       "Returns the ACL `Mode`, which decides requests that match no rule")                                             \
   ACT(AclWrite, Put, "/v1/mesh/acl", acl_mode_put, "", "Sets the ACL mode to deny, migrating or allow")                \
+  READ(Policy, AclRead, Get, "/v1/mesh/acl/secrets", acl_secrets, "",                                                  \
+      "Returns how token `Secrets` are stored")                                                                        \
+  ACT(AclWrite, Put, "/v1/mesh/acl/secrets", acl_secrets_put, "",                                                      \
+      "Sets `Secrets` to readable, or to hashed, which erases the stored secrets")                                     \
   READ(Policy, OperatorRead, Get, "/v1/mesh/migration", migration_status, "",                                        \
        "Returns the phase and progress of a migration from Consul")                                                  \
   ACT(AclWrite, Get, "/v1/mesh/migration/rows", migration_rows, "",                                                  \

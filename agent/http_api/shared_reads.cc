@@ -231,6 +231,7 @@ void SharedReads::reply(const Read& read, const Rendered& rendered) {
   add_headers(read, std::max(rendered.index, read.index_floor), response);
   add_filtered_header(response, rendered.filtered, read.target.bearer);
   add_policy_header(response, view_->catalog);
+  if (rendered.secrets != nullptr) return read.responder->send_with_secrets(std::move(response), rendered.body, rendered.secrets);
   read.responder->send(std::move(response), rendered.body);
 }
 

@@ -10,6 +10,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/acl/acl.h"
+#include "model/acl/token_secrets.h"
 #include "model/names.h"
 
 namespace mesh::cli {
@@ -18,6 +19,11 @@ namespace {
 using model::AclKind;
 using model::AclObject;
 
+constexpr char kAclSecretsPath[] = "/v1/mesh/acl/secrets";
+
+// Only --show-secret reads stored secrets, because such reads need the leader and are audited.
+std::string redact_query(AclKind kind) { return kind == AclKind::Token ? "?redact" : ""; }
+
 // word: an id, or the name of a policy or role.
 std::string acl_path(AclKind kind, std::string_view word) {
   if (kind == AclKind::Token && word == model::kAnonymousSecret) word = model::kAnonymousAccessor;
@@ -25,7 +31,7 @@ std::string acl_path(AclKind kind, std::string_view word) {
 }
 
 Result<AclObject> read_acl(Invocation& run, AclKind kind, std::string_view word) {
-  MESH_TRY(json, run.get_json(acl_path(kind, word)));
+  MESH_TRY(json, run.get_json(acl_path(kind, word) + redact_query(kind)));
   return from_json<AclObject>(json);
 }
 
@@ -39,7 +45,7 @@ Result<JsonValue> write_acl(Invocation& run, AclKind kind, const AclObject& obje
   out.key("ExpirationTTL");
   out.string(life);
   out.end_object();
-  MESH_TRY(answer, run.call(net::HttpMethod::Put, fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id), std::move(body)));
+  MESH_TRY(answer, run.call(net::HttpMethod::Put, fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id) + redact_query(kind), std::move(body)));
   return parse_json(answer.body);
 }
 
@@ -72,7 +78,7 @@ std::string rights_cell(const AclObject& object) {
 
 template <AclKind kind>
 Status list_acl(Invocation& run) {
-  MESH_TRY(all, run.get_json(kind == AclKind::Policy ? "/v1/acl/policies" : fmt::format("/v1/acl/{}s", enum_text(kind))));
+  MESH_TRY(all, run.get_json(kind == AclKind::Policy ? "/v1/acl/policies" : fmt::format("/v1/acl/{}s{}", enum_text(kind), redact_query(kind))));
   Table table({"ID", kind == AclKind::Token ? "EXPIRES" : "NAME", "DESCRIPTION", kind == AclKind::Policy ? "" : "RIGHTS"});
   for (const JsonValue& json : all.items()) {
     MESH_TRY(one, from_json<AclObject>(json));
@@ -94,7 +100,10 @@ Status create_acl_token(Invocation& run) {
   AclObject token;
   take_rights(run, token);
   MESH_TRY(made, write_acl(run, AclKind::Token, token, run.flag("life")));
-  run.show(made, fmt::format("accessor  {}\nsecret    {}\nThe secret is shown only once.\n", cell(made, "AccessorID"), cell(made, "SecretID")));
+  const auto setting = run.get_json(kAclSecretsPath);  // older agents lack it
+  const bool readable = setting.ok() && cell(*setting, "Secrets") == enum_text(model::SecretStorage::Readable);
+  run.show(made, fmt::format("accessor  {}\nsecret    {}\n{}\n", cell(made, "AccessorID"), cell(made, "SecretID"),
+                             readable ? "Clients with acl:write can read the secret again." : "The secret is shown only once."));
   return {};
 }
 
@@ -108,9 +117,15 @@ Status update_acl_token(Invocation& run) {
 }
 
 Status show_acl_token(Invocation& run) {
-  MESH_TRY(json, run.get_json(acl_path(AclKind::Token, run.argument(0)) + "?expanded"));
+  const bool with_secret = run.has("show-secret");
+  MESH_TRY(answer, run.call(net::HttpMethod::Get, acl_path(AclKind::Token, run.argument(0)) + (with_secret ? "?expanded" : "?expanded&redact")));
+  MESH_TRY(json, parse_json(answer.body, {.size_max = answer.body.size()}));
+  if (with_secret && cell(json, "SecretID") == model::kHiddenSecret)
+    return error(Code::Precondition, "cannot show the secret: {}",
+                 printable(answer.headers.get("X-Mesh-Hint").value_or("this agent runs an older release; upgrade it")));
   MESH_TRY(token, from_json<AclObject>(json));
   std::string text = fmt::format("{}  {}\nhas: {}\n", token.id, printable(token.description), rights_cell(token));
+  if (with_secret) text += fmt::format("secret: {}\n", printable(cell(json, "SecretID")));
   for (const JsonValue& policy : json_at(json, "ExpandedPolicies").items())
     text += fmt::format("\n# {}\n{}\n", cell(policy, "Name"), cell(policy, "Rules"));
   run.show(json, text);
@@ -181,6 +196,13 @@ Status acl_mode(Invocation& run) {
   return {};
 }
 
+Status acl_secrets(Invocation& run) {
+  if (run.argument_count() > 0) MESH_TRY_STATUS(run.call(net::HttpMethod::Put, kAclSecretsPath, fmt::format(R"({{"Secrets":"{}"}})", url_escape(run.argument(0)))));
+  MESH_TRY(now, run.get_json(kAclSecretsPath));
+  run.show(now, cell(now, "Secrets") + "\n");
+  return {};
+}
+
 std::vector<Flag> rights_flags(std::vector<Flag> more) {
   more.insert(more.begin(), {{.name = "policy", .value = "NAME", .help = "attach this policy; repeatable", .repeated = true},
                              {.name = "service", .value = "NAME", .help = "allow registering this service and discovering others; repeatable", .repeated = true},
@@ -202,6 +224,7 @@ std::vector<Command> acl_token_commands() {
           {.path = "acl token show",
            .summary = "Show an ACL token and the rules of its policies",
            .arguments = {token},
+           .flags = {{.name = "show-secret", .help = "also print the token's secret; see 'meshctl acl secrets'"}},
            .examples = {{"meshctl acl token show anonymous", "show the permissions of requests without a token"}},
            .run = show_acl_token},
           {.path = "acl token update",
@@ -252,7 +275,15 @@ std::vector<Command> acl_commands() {
                .summary = "Show or set the default for API requests that match no ACL rule",
                .arguments = {{.name = "MODE", .help = "deny, allow, or migrating (allow, but log what deny would reject)", .optional = true}},
                .examples = {{"meshctl acl mode migrating", "log the clients that still need a token in the agent logs"}},
-               .run = acl_mode}});
+               .run = acl_mode},
+              {.path = "acl secrets",
+               .summary = "Show or set whether token secrets can be read back",
+               .details = "By default, only a secret's hash is stored. With readable, the secrets of new tokens and\n"
+                          "prepared queries are also stored encrypted, and clients with acl:write can read them.\n"
+                          "Setting hashed erases them permanently; the tokens keep working.",
+               .arguments = {{.name = "STORAGE", .help = "hashed or readable", .optional = true}},
+               .examples = {{"meshctl acl secrets readable", "let Terraform read the secrets of the tokens that it creates"}},
+               .run = acl_secrets}});
   return all;
 }
 

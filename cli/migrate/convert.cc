@@ -144,7 +144,7 @@ void add_acl(const ConsulData& data, AclKind kind, const JsonValue& json, WallTi
   // In an open Consul the anonymous token needs no policy, and copying it would disable DNS in a closed mesh.
   const bool unrestricted = anonymous && data.policy && !data.policy->api_denies &&
                             object->policies.empty() && object->roles.empty();
-  if (!unrestricted && !object->has_expired(now)) out.add({.acl = std::move(*object)});
+  if (!unrestricted && !object->has_expired(now)) out.add({.acl = std::move(*object), .secret = anonymous ? "" : string_at(json, "SecretID")});
 }
 
 void add_intention(const std::string& source, const std::string& destination, Result<model::Intention> rule,
@@ -260,7 +260,7 @@ void add_prepared_query(const JsonValue& json, Converted& out) {
     query->token_hash = net::sha256(token);
   if (query->selection.failover != model::QueryFailover{})
     out.report(MigrationSeverity::Note, name, "it fails over once peerings with those names exist");
-  out.add({.query = std::move(*query)});
+  out.add({.query = std::move(*query), .secret = string_at(json, "Token")});
 }
 
 }  // namespace

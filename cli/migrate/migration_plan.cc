@@ -69,6 +69,7 @@ bool same_item(MigrationItem wanted, const MigrationItem& present) {
   if (wanted.node) wanted.node->node.id = {};
   if (wanted.intention) wanted.intention->id = present.intention->id;
   if (wanted.entry) wanted.entry->private_key.clear();  // it cannot change unless the certificate does
+  wanted.secret.clear();                                // its hash is compared
   return wanted == present;
 }
 
@@ -101,6 +102,16 @@ void check_tokens_present(const ConsulData& data, Converted& out) {
                          : "the snapshot has ACL records but no tokens, as in a secondary datacenter without "
                            "token replication; migrate from the running cluster with --consul, or set "
                            "acl.enable_token_replication and save a new snapshot");
+}
+
+void omit_unreadable_secrets(const model::Catalog& mesh, Converted& out) {
+  if (mesh.has_readable_secrets()) return;
+  bool omitted = false;
+  for (auto& [name, item] : out.items) omitted = !std::exchange(item.secret, {}).empty() || omitted;
+  if (omitted)
+    out.report(MigrationSeverity::Note, "token secrets",
+               "tokens keep working, but the API returns <hidden> instead of their secrets; if a tool such "
+               "as Terraform reads them, run 'meshctl acl secrets readable' before the first import");
 }
 
 void check_default_policies(const ConsulData& data, const model::Catalog& mesh, Converted& out) {
@@ -281,6 +292,7 @@ MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh,
     omit_optional_settings(mesh, wanted);
   convert_nodes(data, mesh, wanted);
   check_tokens_present(data, wanted);
+  omit_unreadable_secrets(mesh, wanted);
   check_default_policies(data, mesh, wanted);
   check_acl_case(data, mesh, wanted);
   PresentItems present = present_items(mesh);

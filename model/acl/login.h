@@ -20,7 +20,8 @@ inline constexpr Duration kLoginLeewayDefault = minutes(1);
   F(1, std::string, method, "AuthMethod", "its name")                        \
   F(2, std::string, bearer, "BearerToken", "the JSON Web Token")             \
   F(3, MapOf<std::string>, meta, "Meta", "for the description of the token") \
-  F(4, Bytes, secret_hash, "SecretHash", "of the token that is to be made", kBytes | kHidden)
+  F(4, Bytes, secret_hash, "SecretHash", "of the token that is to be made", kBytes | kHidden) \
+  F(5, std::string, secret, "Secret", "stored only while secrets are readable", kBytes | kHidden)
 struct LoginRequest {
   MESH_MESSAGE(LoginRequest, MESH_LOGIN_REQUEST_FIELDS)
 };

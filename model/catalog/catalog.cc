@@ -400,6 +400,11 @@ AclMode Catalog::acl_mode() const {
   return default_action() == IntentionAction::Allow ? AclMode::Allow : AclMode::Deny;
 }
 
+bool Catalog::has_readable_secrets() const {
+  const AclSettings* stored = acl_settings_.find({});
+  return stored != nullptr && stored->secrets == SecretStorage::Readable;
+}
+
 // --- addresses
 
 std::optional<std::uint32_t> mesh_address_value(std::string_view text) {

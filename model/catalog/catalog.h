@@ -40,6 +40,7 @@
 #include "base/persistent_map.h"
 #include "base/result.h"
 #include "model/acl/acl.h"
+#include "model/acl/token_secrets.h"
 #include "model/identity/authority.h"
 #include "model/service/check.h"
 #include "model/routing/config_entry.h"
@@ -227,6 +228,7 @@ class Catalog {
   // By the SHA-256 of its secret; also one that has expired.
   [[nodiscard]] const AclObject* token_with(ByteView secret_hash) const;
   [[nodiscard]] AclMode acl_mode() const;
+  [[nodiscard]] bool has_readable_secrets() const;
   [[nodiscard]] const RowTable<AclObject>& acl_rows() const { return acl_; }  // without what is built in
   [[nodiscard]] std::size_t acl_bytes() const { return acl_bytes_; }          // of these, encoded
 
@@ -333,6 +335,7 @@ class Catalog {
   void on_change(const RowTable<Grant>::Change& change, std::uint64_t index);
   void on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index);
   void on_change(const RowTable<AclObject>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<AclSettings>::Change& change, std::uint64_t index);
   void on_change(const RowTable<PreparedQuery>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Topic>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Peering>::Change& change, std::uint64_t index);
@@ -395,6 +398,7 @@ class Catalog {
     visit(&Catalog::peerings_, kTablePeerings);
     visit(&Catalog::gateways_, kTableMeshGateways);
     visit(&Catalog::imported_names_, kTableImportedNames);
+    visit(&Catalog::acl_settings_, kTableAclSettings);
   }
   void join_checks(InstanceView& view) const;
   [[nodiscard]] const RowTable<ConfigEntry>& config_rows(ConfigKind kind) const { return config_rows(config_table(kind)); }
@@ -421,6 +425,7 @@ class Catalog {
   RowTable<Peering> peerings_;
   RowTable<MeshGateway> gateways_;
   RowTable<Name> imported_names_;
+  RowTable<AclSettings> acl_settings_;
   PersistentMap<Bytes, std::shared_ptr<Catalog>> imports_;  // the rows of the import tables, by import_prefix()
   bool is_import_ = false;                                  // this catalog is nested in another
   bool in_partial_catalog_ = false;

@@ -25,6 +25,7 @@ Bytes key_of(const Revocation& row) { return row.serial; }
 Bytes key_of(const Grant& row) { return row.id; }
 Bytes key_of(const ConfigEntry& row) { return config_key(row.kind, row.name); }
 Bytes key_of(const AclObject& row) { return acl_key(row.kind, row.id); }
+Bytes key_of(const AclSettings&) { return {}; }
 Bytes key_of(const PreparedQuery& row) { return row.id; }
 Bytes key_of(const ClusterSettings&) { return {}; }
 Bytes key_of(const Topic& row) { return row.key; }
@@ -317,6 +318,9 @@ void Catalog::on_change(const RowTable<ConfigEntry>::Change& change, std::uint64
   if (change.before) config_bytes_ -= encode(*change.before).size();
   if (change.after) config_bytes_ += encode(*change.after).size();
 }
+
+// The setting changes how tokens and prepared queries are shown.
+void Catalog::on_change(const RowTable<AclSettings>::Change&, std::uint64_t index) { acl_index_ = queries_index_ = index; }
 
 void Catalog::on_change(const RowTable<PreparedQuery>::Change&, std::uint64_t index) { queries_index_ = index; }
 

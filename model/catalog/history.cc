@@ -22,6 +22,7 @@ HistorySubject row_subject(const ServiceInstance& row) { return {"service", row.
 HistorySubject row_subject(const Intention& row) { return {"intention", pair_name(row.source, row.destination), {row.destination, row.source}, AclResource::Intention}; }
 HistorySubject row_subject(const Grant& row) { return {"grant", pair_name(row.source, row.destination), {row.destination, row.source}, AclResource::Intention}; }
 HistorySubject row_subject(const AclObject& row) { return {std::string(enum_text(row.kind)), row.name.empty() ? row.id : row.name, {}, AclResource::Acl}; }
+HistorySubject row_subject(const AclSettings& row) { return {"acl-secrets", std::string(enum_text(row.secrets)), {}, AclResource::Acl}; }
 HistorySubject row_subject(const Member& row) { return {"member", row.name}; }
 HistorySubject row_subject(const Cluster& row) { return {"cluster", row.datacenter}; }
 HistorySubject row_subject(const ConfigEntry& row) { return {std::string(enum_text(row.kind)), row.name, {row.name}, need_of(row.kind, {}, AclAccess::Read).resource}; }
@@ -61,6 +62,7 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
     case kTableExtendedConfig.value():
     case kTableConfig.value(): return visit_decoded<ConfigEntry>(bytes, visit);
     case kTableAcl.value(): return visit_decoded<AclObject>(bytes, visit);
+    case kTableAclSettings.value(): return visit_decoded<AclSettings>(bytes, visit);
     case kTableCluster.value(): return visit_decoded<Cluster>(bytes, visit);
     case kTableMembers.value(): return visit_decoded<Member>(bytes, visit);
     case kPeeringRecordTable.value(): return visit_decoded<PeeringRecord>(bytes, visit);
@@ -74,7 +76,7 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
 
 std::optional<HistoryPart> history_part(TableId table) {
   if (table >= kTableNodes && table <= kTableChecks) return HistoryPart::Catalog;
-  for (const TableId one : {kTableIntentions, kTableGrants, kTableConfig, kTableExtendedConfig, kTableAcl, kTableCluster, kTableMembers})
+  for (const TableId one : {kTableIntentions, kTableGrants, kTableConfig, kTableExtendedConfig, kTableAcl, kTableAclSettings, kTableCluster, kTableMembers})
     if (table == one) return HistoryPart::Policy;
   return std::nullopt;
 }

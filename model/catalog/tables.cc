@@ -53,6 +53,8 @@ std::span<const TableDescriptor> table_descriptors() {
       {kTableImportedConfig, "imported-config", Audience::Agents, OnRestore::Keep},
       {kTableImportedNames, "imported-names", Audience::Agents, OnRestore::Keep},
       {kTableStagedImports, "staged-imports", Audience::Servers, OnRestore::Keep},
+      {kTableAclSettings, "acl-settings", Audience::Agents, OnRestore::Keep},
+      {kTableTokenSecrets, "token-secrets", Audience::Servers, OnRestore::Replace},
   };
   static_assert(std::size(kAll) == kTableLast.value());
   return kAll;

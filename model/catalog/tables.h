@@ -63,7 +63,9 @@ inline constexpr TableId kTableImportedChecks{36};
 inline constexpr TableId kTableImportedConfig{37};
 inline constexpr TableId kTableImportedNames{38};
 inline constexpr TableId kTableStagedImports{39};
-inline constexpr TableId kTableLast = kTableStagedImports;  // that this release knows
+inline constexpr TableId kTableAclSettings{40};  // at most one row, with an empty key
+inline constexpr TableId kTableTokenSecrets{41};
+inline constexpr TableId kTableLast = kTableTokenSecrets;  // that this release knows
 
 enum class Audience : std::uint8_t {
   Servers,

@@ -62,12 +62,20 @@ std::uint32_t registration_level(const RegisterCommand& body) {
   return std::ranges::any_of(body.services, is_new) || std::ranges::any_of(body.checks, is_defined) ? 2 : 1;
 }
 
+bool has_sealed_secret(const Command& command) {
+  if (const auto* body = command.acl_put()) return !body->sealed_secret.empty();
+  if (const auto* body = command.query_put()) return !body->sealed_secret.empty();
+  const auto is_sealed = [](const MigrationItem& item) { return !item.sealed_secret.empty(); };
+  return command.migrate() != nullptr && std::ranges::any_of(command.migrate()->items, is_sealed);
+}
+
 // The level that the values in the body need, regardless of its kind.
 std::uint32_t content_level(const Command& command) {
   if (const auto* body = command.kv()) {
     if (body->op == KvOp::DeleteTree) return body->index == 0 ? 1 : 2;
     return body->op == KvOp::Lock || body->op == KvOp::Unlock ? 2 : 1;
   }
+  if (has_sealed_secret(command)) return kTokenSecretsLevel;
   if (const auto* body = command.registration()) return registration_level(*body);
   if (const auto* body = command.deregistration()) return body->withdraw ? 2 : 1;
   if (const auto* body = command.intention_upsert()) return intention_level(*body);

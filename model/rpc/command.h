@@ -20,6 +20,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "model/acl/acl.h"
+#include "model/acl/token_secrets.h"
 #include "model/identity/authority.h"
 #include "model/service/check.h"
 #include "model/routing/config_entry.h"
@@ -410,7 +411,8 @@ struct ConfigDeleteCommand {
   F(2, bool, replace, "Replace", "one that is there")                   \
   F(3, Duration, life, "Life", "of a new token, instead of its expiry") \
   F(4, bool, bootstrap, "Bootstrap", "needs no rights; Denied unless it is the first token ever") \
-  F(35, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex; 0: must not exist", kOmitEmpty)
+  F(35, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex; 0: must not exist", kOmitEmpty) \
+  MESH_COMMAND_SECRET_FIELDS(F)
 struct AclPutCommand {
   MESH_MESSAGE(AclPutCommand, MESH_ACL_PUT_FIELDS)
 };
@@ -429,8 +431,14 @@ struct AclModeCommand {
   MESH_MESSAGE(AclModeCommand, MESH_ACL_MODE_FIELDS)
 };
 
+// Sets how token secrets are stored. Hashed erases all stored secrets.
+#define MESH_ACL_SECRETS_FIELDS(F) F(1, std::optional<SecretStorage>, secrets, "Secrets", "required: hashed or readable")
+struct AclSecretsCommand {
+  MESH_MESSAGE(AclSecretsCommand, MESH_ACL_SECRETS_FIELDS)
+};
+
 // With an id it replaces that one: NotFound. Conflict: the name is taken; Precondition: there is no such session; Overloaded.
-#define MESH_QUERY_PUT_FIELDS(F) F(1, PreparedQuery, query, "Query", "")
+#define MESH_QUERY_PUT_FIELDS(F) F(1, PreparedQuery, query, "Query", "") MESH_COMMAND_SECRET_FIELDS(F)
 struct QueryPutCommand {
   MESH_MESSAGE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
 };
@@ -454,7 +462,8 @@ struct AutopilotPutCommand {
   F(3, std::optional<Intention>, intention, "Intention", "")       \
   F(4, std::optional<ConfigEntry>, entry, "Entry", "")             \
   F(5, std::optional<PreparedQuery>, query, "Query", "")           \
-  F(6, std::optional<RegisterCommand>, node, "Node", "with all its instances and checks")
+  F(6, std::optional<RegisterCommand>, node, "Node", "with all its instances and checks") \
+  MESH_COMMAND_SECRET_FIELDS(F)
 struct MigrationItem {
   MESH_MESSAGE(MigrationItem, MESH_MIGRATION_ITEM_FIELDS)
 };
@@ -531,6 +540,7 @@ struct TimeResetCommand {
   B(X, 90, Migrate, "migrate", 90, migrate, MESH_MIGRATE_FIELDS, kMigrationLevel)                            \
   B(X, 91, ReplicationPut, "replication-put", 91, replication_put, MESH_REPLICATION_PUT_FIELDS, 3)           \
   B(X, 92, TimeReset, "time-reset", 92, time_reset, MESH_TIME_RESET_FIELDS, kTimeResetLevel)                 \
+  B(X, 93, AclSecrets, "acl-secrets", 93, acl_secrets, MESH_ACL_SECRETS_FIELDS, kTokenSecretsLevel)          \
   B(X, 100, PeeringPut, "peering-put", 100, peering_put, MESH_PEERING_PUT_FIELDS, kPeeringLevel)             \
   B(X, 101, PeeringEstablish, "peering-establish", 101, peering_establish, MESH_PEERING_ESTABLISH_FIELDS, kPeeringLevel) \
   B(X, 102, PeeringUpdate, "peering-update", 102, peering_update, MESH_PEERING_UPDATE_FIELDS, kPeeringLevel) \

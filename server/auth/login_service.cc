@@ -2,6 +2,7 @@
 
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
+#include "server/auth/token_secret_service.h"
 #include "server/rpc/validate.h"
 
 namespace mesh::server {
@@ -73,10 +74,11 @@ Result<model::Command> LoginService::command_of(const Login& login) const {
   for (const auto& [key, value] : login.asked.meta) token.description += fmt::format(", {}={}", key, value);
   MESH_TRY(rules, model::rules_of(token, catalog.cluster()->datacenter));
   token.rules = std::move(rules);
-  model::Command command = model::make_command(model::AclPutCommand{.object = std::move(token), .life = login.method->method->token_life});
+  model::Command command = model::make_command(model::AclPutCommand{.object = std::move(token), .life = login.method->method->token_life, .secret = login.asked.secret});
   command.request_id = login.asked.secret_hash.substr(0, model::kRequestIdBytes);
   command.by = fmt::format("a login by {} on {}", login.method->name, login.node);
   MESH_TRY_STATUS(validate(command));
+  MESH_TRY_STATUS(seal_token_secrets(parts_.ca, catalog, command));
   return command;
 }
 

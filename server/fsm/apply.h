@@ -38,6 +38,11 @@ template <class Change>
 // From command level 2 on they are tokens of the catalog like others, with the policy global-management.
 void move_management_tokens(Transaction& tx);
 
+// Does nothing for an empty ciphertext, or unless secrets are readable.
+void store_token_secret(Transaction& tx, const TokenSecret& secret);
+// Erases the secrets whose owners this command has deleted or changed, or all of them unless secrets are readable.
+void drop_unused_token_secrets(Transaction& tx);
+
 // Stores the command's time.
 void advance_time(Transaction& tx);
 // Whether command time has recently leapt so far that a wrong clock is the likely cause.

@@ -90,6 +90,7 @@ Result<Applied> apply(Transaction& tx, const model::AclPutCommand& body) {
   if (object.id.empty()) object.id = tx.next_uuid().to_string();
   const std::size_t bytes_before = tx.catalog().acl_bytes();
   tx.upsert(model::kTableAcl, model::acl_key(object.kind, object.id), object, existing.get());
+  store_token_secret(tx, {model::token_secret_owner(object.id), object.secret_hash, body.sealed_secret});
   const std::size_t share = object.kind == model::AclKind::Token && !object.auth_method.empty() ? model::kAclLoginsShare : 100;
   const bool full = 100 * tx.catalog().acl_rows().size() > share * model::kAclObjectsMax || 100 * tx.catalog().acl_bytes() > share * model::kAclBytesMax;
   if (!full || tx.catalog().acl_bytes() <= bytes_before) return Applied{true, object.id};

@@ -122,6 +122,14 @@ Status import_entries(Transaction& tx, std::vector<const model::MigrationItem*> 
   return pending.empty() ? Status() : failure;
 }
 
+void import_secret(Transaction& tx, const model::MigrationItem& item) {
+  const Bytes& sealed = item.sealed_secret;
+  if (item.query)
+    store_token_secret(tx, {model::query_secret_owner(item.query->id), item.query->token_hash, sealed});
+  else if (item.acl)
+    store_token_secret(tx, {model::token_secret_owner(item.acl->id), item.acl->secret_hash, sealed});
+}
+
 Status import_items(Transaction& tx, const std::vector<model::MigrationItem>& items) {
   std::vector<const model::MigrationItem*> entries;
   for (const model::MigrationItem& item : items) {
@@ -132,6 +140,7 @@ Status import_items(Transaction& tx, const std::vector<model::MigrationItem>& it
     if (item.query) MESH_TRY_STATUS(import_query(tx, *item.query, item.remove));
     if (item.node) MESH_TRY_STATUS(import_node(tx, *item.node, item.remove));
     if (item.entry) entries.push_back(&item);
+    if (!item.remove) import_secret(tx, item);
   }
   return import_entries(tx, std::move(entries));
 }

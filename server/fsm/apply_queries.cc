@@ -20,6 +20,7 @@ Result<Applied> apply(Transaction& tx, const model::QueryPutCommand& body) {
   if (taken) return error(Code::Conflict, "name '{}' aliases an existing query name", query.name);
   if (query.id.empty()) query.id = tx.next_uuid().to_string();
   tx.upsert(model::kTableQueries, query.id, query, existing);
+  store_token_secret(tx, {model::query_secret_owner(query.id), query.token_hash, body.sealed_secret});
   if (has_peer_fields(query)) MESH_TRY_STATUS(check_peer_rules(tx.state()));
   return Applied{true, query.id};
 }

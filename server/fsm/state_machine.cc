@@ -62,6 +62,7 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   state_ = State();
   const model::CommandResult result = result_of(applied, index.value());
   end_broken_sessions(tx);
+  if (!certain) drop_unused_token_secrets(tx);
   advance_time(tx);
   drop_stale_restore(tx);
   remember(tx, *command, result);

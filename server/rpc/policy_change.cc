@@ -105,6 +105,8 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
     change = {fmt::format("delete {}", enum_text(command.acl_delete()->kind)), {}, {}, who(command.by), {}};
   } else if (command.acl_mode()) {
     change = {fmt::format("mode {}", enum_text(command.acl_mode()->mode)), {}, {}, who(command.by), {}};
+  } else if (command.acl_secrets()) {
+    change = {fmt::format("secrets {}", enum_text(*command.acl_secrets()->secrets)), {}, {}, who(command.by), {}};
   } else {
     command.by = who(command.by.empty() ? "the agent" : command.by);
     return std::nullopt;

@@ -337,6 +337,11 @@ Status validate_body(const model::TimeResetCommand&) { return {}; }
 Status validate_body(const model::RootRevokeCommand&) { return {}; }
 Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "recovery runs offline; use 'meshctl cluster recover'"); }
 
+Status validate_body(const model::AclSecretsCommand& body) {
+  if (body.secrets) return {};
+  return error(Code::Invalid, "Secrets is required: hashed or readable");
+}
+
 Status validate_body(const model::ReplicationPutCommand& body) {
   if (body.mode) return {};
   return error(Code::Invalid, "Replication is required: full, auto or subscriptions");

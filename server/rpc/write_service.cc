@@ -4,6 +4,7 @@
 #include "model/rpc/txn.h"
 #include "net/crypto/crypto.h"
 #include "server/auth/gateway_key_service.h"
+#include "server/auth/token_secret_service.h"
 #include "server/rpc/policy_change.h"
 #include "server/rpc/validate.h"
 #include "server/state/agent_levels.h"
@@ -117,6 +118,7 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
   trim_for_older_members(state, command);
   if (command.config_put())
     MESH_TRY_STATUS(seal_private_key(parts_.ca, state.catalog(), command.config_put()->entry));
+  if (!command.kv()) MESH_TRY_STATUS(seal_token_secrets(parts_.ca, state.catalog(), command));
   if (command.acl_put()) prepare_acl(state, command.acl_put()->object);
   if (!command.migrate()) return {};
   for (model::MigrationItem& item : command.migrate()->items) {

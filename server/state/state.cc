@@ -7,6 +7,7 @@ namespace mesh::server {
 MESH_MESSAGE_TABLE(Clock, MESH_CLOCK_FIELDS)
 MESH_MESSAGE_TABLE(RestoreChunk, MESH_RESTORE_CHUNK_FIELDS)
 MESH_MESSAGE_TABLE(StagedImport, MESH_STAGED_IMPORT_FIELDS)
+MESH_MESSAGE_TABLE(TokenSecret, MESH_TOKEN_SECRET_FIELDS)
 
 Bytes staged_import_key(std::string_view alias, std::uint32_t sequence) {
   Bytes key = model::import_prefix(alias);
@@ -21,6 +22,7 @@ Bytes key_of(const Clock&) { return {}; }
 Bytes key_of(const model::JoinToken& token) { return token.id; }
 Bytes key_of(const model::ManagementToken& token) { return token.id; }
 Bytes key_of(const model::SealedKey& key) { return key.root_id; }
+Bytes key_of(const TokenSecret& secret) { return secret.owner; }
 Bytes key_of(const model::Member& member) { return member.node_id.text(); }
 Bytes key_of(const model::Leaf& leaf) { return model::leaf_key(leaf.not_after, leaf.serial); }
 
@@ -102,6 +104,8 @@ Status State::change_table(const model::RowChange& row, std::uint64_t index) {
       return history_.change(row);
     case model::kTableStagedImports.value():
       return change_in(staged_imports_, row);
+    case model::kTableTokenSecrets.value():
+      return change_in(token_secrets_, row);
     default:
       return error(Code::Unsupported, "table {} is of a later release", row.table_id.value());
   }
@@ -180,6 +184,8 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
   model::next_rows(history_.rows(), model::kTableHistory, cursor, bytes_max, out);
   catalog_.append_rows(cursor, bytes_max, out);
   model::next_rows(staged_imports_, model::kTableStagedImports, cursor, bytes_max, out);
+  catalog_.append_rows(cursor, bytes_max, out);
+  model::next_rows(token_secrets_, model::kTableTokenSecrets, cursor, bytes_max, out);
   cursor.done = cursor.table > model::kTableLast;
   return out;
 }

@@ -60,6 +60,15 @@ struct StagedImport {
 };
 [[nodiscard]] Bytes staged_import_key(std::string_view alias, std::uint32_t sequence);
 
+// A readable secret of a token or prepared query. It is erased with its owner.
+#define MESH_TOKEN_SECRET_FIELDS(F)                                       \
+  F(1, std::string, owner, "Owner", "token/ACCESSOR or query/ID")         \
+  F(2, Bytes, secret_hash, "SecretHash", "SHA-256", kBytes | kHidden)     \
+  F(3, Bytes, sealed, "Sealed", "an encoded SealedKey", kBytes | kHidden)
+struct TokenSecret {
+  MESH_MESSAGE(TokenSecret, MESH_TOKEN_SECRET_FIELDS)
+};
+
 class State {
  public:
   State() = default;
@@ -100,6 +109,7 @@ class State {
   [[nodiscard]] const model::SealedKey* sealed_key(std::string_view root_id) const {
     return sealed_keys_.find(root_id);
   }
+  [[nodiscard]] const model::RowTable<TokenSecret>& token_secrets() const { return token_secrets_; }  // by owner
   [[nodiscard]] std::shared_ptr<const model::Leaf> leaf(ByteView key) const { return leaves_.share(key); }
   [[nodiscard]] std::size_t leaf_count() const { return leaves_.size(); }
   [[nodiscard]] const model::RowTable<model::Leaf>& leaves() const { return leaves_; }
@@ -145,6 +155,7 @@ class State {
   model::RowTable<model::Leaf> leaves_;
   model::RowTable<RestoreChunk> restore_;
   model::RowTable<StagedImport> staged_imports_;
+  model::RowTable<TokenSecret> token_secrets_;
   ExpiryIndex expiries_;
   PersistentMap<std::uint32_t, int> agents_by_level_;
   model::ChainChecker chain_checker_;

@@ -1,6 +1,7 @@
 # Real daemons on loopback; no root. The longest first: it waits, mostly.
 foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', 'external', 'history', 'hostile', 'keys', 'leaf', 'login', 'owners',
     'inputs', 'peer_policy',
+    'secrets',
     'forwarding', 'peering',
     'consul_merge', 'fail_closed', 'migration',
     'consul_api', 'consul_commands',
@@ -15,6 +16,10 @@ endforeach
 
 # Slow: it waits for a link to fail, and derives a backup's key three times.
 test('contract_peer_history', find_program('peer_history_test.py'), args: [meson.project_build_root()],
+  depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
+
+# Slow: it creates 600 tokens, and derives a backup's key twice.
+test('contract_secrets_slow', find_program('secrets_test.py'), args: [meson.project_build_root(), '--slow'],
   depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
 
 # The API's HTTP version makes no difference to these.

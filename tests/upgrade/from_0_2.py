@@ -14,6 +14,7 @@ from hosts import Load
 from http_features import HttpFeatures
 from manager import Adopted
 from mixed_mesh import MixedMesh
+from secret_features import SecretFeatures
 
 RELEASED_LEVEL = 3
 PIN = f"autopilot: {{command_level_max: {RELEASED_LEVEL}}}"
@@ -32,15 +33,18 @@ class From02(MixedMesh):
         super().__init__(network, new, old)
         self.west, self.newcomer = self.spares[2:4]
         self.entries = EntryFeatures(self)
+        self.readable = SecretFeatures(self)
         for host in self.hosts:
             self.install(host, old)
 
     def steps(self):
         return [self.released_mesh, self.start_load, self.start_streams_and_peer_load,
                 self.first_server_with_the_level_pinned, self.upgrade_with_the_level_pinned,
+                self.readable.readable_secrets_need_level_4,
                 self.entries.new_entries_need_level_4, self.compare_data,
                 self.write_with_the_new_version, self.roll_back, self.compare_data,
                 self.upgrade_the_servers, self.servers_cannot_roll_back,
+                self.readable.readable_secrets_with_a_released_agent,
                 self.released_agent_reads_the_history, self.first_agent,
                 self.entries.new_entries_with_released_agents, self.compare_data,
                 *HttpFeatures(self).steps(), self.released_host_joins_and_restarts_offline,

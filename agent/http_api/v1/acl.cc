@@ -1,10 +1,11 @@
-// Handlers of tokens, policies and roles: /v1/acl/. Reads from the view, writes by the servers. A secret is hashed here, and goes no further.
+// Handlers of tokens, policies and roles: /v1/acl/. Reads from the view, writes by the servers. Rows have only a secret's hash; see token_secrets.h for readable ones.
 #include <algorithm>
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
+#include "agent/http_api/token_secrets.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/text/base64.h"
 #include "base/hash.h"
@@ -17,8 +18,7 @@ namespace {
 
 using model::AclKind;
 using model::AclObject;
-
-constexpr std::string_view kHiddenSecret = "<hidden>";  // as Consul shows one that may not be seen
+using model::kHiddenSecret;
 
 // What a request says beside the object.
 #define MESH_ACL_EXTRAS_FIELDS(F)                                                           \
@@ -44,11 +44,14 @@ AclObject with_named_links(const model::Catalog& catalog, AclObject object) {
   return object;
 }
 
-void write_acl_members(JsonWriter& out, const model::Catalog& catalog, const AclObject& stored, std::string_view secret = kHiddenSecret) {
+// With `reading`, which must own `out`, a token's stored secret can be filled in later.
+void write_acl_members(JsonWriter& out, const model::Catalog& catalog, const AclObject& stored, std::string_view secret, Reading* reading = nullptr) {
   AclObject object = with_named_links(catalog, stored);
   if (object.kind == AclKind::Token) {
     write_text(out, "AccessorID", std::exchange(object.id, {}));
-    write_text(out, "SecretID", stored.id == model::kAnonymousAccessor ? model::kAnonymousSecret : secret);
+    if (stored.id == model::kAnonymousAccessor) write_text(out, "SecretID", model::kAnonymousSecret);
+    else if (reading != nullptr) reading->write_hidden_secret("SecretID", model::token_secret_owner(stored.id));
+    else write_text(out, "SecretID", secret);
     if (!object.local) write_bool(out, "Local", false);
   }
   if (object.kind == AclKind::Policy && object.text.empty()) write_text(out, "Rules", "");
@@ -64,6 +67,12 @@ void write_acl(JsonWriter& out, const model::Catalog& catalog, const AclObject& 
   out.begin_object();
   write_acl_members(out, catalog, object, secret);
   out.end_object();
+}
+
+void write_stored_acl(Reading& reading, const AclObject& object) {
+  reading.json().begin_object();
+  write_acl_members(reading.json(), reading.catalog(), object, kHiddenSecret, &reading);
+  reading.json().end_object();
 }
 
 void write_linked(JsonWriter& out, const model::Catalog& catalog, AclKind kind, const std::vector<model::AclLink>& links) {
@@ -91,7 +100,7 @@ Status show_acl(Reading& reading, AclKind kind, const model::AclObjectPtr& objec
   if (!reading.newer(reading.catalog().acl_index())) return {};
   if (object == nullptr || object->has_expired(reading.view().made_at)) return no_such_acl(kind);
   reading.json().begin_object();
-  write_acl_members(reading.json(), reading.catalog(), *object);
+  write_acl_members(reading.json(), reading.catalog(), *object, kHiddenSecret, &reading);
   if (kind == AclKind::Token && reading.target().flag("expanded")) write_expansion(reading.json(), reading.catalog(), *object);
   reading.json().end_object();
   return {};
@@ -109,7 +118,7 @@ Status list_acl(Reading& reading, AclKind kind) {
     const bool wanted = has("policy", one->policies, &model::AclLink::id) && has("role", one->roles, &model::AclLink::id) &&
                         has("servicename", one->services, &model::AclServiceIdentity::name);
     const std::string_view method = reading.target().query.get("authmethod").value_or("");
-    if (wanted && (method.empty() || model::same_name(method, one->auth_method)) && !one->has_expired(reading.view().made_at)) write_acl(reading.json(), reading.catalog(), *one);
+    if (wanted && (method.empty() || model::same_name(method, one->auth_method)) && !one->has_expired(reading.view().made_at)) write_stored_acl(reading, *one);
   }
   reading.json().end_list();
   return {};
@@ -148,7 +157,10 @@ ShowWritten show_written_acl(AclKind kind, std::string secret) {
     if (!result.applied) return call.reply_bool(false);
     const model::AclObjectPtr written = view.catalog.acl_object(kind, result.id);
     if (written == nullptr) return call.fail(no_such_acl(kind));
-    call.reply(call.json([&](JsonWriter& out) { write_acl(out, view.catalog, *written, secret.empty() ? kHiddenSecret : std::string_view(secret)); }));
+    if (!secret.empty()) return call.reply(call.json([&](JsonWriter& out) { write_acl(out, view.catalog, *written, secret); }));
+    Reading reading(view, call.target(), 0);
+    write_stored_acl(reading, *written);
+    reply_with_token_secrets(call, reading);
   };
 }
 
@@ -161,6 +173,7 @@ void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) 
   if (kind == AclKind::Token && !command.replace && secret.empty()) secret = net::random_uuid();
   if (!command.replace && !secret.empty() && !Uuid::parse(secret).ok()) return call->fail(error(Code::Invalid, "SecretID: is not a UUID"));
   command.object.secret_hash = secret.empty() ? Bytes() : net::sha256(secret);
+  command.secret = secret;
   command.life = command.replace ? Duration{} : extras->life;
   apply_and_show(std::move(call), model::make_command(std::move(command)), show_written_acl(kind, std::move(secret)));
 }
@@ -259,6 +272,7 @@ void handlers::acl_login(std::unique_ptr<Call> call) {
   if (request->bearer.size() > kJwtBytesMax) return call->fail(error(Code::Invalid, "BearerToken: over {} bytes", kJwtBytesMax));
   const std::string secret = net::random_uuid();
   request->secret_hash = net::sha256(secret);
+  request->secret = secret;
   const auto show = [secret](std::unique_ptr<Call> done, const model::CommandResult& result) {
     const Status made = model::status_of(result);
     made.ok() ? show_when_held(std::move(done), result, show_written_acl(AclKind::Token, secret)) : done->fail(made.error());
@@ -338,6 +352,17 @@ void handlers::acl_mode_put(std::unique_ptr<Call> call) {
   const auto body = acl_body<AclExtras>(*call);
   if (!body.ok() || !body->mode) return call->fail(body.ok() ? error(Code::Invalid, "Mode: required, one of deny, migrating, allow") : body.error());
   confirm_acl_write(std::move(call), model::make_command(model::AclModeCommand{*body->mode}));
+}
+
+Status handlers::acl_secrets(Reading& reading) {
+  const auto storage = reading.catalog().has_readable_secrets() ? model::SecretStorage::Readable : model::SecretStorage::Hashed;
+  if (reading.newer(reading.catalog().acl_index())) write_json(reading.json(), model::AclSecretsCommand{storage});
+  return {};
+}
+
+void handlers::acl_secrets_put(std::unique_ptr<Call> call) {
+  const auto body = call->body_as<model::AclSecretsCommand>();
+  body.ok() ? confirm_acl_write(std::move(call), model::make_command(*body)) : call->fail(body.error());
 }
 
 // Consul's agents need further tokens for what this one does by its certificate.

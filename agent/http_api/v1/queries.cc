@@ -1,5 +1,6 @@
 // Handlers of prepared queries: /v1/query. Written by the servers, run by this agent.
 #include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
@@ -10,27 +11,34 @@
 namespace mesh::agent {
 namespace {
 
-constexpr std::string_view kHiddenToken = "<hidden>";
-
-void write_query(JsonWriter& out, const model::PreparedQuery& query) {
+void write_query(Reading& reading, const model::PreparedQuery& query) {
+  JsonWriter& out = reading.json();
   out.begin_object();
   write_members(out, query);
-  write_text(out, "Token", query.token_hash.empty() ? std::string_view() : kHiddenToken);
+  if (query.token_hash.empty()) write_text(out, "Token", "");
+  else reading.write_hidden_secret("Token", model::query_secret_owner(query.id));
   out.end_object();
 }
 
+// Pointing a query elsewhere would lend its token to the caller, unless the caller can create any token anyway.
+bool may_keep_query_token(Call& call, const model::PreparedQuery& present, const model::PreparedQuery& query) {
+  const bool same = present.selection == query.selection && present.pattern == query.pattern && (!query.is_template() || present.name == query.name);
+  return same || server_side_rights(call).allows(by_rule(to_write(model::AclResource::Acl)));
+}
+
 // A token that comes back as it was shown stays.
-Result<model::Command> query_command(const Call& call, std::string id) {
+Result<model::Command> query_command(Call& call, std::string id) {
   MESH_TRY(json, call.json_body());
   MESH_TRY(query, from_request_json<model::PreparedQuery>(json));
   const JsonValue* given = json.find("Token") != nullptr ? json.find("Token") : json.find("token");
   const std::string_view token = given == nullptr ? "" : given->string().value_or("");
   const model::PreparedQuery* present = call.view().catalog.queries().find(id);
-  if (token == kHiddenToken && (present == nullptr || present->selection != query.selection || present->pattern != query.pattern || (query.is_template() && present->name != query.name)))
+  const bool keeps = token == model::kHiddenSecret;
+  if (keeps && (present == nullptr || !may_keep_query_token(call, *present, query)))
     return error(Code::Invalid, "Token: supply the secret again when changing what a query selects");
-  if (!token.empty()) query.token_hash = token == kHiddenToken ? present->token_hash : net::sha256(token);
+  if (!token.empty()) query.token_hash = keeps ? present->token_hash : net::sha256(token);
   query.id = std::move(id);
-  return model::make_command(model::QueryPutCommand{std::move(query)});
+  return model::make_command(model::QueryPutCommand{.query = std::move(query), .secret = std::string(keeps ? "" : token)});
 }
 
 void write_query_command(std::unique_ptr<Call> call, Result<model::Command> command) {
@@ -83,7 +91,7 @@ Status handlers::query_list(Reading& reading) {
   reading.json().begin_list();
   reading.catalog().queries().each({}, [&reading](const Bytes&, const model::PreparedQuery& query) {
     const bool by_id_alone = query.name.empty() && !query.is_template();  // who knows it may run it, with its token
-    if (reading.rights().shows(by_id_alone ? to_write(model::AclResource::Query) : to_read(model::AclResource::Query, query.name))) write_query(reading.json(), query);
+    if (reading.rights().shows(by_id_alone ? to_write(model::AclResource::Query) : to_read(model::AclResource::Query, query.name))) write_query(reading, query);
   });
   reading.json().end_list();
   return {};
@@ -95,7 +103,7 @@ Status handlers::query_show(Reading& reading) {
   if (query == nullptr) return error(Code::NotFound, "Query not found");
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Query, query->name)));
   reading.json().begin_list();
-  write_query(reading.json(), *query);
+  write_query(reading, *query);
   reading.json().end_list();
   return {};
 }
@@ -106,7 +114,7 @@ Status handlers::query_explain(Reading& reading) {
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Query, query.name)));
   reading.json().begin_object();
   reading.json().key("Query");
-  write_query(reading.json(), query);
+  write_query(reading, query);
   reading.json().end_object();
   return {};
 }

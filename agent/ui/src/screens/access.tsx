@@ -1,6 +1,6 @@
 // ACL tokens, policies and roles.
 import { useState } from "preact/hooks";
-import { compareAndSet, json } from "../api/client";
+import { compareAndSet, json, url } from "../api/client";
 import { usePermitted, useRights } from "../api/reads";
 import type { AclLink, AclObject } from "../api/types";
 import { Copy, Editor, Field, Filter, Tabs, WriteButton } from "../components/controls";
@@ -31,8 +31,10 @@ const grantsOf = (object: AclObject) =>
   ].flatMap((names) => names ?? []);
 const summarize = (object: AclObject) =>
   [object.Name, object.Description, object.Rules, ...grantsOf(object)].filter(Boolean).join("\n");
+// Every request sets `redact`, so that stored token secrets never reach the browser.
 const useAclList = (kind: Kind) =>
-  usePermitted<AclObject[]>("acl:read", `acl/${LISTS[kind]}?stale`, { watch: ["ACL"], local: true });
+  usePermitted<AclObject[]>("acl:read", `acl/${LISTS[kind]}?stale&redact`, { watch: ["ACL"], local: true });
+const readAcl = (path: string) => json<AclObject>(url(path, { redact: true }));
 
 function LinkPicker({
   kind,
@@ -91,17 +93,18 @@ function AclDialog({ kind, loaded }: { kind: Kind; loaded: AclObject }) {
   async function save() {
     const path = id ? `acl/${kind}/${id}` : `acl/${kind}`;
     const cas = (theirs ?? loaded).ModifyIndex;
-    const isCurrent = !id || (await json<AclObject>(path)).ModifyIndex === cas;
-    const written = isCurrent && (await compareAndSet<AclObject>(path, { cas }, { method: "PUT", body }));
+    const isCurrent = !id || (await readAcl(path)).ModifyIndex === cas;
+    const params = { cas, redact: true };
+    const written = isCurrent && (await compareAndSet<AclObject>(path, params, { method: "PUT", body }));
     if (!written) {
-      setTheirs(await json<AclObject>(path));
+      setTheirs(await readAcl(path));
       return "stay";
     }
     const { SecretID } = written;
     if (id || !SecretID) return;
     dialog.set(
       <Dialog title="Token created">
-        <Notice tone="warn">Copy the secret now. It cannot be shown again.</Notice>
+        <Notice tone="warn">Copy the secret now. The UI does not show it again.</Notice>
         <Copy text={SecretID} />
         <DialogButtons cancel="Done" />
       </Dialog>,
@@ -161,7 +164,7 @@ function AclDialog({ kind, loaded }: { kind: Kind; loaded: AclObject }) {
 async function deleteUnchanged(kind: Kind, object: AclObject) {
   const path = `acl/${kind}/${idOf(object)}`;
   const cas = object.ModifyIndex;
-  const isCurrent = (await json<AclObject>(path)).ModifyIndex === cas;
+  const isCurrent = (await readAcl(path)).ModifyIndex === cas;
   if (!isCurrent || !(await compareAndSet(path, { cas }, { method: "DELETE" })))
     throw new Error(`Someone else changed this ${kind}. Cancel and review it before you delete it.`);
 }

@@ -23,6 +23,7 @@ const KINDS = [
   "token",
   "policy",
   "role",
+  "acl-secrets",
   "cluster",
   "exported-services",
   "peering",
