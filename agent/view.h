@@ -21,6 +21,7 @@ struct ListenAddresses {
   std::string bind{};
   std::int32_t rpc_port = -1;
   std::vector<net::Endpoint> http{}, https{}, dns{};
+  std::vector<std::string> dns_alt_domains{};
 };
 
 struct AgentView {

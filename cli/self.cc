@@ -11,7 +11,7 @@ Result<Self> read_self(Client& client) {
   const JsonValue* member = answer.find("Member");
   const JsonValue* mesh = json_at(answer, "Stats").find("mesh");
   if (config == nullptr || member == nullptr || mesh == nullptr) return error(Code::Unsupported, "the agent did not report its identity; check that it runs the same release as meshctl");
-  return Self{cell(*config, "NodeName"), cell(*config, "NodeID"), cell(*member, "Addr"), cell(*mesh, "domain")};
+  return Self{cell(*config, "NodeName"), cell(*config, "NodeID"), cell(*member, "Addr"), cell(*mesh, "domain"), cell(*mesh, "alt_domains")};
 }
 
 }  // namespace mesh::cli

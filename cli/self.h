@@ -14,6 +14,7 @@ struct Self {
   std::string node_id;
   std::string address;
   std::string domain;
+  std::string alt_domains{};  // separated by spaces
 };
 // Errors: the client's; Unsupported, an agent of another release that does not tell.
 [[nodiscard]] Result<Self> read_self(Client& client);

@@ -49,7 +49,7 @@ void add_segment_meta(MapOf<std::string>& meta) {
 
 agent::ListenAddresses listen_addresses(const model::Config& config, const std::vector<net::Endpoint>& api,
                                         const std::vector<net::Address>& dns) {
-  agent::ListenAddresses out{.bind = config.bind, .rpc_port = config.ports.rpc};
+  agent::ListenAddresses out{.bind = config.bind, .rpc_port = config.ports.rpc, .dns_alt_domains = config.dns.alt_domains};
   for (const net::Endpoint& endpoint : api)
     (!endpoint.is_unix() && endpoint.address().port == config.ports.https ? out.https : out.http).push_back(endpoint);
   for (const net::Address& address : dns) out.dns.emplace_back(address.ip, address.port);
@@ -233,7 +233,9 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   if (services_ != nullptr) services_->reload(config);
   if (containers_ != nullptr) containers_->reload(config);
   // The next reload is compared with these.
+  const bool other_domains = options_.config.dns.alt_domains != config.dns.alt_domains;
   options_.config.dns = config.dns;
+  if (other_domains) agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_));
   options_.config.tokens = config.tokens;
   // The doctor compares the files on disk with these.
   options_.config.services = config.services;

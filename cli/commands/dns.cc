@@ -26,12 +26,13 @@ struct OwnName {
   std::string name;
   std::string address;
   std::string domain;
+  std::string alt_domains;
 };
 
 Result<OwnName> own_name(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(self, read_self(*client));
-  return OwnName{fmt::format("{}.node.{}", self.node, self.domain), self.address, self.domain};
+  return OwnName{fmt::format("{}.node.{}", self.node, self.domain), self.address, self.domain, self.alt_domains};
 }
 
 // Where the agent answers: port 53 if it is steered there, which all resolvers can ask, else the port of its configuration.
@@ -106,7 +107,7 @@ Status enable(Invocation& run) {
   const ResolverFacts facts = look_at_resolver();
   MESH_TRY(ruler, ruler_of(facts));
   MESH_TRY(server, find_server(run, ruler, own.domain));
-  const std::vector<Change> changes = plan(ruler, facts, server, own.domain);
+  const std::vector<Change> changes = plan(ruler, facts, server, own.domain + " " + own.alt_domains);
   const auto is_done = [](const Change& change) { return is_wired(*change.place, change.lines); };
   if (std::all_of(changes.begin(), changes.end(), is_done) && resolve(own.name) == own.address) {
     show_resolver(run, {}, fmt::format("nothing to do: {} already resolves to {}", own.name, own.address));

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <sstream>
 
 #include "net/mesh_range.h"
 #include "net/host/resolv_conf.h"
@@ -18,6 +19,14 @@ std::string dhclient_hook() {
   std::string out;
   for (const std::string_view servers : {"new_domain_name_servers", "new_dhcp6_name_servers"})
     out += fmt::format("[ -z \"${0}\" ] || {0}=\"{1} ${0}\"\n", servers, steered_dns());
+  return out;
+}
+
+// systemd-resolved sends a query to the servers with the best matching domain, so each one must be listed.
+std::string routing_domains(std::string_view domains) {
+  std::string out;
+  std::istringstream words{std::string(domains)};
+  for (std::string domain; words >> domain;) out += (out.empty() ? "~" : " ~") + domain;
   return out;
 }
 
@@ -69,11 +78,11 @@ Result<Ruler> ruler_of(const ResolverFacts& facts) {
   return facts.network_manager ? Ruler::NetworkManager : Ruler::File;
 }
 
-std::vector<Change> plan(Ruler ruler, const ResolverFacts& facts, std::string_view server, std::string_view domain) {
+std::vector<Change> plan(Ruler ruler, const ResolverFacts& facts, std::string_view server, std::string_view domains) {
   const auto& all = all_places();
   const std::string nameserver = fmt::format("nameserver {}\n", steered_dns());
   switch (ruler) {
-    case Ruler::Resolved: return {{&all[kResolved], fmt::format("[Resolve]\nDNS={}\nDomains=~{}\n", server, domain)}};
+    case Ruler::Resolved: return {{&all[kResolved], fmt::format("[Resolve]\nDNS={}\nDomains={}\n", server, routing_domains(domains))}};
     case Ruler::Resolvconf: return {{&all[kResolvconfHead], nameserver}};
     case Ruler::Openresolv: return {{&all[kOpenresolvHead], nameserver}};
     case Ruler::NetworkManager: return {{&all[kNetworkManager], "[main]\ndns=none\n"}, {&all[kFile], nameserver}};

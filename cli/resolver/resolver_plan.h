@@ -50,8 +50,8 @@ struct Change {
 // Error: Precondition, no change of ours would do, with what to change first.
 [[nodiscard]] Result<Ruler> ruler_of(const ResolverFacts& facts);
 
-// `server` answers for `domain`: IP or IP:PORT. REQUIRES net::kMeshDnsAddress unless systemd-resolved rules, since others know port 53 only.
-[[nodiscard]] std::vector<Change> plan(Ruler ruler, const ResolverFacts& facts, std::string_view server, std::string_view domain);
+// `server` answers for `domains`, which are separated by spaces: IP or IP:PORT. REQUIRES net::kMeshDnsAddress unless systemd-resolved rules, since others know port 53 only.
+[[nodiscard]] std::vector<Change> plan(Ruler ruler, const ResolverFacts& facts, std::string_view server, std::string_view domains);
 
 // The text with mark and lines above its first nameserver, or else at its end.
 [[nodiscard]] std::string with_lines(std::string_view text, std::string_view lines);

@@ -134,6 +134,23 @@ class LegacyHost:
         expect(self.find("shop.example") == SHOP and self.find("web.mesh") is None, "the host does not resolve as before")
         return f"{told}; the same file with the same bytes, mode, owner and time, and nothing beside it"
 
+    def alt_domains(self):
+        """With systemd-resolved, the plan routes every domain that the running agent serves."""
+        self.b.add_service_file("domains", "dns: {alt_domains: [consul, site.test]}\n")
+        self.b.ctl("reload")
+        wait_until("the domains are reported",
+                   lambda: "alt_domains" in self.b.http.json("/v1/agent/self")["Stats"]["mesh"], seconds=10)
+        with open(self.resolv_conf) as file:
+            original = file.read()
+        with open(self.resolv_conf, "w") as file:
+            file.write("nameserver 127.0.0.53\n")
+        command = self.b.host.inside([self.b.programs.meshctl, "dns", "enable", "--address", self.b.socket])
+        text = subprocess.run(command, input="n\n", capture_output=True, text=True, timeout=30, check=False).stderr
+        with open(self.resolv_conf, "w") as file:
+            file.write(original)
+        self.trace = trace_of(self.b.host.own_etc)
+        expect("Domains=~mesh ~consul ~site.test" in text, text)
+
     def leave(self):
         self.b.ctl("dns", "enable", "--yes")
         self.b.daemon.stop()
@@ -144,7 +161,8 @@ class LegacyHost:
         return "'meshctl leave' takes it back, too"
 
     def steps(self):
-        return [self.before, self.asks, self.in_vain, self.enable, self.other_names, self.others, self.disable, self.leave]
+        return [self.before, self.asks, self.in_vain, self.enable, self.other_names, self.others, self.disable,
+                self.alt_domains, self.leave]
 
 
 run_steps("dns", 2, LegacyHost)

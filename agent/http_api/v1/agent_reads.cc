@@ -1,4 +1,6 @@
 // Handlers that read what is on this agent.
+#include <fmt/ranges.h>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -98,6 +100,8 @@ void write_stats(JsonWriter& out, const AgentView& view) {
   out.end_object();
   out.key("mesh");
   out.begin_object();
+  if (view.listening != nullptr && !view.listening->dns_alt_domains.empty())
+    write_text(out, "alt_domains", fmt::to_string(fmt::join(view.listening->dns_alt_domains, " ")));
   write_text(out, "catalog_index", std::to_string(view.catalog.index()));
   write_text(out, "connected", view.connected ? "true" : "false");
   write_text(out, "domain", view.domain);

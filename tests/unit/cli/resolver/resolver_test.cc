@@ -57,6 +57,7 @@ TEST_CASE("each ruler gets what it understands") {
   const auto resolved = plan(Ruler::Resolved, {}, "127.0.0.1:8600", "mesh");
   REQUIRE_EQ(resolved.size(), 1u);
   EXPECT_EQ(resolved[0].lines, "[Resolve]\nDNS=127.0.0.1:8600\nDomains=~mesh\n");
+  EXPECT_EQ(plan(Ruler::Resolved, {}, kAgent, "mesh consul site.test").front().lines, "[Resolve]\nDNS=127.128.0.53\nDomains=~mesh ~consul ~site.test\n");
   const auto dhcp = plan(Ruler::File, {.text = "nameserver 10.0.0.2\n", .dhclient = true}, kAgent, "mesh");
   REQUIRE_EQ(dhcp.size(), 2u);
   EXPECT_EQ(dhcp[0].place->path, "/etc/dhcp/dhclient-enter-hooks.d/meshd");
