@@ -46,7 +46,7 @@ int mbedtls_random(void*, unsigned char* out, std::size_t count) {
 std::string_view mbedtls_limitation(int mbedtls_code) {
   constexpr int kHighLevelMask = 0x7f80;  // an error is the sum of a high-level and a low-level code
   if (mbedtls_code == MBEDTLS_ERR_X509_INVALID_EXTENSIONS + MBEDTLS_ERR_ASN1_UNEXPECTED_TAG)
-    return "a certificate has a critical extension that mbedTLS does not support, such as critical name constraints";
+    return "a certificate has a critical extension that mbedTLS does not support, such as policy constraints";
   switch (-(-mbedtls_code & kHighLevelMask)) {
     case MBEDTLS_ERR_X509_UNKNOWN_SIG_ALG:
     case MBEDTLS_ERR_PK_UNKNOWN_PK_ALG:

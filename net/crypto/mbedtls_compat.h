@@ -47,6 +47,16 @@ inline void configure(mbedtls_ssl_config&) {}
 
 inline int handshake_state(const mbedtls_ssl_context& ssl) { return ssl.MBEDTLS_PRIVATE(state); }
 
+// The size of the handshake message that is being read.
+inline std::size_t incoming_message_bytes(const mbedtls_ssl_context& ssl) {
+  return ssl.MBEDTLS_PRIVATE(in_hslen);
+}
+
+// REQUIRES that no context uses `config` yet. Has no effect without the patch in net/mbedtls/prepare.py.
+inline void enlarge_input_buffer(mbedtls_ssl_config& config, std::size_t extra_bytes) {
+  mbedtls_ssl_conf_set_user_data_n(&config, extra_bytes);
+}
+
 // The public getter works only once the handshake is over.
 inline int cipher_suite(const mbedtls_ssl_context& ssl) {
   const mbedtls_ssl_session* session = ssl.MBEDTLS_PRIVATE(session_negotiate);

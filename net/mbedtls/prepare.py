@@ -93,6 +93,67 @@ def allow_long_rsa_keys(tree: Path) -> None:
     )
 
 
+def allow_critical_extensions(tree: Path) -> None:
+    """meshd enforces name constraints itself. Policies matter only to a verifier that requires one."""
+    names = ("NAME_CONSTRAINTS", "CERTIFICATE_POLICIES", "POLICY_MAPPINGS", "INIHIBIT_ANYPOLICY")
+    known = " || ".join(f"MBEDTLS_OID_CMP(MBEDTLS_OID_{name}, &extn_oid) == 0" for name in names)
+    path = tree / "library/x509_crt.c"
+    insert_after(path, r"end_ext_octet = \*p \+ len;", f"if ({known}) is_critical = 0;")
+
+
+def allow_unordered_chains(tree: Path) -> None:
+    """Also looks for an issuer among the earlier intermediates (RFC 8446, section 4.4.2).
+
+    Every link is still verified, and the limit on a chain's length ends a cycle.
+    """
+    insert_after(
+        tree / "library/x509_crt.c",
+        r"/\* No parent\? We're done here \*/",
+        "if (parent == NULL && child != crt && x509_name_cmp(&child->issuer, &child->subject) != 0) "
+        "{ ret = x509_crt_find_parent_in(child, crt->next, &parent, &signature_is_good, 0, "
+        "ver_chain->len - 1, self_cnt, NULL, &now); if (ret != 0) return ret; }",
+    )
+
+
+def allow_long_messages(tree: Path) -> None:
+    """Enlarges the buffer for reassembling handshake messages by the configuration's user data."""
+    length = "MBEDTLS_SSL_IN_BUFFER_LEN"
+    insert_after(
+        tree / "library/ssl_misc.h",
+        r"\+ \(MBEDTLS_SSL_CID_IN_LEN_MAX\)\)\n#endif",
+        f"#undef {length}\n#define {length} (MBEDTLS_SSL_HEADER_LEN + MBEDTLS_SSL_IN_PAYLOAD_LEN + "
+        "(ssl->conf != NULL ? ssl->conf->user_data.n : 0))",
+    )
+    # mbedtls_ssl_setup() computes the length before the context has its configuration.
+    insert_after(tree / "library/ssl_tls.c", r"^    ssl->conf = conf;", f"in_buf_len = {length};")
+
+
+def skip_early_data(tree: Path) -> None:
+    """A server that declines early data must skip it (RFC 8446, section 4.2.10).
+
+    mbedTLS does so only for its own tickets. meshd's limit on the bytes of a handshake bounds the amount.
+    """
+    path = tree / "library/ssl_msg.c"
+    offered = (
+        "ssl->conf->endpoint == MBEDTLS_SSL_IS_SERVER && ssl->handshake != NULL && "
+        "(ssl->handshake->received_extensions & MBEDTLS_SSL_EXT_MASK(EARLY_DATA)) != 0"
+    )
+    skip = "return MBEDTLS_ERR_SSL_CONTINUE_PROCESSING;"
+    insert_after(  # until the second ClientHello
+        path,
+        r"^static int ssl_prepare_record_content\([^)]*\)\s*{",
+        f"if ({offered} && ssl->handshake->hello_retry_request_flag && ssl->transform_in == NULL && "
+        f"rec->type == MBEDTLS_SSL_MSG_APPLICATION_DATA) {skip}",
+    )
+    insert_after(  # until the first record that decrypts
+        path,
+        r'MBEDTLS_SSL_DEBUG_RET\(1, "ssl_decrypt_buf", ret\);',
+        f"if ({offered} && ssl->tls_version == MBEDTLS_SSL_VERSION_TLS1_3 && "
+        "old_msg_type == MBEDTLS_SSL_MSG_APPLICATION_DATA && "
+        f"MBEDTLS_GET_UINT64_BE(ssl->in_ctr, 0) == 0) {skip}",
+    )
+
+
 def unpack(tarball: Path, debian: Path | None, tree: Path) -> None:
     subprocess.run(["tar", "-xf", tarball, "--no-same-owner", "--strip-components=1", "-C", tree], check=True)
     if debian is None:
@@ -146,6 +207,10 @@ def prepare(source: Path, output: Path) -> None:
             (Path(work) / name).rename(tree / name)
     add_driver(tree)
     allow_long_rsa_keys(tree)
+    allow_critical_extensions(tree)
+    allow_unordered_chains(tree)
+    allow_long_messages(tree)
+    skip_early_data(tree)
     (tree / "include/mbedtls/build_info.h").touch()  # makes ninja recompile every source
     manifest.write_text(json.dumps(facts, indent=2) + "\n")
 

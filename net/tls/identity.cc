@@ -49,7 +49,7 @@ TrustBundle::~TrustBundle() = default;
 Result<std::shared_ptr<const TrustBundle>> TrustBundle::from_pem(const std::vector<std::string>& pems, TlsWorld world) {
   auto parts = std::make_unique<Parts>();
   std::vector<CertificateInfo> roots;
-  for (const std::string& pem : pems) MESH_TRY_STATUS(parse_certificates(pem, parts->roots, world));
+  for (const std::string& pem : pems) MESH_TRY_STATUS(parse_certificates(pem, parts->roots, world, &parts->skipped));
   if (pems.empty()) return error(Code::Invalid, "the trust bundle has no root certificate");
   for (mbedtls_x509_crt* root = parts->roots.get(); root != nullptr; root = root->next) {
     MESH_TRY(info, describe_certificate(*root, world));

@@ -20,6 +20,8 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kAlertRecordBytes = kRecordHeaderBytes + 2;
+// For a server with many names or client CAs. mbedTLS cannot reassemble a message of 64 KiB.
+constexpr std::size_t kOutsideMessageExtraBytes = 47 * 1024;
 
 // The alert in the last of some records, sent before encryption began: its number.
 std::optional<std::uint8_t> last_alert(ByteView records) {
@@ -216,6 +218,7 @@ void HandshakeSession::Machine::configure(int endpoint, const std::vector<std::s
 }
 
 void HandshakeSession::Machine::configure_client() {
+  if (outside()) compat::enlarge_input_buffer(config_, kOutsideMessageExtraBytes);
   mbedtls_ssl_conf_authmode(&config_, client_.unchecked ? MBEDTLS_SSL_VERIFY_NONE : MBEDTLS_SSL_VERIFY_REQUIRED);
   // Under a pinned root mbedTLS finds nothing to trust, and judge_pinned() decides.
   const X509List& roots = client_.trust != nullptr ? client_.trust->parts().roots : no_roots_;
@@ -449,6 +452,13 @@ Error HandshakeSession::Machine::explain(int code) const {
     case MBEDTLS_ERR_SSL_BAD_PROTOCOL_VERSION:
       return error(Code::Unsupported, "{}: it does not support TLS {}", rejected,
                    oldest() == TlsVersion::Tls13 ? "1.3, the configured minimum" : "1.2 or 1.3");
+    case MBEDTLS_ERR_SSL_BAD_INPUT_DATA:
+      if (compat::incoming_message_bytes(ssl_) <= kRecordPlainBytesMax) break;
+      return error(Code::Unsupported, "{}: its handshake message of {} bytes is too large; it needs a certificate with fewer names, a shorter chain "
+                   "or a shorter list of CAs", rejected, compat::incoming_message_bytes(ssl_));
+    case MBEDTLS_ERR_SSL_BUFFER_TOO_SMALL:
+      if (state() != (is_client_ ? MBEDTLS_SSL_CLIENT_CERTIFICATE : MBEDTLS_SSL_SERVER_CERTIFICATE)) break;
+      return error(Code::Unsupported, "this host's certificate chain exceeds 16 KiB; use fewer names or a shorter chain");
     case MBEDTLS_ERR_SSL_ALLOC_FAILED: return mbedtls_error(Code::Internal, "TLS handshake", code);
     default: break;
   }
@@ -666,7 +676,13 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
     flags |= MBEDTLS_X509_BADCERT_EXT_KEY_USAGE;
   if (mbedtls_x509_crt_check_key_usage(&leaf, MBEDTLS_X509_KU_DIGITAL_SIGNATURE) != 0)
     flags |= MBEDTLS_X509_BADCERT_KEY_USAGE;
-  if (flags != 0) return reject_certificate(flags, error(Code::Unauthenticated, "{}", describe_verdict(flags, leaf)));
+  if (flags != 0) {
+    std::string verdict = describe_verdict(flags, leaf);
+    const TrustBundle* trust = (is_client_ ? client_.trust : server_.trust).get();
+    if ((flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) != 0 && trust != nullptr && !trust->parts().skipped.empty())
+      verdict += fmt::format("; in the trusted CAs, {}", trust->parts().skipped);
+    return reject_certificate(flags, Error(Code::Unauthenticated, std::move(verdict)));
+  }
   if (!outside() && is_signing_certificate(leaf))
     return reject_certificate(MBEDTLS_X509_BADCERT_KEY_USAGE, error(Code::Unauthenticated, "it is a CA certificate, not a leaf"));
   if (const Status allowed = check_name_constraints(chain_, is_client_); !allowed.ok())

@@ -7,12 +7,14 @@
 #include <array>
 #include <chrono>
 
+#include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/der.h"
 #include "net/crypto/file_formats.h"
 #include "net/crypto/mbedtls_compat.h"
 #include "net/crypto/pem.h"
+#include "net/tls/name_constraints.h"
 
 namespace mesh::net {
 
@@ -65,6 +67,21 @@ Status read_names(const mbedtls_x509_crt& certificate, CertificateInfo& info) {
   return {};
 }
 
+// Names the first of `count` certificates in the text that cannot be parsed.
+std::string describe_skipped(ByteView text, int count) {
+  constexpr ByteView kBegin = "-----BEGIN CERTIFICATE-----";
+  std::size_t position = 1;
+  for (std::size_t at = text.find(kBegin); at != ByteView::npos; ++position) {
+    const std::size_t next = text.find(kBegin, at + 1);
+    const Bytes block(text.substr(at, next - at));
+    const X509List alone;
+    if (const int code = mbedtls_x509_crt_parse(alone.get(), mbedtls_bytes(block), block.size() + 1); code != 0)
+      return mbedtls_error(Code::Invalid, fmt::format("certificate {} was skipped ({} in total)", position, count), code).message;
+    at = next;
+  }
+  return fmt::format("{} certificates were skipped", count);
+}
+
 }  // namespace
 
 bool is_name_text(ByteView text) {
@@ -80,7 +97,7 @@ WallTime to_wall_time(const mbedtls_x509_time& time) {
                   std::chrono::seconds(time.sec));
 }
 
-Status parse_certificates(ByteView pem, X509List& into, TlsWorld world) {
+Status parse_certificates(ByteView pem, X509List& into, TlsWorld world, std::string* skipped) {
   const bool mesh = world == TlsWorld::Mesh;
   const std::size_t bytes_max = mesh ? kCertificatePemBytesMax : kOutsidePemBytesMax;
   const std::size_t count_max = mesh ? kCertificateChainMax : kOutsideListMax;
@@ -92,6 +109,11 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world) {
     return cause.empty() ? mbedtls_error(Code::Invalid, "read certificates in PEM", code) : error(Code::Invalid, "{}", cause);
   }
   if (code > 0 && mesh) return error(Code::Invalid, "cannot parse {} of the PEM certificates", code);
+  if (code > 0) {
+    const std::string why = describe_skipped(text, code);
+    LOG_WARN("cannot parse every certificate of a PEM file", {"why", why});
+    if (skipped != nullptr && skipped->empty()) *skipped = why;
+  }
   std::size_t count = 0;
   for (const mbedtls_x509_crt* one = into.get(); one != nullptr; one = one->next) {
     if (++count > count_max) return error(Code::Invalid, "more than {} certificates in one chain or list", count_max);
@@ -176,9 +198,16 @@ std::string describe_verdict(std::uint32_t flags, const mbedtls_x509_crt& leaf) 
 
 namespace {
 
+struct ChainCheck {
+  WallTime now;
+  std::vector<const mbedtls_x509_crt*> path{};  // root first
+};
+
 // mbedTLS judges by the clock of the machine; replaced by the time in question.
-int judge_at(void* now, mbedtls_x509_crt* certificate, int, std::uint32_t* flags) {
-  const WallTime time = *static_cast<const WallTime*>(now);
+int judge_at(void* context, mbedtls_x509_crt* certificate, int, std::uint32_t* flags) {
+  auto& check = *static_cast<ChainCheck*>(context);
+  check.path.push_back(certificate);
+  const WallTime time = check.now;
   *flags &= ~static_cast<std::uint32_t>(MBEDTLS_X509_BADCERT_EXPIRED | MBEDTLS_X509_BADCERT_FUTURE);
   if (time < to_wall_time(certificate->valid_from)) *flags |= MBEDTLS_X509_BADCERT_FUTURE;
   // not_after is the last valid second: all of it.
@@ -191,10 +220,14 @@ int judge_at(void* now, mbedtls_x509_crt* certificate, int, std::uint32_t* flags
 
 Result<std::uint32_t> check_chain(const mbedtls_x509_crt& chain, const X509List& anchors, WallTime now) {
   std::uint32_t flags = 0;
+  ChainCheck check{now};
   const int code =
       mbedtls_x509_crt_verify_with_profile(const_cast<mbedtls_x509_crt*>(&chain), anchors.get(), nullptr,
-                                           &kCertificateProfile, nullptr, &flags, judge_at, &now);
-  if (code == 0) return std::uint32_t{0};
+                                           &kCertificateProfile, nullptr, &flags, judge_at, &check);
+  if (code == 0) {
+    MESH_TRY_STATUS(check_name_constraints(check.path, false));
+    return std::uint32_t{0};
+  }
   if (code == MBEDTLS_ERR_X509_CERT_VERIFY_FAILED && flags != 0) return flags;
   return mbedtls_error(Code::Unauthenticated, "verify a certificate chain", code);
 }

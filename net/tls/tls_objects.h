@@ -45,6 +45,7 @@ struct TlsIdentity::Parts {
 
 struct TrustBundle::Parts {
   X509List roots;
+  std::string skipped;  // see parse_certificates()
 };
 
 // ECDSA with SHA-256 on P-256, for every certificate of a chain.
@@ -53,8 +54,9 @@ extern const mbedtls_x509_crt_profile kCertificateProfile;
 // BasicConstraints ::= SEQUENCE { cA TRUE }
 inline constexpr ByteView kIsAuthority = "\x30\x03\x01\x01\xff";
 
-// Appends the certificates of a PEM text to `into`, which may hold some already.
-Status parse_certificates(ByteView pem, X509List& into, TlsWorld world = TlsWorld::Mesh);
+// Appends the certificates of a PEM text to `into`, which may hold some already. Outside the mesh, those that cannot be
+// parsed are skipped with a warning in the log, which is also stored in `skipped` if that is empty.
+Status parse_certificates(ByteView pem, X509List& into, TlsWorld world = TlsWorld::Mesh, std::string* skipped = nullptr);
 // All but the extensions that only TLS itself looks at; of Outside without the names, of which there may be any number.
 [[nodiscard]] Result<CertificateInfo> describe_certificate(const mbedtls_x509_crt& certificate, TlsWorld world = TlsWorld::Mesh);
 // Of a certificate, and of a private key.

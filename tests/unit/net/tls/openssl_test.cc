@@ -160,8 +160,9 @@ TEST_CASE("renegotiation asked for by openssl ends the connection") {
 // openssl's server, which answers lines backwards.
 struct TheirServer {
   TheirServer(Loop& loop, const Setup& setup, const std::string& connections)
-      : process(loop, {"s_server", "-accept", "127.0.0.1:0", "-naccept", connections, "-rev", "-cert", setup.server_chain, "-key",
-                       setup.server_key_path, "-CAfile", setup.root, "-Verify", "2", "-verify_return_error", "-alpn", "h2"}) {
+      : TheirServer(loop, {"s_server", "-accept", "127.0.0.1:0", "-naccept", connections, "-rev", "-cert", setup.server_chain, "-key",
+                           setup.server_key_path, "-CAfile", setup.root, "-Verify", "2", "-verify_return_error", "-alpn", "h2"}) {}
+  TheirServer(Loop& loop, std::vector<std::string> arguments) : process(loop, std::move(arguments)) {
     REQUIRE(wait_for(loop, [this] { return process.said("ACCEPT 127.0.0.1:") && process.at.received.back() == '\n'; }));
     const std::size_t place = process.at.received.find("127.0.0.1:");
     const auto parsed = Endpoint::parse(process.at.received.substr(place, process.at.received.find('\n', place) - place));
@@ -224,6 +225,61 @@ TEST_CASE("our client does not believe openssl s_server under another root") {
   OurClient ours(loop, pool, theirs.where, client_options(setup.client(), Authority("other root").trust));
   EXPECT_EQ(ours.stream, nullptr);
   REQUIRE(wait_for(loop, [&] { return theirs.process.said("alert unknown ca"); }));
+}
+
+// Returns our client's error, or "accepted".
+std::string connect_to_large_server(std::size_t names, std::size_t client_cas, const std::string& version) {
+  Loop loop("test");
+  Setup setup;
+  std::string extensions = "[v3]\nsubjectAltName=DNS:db";
+  for (std::size_t n = 0; n < names; ++n) extensions += fmt::format(",DNS:host-{:04}.services.example.com", n);
+  const std::string certificate = setup.files.dir.path() + "/large.pem";
+  OpensslProcess request(loop, {"req", "-x509", "-subj", "/CN=db", "-key", setup.server_key_path, "-out", certificate, "-extensions", "v3",
+                                "-config", setup.files.put("config", extensions)});
+  REQUIRE(request.finish(loop) == 0);
+  Bytes authorities = setup.authority.root.certificate_pem;
+  for (std::size_t n = 0; n < client_cas; ++n) authorities += Authority(fmt::format("{:040}", n)).root.certificate_pem;
+  const TheirServer theirs(loop, {"s_server", "-accept", "127.0.0.1:0", version, "-rev", "-cert", certificate, "-key", setup.server_key_path,
+                                  "-verify", "1", "-CAfile", setup.files.put("clients.pem", authorities)});
+  HandshakePool pool;
+  const auto trust = TrustBundle::from_pem({*read_file(certificate, ByteCount(kOutsidePemBytesMax))}, TlsWorld::Outside);
+  REQUIRE(trust.ok());
+  const OurClient ours(loop, pool, theirs.where, {.trust = *trust, .server_name = "db"});
+  return ours.failure ? ours.failure->message : "accepted";
+}
+
+TEST_CASE("an outside server may have many names or client CAs, and a message that is too large is named") {
+  for (const char* version : {"-tls1_2", "-tls1_3"}) {
+    CAPTURE(version);
+    EXPECT_EQ(connect_to_large_server(1400, 0, version), "accepted");
+    EXPECT_EQ(connect_to_large_server(0, 300, version), "accepted");
+    EXPECT_NE(connect_to_large_server(2100, 0, version).find("bytes is too large"), std::string::npos);
+  }
+}
+
+TEST_CASE("our server skips the early data of a client that has another server's ticket") {
+  Loop loop("test");
+  Setup setup;
+  const std::string session = setup.files.dir.path() + "/session";
+  const TheirServer previous(loop, {"s_server", "-accept", "127.0.0.1:0", "-early_data", "-cert", setup.server_chain, "-key", setup.server_key_path});
+  OpensslProcess first(loop, {"s_client", "-connect", previous.where.to_string(), "-servername", kServerName, "-sess_out", session});
+  first.stream->write("a question\n");
+  REQUIRE(wait_for(loop, [&] { return previous.process.said("a question"); }));
+  previous.process.stream->write("after the tickets\n");
+  REQUIRE(wait_for(loop, [&] { return first.said("after the tickets"); }));
+  for (const char* groups : {"X25519", "X448:P-256"}) {  // the second needs a HelloRetryRequest
+    CAPTURE(groups);
+    OurServer ours(loop, {.clients = TlsWorld::Outside, .select = [identity = setup.server()](std::string_view) { return identity; }});
+    OpensslProcess theirs(loop, {"s_client", "-connect", ours.where, "-servername", kServerName, "-groups", groups, "-sess_in", session,
+                                 "-early_data", setup.files.put("early", Bytes(9000, 'e'))});
+    REQUIRE(wait_for(loop, [&] { return ours.stream != nullptr || ours.failure.has_value(); }));
+    INFO(std::string(ours.failure ? ours.failure->message : ""));
+    REQUIRE(ours.stream != nullptr);
+    theirs.stream->write("late\n");
+    REQUIRE(wait_for(loop, [&] { return ours.at.received.ends_with('\n') && theirs.said("Early data was"); }));
+    EXPECT_EQ(ours.at.received, "late\n");
+    EXPECT(theirs.said("Early data was rejected"));
+  }
 }
 
 // Updates our key and requests an update of the peer's, since Go never starts one.

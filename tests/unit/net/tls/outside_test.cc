@@ -164,8 +164,45 @@ TEST_CASE("name constraints are enforced") {
     INFO(one.constraints, " ", one.names, ": ", result);
     EXPECT_NE(result.find(one.allowed ? "accepted" : "the name constraints of a CA"), std::string::npos);
   }
-  const Bytes critical = ca.issue("middle", "root", "/CN=middle", "nameConstraints=critical,permitted;DNS:example.com");
-  EXPECT_NE(TrustBundle::from_pem({critical}, TlsWorld::Outside).error().message.find("critical name constraints"), std::string::npos);
+}
+
+TEST_CASE("critical name constraints are enforced in a root and in an intermediate") {
+  Loop loop("test");
+  OpensslCa ca(loop);
+  const std::string plain = "basicConstraints=CA:TRUE";
+  const std::string constrained = plain + "\nnameConstraints=critical,permitted;DNS:example.com\ninhibitAnyPolicy=critical,0";
+  for (const bool in_root : {true, false}) {
+    ca.root = ca.issue("root", "", "/CN=root", in_root ? constrained : plain);
+    const Bytes middle = ca.issue("middle", "root", "/CN=middle", in_root ? plain : constrained);
+    for (const std::string name : {"db.example.com", "db.example.org"}) {
+      const Bytes chain = ca.issue("leaf", "middle", "/CN=leaf", "subjectAltName=DNS:" + name) + middle;
+      const std::string result = ca.connect(chain, name);
+      CAPTURE(result);
+      EXPECT_NE(result.find(name.ends_with("com") ? "accepted" : "the name constraints of a CA"), std::string::npos);
+      EXPECT_EQ(TrustBundle::from_pem({ca.root}).value()->verify(chain, wall_now()).ok(), name.ends_with("com"));
+    }
+  }
+}
+
+TEST_CASE("a root that cannot be parsed is named when the issuer is not trusted") {
+  Loop loop("test");
+  OpensslCa ca(loop);
+  ca.root += ca.issue("odd", "", "/CN=odd", "basicConstraints=CA:TRUE\n1.2.3.4=critical,DER:05:00");
+  const std::string result = ca.connect(ca.issue("leaf", "odd", "/CN=leaf", "subjectAltName=DNS:db"), "db");
+  CAPTURE(result);
+  EXPECT_NE(result.find("certificate 2 was skipped (1 in total): a certificate has a critical extension"), std::string::npos);
+}
+
+TEST_CASE("intermediates may come in any order, and each link is still verified") {
+  Loop loop("test");
+  OpensslCa ca(loop);
+  const Bytes other = ca.issue("other", "root", "/CN=upper", "basicConstraints=CA:TRUE");
+  const Bytes upper = ca.issue("upper", "root", "/CN=upper", "basicConstraints=CA:TRUE");
+  const Bytes lower = ca.issue("lower", "upper", "/CN=lower", "basicConstraints=CA:TRUE");
+  const Bytes leaf = ca.issue("leaf", "lower", "/CN=leaf", "subjectAltName=DNS:db");
+  EXPECT_EQ(ca.connect(leaf + upper + lower, "db"), "accepted");
+  EXPECT_EQ(ca.connect(leaf + ca.root + upper + lower, "db"), "accepted");
+  EXPECT_NE(ca.connect(leaf + other + lower, "db").find("not trusted"), std::string::npos);
 }
 
 TEST_CASE("DNS name constraints apply to a client's DNS names, but not to its common name") {
