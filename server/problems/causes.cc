@@ -45,8 +45,7 @@ constexpr ReasonRule kReasonRules[] = {
     {"NO_AUTHORIZER", "authorizer", "The external authorizer of {0} is unavailable.", "service-defaults"},
     {"NO_TOKEN_KEYS", "authorizer", "The JWT signing keys that {0} needs are unavailable.", "jwt-provider"},
     {"RATE_LIMITED", "rate-limit", "The rate limit of {0} rejects calls from {1}.", "service-defaults"},
-    {"CONNECTION_LIMIT", "connection-limit",
-     "{0} has reached its limit of inbound connections and rejects calls from {1}.",
+    {"CONNECTION_LIMIT", "connection-limit", "The connection limit of {0} rejects calls from {1}.",
      "service service-defaults proxy-defaults"},
     {"UPSTREAM_LIMIT", "circuit-breaker", "The circuit breaker of {1} rejects calls to {0}.",
      "service-defaults ingress-gateway api-gateway"},
@@ -558,10 +557,7 @@ bool SymptomDiagnosis::blame_reason() {
         problem_.actions.push_back(command_action("Review the gateway's limits.",
                                                   fmt::format("config show {}", enum_text(kind)), limited));
   } else if (rule->rule == "connection-limit") {
-    problem_.actions = {
-        advice_action(fmt::format("Add instances of {}, or raise MaxInboundConnections in its "
-                                  "service-defaults, proxy-defaults or sidecar.",
-                                  service_))};
+    problem_.actions = {advice_action("Add instances, or raise MaxInboundConnections.")};
   } else if (rule->rule == "fault-injection") {
     problem_.actions = {command_action("Find the route that injects the fault.", "routes show", service_)};
   } else if (rule->rule == "not-listening") {
