@@ -1,7 +1,7 @@
 model_lib = static_library('model',
   'acl/acl.cc',
   'acl/attribution.cc',
-  'identity/authority.cc',
+  'identity/authority.cc', 'identity/ca_config.cc', 'acl/auth_method_json.cc',
   'policy/authorize.cc',
   'routing/canary.cc',
   'catalog/catalog.cc',

@@ -9,6 +9,7 @@
 
 #include "base/ascii.h"
 #include "base/text/utf8.h"
+#include "model/peering/service_key.h"
 
 namespace mesh::model {
 namespace {
@@ -65,6 +66,17 @@ std::string_view name_fault(std::string_view name) {
   if (!is_utf8(name)) return "is not UTF-8";
   if (std::any_of(name.begin(), name.end(), is_control)) return "contains a control character";
   if (name.find('/') != std::string_view::npos) return "contains a slash";
+  return {};
+}
+
+std::string_view catalog_node_fault(std::string_view name) {
+  if (name.size() > kServiceNameMax || name.find('/') == std::string_view::npos) return name_fault(name);
+  if (same_name(name.substr(0, kPeerPrefix.size()), kPeerPrefix)) return "begins with peer/, which is reserved";
+  for (std::size_t begin = 0; begin <= name.size();) {
+    const std::size_t end = std::min(name.find('/', begin), name.size());
+    if (!name_fault(name.substr(begin, end - begin)).empty()) return "has an empty or invalid part next to a slash";
+    begin = end + 1;
+  }
   return {};
 }
 

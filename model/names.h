@@ -16,7 +16,7 @@ inline constexpr std::size_t kServiceNameMax = 255;  // bytes, names that are no
 // One or more such labels with dots between them, at most 253 letters.
 [[nodiscard]] bool is_dns_name(std::string_view name);
 // Whether an agent can have this node name: at most 253 letters, digits, hyphens, underscores and dots, with no
-// hyphen first and no empty part between dots. Nodes without an agent only need to pass name_fault().
+// hyphen first and no empty part between dots. Nodes without an agent only need to pass catalog_node_fault().
 [[nodiscard]] bool is_agent_name(std::string_view name);
 inline constexpr std::string_view kAgentNameRule =
     "use at most 253 letters, digits, hyphens and underscores, with single dots between them and no hyphen first";
@@ -30,6 +30,9 @@ inline constexpr std::string_view kAgentNameRule =
 // What is wrong with it as a service or node name at all, as the end of a sentence ("is empty", "holds a slash"); empty:
 // nothing. Refused: empty, too long, not UTF-8, control characters, slash, "*", "." and "..".
 [[nodiscard]] std::string_view name_fault(std::string_view name);
+// The same for a node without an agent. As in Consul, slashes may separate its parts, but it must not look
+// like a name that is imported from a peer.
+[[nodiscard]] std::string_view catalog_node_fault(std::string_view name);
 
 // The same for other text of one line, which may be empty ("is over 255 bytes", "holds a control character").
 [[nodiscard]] std::string text_fault(std::string_view text, std::size_t bytes_max);

@@ -4,6 +4,7 @@
 
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/read_headers.h"
+#include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "model/acl/permit.h"
 #include "model/rpc/entry_level.h"
@@ -143,6 +144,18 @@ std::string user_of(const Call& call) {
   const std::string user = call.caller().uid ? fmt::format("uid {}", *call.caller().uid) : "somebody";
   const std::string_view login = call.headers().get(model::kLoginHeader).value_or("").substr(0, kLoginBytesMax);
   return login.empty() ? user : fmt::format("{} ({})", user, login);
+}
+
+bool has_level(const Call& call, std::uint32_t level) {
+  const model::Cluster* cluster = call.view().catalog.cluster();
+  return cluster != nullptr && cluster->level >= level;
+}
+
+void warn_of_inert_fields(net::HttpResponse& response, const std::vector<std::string>& paths) {
+  if (paths.empty()) return;
+  const std::string fields = field_list(paths);
+  LOG_WARN("a request set fields that have no effect", {"fields", fields});
+  response.headers.set("X-Mesh-Warning", "these fields have no effect: " + fields);
 }
 
 void answer_applied(Call& call, const model::CommandResult& result) { call.reply_bool(result.applied); }

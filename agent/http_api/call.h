@@ -191,6 +191,12 @@ void with_topics(std::unique_ptr<Call> call, model::TopicSet topics, UniqueFunct
 // Who asks, for the record: the user by the kernel's word, and who logged in, before any sudo, by the client's.
 [[nodiscard]] std::string user_of(const Call& call);
 
+// Whether the cluster has this command level. Older leaders reject or ignore what is above theirs.
+[[nodiscard]] bool has_level(const Call& call, std::uint32_t level);
+
+// Logs that these fields of a request have no effect, and reports it in X-Mesh-Warning.
+void warn_of_inert_fields(net::HttpResponse& response, const std::vector<std::string>& paths);
+
 // "true", or "false" for a compare-and-set that lost.
 void answer_applied(Call& call, const model::CommandResult& result);
 // Sends a command to the servers under the caller's token, unless that is known to lack the rights, or `dc` is another. An error ends the call; else it goes

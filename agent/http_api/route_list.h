@@ -61,11 +61,11 @@
       "Lists a service's Connect-native instances and connect proxies")                                                \
   READ(Shared, Named, Get, "/v1/catalog/gateway-services/:gateway", catalog_gateway_services, "",                      \
       "Lists the services of an ingress or terminating gateway")                                                       \
-  READ(Shared, Rows, Get, "/v1/catalog/node/:node", catalog_node, "filter",                                            \
+  READ(Shared, Rows, Get, "/v1/catalog/node/+node", catalog_node, "filter",                                            \
       "Returns a node and its services, keyed by service ID")                                                          \
-  READ(Shared, Rows, Get, "/v1/catalog/node-services/:node", catalog_node_services, "filter merge-central-config",     \
+  READ(Shared, Rows, Get, "/v1/catalog/node-services/+node", catalog_node_services, "filter merge-central-config",     \
       "Returns a node and a list of its services")                                                                     \
-  READ(Shared, Rows, Get, "/v1/health/node/:node", health_node, "filter", "Lists a node's checks")                     \
+  READ(Shared, Rows, Get, "/v1/health/node/+node", health_node, "filter", "Lists a node's checks")                     \
   READ(Shared, Rows, Get, "/v1/health/checks/:service", health_checks, "node-meta near filter",                        \
       "Lists a service's checks")                                                                                      \
   READ(Shared, Rows, Get, "/v1/health/service/:service", health_service, "passing tag node-meta near filter merge-central-config sameness-group", \
@@ -90,11 +90,11 @@
       "Renews a session's TTL; 404 if it has expired")                                                                 \
   ACT(Rows, Get, "/v1/session/info/:session", session_info, "index wait stale consistent dc",                          \
       "Returns a session, or an empty list")                                                                           \
-  ACT(Rows, Get, "/v1/session/node/:node", session_node, "index wait stale consistent dc", "Lists a node's sessions")  \
+  ACT(Rows, Get, "/v1/session/node/+node", session_node, "index wait stale consistent dc", "Lists a node's sessions")  \
   ACT(Rows, Get, "/v1/session/list", session_list, "index wait stale consistent dc", "Lists all sessions")             \
   READ(Pool, Rows, Get, "/v1/coordinate/nodes", coordinate_nodes, "",                                                  \
       "Lists network coordinates, whose distance estimates round-trip time")                                           \
-  READ(Pool, Rows, Get, "/v1/coordinate/node/:node", coordinate_node, "", "Returns a node's network coordinate")       \
+  READ(Pool, Rows, Get, "/v1/coordinate/node/+node", coordinate_node, "", "Returns a node's network coordinate")       \
   ACT(Named, Put, "/v1/coordinate/update", coordinate_update, "dc", "Sets an external node's network coordinate")      \
   READ(Own, Rows, Get, "/v1/coordinate/datacenters", coordinate_datacenters, "",                                       \
       "Lists the servers' network coordinates")                                                                        \
@@ -134,7 +134,7 @@
   READ(Policy, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "",                        \
       "Returns the CA configuration")                                                                                  \
   ACT(AclWrite, Put, "/v1/connect/ca/configuration", connect_ca_configuration_put, "dc",                               \
-      "Switches to the CA given by `RootCert` and `PrivateKey` in `Config`")                                           \
+      "Sets `LeafCertTTL`, or switches to the CA given by `RootCert` and `PrivateKey`, all in `Config`")               \
   ACT(Named, Post, "/v1/agent/connect/authorize", connect_authorize, "",                                               \
       "Tests whether a client certificate's identity may call `Target`")                                               \
   READ(Policy, Rows, Get, "/v1/mesh/intentions/default", intention_default, "",                                        \

@@ -9,6 +9,7 @@
 #include "agent/proxy_config/proxy_feed.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "model/identity/ca_config.h"
 #include "model/routing/gateway.h"
 #include "model/names.h"
 #include "net/loop/work_queue.h"
@@ -207,6 +208,7 @@ void CertificateKeeper::update(const AgentView& view) {
   if (view.connected) {
     take_placement(view);
     take_gateway_hosts(view);
+    take_leaf_ttl(view);
     take_revocations(view);
     take_server_rows(view);
   }
@@ -332,6 +334,13 @@ void CertificateKeeper::renew_for_hosts(const std::string& subject, const Entry&
   if (named != *entry.hosts) entry.hosts == entry.ordered_hosts ? plan_.renew_within(now(), subject, {}) : plan_.renew_now(now(), subject);
 }
 
+void CertificateKeeper::take_leaf_ttl(const AgentView& view) {
+  const Duration ttl = view.catalog.settings().leaf_ttl;
+  if (std::exchange(leaf_ttl_, ttl) == ttl) return;
+  renewal_spread_ = kRootChangePerNode * static_cast<int>(view.catalog.node_count());
+  for (const auto& [subject, entry] : entries_) hurry(subject, entry);
+}
+
 void CertificateKeeper::take_revocations(const AgentView& view) {
   const std::uint64_t index = view.catalog.revocations_index();
   if (std::exchange(revocations_index_, index) == index) return;
@@ -411,8 +420,11 @@ void CertificateKeeper::note_replaced_roots(const AgentView& view) {
 
 // Its name tells which root signed it: servers see to it that a new root has a new name.
 void CertificateKeeper::hurry(const std::string& subject, const Entry& entry) {
-  if (signing_.empty() || entry.identity == nullptr || entry.identity->leaf().issuer == signing_) return;
-  plan_.renew_within(now(), subject, renewal_spread_);
+  if (entry.identity == nullptr) return;
+  const net::CertificateInfo& leaf = entry.identity->leaf();
+  const bool old_root = !signing_.empty() && leaf.issuer != signing_;
+  const bool too_long = subject != kNode && model::exceeds_leaf_ttl(leaf.not_before, leaf.not_after, leaf_ttl_);
+  if (old_root || too_long) plan_.renew_within(now(), subject, renewal_spread_);
 }
 
 // Where the servers are, as the catalog says; kept for a start without any.

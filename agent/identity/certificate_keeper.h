@@ -15,7 +15,7 @@
 // The certificate of a gateway is renewed when its entry has other hosts (model/routing/gateway.h). A revoked one is replaced immediately.
 //
 // When another root signs, certificates of the one before are renewed early, at random within kRootChangePerNode for each node of the mesh:
-// servers have the same to do at a time, however many there are.
+// servers have the same to do at a time, however many there are. So are service certificates when their lifetime is shortened.
 //
 // Thread: the agent loop; on_change is called from the loop, never from inside a call to the keeper, and may not destroy
 // it. Ownership: loop, channel and registry must outlive it; destroying it waits for unsaved files and cancels
@@ -121,6 +121,7 @@ class CertificateKeeper final : public SnapshotSource {
   void renew_for_hosts(const std::string& subject, const Entry& entry);
   [[nodiscard]] bool has_newer_roots(const model::Catalog& cached) const;
   void take_roots(const AgentView& view);
+  void take_leaf_ttl(const AgentView& view);
   void take_revocations(const AgentView& view);
   void renew_if_revoked(const std::string& subject, const Entry& entry);
   void take_server_rows(const AgentView& view);
@@ -169,6 +170,7 @@ class CertificateKeeper final : public SnapshotSource {
   std::string signing_;                   // subject of the root that signs; empty: not told yet
   std::vector<std::string> server_candidates_;
   Duration renewal_spread_{};             // of certificates that are not of it
+  Duration leaf_ttl_{};                   // of service certificates; zero: the default
   WallTime authority_ends_{};  // of the root that signs; until a catalog says which, of the trusted one that lasts longest
   net::Grace grace_{};
   Duration clock_ahead_{};                // of the servers' time; zero without a connection

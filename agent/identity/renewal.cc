@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "model/identity/ca_config.h"
+
 namespace mesh::agent {
 
 namespace {
@@ -18,7 +20,9 @@ void RenewalPlan::drop(std::string_view subject) {
 }
 
 void RenewalPlan::on_certificate(TwoClocks now, const std::string& subject, Validity validity) {
-  const Duration share = std::max(Duration{}, validity.not_after - validity.not_before) / kRenewalShare;
+  const Duration life = std::max(Duration{}, validity.not_after - validity.not_before);
+  // A seventh of a short life would be over on arrival, because certificates are backdated.
+  const Duration share = std::max(life / kRenewalShare, life < model::kLeafTtlMin ? Duration{} : 2 * model::kLeafBackdating);
   Entry& entry = entries_[subject];
   const bool asked = entry.asking;
   const Duration backoff = std::min(entry.backoff, kRenewalIntervalMin);

@@ -42,7 +42,7 @@ Status revoke_certificate(Invocation& run) {
 std::vector<Command> certificates_commands() {
   return {{.path = "certificates list",
            .summary = "List unexpired and revoked certificates",
-           .details = "Certificates are renewed daily and valid for seven days, so a service has\n"
+           .details = "Certificates are renewed long before they expire, so a service has\n"
                       "several on each host.",
            .flags = {{.name = "service", .value = "NAME", .help = "only certificates for this service"},
                      {.name = "node", .value = "NAME", .help = "only certificates issued to this host"},

@@ -80,7 +80,7 @@ model::Check convert_check(const JsonValue& json, bool external) {
 // Omits Consul's own service and Envoy's, which are of no use in the mesh.
 Result<RegisterCommand> convert_node(const ConsulNode& source, Converted& out) {
   MESH_TRY(node, from_json<model::Node>(json_without(source.node, {"Datacenter"})));
-  if (const auto fault = model::name_fault(node.name); !fault.empty())
+  if (const auto fault = model::catalog_node_fault(node.name); !fault.empty())
     return error(Code::Invalid, "the name {}", fault);
   const bool agent = std::any_of(source.checks.begin(), source.checks.end(), [](const auto& check) {
     return string_at(check, "CheckID") == model::kSerfHealth;

@@ -31,7 +31,8 @@ struct JwtLogin {
   F(2, std::string, display_name, "DisplayName", "for people", kOmitEmpty)                              \
   F(3, Duration, token_life, "MaxTokenTTL", "of the tokens that it makes; 0: until logout", kOmitEmpty) \
   F(4, std::string, locality, "TokenLocality", "local, or global to reach siblings, too", kOmitEmpty)   \
-  F(5, JwtLogin, config, "Config", "")
+  F(5, JwtLogin, config, "Config", "")                                                                  \
+  F(6, std::string, config_text, "ConfigText", "Config as it was written, if that differs", kHidden)
 struct AuthMethod {
   MESH_MESSAGE(AuthMethod, MESH_AUTH_METHOD_FIELDS)
 };

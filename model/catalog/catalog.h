@@ -126,7 +126,7 @@ class Catalog {
   void raise_index_floor(std::uint64_t index);
 
   // --- subscriptions
-  [[nodiscard]] ClusterSettings settings() const;
+  [[nodiscard]] const ClusterSettings& settings() const;
   [[nodiscard]] bool is_partial() const { return topics_.size() != 0 || in_partial_catalog_; }
   // Whether all rows of the topic are here. An invalid topic has none, so it is always held.
   [[nodiscard]] bool holds(const Topic& topic) const;

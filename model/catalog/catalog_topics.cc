@@ -8,9 +8,10 @@ namespace mesh::model {
 MESH_ENUM_TABLE(Replication, MESH_REPLICATION_VALUES)
 MESH_MESSAGE_TABLE(ClusterSettings, MESH_CLUSTER_SETTINGS_FIELDS)
 
-ClusterSettings Catalog::settings() const {
+const ClusterSettings& Catalog::settings() const {
+  static const ClusterSettings kDefaults{};
   const ClusterSettings* stored = settings_.find({});
-  return stored == nullptr ? ClusterSettings{} : *stored;
+  return stored == nullptr ? kDefaults : *stored;
 }
 
 bool Catalog::holds(const Topic& topic) const {

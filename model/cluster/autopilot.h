@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 
 #include "base/schema/message.h"
 #include "base/time.h"
@@ -21,6 +22,16 @@ namespace mesh::model {
 struct Autopilot {
   MESH_MESSAGE(Autopilot, MESH_AUTOPILOT_FIELDS)
 };
+
+// Settings of Consul Enterprise. As in Consul's community edition, they read back and have no effect.
+#define MESH_AUTOPILOT_EXTRAS_FIELDS(F)                                            \
+  F(1, std::string, redundancy_zone_tag, "RedundancyZoneTag", "", kOmitEmpty)      \
+  F(2, bool, disable_upgrade_migration, "DisableUpgradeMigration", "", kOmitEmpty) \
+  F(3, std::string, upgrade_version_tag, "UpgradeVersionTag", "", kOmitEmpty)
+struct AutopilotExtras {
+  MESH_MESSAGE(AutopilotExtras, MESH_AUTOPILOT_EXTRAS_FIELDS)
+};
+inline constexpr std::size_t kAutopilotTagBytesMax = 128;
 
 // A leader hears everybody twenty times a second.
 inline constexpr Autopilot kDefaultAutopilot{.cleanup_dead_servers = true,

@@ -80,6 +80,8 @@ std::uint32_t content_level(const Command& command) {
   if (const auto* body = command.deregistration()) return body->withdraw ? 2 : 1;
   if (const auto* body = command.intention_upsert()) return intention_level(*body);
   if (const auto* body = command.intention_delete()) return body->cas ? 3 : 1;
+  if (const auto* body = command.autopilot_put()) return body->extras ? kReadBackLevel : 1;
+  if (const auto* body = command.acl_put(); body != nullptr && body->object.method && !body->object.method->config_text.empty()) return kReadBackLevel;
   if (const auto* body = command.acl_put()) return body->cas ? 3 : 1;
   if (const auto* body = command.acl_delete()) return body->cas ? 3 : 1;
   if (const auto* body = command.grant_put()) return body->grant.all_nodes || is_peer_key(body->grant.source) ? 3 : 1;

@@ -22,6 +22,7 @@
 #include "model/acl/acl.h"
 #include "model/acl/token_secrets.h"
 #include "model/identity/authority.h"
+#include "model/identity/ca_config.h"
 #include "model/service/check.h"
 #include "model/routing/config_entry.h"
 #include "model/policy/grant.h"
@@ -42,6 +43,7 @@ namespace mesh::model {
 
 inline constexpr std::uint8_t kCommandVersion = 1;  // first byte of a payload
 inline constexpr std::uint32_t kCommandLevel = 4;   // the highest level that this release can apply
+inline constexpr std::uint32_t kReadBackLevel = 4;  // of AutopilotExtras and AuthMethod::config_text
 inline constexpr std::size_t kRequestIdBytes = 16;
 inline constexpr std::size_t kCommandRandomBytes = 32;
 
@@ -450,7 +452,8 @@ struct QueryDeleteCommand {
 #define MESH_AUTOPILOT_PUT_FIELDS(F)                                    \
   F(1, Autopilot, autopilot, "Autopilot", "of the cluster from now on") \
   F(2, bool, cas, "Cas", "compare the index")                           \
-  F(3, std::uint64_t, index, "Index", "expected modify index; 0: it was never set")
+  F(3, std::uint64_t, index, "Index", "expected modify index; 0: it was never set") \
+  F(4, std::optional<AutopilotExtras>, extras, "Extras", "needs kReadBackLevel")
 struct AutopilotPutCommand {
   MESH_MESSAGE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
 };
@@ -495,6 +498,15 @@ inline constexpr std::uint32_t kTimeResetLevel = 4;
   F(2, bool, provisional, "Provisional", "the servers' clocks have not been confirmed")
 struct TimeResetCommand {
   MESH_MESSAGE(TimeResetCommand, MESH_TIME_RESET_FIELDS)
+};
+
+// Replaces the CA configuration. While an agent is too old for the settings row, it is Unsupported with a
+// lifetime and not applied without one.
+#define MESH_CA_CONFIG_PUT_FIELDS(F)                                                 \
+  F(1, Duration, leaf_ttl, "LeafCertTTL", "of service certificates; 0: the default") \
+  F(2, std::string, config, "Config", "JSON that reads return; empty: the default")
+struct CaConfigPutCommand {
+  MESH_MESSAGE(CaConfigPutCommand, MESH_CA_CONFIG_PUT_FIELDS)
 };
 
 // One row per kind: its value, enumerator and text, the field number, accessor and field list of its body, and its
@@ -546,7 +558,8 @@ struct TimeResetCommand {
   B(X, 102, PeeringUpdate, "peering-update", 102, peering_update, MESH_PEERING_UPDATE_FIELDS, kPeeringLevel) \
   B(X, 103, PeeringDelete, "peering-delete", 103, peering_delete, MESH_PEERING_DELETE_FIELDS, kPeeringLevel) \
   B(X, 104, PeerImport, "peer-import", 104, peer_import, MESH_PEER_IMPORT_FIELDS, kPeeringLevel)             \
-  B(X, 105, MeshGatewayPut, "mesh-gateway-put", 105, mesh_gateway_put, MESH_MESH_GATEWAY_PUT_FIELDS, kPeeringLevel)
+  B(X, 105, MeshGatewayPut, "mesh-gateway-put", 105, mesh_gateway_put, MESH_MESH_GATEWAY_PUT_FIELDS, kPeeringLevel) \
+  B(X, 110, CaConfigPut, "ca-config-put", 110, ca_config_put, MESH_CA_CONFIG_PUT_FIELDS, kCaConfigLevel)
 
 #define MESH_BODY_KIND(E, value, Kind, text, ...) E(value, Kind, text)
 #define MESH_COMMAND_KIND_VALUES(E) E(0, None, "none") MESH_COMMAND_BODIES(MESH_BODY_KIND, E)

@@ -52,8 +52,7 @@ Status check_query_sites(const PreparedQuery& query) {
     return error(Code::Invalid, "Service.SamenessGroup cannot be combined with Peer or Failover");
   std::vector<std::string_view> names{selection.peer, selection.sameness_group};
   for (const QueryTarget& target : failover.targets) {
-    if (target.peer.empty() == target.datacenter.empty())
-      return error(Code::Invalid, "Service.Failover.Targets: specify exactly one of Peer and Datacenter");
+    if (target.site().empty()) return error(Code::Invalid, "Service.Failover.Targets: specify Peer or Datacenter");
     names.emplace_back(target.peer);
   }
   for (const std::string_view name : names)

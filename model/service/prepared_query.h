@@ -12,7 +12,7 @@ namespace mesh::model {
 
 #define MESH_QUERY_TARGET_FIELDS(F)   \
   F(1, std::string, peer, "Peer", "") \
-  F(2, std::string, datacenter, "Datacenter", "instead of Peer")
+  F(2, std::string, datacenter, "Datacenter", "unless Peer is set")
 struct QueryTarget {
   MESH_MESSAGE(QueryTarget, MESH_QUERY_TARGET_FIELDS)
 

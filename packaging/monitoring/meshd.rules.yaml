@@ -60,13 +60,17 @@ groups:
           summary: "{{ $labels.instance }}: the agent does not respond"
           action: "Run `systemctl status meshd`, then `meshctl doctor`, on the host."
       - alert: MeshCertificateEnds
-        expr: (meshd_certificate_expires_seconds - time()) / 86400 < 4
+        expr: >-  # a shorter LeafCertTTL scales both thresholds
+          (meshd_certificate_expires_seconds - time()) / 86400 < 4
+          unless (meshd_certificate_expires_seconds - time()) / (meshd_certificate_expires_seconds - meshd_certificate_valid_from_seconds) > 4 / 7
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the certificate of {{ or $labels.service \"the node\" }} expires in {{ $value | printf \"%.1f\" }} days and is not being renewed"
-          action: "Daily renewal requires a reachable server. Run `meshctl doctor` on the host to find the cause."
+          action: "Renewal requires a reachable server. Run `meshctl doctor` on the host to find the cause."
       - alert: MeshCertificateEndsSoon
-        expr: (meshd_certificate_expires_seconds - time()) / 3600 < 24
+        expr: >-
+          (meshd_certificate_expires_seconds - time()) / 3600 < 24
+          unless (meshd_certificate_expires_seconds - time()) / (meshd_certificate_expires_seconds - meshd_certificate_valid_from_seconds) > 1 / 7
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the certificate of {{ or $labels.service \"the node\" }} expires in {{ $value | printf \"%.0f\" }} hours"

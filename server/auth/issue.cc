@@ -38,7 +38,8 @@ Result<model::Command> IdentityService::Issue::make_command(const net::CsrInfo& 
   const model::CaRoot& root = *active_root(state.catalog().roots());
   const WallTime now = service_.parts_.clock.now();
   Ca::Order& order = order_.emplace();
-  order.plan = plan_leaf(*state.catalog().cluster(), root, wanted_.subject, net::random_bytes(kSerialBytes), now);
+  order.plan = plan_leaf(*state.catalog().cluster(), root, wanted_.subject, net::random_bytes(kSerialBytes), now,
+                         state.catalog().settings().leaf_ttl);
   std::ranges::move(model::gateway_host_names(state.catalog(), wanted_.subject.service), std::back_inserter(order.plan.dns_names));
   model::Command command;
   if (wanted_.token_id.empty()) {

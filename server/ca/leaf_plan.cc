@@ -42,7 +42,7 @@ Bytes serial_from(ByteView random) {
 }  // namespace
 
 LeafPlan plan_leaf(const model::Cluster& cluster, const model::CaRoot& root, const LeafSubject& subject, ByteView random,
-                   WallTime now) {
+                   WallTime now, Duration service_ttl) {
   const IdentityKind kind = kind_of(subject);
   const model::SpiffeId id{kind, model::trust_domain(cluster.id, cluster.domain), cluster.datacenter,
                            kind == IdentityKind::Service ? subject.service : subject.node_id.text()};
@@ -54,7 +54,8 @@ LeafPlan plan_leaf(const model::Cluster& cluster, const model::CaRoot& root, con
   plan.row.uri = id.uri();
   // Whole seconds, as certificates have them.
   plan.row.not_before = std::chrono::floor<seconds>(now - kBackdated);
-  plan.row.not_after = std::min(WallTime(std::chrono::floor<seconds>(now + kLeafLife)), root.not_after);
+  const Duration life = kind == IdentityKind::Service && service_ttl != Duration{} ? service_ttl : kLeafLife;
+  plan.row.not_after = std::min(WallTime(std::chrono::floor<seconds>(now + life)), root.not_after);
   plan.dns_names = names_of(id, subject);
   return plan;
 }

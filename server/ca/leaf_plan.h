@@ -12,7 +12,7 @@
 
 namespace mesh::server {
 
-inline constexpr Duration kBackdated = minutes(10);  // for clocks that are behind
+inline constexpr Duration kBackdated = model::kLeafBackdating;
 inline constexpr std::size_t kSerialBytes = 16;
 
 struct LeafSubject {
@@ -28,8 +28,9 @@ struct LeafPlan {
 };
 
 // `random`: kSerialBytes random bytes. The certificate ends no later than the root.
+// `service_ttl`, unless it is zero, is the lifetime of a service's certificate.
 [[nodiscard]] LeafPlan plan_leaf(const model::Cluster& cluster, const model::CaRoot& root, const LeafSubject& subject,
-                                 ByteView random, WallTime now);
+                                 ByteView random, WallTime now, Duration service_ttl = {});
 
 // What a signer is told: the plan, for this key.
 [[nodiscard]] net::LeafSpec leaf_spec(const LeafPlan& plan, const net::CsrInfo& request);

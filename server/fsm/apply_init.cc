@@ -1,6 +1,7 @@
 // The row that says what the cluster is, with its first root, token and member; the keys of its gossip pool; its command level and autopilot.
 #include "base/mutant.h"
 #include "server/fsm/apply.h"
+#include "server/state/agent_levels.h"
 
 namespace mesh::server {
 
@@ -20,12 +21,17 @@ void put_cluster(Transaction& tx, const model::InitCommand& body) {
   tx.insert(model::kTableCluster, {}, std::move(cluster));
 }
 
-void put_replication(Transaction& tx, model::Replication mode) {
+// Writes no row if `change` alters nothing.
+template <class Change>
+void change_settings(Transaction& tx, Change change) {
   const model::ClusterSettings before = tx.catalog().settings();
-  if (before.replication == mode) return;
   model::ClusterSettings after = before;
-  after.replication = mode;
-  tx.upsert(model::kTableSettings, {}, after, before.create_index == 0 ? nullptr : &before);
+  change(after);
+  if (after != before) tx.upsert(model::kTableSettings, {}, after, before.create_index == 0 ? nullptr : &before);
+}
+
+void put_replication(Transaction& tx, model::Replication mode) {
+  change_settings(tx, [mode](model::ClusterSettings& settings) { settings.replication = mode; });
 }
 
 }  // namespace
@@ -93,7 +99,22 @@ Result<Applied> apply(Transaction& tx, const model::AutopilotPutCommand& body) {
     wanted.modify_index = tx.index();
     cluster.autopilot = wanted;
   }));
+  if (outcome.applied) change_settings(tx, [&body](model::ClusterSettings& settings) { settings.autopilot_extras = body.extras; });
   return outcome;
+}
+
+Result<Applied> apply(Transaction& tx, const model::CaConfigPutCommand& body) {
+  // If an older host joined after a configuration was stored, rejecting the next one would not help it.
+  if (tx.catalog().settings().ca_config.empty() && (body.leaf_ttl != Duration{} || !body.config.empty())) {
+    const Status agents = check_agents_enforce(tx.state(), model::kCaConfigLevel, "LeafCertTTL");
+    if (!agents.ok() && body.leaf_ttl != Duration{}) return agents.error();
+    if (!agents.ok()) return Applied{false, {}};
+  }
+  change_settings(tx, [&body](model::ClusterSettings& settings) {
+    settings.leaf_ttl = body.leaf_ttl;
+    settings.ca_config = body.config;
+  });
+  return Applied{};
 }
 
 Result<Applied> apply(Transaction& tx, const model::ReplicationPutCommand& body) {

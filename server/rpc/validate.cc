@@ -55,7 +55,8 @@ Status check_meta(std::string_view what, const MapOf<std::string>& meta) {
 Status check_node(const model::Node& node) {
   if (node.coordinate.size() > kIdBytesMax) return error(Code::Invalid, "the node's coordinate is too large");
   if (!node.id.empty() && !Uuid::parse(node.id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
-  MESH_TRY_STATUS(check_name("the node name", node.name));
+  if (const auto fault = model::catalog_node_fault(node.name); !fault.empty())
+    return error(Code::Invalid, "the node name \"{}\" {}", node.name, fault);
   MESH_TRY_STATUS(check_text("the node's address", node.address, kAddressBytesMax));
   MESH_TRY_STATUS(check_text("the node's datacenter", node.datacenter, kIdBytesMax));
   MESH_TRY_STATUS(check_text("the node's version", node.version, kIdBytesMax));
@@ -351,7 +352,14 @@ Status validate_body(const model::AutopilotPutCommand& body) {
   const Duration contact = body.autopilot.last_contact_threshold, stable = body.autopilot.server_stabilization_time;
   if (contact < milliseconds(1) || contact > hours(24)) return error(Code::Invalid, "LastContactThreshold: must be 1ms to 24h, for example 2s");
   if (stable < Duration{} || stable > hours(24)) return error(Code::Invalid, "ServerStabilizationTime: must be 0s to 24h, for example 10s");
+  if (body.extras && std::max(body.extras->redundancy_zone_tag.size(), body.extras->upgrade_version_tag.size()) > model::kAutopilotTagBytesMax)
+    return error(Code::Invalid, "RedundancyZoneTag, UpgradeVersionTag: each may have at most {} bytes", model::kAutopilotTagBytesMax);
   return {};
+}
+
+Status validate_body(const model::CaConfigPutCommand& body) {
+  if (body.leaf_ttl != Duration{}) MESH_TRY_STATUS(model::check_leaf_ttl(body.leaf_ttl));
+  return model::check_ca_config(body.config);
 }
 
 Status validate_body(const model::ServerUpdateCommand& body) {

@@ -83,6 +83,15 @@ void trim_for_older_members(const State& state, model::Command& command) {
   }
 }
 
+// These fields only read back, and would invalidate the catalog cache of an older agent.
+void drop_read_back_fields(const State& state, model::Command& command) {
+  const bool method = command.acl_put() && command.acl_put()->object.method;
+  if ((!method && !command.autopilot_put()) || check_agents_enforce(state, model::kReadBackLevel, {}).ok()) return;
+  if (method) command.acl_put()->object.method->config_text.clear();
+  else command.autopilot_put()->extras.reset();
+  command.level = model::level_of(command);
+}
+
 // The message of a successful result is otherwise empty. The warning is not replicated.
 void add_warning(Bytes& encoded, std::string warning) {
   auto result = decode<model::CommandResult>(encoded);
@@ -116,6 +125,7 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
   MESH_TRY_STATUS(kv_limit_.check(state.kv(), command));
   MESH_TRY_STATUS(prepare_rule(state, command));
   trim_for_older_members(state, command);
+  drop_read_back_fields(state, command);
   if (command.config_put())
     MESH_TRY_STATUS(seal_private_key(parts_.ca, state.catalog(), command.config_put()->entry));
   if (!command.kv()) MESH_TRY_STATUS(seal_token_secrets(parts_.ca, state.catalog(), command));

@@ -16,7 +16,7 @@ namespace mesh::server {
 inline constexpr std::size_t kServersMax = 16;
 static_assert(kServersMax < raft::kServersMax);
 
-inline constexpr Duration kLeafLife = hours(7 * 24);
+inline constexpr Duration kLeafLife = model::kLeafTtlMax;
 // How long a replaced root stays trusted: a leaf's lifetime, and a day for clock skew.
 inline constexpr Duration kRootKept = kLeafLife + hours(24);
 

@@ -7,6 +7,7 @@ from patterns import ABSENT, UUID, All, AnyOrder, Has, Keep, Names, Not, Text, n
 QUERY_META = {"x-consul-index": Text(r"^[1-9]\d*$"), "x-consul-knownleader": "true", "x-consul-lastcontact": Text(r"^\d+$")}
 REGISTER = "agent/service/register"
 AUTOPILOT = "operator/autopilot/configuration"
+ENTERPRISE = {"RedundancyZoneTag": "zone", "DisableUpgradeMigration": True, "UpgradeVersionTag": "build"}
 WEB = {"ID": "web-1", "Name": "web", "Tags": ["v1", "blue"], "Address": "10.0.0.1", "Port": 80, "Meta": {"team": "shop"},
        "Weights": {"Passing": 10, "Warning": 2}, "TaggedAddresses": {"wan": {"Address": "198.51.100.1", "Port": 8080}},
        "Check": {"TTL": "10m", "Status": "passing", "Notes": "by hand"}}
@@ -185,6 +186,12 @@ BLOCKING = [
 ]
 
 CATALOG = [
+    story("a node without an agent may have slashes in its name",
+          put("", "catalog/register", {"Node": "redis/one", "Address": "127.0.1.1", "Check": {"Name": "up", "Status": "passing"}}),
+          get("", "catalog/node/redis/one", {"Node": {"Node": "redis/one"}}), get("", "health/node/redis/one", [{"Name": "up"}]),
+          get("", "catalog/node-services/redis%2Fone", {"Node": {"Node": "redis/one"}}), put("", "catalog/deregister", {"Node": "redis/one"})),
+    *[put(f"but not be named {name}", "catalog/register", {"Node": name, "Address": "127.0.1.1"}, Text("^Node: "), 400)
+      for name in ("Peer/west/db", "a/../b", "/a", "a/")],
     story("SkipNodeUpdate leaves the node", put("", "catalog/register", {"Node": "far", "Address": "10.9.9.9", "SkipNodeUpdate": True, "Checks": [
         {"CheckID": "ping", "Name": "ping", "Status": "passing", "Definition": {"HTTP": "http://10.0.0.2/", "Interval": "10s", "Timeout": "5s"}}]}),
         get("", "catalog/node/far", {"Node": {"Address": "10.0.0.2"}})),
@@ -214,8 +221,12 @@ EXTRAS = [
           put("", AUTOPILOT + "?cas=@set", {}, False),
           get("", AUTOPILOT + "?stale", {"ServerStabilizationTime": "10s", "MinQuorum": 0, "CreateIndex": "@made", "ModifyIndex": All(Not("@set"), Keep("again"))})),
     story("the same again changes nothing", put("", AUTOPILOT, {"ServerStabilizationTime": "10s"}, True), get("", AUTOPILOT, {"ModifyIndex": "@again"})),
+    story("Enterprise settings read back with a warning, until a write omits them",
+          put("", AUTOPILOT, ENTERPRISE, True, headers={"x-mesh-warning": Text("no effect", "RedundancyZoneTag")}), get("", AUTOPILOT, ENTERPRISE),
+          put("", AUTOPILOT, {}, True), get("", AUTOPILOT, {"RedundancyZoneTag": nothing})),
     *[put(f"{name} is not {value}", AUTOPILOT, {name: value}, Text(name), 400)
-      for name, value in (("LastContactThreshold", 200), ("ServerStabilizationTime", "-1s"), ("ServerStabilizationTime", "25h"), ("MinQuorum", -1), ("MinQourum", 3))],
+      for name, value in (("LastContactThreshold", 200), ("ServerStabilizationTime", "-1s"), ("ServerStabilizationTime", "25h"), ("MinQuorum", -1), ("MinQourum", 3),
+                          ("UpgradeVersionTag", "x" * 129))],
     get("", "operator/autopilot/health", {"Healthy": True, "FailureTolerance": 0, "Servers": [{"Name": "n1", "LastContact": str}]}),
     get("", "snapshot", str, headers={"x-consul-index": Text(r"^[1-9]")}),
     post("a login needs an auth method", "acl/login", {"AuthMethod": "none", "BearerToken": "x"}, Text("auth method"), 403),

@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 """Certificates for programs that speak the mesh's TLS themselves, judged by openssl; the configuration of the authority."""
 
+import datetime
+import re
+
 from cases import Case, Suite, blocks, ctl, delete, expect, get, on, put, run, soon, story, write
 from loopback_site import Host
 from patterns import All, Keep, Not, Text
@@ -63,6 +66,45 @@ def elsewhere(server):
     return [on(server, get("another node gets a separate key", LEAF + "web", {"PrivateKeyPEM": Not("@key")}))]
 
 
+def lasts(service, hours):
+    def judge(agent):
+        leaf = get("", LEAF + service)(agent)
+        start, end = (datetime.datetime.fromisoformat(leaf[name].replace("Z", "+00:00")) for name in ("ValidAfter", "ValidBefore"))
+        expect(end - start == datetime.timedelta(hours=hours, minutes=10), f"it is valid from {start} to {end}")
+    return Case(f"the leaf of {service} lasts {hours} h", judge)
+
+
+def configure(name, config, *outcome, **how):
+    return put(name, "connect/ca/configuration", {"Provider": "consul", "Config": config}, *outcome, **how)
+
+
+def holds_for(subject, hours):
+    """Of the proxy's certificates: subject is a service, or empty for the node."""
+    def judge(agent):
+        text = get("", "agent/metrics?format=prometheus")(agent)
+        start, end = (float(re.search(rf'meshd_certificate_{name}_seconds{{service="{subject}"}} (\S+)', text)[1]) for name in ("valid_from", "expires"))
+        expect(end - start == hours * 3600 + 600, f"it is valid for {end - start} s")
+    return Case(f"the proxy's certificate '{subject}' lasts {hours} h", judge)
+
+
+WRITTEN = {"LeafCertTTL": "120m", "RotationPeriod": "2160h", "RootCertTTL": "87600h", "PrivateKeyBits": "256", "CSRMaxPerSecond": 0.5}
+LIFETIME = [
+    story("the lifetime is set, and fields without effect cause a warning", lasts("web", 168), get("", "connect/ca/roots", {"Roots": Keep("roots")}),
+          configure("", WRITTEN, headers={"x-mesh-warning": Text("RotationPeriod", "RootCertTTL", "CSRMaxPerSecond")})),
+    get("the configuration reads back as it was written", "connect/ca/configuration", {"Config": WRITTEN}),
+    get("the root stays", "connect/ca/roots", {"Roots": "@roots"}),
+    story("a longer leaf is replaced", lasts("web", 2), sound("web")),
+    story("the proxy gets the lifetime for services only", registered("brief"), soon(get("", "agent/metrics?format=prometheus", Text('expires_seconds{service="brief"'))),
+          holds_for("brief", 2), holds_for("", 168)),
+    *[configure(f"{name} cannot be {value}", {name: value}, Text(name), 400) for name, value in (
+        ("LeafCertTTL", "59m"), ("LeafCertTTL", "169h"), ("LeafCertTTL", "0s"), ("LeafCertTTL", "soon"), ("LeafCertTL", "1h"), ("RootCertTTL", "8760h"))],
+    configure("its size is bounded", {"RotationPeriod": "1" * 5000}, Text("Config"), 400),
+    story("a rejected root changes no setting", configure("", {"RootCert": "c", "PrivateKey": "k"}, Text("certificate"), 400),
+          get("", "connect/ca/configuration", {"Config": WRITTEN})),
+    story("an empty configuration restores the default", configure("", {}), lasts("later", 168)),
+]
+
+
 def rotation(server):
     rotates = story("a second query waits", token("lost", ServiceIdentities=[{"ServiceName": "web"}]),
                     blocks("", LEAF + "web", [delete("", "acl/token/@lost_id"), on(server, ctl("", "ca rotate"))], Text("ACL not found"), 403, token="@lost"))
@@ -71,7 +113,7 @@ def rotation(server):
         story("that needs a right", put("", "mesh/acl", {"Mode": "deny"}), get("", "connect/ca/configuration", DENIED, 403, token="@web")),
         *[put(f"what cannot be had is refused: {name}", "connect/ca/configuration", {"Provider": "consul", **body}, Text(name), 400) for name, body in (
             ("Provider", {"Provider": "vault", "Config": {"Token": "t"}}), ("Confg", {"Confg": {"RootCert": "c"}}),
-            ("LeafCertTTL", {"Config": {"LeafCertTTL": "72h"}}), ("PrivateKeyType", {"Config": {"PrivateKeyType": "rsa"}}),
+            ("PrivateKeyType", {"Config": {"PrivateKeyType": "rsa"}}),
             ("both are required", {"Config": {"PrivateKey": "k"}}), ("certificate", {"Config": {"PrivateKey": "k", "RootCert": "c"}}))],
         blocks("when the root is replaced, a query that waits gets a new leaf; one whose token has gone does not", LEAF + "web", [registered("meanwhile"), rotates],
                {"SerialNumber": Not("@serial"), "PrivateKeyPEM": Not("@key"), "ModifyIndex": Not("@index")}, token="@web"),
@@ -85,4 +127,4 @@ def rotation(server):
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("allow")
     agent = Host(suite, "a", 2).join(server)
-    suite.run(agent.holding("@root"), [*ISSUING, *RIGHTS, *elsewhere(server.holding("@root")), *rotation(server.socket)])
+    suite.run(agent.holding("@root"), [*ISSUING, *RIGHTS, *elsewhere(server.holding("@root")), *LIFETIME, *rotation(server.socket)])

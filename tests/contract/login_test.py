@@ -15,6 +15,7 @@ from targets import certificate, refusing
 HOUR = 3600
 NOW = int(time.time())
 DENIED = Text("^Permission denied")
+SPELLED = {"ClockSkewLeeway": "90s", "JWKSCACert": "", "ExpirationLeeway": "1m"}
 MAPPINGS = {"BoundAudiences": ["mesh"], "ClaimMappings": {"project": "project", "ref": "branch", "/runner/host": "host"}, "ListClaimMappings": {"groups": "groups"}}
 RIGHTS = ("ServiceIdentities", "NodeIdentities", "Roles", "Policies", "TemplatedPolicies")
 FETCHING_FAILED = 500
@@ -79,6 +80,8 @@ def methods(key):
         put("a name is taken once", "acl/auth-method", made, Text("crud"), 409),
         story("it is written back as it was read", get("", "acl/auth-method/crud", Keep("read")), put("", "acl/auth-method/crud", "@read", made)),
         put("it is replaced", "acl/auth-method/crud", {**made, "Description": "new"}, {"Description": "new", "MaxTokenTTL": nothing, "CreateIndex": "@made", "ModifyIndex": Not("@made")}),
+        story("its Config reads back as it was written", put("", "acl/auth-method/crud", {"Config": {**made["Config"], **SPELLED}}),
+              get("", "acl/auth-method/crud", {"Name": "crud", "Type": "jwt", "Config": SPELLED})),
         put("its type need not be said", "acl/auth-method/crud", {"Config": made["Config"]}, {"Type": "jwt"}),
         put("it keeps its name", "acl/auth-method/crud", {**made, "Name": "other"}, Text("name"), 400),
         put("none is made by replacing", "acl/auth-method/none", {**made, "Name": "none"}, status=404),

@@ -27,8 +27,22 @@ tests:
           - exp_labels: {severity: warning, job: meshd, instance: b}
             exp_annotations:
               summary: "b: the certificate of the node expires in 4.0 days and is not being renewed"
-              action: "Daily renewal requires a reachable server. Run `meshctl doctor` on the host to find the cause."
+              action: "Renewal requires a reachable server. Run `meshctl doctor` on the host to find the cause."
       - {eval_time: 10m, alertname: MeshCertificateEndsSoon}
+  - interval: 1m
+    input_series:  # issued for one hour, and not renewed
+      - {series: 'meshd_certificate_valid_from_seconds{job="meshd",instance="a",service="web"}', values: "-600x60"}
+      - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="a",service="web"}', values: "3600x60"}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: MeshCertificateEnds}
+      - {eval_time: 45m, alertname: MeshCertificateEndsSoon}
+      - eval_time: 55m
+        alertname: MeshCertificateEndsSoon
+        exp_alerts:
+          - exp_labels: {severity: critical, job: meshd, instance: a, service: web}
+            exp_annotations:
+              summary: "a: the certificate of web expires in 0 hours"
+              action: "Connections to other hosts will fail when it expires. Run `meshctl doctor` on the host now."
   - interval: 1m
     input_series:  # it ends in 30 days and 5 minutes
       - {series: 'meshd_ca_expires_seconds{job="meshd",instance="a"}', values: "2592300x10"}

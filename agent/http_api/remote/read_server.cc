@@ -9,7 +9,7 @@ namespace {
 
 constexpr Duration kOriginCatchUpTimeout = seconds(1);
 constexpr auto kOtherForwardableRoutes =
-    std::to_array<std::string_view>({"/v1/coordinate/nodes", "/v1/coordinate/node/:node", "/v1/mesh/changes",
+    std::to_array<std::string_view>({"/v1/coordinate/nodes", "/v1/coordinate/node/+node", "/v1/mesh/changes",
                                      "/v1/mesh/history/state", "/v1/mesh/migration/rows"});
 
 Result<gossip::UserEvent> parse_sibling_event(ByteView body) {

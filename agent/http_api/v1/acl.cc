@@ -9,6 +9,7 @@
 #include "agent/http_api/v1/shapes.h"
 #include "base/text/base64.h"
 #include "base/hash.h"
+#include "model/acl/auth_method_json.h"
 #include "model/acl/login.h"
 #include "model/names.h"
 #include "net/crypto/random_uuid.h"
@@ -57,7 +58,7 @@ void write_acl_members(JsonWriter& out, const model::Catalog& catalog, const Acl
   if (object.kind == AclKind::Policy && object.text.empty()) write_text(out, "Rules", "");
   Bytes hash;
   append_be64(hash, xxh3_64(to_json(object)));
-  if (const auto method = std::exchange(object.method, {})) write_members(out, *method);
+  if (const auto method = std::exchange(object.method, {})) model::write_auth_method_members(out, *method);
   if (const auto binding = std::exchange(object.binding, {})) write_members(out, *binding);
   write_members(out, object);
   write_text(out, "Hash", base64_encode(hash));
@@ -192,6 +193,7 @@ Result<model::AclPutCommand> acl_put_of(const Call& call, AclKind kind) {
   if (kind == AclKind::Token) object.auth_method.clear();  // a login's word
   if (kind == AclKind::AuthMethod) {
     MESH_TRY(method, acl_body<model::AuthMethod>(call));
+    if (const auto json = call.json_body(); json.ok() && has_level(call, model::kReadBackLevel)) model::keep_written_config(*json, method);
     object.method = std::move(method);
   } else if (kind == AclKind::BindingRule) {
     MESH_TRY(binding, acl_body<model::BindingRule>(call));

@@ -26,7 +26,7 @@ Result<model::ServiceInstance> instance_from(const model::ServiceDefinition& def
 Result<model::Node> node_from(const CatalogRegistration& body, std::string_view datacenter) {
   if (body.node.empty()) return error(Code::Invalid, "Node: required");
   if (body.address.empty() && !body.skip_node_update) return error(Code::Invalid, "Address: required");
-  if (const auto fault = model::name_fault(body.node); !fault.empty()) {
+  if (const auto fault = model::catalog_node_fault(body.node); !fault.empty()) {
     return error(Code::Invalid, "Node: \"{}\" {}", body.node, fault);
   }
   model::Node node;

@@ -77,12 +77,6 @@ Status handlers::connect_ca_roots(Reading& reading) {
   return {};
 }
 
-Status handlers::connect_ca_configuration(Reading& reading) {
-  if (reading.newer(reading.catalog().roots_index()))
-    reading.json().raw(fmt::format(R"({{"Provider":"consul","Config":{{"PrivateKeyType":"ec","PrivateKeyBits":256}},"State":null,"CreateIndex":1,"ModifyIndex":{}}})", reading.index()));
-  return {};
-}
-
 void handlers::connect_ca_leaf(std::unique_ptr<Call> call) {
   const auto options = read_options(call->target());
   if (!options.ok()) return call->fail(options.error());

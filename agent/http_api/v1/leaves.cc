@@ -1,5 +1,6 @@
 #include "agent/http_api/v1/leaves.h"
 
+#include "model/identity/ca_config.h"
 #include "net/crypto/crypto.h"
 #include "net/loop/loop.h"
 #include "net/tls/certificate.h"
@@ -47,12 +48,18 @@ void Leaves::on_view(AgentViewPtr view) {
   const bool other_roots = view_ != nullptr && view_->catalog.roots_index() != view->catalog.roots_index();
   const bool revocations = view_ != nullptr && view_->catalog.revocations_index() != view->catalog.revocations_index();
   const bool time_jumped = view_ != nullptr && std::chrono::abs(view->made_at - view_->made_at) > model::kClockErrorMin;
+  const Duration ttl = view->catalog.settings().leaf_ttl;
+  const bool other_ttl = view_ != nullptr && view_->catalog.settings().leaf_ttl != ttl;
   view_ = std::move(view);
+  if (other_ttl) {
+    for (auto& [service, entry] : entries_)
+      if (entry.leaf.ok() && model::exceeds_leaf_ttl(entry.leaf->not_before, entry.leaf->not_after, ttl)) entry.renew_at = {};
+  }
   if (time_jumped) {
     for (auto& [service, entry] : entries_)
       if (entry.leaf.ok() && (view_->made_at < entry.leaf->not_before || entry.leaf->not_after < view_->made_at)) entry.renew_at = {};
   }
-  if (other_roots || revocations || time_jumped) work();
+  if (other_roots || revocations || time_jumped || other_ttl) work();
 }
 
 void Leaves::work() {

@@ -44,8 +44,7 @@ Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string
   if (method == model::kPeeringEstablishPath && body.peering_token.empty())
     return error(Code::Invalid, "PeeringToken is required");
   // A leader of release 0.2 would ignore the field.
-  const model::Cluster* cluster = call.view().catalog.cluster();
-  if (!body.capture_networks.empty() && (cluster == nullptr || cluster->level < model::kCaptureNetworksLevel))
+  if (!body.capture_networks.empty() && !has_level(call, model::kCaptureNetworksLevel))
     return error(
         Code::Unsupported,
         "CaptureNetworks needs command level {}; upgrade every server (see 'meshctl cluster status')",

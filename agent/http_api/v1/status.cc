@@ -4,6 +4,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
+#include "base/schema/message_tree.h"
 
 namespace mesh::agent {
 namespace {
@@ -19,12 +20,19 @@ std::string version_of(const model::Catalog& catalog, const std::string& node_id
   return node == nullptr ? std::string() : node->version;
 }
 
+bool is_autopilot_extra(const MessageTable& /*table*/, std::string_view name, std::string_view /*text*/) {
+  return row_named(model::AutopilotExtras::table(), name) != nullptr;
+}
+
 // What the body leaves out is the default, so a misspelled name is refused.
-Result<model::AutopilotPutCommand> autopilot_command(const Call& call) {
+Result<model::AutopilotPutCommand> autopilot_command(const Call& call, std::vector<std::string>& inert) {
   MESH_TRY(cas, call.target().number("cas"));
   MESH_TRY(json, call.json_body());
   model::AutopilotPutCommand command{.autopilot = model::kDefaultAutopilot, .cas = cas.has_value(), .index = cas.value_or(0)};
-  MESH_TRY_STATUS(read_json_message(json, model::Autopilot::table(), &command.autopilot, {.refuse_unknown = true, .allow_idle = true}));
+  MESH_TRY_STATUS(read_json_message(json, model::Autopilot::table(), &command.autopilot,
+                                    {.refuse_unknown = true, .allow_idle = true, .may_ignore = is_autopilot_extra, .ignored = &inert}));
+  MESH_TRY(extras, from_json<model::AutopilotExtras>(json, {.allow_idle = true}));
+  if (!inert.empty() && has_level(call, model::kReadBackLevel)) command.extras = std::move(extras);
   return command;
 }
 
@@ -81,16 +89,29 @@ void handlers::autopilot_state(std::unique_ptr<Call> call) {
 
 void handlers::autopilot_configuration(std::unique_ptr<Call> call) {
   const std::string_view path = call->target().flag("stale") ? model::kStatusPath : model::kLeaderStatusPath;
-  ask_status(std::move(call), path, [](std::unique_ptr<Call> done, const model::StatusResponse& status) { done->reply_message(autopilot_of(status)); });
+  ask_status(std::move(call), path, [](std::unique_ptr<Call> done, const model::StatusResponse& status) {
+    done->reply(done->json([&](JsonWriter& out) {
+      out.begin_object();
+      write_members(out, autopilot_of(status));
+      if (const auto& extras = done->view().catalog.settings().autopilot_extras) write_members(out, *extras);
+      out.end_object();
+    }));
+  });
 }
 
 void handlers::autopilot_configuration_put(std::unique_ptr<Call> call) {
-  const auto command = autopilot_command(*call);
-  command.ok() ? apply(std::move(call), model::make_command(*command)) : call->fail(command.error());
+  std::vector<std::string> inert;
+  const auto command = autopilot_command(*call, inert);
+  if (!command.ok()) return call->fail(command.error());
+  apply_and_show(std::move(call), model::make_command(*command), [inert](Call& done, const AgentView&, const model::CommandResult& result) {
+    net::HttpResponse response = json_response(result.applied ? "true" : "false", done.target());
+    warn_of_inert_fields(response, inert);
+    done.reply(std::move(response));
+  });
 }
 
 Status handlers::replication(Reading& reading) {
-  const model::ClusterSettings settings = reading.catalog().settings();
+  const model::ClusterSettings& settings = reading.catalog().settings();
   if (reading.newer(std::max(settings.modify_index, reading.catalog().cluster_index())))
     write_json(reading.json(), model::ReplicationPutCommand{settings.replication});
   return {};

@@ -86,7 +86,7 @@ TEST_CASE("wrong catalog writes are refused before a server sees them") {
   const auto refused = [&](const Bytes& body) { return line(at.put("/v1/catalog/register", body)); };
   EXPECT(refused(R"({"Address":"10.0.0.9"})").starts_with("400 Node: required"));
   EXPECT(refused(R"({"Node":"x"})").starts_with("400 Address: required"));
-  EXPECT(refused(R"({"Node":"a/b","Address":"1.2.3.4"})").starts_with("400 Node: \"a/b\""));
+  EXPECT(refused(R"({"Node":"a//b","Address":"1.2.3.4"})").starts_with("400 Node: \"a//b\""));
   EXPECT(refused(R"({"Node":"x","Address":"1.2.3.4","Check":{}})").starts_with("400 Check: CheckID, Name: one"));
   EXPECT(refused(R"({"Node":"x","Address":"1.2.3.4","Service":{"Port":1}})").starts_with("400 Service: "));
   EXPECT(refused(R"({"Node":"x","Address":"1.2.3.4","Datacenter":"dc9"})").starts_with("500 No path to datacenter"));

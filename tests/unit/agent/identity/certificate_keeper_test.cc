@@ -259,6 +259,24 @@ TEST_CASE("when another root signs, certificates of the one before are renewed e
   EXPECT_EQ(rig.channel.calls(model::kSignPath).size(), 1);
 }
 
+TEST_CASE("a shorter LeafCertTTL makes service certificates due, but not the node's") {
+  Rig rig;
+  rig.add_service("web");
+  rig.sign(*ordered(rig, 1));
+  REQUIRE(net::wait_for(rig.loop, [&] { return rig.has("web"); }));
+  rig.keeper.reset();  // a certificate from the disk can be renewed without a pause
+  rig.open();
+  AgentView view = rig.view(true);
+  model::ChangeSet changes;
+  changes.index = ++rig.index;
+  changes.rows.push_back({model::kTableSettings, {}, encode(model::ClusterSettings{.leaf_ttl = hours(1)})});
+  view.catalog = *view.catalog.with_changes(changes);
+  rig.keeper->update(view);
+  EXPECT_EQ(decode<model::SignRequest>(rig.wait_for_call(2)->request)->service, "web");
+  net::settle(rig.loop, 20);
+  EXPECT_EQ(rig.channel.calls(model::kSignPath).size(), 2);
+}
+
 TEST_CASE("a root that goes when its time is over is told from one that is revoked") {
   Rig rig;
   const Authority next;

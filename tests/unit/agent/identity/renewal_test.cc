@@ -55,6 +55,15 @@ TEST_CASE("a certificate is renewed when six of its seven days remain, not all a
   EXPECT(times.back() - times.front() >= hours(3));
 }
 
+TEST_CASE("a certificate for one hour is renewed after six to ten minutes, not on arrival") {
+  Rig rig;
+  rig.plan.on_certificate(rig.now, "web", {rig.now.wall - minutes(10), rig.now.wall + hours(1)});
+  rig.pass(minutes(5));
+  EXPECT(rig.due().empty());
+  rig.pass(minutes(5));
+  EXPECT(rig.due() == Subjects{"web"});
+}
+
 TEST_CASE("when a root is replaced all renew within the time that is given, not at one moment") {
   std::vector<Duration> times;
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {

@@ -276,6 +276,11 @@ TEST_CASE("a query's failover targets are validated and rendered") {
   query.selection.failover.targets = {{.peer = "${name.suffix}"}};
   EXPECT(check_query(query).ok());
   EXPECT_EQ(render_query(query, "db-west")->selection.failover.targets.at(0).site(), "west");
+  query.selection.failover.targets = {{}};
+  EXPECT_FALSE(check_query(query).ok());
+  query.selection.failover.targets = {{.peer = "west", .datacenter = "dc2"}};
+  EXPECT(check_query(query).ok());
+  EXPECT_EQ(query.selection.failover.targets.at(0).site(), "west");
   query.selection.failover.nearest = 1;
   EXPECT_FALSE(check_query(query).ok());
 }

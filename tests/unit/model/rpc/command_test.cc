@@ -66,6 +66,7 @@ constexpr KnownKind kKnownKinds[] = {
     {103, "peering-delete", 103, "PeeringDelete", 3},
     {104, "peer-import", 104, "PeerImport", 3},
     {105, "mesh-gateway-put", 105, "MeshGatewayPut", 3},
+    {110, "ca-config-put", 110, "CaConfigPut", 4},
 };
 
 // Part of the released layout, which can hold any combination of bodies.

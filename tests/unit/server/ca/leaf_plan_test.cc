@@ -32,6 +32,18 @@ TEST_CASE("a leaf lives seven days in whole seconds, is backdated, and ends with
   EXPECT(w.plan().row.not_after == w.root.not_after);
 }
 
+TEST_CASE("LeafCertTTL applies to services but not to nodes") {
+  World w;
+  const WallTime issued(seconds(1'800'000'000));
+  EXPECT(plan_leaf(w.cluster, w.root, w.subject, w.random, kNow, hours(2)).row.not_after == issued + kLeafLife);
+  w.subject.service = "web";
+  const model::Leaf leaf = plan_leaf(w.cluster, w.root, w.subject, w.random, kNow, hours(2)).row;
+  EXPECT(leaf.not_after == issued + hours(2));
+  EXPECT_FALSE(model::exceeds_leaf_ttl(leaf.not_before, leaf.not_after, hours(2)));
+  EXPECT_FALSE(model::exceeds_leaf_ttl(leaf.not_before, leaf.not_after, {}));
+  EXPECT(model::exceeds_leaf_ttl(leaf.not_before, leaf.not_after, hours(1)));
+}
+
 TEST_CASE("a serial is positive and has no leading zero, whatever was drawn") {
   World w;
   for (const char first : {'\0', '\x7f', '\x80', '\xff'}) {

@@ -66,6 +66,24 @@ struct Cluster : Applier {
   }
 };
 
+TEST_CASE("a CA configuration is stored only if every agent can cache it") {
+  const model::CaConfigPutCommand lifetime{.leaf_ttl = hours(2), .config = R"({"LeafCertTTL":"2h"})"};
+  Cluster mixed;
+  REQUIRE_EQ(mixed.join(2, 3).code, 0);
+  const model::CommandResult rejected = mixed.run(lifetime);
+  EXPECT(rejected.message.find("LeafCertTTL: host-2;") != std::string::npos);
+  const model::CommandResult skipped = mixed.run(model::CaConfigPutCommand{.config = R"({"PrivateKeyType":"ec"})"});
+  EXPECT((skipped.code == 0 && !skipped.applied));
+  EXPECT_EQ(mixed.catalog().table_hash(model::kTableSettings), 0);
+
+  Cluster current;
+  EXPECT(current.run(lifetime).applied);
+  EXPECT(current.catalog().settings().leaf_ttl == hours(2));
+  REQUIRE_EQ(current.join(2, 3).code, 0);  // it renews in time
+  EXPECT(current.run(model::CaConfigPutCommand{}).applied);
+  EXPECT(current.catalog().settings().leaf_ttl == Duration{});
+}
+
 TEST_CASE("a jwt-provider's own CA and an older agent exclude each other") {
   model::ConfigPutCommand put;
   put.entry.kind = model::ConfigKind::JwtProvider;
