@@ -49,6 +49,8 @@ FAMILIES = {
     "vault": "vault_pair.Vault",
     "nomad": "nomad_job.Nomad",
     "nomad-identity": "nomad_identity.NomadIdentity",
+    "opentofu": "opentofu_provider.OpentofuProvider",
+    "opentofu-backend": "opentofu_backend.OpentofuBackend",
     "webdav": "apache_applications.Webdav",
     "subversion": "apache_applications.Subversion",
     "git": "apache_applications.Git",

@@ -110,6 +110,21 @@ class Family:
         becomes("the agent's node", lambda: [node["Node"] for node in self.http.json("/v1/catalog/nodes")], [NODE])
         return "version " + re.search(r"\d+(\.\d+)+", self.version())[0]
 
+    def start_cluster(self, name, address):
+        """A server that denies by default. From now on, `api` addresses it with its management token."""
+        for folder in ("run", "conf.d"):
+            os.makedirs(self.path(name, folder))
+        config = {"node": name, "data_dir": self.path(name, "data"), "run_dir": self.path(name, "run"),
+                  "bind": address, "client": address}
+        place = ["--config", self.write(f"{name}.yaml", config), "--conf-dir", self.path(name, "conf.d")]
+        meshctl = os.path.join(self.build, "cli", "meshctl")
+        output = self.run(meshctl, "cluster", "init", "--no-start", "--json", "--default", "deny", *place)
+        self.management = json.JSONDecoder().raw_decode(output, output.index("{"))[0]["ManagementToken"]
+        meshd = os.path.join(self.build, "daemon", "meshd")
+        self.running.append(Daemon([meshd, "server", *place], self.path(f"{name}.log")))
+        self.http = Http(f"{address}:8500")
+        becomes("the server", lambda: [node["Node"] for node in self.api("GET", "/v1/catalog/nodes")], [name])
+
     def end(self):
         """Programs first, the agent last: its exit status tells what the sanitizers found."""
         for program in reversed(self.running[1:]):

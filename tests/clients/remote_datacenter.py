@@ -1,29 +1,11 @@
 """The Consul CLI and Prometheus use the sibling west through an agent of east."""
 
-import json
-import os
-
 from family import AGENT, becomes, fetched, has, same
-from harness import Daemon, Http
 from scrapers import Prometheus
 
 
 class RemoteDatacenter(Prometheus):
     """After begin(), `api` and the methods that use it address west."""
-
-    def start_cluster(self, name, address):
-        for folder in ("run", "conf.d"):
-            os.makedirs(self.path(name, folder))
-        config = {"node": name, "data_dir": self.path(name, "data"), "run_dir": self.path(name, "run"),
-                  "bind": address, "client": address}
-        place = ["--config", self.write(f"{name}.yaml", config), "--conf-dir", self.path(name, "conf.d")]
-        meshctl = os.path.join(self.build, "cli", "meshctl")
-        output = self.run(meshctl, "cluster", "init", "--no-start", "--json", "--default", "deny", *place)
-        self.management = json.JSONDecoder().raw_decode(output, output.index("{"))[0]["ManagementToken"]
-        meshd = os.path.join(self.build, "daemon", "meshd")
-        self.running.append(Daemon([meshd, "server", *place], self.path(f"{name}.log")))
-        self.http = Http(f"{address}:8500")
-        becomes("the server", lambda: [node["Node"] for node in self.api("GET", "/v1/catalog/nodes")], [name])
 
     def begin(self):
         self.start_cluster("east", "127.0.0.1")
