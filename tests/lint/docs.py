@@ -1,4 +1,5 @@
-"""Rule "docs": links resolve, cited pages exist, and the guides stay within their word limit."""
+"""Rule "docs": links resolve, cited pages exist, the guides stay within their word limit,
+and the overview names only Consul clients that are tested."""
 import posixpath
 import re
 from collections import Counter
@@ -11,6 +12,12 @@ GUIDE_WORDS_MAX = 25_000
 GUIDE = re.compile(r"docs/[^/]+\.md")
 # These files name pages that need not exist.
 TEST_DATA = re.compile(r"tests/lint/test_lint\.py|tests/fuzz/corpus/.*")
+CLIENT_LIST = "tests/clients/clients_test.py"
+# The part of each page that names Consul's clients.
+CLIENT_CLAIMS = {"README.md": r"Compatible with Consul\.\*\*(.+?) use its HTTP API",
+                 "docs/features.md": r"tested with unmodified (.+?) \|"}
+# Clients that are tested in only one mode, which a claim must state.
+CLIENT_MODES = {"nomad": "without Connect", "traefik": "without `connectAware`"}
 
 _FENCED_CODE = re.compile(r"^ *(```+|~~~+).*?^ *\1", re.M | re.S)
 _INLINE_CODE = re.compile(r"(`+).+?\1")
@@ -52,10 +59,26 @@ def _citations(text):
         yield line_of(text, match.start()), match.group(1), match.group(2) or ""
 
 
+def _untested_claims(tree):
+    if CLIENT_LIST not in tree:
+        return
+    tested = re.findall(r'^    "([\w-]+)": "', tree[CLIENT_LIST], re.M)
+    for path, pattern in CLIENT_CLAIMS.items():
+        match = re.search(pattern, tree.get(path, ""))
+        if not match:
+            yield Finding(path, 0, "docs", "the list of Consul clients was not found; update CLIENT_CLAIMS")
+            continue
+        for claim in re.split(r",? and |, ", _without(_LINK, match[1]).replace("[", "").strip()):
+            name, _, mode = claim.partition(" ")
+            if name.lower() not in tested or mode != CLIENT_MODES.get(name.lower(), ""):
+                line = line_of(tree[path], match.start())
+                yield Finding(path, line, "docs", f"scripts/clients does not test {claim!r}")
+
+
 def check(tree):
     existing = set(tree) | {str(folder) for path in tree for folder in PurePosixPath(path).parents}
     anchors = {path: set(_anchors(text)) for path, text in tree.items() if path.endswith(".md")}
-    findings = []
+    findings = list(_untested_claims(tree))
     for path, text in sorted(tree.items()):
         if TEST_DATA.fullmatch(path):
             continue

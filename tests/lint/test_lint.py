@@ -232,6 +232,14 @@ class Docs(unittest.TestCase):
                 self.assertEqual(self.found("(docs/b.md)", path), [2])
                 self.assertEqual(self.found("see /usr/share/doc/meshd/docs/b.md", path), [2])
 
+    def test_only_tested_clients_and_modes_are_claimed(self):
+        tree = Tree({docs.CLIENT_LIST: '    "vault": "a.B",\n    "nomad": "c.D",\n',
+                     "README.md": "**Compatible with Consul.** [Vault](README.md) and Nomad without Connect use its HTTP API"})
+        for clients, count in [("Vault", 0), ("Vault, and Nomad without Connect", 0), ("Vault and Nomad", 1), ("Fabio, Vault", 1), ("", 1)]:
+            with self.subTest(clients=clients):
+                tree["docs/features.md"] = f"| tested with unmodified {clients} |"
+                self.assertEqual(len(docs.check(tree)), count)
+
     def test_only_guides_count_toward_the_word_limit(self):
         tree = Tree({"docs/a.md": "word " * 24_999, "docs/b.md": "word", "docs/reference/c.md": "word", "README.md": "word"})
         self.assertEqual(docs.check(tree), [])
