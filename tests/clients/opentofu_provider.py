@@ -167,5 +167,5 @@ class OpentofuProvider(Tofu):
         return outcome
 
     def steps(self):
-        return [self.covers_every_type, self.acl, self.catalog, 
+        return [self.covers_every_type, self.acl, self.catalog,
                 self.typed_entries, self.entries, self.cluster]
