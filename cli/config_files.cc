@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 
 #include "base/os/file.h"
@@ -91,6 +92,7 @@ Result<model::Config> load_config(const model::ConfigSources& sources) {
   const std::string consent = model::consul_rules_path(data_dir);
   const bool upgraded = !texts.consul.empty() && has_joined(data_dir) && access(consent.c_str(), F_OK) != 0;
   texts.list_interfaces = interface_addresses;
+  if (sources.joining && !sources.consul.empty()) texts.host_name = full_host_name();
   MESH_TRY(config, upgraded
                        ? model::parse_config_without_widening(
                              sources, texts, fmt::format("to follow them, create {} and restart", consent))
@@ -103,6 +105,11 @@ Result<std::vector<std::string>> consul_files(const std::string& path) {
   struct stat what{};
   if (stat(path.c_str(), &what) != 0) return io_error(fmt::format("while reading {}", path), errno);
   return S_ISDIR(what.st_mode) ? config_files_in(path, {".hcl", ".json"}) : std::vector{path};
+}
+
+std::string full_host_name() {
+  std::array<char, 256> name{};
+  return gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "";
 }
 
 }  // namespace mesh::cli

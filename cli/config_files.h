@@ -19,4 +19,7 @@ inline constexpr std::size_t kConfigFilesMax = 1024;
 // The path itself if it is a file, otherwise the folder's *.hcl and *.json files, sorted by name.
 [[nodiscard]] Result<std::vector<std::string>> consul_files(const std::string& path);
 
+// The kernel's host name, including any domain. Empty if it cannot be read.
+[[nodiscard]] std::string full_host_name();
+
 }  // namespace mesh::cli

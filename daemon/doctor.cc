@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "agent/callers/caller_watch.h"
+#include "agent/dns/locate.h"
 #include "daemon/agent_services.h"
 #include "net/host/own_address.h"
 
@@ -132,6 +133,8 @@ agent::DnsFact dns_fact(const DoctorSources& from) {
   const model::Node& node = from.view.local.node();
   agent::DnsFact dns;
   dns.name = fmt::format("{}.node.{}", node.name, from.view.domain);
+  if (!mesh::dns::Name::from_text(dns.name).ok())  // the node name is too long for DNS
+    dns.name = fmt::format("{}.addr.{}", to_hex(mesh::dns::ip_bytes(node.address)), from.view.domain);
   dns.expected = node.address;
   dns.domain = from.view.domain;
   if (!from.dns.empty()) {

@@ -35,8 +35,8 @@ bool binds_advertised_address(const model::Config& config) {
 
 Status complete(model::Config& config) {
   if (config.node.empty()) config.node = host_name();
-  if (!model::is_dns_label(config.node))
-    return error(Code::Precondition, "this host's name \"{}\" is not a DNS label; set node in meshd.yaml, or --node", config.node);
+  if (!model::is_agent_name(config.node))
+    return error(Code::Precondition, "this host's name \"{}\" is not a valid node name; set node in meshd.yaml, or --node", config.node);
   if (binds_advertised_address(config)) config.bind = config.advertise;
   if (config.bind.empty()) {
     const auto own = net::own_address();

@@ -9,6 +9,7 @@
 #include "base/telemetry/log.h"
 #include "base/text/utf8.h"
 #include "base/version.h"
+#include "cli/config_files.h"
 #include "cli/configured_tls.h"
 #include "cli/output.h"
 #include "daemon/host_config.h"
@@ -68,8 +69,10 @@ Status NodeProcess::prepare() {
   MESH_TRY_STATUS(check_not_clone(config_, *identity_));
   clones_.emplace(process_.loop(), config_, *identity_, [this](const Error& why) { process_.fail(why); });
   if (!model::same_name(config_.node, identity_->record.name)) {
-    LOG_WARN("this node keeps the name that it joined with", {"name", identity_->record.name}, {"configured", config_.node},
-             {"try", "'meshctl leave', then join under the new name"});
+    const bool has_full_host_name = configured.node.empty() && identity_->record.name == cli::full_host_name();
+    if (!has_full_host_name)
+      LOG_WARN("this node keeps the name that it joined with", {"name", identity_->record.name}, {"configured", config_.node},
+               {"try", "'meshctl leave', then join under the new name"});
     config_.node = identity_->record.name;
   }
   if (!model::same_name(config_.datacenter, identity_->record.datacenter) && config_.datacenter != model::Config().datacenter)

@@ -38,8 +38,12 @@ std::optional<std::string> CatalogZone::instance_address(std::string_view peer, 
   if (name == nullptr) return std::nullopt;
   std::vector<model::InstanceView> views = addressable_instances(site->key(model::fold_name(service)));
   const std::vector<model::InstanceHash> keys = hashes_of(views);
-  std::erase_if(views, [selector](const model::InstanceView& view) {
-    return !model::selects_instance(selector, view.instance->id, view.node->name);
+  const bool in_full = std::ranges::any_of(views, [selector](const model::InstanceView& view) {
+    return model::selects_instance_in_full(selector, view.instance->id, view.node->name);
+  });
+  const auto selects = in_full ? model::selects_instance_in_full : model::selects_instance;
+  std::erase_if(views, [selector, selects](const model::InstanceView& view) {
+    return !selects(selector, view.instance->id, view.node->name);
   });
   if (views.empty()) return std::nullopt;
   const auto block = model::InstanceBlock::of_service(model::mesh_address_value(name->address).value_or(0));

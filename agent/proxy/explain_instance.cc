@@ -38,6 +38,19 @@ std::string plain_host_name(const ProxySnapshot& snapshot, const ServiceName& se
   return name.substr(name.rfind('/') + 1);
 }
 
+std::vector<MeshEndpoint> selected_endpoints(const ProxySnapshot& snapshot, const ParsedInstanceName& name,
+                                             const std::vector<MeshEndpoint>& all) {
+  const ServiceName service(name.service);
+  std::vector<MeshEndpoint> matches;
+  for (const auto selects : {model::selects_instance_in_full, model::selects_instance}) {
+    std::ranges::copy_if(all, std::back_inserter(matches), [&](const MeshEndpoint& each) {
+      return selects(name.selector, each.instance_id, plain_host_name(snapshot, service, each));
+    });
+    if (!matches.empty()) break;
+  }
+  return matches;
+}
+
 std::optional<model::InstanceBlock> block_of(const ProxySnapshot& snapshot, const std::string& service) {
   for (const auto& [address, route] : *snapshot.routes)
     if (route.service == service) return model::InstanceBlock::of_service(address.ip.v4_value());
@@ -114,11 +127,7 @@ std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
     return report(model::FindingLevel::Ok, "is an instance name of " + service.text());
 
   const std::vector<MeshEndpoint>& all = endpoints->ports.at("");
-  std::vector<MeshEndpoint> matches;
-  std::ranges::copy_if(all, std::back_inserter(matches), [&](const MeshEndpoint& each) {
-    return model::selects_instance(name->selector, each.instance_id,
-                                   plain_host_name(snapshot, service, each));
-  });
+  const std::vector<MeshEndpoint> matches = selected_endpoints(snapshot, *name, all);
   if (matches.size() != 1)
     return report(model::FindingLevel::Error,
                   fmt::format("matches {} instances of {}, so it does not resolve", matches.size(), service),

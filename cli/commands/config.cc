@@ -89,6 +89,7 @@ Status import_config(Invocation& run) {
   model::ConfigTexts texts;
   MESH_TRY(files, consul_files(run.argument(0)));
   model::ConsulSettings config;
+  config.host_name = texts.host_name = full_host_name();
   std::vector<YamlFinding> none;  // parse_config reports them
   for (const std::string& file : files) {
     MESH_TRY(text, read_input_file(file, ByteCount{YamlLimits{}.size_max}));

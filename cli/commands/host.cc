@@ -25,10 +25,14 @@ const std::vector<Flag>& place_flags() {
       {.name = "config", .value = "FILE", .help = "configuration file (default: /etc/meshd/meshd.yaml)"},
       {.name = "conf-dir", .value = "DIR", .help = "configuration directory (default: /etc/meshd/conf.d)"},
       {.name = "data-dir", .value = "DIR", .help = "directory for keys and state (default: /var/lib/meshd)"},
-      {.name = "node", .value = "NAME", .help = "node name (default: the host name)"},
+      {.name = "node", .value = "NAME", .help = "node name (default: the host name up to its first dot)"},
       {.name = "bind", .value = "IP", .help = "address that other hosts connect to (default: from the default route)"},
       {.name = "no-start", .help = "do not start or stop systemd units"}};
   return flags;
+}
+
+Flag consul_config_flag() {
+  return {.name = "consul-config", .value = "PATH", .help = "the daemon's --consul-config, which has the node name and tokens; repeatable", .repeated = true};
 }
 
 bool systemd_runs() {
@@ -87,7 +91,7 @@ Result<std::string> bring_up(Invocation& run, std::string_view unit) {
 
 // The management token is printed even if the server fails to start, because it cannot be retrieved later.
 Status cluster_init(Invocation& run) {
-  MESH_TRY(made, run_host_verb(run, "init", {"default", "datacenter"}));
+  MESH_TRY(made, run_host_verb(run, "init", {"default", "datacenter", "consul-config"}));
   const auto started = bring_up(run, kServerUnit);
   const std::string unit = started.ok() ? *started : "The cluster was created, but its server is not ready.";
   run.show(made, fmt::format("cluster            {}\n"
@@ -140,7 +144,7 @@ Status cluster_recover(Invocation& run) {
 
 Status join(Invocation& run) {
   if (!run.has("token-file")) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
-  MESH_TRY(joined, run_host_verb(run, "join", {"token-file", "timeout", "server-address"}));
+  MESH_TRY(joined, run_host_verb(run, "join", {"token-file", "timeout", "server-address", "consul-config"}));
   const std::string unit(cell(joined, "Kind") == "server" ? kServerUnit : kAgentUnit);
   const bool starts = manages_units(run) && !(systemctl({"is-enabled", unit}).ok() && systemctl({"is-active", unit}).ok());
   const bool changed = starts || cell(joined, "Changed") == "true";
@@ -247,7 +251,8 @@ Command cluster_init_command() {
                                   .value = "ACTION",
                                   .help = "action when no intention matches; deny by default",
                                   .choices = {"deny", "allow"}},
-                                 {.name = "datacenter", .value = "NAME", .help = "datacenter name, which is permanent (default: as configured, or dc1)"}}),
+                                 {.name = "datacenter", .value = "NAME", .help = "datacenter name, which is permanent (default: as configured, or dc1)"},
+                                 consul_config_flag()}),
        .examples = {{"meshctl cluster init", "on the first server, as root"}},
        .run = cluster_init};
 }
@@ -275,7 +280,8 @@ std::vector<Command> host_commands() {
                   "--timeout; retries do not use up the token. Under systemd, the command returns\n"
                   "when the host is ready (see 'meshctl wait'). Repeating it changes nothing.",
        .flags = with_host_flags({{.name = "token-file", .value = "FILE", .help = "file containing the join token, or - for standard input"},
-                                 {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true}}),
+                                 {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true},
+                                 consul_config_flag()}),
        .examples = {{"meshctl join --token-file -", "paste the output of 'meshctl token join'"}},
        .run = join},
       wait_command(),

@@ -118,7 +118,7 @@ class Checker {
 
   void run() {
     const ConfigFile& file = source_.file;
-    name("node", file.node);
+    node_name(file.node);
     name("datacenter", file.datacenter);
     name("zone", file.zone);
     name("domain", file.domain);
@@ -166,6 +166,11 @@ class Checker {
     if (!value || is_dns_label(*value)) return;
     find(at(key), fmt::format("{}: \"{}\" is not a DNS label", key, *value),
          "use at most 63 letters, digits and hyphens");
+  }
+
+  void node_name(const std::optional<std::string>& value) {
+    if (!value || is_agent_name(*value)) return;
+    find(at("node"), fmt::format("node: \"{}\" is not a valid node name", *value), std::string(kAgentNameRule));
   }
 
   void folder(std::string_view key, const std::optional<std::string>& value) {
@@ -403,6 +408,7 @@ void add_file_sources(const ConfigTexts& texts, std::vector<Source>& sources, st
   for (const auto& [path, text] : texts.consul) consul.add(text, path, findings);
   consul.legacy_addresses = texts.legacy_addresses;
   consul.has_https_certificate = std::ranges::any_of(sources, [](const Source& one) { return !one.file.https.certificate.empty(); });
+  if (std::ranges::none_of(sources, [](const Source& one) { return one.file.node.has_value(); })) consul.host_name = texts.host_name;
   for (TranslatedFile& file : translate_consul_config(consul, findings)) {
     sources.push_back(make_source(file.path, std::move(file.root), findings));
     sources.back().without_effect = std::move(file.warnings);

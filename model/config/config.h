@@ -387,6 +387,7 @@ struct ConfigTexts {
   std::vector<ConfigText> consul;
   ListInterfaces list_interfaces = nullptr;  // null: address templates are parsed but not evaluated
   bool legacy_addresses = false;             // see ConsulSettings
+  std::string host_name{};                   // likewise
 };
 
 // Errors: Invalid, with one line per validation error.

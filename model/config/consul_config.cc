@@ -121,8 +121,8 @@ constexpr KeyPair kKeysWithoutEffect[] = {
 
 // For values that Consul accepts and meshd does not: what applies instead. Empty for all others.
 std::string_view value_without_effect(std::string_view key, std::string_view value) {
-  if (key == "node_name" && !is_dns_label(value))
-    return "it is not a DNS label; the host name up to its first dot is used, or --node";
+  if (key == "node_name" && !is_agent_name(value))
+    return "it is not a valid node name; the host name up to its first dot is used, or --node";
   if (key == "datacenter" && !is_dns_label(value))
     return "it is not a DNS label; the mesh's datacenter is used";
   if (key == "locality.zone" && !is_dns_label(value)) return "it is not a DNS label";
@@ -150,6 +150,7 @@ class ConsulTranslator {
   std::vector<TranslatedFile> run() {
     if (files_.empty()) return {};
     plain_values();
+    default_node_name();
     cluster_addresses();
     client_listeners();
     https();
@@ -175,6 +176,22 @@ class ConsulTranslator {
       else
         ignore(*setting, why);
     }
+  }
+
+  // Consul uses the whole host name, and meshd only its first label.
+  void default_node_name() {
+    const std::string& name = settings_.host_name;
+    const ConsulSetting* given = settings_.find("node_name");
+    if (given != nullptr && !given->value.scalar.empty()) return;
+    if (name.find('.') == std::string::npos || !is_agent_name(name)) return;
+    const auto is_definition = [](const ConsulSetting& one) {
+      return one.key == "service" || one.key == "services" || one.key == "check" || one.key == "checks";
+    };
+    if (std::ranges::all_of(settings_.all, is_definition)) return;
+    ConsulWriter last(files_.back(), findings_);
+    last.put("node", text_node(name, {}));
+    last.warn({}, fmt::format("node_name is not set, so the node is named {} after this host, as in Consul", name),
+              "if Consul runs with -node, join with --node");
   }
 
   void cluster_addresses() {

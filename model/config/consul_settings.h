@@ -35,6 +35,7 @@ struct ConsulSettings {
   // As release 0.1.0 did, ignore templates, all but the first address of a list, and retry_join.
   bool legacy_addresses = false;
   bool has_https_certificate = false;  // from meshd's own files
+  std::string host_name{};             // Consul's default for node_name; empty to keep meshd's default
 };
 
 // Whether the text is HCL or JSON with a key that only Consul has, or with nothing but services and checks.

@@ -48,10 +48,15 @@ std::string instance_name(std::string_view instance_id, std::string_view node, c
 }
 
 bool selects_instance(std::string_view selector, std::string_view instance_id, std::string_view node) {
-  if (same_name(selector, node)) return true;
+  if (same_name(selector, node) || selects_instance_in_full(selector, instance_id, node)) return true;
+  return selector.find('.') == std::string_view::npos && id_label(selector) == id_label(instance_id);
+}
+
+bool selects_instance_in_full(std::string_view selector, std::string_view instance_id,
+                              std::string_view node) {
   const std::size_t dot = selector.find('.');
-  if (dot != std::string_view::npos && !same_name(selector.substr(dot + 1), node)) return false;
-  return id_label(selector.substr(0, dot)) == id_label(instance_id);
+  return dot != std::string_view::npos && same_name(selector.substr(dot + 1), node) &&
+         id_label(selector.substr(0, dot)) == id_label(instance_id);
 }
 
 std::optional<InstanceBlock> InstanceBlock::of_service(std::uint32_t service_address) {

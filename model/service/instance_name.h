@@ -27,6 +27,11 @@ inline constexpr InstanceHash kAnyInstance = 0;
 [[nodiscard]] bool selects_instance(std::string_view selector, std::string_view instance_id,
                                     std::string_view node);
 
+// Whether the labels are the instance's ID.NODE. Such a match excludes the others, because a node name with
+// dots can look like the ID.NODE of an instance on another node.
+[[nodiscard]] bool selects_instance_in_full(std::string_view selector, std::string_view instance_id,
+                                            std::string_view node);
+
 // The range of mesh addresses that belongs to the instances of one service. An address therefore never leads
 // to another service, and an agent with a partial catalog knows which service to load. Addresses are in host
 // byte order.

@@ -121,6 +121,9 @@ Status IdentityService::check_join(const model::JoinRequest& request) const {
   if (!Uuid::parse(request.node_id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
   const std::string_view fault = model::name_fault(request.node_name);
   if (!fault.empty()) return error(Code::Invalid, "the node name \"{}\" {}", request.node_name, fault);
+  // The name appears in headers that identify callers. A member without a token keeps the name that it has.
+  if (!request.token_id.empty() && !model::is_agent_name(request.node_name))
+    return error(Code::Invalid, "\"{}\" is not a valid node name; {}", request.node_name, model::kAgentNameRule);
   return check_csr(request.csr);
 }
 

@@ -82,6 +82,7 @@ def try_scenario(suite, scenario, how):
     folder = suite.path(host.name, "consul.d")
     for number, text in enumerate(next(stages)):
         write(f"{folder}/{number}.hcl", text)
+    write(f"{folder}/name.hcl", f'node_name = "{host.name}"')
     if how == "imported":
         write(suite.path(host.name, "conf.d", "consul.yaml"), run([MESHCTL, "config", "import", folder])[1])
     print(host.name)

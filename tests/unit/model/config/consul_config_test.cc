@@ -24,10 +24,29 @@ bool tells(const Config& config, std::string_view text) {
 }
 
 TEST_CASE("values that only Consul takes are told, and do not keep the agent from starting") {
-  const auto config = load({{"a.hcl", R"(node_name = "app.example.com", datacenter = "us_east", limits { http_max_conns_per_client = -1 })"}});
+  const auto config = load({{"a.hcl", R"(node_name = "app 1", datacenter = "us_east", limits { http_max_conns_per_client = -1 })"}});
   REQUIRE_EQ(error_text(config), "(success)");
   EXPECT((config->node.empty() && config->datacenter == "dc1" && config->http_max_conns_per_client == 0));
   for (const auto* key : {"node_name has no effect", "datacenter has no effect", "per_client has no effect"}) EXPECT(tells(*config, key));
+}
+
+TEST_CASE("node names with dots, underscores and capitals are kept") {
+  const auto name_from = [](const std::string& name) { return load({{"a.hcl", fmt::format("node_name = \"{}\"", name)}})->node; };
+  for (const std::string name : {"web1.site.test", "WEB_1", "10.0.0.1"}) EXPECT_EQ(name_from(name), name);
+  EXPECT_EQ(name_from(std::string(253, 'a')).size(), 253);
+  for (const char* name : {"web1.", ".web1", "a..b", "-a", "a:1", "a/b", "a*"}) EXPECT_EQ(name_from(name), "");
+  EXPECT_EQ(name_from(std::string(254, 'a')), "");
+}
+
+TEST_CASE("without node_name, a joining host is named after its whole host name") {
+  const auto name_from = [](const std::string& yaml, const std::string& hcl) {
+    return parse_config({}, {.yaml = {{"meshd.yaml", yaml}}, .consul = {{"a.hcl", hcl}}, .host_name = "web1.site.test"})->node;
+  };
+  EXPECT_EQ(name_from("{}", "server = false"), "web1.site.test");
+  EXPECT_EQ(name_from("node: own", "server = false"), "own");
+  EXPECT_EQ(name_from("{}", R"(node_name = "given")"), "given");
+  EXPECT_EQ(name_from("{}", R"(node_name = "not valid")"), "");
+  EXPECT_EQ(name_from("{}", R"(service { name = "web" })"), "");
 }
 
 TEST_CASE("Consul's agent configuration gives ours, and what has no effect is told by name") {

@@ -29,6 +29,13 @@ TEST_CASE("an instance is selected by ID and node, by node, or by ID") {
   EXPECT_EQ(instance_name("cache:1", "Host-A", {"west", "cache"}), "cache-1.host-a.cache.virtual.west");
 }
 
+TEST_CASE("a node name with dots is not the full name of an instance") {
+  EXPECT(selects_instance("web1.site.test", "cache", "web1.site.test"));
+  EXPECT(!selects_instance("web1", "cache", "web1.site.test"));
+  EXPECT(!selects_instance_in_full("web1.site.test", "cache", "web1.site.test"));
+  EXPECT(selects_instance_in_full("web1.site.test", "web1", "site.test"));
+}
+
 TEST_CASE("instance addresses do not change between releases") {
   const auto all = keys(1);
   EXPECT_EQ(mesh_address_text(*block_of("127.128.0.5").address_of(all[0], all)), "127.144.45.16");
