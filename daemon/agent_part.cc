@@ -255,6 +255,7 @@ agent::DoctorFacts AgentPart::facts() {
     sources.link = options_.membership->describe_link();
   }
   agent::DoctorFacts facts = facts_from(sources, loop_.now());
+  if (facts.dns) facts.dns->denied = api_.dns_denied();
   if (joined) {
     facts.clone = options_.membership->clones->fact();
     facts.lost_address = options_.membership->lost_address();

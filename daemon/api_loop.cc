@@ -99,6 +99,7 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   host.on_dns_token = [this] { show_zone(); };
   const bool audits = !config.log_audit_to.empty();
   if (audits && config.log_audit_to != model::kAuditToLog) audit_ = std::make_unique<LineLog>("audit", config.log_audit_to);
+  MESH_TRY(token_store, config.token_persistence.enabled ? agent::TokenStore::open(loop(), config) : std::unique_ptr<agent::TokenStore>());
   api_ = std::make_unique<agent::HttpApi>(
       loop(), control_of(agent, net::LoopCall(loop(), agent_loop)), *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
@@ -106,7 +107,8 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
                                    .ui = config.ui},
                         .host = std::move(host),
                         .audit = {.on = audits, .sink = audit_.get()},
-                        .static_files = agent::ui_files()});
+                        .static_files = agent::ui_files(),
+                        .token_store = std::move(token_store)});
   api_->listen_for_relays(allows_remote_diagnostics(config));
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
@@ -275,18 +277,20 @@ void ApiLoop::show_zone() {
   const auto look_up = [this](const auto& request) {
     return lookups_->find(request, view_->connected, view_->catalog.index());
   };
-  dns_->set_zone(make_zone({view_->demand, look_up, reverse_index_.get()}));
+  model::Rights rights = api_->dns_rights();
+  dns_denied_ = !rights.allows(model::to_read(model::AclResource::Node, view_->local.node().name));
+  dns_->set_zone(make_zone(std::move(rights), {view_->demand, look_up, reverse_index_.get()}));
 }
 
-std::shared_ptr<const dns::Zone> ApiLoop::make_zone(dns::Sources sources) const {
-  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{api_->dns_rights(), view_->members, view_->made_at, dns_settings_.near},
+std::shared_ptr<const dns::Zone> ApiLoop::make_zone(model::Rights rights, dns::Sources sources) const {
+  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{std::move(rights), view_->members, view_->made_at, dns_settings_.near},
                                             std::move(sources));
 }
 
 ApiLoop::DnsState ApiLoop::dns_state() {
   const auto result = std::make_shared<Mailbox<DnsState>>(1);
   loop().post([this, result] {
-    (void)result->push({{dns_settings_, forwarder_}, dns_addresses_, view_->replica_ready ? make_zone({}) : nullptr});
+    (void)result->push({{dns_settings_, forwarder_}, dns_addresses_, view_->replica_ready ? make_zone(api_->dns_rights(), {}) : nullptr});
   });
   std::vector<DnsState> states;
   (void)result->wait(states);

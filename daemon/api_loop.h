@@ -4,6 +4,7 @@
 // Thread: made, started, stopped and destroyed by the main thread (LoopThread); publish() from the agent loop.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -79,13 +80,16 @@ class ApiLoop {
   // While this is on, containers may use the host's name servers through the agent.
   void set_containers_enabled(bool enabled);
 
+  // Whether ACLs hide this node from DNS queries. Any thread.
+  [[nodiscard]] bool dns_denied() const { return dns_denied_; }
+
   // After open().
   [[nodiscard]] std::vector<net::Endpoint> http_endpoints() const { return http_->endpoints(); }
   [[nodiscard]] std::vector<net::Address> dns_addresses() const { return dns_addresses_; }
 
  private:
   void show_zone();
-  [[nodiscard]] std::shared_ptr<const dns::Zone> make_zone(dns::Sources sources) const;
+  [[nodiscard]] std::shared_ptr<const dns::Zone> make_zone(model::Rights rights, dns::Sources sources) const;
   Status open_http(const model::Config& config);
   void show_http_metrics();
   Status open_http_socket(const model::Config& config);
@@ -113,6 +117,7 @@ class ApiLoop {
   dns::ForwarderOptions forwarder_;  // its recursors are the configured ones, or those of the host's resolv.conf
   std::unique_ptr<net::Timer> follow_again_;
   bool containers_enabled_ = false;
+  std::atomic<bool> dns_denied_ = false;
 };
 
 }  // namespace mesh::daemon

@@ -1,11 +1,13 @@
 #include "daemon/doctor_files.h"
 
 #include <fmt/ranges.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
 
 #include "agent/identity/node_files.h"
+#include "agent/identity/token_file.h"
 #include "agent/proxy_config/tls_files.h"
 #include "agent/state/local_config.h"
 #include "base/clock.h"
@@ -14,6 +16,7 @@
 #include "daemon/https_files.h"
 #include "daemon/process/crash_log.h"
 #include "model/config/config_reload.h"
+#include "model/config/saved_tokens.h"
 #include "net/host/own_address.h"
 #include "net/host/port_owner.h"
 
@@ -162,11 +165,26 @@ doctor::Findings identity_findings(const model::Config& config) {
   return out;
 }
 
+doctor::Findings saved_token_findings(const model::Config& config) {
+  if (!config.token_persistence.enabled) return {};
+  const doctor::Place place{"configuration", "saved tokens"};
+  if (const auto saved = agent::read_saved_tokens(config.data_dir); !saved.ok()) {
+    const std::string& message = saved.error().message;
+    if (is_resource_shortage(message)) return {model::not_checked(place.check, place.where, message)};
+    return {doctor::fault(place, "the next start would fail: " + message, "repair the file, or delete it and set the tokens again")};
+  }
+  const std::string path = model::consul_tokens_path(config.token_persistence.import_from);
+  if (!agent::is_token_import_pending(config) || access(path.c_str(), F_OK) != 0) return {};
+  return {doctor::warning(place, fmt::format("the tokens in {} are not imported", path),
+                          agent::token_import_remedy(config) + "; otherwise delete that file")};
+}
+
 }  // namespace
 
 doctor::Findings check_files(const FileCheck& check) {
   doctor::Findings out{config_finding(check)};
   doctor::append(out, identity_findings(check.running));
+  doctor::append(out, saved_token_findings(check.running));
   for (const cli::TlsPaths& paths : cli::configured_tls_paths(check.running))
     out.push_back(tls_file_finding(paths));
   if (const auto crash = read_last_crash(check.running.run_dir))

@@ -52,6 +52,7 @@ struct DnsFact {
   std::string expected{};   // its address
   std::string domain{};
   std::string server{};     // where this agent answers; empty: nowhere
+  bool denied = false;      // ACLs hide this node from DNS queries
   std::vector<std::string> resolvers{};  // looked at, as all below: of /etc/resolv.conf
   std::vector<std::string> answers{};
   std::string failure{};

@@ -150,6 +150,9 @@ std::string resolver_fix(const DnsFact& dns, bool steered) {
 Finding of_dns(const DnsFact& dns, bool steered) {
   Place place{"dns", net::kResolvConf};
   const std::string asked = dns.resolvers.empty() ? std::string("127.0.0.1") : fmt::format("{}", fmt::join(dns.resolvers, ", "));
+  if (!dns.failure.empty() && dns.denied && !dns.server.empty())
+    return fault(std::move(place), fmt::format("{} does not resolve, because ACLs hide it from DNS queries", dns.name),
+                 "set tokens.dns or tokens.default in meshd.yaml; if Consul saved this host's tokens, run 'meshctl services import DIRECTORY'");
   if (!dns.failure.empty())
     return fault(std::move(place), fmt::format("{} does not resolve through {}: {}", dns.name, asked, dns.failure), resolver_fix(dns, steered));
   if (std::find(dns.answers.begin(), dns.answers.end(), dns.expected) == dns.answers.end())

@@ -12,6 +12,7 @@
 #include "base/telemetry/log.h"
 #include "base/near_miss.h"
 #include "model/catalog/snapshot_file.h"
+#include "model/config/saved_tokens.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
@@ -86,12 +87,15 @@ class ExchangeResponder final : public Responder {
 
 HttpApi::HttpApi(net::Loop& loop, AgentControl control, ServerClient& servers, Rng rng, ApiOptions options)
     : parts_{loop, std::move(control), servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), Leaves(loop, servers), std::move(options.access)},
+      token_store_(std::move(options.token_store)),
       audit_(options.audit),
       static_routes_(parts_.access.ui.is_enabled() ? options.static_files : std::span<const StaticFile>()),
       reads_(loop, servers, std::move(rng), options.metrics) {
   parts_.mesh = &mesh_;
   parts_.forwarder = &forwarder_;
   parts_.siblings = &siblings_;
+  parts_.token_store = token_store_.get();
+  if (token_store_ != nullptr) parts_.access.tokens = model::combine_tokens(token_store_->tokens(), parts_.access.tokens);
   reads_.render_with(mesh_.listings, mesh_.services);
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
@@ -250,9 +254,13 @@ void HttpApi::read_own(Request&& request) {
 
 void HttpApi::reload_tokens(const model::AgentTokens& before, const model::AgentTokens& after) {
   using model::AgentTokens;
-  for (const auto token : {&AgentTokens::for_anybody, &AgentTokens::for_dns, &AgentTokens::for_operators})
-    if (before.*token != after.*token) parts_.access.tokens.*token = after.*token;
-  if (before.for_anybody == after.for_anybody) return;
+  const AgentTokens saved = token_store_ == nullptr ? AgentTokens() : token_store_->tokens();
+  for (const auto token : {&AgentTokens::for_anybody, &AgentTokens::for_dns, &AgentTokens::for_operators}) {
+    if (before.*token == after.*token) continue;
+    if ((saved.*token).empty()) parts_.access.tokens.*token = after.*token;
+    else LOG_WARN("a changed token has no effect, because one that was set through the API overrides it");
+  }
+  if (before.for_anybody == after.for_anybody || !saved.for_anybody.empty()) return;
   // Blocking queries and streams would otherwise keep the permissions of the previous token.
   constexpr std::string_view kReason = "the agent's default token changed; retry the request";
   reads_.finish_all(kReason);

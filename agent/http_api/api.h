@@ -18,6 +18,7 @@
 #include "agent/http_api/remote/siblings.h"
 #include "agent/http_api/shared_reads.h"
 #include "agent/http_api/static_files.h"
+#include "agent/http_api/token_store.h"
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "net/http/server.h"
@@ -30,6 +31,7 @@ struct ApiOptions {
   HostParts host{};
   AuditLog audit{};
   std::span<const StaticFile> static_files{};
+  std::unique_ptr<TokenStore> token_store{};  // null unless tokens persist
 };
 
 class HttpApi final : public net::HttpHandler {
@@ -58,7 +60,8 @@ class HttpApi final : public net::HttpHandler {
   void handle(net::HttpRequest request, const net::HttpPeer& peer,
               std::unique_ptr<net::HttpExchange> exchange) override;
 
-  // Applies the tokens that changed in the configuration. The others keep any value set through the API.
+  // Applies the tokens that changed in the configuration. The others keep any value set through the API,
+  // and so does a token that is persisted.
   void reload_tokens(const model::AgentTokens& before, const model::AgentTokens& after);
 
   // What DNS may tell. REQUIRES a view.
@@ -82,6 +85,7 @@ class HttpApi final : public net::HttpHandler {
   void read_own(Request&& request);
 
   ApiParts parts_;
+  std::unique_ptr<TokenStore> token_store_;
   AuditLog audit_;
   StaticRoutes static_routes_;
   AgentViewPtr view_;

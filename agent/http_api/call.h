@@ -68,6 +68,7 @@ struct HostParts {
 struct MeshParts;
 class ReadForwarder;
 class Siblings;
+class TokenStore;
 
 // What handlers may use; all of it outlives every call.
 struct ApiParts {
@@ -87,6 +88,7 @@ struct ApiParts {
   MeshParts* mesh = nullptr;  // set by HttpApi
   ReadForwarder* forwarder = nullptr;  // likewise
   Siblings* siblings = nullptr;        // likewise
+  TokenStore* token_store = nullptr;   // likewise; null unless tokens persist
   RightsCache rights{};
   Transfers responses{loop};  // large bodies that are being sent
 };

@@ -227,7 +227,7 @@
   ACT(AclWrite, Put, "/v1/mesh/migration/rows", migration_write, "",                                                 \
       "Stores a batch of Consul's objects; internal to `meshctl migrate`")                                           \
   ACT(AgentSecrets, Put, "/v1/agent/token/:name", agent_token, "",                                                     \
-      "Sets the agent's default, dns or operator `Token` until the agent exits")                                       \
+      "Sets the agent's default, dns or operator `Token`; see `token_persistence`")                                    \
   ACT(Free, Get, "/v1/status/leader", status_leader, "dc",                                                             \
       "Returns the Raft leader's RPC address, or an empty string")                                                     \
   ACT(Free, Get, "/v1/status/peers", status_peers, "dc", "Lists the servers' RPC addresses")                           \

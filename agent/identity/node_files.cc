@@ -15,6 +15,7 @@
 #include "base/uuid.h"
 #include "model/cluster/gossip_keys.h"
 #include "model/config/host_markers.h"
+#include "model/config/saved_tokens.h"
 #include "model/names.h"
 
 namespace mesh::agent {
@@ -248,7 +249,8 @@ Status NodeFiles::remove_all() const {
   const std::array paths{certificate_path(), service_folder(), data_dir_ + "/cache", data_dir_ + "/services",
                          roots_path(), gossip_key_path(), key_path(), binding_path(), model::consul_rules_path(data_dir_),
                          model::all_formats_path(data_dir_), model::remote_diagnostics_path(data_dir_),
-                         model::ipv6_loopback_path(data_dir_), record_path()};
+                         model::ipv6_loopback_path(data_dir_), model::token_import_path(data_dir_),
+                         model::saved_tokens_path(data_dir_), record_path()};
   for (const std::string& path : paths) {
     MESH_TRY_STATUS(remove_tree(path));
     MESH_TRY_STATUS(remove_tree(path + ".tmp"));

@@ -100,6 +100,7 @@ Status import_config(Invocation& run) {
   if (files.empty()) config.add({}, {}, none);  // Consul's defaults
   const YamlNode root = model::combine_translated_files(model::translate_consul_config(config, none));
   const std::vector<std::string> warnings = model::config_warnings(checked);
+  print_warnings(warnings);  // standard output usually goes to a file
   std::string text;
   for (const std::string& warning : warnings) text += fmt::format("# {}\n", printable(warning));
   const std::string yaml = tree_yaml(root, "").substr(1);
@@ -149,9 +150,10 @@ std::vector<Command> config_commands() {
            .run = make_key},
           {.path = "config import",
            .summary = "Convert a Consul agent configuration to meshd's format",
-           .details = "Keys that have no effect become comments that name their replacement. The\n"
-                      "daemon's --consul-config flag reads the same files without conversion. See\n"
-                      "docs/from-consul.md.",
+           .details = "Keys that have no effect become warnings and comments that name their\n"
+                      "replacement. Run it on the Consul agent's host, whose name is the default node\n"
+                      "name. The daemon's --consul-config flag reads the same files without\n"
+                      "conversion. See docs/from-consul.md.",
            .arguments = {{.name = "PATH", .help = "file, or directory of *.hcl and *.json files"}},
            .examples = {{"meshctl config import /etc/consul.d > /etc/meshd/conf.d/consul.yaml", "convert services, checks, ports and DNS settings"}},
            .run = import_config},

@@ -106,6 +106,7 @@ Status register_file(Invocation& run) {
     const std::string& name = service.name;
     MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/agent/service/register", to_json(service))
                          .context("while registering '{}'", name));
+    if (const auto warning = answer.headers.get("X-Mesh-Warning")) print_warnings({fmt::format("{}: {}", name, *warning)});
     done.push_back(JsonValue(name));
     if (!run.json()) run.print(fmt::format("registered {}\n", name));
   }

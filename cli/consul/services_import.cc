@@ -1,5 +1,7 @@
-// Copies a Consul agent's API registrations from its data directory. Applications such as Spring Cloud's
-// register only at startup, so they would otherwise disappear when the agent is replaced.
+// Copies a Consul agent's API registrations and tokens from its data directory. Applications such as Spring
+// Cloud's register only at startup, so they would otherwise disappear when the agent is replaced.
+#include <fmt/ranges.h>
+
 #include <filesystem>
 #include <map>
 
@@ -9,6 +11,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "model/config/saved_tokens.h"
 #include "model/service/service.h"
 
 namespace mesh::cli {
@@ -49,6 +52,16 @@ bool is_sidecar_record(const JsonValue& record) {
          cell(service, "ID") == cell(json_at(service, "Proxy"), "DestinationServiceID") + "-sidecar-proxy";
 }
 
+void warn_of_ignored_fields(const std::string& label, const std::vector<std::string>& paths) {
+  if (!paths.empty()) print_warnings({fmt::format("{}: these fields have no effect: {}", label, fmt::join(paths, ", "))});
+}
+
+// Reading with these options collects the fields that meshd lacks.
+FromJsonOptions collecting_ignored(std::vector<std::string>& paths) {
+  const auto any = [](const MessageTable&, std::string_view, std::string_view) { return true; };
+  return {.allow_idle = true, .may_ignore = any, .ignored = &paths};
+}
+
 class ImportPlan {
  public:
   Result<std::vector<ImportStep>> read(const std::string& data_dir) && {
@@ -66,13 +79,31 @@ class ImportPlan {
     for (const auto& [id, service] : services_)
       steps.push_back({"service " + id, "service/register", registration(id)});
     steps.insert(steps.end(), last_steps_.begin(), last_steps_.end());
+    warn_of_dropped_parts();
     return steps;
   }
 
  private:
+  void warn_of_dropped_parts() const {
+    for (const auto* records : {&services_, &sidecars_}) {
+      for (const auto& [id, service] : *records) {
+        std::vector<std::string> ignored;
+        (void)from_json<model::ServiceDefinition>(service, collecting_ignored(ignored));  // the agent reports errors
+        warn_of_ignored_fields("service " + id, ignored);
+      }
+    }
+    for (const auto& [id, sidecar] : sidecars_) {
+      const std::string parent = cell(json_at(sidecar, "Proxy"), "DestinationServiceID");
+      if (services_.contains(parent)) continue;
+      print_warnings({fmt::format("service {} is skipped, because {} was not registered through the API; "
+                                  "add its upstreams to that service's definition", id, parent)});
+    }
+  }
+
   Status add_check(const JsonValue& record) {
     const JsonValue& row = json_at(record, "Check");
-    MESH_TRY(check, from_json<model::CheckDefinition>(json_at(record, "ChkType"), {.allow_idle = true}));
+    std::vector<std::string> ignored;
+    MESH_TRY(check, from_json<model::CheckDefinition>(json_at(record, "ChkType"), collecting_ignored(ignored)));
     check.check_id = cell(row, "CheckID");
     check.name = cell(row, "Name");
     check.notes = cell(row, "Notes");
@@ -80,6 +111,7 @@ class ImportPlan {
     if (check.check_id.empty()) return error(Code::Invalid, "not a Consul check record");
     if (sidecars_.contains(check.service_id)) return {};
     const std::string label = "check " + check.check_id;
+    warn_of_ignored_fields(label, ignored);
     const std::string enable = "?enable=true&reason=" + url_escape(check.notes);
     if (check.check_id == "_node_maintenance") {
       first_steps_.push_back({label, "maintenance" + enable, {}});
@@ -131,6 +163,26 @@ class ImportPlan {
   std::vector<ImportStep> first_steps_, last_steps_;
 };
 
+// Returns whether the agent accepted a token. Consul also starts if it cannot use this file.
+Result<bool> import_saved_tokens(Client& client, const std::string& data_dir) {
+  const std::string path = model::consul_tokens_path(data_dir);
+  const auto text = read_file(path, ByteCount{model::kSavedTokensFileBytesMax});
+  if (!text.ok() && text.error().code == Code::NotFound) return false;
+  const auto skip = [&path](const Error& why) {
+    print_warnings({fmt::format("the tokens in {} are not imported: {}", path, why.message)});
+    return false;
+  };
+  const auto tokens = text.ok() ? model::parse_consul_tokens(*text) : text.error();
+  if (!tokens.ok()) return skip(tokens.error());
+  // An empty import is sent too, because it ends the doctor's reminder.
+  const auto response = client.call(net::HttpMethod::Put, "/v1/agent/token/import", to_json(*tokens));
+  if (!response.ok() && !client.answered()) return response.error();
+  if (*tokens == model::AgentTokens()) return false;
+  if (!response.ok()) return skip(response.error());
+  if (const auto warning = response->headers.get("X-Mesh-Warning")) print_warnings({std::string(*warning)});
+  return true;
+}
+
 Status import_services(Invocation& run) {
   const std::string& data_dir = run.argument(0);
   MESH_TRY_STATUS(read_file(data_dir + "/node-id", ByteCount{JsonLimits{}.size_max})
@@ -139,11 +191,18 @@ Status import_services(Invocation& run) {
   MESH_TRY(client, run.client());
   JsonList rows;
   std::string text = steps.empty() ? "the Consul agent has no API registrations\n" : "";
+  MESH_TRY(has_tokens, import_saved_tokens(*client, data_dir));
+  if (has_tokens) {
+    text += "tokens: imported\n";
+    rows.emplace_back(JsonMembers{{"Name", JsonValue(std::string("tokens"))}, {"Error", JsonValue(std::string())}});
+  }
   for (const ImportStep& step : steps) {
     const auto response = client->call(net::HttpMethod::Put, "/v1/agent/" + step.path, step.body);
     if (!response.ok() && !client->answered()) return response.error();
     if (!response.ok()) run.set_exit(Exit::Error);
     const std::string failure = response.ok() ? "" : response.error().message;
+    const std::string warning = response.ok() ? std::string(response->headers.get("X-Mesh-Warning").value_or("")) : "not imported: " + failure;
+    if (!warning.empty()) print_warnings({step.label + ": " + warning});
     text += printable(step.label + (response.ok() ? ": imported" : ": failed: " + failure)) + "\n";
     rows.emplace_back(JsonMembers{{"Name", JsonValue(step.label)}, {"Error", JsonValue(failure)}});
   }
@@ -155,10 +214,11 @@ Status import_services(Invocation& run) {
 
 Command services_import_command() {
   return {.path = "services import",
-          .summary = "Copy a Consul agent's API registrations to this agent",
+          .summary = "Copy a Consul agent's API registrations and tokens to this agent",
           .details =
               "Registers the services and checks that applications registered through Consul's\n"
               "API, with their TTL status and maintenance mode. The directory is not modified.\n"
+              "With token_persistence.enabled, it also copies the default and dns tokens.\n"
               "For services in Consul's configuration files, use 'meshctl config import'.",
           .arguments = {{.name = "DIRECTORY", .help = "the Consul agent's data_dir"}},
           .examples = {{"meshctl services import /opt/consul", "run after replacing Consul on this host"}},

@@ -114,6 +114,7 @@ class Dev {
                                               .bootstrap_open = true}));
     MESH_TRY_STATUS(write_first_server_files(agent::NodeFiles(config_.data_dir), cluster, options.rpc_address));
     MESH_TRY_STATUS(write_file_atomic(model::remote_diagnostics_path(config_.data_dir), ""));
+    MESH_TRY_STATUS(write_file_atomic(model::token_import_path(config_.data_dir), ""));
     MESH_TRY_STATUS(server_.open(options, [this](const Error& reason) { process_.fail(reason); }));
     return cluster;
   }

@@ -3,6 +3,7 @@
 
 #include <cstdio>
 
+#include "agent/identity/token_file.h"
 #include "base/os/file.h"
 #include "base/text/json.h"
 #include "cli/fence.h"
@@ -10,6 +11,7 @@
 #include "daemon/commands/membership.h"
 #include "daemon/host_config.h"
 #include "model/config/host_markers.h"
+#include "model/config/saved_tokens.h"
 
 namespace mesh::daemon {
 namespace {
@@ -19,6 +21,17 @@ void print_identity(const agent::NodeRecord& record, bool changed) {
                                      {"Kind", JsonValue(std::string(enum_text(record.kind)))},
                                      {"Changed", JsonValue(changed)}});
   std::printf("%s\n", json_text(result).c_str());
+}
+
+// Joining runs as root. The daemon's user usually cannot read Consul's file.
+void import_tokens(const model::Config& config) {
+  const auto imported = agent::import_consul_tokens(config);
+  if (!imported.ok()) {
+    fmt::print(stderr, "meshd: any tokens that Consul saved are not imported ({}); {}\n", imported.error().message,
+               agent::token_import_remedy(config));
+  } else if (*imported) {
+    fmt::print(stderr, "meshd: imported the tokens that Consul saved in {}\n", config.token_persistence.import_from);
+  }
 }
 
 }  // namespace
@@ -57,6 +70,9 @@ Status bind_identity(const model::Config& config, const std::string& node_id) {
   MESH_TRY_STATUS(write_file_atomic(model::all_formats_path(config.data_dir), ""));
   MESH_TRY_STATUS(write_file_atomic(model::remote_diagnostics_path(config.data_dir), ""));
   MESH_TRY_STATUS(write_file_atomic(model::ipv6_loopback_path(config.data_dir), ""));
+  MESH_TRY_STATUS(write_file_atomic(model::token_import_path(config.data_dir), ""));
+  MESH_TRY_STATUS(remove_tree(model::saved_tokens_path(config.data_dir)));  // a release's `leave` keeps this file
+  import_tokens(config);
   return agent::write_binding(agent::NodeFiles(config.data_dir),
                               agent::bind_to(agent::this_machine(config.advertise), node_id));
 }

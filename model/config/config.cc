@@ -41,6 +41,7 @@ MESH_MESSAGE_TABLE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigAddresses, MESH_CONFIG_ADDRESSES_FIELDS)
 MESH_MESSAGE_TABLE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
 MESH_MESSAGE_TABLE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigTokenPersistence, MESH_CONFIG_TOKEN_PERSISTENCE_FIELDS)
 MESH_ENUM_TABLE(RecursorStrategy, MESH_RECURSOR_STRATEGY_VALUES)
 MESH_MESSAGE_TABLE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 
@@ -137,6 +138,7 @@ class Checker {
     if (file.traces) traces(*file.traces);
     folder("http_socket", file.http_socket);
     folder("script_socket", file.script_socket);
+    folder("token_persistence.import_from", file.token_persistence.import_from);
     for (const std::string& socket : file.container_engines) folder("container_engines", socket);
     if (file.dns) recursors(*file.dns);
     if (file.dns) dns(*file.dns);
@@ -175,7 +177,7 @@ class Checker {
 
   void folder(std::string_view key, const std::optional<std::string>& value) {
     if (!value || value->starts_with('/')) return;
-    find(at(key), fmt::format("{}: \"{}\" is not an absolute path", key, *value), "begin it with a slash");
+    find(node_of(source_.root, key), fmt::format("{}: \"{}\" is not an absolute path", key, *value), "begin it with a slash");
   }
 
   void address(std::string_view key, const std::optional<std::string>& value) {
@@ -556,6 +558,7 @@ Config effective_config(const ConfigFile& file) {
   config.https = file.https;
   take(config.http_socket, file.http_socket);
   config.tokens = file.tokens;
+  config.token_persistence = {file.token_persistence.enabled.value_or(false), file.token_persistence.import_from.value_or("")};
   const ConfigLimits limits = file.limits.value_or(ConfigLimits{});
   take(config.http_max_conns_per_client, limits.http_max_conns_per_client);
   take(config.kv_mib, limits.kv_mib);

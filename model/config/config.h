@@ -197,6 +197,13 @@ struct AgentTokens {
   MESH_MESSAGE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
 };
 
+#define MESH_CONFIG_TOKEN_PERSISTENCE_FIELDS(F)                                                          \
+  F(1, std::optional<bool>, enabled, "Enabled", "save tokens that are set through the API; default false") \
+  F(2, std::optional<std::string>, import_from, "ImportFrom", "a Consul agent's data directory")
+struct ConfigTokenPersistence {
+  MESH_MESSAGE(ConfigTokenPersistence, MESH_CONFIG_TOKEN_PERSISTENCE_FIELDS)
+};
+
 #define MESH_CONFIG_FILE_FIELDS(F)                                                                         \
   F(1, std::optional<std::string>, node, "Node", "name of this host in the mesh; default: the host name")  \
   F(2, std::optional<std::string>, datacenter, "Datacenter", "default dc1")                                \
@@ -234,6 +241,7 @@ struct AgentTokens {
   F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable) \
   F(135, ConfigUi, ui, "UI", "the web UI") \
   F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable) \
+  F(145, ConfigTokenPersistence, token_persistence, "TokenPersistence", "of tokens that are set through the API") \
   F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
   F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address")
 struct ConfigFile {
@@ -309,6 +317,12 @@ struct Config {
   ConfigHttps https{};
   std::string http_socket{};  // empty: none
   AgentTokens tokens{};
+  struct TokenPersistence {
+    bool enabled = false;
+    std::string import_from{};  // empty: none
+    bool operator==(const TokenPersistence&) const = default;
+  };
+  TokenPersistence token_persistence;
   std::vector<std::string> without_effect{};  // keys of Consul's files, a sentence each
   std::vector<std::string> skipped_files{};   // in conf.d, because conf_dir_all_formats is off
   std::int32_t http_max_conns_per_client = 0;  // 0: as many as are still free

@@ -98,7 +98,7 @@ constexpr KeyPair kKeysWithoutEffect[] = {
     {"bootstrap", kByInit},
     {"config_entries", "write them once with 'meshctl apply'"},
     {"connect", "the mesh is always enabled"},
-    {"data_dir", "meshd cannot read Consul's state and uses a separate directory"},
+    {"data_dir", "meshd keeps its own state in a separate directory"},
     {"default_intention_policy", "set it for the whole cluster with 'meshctl intentions default'"},
     {"dns_config.enable_truncate", "truncated responses always have the TC flag"},
     {"dns_config.", "the agent responds from its own copy of the catalog"},
@@ -151,6 +151,7 @@ class ConsulTranslator {
     if (files_.empty()) return {};
     plain_values();
     default_node_name();
+    token_persistence();
     cluster_addresses();
     client_listeners();
     https();
@@ -192,6 +193,30 @@ class ConsulTranslator {
     last.put("node", text_node(name, {}));
     last.warn({}, fmt::format("node_name is not set, so the node is named {} after this host, as in Consul", name),
               "if Consul runs with -node, join with --node");
+  }
+
+  // Tokens that were set through Consul's API are in its data directory, or only in its memory.
+  void token_persistence() {
+    const auto text = [this](std::string_view key) {
+      const ConsulSetting* setting = settings_.find(key);
+      return setting == nullptr ? std::string() : setting->value.scalar;
+    };
+    const auto is_on = [&text](std::string_view key) { return same_name(text(key), "true") || text(key) == "1"; };
+    constexpr std::string_view kKey = "acl.enable_token_persistence";
+    const ConsulSetting* persistence = settings_.find(kKey);
+    taken_.emplace(kKey);
+    if (persistence != nullptr) put(*persistence, "token_persistence.enabled", is_on(kKey) ? "true" : "false");
+    if (persistence != nullptr && is_on(kKey)) {
+      if (text("data_dir").starts_with('/')) return put(*persistence, "token_persistence.import_from", text("data_dir"));
+      return writer(*persistence).warn(persistence->mark, "Consul's saved tokens cannot be found without an absolute data_dir",
+                                       "run 'meshctl services import DIRECTORY' after joining");
+    }
+    // A Consul agent under ACLs needs a token, so one that has none in its files got it through the API.
+    const ConsulSetting* acls = settings_.find("acl.enabled");
+    const bool has_token = !(text("acl.tokens.default") + text("acl.tokens.agent") + text("acl_agent_token")).empty();
+    if (acls == nullptr || !is_on("acl.enabled") || has_token) return;
+    writer(*acls).warn(acls->mark, "tokens that were set through Consul's API are lost, because enable_token_persistence is off",
+                       "if this host had a default or dns token, set tokens.default or tokens.dns");
   }
 
   void cluster_addresses() {

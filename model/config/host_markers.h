@@ -26,4 +26,9 @@ namespace mesh::model {
   return data_dir + "/ipv6-loopback";
 }
 
+// The tokens in token_persistence.import_from are imported automatically.
+[[nodiscard]] inline std::string token_import_path(const std::string& data_dir) {
+  return data_dir + "/token-import";
+}
+
 }  // namespace mesh::model

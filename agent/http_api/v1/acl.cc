@@ -6,6 +6,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/token_secrets.h"
+#include "agent/http_api/token_store.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/text/base64.h"
 #include "base/hash.h"
@@ -371,16 +372,16 @@ void handlers::acl_secrets_put(std::unique_ptr<Call> call) {
 void handlers::agent_token(std::unique_ptr<Call> call) {
   constexpr std::string_view kNotNeeded[] = {"acl_agent_master_token", "acl_agent_token", "acl_replication_token", "agent", "agent_master",
                                              "agent_recovery", "config_file_service_registration", "replication"};
-  auto body = acl_body<AclExtras>(*call);
+  using model::AgentTokens;
+  const std::string name = call->argument(0);
+  if (name == "import") return import_agent_tokens(std::move(call));
+  const auto body = acl_body<AclExtras>(*call);
   if (!body.ok()) return call->fail(body.error());
-  model::AgentTokens& tokens = call->parts().access.tokens;
-  const std::string& name = call->argument(0);
-  if (name == "default" || name == "acl_token") tokens.for_anybody = std::move(body->secret);
-  else if (name == "dns") tokens.for_dns = std::move(body->secret);
-  else if (name == "operator") tokens.for_operators = std::move(body->secret);
-  else if (std::find(std::begin(kNotNeeded), std::end(kNotNeeded), name) == std::end(kNotNeeded))
+  if (name == "default" || name == "acl_token") return set_agent_token(std::move(call), &AgentTokens::for_anybody, body->secret);
+  if (name == "dns") return set_agent_token(std::move(call), &AgentTokens::for_dns, body->secret);
+  if (name == "operator") return set_agent_token(std::move(call), &AgentTokens::for_operators, body->secret);
+  if (std::find(std::begin(kNotNeeded), std::end(kNotNeeded), name) == std::end(kNotNeeded))
     return call->fail(error(Code::NotFound, "Token \"{}\" is unknown: expected default, dns or operator", name));
-  if (call->parts().host.on_dns_token) call->parts().host.on_dns_token();
   call->ok();
 }
 
