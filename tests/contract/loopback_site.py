@@ -25,6 +25,7 @@ class Host:
         self.suite, self.name, self.address = suite, name, own_address(number)
         config = {"node": name, "data_dir": suite.path(name, "data"), "run_dir": suite.path(name, "run"), "bind": self.address,
                   "client": self.address, "ports": PORTS, **config}
+        self.node = config["node"]
         for folder in ("run", "conf.d"):
             os.makedirs(suite.path(name, folder))
         self.place = ["--config", suite.path(name, "meshd.yaml"), "--conf-dir", suite.path(name, "conf.d")]
@@ -46,7 +47,7 @@ class Host:
         dns = f"{self.address}:{PORTS['dns']}"
         self.tcp = Agent(self.daemon, f"{self.address}:{PORTS['http']}", dns, self.suite.kept)
         self.socket = Agent(self.daemon, "unix:" + self.suite.path(self.name, "run", "agent.sock"), dns, self.suite.kept)
-        soon(get("", f"health/node/{self.name}?consistent", Has({"CheckID": "serfHealth", "Status": "passing"})), 30)(self.socket)
+        soon(get("", f"health/node/{self.node}?consistent", Has({"CheckID": "serfHealth", "Status": "passing"})), 30)(self.socket)
         return self
 
     def stop(self):

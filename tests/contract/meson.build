@@ -23,7 +23,7 @@ test('contract_secrets_slow', find_program('secrets_test.py'), args: [meson.proj
   depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
 
 # The API's HTTP version makes no difference to these.
-foreach name : ['check_peers', 'explain', 'proxy_peers', 'recursors']
+foreach name : ['check_peers', 'explain', 'node_names', 'saved_tokens', 'proxy_peers', 'recursors']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
 endforeach

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "e2e"))
+from consul_hosts import ConsulHosts  # noqa: E402
 from dataset import release_of  # noqa: E402
 from from_0_1 import From01  # noqa: E402
 from from_0_2 import From02  # noqa: E402
@@ -24,4 +25,8 @@ def upgrade_from(build):
     return lambda network, new: UPGRADES[release](network, new, old)
 
 
-run_steps("upgrade", 11, *map(upgrade_from, sys.argv[2:]))
+def consul_hosts_with(build):
+    return lambda network, new: ConsulHosts(network, new, Programs(build))
+
+
+run_steps("upgrade", 11, *map(upgrade_from, sys.argv[2:]), *map(consul_hosts_with, sys.argv[2:]))

@@ -192,6 +192,12 @@ TEST_CASE("the way of DNS: the fix is the line for the resolver that this host h
     facts.dns->failure = "no such name";
     EXPECT(has(only(facts).fix, "server=/mesh/127.0.0.1#8600"));
   }
+  SUBCASE("ACLs hide the node") {
+    facts.dns->failure = "no such name";
+    facts.dns->denied = true;
+    EXPECT(has(only(facts).fix, "tokens.dns"));
+    EXPECT(has(only(facts).fix, "'meshctl services import DIRECTORY'"));
+  }
   SUBCASE("another answers") {
     facts.dns->answers = {"192.0.2.1"};
     EXPECT(has(only(facts).what, "192.0.2.1"));

@@ -49,6 +49,17 @@ TEST_CASE("without node_name, a joining host is named after its whole host name"
   EXPECT_EQ(name_from("{}", R"(service { name = "web" })"), "");
 }
 
+TEST_CASE("token persistence names Consul's data directory, and lost tokens are reported") {
+  const auto with = [](const std::string& text) { return load({{"a.hcl", text}}).value(); };
+  const Config saved = with(R"(data_dir = "/opt/consul", acl { enabled = true, enable_token_persistence = true })");
+  EXPECT((saved.token_persistence.enabled && saved.token_persistence.import_from == "/opt/consul"));
+  EXPECT_FALSE(tells(saved, "are lost"));
+  EXPECT(tells(with("acl { enable_token_persistence = true }"), "meshctl services import"));
+  const Config lost = with(R"(data_dir = "/opt/consul", acl { enabled = true, enable_token_persistence = false })");
+  EXPECT((lost.token_persistence == Config::TokenPersistence() && tells(lost, "are lost")));
+  EXPECT_FALSE(tells(with(R"(acl { enabled = true, tokens { agent = "a" } })"), "are lost"));
+}
+
 TEST_CASE("Consul's agent configuration gives ours, and what has no effect is told by name") {
   const auto config = load({{"consul.hcl", R"(
     node_name = "host-a"

@@ -140,6 +140,14 @@ TEST_CASE("a host of another cluster, datacenter or version is told so") {
   EXPECT_EQ(f.rig.server->state().join_token(ticket.token_id)->uses_left, 1);
 }
 
+TEST_CASE("a node name may have dots, but nothing that could end it in a header") {
+  Fixture f;
+  const model::JoinTicket ticket = f.rig.ticket();
+  for (const char* name : {"a\";Subject=\"CN=web", "a b", "web1."})
+    EXPECT(outcome_of(f.rig.join(f.rig.join_request(ticket, kNode, name))) == Code::Invalid);
+  EXPECT(f.rig.join(f.rig.join_request(ticket, kNode, "Web_1.site.test")).ok());
+}
+
 TEST_CASE("a node whose certificate expired renews it with its key, but not under a new name") {
   Fixture f;
   const model::JoinTicket ticket = f.rig.ticket({"web"});
