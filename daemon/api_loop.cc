@@ -17,6 +17,7 @@ namespace {
 constexpr Duration kAnswersMax = seconds(1);
 constexpr std::size_t kGzipBytesMin = 1400;  // less fits one packet
 constexpr Duration kFollowEvery = seconds(2);
+constexpr std::size_t kHttpTargetBytesMax = 4 * model::kKvKeyMax;  // a percent-encoded key and parameters
 constexpr std::size_t kHttpConnectionsMax = 20'000;  // a blocking query holds one
 
 Result<dns::Settings> dns_settings(const model::Config& config) {
@@ -118,6 +119,7 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
 
 Status ApiLoop::open_http(const model::Config& config) {
   net::HttpServerLimits limits;
+  limits.target_bytes_max = kHttpTargetBytesMax;
   limits.connections_max = kHttpConnectionsMax;
   limits.gzip_bytes_min = kGzipBytesMin;
   limits.nosniff = true;

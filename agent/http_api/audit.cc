@@ -28,6 +28,13 @@ std::string audited_query(const Route& route, const net::QueryParameters& query)
   return text;
 }
 
+// A log field is truncated, so a hash identifies a longer path.
+std::string audited_path(std::string_view path) {
+  constexpr std::size_t kShownBytes = 900;
+  if (path.size() <= kLogValueBytesMax) return std::string(path);
+  return fmt::format("{}...sha256:{}", path.substr(0, kShownBytes), to_hex(net::sha256(path)));
+}
+
 bool tells_secrets(const Route& route) { return route.access == Access::AclWrite || route.access == Access::KeyringRead || route.access == Access::AgentSecrets; }
 
 std::string holder_of(const Bearer& bearer, const ApiCaller& caller) {
@@ -58,7 +65,7 @@ void AuditLog::follow(const Route* route, const net::HttpRequest& request, const
   AuditLine line{.always = (request.method != net::HttpMethod::Get && request.method != net::HttpMethod::Head) || (route != nullptr && tells_secrets(*route)),
                  .known = caller.trusted || !target.bearer.accessor.empty(),
                  .method = std::string(request.method_text),
-                 .path = std::string(request.path()),
+                 .path = audited_path(request.path()),
                  .query = route == nullptr ? std::string() : audited_query(*route, target.query),
                  .from = caller.uid ? fmt::format("uid {}", *caller.uid) : target.bearer.from.to_string(),
                  .by = holder_of(target.bearer, caller),

@@ -165,7 +165,8 @@ namespace {
 // A leader of an older release cannot decode a newer command, and does not say what to do about it.
 Error with_level_hint(const Call& call, std::uint32_t level, const Error& failure) {
   const model::Cluster* cluster = call.view().catalog.cluster();
-  const bool undecoded = failure.message.starts_with("a bad request") || failure.message.starts_with("a command of level");
+  const bool undecoded = failure.message.starts_with("a bad request") || failure.message.starts_with("a command of level") ||
+                         failure.message.ends_with("has a key that is too long");
   if (!undecoded || cluster == nullptr || level <= std::max(cluster->level, std::uint32_t{1})) return failure;
   return error(Code::Unsupported, "this needs command level {}; upgrade every server first (see 'meshctl cluster status')", level);
 }

@@ -5,6 +5,7 @@
 #include <cstdlib>
 
 #include "base/text/time_text.h"
+#include "base/text/utf8.h"
 #include "cli/child.h"
 #include "cli/commands/commands.h"
 #include "cli/guard.h"
@@ -52,7 +53,7 @@ struct Lock {
 // --- getting it
 
 Result<std::string> make_session(Client& client, std::string_view key, const std::string& command) {
-  const std::string name = printable(fmt::format("meshctl lock {}: {}", key, command)).substr(0, kSessionNameMax);
+  const std::string name(cut_text(printable(fmt::format("meshctl lock {}: {}", key, command)), kSessionNameMax));
   const JsonValue body(JsonMembers{{"Name", JsonValue(name)}, {"TTL", JsonValue(format_duration(kTtl))}});
   MESH_TRY(answer, client.call(net::HttpMethod::Put, "/v1/session/create", json_text(body)));
   MESH_TRY(made, parse_json(answer.body));

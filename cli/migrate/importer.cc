@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/text/utf8.h"
+#include "cli/invocation.h"
 #include "cli/migrate/mirror.h"
 #include "cli/output.h"
 #include "model/catalog/snapshot_file.h"
@@ -42,6 +43,15 @@ class BatchWriter {
   model::MigrateCommand batch_;
   std::size_t bytes_ = 0, count_ = 0, written_ = 0;
 };
+
+std::string too_old_for_long_keys(const model::Cluster& cluster, const JsonValue& rollout) {
+  constexpr std::size_t kNamesBytes = 200;
+  if (cluster.level < model::kLongKeysLevel)
+    return fmt::format("all servers to command level {}", model::kLongKeysLevel);
+  const std::string hosts = joined(json_at(rollout, "Outdated"), ", ");
+  if (hosts.size() <= kNamesBytes) return hosts;
+  return fmt::format("{}... (see 'meshctl rollout')", cut_text(hosts, kNamesBytes));
+}
 
 }  // namespace
 
@@ -112,9 +122,11 @@ Status Importer::compare(const ConsulData& data) {
   catalog_ = std::move(current);
   MESH_TRY_STATUS(check_source(data));
   if (!mesh_keys_) MESH_TRY_STATUS(read_mesh_keys());
-  if (planned_keys_ != data.keys) keys_ = plan_keys(*data.keys, *mesh_keys_);
-  planned_keys_ = data.keys;
   const auto rollout = mesh_.get_json("/v1/mesh/rollout");
+  std::string too_old = too_old_for_long_keys(*catalog_.cluster(), rollout.ok() ? *rollout : JsonValue());
+  if (planned_keys_ != data.keys || too_old != too_old_) keys_ = plan_keys(*data.keys, *mesh_keys_, too_old);
+  planned_keys_ = data.keys;
+  too_old_ = std::move(too_old);
   plan_ = plan_migration(data, catalog_, wall_now(), rollout.ok() && rollout->find("Outdated") != nullptr);
   auto& findings = plan_.wanted.findings;
   findings.insert(findings.end(), keys_.findings.begin(), keys_.findings.end());

@@ -38,6 +38,7 @@ class Importer {
   model::Catalog catalog_;
   std::optional<KeyHashes> mesh_keys_;
   std::shared_ptr<const KeyMap> planned_keys_;
+  std::string too_old_;  // as given to plan_keys()
   KeyPlan keys_;
   MigrationPlan plan_;
   model::Migration summary_;

@@ -255,12 +255,15 @@ std::uint64_t key_row_hash(const model::KvEntry& entry) {
   return model::row_hash(model::kTableKv, entry.key, encode(entry));
 }
 
-KeyPlan plan_keys(const KeyMap& consul, const KeyHashes& mesh) {
+KeyPlan plan_keys(const KeyMap& consul, const KeyHashes& mesh, std::string_view too_old) {
   constexpr std::size_t kShownBytes = 80;
   KeyPlan plan;
   for (const auto& [key, original] : consul) {
     const auto present = mesh.find(key);
-    if (std::string problem = key_problem(original); !problem.empty()) {
+    std::string problem = key_problem(original);
+    if (problem.empty() && !too_old.empty() && model::is_long_key(key) && present == mesh.end())
+      problem = fmt::format("the name exceeds {} bytes; first upgrade {}", model::kKvShortKeyMax, too_old);
+    if (!problem.empty()) {
       plan.findings.push_back({MigrationSeverity::Unsupported,
                                fmt::format("key {}", cut_text(key, kShownBytes)), std::move(problem)});
       if (present != mesh.end()) plan.removals.push_back(key);

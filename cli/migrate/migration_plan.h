@@ -16,7 +16,8 @@ struct KeyPlan {
 using KeyHashes = std::map<std::string, std::uint64_t>;  // model::row_hash by key
 
 [[nodiscard]] std::uint64_t key_row_hash(const model::KvEntry& entry);
-[[nodiscard]] KeyPlan plan_keys(const KeyMap& consul, const KeyHashes& mesh);
+// `too_old` names the hosts that keep the mesh from storing new long keys, if there are any.
+[[nodiscard]] KeyPlan plan_keys(const KeyMap& consul, const KeyHashes& mesh, std::string_view too_old = {});
 
 struct MigrationPlan {
   Converted wanted;

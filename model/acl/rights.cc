@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "base/text/utf8.h"
+#include "model/kv/kv.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -157,7 +159,11 @@ std::string Rights::explain(const Need& need) const {
   if (own->kind == AclKind::Role) text = fmt::format("the peering's role '{}'", own->name);
   if (own->kind == AclKind::Policy) text = "the token";
   text += fmt::format(" lacks permission '{}'", permission);
-  if (named) text += fmt::format(" on \"{}\"{}", need.name, prefix ? " and all names with that prefix" : "");
+  // Errors and log fields are truncated, and a long key must not displace the remedy.
+  constexpr std::size_t kAbbreviatedBytes = 200;
+  const bool abbreviated = need.resource == AclResource::Key && is_long_key(need.name);
+  const std::string shown = abbreviated ? fmt::format("{}...", cut_text(need.name, kAbbreviatedBytes)) : std::string(need.name);
+  if (named) text += fmt::format(" on \"{}\"{}", shown, prefix ? " and all names with that prefix" : "");
   if (own->kind == AclKind::Role) return text;
   if (own->kind == AclKind::Policy) return text + "; it needs a rule that applies to the target datacenter";
   if (remote_caller_ != nullptr)
@@ -167,7 +173,7 @@ std::string Rights::explain(const Need& need) const {
   const std::string_view who = anonymous ? kAnonymousSecret : std::string_view(own->id);
   const AclRule* rule = rule_for(need.resource, need.name, prefix);
   if (rule != nullptr && rule->access == AclAccess::Deny) return fmt::format("{}; a rule denies it: meshctl acl token show {}", text, who);
-  const std::string name = named ? (need.name.starts_with('-') ? " -- " : " ") + in_quotes(need.name) : "";
+  const std::string name = abbreviated ? " KEY" : named ? (need.name.starts_with('-') ? " -- " : " ") + in_quotes(need.name) : "";
   if (anonymous && need.access == AclAccess::Write)
     return fmt::format("{}; create a token with 'meshctl acl token create', then run: meshctl acl grant ACCESSOR {}{}{}",
                        text, permission, prefix ? " --prefix" : "", name);

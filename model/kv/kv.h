@@ -17,7 +17,12 @@ struct KvEntry {
   MESH_MESSAGE(KvEntry, MESH_KV_ENTRY_FIELDS)
 };
 
-inline constexpr std::size_t kKvKeyMax = 512;                         // bytes; more: 400
+inline constexpr std::size_t kKvKeyMax = std::size_t{8} << 10;        // bytes; more: 400
 inline constexpr std::size_t kKvValueMax = std::size_t{512} << 10;    // bytes; more: 413
+
+// Releases 0.1 and 0.2 reject any request that names a longer key (server/state/long_keys.h).
+inline constexpr std::size_t kKvShortKeyMax = 512;
+inline constexpr std::uint32_t kLongKeysLevel = 4;
+[[nodiscard]] inline bool is_long_key(std::string_view key) { return key.size() > kKvShortKeyMax; }
 
 }  // namespace mesh::model

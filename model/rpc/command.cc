@@ -105,7 +105,20 @@ Status status_of(const CommandResult& result) {
 
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
-std::uint32_t level_of(const Command& command) { return std::max(kind_level(command.kind), content_level(command)); }
+std::uint32_t level_of(const Command& command) {
+  return std::max({kind_level(command.kind), content_level(command), has_long_key(command) ? kLongKeysLevel : 1});
+}
+
+bool has_long_key(const Command& command) {
+  if (const auto* body = command.kv()) return is_long_key(body->key);
+  if (const auto* body = command.txn())
+    return std::ranges::any_of(body->ops, [](const TxnOp& op) { return op.row.kv && is_long_key(op.row.kv->key); });
+  if (const auto* body = command.migrate()) return std::ranges::any_of(body->keys, is_long_key, &KvEntry::key);
+  if (!command.restore()) return false;
+  const auto changes = decode<ChangeSet>(command.restore()->rows);
+  const auto is_long = [](const RowChange& row) { return row.table_id == kTableKv && is_long_key(row.key); };
+  return changes.ok() && std::ranges::any_of(changes->rows, is_long);
+}
 
 void set_owner(RegisterCommand& body, Owner owner) {
   for (ServiceInstance& instance : body.services) instance.owner = owner;

@@ -599,6 +599,8 @@ struct CommandResult {
 
 // The lowest level at which all servers do the same with it.
 [[nodiscard]] std::uint32_t level_of(const Command& command);
+// Whether it reads, writes or restores a key that needs kLongKeysLevel.
+[[nodiscard]] bool has_long_key(const Command& command);
 
 // It has the body of its kind and no other.
 [[nodiscard]] bool is_whole(const Command& command);

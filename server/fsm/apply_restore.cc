@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "server/state/agent_levels.h"
+#include "server/state/long_keys.h"
 #include "server/fsm/apply.h"
 
 namespace mesh::server {
@@ -148,6 +149,7 @@ Status commit(Transaction& tx, const model::RestoreCommand& body) {
   keep_locks(tx.state(), saved);
   MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
   MESH_TRY_STATUS(check_restored_rules(tx.state()));
+  MESH_TRY_STATUS(check_restored_keys(tx.state()));
   erase_removed_nodes(tx);
   MESH_TRY_STATUS(raise_generation(tx));
   drop_staged(tx);

@@ -15,7 +15,7 @@ std::uint64_t growth(const KvTable& kv, const model::KvCommand& body) {
   using model::KvOp;
   if (body.op != KvOp::Set && body.op != KvOp::Cas && body.op != KvOp::Lock) return 0;
   const KvRow* existing = kv.find(body.key);
-  if (existing == nullptr) return KvRow::kOverheadBytes + body.key.size() + body.value.size();
+  if (existing == nullptr) return KvRow::bytes_for(body.key) + body.value.size();
   return body.value.size() - std::min(body.value.size(), existing->value().size());
 }
 

@@ -63,7 +63,10 @@ std::optional<model::SessionEndCommand> SessionTimers::due(MonoTime now, const S
   if (now < next_deadline()) return std::nullopt;
   model::SessionEndCommand command;
   command.ids = sessions_.over(now, kSessionEndsMax);
+  std::size_t key_bytes = 0;
   for (Bytes& key : delays_.over(now, kDelayEndsMax)) {
+    key_bytes += key.size();
+    if (key_bytes > kDelayEndBytesMax) break;
     const std::uint64_t index = state.lock_delays().find(key)->create_index;
     command.delays.push_back({std::move(key), index});
   }

@@ -21,6 +21,7 @@ inline constexpr std::size_t kVerdictsMax = 512;              // on nodes' healt
 inline constexpr std::size_t kVerdictOutputMax = 256;         // bytes
 inline constexpr std::size_t kSessionEndsMax = 64;            // in one command
 inline constexpr std::size_t kDelayEndsMax = 1024;            // in one command
+inline constexpr std::size_t kDelayEndBytesMax = std::size_t{512} << 10;  // of their keys, so that it fits a log entry
 
 // Code::Invalid, naming the field and what is wrong with it. Precondition for a session's TTL out of range: Consul's clients look
 // for the words of that one, with status 500.

@@ -9,6 +9,7 @@
 #include "server/rpc/validate.h"
 #include "server/state/agent_levels.h"
 #include "server/state/levels.h"
+#include "server/state/long_keys.h"
 #include "server/state/members.h"
 
 namespace mesh::server {
@@ -118,6 +119,7 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
   const State& state = parts_.state();
   model::Command& command = message.command;
   MESH_TRY_STATUS(validate(command));
+  MESH_TRY_STATUS(check_long_key_write(state, command));
   MESH_TRY_STATUS(check_level(state, command));
   MESH_TRY_STATUS(
       retries_.check(parts_.loop.now(), message.tried_for, parts_.host.core().last().index.value()));

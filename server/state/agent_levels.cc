@@ -88,7 +88,7 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
   return {};
 }
 
-Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule) {
+std::string hosts_below(const State& state, std::uint32_t level) {
   constexpr std::size_t kHostsNamedMax = 10;
   if (all_members_reach(state, level)) return {};
   std::vector<std::string_view> hosts;
@@ -99,11 +99,17 @@ Status check_agents_enforce(const State& state, std::uint32_t level, std::string
   std::sort(hosts.begin(), hosts.end());
   const std::size_t more = hosts.size() - std::min(hosts.size(), kHostsNamedMax);
   hosts.resize(hosts.size() - more);
+  return fmt::format("{}{}", fmt::join(hosts, ", "),
+                     more == 0 ? "" : fmt::format(" and {} more (see 'meshctl rollout')", more));
+}
+
+Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule) {
+  const std::string hosts = hosts_below(state, level);
+  if (hosts.empty()) return {};
   return error(Code::Unsupported,
-               "hosts that run an older release cannot enforce {}: {}{}; upgrade them, or remove them with "
+               "hosts that run an older release cannot enforce {}: {}; upgrade them, or remove them with "
                "'meshctl cluster remove NAME'",
-               rule, fmt::join(hosts, ", "),
-               more == 0 ? "" : fmt::format(" and {} more (see 'meshctl rollout')", more));
+               rule, hosts);
 }
 
 Status check_peer_rules(const State& state) {

@@ -38,6 +38,9 @@ inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 // Describes a rule in effect that an agent of this level would ignore. Empty if there is none.
 [[nodiscard]] std::string rule_beyond(const State& state, std::uint32_t level, WallTime now);
 
+// The names of the members below `level`, for a message. Empty if there are none.
+[[nodiscard]] std::string hosts_below(const State& state, std::uint32_t level);
+
 // Unsupported, naming the hosts, if any member is below `level`. `rule` describes the rule for the message.
 [[nodiscard]] Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule);
 

@@ -27,7 +27,9 @@ class KvRow : public PersistentItem {
   [[nodiscard]] std::uint64_t modify_index() const { return modify_index_; }
   [[nodiscard]] std::uint64_t hash() const { return hash_; }
   // What it takes in memory, about.
-  [[nodiscard]] std::uint64_t bytes() const { return kOverheadBytes + key_size_ + session_size_ + value_size_; }
+  [[nodiscard]] std::uint64_t bytes() const { return bytes_for(key()) + session_size_ + value_size_; }
+  // The same for an empty row. A snapshot holds each key twice, and a full store must remain restorable.
+  [[nodiscard]] static std::uint64_t bytes_for(ByteView name) { return kOverheadBytes + name.size() * (model::is_long_key(name) ? 2 : 1); }
 
   // A copy in the form of commands and answers.
   [[nodiscard]] model::KvEntry entry() const;

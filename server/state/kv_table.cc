@@ -35,14 +35,21 @@ Status KvTable::change(const model::RowChange& row, std::uint64_t index) {
   note_holder(row.key, before ? before->session() : "", next ? next->session() : "");
   if (next) {
     if (next->modify_index() < model::kMigrationIndexOffset) imported_ = index;
-    tombstones_.erase(row.key);
+    if (before == nullptr && model::is_long_key(row.key)) ++long_keys_;
+    if (before == nullptr && tombstones_.find(row.key) != nullptr) {
+      tombstone_bytes_ -= row.key.size();
+      tombstones_.erase(row.key);
+    }
     rows_.set(std::move(next));
   } else if (before != nullptr) {
+    if (model::is_long_key(row.key)) --long_keys_;
+    tombstone_bytes_ += row.key.size();
     tombstones_.set(row.key, index);
     rows_.erase(row.key);
   }
-  if (tombstones_.size() > kTombstonesMax) {
+  if (tombstones_.size() > kTombstonesMax || tombstone_bytes_ > kTombstoneBytesMax) {
     tombstones_.clear();
+    tombstone_bytes_ = 0;
     floor_ = std::max(floor_, index);
   }
   return {};

@@ -3,7 +3,7 @@
 //
 // Indexes: that of a key is the modify index of its entry or, if there is none, the index of its deletion;
 // that of a prefix is the largest of all keys below it. Never 0, never backwards while versions follow each
-// other. Deletions are remembered up to kTombstonesMax; then all are forgotten and every index is at least
+// other. Deletions are remembered up to kTombstonesMax and kTombstoneBytesMax; then all are forgotten and every index is at least
 // that of the last one (each waiting query answers once without a change).
 #pragma once
 
@@ -22,6 +22,7 @@ namespace mesh::server {
 class KvTable {
  public:
   static constexpr std::size_t kTombstonesMax = 16 * 1024;
+  static constexpr std::size_t kTombstoneBytesMax = kTombstonesMax * model::kKvShortKeyMax;  // of their keys
 
   // Errors: Corrupt (row); nothing is changed then.
   [[nodiscard]] Status change(const model::RowChange& row, std::uint64_t index);
@@ -48,6 +49,7 @@ class KvTable {
   // As model::next_rows.
   void next_rows(model::RowCursor& cursor, std::size_t bytes_max, std::vector<model::RowChange>& out) const;
   [[nodiscard]] std::size_t size() const { return rows_.size(); }
+  [[nodiscard]] std::size_t long_keys() const { return long_keys_; }  // how many are model::is_long_key
   [[nodiscard]] std::uint64_t hash() const { return hash_; }
   [[nodiscard]] std::uint64_t bytes() const { return bytes_; }  // as KvRow::bytes
 
@@ -67,6 +69,8 @@ class KvTable {
   std::uint64_t imported_ = 0;  // Raft index of the last write of a row without the migration's offset
   std::uint64_t hash_ = 0;
   std::uint64_t bytes_ = 0;
+  std::size_t tombstone_bytes_ = 0;
+  std::size_t long_keys_ = 0;
 };
 
 }  // namespace mesh::server

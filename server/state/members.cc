@@ -10,6 +10,7 @@
 #include "net/crypto/crypto.h"
 #include "server/state/agent_levels.h"
 #include "server/state/levels.h"
+#include "server/state/long_keys.h"
 
 namespace mesh::server {
 
@@ -97,6 +98,7 @@ Status check_admit(const State& state, const model::AdmitCommand& body, WallTime
   }
   MESH_TRY_STATUS(check_joins_level(state, body.member.kind, body.command_level));
   MESH_TRY_STATUS(check_agent_level(state, body.member.name, body.command_level, time));
+  MESH_TRY_STATUS(check_long_key_join(state, body.member.name, body.command_level));
   return replaced_by(state, body) != nullptr ? Status() : check_name_free(state, body.member.name, body.member.node_id);
 }
 

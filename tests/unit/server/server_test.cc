@@ -181,7 +181,7 @@ TEST_CASE("bad commands are refused with the field and the reason") {
   REQUIRE_FALSE(nameless.ok());
   EXPECT(outcome_of(nameless) == Code::Invalid);
   EXPECT(error_text(nameless).find("node name") != std::string::npos);
-  EXPECT(outcome_of(rig.apply(kv_command(model::KvOp::Set, std::string(600, 'k')))) == Code::Invalid);
+  EXPECT(outcome_of(rig.apply(kv_command(model::KvOp::Set, std::string(model::kKvKeyMax + 1, 'k')))) == Code::Invalid);
   EXPECT(outcome_of(rig.apply(kv_command(model::KvOp::Set, "k", std::string(600'000, 'v')))) ==
          Code::Invalid);
   EXPECT(outcome_of(rig.apply(kv_command(model::KvOp::Set, "k"), "short id")) == Code::Invalid);

@@ -341,4 +341,24 @@ TEST_CASE("a new leader counts anew, sessions and delays") {
   EXPECT(a.timers.next_deadline() == a.now + seconds(5));
 }
 
+TEST_CASE("the lock delays of long keys end in commands that fit a log entry") {
+  Timed a;
+  for (int holder = 0; holder < 3; ++holder) {
+    const std::string id = a.make({});
+    for (int i = 0; i < 64; ++i) REQUIRE(a.lock(fmt::format("{:k<{}}", holder * 64 + i, model::kKvKeyMax), id));
+    a.run(end_of(id));
+  }
+  a.timers.lead(a.now, a.state());
+  a.now += seconds(15);
+  for (int round = 0; round < 3; ++round) {
+    const auto command = a.timers.due(a.now, a.state());
+    REQUIRE(command.has_value());
+    EXPECT(encode(*command).size() < raft::CoreOptions().entry_bytes_max.value());
+    a.run(*command);
+    a.tell();
+    a.timers.settled();
+  }
+  EXPECT_EQ(a.state().lock_delays().size(), 0);
+}
+
 }  // namespace mesh::server::sessions_test
