@@ -54,7 +54,16 @@ Code code_beside(const net::HttpResponse& answer) {
   return Code::Internal;
 }
 
+// As in Consul, a listing that the token cannot read is empty. Its hint tells it from one that has no items.
+std::string_view hidden_listing_reason(const net::HttpResponse& answer) {
+  const std::string_view hint = answer.headers.get("X-Mesh-Hint").value_or("");
+  return (answer.status == 200 || answer.status == 404) && hint.starts_with("Permission denied") ? hint : std::string_view();
+}
+
+bool is_successful_response(const net::HttpResponse& answer) { return answer.status / 100 == 2 && hidden_listing_reason(answer).empty(); }
+
 Error refusal(const net::HttpResponse& answer, std::string_view path) {
+  if (const std::string_view reason = hidden_listing_reason(answer); !reason.empty()) return error(Code::Denied, "{}", printable(reason));
   std::string text = first_line(answer.body);
   if (text.empty()) text = fmt::format("{} ({})", net::reason_phrase(answer.status), answer.status);
   if (const auto hint = answer.headers.get("X-Mesh-Hint")) text += ": " + printable(*hint);
@@ -104,7 +113,7 @@ Result<std::unique_ptr<Client>> Client::make(const ClientOptions& options) {
 
 Result<net::HttpResponse> Client::call(net::HttpMethod method, std::string_view path, Bytes body) {
   MESH_TRY(answer, send(method, path, std::move(body), nullptr));
-  if (answer.status / 100 == 2) return answer;
+  if (is_successful_response(answer)) return answer;
   error_body_ = answer.body;
   return refusal(answer, path);
 }
@@ -117,7 +126,7 @@ Result<net::HttpResponse> Client::fetch(std::string_view path, UniqueFunction<St
     if (taken.ok()) taken = take(piece);
   });
   if (!answer.ok()) return std::move(answer).error();
-  if (answer->status / 100 != 2) {
+  if (!is_successful_response(*answer)) {
     answer->body = std::move(front);
     return refusal(*answer, path);
   }
@@ -127,7 +136,7 @@ Result<net::HttpResponse> Client::fetch(std::string_view path, UniqueFunction<St
 
 std::unique_ptr<net::Http1Call> Client::begin(net::HttpMethod method, std::string_view path, Duration timeout, Done done) {
   return start(method, path, {}, timeout, nullptr, [path = std::string(path), done = std::move(done)](Result<net::HttpResponse> answer) mutable {
-    if (answer.ok() && answer->status / 100 != 2) answer = refusal(*answer, path);
+    if (answer.ok() && !is_successful_response(*answer)) answer = refusal(*answer, path);
     done(std::move(answer));
   });
 }

@@ -46,10 +46,13 @@ std::string holder_of(const Bearer& bearer, const ApiCaller& caller) {
 // Strangers who fail cannot turn the files over: they have kLogBurst lines a second.
 void write_audit_line(LogSink* sink, const AuditLine& line, const net::HttpResponse& response) {
   static constinit LogSite strangers(__FILE__, __LINE__);
-  if (!line.always && response.status != 403 && !response.headers.get(kSecretsHeader)) return;
+  // A listing that the token cannot read is empty instead of denied, and has the reason in its hint.
+  const std::string_view why = response.status == 403 ? std::string_view(response.body)  // other errors quote the request's body
+                                                      : response.headers.get("X-Mesh-Hint").value_or("");
+  const bool denied = response.status == 403 || !why.empty();
+  if (!line.always && !denied && !response.headers.get(kSecretsHeader)) return;
   std::uint64_t left_out = 0;
-  if (!line.known && response.status >= 400 && !strangers.admit(duration_cast<seconds>(mono_now().time_since_epoch()).count(), left_out)) return;
-  const std::string_view why = response.status == 403 ? std::string_view(response.body) : "";  // other errors quote the request's body
+  if (!line.known && (denied || response.status >= 400) && !strangers.admit(duration_cast<seconds>(mono_now().time_since_epoch()).count(), left_out)) return;
 #define MESH_AUDIT_FIELDS                                                                                              \
   {"method", line.method}, {"path", line.path}, {"query", line.query}, {"status", response.status}, {"by", line.by}, {"from", line.from}, \
   {"body_sha256", line.body_hash}, {"why", why}, {"left_out", left_out}

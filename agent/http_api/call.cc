@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include "agent/http_api/hidden_listing.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/read_headers.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
+#include "base/text/utf8.h"
 #include "model/acl/permit.h"
 #include "model/rpc/entry_level.h"
 #include "model/rpc/protocol.h"
@@ -16,6 +18,7 @@ namespace {
 
 constexpr Duration kBlockingSlack = seconds(15);  // beyond the wait, before a blocking read is given up
 constexpr std::size_t kErrorBytesMax = 8192;
+constexpr std::size_t kHintHeaderBytesMax = 2048;  // reverse proxies limit the size of headers
 
 // Consul's: clients retry on 500 and on nothing else, so whatever may pass by itself is 500.
 int status_of(Code code) {
@@ -91,6 +94,11 @@ bool Call::permits(const model::Need& need) {
   return permitted.ok();
 }
 
+void Call::set_hint(std::string_view text) {
+  hint_ = net::trim_spaces(cut_text(text, kHintHeaderBytesMax));
+  std::ranges::replace_if(hint_, [](unsigned char c) { return c < ' ' || c == 0x7f; }, '?');
+}
+
 Result<JsonValue> Call::any_json_body() const {
   return parse_json(request_.body, {.size_max = kBodyBytesMax, .values_max = kBodyValuesMax}).context("body");
 }
@@ -112,6 +120,7 @@ MonoTime Call::deadline(Duration from_now) const { return std::min(parts_.loop.n
 void Call::reply(net::HttpResponse response) {
   CHECK(exchange_ != nullptr, "a call answered twice");
   if (!is_forwarded()) add_policy_header(response, view_->catalog);
+  if (!hint_.empty()) response.headers.add("X-Mesh-Hint", hint_);
   responder_ != nullptr ? responder_->reply(std::move(response)) : exchange_->reply(std::move(response));
   exchange_.reset();
 }
@@ -119,6 +128,7 @@ void Call::reply(net::HttpResponse response) {
 void Call::send(net::HttpResponse headers, net::SharedBytes body) {
   CHECK(exchange_ != nullptr, "a call answered twice");
   if (!is_forwarded()) add_policy_header(headers, view_->catalog);
+  if (!hint_.empty()) headers.headers.add("X-Mesh-Hint", hint_);
   if (responder_ == nullptr) return send_body(parts_.loop, parts_.responses, take_exchange(), std::move(headers), std::move(body));
   responder_->send(std::move(headers), body);
   exchange_.reset();
@@ -289,24 +299,41 @@ static void run_server_read(std::unique_ptr<Call> call, std::optional<Duration> 
     // A blocking query must not deliver data with a default token that was removed while it waited.
     if (uses_default && call->caller().token != call->parts().access.tokens.for_anybody)
       return call->fail(error(Code::Unavailable, "the agent's default token changed; retry the request"));
-    if (!encoded.ok()) return call->fail(encoded.error());
-    then(std::move(call), std::move(*encoded));
+    then(std::move(call), std::move(encoded), slot);
   });
   if (id) open.set_on_closed([&servers, id] { servers.cancel(*id); });
 }
 
 void read_from_servers(std::unique_ptr<Call> call, std::optional<Duration> wait, StartRead start,
                        UniqueFunction<void(std::unique_ptr<Call>, Bytes&&)> then) {
-  run_server_read(std::move(call), wait, std::move(start), std::move(then));
+  run_server_read(std::move(call), wait, std::move(start),
+                  [then = std::move(then)](std::unique_ptr<Call> done, Result<Bytes>&& encoded, const FairQuota::Slot&) mutable {
+                    encoded.ok() ? then(std::move(done), std::move(*encoded)) : done->fail(encoded.error());
+                  });
 }
 
 void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then, RenderStored render) {
-  if (const Status may = check_permissions(*call, request); !may.ok()) return call->fail(may.error());
+  const bool listing = is_listing(request);
+  const Status may = check_permissions(*call, request);
+  if (!may.ok() && !listing) return call->fail(may.error());
+  if (!listing && call->rights().refused()) call->set_hint("Permission denied: " + call->rights().refusal());  // a transaction omits results
+  const auto wait = request.min_index != 0 ? std::optional(request.wait) : std::nullopt;
+  // A client that loses its permission while it waits gets the empty listing immediately.
+  const bool stays_hidden = wait && (!may.ok() || request.min_index == kHiddenListingIndex);
+  const MonoTime hidden_until = stays_hidden ? call->deadline(std::min(*wait, kHiddenListingWaitMax)) : MonoTime{};
+  // A server must confirm the denial, because an outdated catalog would turn data into an empty listing.
+  if (!may.ok()) request.min_index = 0;
   const auto start = [&request](ServerClient& servers, MonoTime deadline, ServerClient::Done<Bytes> done) {
     return servers.kv_read_encoded(request, deadline, std::move(done));
   };
-  const auto wait = request.min_index != 0 ? std::optional(request.wait) : std::nullopt;
-  run_server_read(std::move(call), wait, start, [then = std::move(then), render](std::unique_ptr<Call> done, Bytes&& encoded) mutable {
+  run_server_read(std::move(call), wait, start, [then = std::move(then), render, listing, hidden_until](
+                                                    std::unique_ptr<Call> done, Result<Bytes>&& outcome, const FairQuota::Slot& slot) mutable {
+    if (!outcome.ok() && listing && lacks_permission(outcome.error())) {
+      done->set_hint(outcome.error().message);
+      return respond_with_hidden_listing(std::move(done), hidden_until, slot, std::move(then));
+    }
+    if (!outcome.ok()) return done->fail(outcome.error());
+    Bytes& encoded = *outcome;
     KvRenderer& renderer = done->parts().mesh->kv;
     if (auto ticket = render == nullptr ? std::nullopt : renderer.reserve(*done, encoded.size()))
       return renderer.add(std::move(*ticket), std::move(done), std::move(encoded), render, std::move(then));

@@ -91,6 +91,7 @@ struct ApiParts {
   TokenStore* token_store = nullptr;   // likewise; null unless tokens persist
   RightsCache rights{};
   Transfers responses{loop};  // large bodies that are being sent
+  Transfers hidden_listings{loop};  // blocking queries; limited by `watches`
 };
 
 // A line of text without an end of line: there are clients that compare it as a whole.
@@ -135,6 +136,9 @@ class Call {
 
   // False: the caller lacks it and has been told; the call is over.
   [[nodiscard]] bool permits(const model::Need& need);
+
+  // Explains in the header X-Mesh-Hint why the response omits something.
+  void set_hint(std::string_view text);
 
   // fn is called if the client goes before it is answered; it may destroy the call.
   void set_on_closed(UniqueFunction<void()> fn) { exchange_->set_on_closed(std::move(fn)); }
@@ -183,6 +187,7 @@ class Call {
   model::Rights rights_;
   std::unique_ptr<net::HttpExchange> exchange_;
   std::unique_ptr<Responder> responder_;
+  std::string hint_;
   ServerClient* sibling_ = nullptr;
   MonoTime patience_end_ = kNever;
 };

@@ -4,7 +4,7 @@ agent_http_api_lib = static_library('agent_http_api',
   'line_stream.cc', 'parameters.cc', 'v1/queries.cc', 'read_headers.cc', 'reading.cc', 'routes.cc', 'v1/sessions.cc', 'v1/shapes.cc',
   'shared_reads.cc', 'v1/status.cc', 'target.cc', 'v1/txn.cc', 'sites.cc', 'mesh/parts.cc', 'mesh/ui_sessions.cc',
   'remote/sibling_responses.cc', 'remote/siblings.cc', 'remote/read_forwarder.cc', 'remote/read_server.cc', 'kv_renderer.cc',
-  'render_queue.cc', 'responder.cc',
+  'render_queue.cc', 'responder.cc', 'hidden_listing.cc',
   cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, gossip, model, net], kwargs: hot)
 agent_http_api_cold_lib = static_library('agent_http_api_cold',
   'mesh/canaries.cc', 'token_secrets.cc',

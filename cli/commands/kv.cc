@@ -30,7 +30,7 @@ Status list_keys(Invocation& run) {
   MESH_TRY(client, run.client());
   const std::string prefix = run.argument_count() > 0 ? run.argument(0) : std::string();
   const auto found = client->get_json(key_path(prefix) + "?keys");
-  if (!found.ok() && found.error().code == Code::NotFound)
+  if (found.ok() ? found->items().empty() : found.error().code == Code::NotFound)
     return error(Code::NotFound, "there is no key{}", prefix.empty() ? std::string() : fmt::format(" with the prefix '{}'", prefix));
   if (!found.ok()) return found.error();
   const JsonValue& keys = *found;

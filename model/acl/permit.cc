@@ -50,8 +50,8 @@ class Permit {
   }
 
   // Every operation is decided by the state before the first: what an earlier one makes was permitted by that one.
-  // tree: of which keys below it get-tree needs the right; the results of a command are not filtered.
-  Status operator()(const TxnCommand& body, Need::Of tree = Need::Of::All) {
+  // The results of a command are not filtered, so its get-tree needs the whole tree.
+  Status operator()(const TxnCommand& body, bool is_read = false) {
     MESH_TRY_STATUS(check_shape(body));
     const auto of_catalog = std::count_if(body.ops.begin(), body.ops.end(), [](const TxnOp& op) { return op.row.node.has_value(); });
     for (const TxnOp& op : body.ops) {
@@ -59,9 +59,15 @@ class Permit {
       if (known != nullptr && !same_name(known->name, op.row.node->name) && of_catalog > 1)
         return error(Code::Invalid, "a transaction that renames a node cannot contain other catalog operations");
       const auto command = write_of(op);
-      MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op, tree));
+      if (is_read && hides(op)) continue;
+      MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op, is_read ? Need::Of::Some : Need::Of::All));
     }
     return {};
+  }
+
+  bool hides(const TxnOp& op) {
+    const bool gets = op.verb == TxnVerb::Get || op.verb == TxnVerb::GetOrEmpty || op.verb == TxnVerb::GetTree;
+    return gets && !read(op, Need::Of::Some).ok();
   }
 
   Status operator()(const SessionCreateCommand& body) {
@@ -158,10 +164,12 @@ class Permit {
 Status permit(Rights& rights, const Catalog& catalog, const Command& command) { return visit_body(command, Permit(rights, catalog)); }
 
 Status permit(Rights& rights, const Catalog& catalog, const KvReadRequest& request) {
-  if (request.subject == KvSubject::Txn) return Permit(rights, catalog)(request.txn, Need::Of::Some);
+  if (request.subject == KvSubject::Txn) return Permit(rights, catalog)(request.txn, /*is_read=*/true);
   if (request.subject != KvSubject::Keys) return rights.require({AclResource::Session, AclAccess::Read, {}, Need::Of::Some});
   return rights.require({AclResource::Key, AclAccess::Read, request.key, request.recurse || request.keys_only ? Need::Of::Some : Need::Of::Name});
 }
+
+bool hides_result(Rights& rights, const Catalog& catalog, const TxnOp& op) { return Permit(rights, catalog).hides(op); }
 
 Status check_bootstrap(const Catalog& catalog) {
   if (catalog.cluster() != nullptr && catalog.cluster()->bootstrap_open) return {};

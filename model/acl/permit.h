@@ -13,6 +13,10 @@ namespace mesh::model {
 // Denied: a key that may not be read, or a list of which nothing may. Each row of a list is decided by itself.
 [[nodiscard]] Status permit(Rights& rights, const Catalog& catalog, const KvReadRequest& request);
 
+// Whether a read-only transaction skips this operation, because the token may read nothing that it could return.
+// permit() accepts such an operation, and notes the refusal in `rights`. REQUIRES a good shape.
+[[nodiscard]] bool hides_result(Rights& rights, const Catalog& catalog, const TxnOp& op);
+
 // Denied, in Consul's words: the cluster has had a token.
 [[nodiscard]] Status check_bootstrap(const Catalog& catalog);
 // To see or change an entry: that of its service, or of the mesh.

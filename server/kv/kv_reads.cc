@@ -82,6 +82,21 @@ Result<std::vector<model::Session>> sessions_of(const State& state, const model:
   return out;
 }
 
+// A hidden operation does not run, because its errors would reveal what exists.
+model::TxnOutcome run_visible_ops(const State& state, const model::TxnCommand& txn, model::Rights& rights) {
+  model::TxnCommand visible;
+  std::vector<std::uint32_t> positions;
+  for (std::uint32_t i = 0; i < txn.ops.size(); ++i) {
+    if (model::hides_result(rights, state.catalog(), txn.ops[i])) continue;
+    visible.ops.push_back(txn.ops[i]);
+    positions.push_back(i);
+  }
+  Transaction dropped(state, {.index = state.catalog().index(), .time = {}, .random = {}});
+  model::TxnOutcome outcome = *apply(dropped, visible)->txn;
+  for (model::TxnError& failure : outcome.errors) failure.op_index = positions[failure.op_index];
+  return outcome;
+}
+
 }  // namespace
 
 // One parked read.
@@ -149,15 +164,13 @@ Result<model::KvReadResponse> KvReads::answer(const model::KvReadRequest& reques
   response.index = index_for(request);
   if (request.subject == model::KvSubject::Txn) {
     if (!model::only_reads(request.txn)) return error(Code::Invalid, "a read-only transaction cannot contain writes");
-    Transaction dropped(state_(), {.index = state_().catalog().index(), .time = {}, .random = {}});
-    response.txn = *apply(dropped, request.txn)->txn;
+    response.txn = run_visible_ops(state_(), request.txn, rights);
     std::erase_if(response.txn.rows, [&](const model::TxnRow& row) { return row.kv && hidden(row.kv->key); });
   } else if (is_of_sessions(request)) {
     MESH_TRY(sessions, sessions_of(state_(), request, rights));
     response.sessions = std::move(sessions);
   } else if (request.keys_only) {
-    response.keys = kv.keys(request.key, request.separator);
-    std::erase_if(response.keys, hidden);
+    response.keys = kv.keys(request.key, request.separator, hidden);
     std::size_t bytes = 0;
     for (const Bytes& key : response.keys) bytes += key.size() + kEntryOverhead;
     MESH_TRY_STATUS(check_size(bytes, request));

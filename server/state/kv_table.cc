@@ -75,12 +75,12 @@ std::vector<const KvRow*> KvTable::list(ByteView prefix, std::size_t most) const
   return out;
 }
 
-std::vector<std::string> KvTable::keys(ByteView prefix, ByteView separator) const {
+std::vector<std::string> KvTable::keys(ByteView prefix, ByteView separator, UniqueFunction<bool(ByteView)> hidden) const {
   std::vector<std::string> out;
   each(prefix, [&](const KvRow& row) {
     const std::size_t at = separator.empty() ? Bytes::npos : row.key().find(separator, prefix.size());
     const ByteView shown = at == Bytes::npos ? row.key() : row.key().substr(0, at + separator.size());
-    if (out.empty() || out.back() != shown) out.emplace_back(shown);
+    if ((out.empty() || out.back() != shown) && !(hidden && hidden(row.key()))) out.emplace_back(shown);
     return true;
   });
   return out;

@@ -11,6 +11,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/function.h"
 #include "base/persistent_map.h"
 #include "base/persistent_set.h"
 #include "model/kv/kv.h"
@@ -40,7 +41,8 @@ class KvTable {
   // In order of key; every entry whose key begins with `prefix`, at most `most`.
   [[nodiscard]] std::vector<const KvRow*> list(ByteView prefix, std::size_t most = SIZE_MAX) const;
   // The keys with `prefix`, cut behind the first `separator` after it (empty: never), each result once.
-  [[nodiscard]] std::vector<std::string> keys(ByteView prefix, ByteView separator) const;
+  // A key that is `hidden` does not count, so a folder appears only if it has another one.
+  [[nodiscard]] std::vector<std::string> keys(ByteView prefix, ByteView separator, UniqueFunction<bool(ByteView)> hidden = nullptr) const;
   [[nodiscard]] std::uint64_t index_of(ByteView key) const;
   [[nodiscard]] std::uint64_t index_below(ByteView prefix) const;
   // The keys that a session has locked, in order; at most `most`.

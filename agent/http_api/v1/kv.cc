@@ -70,7 +70,9 @@ std::size_t json_bytes(const model::KvReadResponse& answer) {
 void answer_read(Call& call, model::KvReadResponse answer) {
   if (call.refuse_if_full(json_bytes(answer))) return;
   net::HttpResponse response;
-  if (answer.entries.empty() && answer.keys.empty()) {
+  const bool empty = answer.entries.empty() && answer.keys.empty();
+  if (empty) answer.filtered = false;  // it would reveal that hidden keys exist
+  if (empty && !(call.target().flag("keys") && call.argument(0).empty())) {  // as in Consul, the root always has a list
     response.status = 404;
   } else if (call.target().flag("raw") && !call.target().flag("recurse") && !answer.entries.empty()) {
     response = raw_value(answer);

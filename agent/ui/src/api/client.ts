@@ -65,6 +65,10 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   }).catch(() => {
     throw new ApiError(0, "The agent is not responding.");
   });
+  // A listing that the token cannot read is empty, with the reason in this header, which has UTF-8 bytes.
+  const hint = response.headers.get("X-Mesh-Hint") ?? "";
+  if (hint.startsWith("Permission denied"))
+    throw new ApiError(403, new TextDecoder().decode(Uint8Array.from(hint, (char) => char.charCodeAt(0))));
   if (response.ok || response.status === options.accept) return response;
   const message = (await response.text()).trim();
   if (secret && secret === token.value && message.startsWith("ACL not found")) {
