@@ -8,6 +8,7 @@
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
 #include "daemon/host_config.h"
+#include "model/kv/kv.h"
 #include "net/host/resolv_conf.h"
 #include "net/loop/loop_call.h"
 

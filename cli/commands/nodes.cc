@@ -50,8 +50,8 @@ Status health(Invocation& run) {
   Table table({"STATUS", "NODE", "SERVICE", "CHECK", "OUTPUT"});
   table.order_on_terminal(RowOrder::WorstFirst);
   for (const JsonValue& check : list.items())
-    table.add({cell(check, "Status"), cell(check, "Node"), cell(check, "ServiceName"), cell(check, "Name"),
-               cell(check, "Output")});
+    table.add({cell(check, "Status"), cell(check, "Node"), cell(check, "ServiceName"),
+               cell(check, cell(check, "Name").empty() ? "CheckID" : "Name"), cell(check, "Output")});
   run.show(list, table.text());
   return {};
 }

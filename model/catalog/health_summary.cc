@@ -33,7 +33,7 @@ void add_failing_checks(HealthSummary& summary, const Catalog& catalog, Rights& 
       continue;
     if (++summary.failing_total > kSummaryChecksMax) continue;
     summary.failing.push_back({node->name, check->service_name, check->service_id, check->check_id,
-                               check->name, status,
+                               check->name.empty() ? check->check_id : check->name, status,
                                std::string(cut_text(check->output, kSummaryOutputBytesMax))});
   }
 }

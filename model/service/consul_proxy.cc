@@ -67,16 +67,16 @@ bool has_proxy_field_type(std::string_view name, const JsonValue& value) {
 }
 
 // Omits unknown and empty fields. The JSON parser bounds the depth.
-JsonValue canonical_proxy(const JsonValue& object) {
+JsonValue canonical_proxy(const JsonValue& object, const std::string& upstream_type = {}) {
   JsonMembers out;
   for (const std::string_view name : kProxyFieldNames) {
     const JsonValue& value = member_spelled(object, name);
     if (!has_proxy_field_type(name, value)) {
       const bool is_upstream = member_spelled(object, "DestinationName").is_string();
-      if (name == "DestinationType" && is_upstream) out.emplace_back(name, JsonValue(std::string("service")));
+      if (name == "DestinationType" && is_upstream) out.emplace_back(name, JsonValue(upstream_type));
     } else if (value.is_list()) {
       JsonList items;
-      std::ranges::transform(value.items(), std::back_inserter(items), canonical_proxy);
+      for (const JsonValue& item : value.items()) items.push_back(canonical_proxy(item, upstream_type));
       out.emplace_back(name, JsonValue(std::move(items)));
     } else {
       out.emplace_back(name, value.is_object() && name != "Config" ? canonical_proxy(value) : value);
@@ -94,8 +94,9 @@ JsonValue parsed_or_null(std::string_view text) {
 
 }  // namespace
 
-void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition) {
-  definition.proxy.json = object_text(canonical_proxy(member_spelled(service, "Proxy")));
+void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition, Owner owner) {
+  const std::string upstream_type = owner == Owner::Agent ? "service" : "";
+  definition.proxy.json = object_text(canonical_proxy(member_spelled(service, "Proxy"), upstream_type));
   // The definition is saved to disk, where a downgraded agent may read it.
   for (Upstream& one : definition.upstreams) one.datacenter = stored_datacenter(one.datacenter, one.peer);
   if (!definition.connect.sidecar) return;
@@ -103,7 +104,8 @@ void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition) 
     one.datacenter = stored_datacenter(one.datacenter, one.peer);
   const JsonValue& sidecar = member_spelled(member_spelled(service, "Connect"), "SidecarService");
   definition.connect.sidecar->json = object_text(sidecar);
-  definition.connect.sidecar->proxy.json = object_text(canonical_proxy(member_spelled(sidecar, "Proxy")));
+  definition.connect.sidecar->proxy.json =
+      object_text(canonical_proxy(member_spelled(sidecar, "Proxy"), upstream_type));
 }
 
 void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {

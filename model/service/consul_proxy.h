@@ -11,7 +11,8 @@ namespace mesh::model {
 inline constexpr std::uint16_t kSidecarPortMin = 21000;  // as in Consul
 
 // Copies the Proxy and SidecarService objects of `service`, from which the definition was read.
-void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition);
+// As in Consul, only an agent gives upstreams a default DestinationType.
+void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition, Owner owner);
 
 // Writes every registered field, with Consul's spelling and defaults.
 void write_proxy(JsonWriter& out, const ServiceProxy& proxy);

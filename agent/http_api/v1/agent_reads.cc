@@ -14,10 +14,6 @@
 namespace mesh::agent {
 namespace {
 
-// Whose API this is. Clients compare it with what they need (Nomad places no service below 1.8.0); of meshd they know
-// nothing.
-constexpr std::string_view kConsulVersion = "1.21.0";
-
 bool is_server(const AgentView& view) {
   const model::NodeId& id = view.local.node().id;
   return view.catalog.server_on(id) != nullptr ||

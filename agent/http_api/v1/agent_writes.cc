@@ -82,7 +82,7 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   if (!definition.ok()) return call->fail(definition.error());
   if (!call->permits(to_write(model::AclResource::Service, definition->name))) return;
   if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind))) return;
-  model::retain_proxy_json(call->json_body().value(), *definition);
+  model::retain_proxy_json(call->json_body().value(), *definition, model::Owner::Agent);
   if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
   const auto checks = model::checks_of(*definition);

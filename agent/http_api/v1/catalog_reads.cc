@@ -85,7 +85,7 @@ void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, c
   write_gateway_pair(out, gateway, service.name);
   write_text(out, "Protocol", enum_text(listener.protocol));
   write_unsigned(out, "Port", listener.port);
-  write_tags(out, "Hosts", service.hosts);
+  if (!service.hosts.empty()) write_tags(out, "Hosts", service.hosts);
   out.end_object();
 }
 

@@ -11,7 +11,6 @@ namespace mesh::agent {
 namespace {
 
 Status complete_check(model::Check& check) {
-  if (check.name.empty()) check.name = check.check_id;
   if (check.check_id.empty()) check.check_id = check.name;
   if (check.check_id.empty()) return error(Code::Invalid, "CheckID, Name: one of them is required");
   return {};
@@ -80,7 +79,7 @@ void write_from(std::unique_ptr<Call> call) {
   if constexpr (std::is_same_v<Body, CatalogRegistration>) {
     const JsonValue json = call->json_body().value();
     for (const auto& [name, value] : json.members())
-      if (body->service && same_spelling(name, "Service")) model::retain_proxy_json(value, *body->service);
+      if (body->service && same_spelling(name, "Service")) model::retain_proxy_json(value, *body->service, model::Owner::Catalog);
   }
   auto command = command_of(std::move(body).value(), call->view().datacenter);
   if (!command.ok()) return call->fail(command.error());

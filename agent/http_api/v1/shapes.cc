@@ -154,9 +154,11 @@ void write_member(JsonWriter& out, const Member& member, std::string_view datace
   write_number(out, "Port", member.port);
   out.key("Tags");
   out.begin_object();
-  write_text(out, "build", member.version.empty() ? version() : std::string_view(member.version));
+  const std::string_view release = member.version.empty() ? version() : std::string_view(member.version);
+  write_text(out, "build", fmt::format("{}:meshd-{}", kConsulVersion, release));  // Nomad requires VERSION:REVISION
   write_text(out, "dc", datacenter);
   write_text(out, "id", member.node_id);
+  write_text(out, "meshd_version", release);
   write_text(out, "role", member.server ? "consul" : "node");  // as clients know them
   write_text(out, "segment", "");
   write_text(out, "vsn", "2");

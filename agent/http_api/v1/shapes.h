@@ -78,6 +78,10 @@ void write_local_check(JsonWriter& out, const LocalState& local, const model::Ch
 void write_health_entry(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer = {});
 // The flat object of catalog/service.
 void write_catalog_service(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer = {});
+// Whose API this is. Clients compare it with what they need (Nomad places no service below 1.8.0); of meshd they know
+// nothing.
+inline constexpr std::string_view kConsulVersion = "1.21.0";
+
 // An entry of agent/members.
 void write_member(JsonWriter& out, const Member& member, std::string_view datacenter);
 // What the catalog says of a node as such an entry, for agents that do not gossip.

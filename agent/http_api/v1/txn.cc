@@ -23,7 +23,7 @@ Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVer
   MESH_TRY(definition, from_request_json<model::ServiceDefinition>(json, {.allow_idle = true}));
   const auto faults = verb == model::TxnVerb::Set || verb == model::TxnVerb::Cas ? model::service_definition_faults(definition) : std::vector<std::string>();
   if (!faults.empty()) return error(Code::Invalid, "Service: {}", faults.front());
-  model::retain_proxy_json(json, definition);
+  model::retain_proxy_json(json, definition, model::Owner::Catalog);
   return model::instance_of(definition, {});
 }
 
@@ -85,13 +85,33 @@ const model::ServiceInstance* instance_checked(const model::Catalog& catalog, co
   return catalog.instance(check.node_id, check.service_id);
 }
 
+// Consul returns a transaction's rows as they are stored, with null for these collections if they are empty.
+void write_with_null_collections(JsonWriter& out, std::string_view object) {
+  const auto json = parse_json(object, {.size_max = object.size()});
+  if (!json.ok()) return out.raw(object);
+  out.begin_object();
+  for (const auto& [name, value] : json->members()) {
+    const bool nullable = name == "TaggedAddresses" || name == "Meta" || name == "Tags" || name == "ServiceTags";
+    out.key(name);
+    nullable && value.items().empty() && value.members().empty() ? out.null() : write_json(out, value);
+  }
+  out.end_object();
+}
+
+std::string txn_catalog_json(const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
+  std::string text;
+  JsonWriter out(text);
+  if (row.service) write_instance(out, *row.service);
+  else if (row.check) write_check(out, *row.check, row.node.value_or(model::Node{}).name, instance_checked(catalog, outcome, *row.check));
+  else write_node(out, row.node.value_or(model::Node{}));
+  return text;
+}
+
 void write_txn_row(JsonWriter& out, const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
   out.begin_object();
   out.key(row.kv ? "KV" : row.service ? "Service" : row.check ? "Check" : "Node");
   if (row.kv) write_json(out, *row.kv);
-  else if (row.service) write_instance(out, *row.service);
-  else if (row.check) write_check(out, *row.check, row.node.value_or(model::Node{}).name, instance_checked(catalog, outcome, *row.check));
-  else write_node(out, row.node.value_or(model::Node{}));
+  else write_with_null_collections(out, txn_catalog_json(catalog, outcome, row));
   out.end_object();
 }
 

@@ -107,7 +107,7 @@ export interface Instance {
 export interface Member {
   Name: string;
   Status: number;
-  Tags: { build?: string };
+  Tags: { meshd_version?: string };
 }
 
 export interface Rates {

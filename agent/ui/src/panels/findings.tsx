@@ -22,7 +22,7 @@ export const Checks = ({ checks }: { checks: Check[] }) => (
             )}
             <NodeLink name={check.Node} />
           </span>
-          <span class="note right">{check.Name}</span>
+          <span class="note right">{check.Name || check.CheckID}</span>
         </div>
         <pre class="output">{check.Output || "(no output reported)"}</pre>
       </li>

@@ -34,7 +34,7 @@ export function NodesScreen() {
   const { q, status } = useParams();
   const summary = useSummary("nodes");
   const members = useMembers();
-  const version = (row: Counts) => members?.get(row.Name)?.Tags.build ?? NONE;
+  const version = (row: Counts) => members?.get(row.Name)?.Tags.meshd_version ?? NONE;
   const gossip = (row: Counts) => gossipState(members?.get(row.Name));
   return (
     <Page

@@ -12,10 +12,11 @@ std::string long_key() { return fmt::format("{:k<513}", ""); }
 
 std::vector<model::Command> writes_of(const std::string& key) {
   const model::KvEntry entry{.key = key};
-  return {model::make_command(kv_command(KvOp::Set, key)), model::make_command(kv_command(KvOp::Cas, key)),
-          model::make_command(kv_command(KvOp::Lock, key)),
-          model::make_command(model::TxnCommand{.ops = {{.verb = model::TxnVerb::Set, .row = {.kv = entry}}}}),
-          model::make_command(model::MigrateCommand{.keys = {entry}})};
+  return {
+      model::make_command(kv_command(KvOp::Set, key)), model::make_command(kv_command(KvOp::Cas, key)),
+      model::make_command(kv_command(KvOp::Lock, key)),
+      model::make_command(model::TxnCommand{.ops = {{.verb = model::TxnVerb::Set, .row = {.kv = entry}}}}),
+      model::make_command(model::MigrateCommand{.keys = {entry}})};
 }
 
 std::string message_of(const Status& status) { return status.ok() ? "" : status.error().message; }
@@ -53,8 +54,9 @@ TEST_CASE("a command with a key of more than 512 bytes needs level 4") {
     commands.push_back(model::make_command(kv_command(KvOp::DeleteTree, key)));
     for (const model::Command& command : commands) {
       EXPECT_EQ(command.level == 4, key == long_key());
-      EXPECT_EQ(message_of(check_long_key_write(pinned.state(), command)).starts_with("a key exceeds 512 bytes"),
-                key == long_key());
+      EXPECT_EQ(
+          message_of(check_long_key_write(pinned.state(), command)).starts_with("a key exceeds 512 bytes"),
+          key == long_key());
     }
   }
 }

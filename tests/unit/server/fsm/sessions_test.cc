@@ -1,6 +1,7 @@
 // Sessions and locks in the state machine, and what a leader counts down for them.
 #include <map>
 
+#include "raft/options.h"
 #include "server/fsm/apply.h"
 #include "server/kv/session_timers.h"
 #include "tests/test.h"
