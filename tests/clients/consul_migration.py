@@ -206,7 +206,7 @@ class ConsulMigration:
 
     def expect_untouched(self):
         expect("No migration" in self.ctl("migrate", "status"), "the migration began")
-        expect(Http(self.new.socket).call("GET", "/v1/kv/?keys")[0] == 404, "keys were written")
+        expect(Http(self.new.socket).call("GET", "/v1/kv/?recurse")[0] == 404, "keys were written")
 
     def plan(self):
         plan = json.loads(self.ctl("migrate", "plan", "--json"))

@@ -71,14 +71,15 @@ class Nomad(Family):
         program = shutil.copy(find("nomad"), self.folder)
         os.mkdir(self.path("data"))
         shutil.chown(self.path("data"), "nobody")
-        self.start("nomad", [program, "agent", "-dev", "-log-level=info", f"-data-dir={self.path('data', 'nomad')}",
-                             "-config", self.write("agent.hcl", self.configuration)], user="nobody")
+        return self.start("nomad", [program, "agent", "-dev", "-log-level=info", f"-data-dir={self.path('data', 'nomad')}",
+                                    "-config", self.write("agent.hcl", self.configuration)], user="nobody")
 
     def registers_itself(self):
-        self.start_agent()
+        agent = self.start_agent()
         becomes("its healthy services", lambda: (len(self.healthy("nomad")), len(self.healthy("nomad-client"))), (3, 1))
         node = Http("127.0.0.1:4646").json("/v1/nodes")[0]["ID"]
         same(Http("127.0.0.1:4646").json(f"/v1/node/{node}")["Attributes"].get("unique.consul.name"), NODE)
+        same([line for line in agent.log_text().splitlines() if "upgrade Consul" in line], [])
         return "server and client are healthy services, and it knows the agent"
 
     def runs_a_job(self):

@@ -31,7 +31,7 @@ class RemoteDatacenter(Prometheus):
         has(self.consul("kv put -datacenter west other x", status=1), "Permission denied")
         has(self.consul("kv put -datacenter north shop/sale on", status=1), "No path to datacenter")
         self.consul("kv delete -datacenter west -recurse shop/")
-        same(self.api("GET", "/v1/kv/?keys"), None)
+        same(self.api("GET", "/v1/kv/?keys"), [])
         return "put, get and delete in west, within the peering's role"
 
     def finds_targets(self):

@@ -100,11 +100,34 @@ PROXIES = [
     story("it can be deregistered alone", put("", "agent/service/deregister/shop-sidecar-proxy"),
           get("", "agent/services", {"shop": dict, "shop-sidecar-proxy": ABSENT})),
 ]
+UNTYPED = {"Upstreams": [{"DestinationName": "db", "LocalBindPort": 9192}]}
+EMPTY_FIELDS = [
+    put("", "catalog/register", external("bare", Service={"Service": "untyped", "Proxy": UNTYPED},
+                                         Check={"CheckID": "nameless"})),
+    get("the catalog adds no upstream type", "catalog/service/untyped",
+        [{"ServiceProxy": {"Upstreams": [{"DestinationType": ""}]}}]),
+    story("an agent does", put("", REGISTER, {"Name": "typed", "Proxy": UNTYPED}),
+          get("", "agent/service/typed", {"Proxy": {"Upstreams": [{"DestinationType": "service"}]}})),
+    get("a check gets no name", "health/node/bare", [{"CheckID": "nameless", "Name": ""}]),
+    put("a transaction returns null for empty collections", "txn",
+        [{"Node": {"Verb": "get", "Node": {"Node": "bare"}}},
+         {"Service": {"Verb": "get", "Node": "bare", "Service": {"ID": "untyped"}}},
+         {"Check": {"Verb": "get", "Check": {"Node": "bare", "CheckID": "nameless"}}}],
+        {"Results": [{"Node": {"Address": "192.0.2.1", "TaggedAddresses": None, "Meta": None}},
+                     {"Service": {"Tags": None, "Meta": None}}, {"Check": {"Name": "", "ServiceTags": None}}]}),
+    story("an ingress service without hosts",
+          put("", "config", {"Kind": "ingress-gateway", "Name": "door",
+                             "Listeners": [{"Port": 8081, "Services": [{"Name": "untyped"}]}]}),
+          get("", "catalog/gateway-services/door", [{"Port": 8081, "Hosts": ABSENT}])),
+]
 AGENT = [
     get("DebugConfig has addresses and ports", "agent/self", {
         "Member": {"Addr": Keep("own"), "Port": Keep("gossip")},
         "DebugConfig": {"SerfAdvertiseAddrLAN": "tcp://@own:@gossip", "HTTPPort": lambda port: port > 0,
                         "HTTPSPort": -1, "DNSAddrs": [Text("^tcp://"), Text("^udp://")]}}),
+    get("the build tag has Consul's version and form, which Nomad checks", "agent/self", {
+        "Config": {"Version": Keep("version")},
+        "Member": {"Tags": {"meshd_version": Keep("release"), "build": "@version:meshd-@release"}}}),
     put("joining a member succeeds", "agent/join/@own:@gossip"),
     put("joining it on another port fails", "agent/join/@own:9", status=500),
     *[story(f"a gossip key of {size} bytes", post("", "operator/keyring", {"Key": b64("k" * size)}),
@@ -134,4 +157,4 @@ ERRORS = [
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("allow")
     agent = Host(suite, "a", 2).join(server)
-    suite.run(agent.holding("@root"), [*NODES, *SERVERS, *PROXIES, *AGENT, *ERRORS])
+    suite.run(agent.holding("@root"), [*NODES, *SERVERS, *PROXIES, *EMPTY_FIELDS, *AGENT, *ERRORS])

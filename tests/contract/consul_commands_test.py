@@ -31,7 +31,7 @@ def keys():
                                              ("[{'key': 'a'}]", "double quotes"),
                                              ('[{"key": "a"', "truncated"),
                                              ("app/color:blue", "only the JSON list")])],
-        get("a rejected file writes nothing", "kv/?keys", status=404),
+        get("a rejected file writes nothing", "kv/?keys", []),
         ctl("import", f"kv import {file('all', ENTRIES)}", "imported 304 keys\n"),
         ctl("export returns the same entries", "kv export app/ --json", ENTRIES),
         story("import under a prefix", ctl("", f"kv import {file('one', ENTRIES[5:6])} --prefix copy"),

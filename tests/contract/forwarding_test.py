@@ -58,6 +58,7 @@ def keys(pair):
         blocks("a watch", "kv/app/a?dc=west&raw", [on(pair.west, put("", "kv/app/a", "two"))], "two"),
         put("the largest value", "kv/big/a?dc=west", "x" * 512 * 1024, True),
         get("", "kv/big/?dc=west&recurse", [{"Key": "big/a"}]),
+        put("the longest key", f"kv/{'big/':k<8192}?dc=west", "x", True),
         delete("", "kv/big/?dc=west&recurse", True),
         put("", "txn?dc=west", [{"KV": {"Verb": "set", "Key": "other", "Value": b64("t")}}]),
         put("", "txn?dc=west", [{"KV": {"Verb": "get", "Key": "other"}}],
@@ -68,6 +69,8 @@ def keys(pair):
 TOKENS = [
     get("the role limits a management token", "kv/private/a?dc=west", Text("role 'guest'"), 403),
     get("the role filters lists", "kv/?dc=west&keys", ["app/a", "other"]),
+    get("a prefix that the role hides is empty", "kv/private/?dc=west&keys", "", 404,
+        headers={"x-mesh-hint": Text("role 'guest'")}),
     get("no token means anonymous", "kv/app/a?dc=west", Text("anonymous token lacks"), 403, token=""),
     get("west's secrets are unknown here", "kv/app/a?dc=west", Text("ACL not found"), 403, token="@west"),
     token("near", APP_RULES, Datacenters=["dc1"]),

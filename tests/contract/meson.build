@@ -5,6 +5,7 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     'forwarding', 'peering',
     'consul_merge', 'fail_closed', 'migration',
     'consul_api', 'consul_commands',
+    'key_access',
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)

@@ -69,6 +69,7 @@ PEERED = [
 ]
 UNSUPPORTED = {
     "512 KiB": key("large", "x" * (512 * 1024 + 1), 5),
+    "8192 bytes": key("k" * 8193, "x", 5),
     "legacy": token(111, "legacy", Rules='key "app/" { policy = "deny" }'),
     "ExpirationTime": token(112, "odd", ExpirationTime="unreadable"),
 }
@@ -230,7 +231,7 @@ with Suite() as suite:
         ctl("a file saved by Consul", f"migrate plan --json {SAVED_BY_CONSUL}",
             {"Counts": {"key": 1, "token": 2, "policy": 1, "intention": 1, "entry": 2, "node": 1}}),
         story("nothing was written", get("", "mesh/migration", {"Phase": "none"}),
-              get("", "connect/intentions", [dict]), get("", "kv/?keys", status=404)),
+              get("", "connect/intentions", [dict]), get("", "kv/?keys", [])),
         get("the rows need acl:write", "mesh/migration/rows", status=403, token="anonymous"),
         put("", "mesh/migration/rows", "junk", status=400),
 
@@ -288,4 +289,6 @@ with Suite() as suite:
     suite.run(pinned.socket, [
         migrate("below level 4, DialedDirectly gets a note", "import", DIRECT, Text("not copied until")),
         migrate("and is not a difference", "verify", DIRECT, Text("No differences")),
+        migrate("below level 4, a long key is unsupported", "import", snapshot([key("k" * 513, "x", 5)]),
+                Text("exceeds 512 bytes; first upgrade all servers"), 1),
     ])

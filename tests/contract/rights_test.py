@@ -112,13 +112,14 @@ SERVICES = [
         ("take it in the catalog", "PUT catalog/register", {**WEB_ON_SEEN, "Service": {"ID": "db", "Service": "web"}}),
         ("take it by a transaction", "PUT txn", [{"Service": {"Verb": "set", "Node": "seen", "Service": {"ID": "db", "Service": "web"}}}]),
         ("delete it by a transaction", "PUT txn", [{"Service": {"Verb": "delete", "Node": "seen", "Service": {"ID": "db", "Service": "web"}}}]),
-        ("read it by a transaction", "PUT txn", [{"Service": {"Verb": "get", "Node": "seen", "Service": {"ID": "db", "Service": "web"}}}]),
         ("take the check of db", "PUT catalog/register", {**WEB_ON_SEEN, "Check": {"Name": "db-up", "ServiceID": "web"}}),
         ("be the proxy of db", "PUT agent/service/register", {"Name": "web", **PROXY_OF_DB}),
         ("be that in the catalog", "PUT catalog/register", {**WEB_ON_SEEN, "Service": {"Service": "web", **PROXY_OF_DB}}),
         ("move a node", "PUT catalog/register", {**WEB_ON_SEEN, "SkipNodeUpdate": False, "Address": "10.6.6.6"}),
         ("say who may call it", "PUT connect/intentions/exact?source=y&destination=web", {"Action": "allow"}),
         ("say it by an entry", "PUT config", {"Kind": "service-intentions", "Name": "web", "Sources": [{"Name": "y", "Action": "allow"}]}))],
+    holder(rule("service", "web", "write") + rule("node_prefix", "", "read"), "PUT txn",
+           [{"Service": {"Verb": "get", "Node": "seen", "Service": {"ID": "db", "Service": "web"}}}], {"Results": []}),
     holder(rule("service", "web", "write"), "PUT agent/service/register", {"Name": "web", "Check": {"CheckID": "service:db", "TTL": "1h"}}, str, 403),
 ]
 
@@ -137,14 +138,15 @@ INTENTIONS = [
 INGRESS = {"Kind": "ingress-gateway", "Name": "edge", "Listeners": [{"Port": 8080, "Protocol": "http", "Services": [{"Name": "web"}]}]}
 OTHERS = [
     needs("node", "new", "write", "PUT catalog/register", {"Node": "new", "Address": "10.0.0.7"}),
-    needs("node", "new", "read", "PUT txn", [{"Node": {"Verb": "get", "Node": {"Node": "new"}}}]),
+    *[holder(rule("node", name, "read"), "PUT txn", [{"Node": {"Verb": "get", "Node": {"Node": "new"}}}], {"Results": results})
+      for name, results in (("new", [dict]), ("unrelated", []))],
     needs("node", "new", "write", "PUT txn", [{"Check": {"Verb": "set", "Check": {"Node": "new", "CheckID": "c", "Name": "c"}}}]),
     needs("node", "new", "write", "PUT catalog/deregister", {"Node": "new"}),
     needs("node", "s", "write", "PUT agent/check/register", {"Name": "disk", "TTL": "1h", "Status": "passing"}),
     needs("node", "s", "write", "PUT agent/check/pass/disk"),
     needs("node", "s", "write", "PUT agent/maintenance?enable=false"),
     needs("key", "web/a", "read", "GET kv/web/a"),
-    needs("key", "web/a", "read", "PUT txn", [kv("get", "web/a")]),
+    *[holder(rule("key", name, "read"), "PUT txn", [kv("get", "web/a")], {"Results": results}) for name, results in (("web/a", [dict]), ("unrelated", []))],
     needs("key", "web/a", "read", "PUT txn", [kv("check-not-exists", "web/a")], 409),
     *[needs("key", "web/a", "write", request, body) for request, body in (
         ("PUT kv/web/a", "1"), ("PUT kv/web/a?acquire=@seen", "1"), ("DELETE kv/web/a", None), ("PUT txn", [kv("set", "web/a")]))],

@@ -132,7 +132,7 @@ TEST_CASE("a token without rights changes nothing and learns nothing, by any rou
   at.put_token("none", "");
   const std::uint64_t revision = at.local.revision();
   const std::map<std::string_view, std::string> arguments{{":kind", "service-defaults"}, {":node", "host-a"}, {":state", "any"}};
-  const std::map<std::string_view, std::string> bodies{{"/v1/txn", R"([{"KV":{"Verb":"get","Key":"web"}}])"}, {"/v1/config", R"({"Kind":"service-defaults","Name":"web"})"},
+  const std::map<std::string_view, std::string> bodies{{"/v1/txn", R"([{"KV":{"Verb":"check-index","Key":"web"}}])"}, {"/v1/config", R"({"Kind":"service-defaults","Name":"web"})"},
                                                       {"/v1/mesh/preview", R"({"DeleteIntentions":[{"SourceName":"web","DestinationName":"db"}]})"},
                                                       {"/v1/catalog/register", R"({"Node":"n","Address":"a"})"}, {"/v1/agent/check/register", R"({"Name":"c","TTL":"9s"})"}};
   for (const Route& route : routes()) {
@@ -160,7 +160,9 @@ TEST_CASE("a token without rights changes nothing and learns nothing, by any rou
     REQUIRE(route.access == Access::Rows);
     for (const char* secret : {"web", "db", "host-"}) EXPECT(answer.body.find(secret) == std::string::npos);
   }
-  EXPECT((at.commands.empty() && at.kv_reads.empty() && at.user_events.empty() && at.local.revision() == revision));
+  EXPECT((at.commands.empty() && at.user_events.empty() && at.local.revision() == revision));
+  // The servers decide on listings.
+  for (const model::KvReadRequest& read : at.kv_reads) EXPECT((read.subject != model::KvSubject::Keys && read.txn.ops.empty() && read.token == "none"));
 }
 
 TEST_CASE("a list has what the token may read and says that there is more; a reader that waits loses what its token loses") {
