@@ -47,6 +47,7 @@ FAMILIES = {
     "differential": "consul_differential.ConsulDifferential",
     "migration": "consul_migration.ConsulMigration",
     "vault": "vault_pair.Vault",
+    "vault-migration": "vault_migration.VaultMigration",
     "nomad": "nomad_job.Nomad",
     "nomad-identity": "nomad_identity.NomadIdentity",
     "opentofu": "opentofu_provider.OpentofuProvider",

@@ -12,6 +12,10 @@ agent_prefix "" { policy = "read" }
 session_prefix "" { policy = "write" }
 """
 FIRST, SECOND = 8200, 8210
+# Version 2 of the KV engine encrypts each segment, so this path becomes a key of over 1 KiB.
+DEEP_PATH = ("business-units/retail-banking/teams/payments-platform/environments/production/regions/"
+             "eu-west-1/databases/postgres-primary/service-accounts/reconciliation-batch-credentials")
+DEEP_SECRET = {"password": "correct horse"}
 
 
 class Vault(Family):
@@ -23,9 +27,12 @@ class Vault(Family):
         expect(status in (200, 204), f"{method} {path} gave {status}: {answer[:300]!r}")
         return json.loads(answer or "null")
 
-    def start_server(self, port):
+    def backends(self):
         consul = {"consul": {"address": AGENT, "token": self.secret}}
-        configuration = {"storage": consul, "service_registration": consul, "disable_mlock": True, "api_addr": f"http://127.0.0.1:{port}",
+        return {"storage": consul, "service_registration": consul}
+
+    def start_server(self, port):
+        configuration = {**self.backends(), "disable_mlock": True, "api_addr": f"http://127.0.0.1:{port}",
                          "listener": {"tcp": {"address": f"127.0.0.1:{port}", "tls_disable": True}}}
         server = self.start(f"vault-{port}", [find("vault"), "server", "-config", self.write(f"{port}.json", configuration)])
         becomes("a sealed server", lambda: self.call(port, "GET", "sys/seal-status")["sealed"], True)
@@ -57,6 +64,22 @@ class Vault(Family):
         same(self.call(FIRST, "LIST", "shop")["data"]["keys"], ["db", "deep/"])
         return "written, deleted, listed"
 
+    def read_deep_secret(self, port):
+        becomes("the deep secret", lambda: self.call(port, "GET", f"deep/data/{DEEP_PATH}")["data"]["data"], DEEP_SECRET)
+        segments = DEEP_PATH.split("/")
+        for depth, name in enumerate(segments, 1):
+            listed = self.call(port, "LIST", "/".join(["deep/metadata", *segments[:depth - 1]]))["data"]["keys"]
+            same(listed, [name if depth == len(segments) else name + "/"])
+        return f"read, and listed at each of {len(segments)} levels"
+
+    def keeps_deep_secrets(self):
+        self.call(FIRST, "POST", "sys/mounts/deep", {"type": "kv", "options": {"version": "2"}})
+        becomes("the new engine", lambda: bool(self.call(FIRST, "GET", "deep/config")), True)
+        for path in (DEEP_PATH, DEEP_PATH + "-old"):
+            self.call(FIRST, "PUT", f"deep/data/{path}", {"data": DEEP_SECRET})
+        self.call(FIRST, "DELETE", f"deep/metadata/{DEEP_PATH}-old")
+        return self.read_deep_secret(FIRST)
+
     def signs_the_mesh_ca(self):
         self.call(FIRST, "POST", "sys/mounts/pki", {"type": "pki", "config": {"max_lease_ttl": "87600h"}})
         root = self.call(FIRST, "POST", "pki/root/generate/internal", {"common_name": "root", "ttl": "87600h"})
@@ -71,7 +94,9 @@ class Vault(Family):
         self.first.stop(seconds=SECONDS_MAX)
         self.wait_for_roles([SECOND], [])
         becomes("the secret", lambda: self.call(SECOND, "GET", "shop/db")["data"], {"word": "db" * 1000})
+        self.read_deep_secret(SECOND)
         return "it has the lock, the name and the secrets"
 
     def steps(self):
-        return [self.starts, self.keeps_secrets, self.signs_the_mesh_ca, self.standby_takes_over, self.nothing_refused]
+        return [self.starts, self.keeps_secrets, self.keeps_deep_secrets, self.signs_the_mesh_ca, self.standby_takes_over,
+                self.nothing_refused]

@@ -50,7 +50,7 @@ def long_keys(root):
                        ctl("", f"kv delete {LONGEST}"), ctl("", "kv import @folder/keys"),
                        ctl("", f"kv get {LONGEST}", "a\n"))),
         story("a snapshot", on(root, ctl("", "snapshot save @folder/state")), delete("", f"kv/{FOLDER}?recurse"),
-              on(root, ctl("", "snapshot restore @folder/state --yes")), get("", f"kv/{LONGEST}?raw", "a")),
+              on(root, ctl("", "snapshot restore @folder/state")), get("", f"kv/{LONGEST}?raw", "a")),
         token("deep", f'key "{LONGEST}" {{ policy = "read" }}'),
         get("a rule names it", f"kv/{LONGEST}?raw", "a", token="@deep"),
         put("a denial abbreviates it", f"kv/{LONGEST}", "b", Text(r"^.{1,500} key:write KEY$"), 403,

@@ -211,8 +211,8 @@ class PartialReads:
                                                "Service": {"ID": service_id, "Service": "mine", "Port": 80}})
             expect(got == status, f"replacing {service_id}: {got}")
         read = [{"Check": {"Verb": "get", "Check": {"Node": "far-8", "CheckID": "theirs"}}}]
-        write = {"Service": {"Verb": "set", "Node": "far-8", "Service": {"ID": "mine", "Service": "mine", "Port": 80}}}
-        expect(put("/v1/txn", [write, *read]) == 403, "a transaction read a hidden check")
+        results = response(self.agent, "/v1/txn", self.narrow, "PUT", read)[2]["Results"]
+        expect(results == [], f"a transaction read a hidden check: {results}")
         expect("v1" in str(self.compare("/v1/txn", self.admin, "PUT", read)), "the check has no tags")
         for service_id, status in [("mine", 200), ("theirs", 403)]:
             got = put("/v1/agent/service/register",

@@ -7,6 +7,7 @@ from federation_features import FederationFeatures
 from fleet_features import FleetFeatures
 from harness import expect
 from http_features import HttpFeatures
+from key_features import KeyFeatures
 from manager import Manager
 from mesh_api_features import MeshApiFeatures
 from mixed_mesh import MixedMesh
@@ -30,6 +31,7 @@ class From01(MixedMesh):
                 MeshApiFeatures(self).mesh_api_with_released_servers, self.other_servers,
                 self.first_agent, self.tls_versions, self.compare_data, *HttpFeatures(self).steps(),
                 EntryFeatures(self).new_entries_with_released_agents, *FleetFeatures(self).steps(),
+                KeyFeatures(self).long_keys_with_released_agents,
                 MeshApiFeatures(self).remote_diagnostics_need_opt_in,
                 MeshApiFeatures(self).relay_with_released_agents,
                 ReplicationFeatures(self).subscriptions_with_released_agents,
@@ -57,6 +59,7 @@ class From01(MixedMesh):
         for leader in (self.servers[1], self.server):
             self.make_leader(leader)
             EntryFeatures(self).new_entries_need_level_4()
+            KeyFeatures(self).long_keys_need_level_4()
             for words in (("default", "allow", "--yes"), ("deny", "node/*", "web")):
                 error = rejected(self.server, "intentions", *words)
                 expect("command level 3" in error, error)

@@ -12,6 +12,7 @@ from entry_features import EntryFeatures
 from harness import expect
 from hosts import Load
 from http_features import HttpFeatures
+from key_features import KeyFeatures
 from manager import Adopted
 from mixed_mesh import MixedMesh
 from secret_features import SecretFeatures
@@ -34,6 +35,7 @@ class From02(MixedMesh):
         self.west, self.newcomer = self.spares[2:4]
         self.entries = EntryFeatures(self)
         self.readable = SecretFeatures(self)
+        self.keys = KeyFeatures(self)
         for host in self.hosts:
             self.install(host, old)
 
@@ -46,11 +48,13 @@ class From02(MixedMesh):
                 self.upgrade_the_servers, self.servers_cannot_roll_back,
                 self.readable.readable_secrets_with_a_released_agent,
                 self.released_agent_reads_the_history, self.first_agent,
+                self.keys.long_keys_with_released_agents,
                 self.entries.new_entries_with_released_agents, self.compare_data,
                 *HttpFeatures(self).steps(), self.released_host_joins_and_restarts_offline,
                 self.agents_can_still_roll_back, self.released_process_follows_policy_while_draining,
                 # A new field makes draining gateways of the release close the connection to the peer.
                 self.other_hosts, self.stop_load, self.entries.new_entries_work, self.compare_data,
+                self.keys.long_keys_work, self.keys.long_keys_after_a_downgrade,
                 self.restore_with_released_agents, self.policy_survives_a_full_disk]
 
     @staticmethod
@@ -121,6 +125,8 @@ class From02(MixedMesh):
         for leader in (self.servers[1], self.server):
             self.make_leader(leader)
             self.entries.new_entries_need_level_4()
+            self.keys.long_keys_need_level_4()
+            self.keys.hidden_listings_are_empty()
             self.stop_writes()
             self.expect_equal_hashes()
             self.write_through(self.agent)
