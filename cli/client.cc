@@ -164,6 +164,7 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
                           [&answer](Result<net::HttpResponse> result) { answer = std::move(result); });
   loop_->run_until([&answer] { return answer.has_value(); }, timeout_ + seconds(1));
   answered_ = answer && answer->ok();
+  last_status_ = answered_ ? (*answer)->status : 0;
   if (method == net::HttpMethod::Get) ++reads_, last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
   if (!answer) return slow(agent_, timeout_);
   if (!answer->ok() && answer->error().code == Code::Timeout) return slow(agent_, timeout_);

@@ -55,6 +55,8 @@ class Client {
   [[nodiscard]] bool answered() const { return answered_; }
   // The complete body of the last error response to call(), whose error holds only the first line.
   [[nodiscard]] const std::string& error_body() const { return error_body_; }
+  // The HTTP status of the last call() or fetch(); 0 without a response.
+  [[nodiscard]] int last_status() const { return last_status_; }
 
   // For commands that do several things at a time: the same as call(), while somebody runs loop(). `done` fires once, later;
   // destroying the result cancels.
@@ -95,6 +97,7 @@ class Client {
   std::string token_;
   std::string datacenter_;
   bool answered_ = false;
+  int last_status_ = 0;
   std::string error_body_;
   std::string last_read_;  // path of the last GET
   std::string last_index_;

@@ -91,7 +91,8 @@ Status acquire(Client& client, Lock& lock, std::optional<Duration> patience) {
       answer = client.call(net::HttpMethod::Put, take);
     }
     if (answer.ok() && answer->body.starts_with("true")) return {};
-    if (!answer.ok() && is_final(answer.error())) return answer.error();
+    const bool key_too_long = client.last_status() == 414 || client.last_status() == 501;  // 501: for older hosts
+    if (!answer.ok() && (key_too_long || is_final(answer.error()))) return answer.error();
     const Duration left = patience ? *patience - (client.loop().now() - begun) : kWaitSlice;
     if (left <= Duration::zero()) return error(Code::Timeout, "could not acquire the lock on '{}' within {}", lock.key, format_duration(*patience));
     const Status waited = answer.ok() ? wait_for_change(client, lock.key, std::min(kWaitSlice, left)) : Status(answer.error());

@@ -24,12 +24,14 @@ def kv(verb, key):
 
 
 def save(name, kept):
-    return Case(f"save {name}", lambda agent: write(f"{agent.kept['folder']}/{name}", agent.kept[kept], 0o600))
+    return Case(f"save {name}",
+                lambda agent: write(f"{agent.kept['folder']}/{name}", agent.kept[kept], 0o600))
 
 
 def hidden(permission):
     """The same headers, whatever is stored."""
-    return {"x-mesh-hint": Text(f"^Permission denied.*'{permission}'"), "x-consul-index": "1", FILTERED: ABSENT}
+    return {"x-mesh-hint": Text(f"^Permission denied.*'{permission}'"), "x-consul-index": "1",
+            FILTERED: ABSENT}
 
 
 def long_keys(root):
@@ -46,10 +48,11 @@ def long_keys(root):
               soon(put("", f"kv/{LONGEST}?acquire=@second", "a", True)),
               put("", f"kv/{LONGEST}?release=@second", "a", True)),
         on(root, ctl("meshctl lock", f"lock {FOLDER[:-1]} -- echo locked", "locked\n")),
-        on(root, story("export and import", ctl("", "kv export deep/", Keep("export")), save("keys", "export"),
-                       ctl("", f"kv delete {LONGEST}"), ctl("", "kv import @folder/keys"),
-                       ctl("", f"kv get {LONGEST}", "a\n"))),
-        story("a snapshot", on(root, ctl("", "snapshot save @folder/state")), delete("", f"kv/{FOLDER}?recurse"),
+        on(root, story("export and import", ctl("", "kv export deep/", Keep("export")),
+                       save("keys", "export"), ctl("", f"kv delete {LONGEST}"),
+                       ctl("", "kv import @folder/keys"), ctl("", f"kv get {LONGEST}", "a\n"))),
+        story("a snapshot", on(root, ctl("", "snapshot save @folder/state")),
+              delete("", f"kv/{FOLDER}?recurse"),
               on(root, ctl("", "snapshot restore @folder/state")), get("", f"kv/{LONGEST}?raw", "a")),
         token("deep", f'key "{LONGEST}" {{ policy = "read" }}'),
         get("a rule names it", f"kv/{LONGEST}?raw", "a", token="@deep"),
@@ -75,7 +78,8 @@ def listings(root):
         token("state", STATE_RULES),
         *[get(f"{prefix[:20]}?{form} is hidden", f"kv/{prefix}?{form}", "", 404, headers=hidden("key:read"),
               token="@state")
-          for prefix in ("bank/", "none/", "tf/prod-env:", FOLDER) for form in ("recurse", "keys&separator=/")],
+          for prefix in ("bank/", "none/", "tf/prod-env:", FOLDER)
+          for form in ("recurse", "keys&separator=/")],
         *[get("a single key is denied, as in Consul", f"kv/{key}", Text("^Permission denied"), 403,
               token="@state") for key in ("bank/a", "bank/none")],
         get("the root always has a list", "kv/?keys", [], headers=hidden("key:read"), token=""),
@@ -112,4 +116,5 @@ def listings(root):
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("deny")
     client = Host(suite, "a", 2).join(server).holding("@root")
-    suite.run(client, [get("an empty store", "kv/?keys", []), *long_keys(server.socket), *listings(server.socket)])
+    suite.run(client, [get("an empty store", "kv/?keys", []),
+                       *long_keys(server.socket), *listings(server.socket)])

@@ -585,6 +585,23 @@ def narrow_token(shop, page):
     page.check_console(403)
 
 
+def long_and_hidden_keys(shop, page):
+    key = "deep/" + "é" * 4000
+    shop.api.put("/v1/txn", [{"KV": {"Verb": "set", "Key": key, "Value": "Zm91bmQ="}}])
+    rules = 'key_prefix "" { policy = "read" } key_prefix "privé/" { policy = "deny" }'
+    shop.api.put("/v1/acl/policy", {"Name": "most-keys", "Rules": rules})
+    token = json.loads(shop.api.put("/v1/acl/token", {"Policies": [{"Name": "most-keys"}]}))["SecretID"]
+    page.open("kv")
+    sign_out(page)
+    page.sign_in(token)
+    page.open(f"kv?prefix=deep/&key={key}", "found")
+    expect(page.run("return document.documentElement.scrollWidth <= innerWidth"), "the key widens the page")
+    page.open("kv?prefix=privé/", "lacks permission 'key:read' on \"privé/\"")
+    sign_out(page)
+    page.sign_in(shop.token)
+    page.check_console(403, 404)
+
+
 def sign_out(page):
     page.run("window.signedIn = true")
     page.click("Sign out")
@@ -734,7 +751,7 @@ GROUPS = {
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,
-                grants_and_the_default_action, narrow_token],
+                grants_and_the_default_action, narrow_token, long_and_hidden_keys],
     "incident": [*INCIDENT_STEPS, phone_layout, tabs_share_the_session],
     "accessibility": [accessibility],
 }
