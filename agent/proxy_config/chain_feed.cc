@@ -97,9 +97,14 @@ void ChainFeed::update_bound(const model::Catalog& catalog, proxy::ProxySnapshot
 
 bool ChainFeed::update_gateways(const model::Catalog& catalog, const std::set<std::string>& names,
                                 const ChainCache::Stale& stale) {
+  const std::uint64_t names_hash = catalog.table_hash(model::kTableNames);
+  const bool any_service_changed =
+      std::exchange(names_hash_, names_hash) != names_hash || stale.settings || !stale.services.empty();
   const std::size_t removed = std::erase_if(gateways_, [&](const auto& entry) {
     const Gateway& gateway = entry.second;
-    if (names.contains(entry.first) && !stale.affects_gateway(gateway.backends)) return false;
+    const bool is_stale = stale.affects_gateway(gateway.backends) ||
+                          (any_service_changed && gateway.backends.contains(std::string(model::kAnyService)));
+    if (names.contains(entry.first) && !is_stale) return false;
     for (const model::GatewayPort& port : gateway.ports)
       if (port.chain != nullptr) chains_.erase(port.leads_to);
     return true;

@@ -50,6 +50,7 @@ class ChainFeed {
   std::shared_ptr<const std::vector<proxy::ServiceBind>> binds_;
   std::shared_ptr<const std::vector<proxy::ServiceBind>> containers_;
   std::map<std::string, Gateway> gateways_;
+  std::uint64_t names_hash_ = 0;  // of the mesh names, on which a gateway with the service * depends
 
   proxy::ChainTable chains_;
   proxy::RequestLimitTable request_limits_;

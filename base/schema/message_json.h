@@ -17,6 +17,8 @@ struct FromJsonOptions {
   // Unknown fields that this function accepts are skipped, and their paths are added to `ignored`.
   bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
   std::vector<std::string>* ignored = nullptr;
+  // What to use instead of a rejected field, which is then "not supported". Empty: its name is unknown.
+  std::string_view (*replacement)(const MessageTable& table, std::string_view name) = nullptr;
 };
 
 void write_json_message(JsonWriter& out, const MessageTable& table, const void* message);

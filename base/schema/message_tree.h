@@ -41,6 +41,7 @@ struct TreeOptions {
   // the one namespace and the one partition that there are.
   bool allow_idle = false;
   bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
+  std::string_view (*replacement)(const MessageTable& table, std::string_view name) = nullptr;  // see FromJsonOptions
 };
 
 // Parts that do not depend on the syntax. `row_named`: null if unknown or hidden; alternatives of a JSON name are
@@ -106,7 +107,9 @@ class TreeReader {
         if (options_.may_ignore != nullptr && options_.may_ignore(table, name, view.value(i).text().value_or(""))) {
           if (ignored_.size() < kTreeFaultsMax) ignored_.push_back({view.name_mark(i), path_, {}, {}});
         } else if (options_.strict) {
-          fault(view.name_mark(i), "unknown name", unknown_name_hint(table, name, options_.snake_case));
+          const std::string_view remedy = options_.replacement == nullptr ? std::string_view() : options_.replacement(table, name);
+          if (remedy.empty()) fault(view.name_mark(i), "unknown name", unknown_name_hint(table, name, options_.snake_case));
+          else fault(view.name_mark(i), "not supported", std::string(remedy));
         }
         continue;
       }
@@ -125,6 +128,9 @@ class TreeReader {
     if (options_.may_ignore != nullptr && ignored_.size() < kTreeFaultsMax) ignored_.push_back(std::move(faults_.back()));
     faults_.pop_back();
   }
+
+  // Consul prints some durations in nanoseconds. A smaller number more likely means seconds or milliseconds.
+  [[nodiscard]] bool is_go_duration(std::int64_t number) const { return options_.allow_idle && (number == 0 || number >= 10'000'000); }
 
   static bool is_idle(std::string_view name, View value, const FieldRow* row) {
     const auto text = value.text();
@@ -196,7 +202,7 @@ class TreeReader {
       }
       case FieldKind::Double: return real(row, element, view);
       case FieldKind::Interval:
-        if (View::kNumbersAreNanoseconds && view.integer()) return number(row, element, view, view.integer());
+        if (view.integer() && (View::kNumbersAreNanoseconds || is_go_duration(*view.integer()))) return number(row, element, view, view.integer());
         break;
       default: break;
     }

@@ -98,16 +98,34 @@ YamlNode yaml_tree_of(const JsonValue& value, const MessageTable* table, bool is
   return node;
 }
 
+JsonValue json_tree_of(const YamlNode& node) {
+  JsonMembers members;
+  for (const YamlNode::Entry& entry : node.entries) members.emplace_back(entry.name, json_tree_of(entry.value));
+  if (node.kind == YamlNode::Kind::Map) return JsonValue(std::move(members));
+  JsonList items;
+  for (const YamlNode& item : node.items) items.push_back(json_tree_of(item));
+  if (node.kind == YamlNode::Kind::List) return JsonValue(std::move(items));
+  if (const auto flag = node.boolean()) return JsonValue(*flag);
+  if (const auto integer = node.integer()) return JsonValue(*integer);
+  if (const auto real = node.real()) return JsonValue(*real);
+  return node.kind == YamlNode::Kind::Null ? JsonValue() : JsonValue(node.scalar);
+}
+
 }  // namespace
 
 YamlNode yaml_from_json(const JsonValue& json, const MessageTable& table) { return yaml_tree_of(json, &table, false); }
+
+JsonValue json_from_yaml(YamlNode node, const MessageTable& table) {
+  if (node.from_hcl) shape_blocks(node, table);
+  return json_tree_of(node);
+}
 
 void read_yaml_message(const YamlNode& node, std::string_view file, const MessageTable& table, void* message,
                        std::vector<YamlFinding>& findings, const FromYamlOptions& options) {
   std::vector<TreeFault<YamlMark>> faults;
   YamlNode shaped = node.from_hcl ? node : YamlNode();
   shape_blocks(shaped, table);
-  TreeReader<YamlView> reader({.strict = true, .snake_case = true, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore}, faults);
+  TreeReader<YamlView> reader({.strict = true, .snake_case = true, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore, .replacement = options.replacement}, faults);
   reader.message(table, message, YamlView(node.from_hcl ? shaped : node));
   if (options.ignored != nullptr)
     for (const auto& field : reader.ignored())

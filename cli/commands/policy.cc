@@ -6,6 +6,7 @@
 #include "model/plan/config_entries.h"
 #include "cli/invocation.h"
 #include "model/policy/rule_source.h"
+#include "model/routing/entry_json.h"
 
 namespace mesh::cli {
 
@@ -29,6 +30,7 @@ Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kind
 
 Result<model::ConfigEntry> read_back(const JsonValue& entry) {
   MESH_TRY(read, read_response<model::ConfigEntry>(entry));
+  keep_written_form(read, entry);
   read.create_index = number_at(entry, "CreateIndex");
   read.modify_index = number_at(entry, "ModifyIndex");
   if (const JsonValue* status = entry.find("CanaryStatus")) {
@@ -101,7 +103,7 @@ Result<model::Catalog> present_sites(Client& client, const std::vector<model::In
 
 Status write_entry(Client& client, const model::ConfigEntry& entry) {
   const std::string name = model::config_name(entry.kind, entry.name);
-  MESH_TRY(answer, client.call(net::HttpMethod::Put, fmt::format("/v1/config?cas={}", entry.modify_index), to_json(entry)).context("while writing {}", name));
+  MESH_TRY(answer, client.call(net::HttpMethod::Put, fmt::format("/v1/config?cas={}", entry.modify_index), json_text(entry_json(entry))).context("while writing {}", name));
   if (const auto warning = answer.headers.get("X-Mesh-Warning")) print_warnings({fmt::format("{}: {}", name, *warning)});
   if (answer.body.starts_with("true")) return {};
   return error(Code::Conflict, "{} was modified concurrently; review it again with --diff", name);

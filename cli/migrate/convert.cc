@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <set>
 
 #include "base/schema/message_json.h"
 #include "base/text/time_text.h"
@@ -12,11 +13,13 @@
 #include "model/acl/login.h"
 #include "model/config/unsupported_fields.h"
 #include "model/names.h"
+#include "model/plan/config_entries.h"
 #include "model/policy/authorize.h"
 #include "model/policy/intention_check.h"
 #include "model/policy/rule_source.h"
 #include "model/policy/service_intentions.h"
-#include "model/routing/normalize_entry.h"
+#include "model/routing/entry_json.h"
+#include "model/routing/gateway.h"
 #include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
 
@@ -210,8 +213,30 @@ Result<model::Intention> convert_source(const JsonValue& entry_json, const JsonV
 void add_service_intentions(const JsonValue& json, Converted& out) {
   const JsonValue entry = json_without(json, {"Sources"});
   const std::string destination = string_at(json, "Name");
-  for (const JsonValue& source : json_at(json, "Sources").items())
-    add_intention(string_at(source, "Name"), destination, convert_source(entry, source), out);
+  std::uint64_t position = 0;
+  for (const JsonValue& source : json_at(json, "Sources").items()) {
+    Result<model::Intention> rule = convert_source(entry, source);
+    if (rule.ok()) rule->position = position += model::kSourcePositionGap;
+    add_intention(string_at(source, "Name"), destination, std::move(rule), out);
+  }
+}
+
+// Without these fields, a route or a plaintext listener is lost but nobody gains access. The rest of the
+// entry is copied, because it may have restrictions.
+JsonValue without_skippable_fields(JsonValue json, const std::string& name, Converted& out) {
+  const bool permissive = string_at(json, "MutualTLSMode") == "permissive";
+  const bool external = !string_at(json, "ExternalSNI").empty();
+  const bool destination = json_at(json, "Destination").is_object();
+  for (const auto& [field, is_set] :
+       {std::pair("MutualTLSMode", permissive), std::pair("ExternalSNI", external),
+        std::pair("Destination", destination)}) {
+    if (!is_set) continue;
+    out.report(MigrationSeverity::Unsupported, name,
+               fmt::format("{} is not supported, so the entry is copied without it; {}", field,
+                           model::entry_field_replacement(model::ConfigEntry::table(), field)));
+    json = json_without(json, {field});
+  }
+  return json;
 }
 
 void add_config_entry(const JsonValue& json, Converted& out) {
@@ -230,12 +255,8 @@ void add_config_entry(const JsonValue& json, Converted& out) {
   if (!model::config_kind(kind).ok())
     return out.report(MigrationSeverity::Unsupported, name, "the mesh has no entries of this kind");
   std::vector<std::string> ignored;
-  auto entry = from_json<model::ConfigEntry>(json_without(json, {"Status", "Hash"}),
-                                             {.refuse_unknown = true,
-                                              .allow_idle = true,
-                                              .may_ignore = model::is_inert_entry_field,
-                                              .ignored = &ignored});
-  if (entry.ok()) std::ranges::move(model::normalize_entry(*entry), std::back_inserter(ignored));
+  auto entry =
+      model::read_entry(without_skippable_fields(json_without(json, {"Status", "Hash"}), name, out), ignored);
   for (const std::string& field : ignored)
     out.report(MigrationSeverity::Note, name, field + " has no effect");
   if (kind == enum_text(model::ConfigKind::ExportedServices))
@@ -245,8 +266,48 @@ void add_config_entry(const JsonValue& json, Converted& out) {
   const std::string problem = entry.ok()
                                   ? fmt::format("{}", fmt::join(model::config_entry_faults(*entry), "; "))
                                   : entry.error().message;
-  problem.empty() ? out.add({.entry = std::move(*entry)})
-                  : out.report(MigrationSeverity::Blocker, name, problem);
+  // An ingress-gateway only opens listeners.
+  const bool can_skip = kind == enum_text(model::ConfigKind::IngressGateway);
+  problem.empty()
+      ? out.add({.entry = std::move(*entry)})
+      : out.report(can_skip ? MigrationSeverity::Unsupported : MigrationSeverity::Blocker, name, problem);
+}
+
+std::set<std::string> services_without_connect(const ConsulData& data) {
+  std::set<std::string> plain, connected;
+  for (const auto& [node_name, node] : data.nodes) {
+    for (const JsonValue& service : node.services) {
+      const std::string name = model::fold_name(string_at(service, "Service"));
+      if (json_at(json_at(service, "Connect"), "Native").boolean() == true) connected.insert(name);
+      connected.insert(model::fold_name(string_at(json_at(service, "Proxy"), "DestinationServiceName")));
+      if (string_at(service, "Kind").empty()) plain.insert(name);
+    }
+  }
+  std::erase_if(plain, [&connected](const std::string& name) { return connected.contains(name); });
+  return plain;
+}
+
+// In Consul, an ingress-gateway's `*` reaches only Connect services. In the mesh, every service is one.
+void skip_widening_wildcards(const ConsulData& data, Converted& out) {
+  std::vector<model::ConfigEntry> entries;
+  for (const auto& [name, item] : out.items)
+    if (item.entry) entries.push_back(*item.entry);
+  for (const model::ConfigEntry& gateway : entries) {
+    if (std::ranges::none_of(gateway.listeners, model::has_wildcard)) continue;
+    const model::Catalog catalog = catalog_of(entries, data.datacenter);
+    std::set<std::string> exposed;
+    for (const std::string& service : services_without_connect(data))
+      for (const model::GatewayListener& listener : gateway.listeners)
+        if (wildcard_covers(catalog, listener, service)) exposed.insert(service);
+    if (exposed.empty()) continue;
+    const std::string name = item_name({.entry = gateway});
+    out.items.erase(name);
+    out.report(
+        MigrationSeverity::Unsupported, name,
+        fmt::format("the service * would also expose {}, which Consul does not because they have no sidecar; "
+                    "list the services by name, or write the entry in the mesh if intentions protect these",
+                    fmt::join(exposed, ", ")));
+  }
 }
 
 void add_prepared_query(const JsonValue& json, Converted& out) {
@@ -303,6 +364,7 @@ void convert_rules(const ConsulData& data, WallTime now, Converted& out) {
   for (const JsonValue& json : data.intentions) add_legacy_intention(json, out);
   check_namespace_precedence(data.intentions, out);
   for (const JsonValue& json : data.entries) add_config_entry(json, out);
+  skip_widening_wildcards(data, out);
   for (const JsonValue& json : data.queries) add_prepared_query(json, out);
 }
 

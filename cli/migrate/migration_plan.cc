@@ -9,6 +9,8 @@
 #include "cli/migrate/acl_case.h"
 #include "cli/migrate/mirror.h"
 #include "model/names.h"
+#include "model/routing/entry_json.h"
+#include "model/routing/gateway.h"
 #include "model/routing/route_chain.h"
 #include "model/rpc/entry_level.h"
 
@@ -68,8 +70,10 @@ PresentItems present_items(const model::Catalog& mesh) {
 bool same_item(MigrationItem wanted, const MigrationItem& present) {
   if (wanted.node) wanted.node->node.id = {};
   if (wanted.intention) wanted.intention->id = present.intention->id;
+  if (wanted.intention) wanted.intention->position = present.intention->position;  // older clusters drop it
   if (wanted.entry) wanted.entry->private_key.clear();  // it cannot change unless the certificate does
   wanted.secret.clear();                                // its hash is compared
+  if (wanted.entry) return without_formatting(*wanted.entry) == without_formatting(*present.entry);
   return wanted == present;
 }
 
@@ -194,6 +198,8 @@ Status check_result(model::Catalog mesh, const std::vector<MigrationItem>& chang
     return error(Code::Invalid, "prepared queries are limited to {}", model::kQueriesMax);
   if (mesh.config_entries().size() > model::kConfigEntriesMax)
     return error(Code::Invalid, "configuration entries are limited to {}", model::kConfigEntriesMax);
+  if (entries_change && mesh.cluster()->level < model::kWaitingRoutesLevel)
+    MESH_TRY_STATUS(check_gateways(mesh, model::WaitingRoutes::Rejected));
   return entries_change ? model::check_chains(mesh) : Status();
 }
 

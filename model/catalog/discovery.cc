@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "model/names.h"
+#include "model/routing/gateway.h"
 
 namespace mesh::model {
 namespace {
@@ -71,8 +72,9 @@ std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery&
 }
 
 std::vector<InstanceView> ingress_instances_of(const Catalog& catalog, std::string_view service) {
-  const auto leads_there = [service](const GatewayListener& listener) {
-    return std::any_of(listener.services.begin(), listener.services.end(), [service](const IngressService& one) { return one.name == kAnyService || same_name(one.name, service); });
+  const auto leads_there = [&catalog, service](const GatewayListener& listener) {
+    return wildcard_covers(catalog, listener, service) ||
+           std::any_of(listener.services.begin(), listener.services.end(), [service](const IngressService& one) { return same_name(one.name, service); });
   };
   std::vector<InstanceView> all;
   for (const ConfigEntry* gateway : catalog.config_entries(ConfigKind::IngressGateway))

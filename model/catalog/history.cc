@@ -5,6 +5,7 @@
 #include "model/cluster/member.h"
 #include "model/acl/permit.h"
 #include "model/peering/history_records.h"
+#include "model/routing/entry_json.h"
 
 namespace mesh::model {
 
@@ -43,6 +44,10 @@ bool shows_import(const Rights& rights, const HistorySubject& subject) {
   return scoped.allows({AclResource::Service, AclAccess::Read, {}, Need::Of::All}) &&
          scoped.allows({AclResource::Node, AclAccess::Read, {}, Need::Of::All});
 }
+
+template <Message Row>
+void write_row_json(JsonWriter& out, const Row& row) { write_json(out, row); }
+void write_row_json(JsonWriter& out, const ConfigEntry& row) { write_json(out, entry_json(row)); }
 
 template <Message T, class Visitor>
 Status visit_decoded(ByteView bytes, const Visitor& visit) {
@@ -109,7 +114,7 @@ bool shows(Rights& rights, const HistoryEntry& entry, const HistorySubject& subj
 
 void write_history_row(JsonWriter& out, const Rights& rights, TableId table, const std::optional<Bytes>& row) {
   if (!row) return out.null();
-  CHECK(visit_history_row(table, *row, [&](const auto& decoded) { write_json(out, redacted(rights, decoded)); }).ok(), "undecodable row");
+  CHECK(visit_history_row(table, *row, [&](const auto& decoded) { write_row_json(out, redacted(rights, decoded)); }).ok(), "undecodable row");
 }
 
 std::string node_of_row(const Catalog& catalog, TableId table, ByteView key) {

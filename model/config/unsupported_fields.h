@@ -22,4 +22,8 @@ struct UnknownField {
 [[nodiscard]] bool is_inert_entry_field(const MessageTable& table, std::string_view name,
                                         std::string_view text);
 
+// What to use instead of an entry field that Consul has, but that is rejected here. Empty for any other name.
+// For the replacement option of from_json() and from_yaml().
+[[nodiscard]] std::string_view entry_field_replacement(const MessageTable& table, std::string_view name);
+
 }  // namespace mesh::model

@@ -5,9 +5,10 @@
 #include <set>
 
 #include "base/check.h"
-#include "base/schema/message_json.h"
 #include "model/names.h"
 #include "model/routing/chain_checker.h"
+#include "model/routing/entry_json.h"
+#include "model/routing/gateway.h"
 
 namespace mesh::model {
 namespace {
@@ -59,8 +60,9 @@ EntryChange change_of(const model::ConfigEntry* present, model::ConfigEntry want
   // A private key is never printed. It cannot change unless the certificate does.
   std::string private_key = std::exchange(wanted.private_key, {});
   if (present != nullptr) wanted.sealed_key = present->sealed_key;
-  const PolicyChange::Kind kind = present == nullptr ? PolicyChange::Kind::New : *present == wanted ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed;
-  const std::string before = present == nullptr ? "{}" : to_json(*present), after = to_json(wanted);
+  const ConfigEntry old = present == nullptr ? ConfigEntry() : without_formatting(*present), next = without_formatting(wanted);
+  const PolicyChange::Kind kind = present == nullptr ? PolicyChange::Kind::New : old == next ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed;
+  const std::string before = present == nullptr ? "{}" : json_text(entry_json(old)), after = json_text(entry_json(next));
   std::set<std::string> gone = top_fields(before);
   for (const std::string& field : top_fields(after)) gone.erase(field);
   gone.erase("CanaryStatus");  // maintained by the servers
@@ -108,11 +110,16 @@ Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<mo
   std::vector<EntryChange> out;
   model::ChainChecker chains;
   while (!wanted.empty()) {
-    const auto next = std::find_if(wanted.begin(), wanted.end(), [&](const model::ConfigEntry& entry) {
-      model::Catalog tried = now;
-      put(tried, entry);
-      return chains.check(tried).ok();
-    });
+    const auto first_valid = [&](bool routes_may_wait) {
+      return std::find_if(wanted.begin(), wanted.end(), [&](const model::ConfigEntry& entry) {
+        model::Catalog tried = now;
+        put(tried, entry);
+        return (routes_may_wait || waiting_route_warnings(tried, entry).empty()) && chains.check(tried).ok();
+      });
+    };
+    // A route that waits serves no requests, and clusters with older hosts reject it.
+    auto next = first_valid(false);
+    if (next == wanted.end()) next = first_valid(true);
     if (next == wanted.end())
       return error(Code::Invalid, "{} and the other entries cannot be written in any valid order; apply the "
                                   "additions first and the removals in a second step",

@@ -7,6 +7,7 @@
 #include "base/text/document.h"
 #include "model/plan/short_form.h"
 #include "model/config/unsupported_fields.h"
+#include "model/routing/entry_json.h"
 #include "model/routing/normalize_entry.h"
 #include "model/names.h"
 #include "model/policy/service_intentions.h"
@@ -43,12 +44,13 @@ class PolicyReader {
     if (kind == node.entries.end()) return add(node.mark, "an entry needs a kind, such as `kind: service-router`; a short-form "
                                                           "document contains only `services:`");
     if (kind->value.scalar == model::kServiceIntentions) {
-      if (const auto made = message<model::ServiceIntentions>(node)) take(node.mark, *made);
+      if (const auto made = message<model::ServiceIntentions>(node, {.allow_idle = true, .replacement = model::entry_field_replacement})) take(node.mark, *made);
     } else if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) {
       add(kind->value.mark, known.error().message);
-    } else if (auto made = message<model::ConfigEntry>(node, {.allow_idle = true, .may_ignore = model::is_inert_entry_field, .ignored = &out_.warnings})) {
+    } else if (auto made = message<model::ConfigEntry>(node, {.allow_idle = true, .may_ignore = model::is_inert_entry_field, .ignored = &out_.warnings, .replacement = model::entry_field_replacement})) {
       for (const std::string& field : model::normalize_entry(*made))
         out_.warnings.push_back(YamlFinding{file_, node.mark, field + " has no effect", {}}.to_string());
+      keep_written_form(*made, json_from_yaml(node, model::ConfigEntry::table()));
       take(node.mark, std::move(*made), out_.entries);
     }
   }
@@ -65,7 +67,7 @@ class PolicyReader {
 
   // None: what could not be read would be missed by the checks.
   template <class M>
-  std::optional<M> message(const YamlNode& node, const FromYamlOptions& options = {.allow_idle = true}) {
+  std::optional<M> message(const YamlNode& node, const FromYamlOptions& options) {
     const std::size_t found = findings_.size();
     M made = from_yaml<M>(node, file_, findings_, options);
     return findings_.size() == found ? std::optional(std::move(made)) : std::nullopt;
@@ -123,7 +125,9 @@ std::vector<model::ConfigEntry> whole_entries(const PolicyFile& file, const std:
     const auto before = present_one(entry);
     entry.create_index = before == present.end() ? ++next_index : before->create_index;
     entry.modify_index = before == present.end() ? 0 : before->modify_index;
-    if (before != present.end()) keep_canary_status(*before, entry);
+    if (before == present.end()) continue;
+    keep_canary_status(*before, entry);
+    if (before->numeric_durations) entry.numeric_durations = true;  // its Go client must still be able to read it
   }
   return out;
 }

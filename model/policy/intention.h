@@ -78,6 +78,7 @@ struct Permission {
   F(12, std::string, updated_by, "UpdatedBy", "who made it what it is, as a kernel and the servers know", kOutput | kOmitEmpty) \
   F(13, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty)      \
   F(14, std::optional<bool>, all_nodes, "AllNodes", "true: node/* is a wildcard; see is_inactive", kOmitEmpty) \
+  F(15, std::uint64_t, position, "Position", "orders the sources of service-intentions; 0: last", kHidden, kOptionalSince4) \
   F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \
   MESH_ROW_FIELDS(F)
 struct Intention {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 
 #include "model/policy/intention_check.h"
 #include "model/policy/rule_source.h"
@@ -47,7 +48,40 @@ std::optional<JwtRequirement> shared_jwt(const std::vector<const Intention*>& ru
   return shared ? (*first)->jwt : std::nullopt;
 }
 
+// Spreads the rules without a position between their neighbors. False if a gap is too small.
+bool fill_position_gaps(std::vector<Intention>& rules) {
+  std::uint64_t previous = 0;
+  for (auto rule = rules.begin(); rule != rules.end(); previous = (rule++)->position) {
+    if (rule->position != 0) continue;
+    const auto next = std::find_if(rule, rules.end(), [](const Intention& one) { return one.position != 0; });
+    const std::uint64_t step = next == rules.end() ? kSourcePositionGap : (next->position - previous) / static_cast<std::uint64_t>(next - rule + 1);
+    if (step == 0) return false;
+    for (; rule + 1 != next; ++rule) rule->position = previous += step;
+    rule->position = previous + step;
+  }
+  return true;
+}
+
 }  // namespace
+
+bool is_listed_before(const Intention& a, const Intention& b) {
+  const std::uint64_t first = a.position - 1, second = b.position - 1;  // 0 becomes the highest
+  return std::tie(b.precedence, first, a.id) < std::tie(a.precedence, second, b.id);
+}
+
+void assign_positions(std::vector<Intention>& rules, const std::vector<const Intention*>& stored) {
+  if (std::ranges::count(stored, nullptr) == 0) {
+    std::vector<const Intention*> listed = stored;
+    std::ranges::stable_sort(listed, [](const auto* a, const auto* b) { return a->precedence > b->precedence; });
+    if (std::ranges::is_sorted(listed, [](const auto* a, const auto* b) { return is_listed_before(*a, *b); })) return;
+  }
+  std::uint64_t highest = 0;
+  for (std::size_t i = 0; i < rules.size(); ++i)
+    if (stored[i] != nullptr && stored[i]->position > highest) rules[i].position = highest = stored[i]->position;
+  if (fill_position_gaps(rules)) return;
+  for (Intention& rule : rules) rule.position = 0;
+  fill_position_gaps(rules);
+}
 
 ServiceIntentions service_intentions_of(const std::vector<const Intention*>& rules) {
   ServiceIntentions out;

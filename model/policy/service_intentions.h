@@ -14,6 +14,7 @@
 namespace mesh::model {
 
 inline constexpr std::string_view kServiceIntentions = "service-intentions";
+inline constexpr std::uint64_t kSourcePositionGap = 1024;  // lets a later write insert a source without moving others
 
 #define MESH_INTENTION_SOURCE_FIELDS(F)                                                                      \
   F(1, std::string, name, "Name", "service that calls, * for any, node/NAME, or node/*")                     \
@@ -47,6 +48,12 @@ struct ServiceIntentions {
 
 // The rule that a source of the entry stands for. Invalid: what is wrong with it, with both names.
 [[nodiscard]] Result<Intention> intention_of(const ServiceIntentions& entry, const IntentionSource& source);
+
+// The order of an entry's sources: by precedence, then as they were written.
+[[nodiscard]] bool is_listed_before(const Intention& a, const Intention& b);
+// Sets the positions that list `rules` in this order, and reuses stored positions where they fit.
+// `stored` has the current version of each rule, or null. A write with position 0 keeps the stored one.
+void assign_positions(std::vector<Intention>& rules, const std::vector<const Intention*>& stored);
 
 // All rules for callers of one destination. REQUIRES at least one.
 [[nodiscard]] ServiceIntentions service_intentions_of(const std::vector<const Intention*>& rules);

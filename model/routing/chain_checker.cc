@@ -22,7 +22,6 @@ std::set<std::string> ChainChecker::routed_to_peers() const {
 
 bool ChainChecker::update(const Catalog& catalog) {
   std::vector<const ConfigEntry*> entries;
-  std::vector<const ConfigEntry*> http_routes;
   bool gateways_affected = false;
   for (const Bytes& key : affected_entries(catalog)) {
     forget(key);
@@ -30,9 +29,8 @@ bool ChainChecker::update(const Catalog& catalog) {
     gateways_affected = gateways_affected || defines_gateway_ports(kind);
     const ConfigEntry* entry = catalog.config_entry(kind, config_key_name(key));
     if (entry != nullptr) entries.push_back(entry);
-    if (entry != nullptr && kind == ConfigKind::HttpRoute) http_routes.push_back(entry);
   }
-  if (gateways_affected && !check_gateways(catalog, http_routes).ok()) return false;
+  if (gateways_affected && !check_gateways(catalog, WaitingRoutes::Allowed).ok()) return false;
   for (const ConfigEntry* entry : entries) {
     auto result = check_entry_chains(catalog, *entry);
     if (!result.ok()) return false;

@@ -12,6 +12,7 @@
 #include "base/text/time_text.h"
 #include "model/policy/authorize.h"
 #include "model/faults.h"
+#include "model/routing/entry_json.h"
 #include "model/routing/http_match.h"
 #include "model/service/selectors.h"
 
@@ -265,8 +266,8 @@ void resolver_faults(const ConfigEntry& entry, Faults& faults) {
   if (!known) faults.add("DefaultSubset {} is not in Subsets", entry.default_subset);
   const ServiceTarget& redirect = entry.redirect;
   service_faults("Redirect", redirect.service, redirect.service_subset, faults);
-  if (redirect != ServiceTarget{} && !(entry.subsets.empty() && entry.failover.empty() && entry.panic_threshold == 0))
-    faults.add("Redirect cannot be combined with Subsets, Failover or PanicThreshold: set them on the target service");
+  if (redirect != ServiceTarget{} && !(entry.failover.empty() && entry.panic_threshold == 0))
+    faults.add("Redirect cannot be combined with Failover or PanicThreshold: set them on the target service");
   if (entry.panic_threshold > kPercent) faults.add("PanicThreshold {} is not a valid percentage", entry.panic_threshold);
   for (const auto& [of, failover] : entry.failover) {
     const std::string at = fmt::format("Failover[{}]", of);
@@ -389,6 +390,7 @@ std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
     faults.add("the entry takes {} bytes; the limit is {}", bytes, kConfigEntryBytesMax);
     return faults.take();  // the rest would cost too much to look at
   }
+  written_form_faults(entry, faults);
   faults.at_most("Routes", entry.routes.size(), kRoutesMax);
   for (std::size_t i = 0; i < std::min(entry.routes.size(), kRoutesMax); ++i) route_faults(fmt::format("Routes[{}]", i), entry.routes[i], faults);
   // Fields of other kinds are validated too. The conditions keep the released order of the messages.

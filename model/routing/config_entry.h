@@ -347,6 +347,8 @@ struct ProxyConfig {
   F(127, ListOf<SamenessMember>, members, "Members", "sameness-group only, in failover order", kOmitEmpty, kWithLevel3, only_in(ConfigKind::SamenessGroup)) \
   F(128, bool, include_local, "IncludeLocal", "this cluster is the first member", kOmitEmpty, kWithLevel3, only_in(ConfigKind::SamenessGroup)) \
   F(129, bool, default_for_failover, "DefaultForFailover", "for services without a Failover", kOmitEmpty, kWithLevel3, only_in(ConfigKind::SamenessGroup)) \
+  F(140, std::string, written, "Written", "JSON that has no effect but reads back (entry_json.h)", kHidden, kOptionalSince4) \
+  F(141, bool, numeric_durations, "NumericDurations", "they were written in nanoseconds, as by Consul's Go client", kHidden, kOptionalSince4) \
   F(150, std::uint32_t, max_inbound_connections, "MaxInboundConnections", "of each instance; see SidecarConfig, also for the next three", kOmitEmpty | kOpaque, kLimitSince4, only_in(ConfigKind::ServiceDefaults)) \
   F(151, std::uint32_t, local_connect_timeout_ms, "LocalConnectTimeoutMs", "", kOmitEmpty | kOpaque, kLimitSince4, only_in(ConfigKind::ServiceDefaults)) \
   F(152, std::uint32_t, local_request_timeout_ms, "LocalRequestTimeoutMs", "", kOmitEmpty | kOpaque, kLimitSince4, only_in(ConfigKind::ServiceDefaults)) \

@@ -166,21 +166,26 @@ class Ports {
   [[nodiscard]] std::vector<RouteChain::Site> sites_by_services(const GatewayListener& listener) {
     std::vector<RouteChain::Site> out;
     for (const IngressService& service : listener.services) {
-      const auto chain = chain_of(service);
-      if (!chain.ok()) continue;
-      for (const std::string& host : hosts_of(service)) out.push_back({host == "*" ? std::string() : fold_name(host), *chain});
+      for (const std::string& name : service.name == kAnyService ? wildcard_services(catalog_, listener) : std::set{service.name}) {
+        const auto chain = chain_of(service, name);
+        if (!chain.ok()) continue;
+        for (const std::string& host : hosts_of({.name = name, .hosts = service.hosts})) out.push_back({host == "*" ? std::string() : fold_name(host), *chain});
+      }
     }
     return out;
   }
 
-  [[nodiscard]] Result<std::shared_ptr<const RouteChain>> chain_of(const IngressService& service) {
-    std::shared_ptr<const RouteChain>& own = chains_[fold_name(service.name)];
+  // `service` is part of the gateway's entry. `name` is its name, or one that its `*` stands for.
+  [[nodiscard]] Result<std::shared_ptr<const RouteChain>> chain_of(const IngressService& service, const std::string& name) {
+    std::shared_ptr<const RouteChain>& own = chains_[fold_name(name)];
     if (own == nullptr) {
-      MESH_TRY(compiled, RouteChain::of(catalog_, service.name));
+      MESH_TRY(compiled, RouteChain::of(catalog_, name));
       own = std::move(compiled);
     }
     const HeaderChangeList request = shared_with(gateway_, {{&service.request_headers, 1}}), response = shared_with(gateway_, {{&service.response_headers, 1}});
-    const UpstreamPtr upstream = gateway_upstream(*gateway_, service);
+    IngressService named = service;
+    named.name = name;
+    const UpstreamPtr upstream = gateway_upstream(*gateway_, named);
     if (request.empty() && response.empty() && upstream == nullptr) return own;
     std::vector<RouteChain::Rule> rules = own->rules();
     for (RouteChain::Rule& rule : rules)
@@ -248,6 +253,16 @@ class Ports {
   std::map<const ConfigEntry*, std::vector<RouteChain::Rule>> rules_;  // of each http-route, for all its hosts and ports
 };
 
+// Tcp unless the service's definitions agree on another protocol for its main port.
+Protocol declared_protocol(const Name* name) {
+  if (name == nullptr || name->ports.empty()) return Protocol::Tcp;
+  constexpr std::uint16_t kHttpMeshPort = 80;  // also leads to the main port of an http service
+  const auto is_http = [](const NamePort& port) { return port.mesh_port == kHttpMeshPort && port.protocol == Protocol::Http; };
+  if (std::ranges::any_of(name->ports, is_http)) return Protocol::Http;
+  const Protocol first = name->ports.front().protocol;
+  return std::ranges::all_of(name->ports, [first](const NamePort& port) { return port.protocol == first; }) ? first : Protocol::Tcp;
+}
+
 using TakenListeners = std::map<const GatewayListener*, const ConfigEntry*>;  // by which tcp-route
 
 Status check_parent(const Catalog& catalog, const ConfigEntry& route, const EntryReference& parent, TakenListeners& taken) {
@@ -299,21 +314,66 @@ std::vector<std::string> gateway_host_names(const Catalog& catalog, std::string_
   return {names.begin(), names.end()};
 }
 
-Status check_gateways(const Catalog& catalog, const std::vector<const ConfigEntry*>& http_routes) {
+bool wildcard_covers(const Catalog& catalog, const GatewayListener& listener, std::string_view service) {
+  const auto is_listed = [service](const IngressService& one) { return same_name(one.name, service); };
+  if (!has_wildcard(listener) || std::ranges::any_of(listener.services, is_listed)) return false;
+  if (!is_mesh_name(service) || same_name(service, kServerService)) return false;
+  for (const ConfigKind kind : {ConfigKind::IngressGateway, ConfigKind::ApiGateway, ConfigKind::TerminatingGateway})
+    if (catalog.config_entry(kind, service) != nullptr) return false;
+  const Protocol declared = declared_protocol(catalog.mesh_name(service));
+  return (declared == Protocol::Tcp ? default_protocol(catalog, service) : declared) == listener.protocol;
+}
+
+std::set<std::string> wildcard_services(const Catalog& catalog, const GatewayListener& listener) {
+  std::set<std::string> names;
+  for (const Name* name : catalog.mesh_names())
+    if (!name->released_at) names.insert(name->service);
+  for (const ConfigEntry* entry : catalog.config_entries(ConfigKind::ServiceDefaults)) names.insert(fold_name(entry->name));
+  std::erase_if(names, [&](const std::string& name) { return !wildcard_covers(catalog, listener, name); });
+  return names;
+}
+
+Status check_gateways(const Catalog& catalog, WaitingRoutes waiting) {
   for (const ConfigEntry* gateway : catalog.config_entries(ConfigKind::ApiGateway))
     if (catalog.config_entry(ConfigKind::IngressGateway, gateway->name) != nullptr) return error(Code::Invalid, "{} is either an api-gateway or an ingress-gateway", gateway->name);
   TakenListeners taken;
-  for (const auto& routes : {http_routes, catalog.config_entries(ConfigKind::TcpRoute)})
-    for (const ConfigEntry* route : routes)
-      for (const EntryReference& parent : route->parents) MESH_TRY_STATUS(check_parent(catalog, *route, parent, taken).context("the {} {}", enum_text(route->kind), route->name));
+  for (const ConfigKind kind : {ConfigKind::HttpRoute, ConfigKind::TcpRoute}) {
+    if (kind == ConfigKind::HttpRoute && waiting == WaitingRoutes::Allowed) continue;  // they can share a listener
+    for (const ConfigEntry* route : catalog.config_entries(kind))
+      for (const EntryReference& parent : route->parents)
+        if (waiting == WaitingRoutes::Rejected || check_binding(catalog, *route, parent).ok())
+          MESH_TRY_STATUS(check_parent(catalog, *route, parent, taken).context("the {} {}", enum_text(route->kind), route->name));
+  }
   return {};
+}
+
+Status check_binding(const Catalog& catalog, const ConfigEntry& route, const EntryReference& parent) {
+  TakenListeners taken;
+  return check_parent(catalog, route, parent, taken);
+}
+
+std::vector<std::string> waiting_route_warnings(const Catalog& catalog, const ConfigEntry& entry) {
+  const bool is_gateway = entry.kind == ConfigKind::ApiGateway;
+  std::vector<std::string> warnings;
+  const auto add = [&](const ConfigEntry& route) {
+    for (const EntryReference& parent : route.parents)
+      if (!is_gateway || same_name(parent.name, entry.name))
+        if (const Status bound = check_binding(catalog, route, parent); !bound.ok())
+          warnings.push_back(fmt::format("{} waits for a listener: {}", config_name(route.kind, route.name), bound.error().message));
+  };
+  add(entry);
+  if (!is_gateway) return warnings;
+  for (const ConfigKind kind : {ConfigKind::HttpRoute, ConfigKind::TcpRoute})
+    for (const ConfigEntry* route : catalog.config_entries(kind)) add(*route);
+  return warnings;
 }
 
 std::size_t sites_of(const Catalog& catalog, const ConfigEntry& route) {
   std::size_t sites = 0;
   for (const EntryReference& parent : route.parents)
-    for (const GatewayListener& listener : catalog.config_entry(ConfigKind::ApiGateway, parent.name)->listeners)
-      if (names_listener(parent, route, listener)) sites += common_hosts(listener, route).size();
+    if (const ConfigEntry* gateway = catalog.config_entry(ConfigKind::ApiGateway, parent.name))
+      for (const GatewayListener& listener : gateway->listeners)
+        if (names_listener(parent, route, listener)) sites += common_hosts(listener, route).size();
   return sites;
 }
 

@@ -36,16 +36,29 @@ struct GatewayPort {
 
 // Without those that lead nowhere and speak no HTTP. None: there is no such gateway.
 [[nodiscard]] std::vector<GatewayPort> gateway_ports(const Catalog& catalog, std::string_view gateway);
-// The folded names of the services whose entries gateway_ports() reads directly.
+// The folded names of the services whose entries gateway_ports() reads directly. With `*` among them, it reads all.
 [[nodiscard]] std::set<std::string> gateway_backends(const Catalog& catalog, std::string_view gateway);
 
 // What the mesh's authority writes into the certificate of this service, since it is an ingress-gateway with TLS; sorted. Never a name under the trust domain.
 [[nodiscard]] std::vector<std::string> gateway_host_names(const Catalog& catalog, std::string_view service);
 
-// Part of check_chains(). Error Invalid: a route has no listener, two gateways have one name, two tcp-routes one listener.
-// Of the http-routes, only the given ones are checked.
-[[nodiscard]] Status check_gateways(const Catalog& catalog, const std::vector<const ConfigEntry*>& http_routes);
-// In how many sites the rules of an http-route stand, at most. REQUIRES that check.
+// Whether the service `*` of an ingress-gateway's listener stands for this one: it has the listener's protocol, is not
+// a gateway, and is not listed by name.
+[[nodiscard]] bool wildcard_covers(const Catalog& catalog, const GatewayListener& listener, std::string_view service);
+// The folded names of all such services that have a mesh name or a service-defaults entry.
+[[nodiscard]] std::set<std::string> wildcard_services(const Catalog& catalog, const GatewayListener& listener);
+
+// A route waits, without effect, while its gateway or a matching listener is missing. Levels 1 to 3 reject that.
+inline constexpr std::uint32_t kWaitingRoutesLevel = 4;
+enum class WaitingRoutes : std::uint8_t { Allowed, Rejected };
+
+// Part of check_chains(). Invalid: two gateways have one name, two tcp-routes have one listener, or a route must not wait.
+[[nodiscard]] Status check_gateways(const Catalog& catalog, WaitingRoutes waiting);
+// Invalid, with the reason, if the route waits for this parent.
+[[nodiscard]] Status check_binding(const Catalog& catalog, const ConfigEntry& route, const EntryReference& parent);
+// One for each parent that a route waits for, or for each route that waits for an api-gateway. None for other kinds.
+[[nodiscard]] std::vector<std::string> waiting_route_warnings(const Catalog& catalog, const ConfigEntry& entry);
+// In how many sites the rules of an http-route stand, at most.
 [[nodiscard]] std::size_t sites_of(const Catalog& catalog, const ConfigEntry& route);
 
 }  // namespace mesh::model

@@ -23,10 +23,13 @@ bool mixes_catch_all_host(const void* /*entry*/, const void* service) {
   return hosts.size() > 1 && std::ranges::count(hosts, "*") != 0;
 }
 
+bool is_wildcard_service(const void* /*entry*/, const void* service) { return static_cast<const IngressService*>(service)->name == kAnyService; }
+
 constexpr Feature kHarmlessTlsVersion{4, OlderAgents::FieldDropped};
 constexpr Feature kTlsRestriction{4, OlderAgents::Excluded, "TLS versions or cipher suites", restricts_tls, &kHarmlessTlsVersion};
 constexpr Feature kSeveralCertificates{4, OlderAgents::Excluded, "several certificates on a listener", has_several_certificates};
 constexpr Feature kMixedCatchAllHost{.level = 4, .applies = mixes_catch_all_host};
+constexpr Feature kWildcardService{4, OlderAgents::Excluded, "the service *", is_wildcard_service};
 
 }  // namespace
 
@@ -90,8 +93,9 @@ void ingress_listener_faults(const std::string& at, const GatewayListener& liste
   for (std::size_t i = 0; i < std::min(listener.services.size(), kGatewayServicesMax); ++i) {
     const IngressService& service = listener.services[i];
     const std::string field = fmt::format("{}.Services[{}]", at, i);
-    if (service.name == kAnyService) faults.add("{}: list each service that external clients may reach; {} is not allowed", field, kAnyService);
-    else backend_name_faults(field + ".Name", service.name, faults);
+    if (service.name != kAnyService) backend_name_faults(field + ".Name", service.name, faults);
+    else if (listener.protocol == Protocol::Tcp) faults.add("{}: the service * requires Protocol http, http2 or grpc", field);
+    else if (!service.hosts.empty()) faults.add("{}: the service * cannot have Hosts; each service is reached as NAME.ingress.*", field);
     const bool needs_http = !service.hosts.empty() || service.request_headers != HeaderChanges{} || service.response_headers != HeaderChanges{};
     if (listener.protocol == Protocol::Tcp && needs_http) faults.add("{}: Hosts and headers require Protocol http", field);
     ListOf<std::string> named = service.hosts;
@@ -260,6 +264,8 @@ DirectionalTls tls_parameters(const ConfigEntry& gateway, const GatewayListener&
   const auto inherited = [&]<class T>(T GatewayTls::*field) { return listener.tls.*field != T{} ? listener.tls.*field : gateway.tls.*field; };
   return {inherited(&GatewayTls::min_version), inherited(&GatewayTls::max_version), inherited(&GatewayTls::cipher_suites)};
 }
+
+bool has_wildcard(const GatewayListener& listener) { return std::ranges::count(listener.services, kAnyService, &IngressService::name) != 0; }
 
 ListOf<std::string> hosts_of(const IngressService& service) { return service.hosts.empty() ? ListOf<std::string>{service.name + ".ingress.*"} : service.hosts; }
 

@@ -42,7 +42,7 @@ struct GatewayTls {
 };
 
 #define MESH_INGRESS_SERVICE_FIELDS(F)                                                                       \
-  F(1, std::string, name, "Name", "", kShorthand, kSince<2>)                                                 \
+  F(1, std::string, name, "Name", "or * for all of the listener's protocol", kShorthand, kWildcardService)  \
   F(2, ListOf<std::string>, hosts, "Hosts", "names, or *.DOMAIN, or * for all; none: NAME.ingress.*", kOmitEmpty, kMixedCatchAllHost) \
   F(3, HeaderChanges, request_headers, "RequestHeaders", "", kOmitEmpty, kSince<2>)                          \
   F(4, HeaderChanges, response_headers, "ResponseHeaders", "", kOmitEmpty, kSince<2>)                        \
@@ -173,6 +173,7 @@ void inline_certificate_faults(const ConfigEntry& entry, Faults& faults);
 [[nodiscard]] bool enables_tls(const ConfigEntry& gateway);
 // The TLS versions and cipher suites of a listener: its own, or else those of the gateway.
 [[nodiscard]] DirectionalTls tls_parameters(const ConfigEntry& gateway, const GatewayListener& listener);
+[[nodiscard]] bool has_wildcard(const GatewayListener& listener);  // the service *
 // Its Hosts, or the one that it has without.
 [[nodiscard]] ListOf<std::string> hosts_of(const IngressService& service);
 // The names of an ingress-gateway's listeners with TLS that a certificate can have, folded and sorted.

@@ -105,8 +105,9 @@ bool host_matches(std::string_view pattern, std::string_view host) {
   if (pattern.front() != '*' && pattern.back() != '*') return same_name(pattern, host);
   const std::size_t fixed = pattern.size() - 1;
   const auto in_name = [](char c) { return is_letter(c) || is_digit(c) || c == '-' || c == '_' || c == '.'; };
-  if (host.size() <= fixed || !std::all_of(host.begin(), host.end(), in_name)) return false;
-  return pattern.front() == '*' ? same_name(pattern.substr(1), host.substr(host.size() - fixed)) : same_name(pattern.substr(0, fixed), host.substr(0, fixed));
+  if (host.size() <= fixed) return false;
+  const bool same = pattern.front() == '*' ? same_name(pattern.substr(1), host.substr(host.size() - fixed)) : same_name(pattern.substr(0, fixed), host.substr(0, fixed));
+  return same && std::all_of(host.begin(), host.end(), in_name);
 }
 
 std::string decode_form(std::string_view text) {

@@ -17,21 +17,23 @@ std::string_view strip_host_port(std::string_view host) {
   return parse_integer<std::uint16_t>(host.substr(colon + 1)).value_or(0) != 0 ? host.substr(0, colon) : host;
 }
 
-void strip_host_ports(IngressService& service) {
+}  // namespace
+
+ListOf<std::string> without_host_ports(const ListOf<std::string>& hosts) {
   constexpr std::size_t kHostsWithPortsMax = 16 * kRouteHostsMax;  // a longer list fails validation
-  if (service.hosts.size() > kHostsWithPortsMax) return;
-  for (const std::string& written : std::exchange(service.hosts, {})) {
+  if (hosts.size() > kHostsWithPortsMax) return hosts;
+  ListOf<std::string> distinct;
+  for (const std::string& written : hosts) {
     const std::string_view host = strip_host_port(written);
     const auto is_same = [host](const std::string& other) { return same_name(other, host); };
-    if (std::ranges::none_of(service.hosts, is_same)) service.hosts.emplace_back(host);
+    if (std::ranges::none_of(distinct, is_same)) distinct.emplace_back(host);
   }
+  return distinct;
 }
-
-}  // namespace
 
 std::vector<std::string> normalize_entry(ConfigEntry& entry) {
   for (GatewayListener& listener : entry.listeners)
-    std::ranges::for_each(listener.services, strip_host_ports);
+    for (IngressService& service : listener.services) service.hosts = without_host_ports(service.hosts);
   if (entry.kind == ConfigKind::ServiceDefaults || entry.kind == ConfigKind::ProxyDefaults) return {};
   if (!std::exchange(entry.transparent_proxy.dialed_directly, std::nullopt).value_or(false)) return {};
   return {"TransparentProxy.DialedDirectly"};

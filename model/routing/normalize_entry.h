@@ -8,6 +8,9 @@
 
 namespace mesh::model {
 
+// Omits the hosts that then repeat an earlier one.
+[[nodiscard]] ListOf<std::string> without_host_ports(const ListOf<std::string>& hosts);
+
 // Removes the ports of an ingress-gateway's hosts, which match any port here. Also removes fields that mean
 // nothing in this kind of entry, and returns their paths for a warning.
 [[nodiscard]] std::vector<std::string> normalize_entry(ConfigEntry& entry);

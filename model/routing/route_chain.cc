@@ -443,7 +443,7 @@ std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::u
 }
 
 Status check_chains(const Catalog& catalog) {
-  MESH_TRY_STATUS(check_gateways(catalog, catalog.config_entries(ConfigKind::HttpRoute)));
+  MESH_TRY_STATUS(check_gateways(catalog, WaitingRoutes::Allowed));
   const Walk walk(catalog);
   std::size_t shares = 0;
   for (const ConfigEntry* entry : catalog.config_entries()) {

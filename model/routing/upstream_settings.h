@@ -24,11 +24,13 @@ struct PassiveHealthCheck {
 };
 
 // A gateway's limits for each of its services. Zero means no limit.
-#define MESH_GATEWAY_DEFAULTS_FIELDS(F)                                                                     \
-  F(1, std::uint32_t, max_connections, "MaxConnections", "TCP connections", 0, kSince<4>)                   \
-  F(2, std::uint32_t, max_pending_requests, "MaxPendingRequests", "waiting for a connection", 0, kSince<4>) \
-  F(3, std::uint32_t, max_concurrent_requests, "MaxConcurrentRequests", "HTTP requests", 0, kSince<4>)      \
-  F(4, std::optional<PassiveHealthCheck>, passive_health_check, "PassiveHealthCheck", "", kOmitEmpty,       \
+#define MESH_GATEWAY_DEFAULTS_FIELDS(F)                                                                   \
+  F(1, std::uint32_t, max_connections, "MaxConnections", "TCP connections", kOmitEmpty, kSince<4>)        \
+  F(2, std::uint32_t, max_pending_requests, "MaxPendingRequests", "waiting for a connection", kOmitEmpty, \
+    kSince<4>)                                                                                            \
+  F(3, std::uint32_t, max_concurrent_requests, "MaxConcurrentRequests", "HTTP requests", kOmitEmpty,      \
+    kSince<4>)                                                                                            \
+  F(4, std::optional<PassiveHealthCheck>, passive_health_check, "PassiveHealthCheck", "", kOmitEmpty,     \
     kSince<4>)
 struct GatewayDefaults {
   MESH_VERSIONED_MESSAGE(GatewayDefaults, MESH_GATEWAY_DEFAULTS_FIELDS)

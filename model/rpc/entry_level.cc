@@ -102,10 +102,15 @@ std::uint32_t entries_level(const Command& command) {
   for (const ConfigEntry* entry : written_entries(command)) add(*entry);
   if (!command.restore()) return level;
   // The state machine rejects rows that do not decode.
-  if (const auto changes = decode<ChangeSet>(command.restore()->rows); changes.ok())
-    for (const RowChange& row : changes->rows)
-      if (row.value && (row.table_id == kTableConfig || row.table_id == kTableExtendedConfig))
-        if (const auto entry = decode<ConfigEntry>(*row.value); entry.ok()) add(*entry);
+  const auto changes = decode<ChangeSet>(command.restore()->rows);
+  if (!changes.ok()) return level;
+  for (const RowChange& row : changes->rows) {
+    if (row.value && (row.table_id == kTableConfig || row.table_id == kTableExtendedConfig))
+      if (const auto entry = decode<ConfigEntry>(*row.value); entry.ok()) add(*entry);
+    if (row.value && row.table_id == kTableIntentions)
+      if (const auto rule = decode<Intention>(*row.value); rule.ok() && rule->position != 0)
+        level = std::max(level, kEntrySettingsLevel);
+  }
   return level;
 }
 
@@ -134,7 +139,8 @@ std::string dropped_settings_warning(const Command& command, std::string_view ca
   const bool several = warning.find(',') != std::string::npos;
   warning += several ? " have no effect yet and were not stored" : " has no effect yet and was not stored";
   if (!cause.empty()) return fmt::format("{}, because {}, then write the entry again", warning, cause);
-  return warning + "; write the entry again once the cluster uses command level 4 (see 'meshctl cluster status')";
+  return warning +
+         "; write the entry again once the cluster uses command level 4 (see 'meshctl cluster status')";
 }
 
 }  // namespace mesh::model

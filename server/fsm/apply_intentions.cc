@@ -25,6 +25,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   next.create_index = existing != nullptr ? existing->create_index : 0;
   next.modify_index = existing != nullptr ? existing->modify_index : 0;
   next.updated_by = existing != nullptr ? existing->updated_by : std::string();
+  if (next.position == 0 && existing != nullptr) next.position = existing->position;
   const std::string id = next.id;
   if (existing != nullptr && next == *existing) return Applied{true, id};
   if (wildcard) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kNodeWildcardLevel, "rules for node/*"));

@@ -53,6 +53,13 @@ bool all_members_reach(const State& state, std::uint32_t level) {
   return level <= level_in_force(state) && level <= state.lowest_agent_level().value_or(level);
 }
 
+void drop_position_for_older_hosts(const State& state, model::Intention& rule) {
+  if (rule.position == 0) return;
+  if (level_in_force(state) < model::kEntrySettingsLevel ||
+      !check_agents_enforce(state, model::kEntrySettingsLevel, {}).ok())
+    rule.position = 0;
+}
+
 }  // namespace
 
 std::uint32_t agent_level(const State& state, const model::Member& member) {
@@ -126,6 +133,10 @@ Status check_entry_rule(const State& state, const model::ConfigEntry& entry) {
 }
 
 std::string drop_settings_for_older_hosts(const State& state, model::Command& command) {
+  if (command.intention_upsert()) drop_position_for_older_hosts(state, command.intention_upsert()->intention);
+  if (command.migrate())
+    for (model::MigrationItem& item : command.migrate()->items)
+      if (item.intention) drop_position_for_older_hosts(state, *item.intention);
   if (command.restore() || entries_level(command) < model::kEntrySettingsLevel) return {};
   std::string cause;
   if (level_in_force(state) >= model::kEntrySettingsLevel) {

@@ -51,8 +51,8 @@ inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 // The same check for the security fields of an entry, from level 4 (model/rpc/entry_level.h).
 [[nodiscard]] Status check_entry_rule(const State& state, const model::ConfigEntry& entry);
 
-// For the leader: removes the optional settings of the command's entries while a server or agent is too old
-// for them. Returns a warning for the client if that changes the effect.
+// For the leader: removes the optional settings of the command's entries and intentions while a server or
+// agent is too old for them. Returns a warning for the client if that changes the effect.
 [[nodiscard]] std::string drop_settings_for_older_hosts(const State& state, model::Command& command);
 
 // check_agents_enforce for the rules of a state that has just been restored.

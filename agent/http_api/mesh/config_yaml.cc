@@ -6,6 +6,7 @@
 #include "model/acl/permit.h"
 #include "model/names.h"
 #include "model/plan/entry_yaml.h"
+#include "model/routing/entry_json.h"
 
 namespace mesh::agent {
 
@@ -22,9 +23,12 @@ MESH_MESSAGE_TABLE(EntryText, MESH_ENTRY_TEXT_FIELDS)
 
 namespace {
 
+Result<JsonValue> json_for_yaml(const model::ConfigEntry& entry) { return entry_json(entry); }
+Result<JsonValue> json_for_yaml(const model::ServiceIntentions& entry) { return parse_json(to_json(entry)); }
+
 template <class Entry>
 Status write_entry_yaml(Reading& reading, const Entry& entry) {
-  MESH_TRY(json, parse_json(to_json(entry)));
+  MESH_TRY(json, json_for_yaml(entry));
   write_json(reading.json(),
              EntryText{reading.argument(0), entry.name, entry.modify_index, model::entry_yaml(json)});
   return {};

@@ -9,6 +9,8 @@
 #include "model/plan/policy_file.h"
 #include "model/policy/intention_check.h"
 #include "model/policy/matching_rules.h"
+#include "model/routing/entry_json.h"
+#include "model/routing/gateway.h"
 #include "model/routing/subset_instances.h"
 #include "net/url.h"
 
@@ -234,6 +236,7 @@ class PolicyPreview {
                                       std::bind_front(&PolicyPreview::is_imported, this)};
     for (const model::EntryChange& change : changes) {
       const model::ConfigEntry& entry = change.entry;
+      std::ranges::move(waiting_route_warnings(after, entry), std::back_inserter(response_.warnings));
       auto effects = entry_effects(entry, after, flows_, lookup);
       if (!effects.ok()) effects = std::vector{"cannot predict the effects: " + effects.error().message};
       if (change.kind == model::PolicyChange::Kind::Same) effects->clear();
@@ -246,7 +249,7 @@ class PolicyPreview {
                                    .denied = denial(model::make_command(model::ConfigPutCommand{entry})),
                                    .method = "PUT",
                                    .path = fmt::format("/v1/config?cas={}", entry.modify_index),
-                                   .body = to_json(entry)});
+                                   .body = json_text(entry_json(entry))});
     }
     return {};
   }

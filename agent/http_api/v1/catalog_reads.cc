@@ -9,6 +9,7 @@
 #include "base/schema/message_json.h"
 #include "model/catalog/discovery.h"
 #include "model/names.h"
+#include "model/routing/gateway.h"
 #include "model/routing/terminating_gateway.h"
 
 namespace mesh::agent {
@@ -80,13 +81,21 @@ bool wants_node(Reading& reading) {
          !reading.defer(catalog.instances_on(catalog.node_id_of(reading.argument(0))).size());
 }
 
-void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, const model::GatewayListener& listener, const model::IngressService& service) {
-  out.begin_object();
-  write_gateway_pair(out, gateway, service.name);
-  write_text(out, "Protocol", enum_text(listener.protocol));
-  write_unsigned(out, "Port", listener.port);
-  if (!service.hosts.empty()) write_tags(out, "Hosts", service.hosts);
-  out.end_object();
+void write_ingress_services(Reading& reading, const model::ConfigEntry& gateway, const model::GatewayListener& listener) {
+  JsonWriter& out = reading.json();
+  for (const model::IngressService& service : listener.services) {
+    const bool wildcard = service.name == model::kAnyService;
+    for (const std::string& name : wildcard ? wildcard_services(reading.catalog(), listener) : std::set{service.name}) {
+      if ((wildcard && !reading.catalog().has_service(name)) || !reading.shows(model::AclResource::Service, name)) continue;
+      out.begin_object();
+      write_gateway_pair(out, gateway, name);
+      write_text(out, "Protocol", enum_text(listener.protocol));
+      write_unsigned(out, "Port", listener.port);
+      if (!service.hosts.empty()) write_tags(out, "Hosts", service.hosts);
+      if (wildcard) write_bool(out, "FromWildcard", true);
+      out.end_object();
+    }
+  }
 }
 
 using InstancesOf = std::vector<model::InstanceView> (*)(const model::Catalog&, std::string_view service);
@@ -192,15 +201,14 @@ Status handlers::health_ingress(Reading& reading) { return list_instances(readin
 Status handlers::catalog_gateway_services(Reading& reading) {
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, reading.argument(0))));
   const model::ConfigEntry* terminating = reading.catalog().config_entry(model::ConfigKind::TerminatingGateway, reading.argument(0));
-  reading.set_catalog_wide(terminating != nullptr && std::ranges::count(terminating->services, model::kAnyService, &model::GatewayBackend::name) != 0);
-  if (!reading.newer(std::max(reading.catalog().config_index(), terminating == nullptr ? 0 : reading.catalog().instances_index()))) return {};
   const model::ConfigEntry* gateway = reading.catalog().config_entry(model::ConfigKind::IngressGateway, reading.argument(0));
+  const bool any_service = gateway != nullptr && std::ranges::any_of(gateway->listeners, model::has_wildcard);
+  reading.set_catalog_wide(any_service || (terminating != nullptr && std::ranges::count(terminating->services, model::kAnyService, &model::GatewayBackend::name) != 0));
+  if (!reading.newer(std::max(reading.catalog().config_index(), terminating == nullptr && !any_service ? 0 : reading.catalog().instances_index()))) return {};
   JsonWriter& out = reading.json();
   out.begin_list();
   if (terminating != nullptr) write_linked_services(reading, *terminating);
-  for (std::size_t i = 0; gateway != nullptr && i < gateway->listeners.size(); ++i)
-    for (const model::IngressService& service : gateway->listeners[i].services)
-      if (reading.shows(model::AclResource::Service, service.name)) write_gateway_service(out, *gateway, gateway->listeners[i], service);
+  for (std::size_t i = 0; gateway != nullptr && i < gateway->listeners.size(); ++i) write_ingress_services(reading, *gateway, gateway->listeners[i]);
   out.end_list();
   return {};
 }

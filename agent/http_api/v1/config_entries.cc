@@ -5,12 +5,11 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/service_intentions.h"
 #include "agent/http_api/v1/shapes.h"
-#include "base/schema/message_json.h"
 #include "base/telemetry/log.h"
 #include "model/acl/attribution.h"
-#include "model/config/unsupported_fields.h"
 #include "model/routing/config_entry.h"
-#include "model/routing/normalize_entry.h"
+#include "model/routing/entry_json.h"
+#include "model/routing/gateway_status.h"
 #include "model/rpc/entry_level.h"
 #include "model/acl/permit.h"
 #include "model/policy/service_intentions.h"
@@ -31,8 +30,7 @@ Result<model::ConfigPutCommand> put_command(const Call& call, const std::string&
   MESH_TRY_STATUS(model::config_kind(kind));
   MESH_TRY(json, call.json_body());
   std::vector<std::string> ignored;
-  MESH_TRY(entry, from_json<model::ConfigEntry>(json, {.refuse_unknown = true, .allow_idle = true, .may_ignore = model::is_inert_entry_field, .ignored = &ignored}));
-  std::ranges::move(model::normalize_entry(entry), std::back_inserter(ignored));
+  MESH_TRY(entry, model::read_entry(json, ignored));
   if (!ignored.empty()) LOG_WARN("fields of a config entry have no effect", {"kind", kind}, {"name", entry.name}, {"fields", field_list(ignored)});
   model::ConfigPutCommand command;
   command.entry = std::move(entry);
@@ -56,6 +54,18 @@ Result<model::ConfigDeleteCommand> delete_entry_command(const Call& call) {
 
 // Who goes through all of Consul's kinds finds no entry of those that are not here.
 Result<model::ConfigKind> kind_to_read(std::string_view text) { return model::is_foreign_kind(text) ? model::ConfigKind::None : model::config_kind(text); }
+
+void write_config_entry(JsonWriter& out, Reading& reading, const model::ConfigEntry& entry) {
+  const JsonValue json = consul_entry_json(model::redacted(reading.rights(), entry));
+  out.begin_object();
+  for (const auto& [name, value] : json.members()) {
+    out.key(name);
+    write_json(out, value);
+  }
+  // A sibling sends the entries of one kind, so the gateways of its routes are unknown.
+  if (reading.target().sibling.empty()) write_gateway_status(out, reading.catalog(), entry);
+  out.end_object();
+}
 
 void answer_written(Call& call, const model::CommandResult& result, std::string_view warning) {
   net::HttpResponse response = json_response(result.applied ? "true" : "false", call.target());
@@ -82,7 +92,7 @@ Status handlers::config_list(Reading& reading) {
   if (reading.defer(reading.catalog().config_entries(kind).size())) return {};
   reading.json().begin_list();
   for (const model::ConfigEntry* entry : kind == model::ConfigKind::None ? std::vector<const model::ConfigEntry*>() : reading.catalog().config_entries(kind))
-    if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [&](JsonWriter& json) { write_json(json, model::redacted(reading.rights(), *entry)); });
+    if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [&](JsonWriter& json) { write_config_entry(json, reading, *entry); });
   reading.json().end_list();
   return {};
 }
@@ -94,7 +104,7 @@ Status handlers::config_show(Reading& reading) {
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, reading.argument(1));
   if (entry == nullptr) return error(Code::NotFound, "Config entry not found for \"{}\" / \"{}\"", reading.argument(0), reading.argument(1));
-  write_json(reading.json(), model::redacted(reading.rights(), *entry));
+  write_config_entry(reading.json(), reading, *entry);
   return {};
 }
 

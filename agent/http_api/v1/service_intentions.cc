@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <map>
 #include <set>
-#include <tuple>
 #include <vector>
 
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
+#include "model/config/unsupported_fields.h"
 #include "model/policy/intention_check.h"
 #include "model/names.h"
 #include "model/policy/service_intentions.h"
@@ -17,18 +17,20 @@ namespace {
 
 using Rules = std::vector<const model::Intention*>;
 
+void sort_as_listed(Rules& rules) {
+  std::ranges::sort(rules, [](const auto* a, const auto* b) { return is_listed_before(*a, *b); });
+}
+
 std::map<std::string, Rules, model::NameLess> rules_by_destination(const model::Catalog& catalog) {
   std::map<std::string, Rules, model::NameLess> out;
   for (const model::Intention* rule : catalog.intentions()) out[rule->destination].push_back(rule);
-  for (auto& [destination, rules] : out)
-    std::stable_sort(rules.begin(), rules.end(),
-                     [](const auto* a, const auto* b) { return a->precedence > b->precedence; });
+  for (auto& [destination, rules] : out) sort_as_listed(rules);
   return out;
 }
 
 Rules rules_to(const model::Catalog& catalog, const std::string& destination) {
   Rules rules = catalog.intentions_to(destination);
-  std::ranges::sort(rules, [](const auto* a, const auto* b) { return std::tie(b->precedence, a->id) < std::tie(a->precedence, b->id); });
+  sort_as_listed(rules);
   return rules;
 }
 
@@ -61,24 +63,27 @@ model::Command end_of(const model::Intention& rule, const std::string& by) {
 Result<std::vector<model::Command>> writes_of(Call& call) {
   MESH_TRY_STATUS(check_write(call));
   MESH_TRY(json, call.json_body());
-  MESH_TRY(entry, from_json<model::ServiceIntentions>(json, {.refuse_unknown = true, .allow_idle = true}));
+  MESH_TRY(entry, from_json<model::ServiceIntentions>(json, {.refuse_unknown = true, .allow_idle = true, .replacement = model::entry_field_replacement}));
   if (entry.name.empty()) return error(Code::Invalid, "Name: required");
   MESH_TRY_STATUS(call.rights().require(model::intentions_to(entry.name, model::AclAccess::Write)));
   if (entry.sources.empty())
     return error(Code::Invalid, "Sources: at least one is required; DELETE /v1/config/service-intentions/{} removes them all",
                  entry.name);
-  std::vector<model::Command> out;
+  std::vector<model::Intention> rules;
+  Rules stored;
   std::set<std::string, model::NameLess> sources;
   const std::string by = user_of(call);
   for (const model::IntentionSource& source : entry.sources) {
-    model::IntentionUpsertCommand command;
     MESH_TRY(rule, model::intention_of(entry, source));
     if (!sources.insert(rule.source).second) return error(Code::Invalid, "Sources: {} is given twice", rule.source);
-    MESH_TRY_STATUS(model::prepare_write(rule, call.view().catalog.intention_between(rule.source, rule.destination)));
-    command.intention = std::move(rule);
-    command.by = by;
-    out.push_back(model::make_command(std::move(command)));
+    stored.push_back(call.view().catalog.intention_between(rule.source, rule.destination));
+    MESH_TRY_STATUS(model::prepare_write(rule, stored.back()));
+    rules.push_back(std::move(rule));
   }
+  assign_positions(rules, stored);
+  std::vector<model::Command> out;
+  for (model::Intention& rule : rules)
+    out.push_back(model::make_command(model::IntentionUpsertCommand{.intention = std::move(rule), .by = by}));
   std::stable_sort(out.begin(), out.end(), [](const model::Command& a, const model::Command& b) {  // and is written after them
     return specificity(a.intention_upsert()->intention) > specificity(b.intention_upsert()->intention);
   });

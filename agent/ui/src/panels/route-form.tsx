@@ -41,11 +41,18 @@ function httpMatchOf({ route, pathKind, path, methods }: Draft): HttpMatch {
   };
 }
 
-const routeOf = (draft: Draft) => ({
-  ...draft.route,
-  Match: { ...draft.route.Match, HTTP: httpMatchOf(draft) },
-  Destination: { ...draft.route.Destination, NumRetries: toNumber(draft.retries) },
-});
+/** An empty object is stored like any other value, so the form must not add one. */
+const unlessEmpty = <T extends object>(value: T, stored?: object) =>
+  stored || Object.values(value).some((each) => each != null) ? value : undefined;
+
+function routeOf(draft: Draft) {
+  const { Match, Destination } = draft.route;
+  return {
+    ...draft.route,
+    Match: unlessEmpty({ ...Match, HTTP: unlessEmpty(httpMatchOf(draft), Match?.HTTP) }, Match),
+    Destination: unlessEmpty({ ...Destination, NumRetries: toNumber(draft.retries) }, Destination),
+  };
+}
 
 function RouteFields(props: {
   label: string;
