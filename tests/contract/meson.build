@@ -4,7 +4,7 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     'secrets',
     'forwarding', 'peering',
     'consul_merge', 'fail_closed', 'migration',
-    'consul_api', 'consul_commands',
+    'consul_api', 'consul_commands', 'entries',
     'key_access',
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],

@@ -83,6 +83,8 @@ BLOCKERS = {
     "query of this name": (QUERY, {"ID": uuid(114), "Name": "own", "Service": {"Service": "db"}}),
     "not a known resource": (POLICY, {"ID": uuid(113), "Name": "new", "Rules": 'future = "deny"'}),
 }
+WILDCARD = entry({"Kind": "ingress-gateway", "Name": "edge",
+                  "Listeners": [{"Port": 8080, "Protocol": "http", "Services": [{"Name": "*"}]}]})
 OVERRIDDEN = [
     (INTENTION, {"SourceName": "web", "DestinationNS": "*", "DestinationName": "*", "Action": "allow"}),
     (INTENTION, {"SourceName": "*", "DestinationNS": "default", "DestinationName": "*", "Action": "deny"}),
@@ -216,6 +218,16 @@ with Suite() as suite:
           for why, record in BLOCKERS.items()],
         *[migrate(f"unsupported: {why}", "import", snapshot([*DATA, record]), Text(why), 1)
           for why, record in UNSUPPORTED.items()],
+        *[migrate(f"{field} can be skipped", "import",
+                  snapshot([*DATA, entry({"Kind": "service-defaults", "Name": "far", field: value})]),
+                  Text(f"{field} is not supported", "--skip-unsupported"), 1)
+          for field, value in (("ExternalSNI", "far.test"), ("MutualTLSMode", "permissive"),
+                               ("Destination", {"Addresses": ["192.0.2.1"], "Port": 1}))],
+        migrate("the ingress service * is copied", "plan", snapshot([*DATA, WILDCARD]), Text("Ready")),
+        migrate("unless it would expose more services", "import",
+                snapshot([*DATA, WILDCARD, entry({"Kind": "service-defaults", "Name": "db",
+                                                  "Protocol": "http"})]),
+                Text("would also expose db", "--skip-unsupported"), 1),
         migrate("an overridden allow stays inactive", "import", snapshot(OVERRIDDEN), Text("overrides"), 1),
         rule_case('write access to "db"', 1, "service DB write"),
         rule_case('read access to "mainframe"', 1, "node_prefix Main read"),

@@ -85,7 +85,7 @@ class Entries:
 
     def steps(self):
         return [self.a_gateway_and_its_services, self.before_it_is_written, self.by_host, self.another_host, self.only_who_has_agreed,
-                self.by_routes, self.next_process, self.it_ends]
+                self.by_routes, self.next_process, self.wildcard, self.it_ends]
 
     def file(self, text):
         path = self.a.host.path("entries.yaml")
@@ -179,8 +179,20 @@ class Entries:
             expect(answer.startswith("web / "), f"{answer}; {client.log_tail()}")
         return "who came while the agent was started anew was answered"
 
+    def wildcard(self):
+        self.a.ctl("apply", "-f", self.file("{kind: ingress-gateway, name: edge, listeners: [{port: 8080, protocol: http, services: ['*']}]}"))
+        wait_until("admin is exposed", lambda: self.ask("http://admin.ingress.test:8080/") == "admin / http None", 20)
+        for name in ("raw", "later"):
+            expect("no route for this host" in self.ask(f"http://{name}.ingress.test:8080/"), f"{name} is exposed")
+        self.b.http.put("/v1/agent/service/register", {"Name": "later", "Port": 8002, "Protocol": "http"})
+        wait_until("a new service needs an intention", lambda: "DENIED" in self.ask("http://later.ingress.test:8080/", "-i"), 20)
+        return "* follows the HTTP services"
+
     def it_ends(self):
-        expect(self.a.ctl("config", "delete", "api-gateway", "door", check=False) == "", "a gateway is gone that has routes")
+        self.a.ctl("config", "delete", "api-gateway", "door")
+        wait_until("the port is closed", lambda: "Failed to connect" in self.ask("http://any.test:9080/"), 20)
+        self.a.ctl("apply", "-f", self.file("{kind: api-gateway, name: door, listeners: [{name: plain, port: 9080, protocol: http}]}"))
+        wait_until("the waiting route takes effect", lambda: self.ask("http://any.test:9080/") == "web / http None", 20)
         for entry in (("http-route", "site"), ("tcp-route", "bytes"), ("api-gateway", "door")):
             self.a.ctl("config", "delete", *entry)
         wait_until("its ports are closed", lambda: all("Failed to connect" in self.ask(f"http://any.test:{port}/") for port in (9000, 9080, 9443)), 20)

@@ -126,7 +126,7 @@ class GatewaySettings:
     def below_level_4(self):
         expect("DialedDirectly has no effect yet" in self.apply(DIRECT), "no warning")
         wait_until("the entry", lambda: self.ctl("config", "show", "service-defaults", "cache")[0] == 0, 30)
-        expect("TransparentProxy" not in self.stored("service-defaults/cache"), "the field was stored")
+        expect(not self.stored("service-defaults/cache")["TransparentProxy"], "the field was stored")
         for value in (CLIENT_IP, "a%20b%20c", "x" * 513):
             status, text = self.try_apply(router(RequestHeaders={"Set": {"x": value}}))
             expect(status != 0 and "command level 4" in text, text)
@@ -152,7 +152,7 @@ class GatewaySettings:
             wait_until(f"a route for {host}", lambda: self.get(8080, f"Host: {host}"), 30, 0.1)
         expect(self.get(8080, "Host: other.test:8080") is None, "an unlisted host is served")
         hosts = self.stored("ingress-gateway/edge")["Listeners"][0]["Services"][0]["Hosts"]
-        expect(hosts == ["shop.test", "*.blog.test"], hosts)
+        expect(hosts == ["shop.test", "shop.test:8080", "*.blog.test:8080"], hosts)
         expect("edge: same" in self.apply(HOSTS_WITH_PORTS), "the same file counts as a change")
         self.server.http.put("/v1/config", {"Kind": "ingress-gateway", "Name": "edge", "Listeners": [
             {"Port": 8080, "Protocol": "http",

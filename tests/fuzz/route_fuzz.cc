@@ -3,6 +3,7 @@
 #include <cstdint>
 
 #include "base/check.h"
+#include "model/routing/entry_json.h"
 #include "model/routing/gateway.h"
 
 using namespace mesh;
@@ -55,6 +56,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   while (!input.empty()) {
     const std::string_view row = next_piece(input);
     const auto entry = decode<ConfigEntry>(row);
+    if (entry.ok()) (void)consul_entry_json(*entry);  // a sibling's entries are not validated
     if (!entry.ok() || !config_entry_faults(*entry).empty()) return 0;
     CHECK(catalog.change({config_table(entry->kind), config_key(entry->kind, entry->name), Bytes(row)}, 1).ok());
   }

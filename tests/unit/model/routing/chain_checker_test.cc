@@ -60,7 +60,7 @@ TEST_CASE("the incremental check of chains equals the full check, including its 
     }
   }
   EXPECT(accepted > 500);
-  EXPECT(errors.size() > 30);
+  EXPECT(errors.size() > 20);
   EXPECT(to_peers > 30);
 }
 

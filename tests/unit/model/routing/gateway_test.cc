@@ -218,7 +218,7 @@ TEST_CASE("what is wrong with an entry of a gateway is named") {
       {"{kind: api-gateway, name: e, tls: {enabled: true}}", "TLS belongs to a ingress-gateway"},
       {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [a, b]}]}", "Services: 2 entries exceed the limit of 1"},
       {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [{name: a, hosts: [h]}]}]}", "require Protocol http"},
-      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: ['*']}]}", "list each service"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: ['*']}]}", "* requires Protocol http"},
       {"{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: [{name: a, hosts: [h]}, {name: b, hosts: [H]}]}]}", "the host H is given twice"},
       {"{kind: http-route, name: r, rules: [{services: [a]}]}", "Parents is missing"},
       {"{kind: http-route, name: r, parents: [e], rules: [{}]}", "Rules[0].Services is missing"},
@@ -241,12 +241,30 @@ TEST_CASE("what is wrong with an entry of a gateway is named") {
 }
 
 TEST_CASE("a route needs a listener of its protocol") {
-  const auto refusal = [](std::string_view more) { return check_chains(with(std::string(kGateway) + std::string(more))).error().message; };
+  const auto refusal = [](std::string_view more) { return check_gateways(with(std::string(kGateway) + std::string(more)), WaitingRoutes::Rejected).error().message; };
   EXPECT_EQ(refusal("- {kind: http-route, name: r, parents: [other]}"), "the http-route r: there is no api-gateway other");
   EXPECT_EQ(refusal("- {kind: http-route, name: r, parents: [{name: edge, section_name: db}]}"), "the http-route r: the api-gateway edge has no listener db of its protocol");
   EXPECT_EQ(refusal("- {kind: tcp-route, name: a, parents: [edge], services: [x]}\n- {kind: tcp-route, name: b, parents: [edge], services: [y]}"),
             "the tcp-route b: the listener db of edge has the tcp-route a, too");
   EXPECT_EQ(refusal("- {kind: ingress-gateway, name: edge}"), "edge is either an api-gateway or an ingress-gateway");
+}
+
+TEST_CASE("a route that waits for its gateway or listener has no effect") {
+  const auto found = ports("- {kind: api-gateway, name: edge, listeners: [{name: a, port: 1, protocol: http}]}\n"
+                           "- {kind: http-route, name: r, parents: [other, {name: edge, section_name: b}], rules: [{services: [web]}]}\n"
+                           "- {kind: tcp-route, name: t, parents: [edge], services: [db]}");
+  REQUIRE_EQ(found.size(), 1U);
+  EXPECT(found.front().chain->sites().empty());
+}
+
+TEST_CASE("the service * stands for the unlisted services of the listener's protocol") {
+  const auto found = ports("- {kind: ingress-gateway, name: edge, listeners: [{port: 1, protocol: http, services: ['*', {name: api, hosts: [api.test]}]}]}\n"
+                           "- {kind: proxy-defaults, name: global, config: {protocol: http}}\n"
+                           "- {kind: service-defaults, name: web}\n- {kind: service-defaults, name: api}\n- {kind: service-defaults, name: edge}\n"
+                           "- {kind: service-defaults, name: db, protocol: tcp}\n- {kind: service-defaults, name: rpc, protocol: grpc}");
+  std::vector<std::string> hosts;
+  for (const RouteChain::Site& site : found.at(0).chain->sites()) hosts.push_back(site.host);
+  EXPECT_EQ(fmt::format("{}", fmt::join(hosts, " ")), "api.test web.ingress.*");
 }
 
 TEST_CASE("what a gateway's host would have to hold counts against the limit of shares") {

@@ -91,7 +91,8 @@ TEST_CASE("settings that an older agent would misapply and that agent exclude ea
   for (const model::Command& command :
        {put(kVariable), gateway("{min_version: TLSv1_3}"), gateway("{max_version: TLSv1_2}"),
         gateway("{cipher_suites: [TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]}"),
-        gateway("{certificates: [a, b]}")}) {
+        gateway("{certificates: [a, b]}"),
+        put("{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: ['*']}]}")}) {
     model::Command unchanged = command;
     drop_optional_settings(unchanged);
     EXPECT(unchanged == command);
@@ -155,6 +156,34 @@ TEST_CASE("DialedDirectly of service-defaults overrides proxy-defaults, also aft
   EXPECT(is_dialed_directly(cluster.catalog(), "web"));
   EXPECT_FALSE(is_dialed_directly(cluster.catalog(), "db"));
   EXPECT_FALSE(is_dialed_directly(cluster.catalog(), "peer/west/web"));
+}
+
+TEST_CASE("a route waits for its gateway only if every server and agent is upgraded") {
+  const model::Command route = put("{kind: http-route, name: r, parents: [e]}");
+  Cluster pinned(3), mixed(4), upgraded(4);
+  EXPECT_EQ(pinned.run(route).message, "the http-route r: there is no api-gateway e");
+  REQUIRE_EQ(mixed.join_at_level_3().code, 0);
+  EXPECT(mixed.run(route).message.find("old-host") != std::string::npos);
+  EXPECT_EQ(upgraded.run(route).message, "");
+  REQUIRE_EQ(upgraded.join_at_level_3().code, 0);
+  EXPECT_EQ(upgraded.run(put("{kind: api-gateway, name: other}")).message, "");
+}
+
+TEST_CASE("the written form of entries and the order of sources are dropped while a host is older") {
+  Cluster pinned(3), mixed(4), upgraded(4);
+  REQUIRE_EQ(mixed.join_at_level_3().code, 0);
+  const model::ConfigEntry entry{.kind = model::ConfigKind::ServiceDefaults,
+                                 .name = "db",
+                                 .written = R"({"Mode":"direct"})",
+                                 .numeric_durations = true};
+  const model::Intention rule{.source = "web", .destination = "db", .position = 7};
+  for (Cluster* cluster : {&pinned, &mixed, &upgraded}) {
+    cluster->write(model::make_command(model::ConfigPutCommand{.entry = entry}));
+    cluster->write(model::make_command(model::IntentionUpsertCommand{.intention = rule}));
+    EXPECT_EQ(has_optional_settings(*cluster->catalog().config_entry(entry.kind, "db")),
+              cluster == &upgraded);
+    EXPECT_EQ(cluster->catalog().intention_between("web", "db")->position, cluster == &upgraded ? 7U : 0U);
+  }
 }
 
 }  // namespace mesh::server::entry_level_test

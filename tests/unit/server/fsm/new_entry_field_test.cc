@@ -163,7 +163,7 @@ TEST_CASE("no new field claims a released level") {
   std::size_t count = 0;
   for (const FieldRow* row : rows_of(ConfigEntry::table(), any_row))
     if (is_frozen(*row)) ++count;
-  EXPECT_EQ(count, 307U);
+  EXPECT_EQ(count, 306U);
 }
 
 TEST_CASE("a new field of a released message is either a security field or optional") {
@@ -187,9 +187,11 @@ TEST_CASE("no optional field contains a security field, which would be dropped w
 // Intentions share HttpMatch with entries, and services share Hedge, but only entries have derived checks.
 // Exempt a row here only after level_of() and server/state/agent_levels.cc handle it.
 TEST_CASE("no new field is reachable outside an entry") {
+  const FieldRow* row_of_position = model::Intention::table().find(15);
   const auto outside_entry = [](const FieldRow& row) { return row.element->message != &ConfigEntry::table; };
   for (const FieldRow* row : rows_of(model::Command::table(), outside_entry)) {
     CAPTURE(row->json);
+    if (row == row_of_position) continue;  // drop_settings_for_older_hosts() and entries_level() handle it
     EXPECT(is_frozen(*row));
   }
 }

@@ -36,9 +36,9 @@ TEST_CASE("what Consul's clients send along is no matter while it says nothing")
   at.next_result.applied = true;
   EXPECT_EQ(put(R"("Protocol":"","MeshGateway":{},"Expose":{"Paths":[]},"UpstreamConfig":null,"MaxInboundConnections":0,"Namespace":"default","Partition":"default")"),
             "200 true");
-  EXPECT_EQ(put(R"("EnvoyExtensions":[{"Name":"builtin/lua","Arguments":{"Script":"x"}}])"), "400 EnvoyExtensions[0].Arguments.Script: unknown name");
+  EXPECT(put(R"("EnvoyExtensions":[{"Name":"builtin/lua","Arguments":{"Script":"x"}}])").starts_with("400 EnvoyExtensions[0].Arguments.Script: not supported (only builtin/ext-authz"));
   EXPECT_EQ(put(R"("Protocoll":"http")"), "400 Protocoll: unknown name (did you mean Protocol?)");
-  EXPECT_EQ(put(R"("Namespace":"shop")"), "400 Namespace: unknown name");
+  EXPECT(put(R"("Namespace":"shop")").starts_with("400 Namespace: not supported"));
   EXPECT_EQ(at.commands.size(), 1U);
 }
 
