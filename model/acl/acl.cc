@@ -28,6 +28,7 @@ MESH_MESSAGE_TABLE(AclObject, MESH_ACL_OBJECT_FIELDS)
 namespace {
 
 constexpr std::size_t kAclNameBytesMax = 256;
+constexpr std::size_t kAclDescriptionBytesMax = 4096;
 constexpr std::string_view kTemplateVariable = "{{.Name}}";
 
 constexpr AclTemplate kAclTemplates[] = {
@@ -51,6 +52,17 @@ bool is_acl_name(std::string_view name) {
   return !name.empty() && name.size() <= kAclNameBytesMax && std::all_of(name.begin(), name.end(), good);
 }
 
+// Consul treats an empty access level as an omitted one.
+bool is_unset(const YamlNode& value) { return value.kind == YamlNode::Kind::Scalar && value.scalar.empty(); }
+
+// A token's description appears in logs and in the history, so it must be one short line.
+std::string acl_description_fault(const AclObject& object) {
+  if (object.kind == AclKind::Token) return text_fault(object.description, kAclNameBytesMax);
+  std::string line = object.description;
+  std::replace_if(line.begin(), line.end(), [](char c) { return c == '\n' || c == '\t'; }, ' ');
+  return text_fault(line, kAclDescriptionBytesMax);
+}
+
 // Turns the tree of a policy's text into rules.
 class AclRuleReader {
  public:
@@ -63,6 +75,7 @@ class AclRuleReader {
     const auto which = enum_from_text<AclResource>(std::string_view(entry.name).substr(0, entry.name.size() - (prefix ? kPrefix.size() : 0)));
     if (!which || *which == AclResource::Intention || (prefix && !has_names(*which))) return unknown(entry);
     for (const YamlNode* block : blocks_of(entry.value)) {
+      if (!has_names(*which) && is_unset(*block)) continue;
       if (!has_names(*which)) add({.resource = *which}, *block);
       else if (block->kind != YamlNode::Kind::Map) find(block->mark, entry.name + " needs a name and a block", entry.name + " \"NAME\" { policy = \"read\" }");
       for (const YamlNode::Entry& named : block->entries)
@@ -80,7 +93,8 @@ class AclRuleReader {
     if (!add(next, *policy) || !service) return;
     next.resource = AclResource::Intention;
     next.access = rules.back().access == AclAccess::Deny ? AclAccess::Deny : AclAccess::Read;
-    if (const YamlNode* intentions = body.find("intentions")) add(std::move(next), *intentions);
+    const YamlNode* intentions = body.find("intentions");
+    if (intentions != nullptr && !is_unset(*intentions)) add(std::move(next), *intentions);
     else rules.push_back(std::move(next));
   }
 
@@ -136,7 +150,7 @@ void acl_shape_faults(const AclObject& object, Faults& faults) {
   if (!object.id.empty() && (!Uuid::parse(object.id).ok() || object.id != fold_name(object.id))) faults.add("the ID must be a lowercase UUID");
   const bool rule = object.kind == AclKind::BindingRule;
   if (!token && !rule && !is_acl_name(object.name)) faults.add("Name: must be 1 to {} letters, digits or - _ . /", kAclNameBytesMax);
-  if (const std::string fault = text_fault(object.description, kAclNameBytesMax); !fault.empty()) faults.add("Description {}", fault);
+  if (const std::string fault = acl_description_fault(object); !fault.empty()) faults.add("Description {}", fault);
   if (object.text.size() > kAclTextBytesMax) faults.add("Rules: exceed {} bytes; split them into several policies", kAclTextBytesMax);
   if (!policy && (!object.text.empty() || !object.datacenters.empty())) faults.add("Rules, Datacenters: valid only in a policy");
   if (token ? !object.name.empty() : !object.roles.empty() || !object.secret_hash.empty() || object.expires_at) faults.add("the request sets a field that is not valid for a {}", enum_text(object.kind));

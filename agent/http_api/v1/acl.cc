@@ -115,8 +115,11 @@ Status list_acl(Reading& reading, AclKind kind) {
     return wanted.empty() || std::any_of(list.begin(), list.end(), [&](const auto& one) { return model::same_name(one.*member, wanted); });
   };
   if (reading.defer(reading.catalog().acl_rows().size())) return {};
+  std::vector<model::AclObjectPtr> objects = reading.catalog().acl_objects(kind);
+  if (kind == AclKind::AuthMethod)
+    std::sort(objects.begin(), objects.end(), [](const auto& a, const auto& b) { return a->name < b->name; });
   reading.json().begin_list();
-  for (const model::AclObjectPtr& one : reading.catalog().acl_objects(kind)) {
+  for (const model::AclObjectPtr& one : objects) {
     const bool wanted = has("policy", one->policies, &model::AclLink::id) && has("role", one->roles, &model::AclLink::id) &&
                         has("servicename", one->services, &model::AclServiceIdentity::name);
     const std::string_view method = reading.target().query.get("authmethod").value_or("");
@@ -154,6 +157,18 @@ Status check_acl_write(const Call& call, const model::AclPutCommand& command, Du
   return model::check_selector(method->method->config, object.binding->selector);
 }
 
+// Accessors are public, so a chosen ID must not turn one into a secret, or publish a secret as one.
+Status check_chosen_ids(const model::Catalog& catalog, std::string_view accessor, std::string_view secret) {
+  constexpr std::string_view kReservedPrefix = "00000000-0000-0000-0000-0000000000";
+  if (catalog.acl_object(AclKind::Token, secret) != nullptr)
+    return error(Code::Conflict, "SecretID is already in use as a token's AccessorID; choose another UUID");
+  if (!accessor.empty() && catalog.token_with(net::sha256(accessor)) != nullptr)
+    return error(Code::Conflict, "AccessorID is already in use as a token's SecretID; choose another UUID");
+  if (accessor.starts_with(kReservedPrefix) || secret.starts_with(kReservedPrefix))
+    return error(Code::Invalid, "UUIDs with the prefix {} are reserved; choose another UUID", kReservedPrefix);
+  return {};
+}
+
 ShowWritten show_written_acl(AclKind kind, std::string secret) {
   return [kind, secret = std::move(secret)](Call& call, const AgentView& view, const model::CommandResult& result) {
     if (!result.applied) return call.reply_bool(false);
@@ -174,6 +189,10 @@ void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) 
   std::string secret = kind != AclKind::Token || extras->secret == kHiddenSecret || extras->secret == model::kAnonymousSecret ? "" : extras->secret;
   if (kind == AclKind::Token && !command.replace && secret.empty()) secret = net::random_uuid();
   if (!command.replace && !secret.empty() && !Uuid::parse(secret).ok()) return call->fail(error(Code::Invalid, "SecretID: is not a UUID"));
+  if (kind == AclKind::Token && !command.replace && !command.bootstrap) {
+    const Status usable = check_chosen_ids(call->view().catalog, command.object.id, secret);
+    if (!usable.ok()) return call->fail(usable.error());
+  }
   command.object.secret_hash = secret.empty() ? Bytes() : net::sha256(secret);
   command.secret = secret;
   command.life = command.replace ? Duration{} : extras->life;
@@ -200,12 +219,18 @@ Result<model::AclPutCommand> acl_put_of(const Call& call, AclKind kind) {
     MESH_TRY(binding, acl_body<model::BindingRule>(call));
     object.binding = std::move(binding);
   }
-  if (call.target().arguments.empty()) return model::AclPutCommand{.object = std::move(object)};
-  const std::string id = id_in_path(call, kind);
+  const bool has_path = !call.target().arguments.empty();
+  if (object.method && has_path && object.name.empty()) object.name = call.argument(0);
+  if (object.method && has_path && !model::same_name(object.name, call.argument(0)))
+    return error(Code::Invalid, "the name in the URL and that in the body differ");
+  // As in Consul, both routes create an auth method or replace the one of that name.
+  const model::AclObjectPtr named = object.method ? call.view().catalog.acl_named(kind, object.name) : nullptr;
+  const bool creates = object.method ? named == nullptr && !call.target().query.get("cas") : !has_path;
+  if (creates) return model::AclPutCommand{.object = std::move(object)};
+  const std::string id = named != nullptr ? named->id : has_path ? id_in_path(call, kind) : std::string();
   if (id.empty()) return no_such_acl(kind);
   if (!object.id.empty() && !model::same_name(object.id, id)) return error(Code::Invalid, "the ID in the URL and that in the body differ");
   object.id = id;
-  if (object.method && object.name.empty()) object.name = call.argument(0);
   if (const model::AclObjectPtr present = call.view().catalog.acl_object(kind, id)) {  // what cannot change need not be said again
     if (object.method && object.method->type.empty()) object.method->type = present->method->type;
     if (object.binding && object.auth_method.empty()) object.auth_method = present->auth_method;

@@ -91,6 +91,22 @@ TEST_CASE("a token has no rights from its expiry on") {
   EXPECT_FALSE(Rights(site.catalog, "t", WallTime(seconds(9))).allows(to_read(Node, "a")));
 }
 
+TEST_CASE("an empty access level counts as omitted where Consul accepts one") {
+  EXPECT(parse_acl_rules(R"(operator = "")")->empty());
+  EXPECT(*parse_acl_rules(R"(service "a" { policy = "write" intentions = "" })") ==
+         *parse_acl_rules(R"(service "a" { policy = "write" })"));
+  for (const char* text : {R"(key "a" { policy = "" })", "operator {}"})
+    EXPECT(outcome_of(parse_acl_rules(text)) == Code::Invalid);
+}
+
+TEST_CASE("only a token's description must be one short line") {
+  for (const std::string& text : {std::string("two\nlines\n"), std::string(300, 'd')}) {
+    EXPECT(rules_of({.kind = AclKind::Role, .name = "a", .description = text}, "dc1").ok());
+    EXPECT_FALSE(rules_of({.description = text}, "dc1").ok());
+  }
+  EXPECT_FALSE(rules_of({.kind = AclKind::Role, .name = "a", .description = "\x1b[2J"}, "dc1").ok());
+}
+
 TEST_CASE("rules that are wrong are told with their place, and a name cannot smuggle one in") {
   EXPECT_EQ(error_text(parse_acl_rules("\nservce \"a\" { policy = \"read\" }")), "Rules:2:1: servce is not a known resource (did you mean service?)");
   for (const char* text : {R"(key = "read")", R"(key "a" {})", R"(node "a" { policy = "list" })", R"(acl_prefix = "read")", R"(key "a" { policy = "read", intentions = "read" })"})
