@@ -10,6 +10,8 @@
 namespace mesh::model {
 namespace {
 
+char uppercase_letter(char c) { return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c; }
+
 // An invalid port stays, so that validation reports the host.
 std::string_view strip_host_port(std::string_view host) {
   const std::size_t colon = host.find(':');
@@ -32,6 +34,10 @@ ListOf<std::string> without_host_ports(const ListOf<std::string>& hosts) {
 }
 
 std::vector<std::string> normalize_entry(ConfigEntry& entry) {
+  if (entry.kind == ConfigKind::ProxyDefaults && entry.name.empty()) entry.name = kProxyDefaultsName;
+  for (ServiceRoute& route : entry.routes)
+    for (std::string& method : route.match.http.methods)
+      std::ranges::transform(method, method.begin(), uppercase_letter);
   for (GatewayListener& listener : entry.listeners)
     for (IngressService& service : listener.services) service.hosts = without_host_ports(service.hosts);
   if (entry.kind == ConfigKind::ServiceDefaults || entry.kind == ConfigKind::ProxyDefaults) return {};

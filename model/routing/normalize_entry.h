@@ -12,7 +12,8 @@ namespace mesh::model {
 [[nodiscard]] ListOf<std::string> without_host_ports(const ListOf<std::string>& hosts);
 
 // Removes the ports of an ingress-gateway's hosts, which match any port here. Also removes fields that mean
-// nothing in this kind of entry, and returns their paths for a warning.
+// nothing in this kind of entry, and returns their paths for a warning. As in Consul, a router's methods
+// become uppercase, and proxy-defaults need no name.
 [[nodiscard]] std::vector<std::string> normalize_entry(ConfigEntry& entry);
 
 }  // namespace mesh::model

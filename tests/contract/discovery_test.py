@@ -258,6 +258,14 @@ CONNECT = [
     *[post(f"{caller} is authorized: {allowed}", "agent/connect/authorize",
            {"Target": "db", "ClientCertURI": f"spiffe://@trust/ns/default/dc/dc1/svc/{caller}", "ClientCertSerial": "04:00"},
            {"Authorized": allowed, "Reason": str}) for caller, allowed in (("web", False), ("api", True))],
+    story("intentions are sorted by precedence, source and destination",
+          *[put("", f"connect/intentions/exact?source={source}&destination=db", {"Action": "allow"})
+            for source in ("*", "zed", "abc")],
+          get("", "connect/intentions", [{"SourceName": source} for source in ("abc", "web", "zed", "*")]),
+          get("", "connect/intentions/match?by=destination&name=db",
+              {"db": [{"SourceName": source} for source in ("abc", "web", "zed", "*")]}),
+          *[delete("", f"connect/intentions/exact?source={source}&destination=db")
+            for source in ("*", "zed", "abc")]),
     story("an intention goes", delete("", "connect/intentions/@rule"), get("", "connect/intentions", [])),
     put("", "config", {"Kind": "service-defaults", "Name": "web", "Protocol": "http"}, True),
     get("", "config/service-defaults/web", {"Kind": "service-defaults", "Protocol": "http", "ModifyIndex": int}),

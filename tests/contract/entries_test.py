@@ -123,6 +123,17 @@ def rejected(field, remedy, written):
                Text(f"{field}: not supported", remedy), 400)
 
 
+NORMALIZED = [
+    story("a router's methods become uppercase",
+          put("", "config",
+              entry("service-router", "verbs", Routes=[{"Match": {"HTTP": {"Methods": ["put"]}}}])),
+          get("", "config/service-router/verbs", {"Routes": [{"Match": {"HTTP": {"Methods": ["PUT"]}}}]}),
+          delete("", "config/service-router/verbs")),
+    story("proxy-defaults need no name", put("", "config", {"Kind": "proxy-defaults"}),
+          get("", "config/proxy-defaults/global", {"Name": "global"}),
+          delete("", "config/proxy-defaults/global")),
+]
+
 REJECTED = [
     rejected("ExternalSNI", "terminating-gateway", entry("service-defaults", "x", ExternalSNI="x.test")),
     rejected("Destination", "terminating-gateway",
@@ -186,5 +197,5 @@ def waiting_routes():
 
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("allow")
-    suite.run(server.socket, [*map(reads_back, AS_WRITTEN), *edits(), *SOURCES, *REJECTED, *WILDCARD,
-                              *waiting_routes()])
+    suite.run(server.socket, [*map(reads_back, AS_WRITTEN), *edits(), *SOURCES, *NORMALIZED, *REJECTED,
+                              *WILDCARD, *waiting_routes()])

@@ -94,6 +94,8 @@ def read(server, paths):
     expect(all(data.values()), f"no data at {[path for path in data if not data[path]]}")
     for path in VOLATILE_FIELDS.keys() & data.keys():
         data[path] = [{key: row[key] for key in row.keys() - VOLATILE_FIELDS[path]} for row in data[path]]
+    if "/v1/connect/intentions" in data:  # the order of releases 0.1 and 0.2
+        data["/v1/connect/intentions"].sort(key=lambda rule: rule["ID"])
     data["gossip keys"] = sorted(server.http.json("/v1/operator/keyring")[0]["Keys"])
     return data
 

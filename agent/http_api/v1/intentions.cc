@@ -1,6 +1,7 @@
 // Handlers of intentions and grants: who may call whom. Reads from the view, with the data plane's own decision; writes by the
 // servers.
 #include <algorithm>
+#include <tuple>
 
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
@@ -105,9 +106,19 @@ std::uint64_t matching_index(const model::Catalog& catalog) {
   return std::max({catalog.intentions_index(), catalog.peerings_index(), catalog.config_index()});
 }
 
+// Consul's order: by precedence, then by source and destination.
+std::vector<const model::Intention*> sorted_intentions(const model::Catalog& catalog) {
+  std::vector<const model::Intention*> out = catalog.intentions();
+  std::sort(out.begin(), out.end(), [](const model::Intention* a, const model::Intention* b) {
+    return std::tie(b->precedence, a->source, a->destination, a->id) <
+           std::tie(a->precedence, b->source, b->destination, b->id);
+  });
+  return out;
+}
+
 // In the order in which they are asked: the first decides.
 std::vector<const model::Intention*> rules_for(const model::Catalog& catalog, std::string_view name, bool by_source) {
-  std::vector<const model::Intention*> out = catalog.intentions();
+  std::vector<const model::Intention*> out = sorted_intentions(catalog);
   if (by_source) return rules_matching_source(out, name, catalog);
   std::erase_if(out, [name](const model::Intention* rule) {
     return (rule->destination != model::kAnyService || is_inactive(*rule)) && !model::same_name(rule->destination, name);
@@ -185,7 +196,7 @@ Status handlers::intentions_list(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading));
   if (reading.defer(reading.catalog().intentions().size())) return {};
   reading.json().begin_list();
-  for (const model::Intention* intention : reading.catalog().intentions()) {
+  for (const model::Intention* intention : sorted_intentions(reading.catalog())) {
     if (shows_pair(reading, intention->source, intention->destination)) selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, reading.rights(), *intention); });
   }
   reading.json().end_list();
