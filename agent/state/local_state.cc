@@ -205,8 +205,10 @@ Status LocalState::begin_maintenance(std::string_view service_id, std::string_vi
   if (service != nullptr) check.service_id = service->instance.id;
   check.check_id = maintenance_check_id(check.service_id);
   check.name = service != nullptr ? "Service Maintenance Mode" : "Node Maintenance Mode";
-  check.notes = std::string(reason.empty() ? "Maintenance mode is on; no reason was given."
-                                           : cut_text(reason, model::kCheckOutputMax));
+  check.notes = std::string(cut_text(reason, model::kCheckOutputMax));
+  if (reason.empty())  // Consul's text
+    check.notes = fmt::format("Maintenance mode is enabled for this {}, but no reason was provided. This is a default message.",
+                              service != nullptr ? "service" : "node");
   check.status = model::CheckStatus::Critical;
   MESH_TRY_STATUS(put_check(std::move(check), Source::Api));
   ++revision_;
@@ -251,7 +253,7 @@ Status LocalState::put_check(model::CheckDefinition definition, Source source) {
     if (!model::same_name(before->row.service_id, row.service_id))
       return error(Code::Conflict, "check '{}' already belongs to service '{}'; use a different CheckID",
                    definition.check_id, before->row.service_id);
-    if (!definition.status) row.status = before->row.status;
+    if (row.type != kMaintenance) row.status = before->row.status;  // the definition has only the initial status
     row.output = before->row.output;
   }
   const std::string id = definition.check_id;

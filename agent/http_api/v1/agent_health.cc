@@ -59,24 +59,28 @@ bool wants_text(const Call& call) {
   return format ? *format == "text" : call.headers().get("Accept").value_or("").starts_with("text/plain");
 }
 
-// write(out) gives the JSON.
+// Responds with `reason` as text, or with the JSON from write(out).
 template <class Write>
-void answer(Call& call, const LocalHealth& worst, const Write& write) {
-  if (wants_text(call)) return call.reply(plain_text(http_status_of(worst), word_of(worst)));
-  net::HttpResponse response = call.json(write);
-  response.status = http_status_of(worst);
+void answer(Call& call, int status, std::string_view reason, const Write& write) {
+  constexpr std::size_t kReasonBytesMax = 1024;
+  net::HttpResponse response = wants_text(call) ? plain_text(status, reason) : call.json(write);
+  response.status = status;
+  // The reason can quote the request's path, which may decode to line breaks.
+  if (model::text_fault(reason, kReasonBytesMax).empty()) response.headers.add("X-Consul-Reason", reason);
   call.reply(std::move(response));
 }
+
+void write_unknown_service(JsonWriter& out) { out.raw(R"({"AggregatedStatus":"critical","Service":null,"Checks":null})"); }
 
 }  // namespace
 
 void handlers::agent_health_by_id(std::unique_ptr<Call> call) {
   const AgentView& view = call->view();
   const LocalService* found = view.local.services().find(call->argument(0));
-  if (found == nullptr) return call->fail(error(Code::NotFound, "ServiceId {} not found", call->argument(0)));
+  if (found == nullptr) return answer(*call, 404, fmt::format("ServiceId {} not found", call->argument(0)), write_unknown_service);
   if (!call->permits(to_read(model::AclResource::Service, found->instance.name))) return;
   const LocalHealth health = health_of(view.local, found->instance);
-  answer(*call, health, [&](JsonWriter& out) { write_health(out, view, health); });
+  answer(*call, http_status_of(health), word_of(health), [&](JsonWriter& out) { write_health(out, view, health); });
 }
 
 void handlers::agent_health_by_name(std::unique_ptr<Call> call) {
@@ -86,11 +90,13 @@ void handlers::agent_health_by_name(std::unique_ptr<Call> call) {
   for (const auto& [id, service] : view.local.services())
     if (model::same_name(service.instance.name, call->argument(0)))
       all.push_back(health_of(view.local, service.instance));
-  if (all.empty()) return call->fail(error(Code::NotFound, "ServiceName {} not found", call->argument(0)));
+  if (all.empty())
+    return answer(*call, 404, fmt::format("ServiceName {} Not Found", call->argument(0)), [](JsonWriter& out) { out.raw("[]"); });
   const auto worse = [](const LocalHealth& a, const LocalHealth& b) {
     return std::pair(a.status, !a.maintenance) < std::pair(b.status, !b.maintenance);
   };
-  answer(*call, *std::min_element(all.begin(), all.end(), worse), [&](JsonWriter& out) {
+  const LocalHealth& worst = *std::min_element(all.begin(), all.end(), worse);
+  answer(*call, http_status_of(worst), word_of(worst), [&](JsonWriter& out) {
     out.begin_list();
     for (const LocalHealth& health : all) write_health(out, view, health);
     out.end_list();

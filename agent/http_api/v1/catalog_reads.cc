@@ -112,6 +112,10 @@ Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonW
   JsonWriter& out = reading.json();
   out.begin_list();
   std::vector<model::InstanceView> instances = find(reading.catalog(), reading.argument(0));
+  // The catalog orders instances by node ID, and Consul by node name.
+  std::stable_sort(instances.begin(), instances.end(), [](const model::InstanceView& a, const model::InstanceView& b) {
+    return model::NameLess()(a.node->name, b.node->name);
+  });
   reading.nearness().sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
   if (reading.view().members == nullptr && reading.site().peering == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
     std::stable_partition(instances.begin(), instances.end(), [&reading](const model::InstanceView& view) { return view.node->id == reading.view().local.node().id; });

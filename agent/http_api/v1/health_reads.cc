@@ -4,19 +4,37 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
+#include "model/names.h"
 
 namespace mesh::agent {
 namespace {
 
-void write_checks(Reading& reading, const Selection& selection, std::vector<const model::Check*> checks) {
+struct CheckOnNode {
+  const model::Check* check;
+  const model::Node* node;
+};
+
+// Consul's order: by node name, then by check ID.
+bool is_listed_before(const CheckOnNode& a, const CheckOnNode& b) {
+  return a.node == b.node ? model::NameLess()(a.check->check_id, b.check->check_id)
+                          : model::NameLess()(a.node->name, b.node->name);
+}
+
+void write_checks(Reading& reading, const Selection& selection, const std::vector<const model::Check*>& checks) {
   if (reading.defer(checks.size())) return;
-  reading.nearness().sort(checks, [](const model::Check* check) { return std::string_view(check->node_id); });
-  JsonWriter& out = reading.json();
-  out.begin_list();
+  std::vector<CheckOnNode> rows;
   for (const model::Check* check : checks) {
     const model::Node* node = reading.catalog().node(check->node_id);
-    if (node == nullptr || !reading.shows(*node, *check) || !selection.has(*node)) continue;
-    selection.write(out, [&](JsonWriter& json) { write_check(json, *check, node->name, reading.catalog().instance(node->id, check->service_id), import_label(reading)); });
+    if (node != nullptr && reading.shows(*node, *check) && selection.has(*node)) rows.push_back({check, node});
+  }
+  std::sort(rows.begin(), rows.end(), is_listed_before);
+  reading.nearness().sort(rows, [](const CheckOnNode& row) { return std::string_view(row.node->id); });
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  for (const CheckOnNode& row : rows) {
+    const model::ServiceInstance* instance = reading.catalog().instance(row.node->id, row.check->service_id);
+    selection.write(
+        out, [&](JsonWriter& json) { write_check(json, *row.check, row.node->name, instance, import_label(reading)); });
   }
   out.end_list();
 }
@@ -51,13 +69,14 @@ Status handlers::health_checks(Reading& reading) {
 }
 
 Status handlers::health_state(Reading& reading) {
-  MESH_TRY(state, state_of(reading.argument(0)));
+  const bool unknown = reading.argument(0) == "unknown";  // Consul documents this state, but no check has it
+  MESH_TRY(state, state_of(unknown ? std::string("any") : reading.argument(0)));
   // What a selection looks at may change while no check does.
   const bool selects = reading.target().query.has("filter") || reading.target().query.has("node-meta");
   const std::uint64_t checks = reading.catalog().checks_index();
   if (!reading.newer(selects ? std::max(checks, reading.catalog().instances_index()) : checks)) return {};
   MESH_TRY(selection, Selection::of(reading));
-  write_checks(reading, selection, reading.catalog().checks_in(state));
+  write_checks(reading, selection, unknown ? std::vector<const model::Check*>() : reading.catalog().checks_in(state));
   return {};
 }
 

@@ -194,10 +194,7 @@ Result<Selection> Selection::of(const Target& target) {
   }
   for (std::string_view pair : target.query.all("node-meta")) {
     const std::size_t colon = pair.find(':');
-    if (colon == std::string_view::npos || colon == 0) {
-      return error(Code::Invalid, "node-meta: \"{}\" is not KEY:VALUE", pair);
-    }
-    selection.node_meta_.emplace_back(pair.substr(0, colon), pair.substr(colon + 1));
+    selection.node_meta_.emplace_back(pair.substr(0, colon), colon == std::string_view::npos ? "" : pair.substr(colon + 1));
   }
   for (std::string_view tag : target.query.all("tag")) {
     if (!tag.empty()) selection.tags_.emplace_back(tag);

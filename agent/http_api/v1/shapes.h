@@ -90,7 +90,7 @@ void write_member(JsonWriter& out, const Member& member, std::string_view datace
 // The parameters node-meta, tag, passing and filter as predicates.
 class Selection {
  public:
-  // Invalid: a node-meta without its colon, or a filter that is none.
+  // Fails on an invalid filter or value of passing. A node-meta without a colon selects an empty value.
   [[nodiscard]] static Result<Selection> of(const Target& target);
   // The reading fails if the filter costs too much.
   [[nodiscard]] static Result<Selection> of(Reading& reading);

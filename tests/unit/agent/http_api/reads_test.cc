@@ -137,6 +137,15 @@ TEST_CASE("health of nodes, of a service and by state") {
   EXPECT_EQ(wrong.body, "state: \"broken\" is not any, passing, warning or critical");
 }
 
+TEST_CASE("instances and checks are ordered by node name, not by node ID") {
+  ApiFixture at;
+  at.put_example();
+  at.put_node(kHostA, "host-c", "10.0.0.1");
+  at.publish();
+  EXPECT_EQ(texts_of(json_of(at.get("/v1/catalog/service/web")), "Node"), Texts{"host-b", "host-c"});
+  EXPECT_EQ(texts_of(json_of(at.get("/v1/health/state/any")), "Node"), Texts{"host-b", "host-b", "host-c"});
+}
+
 TEST_CASE("agent/self and members name the node") {
   ApiFixture at;
   at.put_example();
@@ -175,7 +184,6 @@ TEST_CASE("wrong parameters are refused by name") {
   EXPECT_EQ(refused("/v1/catalog/nodes?index=-1"), "400 index");
   EXPECT_EQ(refused("/v1/catalog/nodes?index=1&wait=soon"), "400 wait");
   EXPECT_EQ(refused("/v1/catalog/nodes?stale&consistent"), "400 stale, consistent");
-  EXPECT_EQ(refused("/v1/catalog/nodes?node-meta=x"), "400 node-meta");
   EXPECT_EQ(refused("/v1/catalog/nodes?filter=Node=x"), "400 filter");
   EXPECT_EQ(at.get("/v1/catalog/nodes?%zz").status, 400);
 }
