@@ -42,7 +42,7 @@ resource "consul_acl_role" "full" {
     datacenters  = ["west", "dc1"]
   }
   node_identities {
-    node_name  = "web-2"
+    node_name  = "db-1"
     datacenter = "dc1"
   }
   node_identities {
@@ -68,11 +68,8 @@ resource "consul_acl_token" "full" {
   roles           = [consul_acl_role.by_policy_name.name]
   local           = true
   expiration_time = "2099-01-01T00:00:00Z"
+  service_identities { service_name = "db" }
   service_identities { service_name = "web" }
-  service_identities {
-    service_name = "db"
-    datacenters  = ["west", "dc1"]
-  }
   node_identities {
     node_name  = "web-1"
     datacenter = "dc1"
