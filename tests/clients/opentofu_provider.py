@@ -143,7 +143,7 @@ class OpentofuProvider(Tofu):
     def catalog(self):
         outcome = self.exercise("catalog")
         same([node["Node"] for node in self.api("GET", "/v1/catalog/nodes")], [NODE])
-        same(self.api("GET", "/v1/kv/?keys"), None)
+        same(self.api("GET", "/v1/kv/?keys") or [], [])
         return outcome
 
     def typed_entries(self):

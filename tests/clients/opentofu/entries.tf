@@ -49,7 +49,7 @@ locals {
     }
     "service-intentions/shop" = {
       JWT     = { Providers = [{ Name = "login" }] }
-      Sources = [for name in ["d", "b", "a", "c"] : { Name = name, Action = var.updated ? "deny" : "allow", Precedence = 9, Type = "consul" }]
+      Sources = [for name in ["d", "b", "a", "c"] : { Name = name, Action = var.updated && name == "b" ? "deny" : "allow", Precedence = 9, Type = "consul" }]
     }
     "exported-services/default" = {
       Services = [{ Name = "shop", Consumers = [{ Peer = "west" }] }, { Name = "db", Consumers = [{ SamenessGroup = "prod" }] }]

@@ -31,11 +31,17 @@ resource "consul_config_entry_service_defaults" "full" {
     defaults {
       connect_timeout_ms = 1500
       mesh_gateway { mode = "remote" }
-      limits { max_connections = 50 }
+      limits {
+        max_connections         = 50
+        max_pending_requests    = 60
+        max_concurrent_requests = 70
+      }
       passive_health_check {
-        interval           = "10s"
-        max_failures       = 3
-        base_ejection_time = "30s"
+        interval                  = "10s"
+        max_failures              = 3
+        enforcing_consecutive_5xx = 100
+        max_ejection_percent      = 10
+        base_ejection_time        = "30s"
       }
     }
     overrides {
