@@ -36,6 +36,7 @@ class Difference:
     where: str
     consul: str
     meshd: str
+    status: int = 0  # of meshd's response; set for wake-ups
 
     def signature(self):
         """Groups differences that probably have the same cause."""

@@ -20,7 +20,7 @@ sys.path += [os.path.join(HERE, "..", "clients"), os.path.join(HERE, "..", "e2e"
 import listed  # noqa: E402
 import servers  # noqa: E402
 from clients_test import APART  # noqa: E402
-from harness import PYTHON  # noqa: E402
+from harness import PYTHON, Failed  # noqa: E402
 from operations import generate, load_domains  # noqa: E402
 from runner import Runner  # noqa: E402
 
@@ -79,11 +79,16 @@ def work(options):
     os.mkdir(f"{folder}/{job}")
     with servers.running(options.build, f"{folder}/{job}") as pair:
         def cpu_seconds():
-            return [time.process_time(), *(server.daemon.cpu_seconds() for server in pair)]
+            return [time.process_time(), *(server.cpu_seconds() for server in pair)]
 
         runner, start = Runner(pair, DOMAINS.values(), options.trace), cpu_seconds()
         for seed in range(options.seed + job, options.seed + options.sequences, options.jobs):
-            result["passed" if run_sequence(runner, options, seed, result) else "failed"] += 1
+            try:
+                result["passed" if run_sequence(runner, options, seed, result) else "failed"] += 1
+            except (Failed, OSError) as failure:
+                result["failed"] += 1
+                result["unlisted"]["a server failed"] = {"count": 1, "text": f"seed {seed}: {failure}"}
+                break
             if result["failed"] and not options.survey:
                 break
         result.update(resets=runner.resets, cpu=[now - then for now, then in zip(cpu_seconds(), start)])

@@ -15,7 +15,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 PAGE = HERE.parents[1] / "docs/reference/consul-differences.md"
 KINDS = {"changed": "Consul {version} changed this.", "secure": "Security.",
          "promised": "Kept from meshd {version}."}
-REQUIRED, OPTIONAL = {"request", "where", "consul", "meshd"}, {"body", "token"}
+REQUIRED, OPTIONAL = {"request", "where", "consul", "meshd"}, {"body", "token", "status"}
 INTRODUCTION = """# Differences from Consul 1.8.7
 
 <!-- Generated from tests/consul/differences by tests/consul/listed.py --write. -->
@@ -72,6 +72,7 @@ def find(difference):
         if (matcher["request"].fullmatch(op.request) and matcher["consul"].fullmatch(difference.consul)
                 and matcher["meshd"].fullmatch(difference.meshd)
                 and ("token" not in matcher or matcher["token"].fullmatch(op.token_name))
+                and ("status" not in matcher or matcher["status"].fullmatch(str(difference.status)))
                 and ("body" not in matcher or matcher["body"].search((op.body or b"").decode("latin-1")))):
             return entry
     return None

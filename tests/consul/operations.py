@@ -28,8 +28,9 @@ EXTERNAL_NODES = ["ext-a", "ext-b", "ext-c"]
 SERVICES = ["web", "web-api", "db"]
 ACCESS = ["read", "write", "write", "deny"]
 
-REREADS = 2  # after each write
-PARKED_SHARE = 0.1  # of writes
+# Shares of writes. Every write is followed by a recent read of its own domain.
+OTHER_READ_SHARE = 0.3
+PARKED_SHARE = 0.1
 
 
 @dataclasses.dataclass
@@ -162,7 +163,7 @@ def generate(seed, count, domains):
     sequence = list(create_tokens(g, domains))
     # Uneven weights let some sequences build deep state in a few domains.
     weights = {domain: getattr(domain, "WEIGHT", 1) * g.pick(1, 1, 3, 9) for domain in domains}
-    reads = collections.defaultdict(lambda: collections.deque(maxlen=4))
+    reads = collections.defaultdict(lambda: collections.deque(maxlen=3))
     while count > 0:
         domain = g.weighted(weights)
         made = g.weighted(domain.OPERATIONS)(g)
@@ -172,10 +173,13 @@ def generate(seed, count, domains):
                 op.token = g.token()
             sequence.append(op)
             if op.writes:
-                pools = [reads[domain] or reads[None], *[reads[None]] * (REREADS - 1)]
-                sequence += [g.choice(pool) for pool in pools if pool]
-                if pools[0] and g.chance(PARKED_SHARE):
-                    op.parked = g.choice(pools[0])
+                pool = reads[domain] or reads[None]
+                if pool and g.chance(PARKED_SHARE):
+                    op.parked = g.choice(pool)
+                elif pool:
+                    sequence.append(g.choice(pool))
+                if pool and g.chance(OTHER_READ_SHARE):
+                    sequence.append(g.choice(reads[None]))
             elif op.method == "GET" and op.watch and op.token != UNKNOWN:
                 reads[domain].append(op)
                 reads[None].append(op)

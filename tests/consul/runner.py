@@ -3,10 +3,9 @@
 import itertools
 
 from compare import Comparison, Difference, parse
-from harness import expect
 from operations import ANONYMOUS_ACCESSOR, MANAGEMENT, set_anonymous_policies
 
-WAKE_SECONDS_MAX = 10
+WAKE_SECONDS_MAX = (0.5, 20)  # for Consul, which misses some wake-ups, and for meshd
 SHRINK_OPERATIONS_MAX = 6000
 BUILT_IN_POLICY = "00000000-0000-0000-0000-"
 
@@ -68,9 +67,6 @@ class Runner:
         if self.trace:
             print(op, *(f"    {server.name}: {r.status} index {r.index} {b' '.join(r.body.split())[:600]}"
                         for server, r in zip(self.servers, responses)), sep="\n", flush=True)
-        daemon = self.servers[1].daemon
-        if responses[1].status == 0:
-            expect(daemon.process.poll() is None, f"meshd exited during {op}:\n{daemon.log_tail()}")
         return responses
 
     def step(self, op):
@@ -101,7 +97,9 @@ class Runner:
         changed = self.changed(op, before, after)
         if changed[1] and not woke[1]:
             return [Difference(op, "missed-wake", *words)]
-        return [Difference(op, "wake", *words)] if woke[0] != woke[1] and not any(changed) else []
+        if woke[0] != woke[1] and not any(changed):
+            return [Difference(op, "wake", *words, after[1].status)]
+        return []
 
     def write_while_parked(self, op):
         """Checks that real blocking queries behave as their indexes predict."""
@@ -109,20 +107,24 @@ class Runner:
         blocks = all(response.index for response in before) and not op.path.startswith("/v1/acl/")
         parked = [server.park(op.parked, r.index) for server, r in zip(self.servers, before) if blocks]
         of_write, responses = self.step(op)
-        of_read, after = self.step(op.parked)
-        found += of_write + of_read
-        if parked:
-            due = [changed and new.index > old.index
-                   for changed, old, new in zip(self.changed(op.parked, before, after), before, after)]
-            woke = [one.readable(WAKE_SECONDS_MAX if wait else 0) for one, wait in zip(parked, due)]
-            words = ["wakes" if one else "blocks" for one in woke]
-            if due[1] and not woke[1]:
-                found.append(Difference(op, "missed-wake", *words))
-            elif woke[1] and parked[1].receive().index <= before[1].index:
-                found.append(Difference(op, "wake", words[0], "returns without a new index"))
+        found += of_write
+        if parked and responses[0].accepted == responses[1].accepted:
+            of_read, after = self.step(op.parked)
+            found += of_read + self.wake_of_parked(op, parked, before, after)
         for connection in parked:
             connection.close()
         return found, responses
+
+    def wake_of_parked(self, op, parked, before, after):
+        due = [changed and new.index > old.index
+               for changed, old, new in zip(self.changed(op.parked, before, after), before, after)]
+        woke = [one.readable(seconds * wait) for one, seconds, wait in zip(parked, WAKE_SECONDS_MAX, due)]
+        words = ["wakes" if one else "blocks" for one in woke]
+        if due[1] and not woke[1]:
+            return [Difference(op, "missed-wake", *words)]
+        if woke[1] and parked[1].receive().index <= before[1].index:
+            return [Difference(op, "wake", words[0], "returns without a new index")]
+        return []
 
     def shrink(self, sequence, signature):
         """Removes ever smaller runs of operations, as long as the difference remains."""

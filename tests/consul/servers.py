@@ -8,6 +8,7 @@ import re
 import select
 import signal
 import socket
+import subprocess
 import uuid
 
 from family import fetched
@@ -131,6 +132,10 @@ class Server:
         if op.send:
             return op.send(self, op)
         response = self.connection.receive()
+        if response.status == 0:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.daemon.process.wait(1)
+                raise Failed(f"{self.name} exited during {op}:\n{self.daemon.log_tail(30)}")
         if response.headers.get("connection") == "close":
             self.disconnect()
         if op.creates and response.status == 200:
@@ -162,6 +167,9 @@ class Server:
         connection = Connection(self.http_port)
         connection.send(method, f"{path}{'&' if '?' in path else '?'}index={index}&wait=30s", body, token)
         return connection
+
+    def cpu_seconds(self):
+        return self.daemon.cpu_seconds() if self.daemon.process.returncode is None else float("nan")
 
     def wait_for(self, what, probe):
         def attempt():

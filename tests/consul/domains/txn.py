@@ -3,7 +3,7 @@
 import base64
 
 from domains import kv
-from operations import EXTERNAL_NODES, NODE, SERVICES, Op, index_of
+from operations import EXTERNAL_NODES, MANAGEMENT, NODE, SERVICES, Op, index_of
 
 CHECKS = ["disk", "alive"]
 KV_READS = {"get": 4, "get-tree": 3, "check-index": 2, "check-session": 1, "check-not-exists": 2}
@@ -19,8 +19,14 @@ def reset(server):
 
 def kv_operation(g, verbs):
     verb = g.weighted(verbs)
-    key = g.choice(kv.PREFIXES if verb.endswith("-tree") else kv.KEYS)
-    fields = {"Verb": verb, "Key": g.rarely(key, "", *kv.LONG_KEYS, probability=0.02)}
+    if verb.endswith("-tree"):
+        # Consul 1.8.7 crashes after a transaction that writes a key and then deletes the empty prefix.
+        key = g.choice([prefix for prefix in kv.PREFIXES if prefix])
+    elif verb in ("lock", "unlock", "check-session"):
+        key = g.choice(kv.LOCK_KEYS)
+    else:
+        key = g.rarely(g.choice(kv.KEYS), *kv.LONG_KEYS, probability=0.02)
+    fields = {"Verb": verb, "Key": key}
     if verb in ("set", "cas", "lock", "unlock"):
         fields.update(g.some(0.7, Value=base64.b64encode(g.choice(kv.VALUES)).decode()))
         fields.update(g.some(0.3, Flags=g.choice(kv.FLAGS)))
@@ -57,7 +63,9 @@ def check_operation(g, node, verb):
     check = g.choice(CHECKS)
     row = {"Node": node, "CheckID": check, "Name": check,
            **g.some(0.9, Status=g.pick("passing", "passing", "warning", "critical")),
-           **g.some(0.25, Output=g.pick("ok", "slow"), Notes="notes", ServiceID=g.choice(SERVICES))}
+           **g.some(0.25, Output=g.pick("ok", "slow"), Notes="notes")}
+    if verb != "cas" and g.chance(0.25):
+        row["ServiceID"] = row["ServiceName"] = g.choice(SERVICES)
     return {"Check": {"Verb": verb, "Check": with_index(g, verb, row, node, "0")}}
 
 
@@ -65,24 +73,51 @@ def catalog_operation(g, node, verbs):
     return g.pick(node_operation, service_operation, check_operation)(g, node, g.weighted(verbs))
 
 
+def token_for(operations):
+    """Operations whose permissions differ run alone or with all permissions, so that each has one cause."""
+    pairs = [(kind, one[kind]["Verb"]) for one in operations for kind in one]
+    only_reads = all(verb in KV_READS for _, verb in pairs)
+    differ = any(verb == "check-not-exists" or (verb == "get" and only_reads) or kind == "Check"
+                 or (kind == "Service" and verb != "set") for kind, verb in pairs)
+    return MANAGEMENT if differ and len(pairs) > 1 else None
+
+
+def transaction(operations, token):
+    """The repair is cheaper than a reset, and preserves the other domains."""
+    repair = (Op("DELETE", "/v1/kv/?recurse"),
+              *(Op("PUT", "/v1/catalog/deregister", {"Node": node}) for node in EXTERNAL_NODES[:2]))
+    return Op("PUT", "/v1/txn", operations, token, repair=repair)
+
+
 def keys(g):
     operations = [kv_operation(g, KV_READS | KV_WRITES) for _ in range(g.pick(1, 1, 2, 2, 3, 5))]
-    return Op("PUT", "/v1/txn", operations)
+    return transaction(operations, token_for(operations))
 
 
 def catalog(g):
     node = g.choice(EXTERNAL_NODES[:2])
-    operations = [node_operation(g, node, "set")] if g.chance(0.3) else []
-    operations += [catalog_operation(g, node, CATALOG_VERBS) for _ in range(g.pick(1, 1, 2))]
+    operations = [catalog_operation(g, node, CATALOG_VERBS) for _ in range(g.pick(1, 1, 2))]
+    # Consul ignores why a check's cas fails, so such a check always gets its node. See malformed().
+    if any(one.get("Check", {}).get("Verb") == "cas" for one in operations):
+        operations = [one for one in operations if "Node" not in one]
+        operations.insert(0, node_operation(g, node, "set"))
+    elif g.chance(0.3):
+        operations.insert(0, node_operation(g, node, "set"))
     if g.chance(0.2):
         operations.append(kv_operation(g, KV_WRITES))
-    return Op("PUT", "/v1/txn", operations)
+    return transaction(operations, token_for(operations))
 
 
 def read_only(g):
     operations = [catalog_operation(g, g.choice(EXTERNAL_NODES[:2]), {"get": 1}) if g.chance(0.3)
                   else kv_operation(g, KV_READS) for _ in range(g.pick(1, 1, 2))]
-    return Op("PUT", "/v1/txn" + g.rarely("", "?stale", "?consistent"), operations, writes=False)
+    path = "/v1/txn" + g.rarely("", "?stale", "?consistent")
+    return Op("PUT", path, operations, token_for(operations), writes=False)
+
+
+def overwrite_lock(g):
+    fields = {"Key": "overwritten", "Session": g.known("session")}
+    return transaction([{"KV": {"Verb": verb, **fields}} for verb in ("lock", "set", "delete")], MANAGEMENT)
 
 
 def malformed(g):
@@ -95,8 +130,11 @@ def malformed(g):
         [{"Node": {"Verb": "lock", "Node": {"Node": "ext-a"}}}], [{"Node": {"Verb": "set", "Node": {}}}],
         [{"Node": {"Verb": "set", "Node": {"Node": "ext-a", "Address": "10.0.0.1", "ID": "x"}}}],
         [{"Service": {"Verb": "set", "Node": "ext-a", "Service": {"ID": "web"}}}],
+        *([{"KV": {"Verb": verb, "Key": ""}}] for verb in ("set", "get", "get-tree", "delete-tree")),
+        [{"Check": {"Verb": "cas", "Check": {"Node": "nowhere", "CheckID": "disk", "Name": "disk"}}}],
+        [{"KV": {"Verb": "get-or-empty", "Key": "a"}}],
         [get_tree] * g.pick(64, 65, 129))
-    return Op("PUT", "/v1/txn", body)
+    return transaction(body, MANAGEMENT)
 
 
-OPERATIONS = {keys: 40, catalog: 35, read_only: 20, malformed: 4}
+OPERATIONS = {keys: 40, catalog: 35, read_only: 20, overwrite_lock: 1, malformed: 5}
