@@ -21,4 +21,7 @@ inline constexpr std::uint64_t kTxnTreeKeysMax = 16 * 1024;              // that
 
 [[nodiscard]] bool only_reads(const TxnCommand& txn);
 
+// The index to propose for a delete-cas. As in Consul, 0 matches nothing, but the state machine takes it for "absent".
+[[nodiscard]] constexpr std::uint64_t index_for_delete_cas(std::uint64_t given) { return given == 0 ? UINT64_MAX : given; }
+
 }  // namespace mesh::model

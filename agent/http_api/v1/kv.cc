@@ -5,6 +5,7 @@
 #include "base/text/utf8.h"
 #include "model/kv/kv.h"
 #include "model/names.h"
+#include "model/rpc/txn.h"
 
 namespace mesh::agent {
 namespace {
@@ -32,7 +33,9 @@ Result<model::KvReadRequest> read_request(const Call& call) {
   request.key = call.argument(0);
   request.recurse = call.target().flag("recurse");
   request.keys_only = call.target().flag("keys");
-  request.separator = std::string(call.target().query.get("separator").value_or(""));
+  const net::QueryParameters& query = call.target().query;
+  // Consul also accepts its original misspelling.
+  request.separator = std::string(query.get("separator").value_or(query.get("seperator").value_or("")));
   if (!request.recurse && !request.keys_only) MESH_TRY_STATUS(check_key(request.key));
   MESH_TRY_STATUS(check_key_text(request.key));
   return request;
@@ -118,7 +121,7 @@ Result<model::KvCommand> delete_command(Call& call) {
   model::KvCommand command;
   command.op = recurse ? model::KvOp::DeleteTree : cas ? model::KvOp::DeleteCas : model::KvOp::Delete;
   command.key = call.argument(0);
-  command.index = cas.value_or(0);
+  command.index = cas ? model::index_for_delete_cas(*cas) : 0;
   return command;
 }
 
@@ -154,10 +157,6 @@ void handlers::kv_put(std::unique_ptr<Call> call) {
 void handlers::kv_delete(std::unique_ptr<Call> call) {
   auto command = delete_command(*call);
   if (!command.ok()) return call->fail(command.error());
-  if (command->op == model::KvOp::DeleteCas && command->index == 0) {  // no entry has that index
-    if (call->permits(to_write(model::AclResource::Key, command->key))) call->reply_bool(false);
-    return;
-  }
   if (command->op == model::KvOp::DeleteTree) return delete_tree(std::move(call), std::move(command).value());
   apply(std::move(call), model::make_command(std::move(command).value()));
 }

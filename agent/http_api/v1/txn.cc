@@ -32,7 +32,13 @@ Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
   const auto verb = enum_from_text<model::TxnVerb>(txn_member(json, "Verb").string().value_or(""));
   if (!verb) return error(Code::Invalid, "Verb: {} is not a known verb; see docs/reference/api.md", txn_member(json, "Verb").describe());
   const JsonValue& inner = kind == "KV" ? json : txn_member(json, kind);
-  model::TxnOp op{.verb = *verb, .index = txn_member(inner, kind == "KV" ? "Index" : "ModifyIndex").unsigned_integer().value_or(0)};
+  const std::string_view index_name = kind == "KV" ? "Index" : "ModifyIndex";
+  const JsonValue& index = txn_member(inner, index_name);
+  // Reading it as 0 would turn an update into a creation.
+  if (!index.is_null() && !index.unsigned_integer())
+    return error(Code::Invalid, "{}: {} is not a whole number from 0 to 2^64-1", index_name, index.describe());
+  model::TxnOp op{.verb = *verb, .index = index.unsigned_integer().value_or(0)};
+  if (op.verb == model::TxnVerb::DeleteCas) op.index = model::index_for_delete_cas(op.index);
   if (kind == "KV") {
     MESH_TRY(entry, from_request_json<model::KvEntry>(inner));
     if (const std::string fault = model::text_fault(entry.key, model::kKvKeyMax); !fault.empty()) return error(Code::Invalid, "Key {}", fault);

@@ -172,7 +172,6 @@ TEST_CASE("wrong KV writes are refused by name, values over 512 KiB with 413") {
   EXPECT(line(at.put("/v1/kv/a?cas=-2", "v")).starts_with("400 cas"));
   EXPECT(line(at.put("/v1/kv/", "v")).starts_with("400 Missing key name"));
   EXPECT(line(at.put("/v1/kv/" + std::string(model::kKvKeyMax + 1, 'k'), "v")).starts_with("400 key"));
-  EXPECT_EQ(line(at.del("/v1/kv/a?cas=0")), "200 false");
   EXPECT(at.commands.empty());
   EXPECT_EQ(at.put("/v1/kv/a", Bytes(512 * 1024, 'x')).status, 200);
   const auto large = at.put("/v1/kv/a", Bytes(512 * 1024 + 1, 'x'));
