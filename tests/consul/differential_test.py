@@ -55,8 +55,8 @@ def run_sequence(runner, options, seed, result):
     sequence = generate(seed, options.operations, [DOMAINS[name] for name in options.domains])
     passed = True
     for position, difference in runner.run(sequence):
-        if entry := listed.find(difference):
-            result["listed"][entry.name] += 1
+        if names := listed.find(difference):
+            result["listed"].update(names)
             continue
         signature = difference.signature()
         if not options.only.search(signature):

@@ -66,16 +66,14 @@ def matchers_at(where):
 
 
 def find(difference):
-    """The entry that lists this difference, or None."""
+    """The names of the entries that list this difference."""
     op = difference.op
-    for entry, matcher in matchers_at(difference.where):
-        if (matcher["request"].fullmatch(op.request) and matcher["consul"].fullmatch(difference.consul)
-                and matcher["meshd"].fullmatch(difference.meshd)
-                and ("token" not in matcher or matcher["token"].fullmatch(op.token_name))
-                and ("status" not in matcher or matcher["status"].fullmatch(str(difference.status)))
-                and ("body" not in matcher or matcher["body"].search((op.body or b"").decode("latin-1")))):
-            return entry
-    return None
+    return {entry.name for entry, matcher in matchers_at(difference.where)
+            if matcher["request"].fullmatch(op.request) and matcher["consul"].fullmatch(difference.consul)
+            and matcher["meshd"].fullmatch(difference.meshd)
+            and ("token" not in matcher or matcher["token"].fullmatch(op.token_name))
+            and ("status" not in matcher or matcher["status"].fullmatch(str(difference.status)))
+            and ("body" not in matcher or matcher["body"].search((op.body or b"").decode("latin-1")))}
 
 
 def page():
