@@ -9,6 +9,7 @@ Needs root. A host's programs see its own network, and its /etc/resolv.conf (fil
 namespaces is changed; leaving the block stops every program by pid and removes the namespaces.
 """
 
+import contextlib
 import ctypes
 import json
 import os
@@ -84,6 +85,13 @@ class Host:
         if failures:
             raise failures[0]
 
+    def kill_remaining(self):
+        """Kills what the host's programs left behind, such as the successor of a hot restart."""
+        for pid in map(int, run(["ip", "netns", "pids", self.namespace], check=False)[1].split()):
+            if pid != os.getpid():
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+
 
 class Load:
     """load.py on a host, from its first good answer until stop(), which gives its result."""
@@ -145,7 +153,7 @@ class Network:
     def __exit__(self, *_):
         failures = []
         for host in self.hosts:
-            for action in (host.stop, lambda h=host: run(["umount", h.path("bpf")], check=False),
+            for action in (host.stop, host.kill_remaining, lambda h=host: run(["umount", h.path("bpf")], check=False),
                            lambda h=host: self.ip("netns", "del", h.namespace)):
                 try:
                     action()
