@@ -165,12 +165,15 @@ void acl_shape_faults(const AclObject& object, Faults& faults) {
 std::vector<AclTemplatedPolicy> templated_policies_of(const AclObject& object) {
   std::vector<AclTemplatedPolicy> all = object.templated;
   for (const AclServiceIdentity& service : object.services) all.push_back({"builtin/service", {service.name}, service.datacenters});
-  for (const AclNodeIdentity& node : object.nodes) all.push_back({"builtin/node", {node.name}, {node.datacenter}});
+  for (const AclNodeIdentity& node : object.nodes) {
+    all.push_back({"builtin/node", {node.name}, {}});
+    if (!node.datacenter.empty()) all.back().datacenters.push_back(node.datacenter);
+  }
   return all;
 }
 
 bool counts_in(const std::vector<std::string>& datacenters, std::string_view ours) {
-  return datacenters.empty() || std::any_of(datacenters.begin(), datacenters.end(), [ours](const std::string& one) { return one.empty() || same_name(one, ours); });
+  return datacenters.empty() || std::any_of(datacenters.begin(), datacenters.end(), [ours](const std::string& one) { return !one.empty() && same_name(one, ours); });
 }
 
 }  // namespace

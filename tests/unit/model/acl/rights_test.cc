@@ -99,6 +99,11 @@ TEST_CASE("an empty access level counts as omitted where Consul accepts one") {
     EXPECT(outcome_of(parse_acl_rules(text)) == Code::Invalid);
 }
 
+TEST_CASE("an empty name in Datacenters matches no datacenter") {
+  EXPECT(rules_of({.services = {{"web", {""}}}}, "dc1")->empty());
+  EXPECT_FALSE(rules_of({.nodes = {{.name = "a"}}}, "dc1")->empty());
+}
+
 TEST_CASE("only a token's description must be one short line") {
   for (const std::string& text : {std::string("two\nlines\n"), std::string(300, 'd')}) {
     EXPECT(rules_of({.kind = AclKind::Role, .name = "a", .description = text}, "dc1").ok());
