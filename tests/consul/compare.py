@@ -173,7 +173,7 @@ class Comparison:
             return self.add(where, *map(show, names))
         for theirs, ours in zip(consul, meshd):
             self.values(f"{where}[]", owner, theirs, ours)
-        if len(consul) > 1 and isinstance(consul[0], dict) and "CreateIndex" in consul[0]:
+        if len(consul) > 1 and all(isinstance(item, dict) and "CreateIndex" in item for item in consul):
             self.index_order(where, consul, meshd)
 
     def index_order(self, where, consul, meshd):

@@ -195,6 +195,7 @@ def start_meshd(build, folder, stack):
     run([f"{build}/cli/meshctl", "acl", "mode", "deny", "--address", "127.0.0.1:8500", "--secret-file",
          f"{folder}/token"], SECONDS_MAX)
     meshd.require(set_anonymous_policies([]))
+    meshd.api("PUT", "/v1/mesh/intentions/default", {"DefaultAction": "deny"})
     return meshd
 
 
