@@ -64,8 +64,9 @@ std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery&
   const Catalog& catalog = *site.rows;
   std::vector<InstanceView> views = selection.connect ? catalog.connect_instances_of(selection.service) : listed_instances_of(catalog, selection.service);
   for (InstanceView& view : views) {
-    std::erase_if(view.checks, [&selection](const Check* check) { return lists_name(selection.ignored_checks, check->check_id); });
-    view.status = worst_status(view.checks);
+    view.status = CheckStatus::Passing;  // ignored checks stay in the result, but do not count
+    for (const Check* check : view.checks)
+      if (!lists_name(selection.ignored_checks, check->check_id)) view.status = std::min(view.status, check->status);
   }
   std::erase_if(views, [&](const InstanceView& view) { return !query_selects(selection, view) || !shows(site, rights, view); });
   return views;
