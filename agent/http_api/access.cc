@@ -160,6 +160,20 @@ model::Rights rights_of(const AgentView& view, const Bearer& bearer) {
   return {view.catalog, bearer.accessor.empty() ? model::kAnonymousAccessor : std::string_view(bearer.accessor), view.made_at};
 }
 
+Status check_migrated_access(std::string_view route_path, const net::HttpRequest& request, const Target& target,
+                             const ApiCaller& caller, const AgentView& view) {
+  if (!model::has_migrated_acls(view.catalog)) return {};
+  // Consul does not substitute the anonymous token here.
+  if (route_path == "/v1/acl/token/self" && caller.token == model::kAnonymousSecret && token_of(request, target.query).empty())
+    return model::acl_not_found();
+  const bool is_host = route_path == "/v1/agent/host";
+  if (!is_host && route_path != "/v1/connect/ca/configuration") return {};
+  model::Rights rights = rights_of(view, target.bearer);
+  Status allowed = rights.require({model::AclResource::Operator, is_host ? model::AclAccess::Read : model::AclAccess::Write});
+  log_refusal(rights, target.bearer);
+  return allowed;
+}
+
 model::Rights RightsCache::of(const AgentViewPtr& view, const Bearer& bearer) {
   if (bearer.may_do_all) return {};
   if (view_.owner_before(view) || view.owner_before(view_) || accessor_ != bearer.accessor) {

@@ -65,6 +65,10 @@ struct AccessRules {
 [[nodiscard]] std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret);
 [[nodiscard]] model::Rights rights_of(const AgentView& view, const Bearer& bearer);
 
+// After a migration, denies the routes for which Consul requires more than the route's Access does.
+[[nodiscard]] Status check_migrated_access(std::string_view route_path, const net::HttpRequest& request, const Target& target,
+                                           const ApiCaller& caller, const AgentView& view);
+
 // Remembers the last result of rights_of(), because consecutive requests often have the same token. One thread.
 class RightsCache {
  public:

@@ -53,11 +53,16 @@ net::HttpResponse other_method(const net::HttpRequest& request, const Routed& ro
 // A saved state comes in: too large to be collected.
 bool is_streamed(const net::HttpRequest& request) { return request.method == net::HttpMethod::Put && request.path() == kSnapshotPath; }
 
-// A token that nobody knows counts as none, unless the mode is deny or none would do.
+// Otherwise an unknown token counts as none. Consul rejects it whatever its default policy is.
+bool rejects_unknown_tokens(const model::Catalog& catalog) {
+  return catalog.acl_mode() == model::AclMode::Deny || model::has_migrated_acls(catalog);
+}
+
+// A token that nobody knows counts as none, unless such tokens are rejected or none would do.
 bool must_be_known(const Route& route, const model::Catalog& catalog) {
   if (route.access == Access::Free) return false;
   const bool by_rule = need_of(route.access, {}).value_or(model::Need{}).by_rule;
-  return catalog.acl_mode() == model::AclMode::Deny || (by_rule && !catalog.cluster()->bootstrap_open);
+  return rejects_unknown_tokens(catalog) || (by_rule && !catalog.cluster()->bootstrap_open);
 }
 
 // An agent whose default token is the placeholder treats it like any other unknown token.
@@ -202,6 +207,8 @@ void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>&
 void HttpApi::route(Request&& request) {
   const Route& route = *request.route;
   audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
+  if (const Status may = check_migrated_access(route.path, request.http, request.target, request.caller, *view_); !may.ok())
+    return request.exchange->reply(error_response(may.error()));
   if (const Status site = resolve_site(route, *view_, request.target); !site.ok())
     return request.exchange->reply(error_response(site.error()));
   if (!request.target.sibling.empty())
@@ -273,7 +280,7 @@ void HttpApi::reload_tokens(const model::AgentTokens& before, const model::Agent
 model::Rights HttpApi::dns_rights() const {
   const model::AgentTokens& tokens = parts_.access.tokens;
   const auto known = bearer_of(*view_, tokens.for_dns.empty() ? tokens.for_anybody : tokens.for_dns);
-  return rights_of(*view_, known || view_->catalog.acl_mode() != model::AclMode::Deny ? known.value_or(Bearer{}) : Bearer{.accessor = "unknown"});
+  return rights_of(*view_, known || !rejects_unknown_tokens(view_->catalog) ? known.value_or(Bearer{}) : Bearer{.accessor = "unknown"});
 }
 
 }  // namespace mesh::agent

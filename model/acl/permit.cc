@@ -91,7 +91,8 @@ class Permit {
   Status operator()(const ConfigPutCommand& body) {
     Need need = need_of(body.entry.kind, body.entry.name, AclAccess::Write);
     need.by_rule = enables_tls(body.entry) || directs_keys(body.entry);  // its hosts get into a certificate
-    return rights_.require(need);
+    MESH_TRY_STATUS(rights_.require(need));
+    return rights_.is_migrated() ? read_targets(body.entry) : Status();
   }
   Status operator()(const ConfigDeleteCommand& body) { return rights_.require(need_of(body.kind, body.name, AclAccess::Write)); }
 
@@ -128,6 +129,20 @@ class Permit {
       for (const EntryReference& reference : listener.tls.certificates)
         if (reference.kind == enum_text(ConfigKind::InlineCertificate)) return true;
     return has_trait(entry.kind, kDirectsKeys);
+  }
+
+  // In Consul, sending a service's traffic to another service requires read access to that one.
+  Status read_targets(const ConfigEntry& entry) {
+    std::vector<std::string_view> targets{entry.redirect.service};
+    for (const ServiceRoute& route : entry.routes) targets.emplace_back(route.destination.service);
+    for (const ServiceSplit& split : entry.splits) targets.emplace_back(split.service);
+    for (const auto& [subset, failover] : entry.failover) {
+      targets.emplace_back(failover.service);
+      for (const ServiceTarget& target : failover.targets) targets.emplace_back(target.service);
+    }
+    for (const std::string_view target : targets)
+      if (!target.empty()) MESH_TRY_STATUS(rights_.require(to_read(AclResource::Service, target)));
+    return {};
   }
 
   static bool is_same(const Node& present, const Node& given) {
@@ -178,7 +193,9 @@ Status check_bootstrap(const Catalog& catalog) {
 }
 
 Need need_of(ConfigKind kind, std::string_view name, AclAccess access) {
-  return has_trait(kind, kPerService) ? Need{AclResource::Service, access, name} : Need{AclResource::Mesh, access};
+  if (has_trait(kind, kPerService)) return {AclResource::Service, access, name};
+  const bool is_gateway = kind == ConfigKind::IngressGateway || kind == ConfigKind::TerminatingGateway || kind == ConfigKind::ApiGateway;
+  return {.resource = AclResource::Mesh, .access = access, .gateway = is_gateway && access == AclAccess::Read ? name : std::string_view()};
 }
 
 }  // namespace mesh::model

@@ -47,6 +47,7 @@ Rights::Rights(const Catalog& catalog, std::string_view accessor, WallTime now) 
   if (own == nullptr || own->has_expired(now)) return;
   mode_ = catalog.acl_mode();
   never_had_tokens_ = catalog.cluster() != nullptr && catalog.cluster()->bootstrap_open;
+  migrated_ = has_migrated_acls(catalog);
   add(own);
   for (const AclLink& role : own->roles) add(catalog.acl_object(AclKind::Role, role.id));
   for (std::size_t i = 0, holders = sources_.size(); i < holders; ++i)
@@ -82,6 +83,7 @@ Rights Rights::of_rules(std::vector<AclRule> granted) {
 Rights Rights::of_sibling(const Catalog& catalog, const AclObjectPtr& role, Rights caller) {
   Rights rights = role == nullptr ? Rights(catalog, kAnonymousAccessor, {}) : Rights();
   rights.all_ = rights.never_had_tokens_ = false;
+  rights.migrated_ = has_migrated_acls(catalog);
   rights.remote_caller_ = std::make_shared<const Rights>(std::move(caller));
   if (role == nullptr) return rights;
   rights.add(role);
@@ -117,6 +119,7 @@ bool Rights::shows(const Need& need) {
 bool Rights::holds(const Need& need, bool by_default) const {
   if (all_) return true;
   if (remote_caller_ != nullptr && !remote_caller_->allows(need)) return false;
+  if (hides_gateway(need, by_default)) return false;
   by_default = by_default && (!need.by_rule || never_had_tokens_);
   const auto grants = [&](const AclRule* one) {
     if (one == nullptr || one->access == AclAccess::Deny) return one == nullptr && by_default;
@@ -136,6 +139,10 @@ bool Rights::holds(const Need& need, bool by_default) const {
   return granted;
 }
 
+bool Rights::hides_gateway(const Need& need, bool by_default) const {
+  return migrated_ && !need.gateway.empty() && !holds(to_read(AclResource::Service, need.gateway), by_default);
+}
+
 const AclRule* Rights::rule_for(AclResource resource, std::string_view name, bool prefixes_only) const {
   const auto weight = [](const AclRule& rule) { return std::tuple(!rule.prefix, rule.name.size(), rule.access); };
   const AclRule* best = nullptr;
@@ -151,6 +158,7 @@ const AclRule* Rights::rule_for(AclResource resource, std::string_view name, boo
 // It begins with Consul's words.
 std::string Rights::explain(const Need& need) const {
   if (remote_caller_ != nullptr && !remote_caller_->allows(need)) return remote_caller_->explain(need);
+  if (hides_gateway(need, mode_ == AclMode::Allow)) return explain(to_read(AclResource::Service, need.gateway));
   const AclObject* own = token();
   if (own == nullptr) return acl_not_found().message;
   const bool anonymous = own->id == kAnonymousAccessor, named = has_names(need.resource), prefix = need.of != Need::Of::Name;
@@ -178,6 +186,11 @@ std::string Rights::explain(const Need& need) const {
     return fmt::format("{}; create a token with 'meshctl acl token create', then run: meshctl acl grant ACCESSOR {}{}{}",
                        text, permission, prefix ? " --prefix" : "", name);
   return fmt::format("{}; to grant it: meshctl acl grant {} {}{}{}", text, who, permission, prefix ? " --prefix" : "", name);
+}
+
+bool has_migrated_acls(const Catalog& catalog) {
+  const Cluster* cluster = catalog.cluster();
+  return cluster != nullptr && cluster->migration && cluster->migration->has_acls();
 }
 
 Error acl_not_found() { return error(Code::Denied, "ACL not found"); }

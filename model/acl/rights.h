@@ -25,6 +25,7 @@ struct Need {
   std::string_view name{};
   Of of = Of::Name;
   bool by_rule = false;  // no mode allows it, unless the cluster has never had a token: it makes identity, or tells secrets
+  std::string_view gateway{};  // after a migration, this service must be readable too
 };
 [[nodiscard]] constexpr Need to_read(AclResource resource, std::string_view name = {}) { return {resource, AclAccess::Read, name}; }
 [[nodiscard]] constexpr Need to_write(AclResource resource, std::string_view name = {}) { return {resource, AclAccess::Write, name}; }
@@ -51,6 +52,10 @@ class Rights {
 
   // Denied: who lacks what, and the command that would grant it.
   [[nodiscard]] Status require(const Need& need);
+  // For a permission that Consul requires and the mesh otherwise does not. It applies after a migration from
+  // a Consul cluster with ACLs, so that no token gains access by the move.
+  [[nodiscard]] Status require_if_migrated(const Need& need) { return migrated_ ? require(need) : Status(); }
+  [[nodiscard]] bool is_migrated() const { return migrated_; }
   // For the rows of a list.
   [[nodiscard]] bool shows(const Need& need);
   // Notes nothing.
@@ -65,11 +70,13 @@ class Rights {
  private:
   void add(AclObjectPtr source);
   [[nodiscard]] bool holds(const Need& need, bool by_default) const;
+  [[nodiscard]] bool hides_gateway(const Need& need, bool by_default) const;
   [[nodiscard]] const AclRule* rule_for(AclResource resource, std::string_view name, bool prefixes_only) const;
   [[nodiscard]] std::string explain(const Need& need) const;
 
   bool all_ = true;
   bool never_had_tokens_ = false;
+  bool migrated_ = false;
   AclMode mode_ = AclMode::Deny;
   std::vector<AclObjectPtr> sources_;  // the token first
   std::shared_ptr<const Rights> remote_caller_;  // set by of_sibling()
@@ -77,6 +84,9 @@ class Rights {
   bool refused_ = false;
   bool filtered_ = false;
 };
+
+// Whether the cluster was migrated, or is being migrated, from a Consul cluster with ACLs.
+[[nodiscard]] bool has_migrated_acls(const Catalog& catalog);
 
 // Consul's words for a secret that is no token's; its clients look for them.
 [[nodiscard]] Error acl_not_found();

@@ -109,6 +109,8 @@ bool shows(Rights& rights, const HistoryEntry& entry, const HistorySubject& subj
   if (subject.resource == AclResource::Node) return true;
   if (subject.resource == AclResource::Acl) return rights.shows(by_rule(to_read(AclResource::Acl)));
   if (subject.resource == AclResource::Intention) return rights.shows(intentions_to(subject.services.front(), AclAccess::Read));
+  if (subject.resource == AclResource::Mesh && rights.is_migrated())
+    return rights.shows(need_of(enum_from_text<ConfigKind>(subject.kind).value_or(ConfigKind::None), subject.name, AclAccess::Read));
   return rights.shows(to_read(subject.resource, has_names(subject.resource) ? std::string_view(subject.services.front()) : std::string_view()));
 }
 

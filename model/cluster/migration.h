@@ -27,6 +27,8 @@ MESH_ENUM(MigrationPhase, std::uint8_t, MESH_MIGRATION_PHASE_VALUES)
   F(10, std::uint64_t, cutover_index, "CutoverIndex", "Raft index of the cutover", kHidden)
 struct Migration {
   MESH_MESSAGE(Migration, MESH_MIGRATION_FIELDS)
+  // Whether Consul had ACLs enabled. It is assumed until the first import has finished.
+  [[nodiscard]] bool has_acls() const { return !synced_at || counts.contains("token"); }
 };
 
 inline constexpr std::uint32_t kMigrationLevel = 3;

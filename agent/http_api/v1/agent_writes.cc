@@ -85,6 +85,8 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   model::retain_proxy_json(call->json_body().value(), *definition, model::Owner::Agent);
   if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
+  const auto sidecar = call->rights().is_migrated() ? model::sidecar_of(*definition) : std::nullopt;
+  if (sidecar && !call->permits(to_write(model::AclResource::Service, sidecar->name))) return;
   const auto checks = model::checks_of(*definition);
   if (auto topics = missing_alias_topics(*call, checks); !topics.empty())
     return with_topics(std::move(call), std::move(topics), &agent_service_register);

@@ -100,6 +100,7 @@ void handlers::connect_authorize(std::unique_ptr<Call> call) {
   if (body->target.empty() || body->uri.empty())
     return call->fail(error(Code::Invalid, "Target, ClientCertURI: both are required"));
   if (!call->permits(model::intentions_to(body->target, model::AclAccess::Read))) return;
+  if (call->rights().is_migrated() && !call->permits(to_write(model::AclResource::Service, body->target))) return;
   AuthorizeAnswer answer;
   const auto source = unrevoked_caller(call->view().catalog, *body);
   if (!source.ok() && source.error().code != Code::Denied) return call->fail(source.error());

@@ -220,6 +220,7 @@ Status handlers::intention_by_id(Reading& reading) {
 Status handlers::intention_check(Reading& reading) {
   MESH_TRY(pair, pair_of(reading.target()));
   MESH_TRY_STATUS(reading.rights().require(to_read_rules(pair.destination)));
+  MESH_TRY_STATUS(reading.rights().require_if_migrated(to_read(model::AclResource::Service, pair.destination)));
   if (model::is_peer_key(pair.destination))
     return error(Code::Invalid, "the peer's intentions decide who can call {}; run the check in that cluster", pair.destination);
   if (!reading.newer(std::max({matching_index(reading.catalog()), reading.catalog().grants_index(), reading.catalog().cluster_index()}))) return {};

@@ -142,6 +142,29 @@ TEST_CASE("a registration needs the rights to what it replaces, too") {
   EXPECT_FALSE(may(TxnCommand{{{.verb = TxnVerb::GetTree, .row = {.kv = KvEntry{}}}}}));
 }
 
+TEST_CASE("after a migration from a Consul with ACLs, entries also need the service permissions that Consul requires") {
+  const std::pair<std::optional<Migration>, bool> cases[] = {
+      {std::nullopt, true},
+      {Migration{.phase = MigrationPhase::Complete, .counts = {{"key", 1}}, .synced_at = WallTime(seconds(1))}, true},
+      {Migration{.phase = MigrationPhase::Complete, .counts = {{"token", 1}}, .synced_at = WallTime(seconds(1))}, false},
+      {Migration{.phase = MigrationPhase::Copying}, false}};
+  for (const auto& [migration, allowed] : cases) {
+    Site site;
+    site.put(kTableCluster, {}, encode(Cluster{.acl_mode = AclMode::Deny, .migration = migration}));
+    Rights rights = site.rights({R"(operator = "read" service "web" { policy = "write" } service "api" { policy = "read" })"});
+    const auto redirects_to = [&](const char* service) {
+      const ConfigEntry entry{.kind = ConfigKind::ServiceResolver, .name = "web", .redirect = {.service = service}};
+      return permit(rights, site.catalog, make_command(ConfigPutCommand{.entry = entry})).ok();
+    };
+    EXPECT(redirects_to("api"));
+    EXPECT(redirects_to("db") == allowed);
+    EXPECT(rights.allows(need_of(ConfigKind::IngressGateway, "api", AclAccess::Read)));
+    for (const ConfigKind kind : {ConfigKind::IngressGateway, ConfigKind::TerminatingGateway, ConfigKind::ApiGateway})
+      EXPECT(rights.require(need_of(kind, "edge", AclAccess::Read)).ok() == allowed);
+    EXPECT((rights.refusal().find("'service:read' on \"edge\"") == std::string::npos) == allowed);
+  }
+}
+
 TEST_CASE("no registration is free, and no renaming in a transaction leads past a rule") {
   Site site;
   const model::Node node{.id = NodeId("n"), .name = "m1", .address = "10.0.0.1", .datacenter = "dc1"};
