@@ -24,6 +24,10 @@ Result<Bytes> consul_pem(const char* variable) {
 
 }  // namespace
 
+bool failed_with(const Result<ConsulResponse>& response, std::string_view text) {
+  return !response.ok() && response.error().message.find(text) != std::string::npos;
+}
+
 Status ConsulClient::configure(std::string address, std::string token_file) {
   address_ = address.empty() ? consul_variable("CONSUL_HTTP_ADDR") : std::move(address);
   if (address_.empty())

@@ -20,6 +20,11 @@ struct ConsulResponse {
   std::uint64_t index = 0;
 };
 
+// Consul distinguishes many errors only by their text. Since 1.9, intention requests fail with this one
+// while Connect is off.
+inline constexpr std::string_view kConnectDisabled = "Connect must be enabled";
+[[nodiscard]] bool failed_with(const Result<ConsulResponse>& response, std::string_view text);
+
 class ConsulClient {
  public:
   ConsulClient(net::Loop& loop, Duration timeout) : loop_(loop), timeout_(timeout), http_(loop) {}

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "base/text/json.h"
@@ -31,6 +32,16 @@ struct ConsulPolicy {
   bool key_list_policy = false;
 };
 
+// State that is not copied. It is read only to be reported.
+struct ConsulInventory {
+  std::set<std::string> datacenters;  // of a WAN federation; may include this one
+  std::set<std::string> peerings;
+  std::set<std::string> tenants;  // such as "namespace team"
+  std::size_t sessions = 0;
+  std::string ca_provider;  // empty if Connect is off
+  std::vector<std::string> errors;
+};
+
 struct ConsulData {
   std::string source;      // address or file name
   std::string datacenter;  // empty if unknown
@@ -38,11 +49,14 @@ struct ConsulData {
   std::uint64_t key_index = 0;
   std::shared_ptr<const KeyMap> keys;  // the same object as long as no key changes
   std::map<model::AclKind, JsonList> acl;
-  JsonList intentions;  // before Consul 1.9; later versions have them in `entries`
+  std::string acl_datacenter;                    // the primary, if this datacenter stores no tokens
+  std::map<std::string, std::string> templates;  // rules of the templated policies; a snapshot has none
+  JsonList intentions;                           // before Consul 1.9; later versions have them in `entries`
   JsonList entries;
   JsonList queries;
   std::map<std::string, ConsulNode> nodes;
   std::map<std::string, std::uint64_t> skipped;  // snapshot records by kind
+  std::optional<ConsulInventory> inventory;      // `sync` does not read it
 };
 
 [[nodiscard]] JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names);

@@ -7,6 +7,14 @@
 #include "model/policy/service_intentions.h"
 
 namespace mesh::cli {
+namespace {
+
+// An older Consul, or the community edition, does not have the endpoint.
+bool lacks_endpoint(const Result<ConsulResponse>& response) {
+  return !response.ok() && response.error().code == Code::NotFound;
+}
+
+}  // namespace
 
 Status ConsulReader::read_settings() {
   MESH_TRY(self, consul_.get("agent/self"));
@@ -28,7 +36,11 @@ Status ConsulReader::read_settings() {
   data_.policy = policy;
   data_.source = consul_.name();
   data_.datacenter = string_at(json_at(self.body, "Config"), "Datacenter");
-  if (version_ != string_at(config, "Version")) unknown_kinds_.clear();
+  primary_ = string_at(config, "PrimaryDatacenter");
+  if (version_ != string_at(config, "Version")) {
+    unknown_kinds_.clear();
+    has_read_templates_ = false;
+  }
   version_ = string_at(config, "Version");
   return policy.acls_enabled ? check_token() : Status();
 }
@@ -61,11 +73,17 @@ Status ConsulReader::read_keys() {
 
 // Lists omit secrets, rules and configuration, so each object is read separately.
 Status ConsulReader::read_acl(model::AclKind kind, std::string_view list_path, std::string_view id_field) {
-  auto listed = consul_.get(list_path);
+  // Tokens then come from the primary, so their policies must too: the local copies may lag or be missing.
+  const bool remote =
+      !data_.acl_datacenter.empty() && (kind == model::AclKind::Policy || kind == model::AclKind::Role);
+  const std::string query = remote ? "?dc=" + url_escape(data_.acl_datacenter) : "";
+  auto listed = consul_.get(fmt::format("{}{}", list_path, query));
   // A secondary datacenter without token replication cannot have auth methods or binding rules.
-  if (!listed.ok() && (kind == model::AclKind::AuthMethod || kind == model::AclKind::BindingRule) &&
-      listed.error().message.find("Token replication is required") != std::string::npos)
-    listed = ConsulResponse();
+  if (kind == model::AclKind::AuthMethod || kind == model::AclKind::BindingRule) {
+    const bool has_no_tokens = failed_with(listed, "Token replication is required");
+    data_.acl_datacenter = has_no_tokens ? primary_ : "";
+    if (has_no_tokens) listed = ConsulResponse();
+  }
   MESH_TRY(list, std::move(listed));
   std::map<std::string, const JsonValue*> known;
   for (const JsonValue& object : data_.acl[kind]) known[string_at(object, id_field)] = &object;
@@ -77,14 +95,23 @@ Status ConsulReader::read_acl(model::AclKind kind, std::string_view list_path, s
       objects.push_back(*cached);
       continue;
     }
-    auto full = consul_.get(fmt::format("acl/{}/{}", enum_text(kind), url_escape(id)));
-    const bool deleted =
-        full.ok() ? full->body.is_null() : full.error().message.find("ACL not found") != std::string::npos;
-    if (deleted) continue;
+    auto full = consul_.get(fmt::format("acl/{}/{}{}", enum_text(kind), url_escape(id), query));
+    if (full.ok() ? full->body.is_null() : failed_with(full, "ACL not found")) continue;  // just deleted
     if (!full.ok()) return full.error();
     objects.push_back(std::move(full->body));
   }
   data_.acl[kind] = std::move(objects);
+  return {};
+}
+
+Status ConsulReader::read_templates() {
+  if (has_read_templates_) return {};
+  auto listed = consul_.get("acl/templated-policies");
+  if (lacks_endpoint(listed)) listed = ConsulResponse();
+  MESH_TRY(list, std::move(listed));
+  data_.templates.clear();
+  for (const auto& [name, one] : list.body.members()) data_.templates[name] = string_at(one, "Template");
+  has_read_templates_ = true;
   return {};
 }
 
@@ -105,14 +132,16 @@ Status ConsulReader::read_rules() {
                                          "inline-certificate",
                                          "file-system-certificate",
                                          "sameness-group",
-                                         "exported-services"};
+                                         "exported-services",
+                                         "control-plane-request-limit",
+                                         "rate-limit"};
   data_.entries.clear();
   bool has_intentions = false;
   for (const std::string_view kind : kKinds) {
     if (unknown_kinds_.contains(kind)) continue;
     const auto list = consul_.get(fmt::format("config/{}", kind));
     if (!list.ok()) {
-      if (list.error().message.find("invalid config entry kind") == std::string::npos) return list.error();
+      if (!failed_with(list, "invalid config entry kind")) return list.error();
       unknown_kinds_.insert(kind);
       continue;
     }
@@ -120,7 +149,9 @@ Status ConsulReader::read_rules() {
     data_.entries.insert(data_.entries.end(), entries.begin(), entries.end());
     has_intentions = has_intentions || (kind == model::kServiceIntentions && !entries.empty());
   }
-  MESH_TRY(intentions, has_intentions ? ConsulResponse() : consul_.get("connect/intentions"));
+  auto listed = has_intentions ? ConsulResponse() : consul_.get("connect/intentions");
+  if (failed_with(listed, kConnectDisabled)) listed = ConsulResponse();
+  MESH_TRY(intentions, std::move(listed));
   data_.intentions = intentions.body.items();
   MESH_TRY(queries, consul_.get("query"));
   data_.queries = queries.body.items();
@@ -169,10 +200,36 @@ Status ConsulReader::read_all() {
     MESH_TRY_STATUS(read_acl(AclKind::AuthMethod, "acl/auth-methods", "Name"));
     MESH_TRY_STATUS(read_acl(AclKind::Role, "acl/roles", "ID"));
     MESH_TRY_STATUS(read_acl(AclKind::Policy, "acl/policies", "ID"));
+    MESH_TRY_STATUS(read_templates());
   }
   MESH_TRY_STATUS(read_rules());
   MESH_TRY_STATUS(read_keys());
   return read_nodes();
+}
+
+void ConsulReader::read_inventory() {
+  ConsulInventory found;
+  const auto read = [&](std::string_view path) {
+    auto response = consul_.get(path);
+    if (response.ok()) return std::move(response->body);
+    if (!lacks_endpoint(response) && !failed_with(response, kConnectDisabled) &&
+        !failed_with(response, "peering must be enabled"))
+      found.errors.push_back(response.error().message);
+    return JsonValue();
+  };
+  const JsonValue datacenters = read("catalog/datacenters");
+  for (const JsonValue& name : datacenters.items()) found.datacenters.emplace(name.string().value_or(""));
+  const JsonValue peerings = read("peerings");
+  for (const JsonValue& peering : peerings.items()) found.peerings.insert(string_at(peering, "Name"));
+  for (const char* kind : {"namespace", "partition"}) {
+    const JsonValue tenants = read(fmt::format("{}s", kind));
+    for (const JsonValue& tenant : tenants.items())
+      if (const std::string name = string_at(tenant, "Name"); name != "default")
+        found.tenants.insert(fmt::format("{} {}", kind, name));
+  }
+  found.sessions = read("session/list").items().size();
+  found.ca_provider = string_at(read("connect/ca/configuration"), "Provider");
+  data_.inventory = std::move(found);
 }
 
 }  // namespace mesh::cli

@@ -17,7 +17,9 @@ enum class ConsulRecord : std::uint8_t {
   Key = 2,
   Session = 3,
   LegacyAcl = 4,
+  Coordinates = 6,
   Query = 7,
+  Autopilot = 9,
   Intention = 12,
   CaRoot = 13,
   CaProvider = 14,
@@ -29,6 +31,8 @@ enum class ConsulRecord : std::uint8_t {
   Role = 23,
   BindingRule = 25,
   AuthMethod = 27,
+  Federation = 30,
+  VirtualIp = 32,
   Peering = 35,
 };
 
@@ -102,6 +106,32 @@ Result<JsonValue> snapshot_entry(const JsonValue& record, std::size_t& budget) {
   return json_with(inner, "Kind", std::move(kind));
 }
 
+// Consul derives the Protocol of a proxy-defaults from its Config, and hides it only from the API.
+JsonValue without_computed_fields(const JsonValue& entry) {
+  return string_at(entry, "Kind") == "proxy-defaults" ? json_without(entry, {"Protocol"}) : entry;
+}
+
+const char* skipped_kind(ConsulRecord type) {
+  switch (type) {
+    case ConsulRecord::Session:
+      return "session";
+    case ConsulRecord::Coordinates:
+      return "coordinate";
+    case ConsulRecord::Autopilot:
+      return "autopilot";
+    case ConsulRecord::VirtualIp:
+      return "virtual IP";
+    case ConsulRecord::Peering:
+      return "peering";
+    case ConsulRecord::CaRoot:
+    case ConsulRecord::CaProvider:
+    case ConsulRecord::CaConfig:
+      return "CA";
+    default:
+      return "other";
+  }
+}
+
 void add_registration(ConsulData& data, const JsonValue& record) {
   if (!string_at(record, "PeerName").empty()) {
     ++data.skipped["peering"];
@@ -154,7 +184,7 @@ Status add_snapshot_record(ConsulData& data, KeyMap& keys, ByteView& state, std:
       break;
     case ConsulRecord::Entry: {
       MESH_TRY(entry, snapshot_entry(record, budget));
-      data.entries.push_back(std::move(entry));
+      data.entries.push_back(without_computed_fields(entry));
       break;
     }
     case ConsulRecord::Index:
@@ -163,19 +193,11 @@ Status add_snapshot_record(ConsulData& data, KeyMap& keys, ByteView& state, std:
       break;
     case ConsulRecord::LegacyAcl:
       return error(Code::Unsupported, "ACLs from before Consul 1.4 are not supported; upgrade Consul first");
-    case ConsulRecord::Session:
-      ++data.skipped["session"];
-      break;
-    case ConsulRecord::Peering:
-      ++data.skipped["peering"];
-      break;
-    case ConsulRecord::CaRoot:
-    case ConsulRecord::CaProvider:
-    case ConsulRecord::CaConfig:
-      ++data.skipped["CA"];
+    case ConsulRecord::Federation:
+      data.inventory->datacenters.insert(string_at(json_at(record, "State"), "Datacenter"));
       break;
     default:
-      ++data.skipped["other"];
+      ++data.skipped[skipped_kind(type)];
   }
   return {};
 }
@@ -188,6 +210,7 @@ Result<ConsulData> read_consul_state(ByteView state) {
   MESH_TRY(header, read_msgpack(state, budget));
   if (number_at(header, "LastIndex") == 0) return error(Code::Corrupt, "state.bin has no header");
   ConsulData data;
+  data.inventory = ConsulInventory();
   KeyMap keys;
   for (std::size_t values = 0; !state.empty(); values += kConsulRecordValuesMax - budget) {
     if (values > kConsulSnapshotValuesMax) return error(Code::Invalid, "the snapshot has too many records");

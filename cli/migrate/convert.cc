@@ -39,14 +39,6 @@ Result<M> read_strictly(const JsonValue& json) {
                       {.refuse_unknown = true, .allow_idle = true});
 }
 
-// A stable ID for an object that has none in Consul.
-std::string derived_id(std::string_view name) {
-  const Bytes hash = net::sha256(model::fold_name(name));
-  Uuid::Raw raw{};
-  std::copy_n(hash.begin(), raw.size(), raw.begin());
-  return Uuid::from_random(raw).to_string();
-}
-
 bool is_built_in_policy(std::string_view id) {
   const auto all = model::built_in_acl();
   return std::any_of(all.begin(), all.end(),
@@ -325,6 +317,13 @@ void add_prepared_query(const JsonValue& json, Converted& out) {
 }
 
 }  // namespace
+
+std::string derived_id(std::string_view name) {
+  const Bytes hash = net::sha256(model::fold_name(name));
+  Uuid::Raw raw{};
+  std::copy_n(hash.begin(), raw.size(), raw.begin());
+  return Uuid::from_random(raw).to_string();
+}
 
 std::string item_name(const model::MigrationItem& item) {
   if (item.acl) return fmt::format("{} {}", enum_text(item.acl->kind), item.acl->id);

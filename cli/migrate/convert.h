@@ -37,6 +37,9 @@ struct Converted {
   [[nodiscard]] const MigrationFinding* first(MigrationSeverity severity) const;
 };
 
+// A stable ID for an object that has none in Consul.
+[[nodiscard]] std::string derived_id(std::string_view name);
+
 // The kind, a space and the identity, such as "intention web -> db".
 [[nodiscard]] std::string item_name(const model::MigrationItem& item);
 

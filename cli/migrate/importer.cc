@@ -147,7 +147,10 @@ Status Importer::write() {
   }
   BatchWriter writer(mesh_, pending());
   // Nodes have their own batches, so that a rule that the servers reject does not stop health updates.
-  for (const bool nodes : {true, false}) {
+  // The first import sends the rules first, because the mesh's own anonymous token can read every node.
+  const auto& migration = catalog_.cluster()->migration;
+  const bool nodes_first = migration && migration->synced_at;
+  for (const bool nodes : {nodes_first, !nodes_first}) {
     for (const model::MigrationItem& item : plan_.changes)
       if (item.node.has_value() == nodes)
         MESH_TRY_STATUS(writer.add(&model::MigrateCommand::items, item, encode(item).size()));

@@ -14,6 +14,7 @@
 #include "cli/migrate/importer.h"
 #include "cli/migrate/mirror.h"
 #include "cli/output.h"
+#include "model/policy/rule_source.h"
 
 namespace mesh::cli {
 namespace {
@@ -77,6 +78,7 @@ class MigrateRun {
   Importer importer_;
   model::Migration reported_;
   MonoTime reported_at_;
+  std::size_t rows_shown_ = kMigrateRowsShown;
 };
 
 Result<Duration> MigrateRun::duration_flag(std::string_view name, std::string_view otherwise) const {
@@ -93,7 +95,9 @@ Status MigrateRun::compare_live() {
 Status MigrateRun::compare_source() {
   if (run_.argument_count() == 0) {
     MESH_TRY_STATUS(connect());
-    return compare_live();
+    MESH_TRY_STATUS(reader_.read_all());
+    reader_.read_inventory();
+    return importer_.compare(reader_.data());
   }
   if (run_.has("consul")) return error(Code::Invalid, "specify either a snapshot file or --consul");
   const std::string& path = run_.argument(0);
@@ -128,10 +132,10 @@ void MigrateRun::show(std::size_t changes, std::string_view conclusion,
   run_.print(counts_table(output.counts) + "\n");
   std::vector<std::string> lines = output.differences;
   for (const MigrationFinding& finding : output.findings) lines.push_back(finding_line(finding));
-  for (std::size_t i = 0; i < std::min(lines.size(), kMigrateRowsShown); ++i)
+  for (std::size_t i = 0; i < std::min(lines.size(), rows_shown_); ++i)
     run_.print(printable(lines[i]) + "\n");
-  if (lines.size() > kMigrateRowsShown)
-    run_.print(fmt::format("... and {} more; --json lists all\n", lines.size() - kMigrateRowsShown));
+  if (lines.size() > rows_shown_)
+    run_.print(fmt::format("... and {} more; --json lists all\n", lines.size() - rows_shown_));
   if (!output.hosts.empty()) run_.print(fmt::format("Hosts to move: {}\n", fmt::join(output.hosts, ", ")));
   run_.print(fmt::format("{}\n", conclusion));
 }
@@ -139,6 +143,7 @@ void MigrateRun::show(std::size_t changes, std::string_view conclusion,
 Status MigrateRun::plan() {
   MESH_TRY_STATUS(compare_source());
   const bool ready = check_findings().ok();
+  rows_shown_ = SIZE_MAX;
   show(importer_.pending(),
        ready ? fmt::format("Ready: an import would make {} changes", importer_.pending())
              : "Not ready: fix every blocker, and fix unsupported objects or pass --skip-unsupported");
@@ -225,7 +230,7 @@ Status MigrateRun::hold() {
   MESH_TRY_STATUS(reader_.read_settings());
   MESH_TRY_STATUS(reader_.read_nodes());
   const WallTime until = std::chrono::ceil<seconds>(wall_now() + duration);
-  MESH_TRY(held, hold_node(reader_.data(), run_.argument(0), until));
+  MESH_TRY(held, hold_node(reader_.data(), run_.argument(0), run_.flag("as"), until));
   for (const ConsulWrite& write : held.writes) MESH_TRY_STATUS(consul_.put(write.path, write.body));
   const std::size_t count = held.node.services.size();
   for (const MonoTime deadline = mono_now() + mesh_.timeout(); count != 0; mesh_.pause(milliseconds(200))) {
@@ -261,9 +266,12 @@ Result<std::set<std::string>> MigrateRun::find_differences() {
   };
   for (const model::Intention* rule : importer_.catalog().intentions()) {
     if (rule->source.starts_with("node/") || !rule->permissions.empty() || rule->jwt) continue;
+    if (model::RuleSource::parse(rule->source).is_qualified()) continue;  // Consul cannot check a peer
     const std::string path = fmt::format("connect/intentions/check?source={}&destination={}",
                                          probe(rule->source), probe(rule->destination));
-    MESH_TRY(theirs, consul_.get(path));
+    auto verdict = consul_.get(path);
+    if (failed_with(verdict, kConnectDisabled)) break;
+    MESH_TRY(theirs, std::move(verdict));
     MESH_TRY(ours, mesh_.get_json("/v1/" + path));
     if (const bool allowed = json_at(ours, "Allowed").boolean() == true;
         json_at(theirs.body, "Allowed").boolean() != allowed)
@@ -417,7 +425,8 @@ std::vector<Command> migrate_commands() {
                       "catalogs, unchecked, until they are healthy in the mesh. Requires sync.",
            .arguments = {{.name = "NODE", .help = "the host's node name in Consul"}},
            .flags = with_consul_flags(
-               {{.name = "for", .value = "TIME", .help = "maximum duration of the hold (default: 10m)"}}),
+               {{.name = "for", .value = "TIME", .help = "maximum duration of the hold (default: 10m)"},
+                {.name = "as", .value = "NAME", .help = "the host's new name, if its address changes too"}}),
            .examples = {{"meshctl migrate hold web-1", "before moving web-1"}},
            .run = run_stage<&MigrateRun::hold>},
           {.path = "migrate verify",

@@ -7,7 +7,9 @@
 
 #include "base/text/utf8.h"
 #include "cli/migrate/acl_case.h"
+#include "cli/migrate/acl_templates.h"
 #include "cli/migrate/mirror.h"
+#include "cli/migrate/plan_findings.h"
 #include "model/names.h"
 #include "model/routing/entry_json.h"
 #include "model/routing/gateway.h"
@@ -297,6 +299,7 @@ MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh,
   MigrationPlan plan;
   Converted& wanted = plan.wanted;
   convert_rules(data, now, wanted);
+  pin_templated_policies(data, wanted);
   if (has_older_hosts || mesh.cluster()->level < model::kEntrySettingsLevel)
     omit_optional_settings(mesh, wanted);
   convert_nodes(data, mesh, wanted);
@@ -328,6 +331,7 @@ MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh,
                    [](const auto& a, const auto& b) { return write_order(a) < write_order(b); });
   if (const Status fits = check_result(mesh, plan.changes); !fits.ok())
     wanted.report(MigrationSeverity::Blocker, "configuration", fits.error().message);
+  if (data.inventory) report_changes(data, *data.inventory, mesh.cluster()->datacenter, wanted);
   report_connect_groups(data, wanted);
   for (const auto& [kind, count] : data.skipped)
     wanted.report(MigrationSeverity::Note, kind + " records", fmt::format("{} skipped", count));

@@ -18,6 +18,7 @@ using model::RegisterCommand;
 constexpr std::string_view kMeshCopySuffix = "-meshd";
 constexpr std::string_view kHoldSuffix = "-moving";
 constexpr const char* kHoldUntilMeta = "meshd-hold-until";
+constexpr const char* kHoldNewNameMeta = "meshd-hold-as";
 constexpr const char* kMeshAliveCheck =
     "meshd-alive";  // Consul deletes unknown nodes that have a serfHealth check
 
@@ -82,9 +83,7 @@ Result<RegisterCommand> convert_node(const ConsulNode& source, Converted& out) {
   MESH_TRY(node, from_json<model::Node>(json_without(source.node, {"Datacenter"})));
   if (const auto fault = model::catalog_node_fault(node.name); !fault.empty())
     return error(Code::Invalid, "the name {}", fault);
-  const bool agent = std::any_of(source.checks.begin(), source.checks.end(), [](const auto& check) {
-    return string_at(check, "CheckID") == model::kSerfHealth;
-  });
+  const bool agent = has_consul_agent(source);
   node.meta.emplace(model::kMigrationMeta, agent ? model::kFromConsulAgent : model::kFromConsulCatalog);
   if (node.meta.size() > model::kServiceMetaMax)
     return error(Code::Invalid, "it has too many metadata pairs");
@@ -214,22 +213,49 @@ RegisterCommand copy_for_consul(const model::Catalog& mesh, const model::Node& n
 
 std::string held_host(const std::string& hold) { return hold.substr(0, hold.rfind(kHoldSuffix)); }
 
-bool awaits_move(const RegisterCommand& body) {
-  if (body.services.empty() || migration_origin(body.node) == model::kFromConsulCatalog) return false;
+bool has_failed_agent(const RegisterCommand& body) {
   const model::Check* alive = check_in(body, model::kSerfHealth);
-  return alive == nullptr || alive->status != model::CheckStatus::Critical;
+  return alive != nullptr && alive->status == model::CheckStatus::Critical;
+}
+
+bool awaits_move(const RegisterCommand& body) {
+  return !body.services.empty() && migration_origin(body.node) != model::kFromConsulCatalog &&
+         !has_failed_agent(body);
+}
+
+// The name of Consul's copy of the mesh host that replaces a held one. A renamed host is recognized by its
+// address, but only once its Consul agent is gone, because several agents can share an address.
+std::string successor_of(const ConsulData& data, const model::Node& hold) {
+  const auto given = hold.meta.find(kHoldNewNameMeta);
+  const std::string host = held_host(hold.name);
+  const std::string expected =
+      (given != hold.meta.end() ? given->second : host) + std::string(kMeshCopySuffix);
+  const RegisterCommand old = node_in_consul(data, host);
+  const bool by_address = given == hold.meta.end() && (old.node.name.empty() || has_failed_agent(old));
+  std::string found;
+  for (const auto& [name, source] : data.nodes) {
+    if (model::same_name(name, expected)) return name;
+    if (by_address && string_at(source.node, "Address") == hold.address &&
+        string_at(json_at(source.node, "Meta"), model::kMigrationMeta) == model::kFromMesh)
+      found = name;
+  }
+  return found;
 }
 
 // A hold ends when it expires, or when Consul shows that the host serves everything through the mesh's agent.
 bool hold_has_ended(const ConsulData& data, RegisterCommand hold, WallTime now) {
   if (parse_time(hold.node.meta[kHoldUntilMeta]).value_or(now) <= now) return true;
-  const std::string host = held_host(hold.node.name);
-  const RegisterCommand moved = node_in_consul(data, host + std::string(kMeshCopySuffix));
+  const RegisterCommand moved = node_in_consul(data, successor_of(data, hold.node));
   return std::all_of(hold.services.begin(), hold.services.end(),
                      [&](const auto& one) { return health_in(moved, one.id) >= health_in(hold, one.id); });
 }
 
 }  // namespace
+
+bool has_consul_agent(const ConsulNode& node) {
+  return std::ranges::any_of(
+      node.checks, [](const JsonValue& check) { return string_at(check, "CheckID") == model::kSerfHealth; });
+}
 
 RegisterCommand registration_of(const model::Catalog& mesh, const model::Node& node) {
   RegisterCommand body{.node = {.name = node.name,
@@ -250,6 +276,9 @@ RegisterCommand registration_of(const model::Catalog& mesh, const model::Node& n
 }
 
 void convert_nodes(const ConsulData& data, const model::Catalog& mesh, Converted& out) {
+  std::set<std::string_view> agent_addresses;
+  for (const model::Node* node : mesh.nodes())
+    if (!node->version.empty()) agent_addresses.insert(node->address);
   for (const auto& [name, source] : data.nodes) {
     auto body = convert_node(source, out);
     if (!body.ok()) {
@@ -258,11 +287,10 @@ void convert_nodes(const ConsulData& data, const model::Catalog& mesh, Converted
     }
     const std::string_view origin = migration_origin(body->node);
     if (origin == model::kFromMesh || (!data.policy && origin != model::kFromConsulCatalog)) continue;
+    if (has_failed_agent(*body) && agent_addresses.contains(body->node.address)) continue;  // it was renamed
     if (const model::Node* own = mesh.node_by_name(name); own != nullptr && migration_origin(*own).empty()) {
       // The host is in both systems. Its Consul side matters only while that agent is alive.
-      const model::Check* alive = check_in(*body, model::kSerfHealth);
-      if (body->services.empty() || (alive != nullptr && alive->status == model::CheckStatus::Critical))
-        continue;
+      if (body->services.empty() || has_failed_agent(*body)) continue;
       body->node.name += "-consul";
     }
     if (awaits_move(*body)) out.hosts_to_move.insert(origin == model::kFromHold ? held_host(name) : name);
@@ -291,7 +319,10 @@ std::vector<ConsulWrite> mirror_to_consul(const ConsulData& data, const model::C
   return writes;
 }
 
-Result<Hold> hold_node(const ConsulData& data, const std::string& name, WallTime until) {
+Result<Hold> hold_node(const ConsulData& data, const std::string& name, const std::string& new_name,
+                       WallTime until) {
+  if (!new_name.empty() && !model::is_agent_name(new_name))
+    return error(Code::Invalid, "--as: '{}' is not a valid node name; {}", new_name, model::kAgentNameRule);
   const RegisterCommand host = node_in_consul(data, name);
   if (migration_origin(host.node) != model::kFromConsulAgent)
     return error(Code::NotFound, "Consul has no agent named {}; hold a host before you stop its agent", name);
@@ -299,6 +330,7 @@ Result<Hold> hold_node(const ConsulData& data, const std::string& name, WallTime
   body.node.name += kHoldSuffix;
   body.node.meta[model::kMigrationMeta] = model::kFromHold;
   body.node.meta[kHoldUntilMeta] = format_time(until);
+  if (!new_name.empty()) body.node.meta[kHoldNewNameMeta] = new_name;
   std::erase_if(body.services,
                 [&host](const auto& one) { return health_in(host, one.id) == model::CheckStatus::Critical; });
   std::erase_if(body.checks, [](const auto& check) { return check.check_id == model::kSerfHealth; });

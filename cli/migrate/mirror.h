@@ -14,6 +14,8 @@ struct ConsulWrite {
   std::string body;
 };
 
+[[nodiscard]] bool has_consul_agent(const ConsulNode& node);
+
 // Adds the copies of Consul's nodes. From a snapshot it takes only external nodes.
 void convert_nodes(const ConsulData& data, const model::Catalog& mesh, Converted& out);
 
@@ -25,10 +27,12 @@ void convert_nodes(const ConsulData& data, const model::Catalog& mesh, Converted
                                                         WallTime now);
 
 // The stand-in for a host's healthy instances, and the writes that create it. NotFound: no such Consul agent.
+// `new_name` is the host's name in the mesh. If it is empty, the host is recognized by its name or address.
 struct Hold {
   model::RegisterCommand node;
   std::vector<ConsulWrite> writes;
 };
-[[nodiscard]] Result<Hold> hold_node(const ConsulData& data, const std::string& name, WallTime until);
+[[nodiscard]] Result<Hold> hold_node(const ConsulData& data, const std::string& name,
+                                     const std::string& new_name, WallTime until);
 
 }  // namespace mesh::cli

@@ -152,6 +152,17 @@ class TokenlessConsul(SecondaryConsul):
     tokens = []
 
 
+class ConnectOff(MovingConsul):
+    """Since 1.9, Consul does not list intentions while Connect is off."""
+
+    def do_GET(self):
+        if not self.path.startswith("/v1/connect/"):
+            return super().do_GET()
+        self.send_response(500)
+        self.end_headers()
+        self.wfile.write(b"Connect must be enabled in order to use this endpoint")
+
+
 def inline_certificate(name, **more):
     chain, private_key = (pathlib.Path(path).read_text() for path in certificate(suite, name))
     return entry({"Kind": "inline-certificate", "Name": name, "Certificate": chain, "PrivateKey": private_key,
@@ -195,6 +206,11 @@ with Suite() as suite:
     suite.run(new.socket, [
         ctl("each host counts once", f"migrate plan --json --consul {serve(MovingConsul)}",
             {"HostsToMove": ["a", "new"], "Counts": {"node": 3}}),
+        ctl("Connect is off", f"migrate plan --consul {serve(ConnectOff)}",
+            Text("Ready", r"(?s)\A(?!.*incomplete plan)")),
+        migrate("a snapshot's proxy-defaults has a computed Protocol", "plan", snapshot([entry(
+            {"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}, "Protocol": "http"})]),
+            Text("Ready")),
         migrate("an open mesh would widen access", "plan", snapshot(DATA), status=1),
         migrate("so would deny * alone", "import", snapshot([sources("db", {"Name": "*", "Action": "deny"})]),
                 Text(r"node/\*"), 1),
@@ -294,6 +310,12 @@ with Suite() as suite:
                [put("", "agent/service/register", {"Name": "late"})], [dict]),
         put("a secret that is not a UUID can be written back", f"acl/token/{uuid(102)}", {"SecretID": "app"}),
         put("", "session/create", {}),
+        story("Consul's permissions still apply",
+              get("", "connect/ca/configuration", status=403, token="anonymous"),
+              post("", "agent/connect/authorize", {"Target": "db", "ClientCertURI": "spiffe://x"},
+                   Text("service:write"), status=403, token="anonymous"),
+              on(new.tcp, get("", "acl/token/self", status=403)), get("", "acl/token/self", token="anonymous"),
+              ctl("", "acl mode allow"), get("", "catalog/nodes", status=403, token="revoked")),
     ])
     DIRECT = snapshot([entry({"Kind": "service-defaults", "Name": "cache",
                               "TransparentProxy": {"DialedDirectly": True}})])
@@ -303,4 +325,5 @@ with Suite() as suite:
         migrate("and is not a difference", "verify", DIRECT, Text("No differences")),
         migrate("below level 4, a long key is unsupported", "import", snapshot([key("k" * 513, "x", 5)]),
                 Text("exceeds 512 bytes; first upgrade all servers"), 1),
+        get("a Consul without ACLs adds no requirement", "connect/ca/configuration", token="unknown"),
     ])
