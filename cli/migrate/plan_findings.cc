@@ -77,7 +77,7 @@ void ChangeReport::federation(const ConsulInventory& inventory) {
     note("datacenter " + other,
          fmt::format("WAN federation is not copied; on moved hosts, ?dc={0}, DNS names and failover in {0} "
                      "fail until it has its own mesh, peered as a sibling named {0}; requests with a token "
-                     "then also need 'meshctl peer update --role'",
+                     "then also need 'meshctl peer update --role', and local tokens get no access",
                      other));
   }
   if (federated)

@@ -208,9 +208,9 @@ with Suite() as suite:
             {"HostsToMove": ["a", "new"], "Counts": {"node": 3}}),
         ctl("Connect is off", f"migrate plan --consul {serve(ConnectOff)}",
             Text("Ready", r"(?s)\A(?!.*incomplete plan)")),
-        migrate("a snapshot's proxy-defaults has a computed Protocol", "plan", snapshot([entry(
-            {"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}, "Protocol": "http"})]),
-            Text("Ready")),
+        migrate("a snapshot's proxy-defaults has a computed Protocol", "plan",
+                snapshot([entry({"Kind": "proxy-defaults", "Name": "global", "Protocol": "http",
+                                 "Config": {"protocol": "http"}})]), Text("Ready")),
         migrate("an open mesh would widen access", "plan", snapshot(DATA), status=1),
         migrate("so would deny * alone", "import", snapshot([sources("db", {"Name": "*", "Action": "deny"})]),
                 Text(r"node/\*"), 1),
@@ -314,7 +314,8 @@ with Suite() as suite:
               get("", "connect/ca/configuration", status=403, token="anonymous"),
               post("", "agent/connect/authorize", {"Target": "db", "ClientCertURI": "spiffe://x"},
                    Text("service:write"), status=403, token="anonymous"),
-              on(new.tcp, get("", "acl/token/self", status=403)), get("", "acl/token/self", token="anonymous"),
+              on(new.tcp, get("", "acl/token/self", status=403)),
+              get("", "acl/token/self", token="anonymous"),
               ctl("", "acl mode allow"), get("", "catalog/nodes", status=403, token="revoked")),
     ])
     DIRECT = snapshot([entry({"Kind": "service-defaults", "Name": "cache",
