@@ -1,37 +1,21 @@
-"""Migrates a real Consul with ACLs, 10,000 keys and five hosts, following docs/from-consul.md.
-
-Each host is a loopback address, on which Consul and meshd use the same default ports.
-"""
+"""Migrates a real Consul with ACLs, 10,000 keys and five hosts, while sync is killed and data changes."""
 
 import base64
 import concurrent.futures
 import http.server
 import json
-import os
 import pathlib
 import random
 import signal
-import socket
-import struct
 import threading
 import time
 
-from family import fetched
-from harness import Daemon, Failed, Http, expect, run, wait_until
+from harness import expect, run, wait_until
+from migration_site import ANONYMOUS, MASTER, Machine, MigrationSite, eventually
 
-MASTER = "management-token-that-is-not-a-uuid"
 KEYS = 10_000
 APP_RULES = 'key_prefix "app/" { policy = "write" } session_prefix "" { policy = "write" }'
 DNS_RULES = " ".join(f'{kind}_prefix "" {{ policy = "read" }}' for kind in ("node", "service", "query"))
-
-
-def eventually(what, probe):
-    def attempt():
-        try:
-            return probe()
-        except (OSError, Failed):
-            return False
-    return wait_until(what, attempt, 120, pause=0.2)
 
 
 class SlowHealth(http.server.BaseHTTPRequestHandler):
@@ -46,91 +30,16 @@ class SlowHealth(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Machine:
-    def __init__(self, folder, name, number):
-        self.name, self.address, self.folder = name, f"127.0.1.{number}", pathlib.Path(folder, name)
-        for part in ("consul.d", "conf.d", "run"):
-            (self.folder / part).mkdir(parents=True)
-        self.place = ["--config", f"{self.folder}/meshd.yaml", "--conf-dir", f"{self.folder}/conf.d"]
-        self.socket = f"unix:{self.folder}/run/agent.sock"
-        (self.folder / "meshd.yaml").write_text(json.dumps(
-            {"data_dir": f"{self.folder}/data", "run_dir": f"{self.folder}/run"}))
-
-    def configure(self, **settings):
-        (self.folder / "consul.d" / "agent.json").write_text(json.dumps({
-            "node_name": self.name, "bind_addr": self.address, "client_addr": self.address,
-            "disable_update_check": True, "primary_datacenter": "dc1",
-            "acl": {"enabled": True, "default_policy": "deny", "tokens": {"agent": MASTER}}, **settings}))
-
-    def call(self, method, path, body=None, token=MASTER):
-        return Http(f"{self.address}:8500").call(method, "/v1/" + path, body, {"X-Consul-Token": token}, 120)
-
-    def api(self, method, path, body=None, token=MASTER):
-        status, _, response = self.call(method, path, body, token)
-        expect(status == 200, f"{method} {path} on {self.name}: {status} {response[:200]}")
-        return json.loads(response or "null")
-
-    def resolves(self, name, address):
-        labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
-        with socket.socket(type=socket.SOCK_DGRAM) as client:
-            client.settimeout(30)
-            client.connect((self.address, 8600))
-            client.send(struct.pack(">6H", 1, 0, 1, 0, 0, 0) + labels + b"\0\0\1\0\1")
-            return b"\0\4" + socket.inet_aton(address) in client.recv(4096)
-
-
-class ConsulMigration:
-    chained = True
-
+class ConsulMigration(MigrationSite):
     def __init__(self, build, folder):
-        self.build, self.folder, self.running = build, folder, []
-        self.old, self.new = Machine(folder, "consul-server", 1), Machine(folder, "mesh-server", 2)
-        self.hosts = [Machine(folder, f"host-{n}", 10 + n) for n in range(1, 6)]
-        self.environment = {"PATH": os.environ["PATH"], "MESHD_HTTP_ADDR": self.new.socket,
-                            "CONSUL_HTTP_ADDR": f"{self.old.address}:8500", "CONSUL_HTTP_TOKEN": MASTER}
+        super().__init__(build, folder, [f"host-{n}" for n in range(1, 6)])
         self.pool, self.stopping = concurrent.futures.ThreadPoolExecutor(4), threading.Event()
 
     def steps(self):
-        return [self.fill_consul, self.create_mesh, self.plan, self.without_acls, self.mutual_tls,
-                self.corrupt_snapshot, self.import_data, self.kill_sync, self.revocations, self.blocked_rule,
-                self.move_hosts, self.mirrored_health, self.old_watches, self.move_back, self.verify,
-                self.cutover, self.old_tokens]
-
-    def start(self, name, command):
-        self.running.append(Daemon(command, f"{self.folder}/{name}.log", self.environment))
-        return self.running[-1]
-
-    def stop(self, daemon, how):
-        self.running.remove(daemon)
-        return daemon.stop(how, 60)
-
-    def ctl(self, *words, status=0, **environment):
-        code, out, err = run([f"{self.build}/cli/meshctl", *words], 300, False,
-                             self.environment | environment)
-        expect(code == status, f"meshctl {' '.join(words)}: exit status {code}: {out}{err}")
-        return out + err if status else out
-
-    def start_consul(self, host, server=None):
-        host.agent = self.start(f"{host.name}-consul", [
-            "sh", "-c", 'exec "$@" >&2', "-", fetched("conda", "bin", "consul"), "agent", "-log-level=warn",
-            f"-config-dir={host.folder}/consul.d", f"-data-dir={host.folder}/consul",
-            f"-retry-join={(server or self.old).address}"])
-
-    def start_meshd(self, host, role, *setup):
-        (host.folder / "conf.d/consul.yaml").write_text(self.ctl("config", "import",
-                                                                 f"{host.folder}/consul.d"))
-        self.ctl(*setup, "--no-start", *host.place)
-        host.agent = self.start(host.name, [f"{self.build}/daemon/meshd", role, *host.place])
-        eventually(f"{host.name} is in the mesh", lambda: any(
-            node["Node"] == host.name and "Version" in node
-            for node in Http(host.socket).json("/v1/catalog/nodes")))
-
-    def join(self, host):
-        (host.folder / "token").write_text(self.ctl("token", "join"))
-        self.start_meshd(host, "agent", "join", "--token-file", f"{host.folder}/token")
-
-    def start_sync(self):
-        self.sync = self.start("sync", [f"{self.build}/cli/meshctl", "migrate", "sync"])
+        return [self.fill_consul, self.create_mesh, self.plan, self.lost_fields, self.without_acls,
+                self.mutual_tls, self.corrupt_snapshot, self.import_data, self.kill_sync, self.revocations,
+                self.blocked_rule, self.move_hosts, self.mirrored_health, self.old_watches, self.move_back,
+                self.verify, self.cutover, self.old_tokens]
 
     def begin(self):
         health = http.server.ThreadingHTTPServer(("127.0.0.1", 8080), SlowHealth)
@@ -140,14 +49,11 @@ class ConsulMigration:
         run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=consul.test",
              "-addext",
              "subjectAltName=DNS:consul.test", "-out", self.certificate, "-keyout", self.key], 60)
-        self.old.configure(
-            server=True, bootstrap=True, connect={"enabled": True}, ports={"https": 8501}, key_file=self.key,
-            cert_file=self.certificate, ca_file=self.certificate, verify_incoming_https=True,
-            acl={"enabled": True, "default_policy": "deny", "tokens": {"master": MASTER, "agent": MASTER}})
-        self.start_consul(self.old)
-        eventually("Consul's ACLs",
-                   lambda: self.old.api("PUT", "acl/policy", {"Name": "dns", "Rules": DNS_RULES}))
-        self.old.api("PUT", "acl/token/00000000-0000-0000-0000-000000000002", {"Policies": [{"Name": "dns"}]})
+        version = self.start_consul_server(ports={"https": 8501}, key_file=self.key,
+                                           cert_file=self.certificate, ca_file=self.certificate,
+                                           verify_incoming_https=True)
+        self.old.api("PUT", "acl/policy", {"Name": "dns", "Rules": DNS_RULES})
+        self.old.api("PUT", f"acl/token/{ANONYMOUS}", {"Policies": [{"Name": "dns"}]})
         for host in self.hosts:
             check = {"http": "http://127.0.0.1:8080/", "interval": "6s"}
             host.configure(services=[{"name": f"only-{host.name}", "port": 8080, "token": MASTER,
@@ -155,7 +61,7 @@ class ConsulMigration:
                                      {"name": "web", "port": 8081, "token": MASTER, "tags": [host.name]}])
             self.start_consul(host)
         eventually("all services", lambda: not self.misses(self.old))
-        return "Consul " + self.old.api("GET", "agent/self")["Config"]["Version"]
+        return version
 
     def misses(self, server):
         return [f"{name} at {server.name}" for host in self.hosts
@@ -200,16 +106,13 @@ class ConsulMigration:
         self.session = api("PUT", "session/create", {})["ID"]
         api("PUT", f"kv/app/leader?acquire={self.session}", b"a")
 
-    def create_mesh(self):
-        self.new.configure()
-        self.start_meshd(self.new, "server", "cluster", "init")
-
-    def expect_untouched(self):
-        expect("No migration" in self.ctl("migrate", "status"), "the migration began")
-        expect(Http(self.new.socket).call("GET", "/v1/kv/?recurse")[0] == 404, "keys were written")
-
     def plan(self):
-        plan = json.loads(self.ctl("migrate", "plan", "--json"))
+        plan = self.expect_findings(
+            ("note: key app/leader", "lock"), ("note: sessions", "1 not copied"),
+            ("note: CA", "provider consul"), ("note: servers", "autopilot"), ("note: events", "not copied"),
+            ("note: hosts", "node ID"), ("note: indexes", "timestamps"), ("note: local operators", "root"),
+            ("note: permissions", "agent/host"),
+            absent=["note: incomplete plan", "note: datacenter", "note: replication"])
         expect(plan["Counts"]["key"] == KEYS + 2 and len(plan["HostsToMove"]) == 5, plan)
         self.old.api("PUT", "acl/policy",
                      {"Name": "part", "Rules": 'acl="write" agent_prefix "" {policy="read"}'})
@@ -219,6 +122,33 @@ class ConsulMigration:
         self.ctl("migrate", "import", "--consul", f"{self.new.address}:8500", status=2, CONSUL_HTTP_TOKEN="")
         self.expect_untouched()
         return plan["Counts"]
+
+    def lost_fields(self):
+        api = self.old.api
+        api("PUT", "acl/auth-method", {"Name": "k8s", "Type": "kubernetes", "Config": {
+            "Host": "https://127.0.0.1:1", "CACert": pathlib.Path(self.certificate).read_text(),
+            "ServiceAccountJWT": "e30.e30.c2lnbmF0dXJl"}})
+        api("PUT", "acl/binding-rule", {"AuthMethod": "k8s", "BindType": "service", "BindName": "web"})
+        api("PUT", "acl/auth-method", {"Name": "ci", "Type": "jwt", "Description": "x" * 300, "Config": {
+            "JWTValidationPubKeys": [run(["openssl", "pkey", "-in", self.key, "-pubout"])[1]],
+            "ExpirationLeeway": "5m"}})
+        query = api("POST", "query", {"Name": "nearest", "Service": {"Service": "db", "Near": "_ip"}})["ID"]
+        for service in ({"Kind": "mesh-gateway"}, {"Kind": "ingress-gateway"},
+                        {"Kind": "terminating-gateway"},
+                        {"Kind": "connect-proxy", "Proxy": {"DestinationServiceName": "web"}},
+                        {"Connect": {"Native": True}}):
+            api("PUT", "catalog/register", {"Node": "edge", "Address": "127.0.1.98", "Service": {
+                "Service": "my-" + service.get("Kind", "native"), "Port": 8443, **service}})
+        self.expect_findings(
+            ("unsupported: auth-method k8s", "jwt"), ("note: binding-rule", "auth method k8s"),
+            ("note: auth-method ci", "ExpirationLeeway"), ("note: auth-method ci", "Description"),
+            ("note: query nearest", "_ip"), ("note: instance my-native on edge", "Native"),
+            *((f"note: {kind} instances", f"my-{kind}")
+              for kind in ("connect-proxy", "mesh-gateway", "ingress-gateway", "terminating-gateway")),
+            status=1)
+        for path in ("acl/auth-method/k8s", "acl/auth-method/ci", f"query/{query}"):
+            api("DELETE", path)
+        api("PUT", "catalog/deregister", {"Node": "edge"})
 
     def without_acls(self):
         other = Machine(self.folder, "open-server", 3)
@@ -308,10 +238,6 @@ class ConsulMigration:
         eventually("recovery", lambda: not self.new.api("GET", "mesh/migration")["Problem"])
         return problem
 
-    def await_end_of_hold(self, host):
-        for server in (self.old, self.new):
-            eventually("the hold ends", lambda: server.api("GET", f"catalog/node/{host.name}-moving") is None)
-
     def move_hosts(self):
         self.ctl("migrate", "hold", self.hosts[0].name, "--for", "15s")
         self.await_end_of_hold(self.hosts[0])
@@ -373,6 +299,7 @@ class ConsulMigration:
         eventually("the host is gone", lambda: not nodes())
 
     def verify(self):
+        self.ctl("intentions", "allow", "peer/west/web", "db")  # a source that Consul cannot check
         return self.ctl("migrate", "verify").splitlines()[-1]
 
     def cutover(self):
@@ -401,5 +328,4 @@ class ConsulMigration:
 
     def end(self):
         self.stopping.set()
-        for daemon in self.running[::-1]:
-            self.stop(daemon, signal.SIGTERM)
+        super().end()
