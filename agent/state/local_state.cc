@@ -253,7 +253,7 @@ Status LocalState::put_check(model::CheckDefinition definition, Source source) {
     if (!model::same_name(before->row.service_id, row.service_id))
       return error(Code::Conflict, "check '{}' already belongs to service '{}'; use a different CheckID",
                    definition.check_id, before->row.service_id);
-    if (row.type != kMaintenance) row.status = before->row.status;  // the definition has only the initial status
+    if (!definition.status || definition.status == before->definition.status) row.status = before->row.status;
     row.output = before->row.output;
   }
   const std::string id = definition.check_id;

@@ -88,8 +88,8 @@ class LocalState {
 
   void set_node_meta(MapOf<std::string> meta);
 
-  // Registers or replaces; a check that is registered again keeps its status and output.
-  // Invalid with all faults; Overloaded at a limit.
+  // Registers or replaces; a check that is registered again keeps its output, and its status unless the definition
+  // gives another one than before. Invalid with all faults; Overloaded at a limit.
   Status add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options);
   // With its checks. NotFound.
   Status remove_service(std::string_view id);
