@@ -61,6 +61,7 @@ class Permit {
       const auto command = write_of(op);
       if (is_read && hides(op)) continue;
       MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op, is_read ? Need::Of::Some : Need::Of::All));
+      if (rights_.is_migrated()) MESH_TRY_STATUS(require_as_consul(op));
     }
     return {};
   }
@@ -129,6 +130,18 @@ class Permit {
       for (const EntryReference& reference : listener.tls.certificates)
         if (reference.kind == enum_text(ConfigKind::InlineCertificate)) return true;
     return has_trait(entry.kind, kDirectsKeys);
+  }
+
+  // In Consul, check-not-exists counts as a write, and node:write does not cover deleting the node's services.
+  Status require_as_consul(const TxnOp& op) {
+    const TxnRow& row = op.row;
+    if (row.kv) return op.verb == TxnVerb::CheckNotExists ? write(AclResource::Key, row.kv->key) : Status();
+    if (op.verb != TxnVerb::Delete && op.verb != TxnVerb::DeleteCas) return {};
+    const Node* node = row.node->id.empty() ? catalog_.node_by_name(row.node->name) : catalog_.node(row.node->id);
+    if (node == nullptr) return {};
+    if (row.service) return write_on(*node, row.service->id);
+    const Check* check = row.check ? catalog_.check(node->id, row.check->check_id) : nullptr;
+    return check != nullptr ? write_on(*node, check->service_id) : Status();
   }
 
   // In Consul, sending a service's traffic to another service requires read access to that one.
