@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "server/state/agent_levels.h"
+#include "server/state/levels.h"
 #include "server/state/long_keys.h"
 #include "server/fsm/apply.h"
 
@@ -13,6 +14,7 @@ namespace mesh::server {
 namespace {
 
 constexpr std::size_t kPieceBytes = 1024 * 1024;  // of the present state at a time
+constexpr std::uint32_t kFormerNodesLevel = 4;
 
 // What a restore brings back. The rest says who is in the mesh now, and stays.
 bool is_restored(model::TableId table) {
@@ -141,16 +143,31 @@ void erase_removed_nodes(Transaction& tx) {
   for (const model::NodeId& node : gone) erase_node(tx, node);
 }
 
+// Erases restored nodes whose agent the cluster has forgotten, or whose name now belongs to another host. Nothing would
+// update their health, and they would keep that host out of the catalog.
+void erase_former_nodes(Transaction& tx, const model::Catalog& before) {
+  if (level_in_force(tx.state()) < kFormerNodesLevel) return;
+  const model::Catalog restored = tx.catalog();
+  for (const model::Node* node : restored.nodes()) {
+    if (before.node(node->id) != nullptr || tx.state().member(node->id) != nullptr) continue;
+    const model::NodeId* named = tx.state().member_named(node->name);
+    const bool name_taken = named != nullptr && !tx.state().member(*named)->revoked_at;
+    if (name_taken || !node->version.empty()) erase_node(tx, node->id);
+  }
+}
+
 Status commit(Transaction& tx, const model::RestoreCommand& body) {
   const std::shared_ptr<const RestoreChunk> last = last_chunk(tx, body.restore_id);
   if (last == nullptr || last->sequence + 1 != body.sequence)
     return error(Code::Conflict, "this restore was overtaken by another one, or took too long: begin again");
   MESH_TRY(saved, staged_rows(tx, body));
   keep_locks(tx.state(), saved);
+  const model::Catalog before = tx.catalog();
   MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
   MESH_TRY_STATUS(check_restored_rules(tx.state()));
   MESH_TRY_STATUS(check_restored_keys(tx.state()));
   erase_removed_nodes(tx);
+  erase_former_nodes(tx, before);
   MESH_TRY_STATUS(raise_generation(tx));
   drop_staged(tx);
   return {};

@@ -279,6 +279,29 @@ TEST_CASE("who is in the mesh now stays so: a host that joined since is a member
   EXPECT(a.catalog().node(b_id) == nullptr);  // until its agent writes it again
 }
 
+TEST_CASE("a restore does not bring back a forgotten host, or a node whose name another host has taken") {
+  WithMembers earlier;
+  earlier.run(model::LevelRaiseCommand{.level = model::kCommandLevel});
+  earlier.join("a0000000-0000-4000-8000-000000000000", "rejoined");
+  model::RegisterCommand forgotten = registration("forgotten", "cache");
+  forgotten.node.version = "0.3.0";
+  REQUIRE_EQ(earlier.run(forgotten).code, 0);
+  REQUIRE_EQ(earlier.run(registration("external", "db")).code, 0);
+
+  const model::NodeId new_id("b0000000-0000-4000-8000-000000000000");
+  WithMembers now;
+  now.index = earlier.index;
+  now.run(model::LevelRaiseCommand{.level = model::kCommandLevel});
+  now.join(new_id.text(), "rejoined");
+  REQUIRE_EQ(restore(now, save(earlier.state())).code, 0);
+  EXPECT(now.catalog().node_by_name("rejoined") == nullptr);
+  EXPECT_FALSE(now.catalog().has_service("cache"));
+  EXPECT(now.catalog().has_service("db"));
+  model::RegisterCommand again = registration("rejoined", "web");
+  again.node.id = new_id;
+  EXPECT_EQ(now.run(again).code, 0);
+}
+
 TEST_CASE("a restore keeps the current peers and does not bring back a deleted one") {
   Applier local, remote;
   remote.run(registration("far", "web"));
