@@ -7,6 +7,7 @@
 #include "cli/invocation.h"
 #include "model/policy/rule_source.h"
 #include "model/routing/entry_json.h"
+#include "model/routing/normalize_entry.h"
 
 namespace mesh::cli {
 
@@ -30,6 +31,7 @@ Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kind
 
 Result<model::ConfigEntry> read_back(const JsonValue& entry) {
   MESH_TRY(read, read_response<model::ConfigEntry>(entry));
+  (void)normalize_entry(read);  // the response has hosts as they were written, with their ports
   keep_written_form(read, entry);
   read.create_index = number_at(entry, "CreateIndex");
   read.modify_index = number_at(entry, "ModifyIndex");
