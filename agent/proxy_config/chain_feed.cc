@@ -136,8 +136,10 @@ void ChainFeed::update_chain(const model::Catalog& catalog, const std::string& s
 }
 
 void ChainFeed::update_connect_timeout(const model::ConfigChange& change) {
+  // Earlier releases stored any value without using it, such as a bare 5, which means nanoseconds.
+  constexpr Duration kConnectTimeoutMin = milliseconds(1);
   const Duration* present = connect_timeouts_.find(change.name);
-  if (change.entry == nullptr || change.entry->connect_timeout <= Duration{}) {
+  if (change.entry == nullptr || change.entry->connect_timeout < kConnectTimeoutMin) {
     connect_timeouts_.erase(change.name);
   } else if (present == nullptr || *present != change.entry->connect_timeout) {
     connect_timeouts_.set(change.name, change.entry->connect_timeout);

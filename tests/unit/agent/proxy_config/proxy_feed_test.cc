@@ -513,6 +513,8 @@ TEST_CASE("an inbound limit comes from the sidecar, else service-defaults, else 
   put(R"({"Kind":"service-defaults","Name":"web","UpstreamConfig":{"Overrides":[{"Name":"db","ConnectTimeoutMs":300}]}})");
   EXPECT(proxy::connect_timeout(*world.update(), "web", "db") == milliseconds(300));
   EXPECT(proxy::connect_timeout(*world.update(), "api", "db") == seconds(1));
+  put(R"({"Kind":"service-resolver","Name":"db","ConnectTimeout":5})");  // nanoseconds
+  EXPECT(proxy::connect_timeout(*world.update(), "api", "db") == Duration{});
 }
 
 TEST_CASE("binds of upstreams are taken from local services") {
