@@ -107,8 +107,7 @@ std::uint64_t matching_index(const model::Catalog& catalog) {
 }
 
 // Consul's order: by precedence, then by source and destination.
-std::vector<const model::Intention*> sorted_intentions(const model::Catalog& catalog) {
-  std::vector<const model::Intention*> out = catalog.intentions();
+std::vector<const model::Intention*> sorted_intentions(std::vector<const model::Intention*> out) {
   std::sort(out.begin(), out.end(), [](const model::Intention* a, const model::Intention* b) {
     return std::tie(b->precedence, a->source, a->destination, a->id) <
            std::tie(a->precedence, b->source, b->destination, b->id);
@@ -118,11 +117,13 @@ std::vector<const model::Intention*> sorted_intentions(const model::Catalog& cat
 
 // In the order in which they are asked: the first decides.
 std::vector<const model::Intention*> rules_for(const model::Catalog& catalog, std::string_view name, bool by_source) {
-  std::vector<const model::Intention*> out = sorted_intentions(catalog);
-  if (by_source) return rules_matching_source(out, name, catalog);
+  std::vector<const model::Intention*> out = catalog.intentions();
+  // Only the matches are sorted. The second pass restores the deciding order, and keeps Consul's among equals.
+  if (by_source) return rules_matching_source(sorted_intentions(rules_matching_source(out, name, catalog)), name, catalog);
   std::erase_if(out, [name](const model::Intention* rule) {
     return (rule->destination != model::kAnyService || is_inactive(*rule)) && !model::same_name(rule->destination, name);
   });
+  out = sorted_intentions(std::move(out));
   std::stable_sort(out.begin(), out.end(), model::decides_before);
   return out;
 }
@@ -196,7 +197,7 @@ Status handlers::intentions_list(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading));
   if (reading.defer(reading.catalog().intentions().size())) return {};
   reading.json().begin_list();
-  for (const model::Intention* intention : sorted_intentions(reading.catalog())) {
+  for (const model::Intention* intention : sorted_intentions(reading.catalog().intentions())) {
     if (shows_pair(reading, intention->source, intention->destination)) selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, reading.rights(), *intention); });
   }
   reading.json().end_list();
