@@ -26,6 +26,8 @@ export interface CertificateRow {
 
 const FILE = "File on the gateway host";
 const unique = <T>(items: T[]) => [...new Map(items.map((item) => [JSON.stringify(item), item])).values()];
+/** An entry reads back as it was written, and an empty list means the same as none. */
+const listOr = <T>(items: T[] | undefined, fallback: T[]) => (items?.length ? items : fallback);
 const definitions = ({ instances }: Gateway) => instances.flatMap((each) => each.Service.Ingress ?? []);
 const fixedListeners = (gateway: Gateway) => unique(definitions(gateway).filter((each) => each.Bind));
 const listenerName = ({ Name = "", Port }: Listener) => Name || `Port ${Port}`;
@@ -70,8 +72,8 @@ function attachedRoutes(gateway: Gateway, listener: Listener): RouteRow[] {
   return gateway.routes.filter(isAttached).flatMap((entry) =>
     (isTcp ? [{ Services: entry.Services, Matches: [] }] : (entry.Rules ?? [])).map((rule) => ({
       listener: listenerName(listener),
-      hosts: entry.Hostnames ?? (listener.Hostname ? [listener.Hostname] : []),
-      match: isTcp ? "All connections" : (rule.Matches ?? [{}]).map(ruleText).join(" or "),
+      hosts: listOr(entry.Hostnames, listener.Hostname ? [listener.Hostname] : []),
+      match: isTcp ? "All connections" : listOr<RouteMatch>(rule.Matches, [{}]).map(ruleText).join(" or "),
       backends: rule.Services ?? [],
       entry,
     })),
@@ -83,7 +85,7 @@ export function routeRows(gateway: Gateway): RouteRow[] {
     const isTcp = (listener.Protocol ?? "tcp") === "tcp";
     const listed = (listener.Services ?? []).map((backend) => ({
       listener: listenerName(listener),
-      hosts: backend.Hosts ?? (isTcp ? [] : [`${backend.Name}.ingress.*`]),
+      hosts: listOr(backend.Hosts, isTcp ? [] : [`${backend.Name}.ingress.*`]),
       match: isTcp ? "All connections" : "All requests",
       backends: [backend],
     }));
