@@ -346,6 +346,10 @@ Status MigrateRun::cutover() {
     const std::string last = report.synced_at ? "Changes in Consul since the last copy will be missing."
                                               : "The import did not finish, so data is missing.";
     MESH_TRY_STATUS(confirm(run_, last + " End the migration?"));
+    // An unfinished import has no counts, and Consul's permissions apply only if tokens are counted.
+    if (!report.synced_at)
+      for (const model::AclObjectPtr& token : catalog.acl_objects(model::AclKind::Token))
+        if (token->imported) ++report.counts["token"];
   } else {
     MESH_TRY_STATUS(copy_last_changes());
     report = importer_.summary();
