@@ -43,12 +43,18 @@ std::string holder_of(const Bearer& bearer, const ApiCaller& caller) {
   return caller.token.empty() || caller.token == model::kAnonymousSecret ? "anonymous" : "unknown token";
 }
 
+// A listing that the token cannot read is empty instead of denied, and has the reason in its hint.
+// Other hints explain no denial, and the bodies of other errors quote the request's body.
+std::string_view denial_reason(const net::HttpResponse& response) {
+  if (response.status == 403) return response.body;
+  const std::string_view hint = response.headers.get("X-Mesh-Hint").value_or("");
+  return hint.starts_with("Permission denied") ? hint : std::string_view();
+}
+
 // Strangers who fail cannot turn the files over: they have kLogBurst lines a second.
 void write_audit_line(LogSink* sink, const AuditLine& line, const net::HttpResponse& response) {
   static constinit LogSite strangers(__FILE__, __LINE__);
-  // A listing that the token cannot read is empty instead of denied, and has the reason in its hint.
-  const std::string_view why = response.status == 403 ? std::string_view(response.body)  // other errors quote the request's body
-                                                      : response.headers.get("X-Mesh-Hint").value_or("");
+  const std::string_view why = denial_reason(response);
   const bool denied = response.status == 403 || !why.empty();
   if (!line.always && !denied && !response.headers.get(kSecretsHeader)) return;
   std::uint64_t left_out = 0;

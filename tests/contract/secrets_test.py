@@ -182,6 +182,7 @@ def reads(host, server):
         audited("reads of secrets are audited",
                 Has({"method": "GET", "path": "/v1/acl/tokens", "status": 200, "by": Text("^token ")})),
         audited("other reads are not", Not(Has({"method": "GET", "path": "/v1/acl/token/@reader_id"}))),
+        audited("a hint about hashed secrets is not a denial", Not(Has({"why": Text("hashes")}))),
         on(server.socket,
            soon(logged("the leader logs them too", Text("token secrets read.*token/@shop_id.*on e2")))),
         story("a CA rotation changes nothing", on(server.socket, ctl("", "ca rotate")), shows("shop")),
