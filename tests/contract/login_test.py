@@ -92,6 +92,8 @@ def methods(key):
               get("", "acl/auth-methods", [{"Name": "add"}, {"Name": "crud"}]),
               delete("", "acl/auth-method/add", True)),
         put("but not with cas", "acl/auth-method/none?cas=1", {**made, "Name": "none"}, status=404),
+        story("cas=0 does not prevent creation", put("", "acl/auth-method?cas=0", {**made, "Name": "add"}),
+              delete("", "acl/auth-method/add", True)),
         *[put(f"a method with {what} is refused", "acl/auth-method", method_of("bad", config, **fields), Text(why), 400) for what, config, fields, why in faulty],
         *[get(f"{path} needs a right", path, DENIED, 403, token="") for path in ("acl/auth-methods", "acl/auth-method/crud", "acl/binding-rules")],
         put("so does making a method", "acl/auth-method", {**made, "Name": "mine"}, DENIED, 403, token=""),

@@ -225,9 +225,9 @@ Result<model::AclPutCommand> acl_put_of(const Call& call, AclKind kind) {
     return error(Code::Invalid, "the name in the URL and that in the body differ");
   // As in Consul, both routes create an auth method or replace the one of that name.
   const model::AclObjectPtr named = object.method ? call.view().catalog.acl_named(kind, object.name) : nullptr;
-  const bool creates = object.method ? named == nullptr && !call.target().query.get("cas") : !has_path;
+  const bool creates = object.method ? named == nullptr && !(has_path && call.target().query.get("cas")) : !has_path;
   if (creates) return model::AclPutCommand{.object = std::move(object)};
-  const std::string id = named != nullptr ? named->id : has_path ? id_in_path(call, kind) : std::string();
+  const std::string id = named != nullptr ? named->id : id_in_path(call, kind);
   if (id.empty()) return no_such_acl(kind);
   if (!object.id.empty() && !model::same_name(object.id, id)) return error(Code::Invalid, "the ID in the URL and that in the body differ");
   object.id = id;
