@@ -1,5 +1,6 @@
 #include "cli/migrate/acl_case.h"
 
+#include <algorithm>
 #include <set>
 #include <tuple>
 
@@ -158,7 +159,32 @@ class AclCaseCheck {
   std::map<const AclRule*, std::vector<std::string>> spellings_;
 };
 
+// The datacenter lists of a policy, or of the identities and templated policies of a token or role.
+std::vector<std::vector<std::string>> datacenter_lists(const model::AclObject& object) {
+  std::vector<std::vector<std::string>> lists;
+  lists.push_back(object.datacenters);
+  for (const auto& service : object.services) lists.push_back(service.datacenters);
+  for (const auto& templated : object.templated) lists.push_back(templated.datacenters);
+  for (const auto& node : object.nodes) lists.emplace_back().push_back(node.datacenter);
+  return lists;
+}
+
 }  // namespace
+
+void check_datacenter_case(Converted& out) {
+  for (const auto& [name, item] : out.items) {
+    if (!item.acl) continue;
+    std::set<std::string> unmatched;
+    for (const std::vector<std::string>& list : datacenter_lists(*item.acl))
+      for (const std::string& datacenter : list)
+        if (std::ranges::count(list, model::fold_name(datacenter)) == 0) unmatched.insert(datacenter);
+    for (const std::string& datacenter : unmatched)
+      out.report(MigrationSeverity::Blocker, name,
+                 fmt::format("the datacenter \"{}\" matches none in Consul, but would match {} because the "
+                             "mesh ignores case; write it in lowercase, or delete the policy or identity",
+                             datacenter, model::fold_name(datacenter)));
+  }
+}
 
 void check_acl_case(const ConsulData& data, const model::Catalog& mesh, Converted& out) {
   AclCaseCheck check(data, mesh, out.items);

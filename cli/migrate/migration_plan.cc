@@ -299,6 +299,7 @@ MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh,
   MigrationPlan plan;
   Converted& wanted = plan.wanted;
   convert_rules(data, now, wanted);
+  check_datacenter_case(wanted);  // before pinning, which merges lists that differ only in case
   pin_templated_policies(data, wanted);
   if (has_older_hosts || mesh.cluster()->level < model::kEntrySettingsLevel)
     omit_optional_settings(mesh, wanted);

@@ -184,6 +184,16 @@ def rule_case(want, status, *rules):
     return migrate(", ".join(rules), "plan", snapshot([*DATA, *policies, holder]), Text(want), status)
 
 
+def scoped(*datacenters):
+    """One record for each way to limit permissions to datacenters."""
+    scope = {"Datacenters": list(datacenters)}
+    return [
+        (POLICY, {"ID": uuid(210), "Name": "scoped", "Rules": 'operator = "write"', **scope}),
+        (ROLE, {"ID": uuid(211), "Name": "scoped", "ServiceIdentities": [{"ServiceName": "web", **scope}]}),
+        token(212, "node", NodeIdentities=[{"NodeName": "web1", "Datacenter": datacenters[0]}]),
+        token(213, "dns", TemplatedPolicies=[{"TemplateName": "builtin/dns", **scope}])]
+
+
 def connects(source, allowed):
     return get("", f"connect/intentions/check?source={source}&destination=db", {"Allowed": allowed})
 
@@ -253,6 +263,11 @@ with Suite() as suite:
         rule_case('will also match "pay"', 0, "service Pay write"),
         rule_case("in any other case", 0, "service db write"),
         rule_case("Ready", 0, "service DB deny", "key App write", "key app deny"),
+        *[migrate("an uppercase datacenter matches only in the mesh", "import --skip-unsupported",
+                  snapshot([*DATA, record]), Text('datacenter "DC1" matches none'), 1)
+          for record in scoped("DC1")],
+        migrate("a lowercase one matches in both", "plan", snapshot([*DATA, *scoped("dc1")]), Text("Ready")),
+        migrate("so does a list with both", "plan", snapshot([*DATA, *scoped("dc1", "DC1")]), Text("Ready")),
         migrate("plan", "plan", snapshot(DATA), Text("together: api, web", "session records: 1", "Ready")),
         migrate("only weak secrets get a note", "plan", snapshot([*DATA, token(120, uuid(121))]),
                 Text(f"{uuid(101)}: its secret is weak", rf"(?s)\A(?!.*{uuid(120)})")),
