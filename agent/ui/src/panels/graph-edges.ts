@@ -82,7 +82,7 @@ export function collectEdges(
       const edge = edges.get(pairText({ Source: Name, Destination: Via }));
       if (edge && (Kind === "slow" || Errors > 0)) edge.symptom ??= Kind === "slow" ? "slow" : "some errors";
     }
-  if (problems && !problems.Stale && !problems.Filtered)
+  if (problems && !problems.Stale && !problems.Filtered && !problems.UnreportedNodes.length)
     for (const edge of edges.values())
       edge.recovered = edge.rates && !edge.rates.recent && !edge.symptom && errorsOf(edge.rates) !== 1;
   return [...edges.values()].filter((edge) => !isListener(edge.Destination));

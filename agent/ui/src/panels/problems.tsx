@@ -70,7 +70,7 @@ function viewOf(command = ""): [label: string, link: string] | undefined {
   const [, first, second = "", third = "", fourth] = command.split(" ");
   if (first === "traffic" && third === "--by")
     return ["Breakdown", href("traffic", { destination: second, by: fourth })];
-  if (fourth) return undefined;
+  if (fourth && fourth !== "--timeout") return undefined;
   const views: Partial<Record<string, [string, string]>> = {
     "tap --hosts": ["Tap", href("traffic", { tab: "tap", hosts: third })],
     "history --service": ["History", href("history", { service: third })],
