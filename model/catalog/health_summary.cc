@@ -114,7 +114,7 @@ void add_problems(HealthSummary& summary, const ProblemList* list) {
         problem.severity == ProblemSeverity::Critical ? CheckStatus::Critical : CheckStatus::Warning;
     // The rows already count failing checks, and only those that the viewer may read.
     const bool is_check = problem.kind == "check";
-    const CheckStatus service_status = is_check && problem.callers.empty() ? CheckStatus::Passing : status;
+    const CheckStatus service_status = is_check && !problem.has_traffic ? CheckStatus::Passing : status;
     add_effect(services, problem.service, problem, service_status);
     for (const std::string& service : problem.services)
       add_effect(services, service, problem, service_status);

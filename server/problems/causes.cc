@@ -592,7 +592,7 @@ void SymptomDiagnosis::blame_application() {
     return;
   }
   conclude("unknown", fmt::format("{} {}{}.", service_, effect,
-                                  instance_.value.empty() ? "" : " at " + instance_text()));
+                                  only_bad_instance(symptom_).empty() ? "" : " at " + instance_text()));
 }
 
 // The splitter that the event changed, if its canary was rolled back after the symptom began.
@@ -659,8 +659,8 @@ void SymptomDiagnosis::add_events() {
     problem_.since = std::max(problem_.since, events.front().time);
     problem_.cause += " This began just after the status of its check changed, as in a restart.";
   } else if (problem_.rule == "unknown") {
-    problem_.cause +=
-        " The cause is unknown: no single instance, path, dependency or change accounts for it.";
+    problem_.cause += fmt::format(" The cause is unknown: no {}path, dependency or change accounts for it.",
+                                  only_bad_instance(symptom_).empty() ? "single instance, " : "");
   }
 }
 
@@ -687,11 +687,11 @@ void SymptomDiagnosis::blame_event(const model::ProblemEvent& event) {
   if (!event.undoable || rolled_back ||
       std::ranges::count(context_.input.events, event.change, &model::ProblemEvent::change) > 1)
     return;
-  model::ProblemAction undo = command_action(fmt::format("Undo the change to {} {}.", event.kind, event.name),
-                                             "history undo", number);
+  model::ProblemAction undo =
+      command_action(fmt::format("Undo the change to {} {}.", event.kind, event.name), "history undo", number,
+                     "--why 'calls failed or slowed after this change'");
   undo.kind = "undo";
   undo.change = event.change;
-  undo.command += " --why 'calls failed or slowed after this change'";
   // Undoing a denial widens access, so the review comes first.
   const bool widens =
       is_among(problem_.rule, "denied authorizer tls") || is_among(event.kind, "exported-services peering");
@@ -751,8 +751,8 @@ void SymptomDiagnosis::add_general_actions() {
   const bool has_host = model::is_node_source(symptom_.source) || catalog().has_service(symptom_.source);
   if (registered && !reason_.empty() && has_host && !model::is_peer_key(symptom_.source))
     actions.push_back(probe_action(symptom_.source, service_, probe_host()));
-  actions.push_back(command_action(fmt::format("Compare the calls by {}.", dimension_), "traffic", service_));
-  actions.back().command += " --by " + dimension_;
+  actions.push_back(command_action(fmt::format("Compare the calls by {}.", dimension_), "traffic", service_,
+                                   "--by " + dimension_));
   if (registered && local && reason_.empty())
     actions.push_back(command_action("Watch live calls.", "tap --hosts", service_));
   if (local) actions.push_back(command_action("List the recent changes.", "history --service", service_));

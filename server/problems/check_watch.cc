@@ -16,6 +16,7 @@ constexpr Duration kFlapHold = seconds(30);
 constexpr Duration kRecoveryMemory = minutes(6);
 constexpr std::size_t kFailingChecksMax = 4096;
 constexpr std::size_t kCheckQuoteMax = 200;
+constexpr std::size_t kCheckEvidenceMax = 8;  // each symptom that the check explains gets a copy
 
 bool is_maintenance_check(const model::Check& check) {
   return check.type == "maintenance" || check.check_id == "_node_maintenance" ||
@@ -52,7 +53,9 @@ void CheckWatch::update(const model::Catalog& catalog, WallTime now) {
   }
   std::erase_if(recoveries_, [&](const auto& entry) { return now - entry.second.time > kRecoveryMemory; });
   std::erase_if(falls_, [&](const auto& entry) { return now - entry.second.back() > kFlapPeriod; });
-  if (changed) describe(catalog);
+  if (!changed) return;
+  mark_lost_zones(catalog);
+  describe(catalog);
 }
 
 // A crash loop never keeps a check critical for long.
@@ -115,7 +118,6 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
         add_name(failing.services, instance->name);
     }
   }
-  mark_lost_zones(catalog);
 }
 
 void CheckWatch::mark_lost_zones(const model::Catalog& catalog) {
@@ -154,7 +156,9 @@ void CheckWatch::describe(const model::Catalog& catalog) {
       if (at->second || failing.check.status != model::CheckStatus::Critical) continue;
       problem.severity = model::ProblemSeverity::Critical;
       failing.outage = true;
+      if (problem.evidence.size() >= kCheckEvidenceMax) continue;
       problem.evidence.push_back(fmt::format("{} has no healthy instance.", service));
+      problem.named_services.push_back(service);
     }
     problems_.push_back({std::move(problem), failing.lasting});
   }

@@ -276,6 +276,8 @@ struct ProblemFinder::State {
   std::map<std::pair<std::string, std::string>, PairWindow> pairs;  // by source and destination
   std::optional<WallTime> last_step;
   std::size_t slice_count = 0;
+  bool step_truncated = false;
+  bool list_truncated = false;
   WorkingHosts working;
   std::vector<SymptomGroup> groups;          // as of the last step
   std::vector<model::Problem> unresponsive;  // likewise
@@ -290,11 +292,14 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
   if (step == nullptr || state.last_step == step->start) return;
   state.last_step = step->start;
   state.working = {};
+  state.step_truncated = false;
   for (const model::PairCounts& pair : step->pairs) {
     const std::pair key{pair.source, pair.destination};
-    if (pair.destination.empty() ||
-        (state.pairs.size() >= model::kTrafficPairsMax && !state.pairs.contains(key)))
+    if (pair.destination.empty()) continue;
+    if (state.pairs.size() >= model::kTrafficPairsMax && !state.pairs.contains(key)) {
+      state.step_truncated = true;
       continue;
+    }
     PairWindow& window = state.pairs[key];
     state.slice_count -= window.slice_count();
     window.add(pair, step->start, state.slice_count < kFinderSlicesMax);
@@ -326,6 +331,8 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
     ++at;
   }
   state.groups = group_symptoms(symptoms);
+  if (state.groups.size() > kFinderProblemsMax || state.unresponsive.size() == kFinderProblemsMax)
+    state.step_truncated = true;
   if (state.groups.size() > kFinderProblemsMax) state.groups.resize(kFinderProblemsMax);
 }
 
@@ -372,7 +379,10 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   stalled.insert(stalled.end(), state.unresponsive.begin(), state.unresponsive.end());
   for (model::Problem& problem : stalled) file_stalled_problem(problems, std::move(problem), input.catalog);
   file_findings(problems, input);
+  state.list_truncated = problems.size() > kFinderProblemsMax;
   return rank_problems(problems);
 }
+
+bool ProblemFinder::truncated() const { return state_->step_truncated || state_->list_truncated; }
 
 }  // namespace mesh::server

@@ -41,7 +41,8 @@ std::string ProblemService::Evaluation::stale_reason(WallTime elected, WallTime 
     return "the leader has not recorded any traffic yet";
   if (now - traffic_until > kProblemTrafficAgeMax) return "the leader has no recent traffic data";
   if (after_gap) return "the traffic history has just resumed after a gap";
-  return truncated ? "the traffic history has reached its limit of service pairs" : "";
+  if (truncated) return "the traffic history has reached its limit of service pairs";
+  return at_limit ? "the leader has reached its limit of problems or tracked service pairs" : "";
 }
 
 struct ProblemService::Evaluator {
@@ -77,7 +78,8 @@ struct ProblemService::Evaluator {
                         !input.catalog.checks_in(model::CheckStatus::Warning).empty();
     return {std::move(problems), std::move(input.hosts.unreported_nodes),
             traffic_until,       after_gap,
-            truncated,           active};
+            truncated,           active,
+            finder.truncated()};
   }
 
   ProblemFinder finder;

@@ -16,11 +16,16 @@ constexpr std::size_t kProblemCallersMax = 50;
 constexpr std::size_t kProblemListMax = 8;
 constexpr std::size_t kNamesShown = 3;
 
+bool is_control_byte(char c) { return static_cast<unsigned char>(c) < ' ' || c == '\x7f'; }
+
+// Shell quoting does not keep meshctl from reading a name as an option, such as another agent's address.
+bool is_safe_argument(std::string_view name) {
+  return !name.starts_with('-') && std::ranges::none_of(name, is_control_byte);
+}
+
 void trim_sentence(std::string& text) {
   text.resize(cut_text(text, kProblemTextMax).size());
-  for (char& c : text) {
-    if (static_cast<unsigned char>(c) < ' ' || c == '\x7f') c = ' ';
-  }
+  std::ranges::replace_if(text, is_control_byte, ' ');
 }
 
 template <class Item>
@@ -63,11 +68,13 @@ std::string name_list(std::span<const std::string> names) {
   return text;
 }
 
-model::ProblemAction command_action(std::string text, std::string_view verb, std::string_view argument) {
-  model::ProblemAction action;
+model::ProblemAction command_action(std::string text, std::string_view verb, std::string_view argument,
+                                    std::string_view options) {
+  model::ProblemAction action = advice_action(std::move(text));
+  if (!is_safe_argument(argument)) return action;
   action.kind = "command";
-  action.text = std::move(text);
-  action.command = fmt::format("meshctl {}{}{}", verb, argument.empty() ? "" : " ", shell_word(argument));
+  action.command = fmt::format("meshctl {}{}{}{}{}", verb, argument.empty() ? "" : " ", shell_word(argument),
+                               options.empty() ? "" : " ", options);
   return action;
 }
 
@@ -79,16 +86,17 @@ model::ProblemAction advice_action(std::string text) {
 }
 
 model::ProblemAction doctor_action(std::string_view node) {
-  model::ProblemAction action = command_action(fmt::format("Diagnose host {}.", node), "doctor --node", node);
-  action.command += " --timeout 45s";  // unreachable hosts make doctor exceed the default
-  return action;
+  // Unreachable hosts make doctor exceed the default timeout.
+  return command_action(fmt::format("Diagnose host {}.", node), "doctor --node", node, "--timeout 45s");
 }
 
 model::ProblemAction probe_action(const std::string& source, const std::string& destination,
                                   std::string_view node) {
-  model::ProblemAction probe = command_action("Test each hop of the call.", "explain --probe", source);
-  probe.command += " " + shell_word(destination);
+  model::ProblemAction probe = advice_action("Test each hop of the call.");
+  if (!is_safe_argument(source) || !is_safe_argument(destination) || !is_safe_argument(node)) return probe;
+  probe.command = fmt::format("meshctl explain --probe {} {}", shell_word(source), shell_word(destination));
   if (!node.empty()) {  // a plain command, because an action of the kind "probe" cannot name a host
+    probe.kind = "command";
     probe.command += fmt::format(" --node {} --timeout 45s", shell_word(node));
     return probe;
   }
@@ -115,6 +123,8 @@ void merge_details(model::Problem& into, const model::Problem& other) {
   append_items(into.named_services, other.named_services);
   append_items(into.named_nodes, other.named_nodes);
   append_items(into.named_agents, other.named_agents);
+  if (!other.node.empty()) into.named_nodes.push_back(other.node);
+  for (const std::string& kind : other.named_kinds) add_name(into.named_kinds, kind);
   if (into.common.empty()) into.common = other.common;
 }
 

@@ -12,9 +12,11 @@ void add_name(std::vector<std::string>& names, std::string_view value);
 // "a", "a and b", or "a, b, c and 4 more".
 [[nodiscard]] std::string name_list(std::span<const std::string> names);
 
-// Runs `meshctl VERB ARGUMENT`, with the argument quoted for the shell.
+// Runs `meshctl VERB ARGUMENT OPTIONS`, with the argument quoted for the shell. The action has no command if
+// the argument could be read as an option or contains a control character.
 [[nodiscard]] model::ProblemAction command_action(std::string text, std::string_view verb,
-                                                  std::string_view argument = {});
+                                                  std::string_view argument = {},
+                                                  std::string_view options = {});
 [[nodiscard]] model::ProblemAction advice_action(std::string text);
 [[nodiscard]] model::ProblemAction doctor_action(std::string_view node);
 // Without `node`, the command selects any host of the source.

@@ -97,6 +97,7 @@ std::optional<model::Problem> reduced_problem(model::Rights& rights, const model
   reduced.severity = problem.severity;
   reduced.kind = problem.kind;
   reduced.since = problem.since;
+  reduced.has_traffic = problem.has_traffic;
   reduced.rule = "hidden";
   reduced.cause = "The details involve services, hosts or changes that this token cannot read.";
   return reduced;

@@ -57,6 +57,15 @@ Factor common_factor(const Symptom& symptom, model::TrafficDimension dimension) 
   return {top->value, top_bad / all_bad, calls / all_calls, stands_out};
 }
 
+std::string only_bad_instance(const Symptom& symptom) {
+  const std::string instance = common_factor(symptom, model::TrafficDimension::Instance).value;
+  const bool others = std::ranges::any_of(symptom.slices, [&](const SliceTally& slice) {
+    return slice.dimension == model::TrafficDimension::Instance && slice.value != instance &&
+           bad_in_slice(symptom.kind, slice) >= 0.5;  // less remains of a call that has faded
+  });
+  return others ? std::string() : instance;
+}
+
 std::string main_reason(const Symptom& symptom) {
   if (symptom.kind == SymptomKind::Slow) return {};
   std::string reason = common_factor(symptom, model::TrafficDimension::Reason).value;

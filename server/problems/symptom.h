@@ -61,6 +61,8 @@ struct Factor {
 // The errors, slow calls or retried attempts of a tally.
 [[nodiscard]] double bad_calls(SymptomKind kind, const CallTally& tally);
 [[nodiscard]] Factor common_factor(const Symptom& symptom, model::TrafficDimension dimension);
+// The instance that has most of the bad calls, if no other instance has any. Otherwise empty.
+[[nodiscard]] std::string only_bad_instance(const Symptom& symptom);
 // The reason code of most failures. Empty if the application itself returned them, or if calls are only slow.
 [[nodiscard]] std::string main_reason(const Symptom& symptom);
 // Whether its slowest calls take at least 1 s and four times as long as usual.

@@ -1,5 +1,8 @@
 #include "server/problems/problem_finder.h"
 
+#include "model/catalog/health_summary.h"
+#include "server/problems/problem_text.h"
+#include "server/problems/standalone_problems.h"
 #include "tests/unit/server/problems/simulated_mesh.h"
 
 namespace mesh::server::problem_finder_test {
@@ -240,6 +243,10 @@ TEST_CASE("problems: a check must fail for 20 s, and a dead agent covers its ser
   mesh.wait(seconds(1));
   REQUIRE_EQ(mesh.wait(seconds(20)).size(), 1U);
   EXPECT(names(mesh.problems[0], "All agents in zone south"));
+  mesh.set_check("b", "", CheckStatus::Passing);
+  mesh.wait(seconds(1));
+  REQUIRE_EQ(mesh.wait(seconds(6)).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].title, "Host c is down");
 }
 
 TEST_CASE("problems: a finding on several hosts is one problem, and it explains failing calls") {
@@ -562,6 +569,113 @@ TEST_CASE("problems: the title does not follow a share of errors around 50%") {
   };
   const std::string title = mesh.incident(errors).title;
   for (const int last : {14, 14, 16, 16}) EXPECT_EQ(mesh.step(errors, 0, last).at(0).title, title);
+}
+
+TEST_CASE("problems: an unknown cause names an instance only if no other one is slow") {
+  Mesh mesh;
+  const auto slow_mail = [&mesh](int calls_to_a) {
+    return mesh.incident([calls_to_a](Call& call) {
+      if (call.destination != "mail") return;
+      call.host = call.number < 30 - calls_to_a ? "b" : "a";
+      call.took = 0.8;
+    });
+  };
+  SUBCASE("the busiest of several slow instances") {
+    EXPECT_EQ(slow_mail(3).cause,
+              "mail responds slowly. The cause is unknown: no single instance, path, dependency or change "
+              "accounts for it.");
+  }
+  SUBCASE("the only instance that gets calls") {
+    EXPECT_EQ(slow_mail(0).cause,
+              "mail responds slowly at instance mail-b on b. The cause is unknown: no path, dependency or "
+              "change accounts for it.");
+  }
+}
+
+TEST_CASE("problems: a name cannot become an option of a printed command") {
+  EXPECT_EQ(command_action("", "traffic", "a b;", "--by path").command,
+            R"(meshctl traffic a\ b\; --by path)");
+  for (const std::string name : {"--addr=elsewhere:8500", "a\nb"}) {
+    for (const model::ProblemAction& action :
+         {command_action("", "traffic", name, "--by path"), doctor_action(name), probe_action(name, "db"),
+          probe_action("api", name), probe_action("api", "db", name)}) {
+      EXPECT_EQ(action.kind, "advice");
+      EXPECT_EQ(action.command, "");
+    }
+  }
+}
+
+// Can read all traffic and every name except one.
+model::Rights reader_without(model::AclResource resource, const std::string& name) {
+  const auto read = model::AclAccess::Read;
+  return model::Rights::of_rules({{model::AclResource::Service, read, "", true},
+                                  {model::AclResource::Node, read, "", true},
+                                  {model::AclResource::Operator, read, "", false},
+                                  {resource, model::AclAccess::Deny, name, false}});
+}
+
+TEST_CASE("problems: a merged problem needs the permissions of all its parts") {
+  model::Problem merged = unresponsive_problem("api", "db", WallTime());
+  model::Problem part = merged;
+  model::Rights rights = reader_without(model::AclResource::Node, "secret");
+  REQUIRE_EQ(visible_problems({merged}, rights).at(0).rule, "stalled");
+  SUBCASE("its host") { part.node = "secret"; }
+  SUBCASE("the state of a peering") {
+    part.named_kinds = {"peering"};
+    rights = reader_without(model::AclResource::Service, "secret");
+  }
+  merge_problem(merged, part);
+  EXPECT_EQ(visible_problems({merged}, rights).at(0).rule, "hidden");
+}
+
+TEST_CASE("problems: a host that has just failed does not reveal its other services") {
+  Mesh mesh;
+  const Fault lost = [](Call& call) {
+    if (call.destination != "mail") return;
+    call.host = "b";
+    call.reason = "HOST_TIMEOUT";
+  };
+  mesh.step(lost);
+  for (const char* host : {"a", "c"}) mesh.set_check(host, "db", CheckStatus::Critical);
+  mesh.set_check("b", "", CheckStatus::Critical);
+  REQUIRE_EQ(mesh.step(lost).size(), 1U);
+  REQUIRE_EQ(std::ranges::count(mesh.problems[0].evidence, "db has no healthy instance."), 1);
+  model::Rights rights = reader_without(model::AclResource::Service, "db");
+  EXPECT(visible_problems(mesh.problems, rights).at(0).evidence.empty());
+}
+
+TEST_CASE("problems: a failing check does not hide an unresponsive service from the summary") {
+  model::Problem merged{.kind = "check", .service = "db", .services = {"db"}};
+  merge_problem(merged, unresponsive_problem("api", "db", WallTime()));
+  model::ProblemList list{.problems = {merged}};
+  SUBCASE("complete") {}
+  SUBCASE("reduced") {
+    model::Rights rights = reader_without(model::AclResource::Service, "db");
+    list.problems = visible_problems(list.problems, rights);
+  }
+  model::HealthSummary summary{.services = {{.name = "api", .status = CheckStatus::Passing}}};
+  model::add_problems(summary, &list);
+  EXPECT(summary.services[0].status == CheckStatus::Critical);
+}
+
+TEST_CASE("problems: the finder reports that it has reached a limit") {
+  Mesh mesh;
+  EXPECT_FALSE(mesh.finder.truncated());
+  SUBCASE("of pairs") {
+    auto step = std::make_shared<model::TrafficStep>();
+    step->start = mesh.now;
+    for (std::size_t i = 0; i < model::kTrafficPairsMax; ++i)
+      step->pairs.push_back({.source = "jobs", .destination = std::to_string(i)});
+    mesh.finder.add_step(step);
+  }
+  SUBCASE("of problems") {
+    for (int i = 0; i <= 500; ++i) mesh.find("a", std::to_string(i));
+  }
+  mesh.wait(seconds(10));
+  EXPECT(mesh.finder.truncated());
+  mesh.findings.clear();
+  mesh.step();
+  EXPECT_FALSE(mesh.finder.truncated());
 }
 
 }  // namespace mesh::server::problem_finder_test
