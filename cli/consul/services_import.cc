@@ -53,7 +53,8 @@ bool is_sidecar_record(const JsonValue& record) {
 }
 
 void warn_of_ignored_fields(const std::string& label, const std::vector<std::string>& paths) {
-  if (!paths.empty()) print_warnings({fmt::format("{}: these fields have no effect: {}", label, fmt::join(paths, ", "))});
+  if (!paths.empty())
+    print_warnings({fmt::format("{}: these fields have no effect: {}", label, fmt::join(paths, ", "))});
 }
 
 // Reading with these options collects the fields that meshd lacks.
@@ -88,22 +89,26 @@ class ImportPlan {
     for (const auto* records : {&services_, &sidecars_}) {
       for (const auto& [id, service] : *records) {
         std::vector<std::string> ignored;
-        (void)from_json<model::ServiceDefinition>(service, collecting_ignored(ignored));  // the agent reports errors
+        (void)from_json<model::ServiceDefinition>(service,
+                                                  collecting_ignored(ignored));  // the agent reports errors
         warn_of_ignored_fields("service " + id, ignored);
       }
     }
     for (const auto& [id, sidecar] : sidecars_) {
       const std::string parent = cell(json_at(sidecar, "Proxy"), "DestinationServiceID");
       if (services_.contains(parent)) continue;
-      print_warnings({fmt::format("service {} is skipped, because {} was not registered through the API; "
-                                  "add its upstreams to that service's definition", id, parent)});
+      print_warnings(
+          {fmt::format("service {} is skipped, because {} was not registered through the API; "
+                       "add its upstreams to that service's definition",
+                       id, parent)});
     }
   }
 
   Status add_check(const JsonValue& record) {
     const JsonValue& row = json_at(record, "Check");
     std::vector<std::string> ignored;
-    MESH_TRY(check, from_json<model::CheckDefinition>(json_at(record, "ChkType"), collecting_ignored(ignored)));
+    MESH_TRY(check,
+             from_json<model::CheckDefinition>(json_at(record, "ChkType"), collecting_ignored(ignored)));
     check.check_id = cell(row, "CheckID");
     check.name = cell(row, "Name");
     check.notes = cell(row, "Notes");
@@ -194,14 +199,17 @@ Status import_services(Invocation& run) {
   MESH_TRY(has_tokens, import_saved_tokens(*client, data_dir));
   if (has_tokens) {
     text += "tokens: imported\n";
-    rows.emplace_back(JsonMembers{{"Name", JsonValue(std::string("tokens"))}, {"Error", JsonValue(std::string())}});
+    rows.emplace_back(
+        JsonMembers{{"Name", JsonValue(std::string("tokens"))}, {"Error", JsonValue(std::string())}});
   }
   for (const ImportStep& step : steps) {
     const auto response = client->call(net::HttpMethod::Put, "/v1/agent/" + step.path, step.body);
     if (!response.ok() && !client->answered()) return response.error();
     if (!response.ok()) run.set_exit(Exit::Error);
     const std::string failure = response.ok() ? "" : response.error().message;
-    const std::string warning = response.ok() ? std::string(response->headers.get("X-Mesh-Warning").value_or("")) : "not imported: " + failure;
+    const std::string warning = response.ok()
+                                    ? std::string(response->headers.get("X-Mesh-Warning").value_or(""))
+                                    : "not imported: " + failure;
     if (!warning.empty()) print_warnings({step.label + ": " + warning});
     text += printable(step.label + (response.ok() ? ": imported" : ": failed: " + failure)) + "\n";
     rows.emplace_back(JsonMembers{{"Name", JsonValue(step.label)}, {"Error", JsonValue(failure)}});

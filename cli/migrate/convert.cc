@@ -139,7 +139,8 @@ void add_acl(const ConsulData& data, AclKind kind, const JsonValue& json, WallTi
   // In an open Consul the anonymous token needs no policy, and copying it would disable DNS in a closed mesh.
   const bool unrestricted = anonymous && data.policy && !data.policy->api_denies &&
                             object->policies.empty() && object->roles.empty();
-  if (!unrestricted && !object->has_expired(now)) out.add({.acl = std::move(*object), .secret = anonymous ? "" : string_at(json, "SecretID")});
+  if (!unrestricted && !object->has_expired(now))
+    out.add({.acl = std::move(*object), .secret = anonymous ? "" : string_at(json, "SecretID")});
 }
 
 void add_intention(const std::string& source, const std::string& destination, Result<model::Intention> rule,

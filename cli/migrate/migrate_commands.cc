@@ -158,9 +158,11 @@ Status MigrateRun::import() {
   MESH_TRY_STATUS(importer_.write());
   MESH_TRY_STATUS(importer_.record(importer_.summary()));
   for (const MigrationFinding& finding : importer_.plan().wanted.findings)
-    if (finding.severity == MigrationSeverity::Unsupported) print_warnings({"skipped as " + finding_line(finding)});
+    if (finding.severity == MigrationSeverity::Unsupported)
+      print_warnings({"skipped as " + finding_line(finding)});
   if (importer_.plan().wanted.first(MigrationSeverity::Note) != nullptr)
-    print_warnings({"some imported objects behave differently in the mesh; review the notes of 'meshctl migrate plan'"});
+    print_warnings(
+        {"some imported objects behave differently in the mesh; review the notes of 'meshctl migrate plan'"});
   show(changes,
        fmt::format("Imported {} changes. Keys are read-only in the mesh until 'meshctl migrate cutover{}'",
                    changes, run_.argument_count() == 0 ? "" : " --offline"));
