@@ -53,16 +53,11 @@ net::HttpResponse other_method(const net::HttpRequest& request, const Routed& ro
 // A saved state comes in: too large to be collected.
 bool is_streamed(const net::HttpRequest& request) { return request.method == net::HttpMethod::Put && request.path() == kSnapshotPath; }
 
-// Otherwise an unknown token counts as none. Consul rejects it whatever its default policy is.
-bool rejects_unknown_tokens(const model::Catalog& catalog) {
-  return catalog.acl_mode() == model::AclMode::Deny || model::has_migrated_acls(catalog);
-}
-
 // A token that nobody knows counts as none, unless such tokens are rejected or none would do.
 bool must_be_known(const Route& route, const model::Catalog& catalog) {
   if (route.access == Access::Free) return false;
   const bool by_rule = need_of(route.access, {}).value_or(model::Need{}).by_rule;
-  return rejects_unknown_tokens(catalog) || (by_rule && !catalog.cluster()->bootstrap_open);
+  return model::rejects_unknown_tokens(catalog) || (by_rule && !catalog.cluster()->bootstrap_open);
 }
 
 // An agent whose default token is the placeholder treats it like any other unknown token.
@@ -280,7 +275,7 @@ void HttpApi::reload_tokens(const model::AgentTokens& before, const model::Agent
 model::Rights HttpApi::dns_rights() const {
   const model::AgentTokens& tokens = parts_.access.tokens;
   const auto known = bearer_of(*view_, tokens.for_dns.empty() ? tokens.for_anybody : tokens.for_dns);
-  return rights_of(*view_, known || !rejects_unknown_tokens(view_->catalog) ? known.value_or(Bearer{}) : Bearer{.accessor = "unknown"});
+  return rights_of(*view_, known || !model::rejects_unknown_tokens(view_->catalog) ? known.value_or(Bearer{}) : Bearer{.accessor = "unknown"});
 }
 
 }  // namespace mesh::agent

@@ -193,6 +193,8 @@ bool has_migrated_acls(const Catalog& catalog) {
   return cluster != nullptr && cluster->migration && cluster->migration->has_acls();
 }
 
+bool rejects_unknown_tokens(const Catalog& catalog) { return catalog.acl_mode() == AclMode::Deny || has_migrated_acls(catalog); }
+
 Error acl_not_found() { return error(Code::Denied, "ACL not found"); }
 
 }  // namespace mesh::model

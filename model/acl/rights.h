@@ -87,6 +87,8 @@ class Rights {
 
 // Whether the cluster was migrated, or is being migrated, from a Consul cluster with ACLs.
 [[nodiscard]] bool has_migrated_acls(const Catalog& catalog);
+// If false, an unknown token counts as none. Consul rejects it whatever its default policy is.
+[[nodiscard]] bool rejects_unknown_tokens(const Catalog& catalog);
 
 // Consul's words for a secret that is no token's; its clients look for them.
 [[nodiscard]] Error acl_not_found();

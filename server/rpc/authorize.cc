@@ -114,7 +114,7 @@ Result<model::Rights> rights_of(const State& state, std::string_view secret) {
   const bool anonymous = secret == model::kAnonymousSecret;
   const auto found = anonymous ? std::nullopt : find_token(state, secret);
   if (found && found->management) return model::Rights();
-  if (!found && !anonymous && state.catalog().acl_mode() == model::AclMode::Deny) return model::acl_not_found();
+  if (!found && !anonymous && model::rejects_unknown_tokens(state.catalog())) return model::acl_not_found();
   return model::Rights(state.catalog(), found ? std::string_view(found->accessor_id) : model::kAnonymousAccessor, token_time(state));
 }
 
