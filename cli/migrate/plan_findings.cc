@@ -107,6 +107,11 @@ void ChangeReport::remote_routes(const std::string& name, const model::ConfigEnt
 }
 
 void ChangeReport::permissions() {
+  if (data_.policy && !data_.policy->api_denies)
+    note(
+        "default allow",
+        "even in an open mesh, certificates, agent tokens, the log, the keyring, operator writes and entries "
+        "that distribute keys need a token with an explicit rule");
   if (data_.acl.empty()) return;
   note("local operators",
        "root and the group mesh need no token on an agent's Unix socket, and have every permission on a "

@@ -23,11 +23,6 @@ def fill(value, variables):
     return string.Template(value).substitute(variables) if isinstance(value, str) else value
 
 
-def is_stricter(label, token):
-    return any(re.match(start, label) and (token in tokens if tokens else token != "management")
-               for start, tokens in probes.STRICTER.items())
-
-
 def grant_anonymous(server, policy):
     server.api("PUT", f"acl/token/{ANONYMOUS}", {"Policies": [{"Name": policy}]})
 
@@ -73,6 +68,7 @@ class AccessMatrix:
         self.variables = {"host": host.name, "dc": host.datacenter, "accessor": ANONYMOUS}
         self.probes = [*probes.READS, *extra_probes, *(probes.CONNECT_READS if connect else []),
                        *probes.WRITES, *(probes.CONNECT_WRITES if connect else [])]
+        self.stricter = dict(probes.STRICTER)
         self.dns_names = [*probes.DNS_NAMES, *extra_names]
         self.names = re.compile(rf'\b(?:pub|sec)-[a-z]+|"{re.escape(host.name)}"|{VERDICT.pattern}')
 
@@ -153,6 +149,10 @@ class AccessMatrix:
         expect(len(self.recorded) / 20 < denied < len(self.recorded), f"Consul denied {denied} requests")
         return f"{len(self.probes)} requests with {len(self.tokens)} tokens; Consul denied {denied} times"
 
+    def is_stricter(self, label, token):
+        return any(re.match(start, label) and (token in tokens if tokens else token != "management")
+                   for start, tokens in self.stricter.items())
+
     def differences(self, outcomes):
         for (number, token), after in outcomes.items():
             probe, before = self.probes[number], self.recorded[number, token]
@@ -163,7 +163,7 @@ class AccessMatrix:
             lost = before.names - after.names or (before.status == 200 != after.status and not was_empty)
             if (before.denied and not after.denied) or after.names - before.names:
                 yield f"widened for {token}: {label}: {before} became {after}"
-            elif lost and not is_stricter(label, token):
+            elif lost and not self.is_stricter(label, token):
                 yield f"narrowed for {token}: {label}: {before} became {after}"
 
     def leaks(self, client):

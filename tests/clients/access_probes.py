@@ -94,8 +94,7 @@ READS = [
     *for_both("kv/@-dir/?recurse", "kv/@-dir/?keys", "catalog/service/@-svc", "catalog/node/@-node",
               "health/service/@-svc", "health/checks/@-svc", "health/node/@-node", "agent/service/@-svc",
               "agent/health/service/name/@-svc", "agent/health/service/id/@-svc", "query/$@_query",
-              "query/@-query/execute", "query/@-query/explain", "config/service-defaults/@-svc",
-              "discovery-chain/@-svc"),
+              "query/@-query/execute", "query/@-query/explain", "config/service-defaults/@-svc"),
     *(txn("get", key) for key in KEYS), txn("get-tree", "pub-dir/"),
     *(Probe("PUT", "txn", [{"Node": {"Verb": "get", "Node": {"Node": node}}}]) for node in NODE_ADDRESSES),
     *get("agent/self", "agent/host", "agent/metrics", "acl/tokens", "acl/token/self", "acl/token/$accessor",
@@ -157,7 +156,7 @@ CONNECT_READS = [
          "connect/intentions/check?source=sec-caller&destination=pub-svc",
          "connect/intentions/check?source=other&destination=sec-svc"),
     *for_both("connect/intentions/match?by=destination&name=@-svc", "connect/intentions/$@_intention",
-              "connect/intentions/check?source=@-caller&destination=@-svc"),
+              "connect/intentions/check?source=@-caller&destination=@-svc", "discovery-chain/@-svc"),
     *(Probe("POST", "agent/connect/authorize",
             {"Target": f"{side}-svc",
              "ClientCertURI": f"spiffe://$trust/ns/default/dc/$dc/svc/{side}-caller"},
@@ -194,3 +193,6 @@ STRICTER = {
     "GET query/sec-delegated/execute": {"deleted", "unknown"},  # Consul does not look at the caller's token
     "GET .*(dc=|-failover/)": {"local"},  # in another datacenter, Consul treats it as the anonymous token
 }
+# Under default allow, these still need an explicit rule.
+NEVER_OPEN = dict.fromkeys(["GET agent/host", "GET agent/connect/ca/leaf/", "PUT agent/token/",
+                            "PUT config .*terminating-gateway", "PUT operator/"])

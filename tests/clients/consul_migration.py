@@ -131,7 +131,7 @@ class ConsulMigration(MigrationSite):
         api("PUT", "acl/binding-rule", {"AuthMethod": "k8s", "BindType": "service", "BindName": "web"})
         api("PUT", "acl/auth-method", {"Name": "ci", "Type": "jwt", "Description": "x" * 300, "Config": {
             "JWTValidationPubKeys": [run(["openssl", "pkey", "-in", self.key, "-pubout"])[1]],
-            "ExpirationLeeway": "5m"}})
+            "ExpirationLeeway": 300 * 10**9}})
         query = api("POST", "query", {"Name": "nearest", "Service": {"Service": "db", "Near": "_ip"}})["ID"]
         for service in ({"Kind": "mesh-gateway"}, {"Kind": "ingress-gateway"},
                         {"Kind": "terminating-gateway"},

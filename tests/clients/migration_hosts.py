@@ -4,7 +4,7 @@ import json
 import signal
 
 from access_matrix import AccessMatrix, MatrixSite, create_rules, create_token, create_tokens, grant_anonymous
-from access_probes import NODE_ADDRESSES, rule
+from access_probes import NEVER_OPEN, NODE_ADDRESSES, rule
 from harness import expect
 from migration_site import MASTER, Machine, acl_settings, eventually, service_settings
 
@@ -131,13 +131,17 @@ class DefaultAllow(MatrixSite):
         self.hosts[0].configure(acl=acl_settings(default_policy="allow"))
         self.start_consul(self.hosts[0])
         self.matrix = AccessMatrix(self.hosts[0], tokens)
+        self.matrix.stricter |= NEVER_OPEN
         self.matrix.create_data()
         return version
 
     def steps(self):
-        return [self.record, self.create_mesh, self.import_and_sync, self.move_hosts, self.cut_over,
-                self.compare]
+        return [self.record, self.create_mesh, self.plan, self.import_and_sync, self.move_hosts,
+                self.cut_over, self.compare]
 
     def create_mesh(self):
         super().create_mesh("--default", "allow")
         self.ctl("intentions", "deny", "node/*", "pub-svc")  # as the plan demands for a rule that denies *
+
+    def plan(self):
+        self.expect_findings(("note: default allow", "explicit rule"))
