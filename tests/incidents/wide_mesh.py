@@ -24,10 +24,14 @@ class WideMesh(Tiers):
     letters = "abcde"
     followers = "bc"
 
+    def start(self):
+        self.write_faults()
+        self.install("e")
+        self.on["e"].be_first()
+        super().start()
+
     def extend(self):
         east = self.on["e"]
-        self.install("e")
-        east.be_first()
         token = Path(self.server.host.path("peering-token"))
         token.write_text(east.ctl("peer", "token", "west"))
         self.server.ctl("peer", "join", "east", "--token-file", str(token), timeout=60)
