@@ -93,6 +93,7 @@ class Generator(random.Random):
     def __init__(self, seed):
         super().__init__(seed)
         self.names = collections.defaultdict(list)
+        self.constants = {}
 
     def chance(self, probability):
         return self.random() < probability
@@ -109,6 +110,10 @@ class Generator(random.Random):
     def some(self, probability=0.5, **fields):
         """A random subset of the fields."""
         return {name: value for name, value in fields.items() if self.chance(probability)}
+
+    def constant(self, key, value):
+        """The first value that this sequence has passed for the key."""
+        return self.constants.setdefault(key, value)
 
     def new(self, kind):
         """A placeholder for Op.creates. Until that operation succeeds, it is a UUID that does not exist."""

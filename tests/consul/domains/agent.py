@@ -25,8 +25,10 @@ def reset(server):
         server.api("PUT", f"/v1/agent/check/deregister/{check}")
 
 
-def ttl_check(g):
-    return {"TTL": "1h", **g.some(0.6, Status=g.choice(STATUSES)), **g.some(0.2, Notes="notes")}
+def ttl_check(g, owner):
+    """A check keeps one initial status throughout a sequence. change_initial_status covers a change."""
+    status = g.constant(("initial status", owner), g.some(0.6, Status=g.choice(STATUSES)))
+    return {"TTL": "1h", **status, **g.some(0.2, Notes="notes")}
 
 
 def check_id(g):
@@ -45,9 +47,9 @@ def register_service(g):
     if service != name or g.chance(0.5):
         body["ID"] = service
     if g.chance(0.4):
-        body["Check"] = ttl_check(g)
+        body["Check"] = ttl_check(g, service)
     elif g.chance(0.3):
-        body["Checks"] = [ttl_check(g) for _ in range(g.pick(0, 1, 2))]
+        body["Checks"] = [ttl_check(g, service) for _ in range(g.pick(0, 1, 2))]
     repair = (write(f"service/deregister/{service}"),)
     if g.chance(0.8):
         return write("service/register", body, repair=repair)
@@ -60,10 +62,21 @@ def replace_checks_in_maintenance(_):
     body = {"ID": "paused", "Name": "web"}
     return [write("service/register", body, token=MANAGEMENT),
             write("service/maintenance/paused?enable=true", token=MANAGEMENT),
-            # Not marked as a write, so that no other reads are repeated before the service is removed.
+            # Not marked as writes, so that no other reads are repeated before the service is removed.
             write("service/register?replace-existing-checks=true", body, token=MANAGEMENT, writes=False),
             Op("GET", "/v1/agent/checks?filter=ServiceID==paused", token=MANAGEMENT, watch=False),
-            write("service/deregister/paused", token=MANAGEMENT)]
+            write("service/deregister/paused", token=MANAGEMENT, writes=False)]
+
+
+def change_initial_status(g):
+    """Nothing is marked as a write, so that no other read sees the check."""
+    options = {"token": MANAGEMENT, "writes": False}
+    body = {"Name": "restated", "TTL": "1h"}
+    return [write("check/register", {**body, **g.some(Status="passing")}, **options),
+            write("check/warn/restated", **options),
+            write("check/register", {**body, **g.some(0.8, Status="critical")}, **options),
+            Op("GET", "/v1/agent/checks?filter=CheckID==restated", token=MANAGEMENT, watch=False),
+            write("check/deregister/restated", **options)]
 
 
 def register_unusual_service(g):
@@ -84,7 +97,7 @@ def deregister_service(g):
 
 def register_check(g):
     check = g.choice(CHECKS)
-    body = {**g.pick({"Name": check}, {"ID": check, "Name": "Heartbeat"}), **ttl_check(g),
+    body = {**g.pick({"Name": check}, {"ID": check, "Name": "Heartbeat"}), **ttl_check(g, check),
             **g.some(0.4, ServiceID=instance_id(g))}
     body.update(g.rarely({}, {"Name": ""}, {"TTL": g.pick("", "x", "-1s", 3600 * 10**9)}, {"Status": "bad"},
                          {"Unknown": 1}, {"Interval": "10s"}, probability=0.12))
@@ -133,4 +146,4 @@ def read_health(g):
 
 OPERATIONS = {register_service: 22, register_unusual_service: 4, deregister_service: 5, register_check: 10,
               deregister_check: 4, update_check: 14, maintenance: 8, read: 22, read_health: 10,
-              replace_checks_in_maintenance: 1}
+              replace_checks_in_maintenance: 1, change_initial_status: 1}

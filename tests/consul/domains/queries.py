@@ -1,7 +1,7 @@
 """Prepared queries and templates."""
 
 from domains.catalog import TAGS, any_case
-from operations import SERVICES, Op
+from operations import MANAGEMENT, SERVICES, Op
 
 WEIGHT = 0.6
 NAMES = ["find", "find-db", "geo-"]
@@ -34,7 +34,7 @@ def definition(g):
 
 def unusual_fields(g):
     return g.pick(
-        {"Name": g.pick("FIND", "11111111-2222-3333-4444-555555555555")}, {"Session": "x"},
+        {"Name": "11111111-2222-3333-4444-555555555555"}, {"Session": "x"},
         {"Name": "", "Template": {}},
         {"Service": g.pick({}, {"Service": "web", "Failover": {"NearestN": -1}}, {"Service": "${"},
                            {"Service": "web", "NodeMeta": {"a b": "v"}})},
@@ -47,6 +47,15 @@ def create(g):
     body = {**definition(g), **g.rarely({}, unusual_fields(g), probability=0.2)}
     return Op("POST", "/v1/query", g.rarely(body, "", "{", probability=0.02), creates={"ID": query},
               repair=(Op("DELETE", f"/v1/query/{query}"),))
+
+
+def create_in_another_case(g):
+    """Nothing is marked as a write, so that no other read sees the query."""
+    query = g.new("capitalized-query")
+    body = {"Name": "Find", "Service": {"Service": "web"}}
+    return [Op("POST", "/v1/query", body, MANAGEMENT, {"ID": query}, writes=False),
+            Op("GET", "/v1/query/Find/explain", watch=False),
+            Op("DELETE", f"/v1/query/{query}", token=MANAGEMENT, writes=False)]
 
 
 def update(g):
@@ -84,4 +93,4 @@ def explain(g):
     return Op("GET", f"/v1/query/{lookup(g)}/explain", watch=False)
 
 
-OPERATIONS = {create: 22, update: 8, delete: 6, read: 16, execute: 36, explain: 12}
+OPERATIONS = {create: 22, create_in_another_case: 1, update: 8, delete: 6, read: 16, execute: 36, explain: 12}
