@@ -7,6 +7,7 @@ import pwd
 import re
 import socket
 import string
+from concurrent.futures import ThreadPoolExecutor
 
 import access_probes as probes
 from harness import Http, expect
@@ -15,6 +16,8 @@ from migration_site import ANONYMOUS, MASTER, PTR, MigrationSite, eventually
 Outcome = collections.namedtuple("Outcome", "status denied names")
 VERDICT = re.compile('(?:Allowed|Authorized)":true')
 FINDINGS_SHOWN = 40
+INVALID_TOKENS = ("deleted", "unknown")
+CONCURRENT_REQUESTS = 48
 
 
 def fill(value, variables):
@@ -135,10 +138,22 @@ class AccessMatrix:
             found[reverse] = node.encode() in self.host.lookup(reverse, PTR)
         return found
 
+    def send_all(self, client, requests, tokens):
+        """Returns outcomes by request number and token.
+
+        meshd delays each rejection of an invalid token by a second, so those requests run concurrently.
+        """
+        def send(pair):
+            return pair, self.send(client, requests[pair[0]], self.tokens[pair[1]])
+
+        pairs = [(number, token) for number in range(len(requests)) for token in tokens]
+        with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:
+            invalid = dict(pool.map(send, [pair for pair in pairs if pair[1] in INVALID_TOKENS]))
+        return invalid | dict(send(pair) for pair in pairs if pair not in invalid)
+
     def play(self, client, tokens):
         self.await_instances()
-        return {(number, token): self.send(client, probe, self.tokens[token])
-                for number, probe in enumerate(self.probes) for token in tokens}
+        return self.send_all(client, self.probes, tokens)
 
     def record(self):
         self.prepare()
@@ -167,11 +182,13 @@ class AccessMatrix:
                 yield f"narrowed for {token}: {label}: {before} became {after}"
 
     def leaks(self, client):
-        for token, secret in self.tokens.items():
-            known = set().union(*(one.names for (_, owner), one in self.recorded.items() if owner == token))
-            for probe in probes.MESH_READS if token != "management" else []:
-                if revealed := self.send(client, probe, secret).names - known:
-                    yield f"revealed to {token}: {probe.path}: {revealed}"
+        known = collections.defaultdict(set)
+        for (_, token), outcome in self.recorded.items():
+            known[token] |= outcome.names
+        restricted = [token for token in self.tokens if token != "management"]
+        for (number, token), outcome in self.send_all(client, probes.MESH_READS, restricted).items():
+            if revealed := outcome.names - known[token]:
+                yield f"revealed to {token}: {probes.MESH_READS[number].path}: {revealed}"
 
     def play_as_nobody(self):
         """Only root and the group mesh have implicit permissions on the agent's socket."""
