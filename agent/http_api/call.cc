@@ -189,12 +189,24 @@ bool names_nodes(const model::Command& command) {
   return command.registration() || command.deregistration() || command.check_update() || (command.txn() && names_nodes(*command.txn()));
 }
 
-// The servers repeat this check with the same token. It is left to them if it depends on rows that a partial
-// catalog may lack. In the mode migrating it still runs, to log what would be denied.
+// An instance or check that was just registered may not have reached this agent yet.
+bool removes_unknown_row(const model::Catalog&, const model::KvReadRequest&) { return false; }
+bool removes_unknown_row(const model::Catalog& catalog, const model::Command& command) {
+  const auto& body = command.deregistration();
+  if (!body || (body->service_id.empty() && body->check_id.empty())) return false;
+  const model::Node* node = catalog.find_node(body->node);
+  if (node == nullptr) return true;
+  if (body->service_id.empty()) return catalog.check(node->id, body->check_id) == nullptr;
+  return catalog.instance(node->id, body->service_id) == nullptr;
+}
+
+// The servers repeat this check with the same token. It is left to them if it depends on rows that a partial or
+// lagging catalog may lack. In the mode migrating it still runs, to log what would be denied.
 template <class Request>
 Status check_permissions(Call& call, const Request& request) {
   const model::Catalog& catalog = call.view().catalog;
-  if (!catalog.is_partial() || !names_nodes(request)) return model::permit(call.rights(), catalog, request);
+  const bool lacks_rows = (catalog.is_partial() && names_nodes(request)) || removes_unknown_row(catalog, request);
+  if (!lacks_rows) return model::permit(call.rights(), catalog, request);
   if (catalog.acl_mode() == model::AclMode::Migrating) (void)model::permit(call.rights(), catalog, request);
   return {};
 }

@@ -109,6 +109,7 @@ SERVICES = [
         ("PUT catalog/deregister", {"Node": "seen", "ServiceID": "web"}), ("PUT agent/service/deregister/web", None))],
     *[Case(f"web cannot {what}", denied(rule("service", "web", "write") + rule("node_prefix", "", "read"), request, body)) for what, request, body in (
         ("take the ID of db", "PUT agent/service/register", {"ID": "db", "Name": "web"}),
+        ("deregister an absent instance", "PUT catalog/deregister", {"Node": "seen", "ServiceID": "absent"}),
         ("take it in the catalog", "PUT catalog/register", {**WEB_ON_SEEN, "Service": {"ID": "db", "Service": "web"}}),
         ("take it by a transaction", "PUT txn", [{"Service": {"Verb": "set", "Node": "seen", "Service": {"ID": "db", "Service": "web"}}}]),
         ("delete it by a transaction", "PUT txn", [{"Service": {"Verb": "delete", "Node": "seen", "Service": {"ID": "db", "Service": "web"}}}]),
