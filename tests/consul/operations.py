@@ -73,6 +73,11 @@ class Op:
         return f"{abridge(self.request, 200)}{body} [{token}]{creates}{parked}"
 
 
+def isolated(*operations):
+    """No other read runs between these steps, so a listed difference in state affects only them."""
+    return [dataclasses.replace(op, writes=False, watch=False) for op in operations]
+
+
 def abridge(text, length):
     return text if len(text) <= length else f"{text[:length - 40]}...({len(text)} characters)...{text[-20:]}"
 

@@ -3,7 +3,7 @@
 import itertools
 
 from compare import Comparison, Difference, parse
-from operations import ANONYMOUS_ACCESSOR, MANAGEMENT, set_anonymous_policies
+from operations import ANONYMOUS_ACCESSOR, MANAGEMENT, Op, set_anonymous_policies
 
 WAKE_SECONDS_MAX = (0.5, 20)  # for Consul, which misses some wake-ups, and for meshd
 SHRINK_OPERATIONS_MAX = 6000
@@ -61,6 +61,9 @@ class Runner:
         self.comparison, self.seen = Comparison(self.servers), {}
 
     def send(self, op):
+        if op.method == "DNS" or "stale" in op.path:
+            # These use the agent's copy of the catalog, which may lag. A default read waits for it.
+            self.servers[1].require(Op("GET", "/v1/catalog/node/nowhere", token=MANAGEMENT))
         for server in self.servers:
             server.start(op)
         responses = [server.finish(op) for server in self.servers]

@@ -4,7 +4,7 @@ Both agents sync a write to the catalog before they respond, so the next read do
 """
 
 from domains.catalog import STATUSES, instance_id, parameters, service_fields, unusual_service_fields
-from operations import MANAGEMENT, NODE, SERVICES, Op
+from operations import MANAGEMENT, NODE, SERVICES, Op, isolated
 
 CHECKS = ["ttl-1", "ttl-2"]
 
@@ -60,28 +60,33 @@ def register_service(g):
 
 def replace_checks_in_maintenance(_):
     body = {"ID": "paused", "Name": "web"}
-    return [write("service/register", body, token=MANAGEMENT),
-            write("service/maintenance/paused?enable=true", token=MANAGEMENT),
-            # Not marked as writes, so that no other reads are repeated before the service is removed.
-            write("service/register?replace-existing-checks=true", body, token=MANAGEMENT, writes=False),
-            Op("GET", "/v1/agent/checks?filter=ServiceID==paused", token=MANAGEMENT, watch=False),
-            write("service/deregister/paused", token=MANAGEMENT, writes=False)]
+    return isolated(write("service/register", body, token=MANAGEMENT),
+                    write("service/maintenance/paused?enable=true", token=MANAGEMENT),
+                    write("service/register?replace-existing-checks=true", body, token=MANAGEMENT),
+                    Op("GET", "/v1/agent/checks?filter=ServiceID==paused", token=MANAGEMENT),
+                    write("service/deregister/paused", token=MANAGEMENT))
 
 
 def change_initial_status(g):
-    """Nothing is marked as a write, so that no other read sees the check."""
-    options = {"token": MANAGEMENT, "writes": False}
     body = {"Name": "restated", "TTL": "1h"}
-    return [write("check/register", {**body, **g.some(Status="passing")}, **options),
-            write("check/warn/restated", **options),
-            write("check/register", {**body, **g.some(0.8, Status="critical")}, **options),
-            Op("GET", "/v1/agent/checks?filter=CheckID==restated", token=MANAGEMENT, watch=False),
-            write("check/deregister/restated", **options)]
+    return isolated(write("check/register", {**body, **g.some(Status="passing")}, token=MANAGEMENT),
+                    write("check/warn/restated", token=MANAGEMENT),
+                    write("check/register", {**body, **g.some(0.8, Status="critical")}, token=MANAGEMENT),
+                    Op("GET", "/v1/agent/checks?filter=CheckID==restated", token=MANAGEMENT),
+                    write("check/deregister/restated", token=MANAGEMENT))
+
+
+def register_in_another_case(_):
+    """The management token makes the servers agree again after each request that ACL rules may deny."""
+    body = {"ID": "unusual", "Name": "Web"}
+    return isolated(write("service/register", body), write("service/register", body, token=MANAGEMENT),
+                    write("service/deregister/unusual"), write("service/register", body, token=MANAGEMENT),
+                    write("service/deregister/unusual", token=MANAGEMENT))
 
 
 def register_unusual_service(g):
     fields = g.pick(unusual_service_fields(g), unusual_service_fields(g), g.pick(
-        {"Name": g.pick("", "Web", "web.v1", "web_v1", 1)}, {"Unknown": 1}, {"enable_tag_override": True},
+        {"Name": g.pick("", "web.v1", "web_v1", 1)}, {"Unknown": 1}, {"enable_tag_override": True},
         {"Check": g.pick({}, None, {"TTL": "x"}, {"Status": "passing"}, {"TTL": "1h", "Status": "bad"},
                          {"TTL": "1h", "CheckID": "named", "Name": "Named"})}))
     body = g.rarely({"ID": "unusual", "Name": "web", **fields}, "", "{", "[]", "null")
@@ -122,9 +127,18 @@ def update_check(g):
 
 def maintenance(g):
     path = g.pick("maintenance", *[f"service/maintenance/{instance_id(g)}"] * 2)
-    query = g.rarely(g.pick("enable=true", "enable=true&reason=upgrade", "enable=false", "enable=false"),
-                     "", "enable=maybe", "enable=1", "enable", probability=0.1)
-    return write(f"{path}?{query}", repair=(write(f"{path}?enable=false"),))
+    query = g.rarely(g.pick("enable=true", "enable=false"), "", "enable=maybe", "enable=1", "enable",
+                     probability=0.1)
+    reason = g.constant(("reason", path), g.pick("", "&reason=upgrade"))  # change_reason covers a change
+    return write(f"{path}?{query}{reason}", repair=(write(f"{path}?enable=false"),))
+
+
+def change_reason(_):
+    return isolated(write("service/register", {"ID": "drained", "Name": "web"}, token=MANAGEMENT),
+                    write("service/maintenance/drained?enable=true&reason=first", token=MANAGEMENT),
+                    write("service/maintenance/drained?enable=true&reason=second", token=MANAGEMENT),
+                    Op("GET", "/v1/agent/checks?filter=ServiceID==drained", token=MANAGEMENT),
+                    write("service/deregister/drained", token=MANAGEMENT))
 
 
 def without_hash(body, _):
@@ -146,4 +160,5 @@ def read_health(g):
 
 OPERATIONS = {register_service: 22, register_unusual_service: 4, deregister_service: 5, register_check: 10,
               deregister_check: 4, update_check: 14, maintenance: 8, read: 22, read_health: 10,
-              replace_checks_in_maintenance: 1, change_initial_status: 1}
+              replace_checks_in_maintenance: 1, change_initial_status: 1, change_reason: 1,
+              register_in_another_case: 1}

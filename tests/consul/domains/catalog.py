@@ -6,7 +6,7 @@ Nothing is registered on the agent's node, where Consul's anti-entropy would rem
 import urllib.parse
 
 from domains.txn import CHECKS
-from operations import EXTERNAL_NODES, NODE, SERVICES, Op
+from operations import EXTERNAL_NODES, MANAGEMENT, NODE, SERVICES, Op, isolated
 
 NODES = [*EXTERNAL_NODES[:2], *EXTERNAL_NODES[:2], "ext-d.example.com"]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "2001:db8::1"]
@@ -89,7 +89,7 @@ def register_unusual(g):
     service = {"Service": "web", **unusual_service_fields(g)}
     fields = g.pick(
         {"Service": service}, {"Service": service}, {"Service": service},
-        {"Service": g.pick({}, {"ID": "web"}, {"Service": "Web"}, {"Service": "web.v1"}, None)},
+        {"Service": g.pick({}, {"ID": "web"}, {"Service": "web.v1"}, None)},
         {"Node": g.pick("", 1)}, {"Address": ""}, {"Address": "", "SkipNodeUpdate": True},
         {"ID": g.pick("x", "11111111-2222-3333-4444-555555555555")}, {"Datacenter": "nowhere"},
         {"NodeMeta": unusual_meta(g)}, {"Unknown": 1},
@@ -100,6 +100,22 @@ def register_unusual(g):
     return [Op("PUT", "/v1/catalog/register", body, repair=(removal(node),)),
             Op("GET", f"/v1/catalog/node/{node}", watch=False),
             Op("GET", f"/v1/health/node/{node}", watch=False), removal(node)]
+
+
+def register_in_another_case(_):
+    def registration(service, token=MANAGEMENT):
+        body = {"Node": "ext-unusual", "Address": "10.0.0.9", "Service": service}
+        return Op("PUT", "/v1/catalog/register", body, token)
+
+    cleanup = Op("PUT", "/v1/catalog/deregister", {"Node": "ext-unusual"}, MANAGEMENT)
+    return isolated(registration({"Service": "Web"}, None), cleanup,
+                    registration({"Service": "Web"}), Op("GET", "/v1/catalog/node/ext-unusual"), cleanup,
+                    registration({"Service": "twin"}), registration({"ID": "twin-2", "Service": "Twin"}),
+                    Op("GET", "/v1/catalog/services", token=MANAGEMENT, normalize=only_twins), cleanup)
+
+
+def only_twins(body, _):
+    return sorted(name for name in body if name.lower() == "twin")
 
 
 def deregister(g):
@@ -160,4 +176,4 @@ def read_unusual(g):
 
 
 OPERATIONS = {register: 36, register_unusual: 5, deregister: 8, read_nodes: 8, read_services: 8,
-              read_service: 16, read_node: 12, read_unusual: 2}
+              read_service: 16, read_node: 12, read_unusual: 2, register_in_another_case: 1}

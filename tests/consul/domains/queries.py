@@ -1,7 +1,7 @@
 """Prepared queries and templates."""
 
 from domains.catalog import TAGS, any_case
-from operations import MANAGEMENT, SERVICES, Op
+from operations import MANAGEMENT, SERVICES, Op, isolated
 
 WEIGHT = 0.6
 NAMES = ["find", "find-db", "geo-"]
@@ -50,12 +50,10 @@ def create(g):
 
 
 def create_in_another_case(g):
-    """Nothing is marked as a write, so that no other read sees the query."""
     query = g.new("capitalized-query")
     body = {"Name": "Find", "Service": {"Service": "web"}}
-    return [Op("POST", "/v1/query", body, MANAGEMENT, {"ID": query}, writes=False),
-            Op("GET", "/v1/query/Find/explain", watch=False),
-            Op("DELETE", f"/v1/query/{query}", token=MANAGEMENT, writes=False)]
+    return isolated(Op("POST", "/v1/query", body, MANAGEMENT, {"ID": query}),
+                    Op("GET", "/v1/query/Find/explain"), Op("DELETE", f"/v1/query/{query}", token=MANAGEMENT))
 
 
 def update(g):
