@@ -99,6 +99,7 @@ class Generator(random.Random):
         super().__init__(seed)
         self.names = collections.defaultdict(list)
         self.constants = {}
+        self.acl_writers = []  # the restricted or anonymous tokens that have acl:write
 
     def chance(self, probability):
         return self.random() < probability
@@ -144,6 +145,8 @@ def create_tokens(g, domains):
     def policy(name):
         rules = g.rules("node", [NODE, *EXTERNAL_NODES], ["", "ext-"])
         rules += [rule for domain in domains if hasattr(domain, "rules") for rule in domain.rules(g)]
+        if 'acl = "write"' in rules:
+            g.acl_writers.append(ANONYMOUS if name == "anonymous" else f"<{name}>")
         body = {"Name": name, "Rules": "\n".join(rules + service_rules(g))}
         return Op("PUT", "/v1/acl/policy", body, MANAGEMENT, {"ID": f"<policy-{name}>"}, setup=True)
 

@@ -66,9 +66,23 @@ def delete(g):
     return Op("DELETE", path, repair=(Op("DELETE", path),))
 
 
+def reader(g):
+    """read_as_acl_writer covers the other tokens."""
+    token = g.token()
+    return MANAGEMENT if token in g.acl_writers else token
+
+
+def read_as_acl_writer(g):
+    query = g.new("private-query")
+    body = {"Name": "private", "Service": {"Service": "web"}}
+    return isolated(Op("POST", "/v1/query", body, MANAGEMENT, {"ID": query}),
+                    Op("GET", "/v1/query/private/explain", token=g.choice(g.acl_writers or [MANAGEMENT])),
+                    Op("DELETE", f"/v1/query/{query}", token=MANAGEMENT))
+
+
 def read(g):
     path = g.pick("/v1/query", f"/v1/query/{g.rarely(g.known('query'), 'find')}")
-    return Op("GET", path, unordered=("body",))
+    return Op("GET", path, token=reader(g), unordered=("body",))
 
 
 def lookup(g):
@@ -88,7 +102,8 @@ def execute(g):
 
 
 def explain(g):
-    return Op("GET", f"/v1/query/{lookup(g)}/explain", watch=False)
+    return Op("GET", f"/v1/query/{lookup(g)}/explain", token=reader(g), watch=False)
 
 
-OPERATIONS = {create: 22, create_in_another_case: 1, update: 8, delete: 6, read: 16, execute: 36, explain: 12}
+OPERATIONS = {create: 22, create_in_another_case: 1, update: 8, delete: 6, read: 16, execute: 36, explain: 12,
+              read_as_acl_writer: 1}
