@@ -91,6 +91,7 @@ Status handlers::query_list(Reading& reading) {
   reading.json().begin_list();
   reading.catalog().queries().each({}, [&reading](const Bytes&, const model::PreparedQuery& query) {
     const bool by_id_alone = query.name.empty() && !query.is_template();  // who knows it may run it, with its token
+    if (by_id_alone && reading.rights().is_migrated() && !reading.rights().shows(to_write(model::AclResource::Acl))) return;  // as in Consul
     if (reading.rights().shows(by_id_alone ? to_write(model::AclResource::Query) : to_read(model::AclResource::Query, query.name))) write_query(reading, query);
   });
   reading.json().end_list();
