@@ -171,7 +171,8 @@ doctor::Findings saved_token_findings(const model::Config& config) {
   if (const auto saved = agent::read_saved_tokens(config.data_dir); !saved.ok()) {
     const std::string& message = saved.error().message;
     if (is_resource_shortage(message)) return {model::not_checked(place.check, place.where, message)};
-    return {doctor::fault(place, "the next start would fail: " + message, "repair the file, or delete it and set the tokens again")};
+    return {doctor::fault(place, "the next start would fail: " + message,
+                          "repair the file, or delete it and set the tokens again")};
   }
   const std::string path = model::consul_tokens_path(config.token_persistence.import_from);
   if (!agent::is_token_import_pending(config) || access(path.c_str(), F_OK) != 0) return {};

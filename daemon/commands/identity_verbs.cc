@@ -27,10 +27,11 @@ void print_identity(const agent::NodeRecord& record, bool changed) {
 void import_tokens(const model::Config& config) {
   const auto imported = agent::import_consul_tokens(config);
   if (!imported.ok()) {
-    fmt::print(stderr, "meshd: any tokens that Consul saved are not imported ({}); {}\n", imported.error().message,
-               agent::token_import_remedy(config));
+    fmt::print(stderr, "meshd: any tokens that Consul saved are not imported ({}); {}\n",
+               imported.error().message, agent::token_import_remedy(config));
   } else if (*imported) {
-    fmt::print(stderr, "meshd: imported the tokens that Consul saved in {}\n", config.token_persistence.import_from);
+    fmt::print(stderr, "meshd: imported the tokens that Consul saved in {}\n",
+               config.token_persistence.import_from);
   }
 }
 
@@ -71,7 +72,8 @@ Status bind_identity(const model::Config& config, const std::string& node_id) {
   MESH_TRY_STATUS(write_file_atomic(model::remote_diagnostics_path(config.data_dir), ""));
   MESH_TRY_STATUS(write_file_atomic(model::ipv6_loopback_path(config.data_dir), ""));
   MESH_TRY_STATUS(write_file_atomic(model::token_import_path(config.data_dir), ""));
-  MESH_TRY_STATUS(remove_tree(model::saved_tokens_path(config.data_dir)));  // a release's `leave` keeps this file
+  MESH_TRY_STATUS(
+      remove_tree(model::saved_tokens_path(config.data_dir)));  // a release's `leave` keeps this file
   import_tokens(config);
   return agent::write_binding(agent::NodeFiles(config.data_dir),
                               agent::bind_to(agent::this_machine(config.advertise), node_id));

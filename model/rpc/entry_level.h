@@ -29,7 +29,8 @@ inline constexpr std::uint32_t kEntrySettingsLevel = 4;
 void drop_optional_settings(Command& command);
 // Lists the settings whose removal by drop_optional_settings() would change traffic. Empty if there are none.
 [[nodiscard]] std::string effective_optional_settings(const Command& command);
-// The warning for dropping them, or empty. `cause` names an older host; without it, the cluster's level is too low.
+// The warning for dropping them, or empty. `cause` names an older host; without it, the cluster's level is
+// too low.
 [[nodiscard]] std::string dropped_settings_warning(const Command& command, std::string_view cause = {});
 
 }  // namespace mesh::model

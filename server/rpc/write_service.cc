@@ -87,9 +87,12 @@ void trim_for_older_members(const State& state, model::Command& command) {
 // These fields only read back, and would invalidate the catalog cache of an older agent.
 void drop_read_back_fields(const State& state, model::Command& command) {
   const bool method = command.acl_put() && command.acl_put()->object.method;
-  if ((!method && !command.autopilot_put()) || check_agents_enforce(state, model::kReadBackLevel, {}).ok()) return;
-  if (method) command.acl_put()->object.method->config_text.clear();
-  else command.autopilot_put()->extras.reset();
+  if ((!method && !command.autopilot_put()) || check_agents_enforce(state, model::kReadBackLevel, {}).ok())
+    return;
+  if (method)
+    command.acl_put()->object.method->config_text.clear();
+  else
+    command.autopilot_put()->extras.reset();
   command.level = model::level_of(command);
 }
 

@@ -72,7 +72,8 @@ TEST_CASE("a CA configuration is stored only if every agent can cache it") {
   REQUIRE_EQ(mixed.join(2, 3).code, 0);
   const model::CommandResult rejected = mixed.run(lifetime);
   EXPECT(rejected.message.find("LeafCertTTL: host-2;") != std::string::npos);
-  const model::CommandResult skipped = mixed.run(model::CaConfigPutCommand{.config = R"({"PrivateKeyType":"ec"})"});
+  const model::CommandResult skipped =
+      mixed.run(model::CaConfigPutCommand{.config = R"({"PrivateKeyType":"ec"})"});
   EXPECT((skipped.code == 0 && !skipped.applied));
   EXPECT_EQ(mixed.catalog().table_hash(model::kTableSettings), 0);
 
