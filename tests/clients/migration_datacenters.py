@@ -6,7 +6,7 @@ The secondary does not replicate tokens. Both have a host of the same name, so t
 import pathlib
 
 from access_matrix import AccessMatrix, create_rules, create_token, create_tokens, grant_anonymous
-from access_probes import KEYS, Probe, for_both, get, rule
+from access_probes import KEYS, NODE_ADDRESSES, Probe, for_both, get, rule
 from harness import expect
 from migration_site import MASTER, MigrationSite, acl_settings, eventually
 
@@ -18,6 +18,14 @@ def remote_probes(datacenter):
                 "health/service/@-svc?", "catalog/node/@-node?", "kv/@-dir/?recurse&"))),
             *get(f"catalog/services?dc={datacenter}"), *for_both("query/@-failover/execute"),
             *(Probe("PUT", f"kv/{key}?dc={datacenter}", b"1") for key in KEYS)]
+
+
+def expect_imports(host, datacenter):
+    rows = host.api("GET", f"health/service/sec-svc?dc={datacenter}")
+    nodes = sorted(row["Node"]["Node"] for row in rows)
+    peerings = host.api("GET", "peerings")
+    expect(nodes == [HOST, *NODE_ADDRESSES], f"instances on {nodes}; peerings: {peerings}")
+    return True
 
 
 class Datacenters:
@@ -125,7 +133,7 @@ class Datacenters:
         self.secondary.ctl("peer", "join", "dc1", "--token-file", str(file), *flags)
         for site, other in self.pairs:
             host = site.hosts[0]
-            eventually("imports", lambda: len(host.api("GET", f"health/service/sec-svc?dc={other}")) == 3)
+            eventually(f"imports from {other}", lambda: expect_imports(host, other))
             eventually("failover", lambda: host.api("GET", "query/pub-failover/execute")["Nodes"])
             eventually("forwarding", lambda: host.api("GET", f"kv/{KEYS[0]}?dc={other}"))
 
