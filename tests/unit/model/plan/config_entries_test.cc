@@ -37,8 +37,10 @@ TEST_CASE("a file has one entry, a list or several documents, in either spelling
 }
 
 TEST_CASE("what Consul shows of an entry is read, too") {
-  EXPECT(read(R"({"Kind": "service-resolver", "Name": "web", "Namespace": "default", "Partition": "", "LoadBalancer": {"RingHashConfig": {}},
-                  "Subsets": {"v1": {"Filter": "", "OnlyPassing": false}}, "CreateIndex": 7, "ModifyIndex": 9})") == read(kResolver));
+  auto shown = read(R"({"Kind": "service-resolver", "Name": "web", "Namespace": "default", "Partition": "", "LoadBalancer": {"RingHashConfig": {}},
+                  "Subsets": {"v1": {"Filter": "", "OnlyPassing": false}}, "CreateIndex": 7, "ModifyIndex": 9})");
+  EXPECT(std::exchange(shown.at(0).written, {}).find("RingHashConfig") != std::string::npos);  // kept to be read back
+  EXPECT(shown == read(kResolver));
 }
 
 TEST_CASE("limits of requests and what routes do by themselves are written as docs/routing.md has them") {
