@@ -75,7 +75,9 @@ Status rotate_gossip_key(Invocation& run) {
                                                                      "with 'keyring use'"));
   for (const auto& [old, nodes] : json_at(installed, "Keys").members()) {
     if (old == key) continue;
-    MESH_TRY(left, rotation_step(run, net::HttpMethod::Delete, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
+    auto removed = rotation_step(run, net::HttpMethod::Delete, old);
+    if (!removed.ok() && removed.error().code == Code::NotFound) continue;  // it is already gone
+    MESH_TRY(left, std::move(removed).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
     pool = std::move(left);
   }
   return show_pool(run, pool);
