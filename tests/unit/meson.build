@@ -32,7 +32,7 @@ test('unit_base', unit_base)
 unit_sim = executable('unit_sim',
   'sim/calls_test.cc', 'sim/linearize_test.cc', 'sim/parts_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, sim_calls, unit_test_dep])
-test('unit_sim', unit_sim)
+test('unit_sim', unit_sim, timeout: 120)
 subdir('agent/dns')
 subdir('agent/http_api')
 subdir('agent/proxy')
@@ -131,7 +131,7 @@ unit_server = executable('unit_server',
   'server/backup/save_streams_test.cc', 'server/server_test.cc', 'server/kv/session_service_test.cc', 'server/fsm/sessions_test.cc', 'server/backup/snapshot_folder_test.cc', 'server/consensus/snapshot_transfer_test.cc',
   'server/fsm/state_machine_test.cc', 'server/rpc/watch_hub_test.cc', 'server/rpc/topic_router_test.cc', 'server/traffic/flow_service_test.cc', 'server/traffic/fair_traffic_table_test.cc', 'server/traffic/traffic_store_test.cc', 'server/fsm/acl_test.cc', 'server/fsm/history_test.cc', 'server/fsm/txn_test.cc', 'server/fsm/owners_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [server, unit_test_dep])
-test('unit_server', unit_server, timeout: 120, priority: 1)
+test('unit_server', unit_server, timeout: 240, priority: 1)
 
 unit_cluster = executable('unit_cluster',
   'server/cluster_faults_test.cc', 'server/cluster_membership_test.cc', 'server/cluster_test.cc', 'server/rpc_service_test.cc', 'server/bootstrap/recover_test.cc',

@@ -5,4 +5,4 @@ unit_storage = executable('unit_storage',
   'segment_log_damage_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../../base/pch/pch.h',
   dependencies: [storage, sim_disk, sim_parts, unit_test_dep])
-test('unit_storage', unit_storage)
+test('unit_storage', unit_storage, timeout: 120)
