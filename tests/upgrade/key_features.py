@@ -34,7 +34,7 @@ class KeyFeatures:
         for write in WRITES:
             self.expect_response(self.server, ("PUT", *write), 501, self.mesh.agent.name)
             self.expect_response(self.mesh.agent, ("PUT", *write), 400, "512")
-        error = rejected(self.server, "lock", KEY, "--", "true")
+        error = rejected(self.server, "lock", "--address", self.server.socket, KEY, "--", "true")
         expect(self.mesh.agent.name in error, error)
         return "they are rejected with the names of the released hosts"
 
