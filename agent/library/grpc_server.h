@@ -1,0 +1,100 @@
+// The agent's gRPC server for local applications: the Workload API and xDS. It exists only while
+// `library_mode.enabled` is set.
+//
+// The kernel identifies each connection's process. A call reaches its method only if the process rules map
+// that process to a service with `library_mode`, and it ends with PERMISSION_DENIED once they no longer do.
+// Every call is a pair of message streams, so a unary method sends one message and finishes.
+//
+// Thread: the agent loop.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "agent/proxy/snapshot.h"
+#include "agent/service.h"
+#include "base/bytes.h"
+#include "base/result.h"
+#include "base/telemetry/metrics.h"
+
+namespace mesh::net {
+class Loop;
+}
+
+namespace mesh::agent {
+
+inline constexpr std::size_t kGrpcConnectionsMax = 1024;
+inline constexpr std::size_t kGrpcConnectionsPerCaller = 128;  // per service, or per user without one
+inline constexpr std::uint32_t kGrpcCallsPerConnection = 32;
+inline constexpr std::size_t kGrpcCallsPerService = 512;
+inline constexpr std::size_t kGrpcRequestBytesMax = std::size_t{256} * 1024;
+inline constexpr std::size_t kGrpcQueuedBytesPerService = std::size_t{16} * 1024 * 1024;
+inline constexpr double kGrpcRequestsPerSecond = 500;  // calls and messages of one caller
+inline constexpr double kGrpcRequestBurst = 2000;
+
+enum class GrpcStatus : std::uint8_t {
+  Ok = 0,
+  InvalidArgument = 3,
+  NotFound = 5,
+  PermissionDenied = 7,
+  ResourceExhausted = 8,
+  FailedPrecondition = 9,
+  Unimplemented = 12,
+  Internal = 13,
+  Unavailable = 14,
+};
+
+// One call. It outlives its handler.
+class GrpcCall {
+ public:
+  virtual ~GrpcCall() = default;
+  // The caller's service, folded. It never changes.
+  [[nodiscard]] virtual const std::string& service() const = 0;
+  // Request metadata. The name is in lower case.
+  [[nodiscard]] virtual std::optional<std::string_view> header(std::string_view name) const = 0;
+  // The latest of each.
+  [[nodiscard]] virtual const proxy::ProxySnapshot& snapshot() const = 0;
+  [[nodiscard]] virtual const AgentView& view() const = 0;
+
+  // Queues an encoded message. Beyond kGrpcQueuedBytesPerService, the call is reset instead.
+  virtual void send(Bytes message) = 0;
+  // False while the client is not reading. Handlers that send complete state wait for on_update().
+  [[nodiscard]] virtual bool writable() const = 0;
+  // Later sends are ignored. The handler gets no more events, and is destroyed on a later turn of the loop.
+  virtual void finish(GrpcStatus status, std::string_view message) = 0;
+};
+
+// The server's side of one call. It is destroyed when the call ends for any reason, but never during one of
+// its own methods. Its destructor must not use the call.
+class GrpcHandler {
+ public:
+  virtual ~GrpcHandler() = default;
+  // The view ends with the call.
+  virtual void on_message(ByteView message) = 0;
+  // The client sends no more messages. If it has sent none, the server fails the call instead.
+  virtual void on_end() {}
+  // There is a new snapshot, or the call is writable again.
+  virtual void on_update() {}
+};
+
+// May finish the call and return null.
+using GrpcMethod = std::function<std::unique_ptr<GrpcHandler>(GrpcCall&)>;
+
+class GrpcServer : public AgentService {
+ public:
+  // Listens on the configured socket and port. Errors: those of StreamListener::listen and SocketOwner::open.
+  static Result<std::unique_ptr<GrpcServer>> open(net::Loop& loop, const model::Config& config,
+                                                  MetricRegistry& metrics);
+
+  // `path` is "/package.Service/Method". Other paths get UNIMPLEMENTED.
+  virtual void add_method(std::string path, GrpcMethod method) = 0;
+  // Connections wait in the kernel's queue until the first snapshot. Handlers run on a later turn.
+  virtual void publish(proxy::ProxySnapshotPtr snapshot) = 0;
+};
+
+}  // namespace mesh::agent
