@@ -9,19 +9,44 @@
 namespace mesh::agent::containers {
 
 inline constexpr std::size_t kContainersMax = 1024;
+inline constexpr std::size_t kSidecarRequestBytesMax = std::size_t{4} << 20;  // all requests together
+inline constexpr std::size_t kSidecarExposedPortsMax = 64;
 // The ID of the check that mirrors the engine's view of a container is this, followed by the instance ID.
 inline constexpr std::string_view kEngineCheckPrefix = "container:";
 
 // Descriptors are sent separately and referred to by ID. 0 means none.
-#define MESH_CONTAINER_SOCKETS_FIELDS(F)                                              \
-  F(1, std::uint64_t, listener, "Listener", "receives connections to mesh addresses") \
-  F(2, std::uint64_t, link, "Link", "keeps the BPF program attached")                 \
-  F(3, std::uint64_t, dns_udp, "DnsUdp", "")                                          \
-  F(4, std::uint64_t, dns_tcp, "DnsTcp", "")                                          \
-  F(5, std::uint64_t, queue, "Queue", "see net/socket/namespace_sockets.h")           \
-  F(6, ListOf<std::uint64_t>, upstreams, "Upstreams", "one for each upstream of the service")
+#define MESH_CONTAINER_SOCKETS_FIELDS(F)                                                      \
+  F(1, std::uint64_t, listener, "Listener", "receives connections to mesh addresses")         \
+  F(2, std::uint64_t, link, "Link", "keeps the BPF program attached")                         \
+  F(3, std::uint64_t, dns_udp, "DnsUdp", "")                                                  \
+  F(4, std::uint64_t, dns_tcp, "DnsTcp", "")                                                  \
+  F(5, std::uint64_t, queue, "Queue", "see net/socket/namespace_sockets.h")                   \
+  F(6, ListOf<std::uint64_t>, upstreams, "Upstreams", "one for each upstream of the service") \
+  F(7, std::uint64_t, direct, "Direct", "a sidecar's direct port")                            \
+  F(8, ListOf<std::uint64_t>, exposed, "Exposed", "one for each exposed port of a sidecar")
 struct Sockets {
   MESH_MESSAGE(Sockets, MESH_CONTAINER_SOCKETS_FIELDS)
+};
+
+// The listeners that a sidecar registration needs. It names no namespace: the helper takes that from Nomad.
+#define MESH_SIDECAR_REQUEST_FIELDS(F)                                                                   \
+  F(1, std::string, id, "ID", "of the application's instance")                                           \
+  F(2, std::string, service, "Service", "")                                                              \
+  F(3, std::string, local_address, "LocalAddress", "of the application; may be empty")                   \
+  F(4, std::uint16_t, local_port, "LocalPort", "")                                                       \
+  F(5, std::string, bind_address, "BindAddress", "of the direct and exposed ports; empty means 0.0.0.0") \
+  F(6, std::uint16_t, bind_port, "BindPort", "the direct port")                                          \
+  F(7, ListOf<std::uint32_t>, exposed_ports, "ExposedPorts", "")                                         \
+  F(8, ListOf<model::Upstream>, upstreams, "Upstreams", "")                                              \
+  F(9, bool, transparent, "Transparent", "it needs mesh addresses and DNS")
+struct SidecarRequest {
+  MESH_MESSAGE(SidecarRequest, MESH_SIDECAR_REQUEST_FIELDS)
+};
+
+// The agent sends the complete list in a memory file.
+#define MESH_SIDECAR_REQUESTS_FIELDS(F) F(1, ListOf<SidecarRequest>, sidecars, "Sidecars", "")
+struct SidecarRequests {
+  MESH_MESSAGE(SidecarRequests, MESH_SIDECAR_REQUESTS_FIELDS)
 };
 
 #define MESH_CONTAINER_FIELDS(F)                                                             \
@@ -32,7 +57,8 @@ struct Sockets {
   F(5, bool, other_resolver, "OtherResolver", "it was started without --dns 127.128.0.53")   \
   F(6, Sockets, sockets, "Sockets", "")                                                      \
   F(7, ListOf<std::string>, network_resolvers, "NetworkResolvers", "resolve its siblings")   \
-  F(8, bool, host_resolvers, "HostResolvers", "it may use the host's name servers")
+  F(8, bool, host_resolvers, "HostResolvers", "it may use the host's name servers")          \
+  F(9, std::optional<SidecarRequest>, sidecar, "Sidecar", "set in State.Sidecars")
 struct Container {
   MESH_MESSAGE(Container, MESH_CONTAINER_FIELDS)
 };
@@ -42,7 +68,9 @@ struct Container {
   F(2, MapOf<std::string>, engines, "Engines", "the last error by socket path; empty if none") \
   F(3, std::string, config_failure, "ConfigFailure", "")                                       \
   F(4, ListOf<std::uint64_t>, guards, "Guards", "BPF links of containers outside the mesh")    \
-  F(5, MapOf<std::string>, unguarded, "Unguarded", "the error by name, for those without one")
+  F(5, MapOf<std::string>, unguarded, "Unguarded", "the error by name, for those without one") \
+  F(6, ListOf<Container>, sidecars, "Sidecars", "one for each request")                        \
+  F(7, bool, awaits_sidecars, "AwaitsSidecars", "no agent has sent its requests yet")
 struct State {
   MESH_MESSAGE(State, MESH_CONTAINER_STATE_FIELDS)
 };
@@ -56,6 +84,11 @@ struct PacketHeader {
 [[nodiscard]] inline std::string helper_socket_path(const std::string& run_dir) {
   return run_dir + "/netns.sock";
 }
+
+// Returns ALLOC for an ID of the form _nomad-task-ALLOC-group-..., and an empty string for any other ID.
+[[nodiscard]] std::string_view nomad_allocation_of(std::string_view instance_id);
+// Whether the text is a UUID in lower case.
+[[nodiscard]] bool is_allocation_id(std::string_view text);
 
 // A service that is declared with `netns`, before it is attached.
 [[nodiscard]] Container declared_container(const model::ServiceDefinition& service);
