@@ -131,6 +131,16 @@ struct ExternalHost {
   friend bool operator==(const ExternalHost&, const ExternalHost&) = default;
 };
 
+// A path that clients reach without a certificate, on a separate listener.
+struct ExposedPath {
+  std::uint16_t listener_port = 0;
+  std::string path;  // normalized
+  net::Endpoint to;
+  bool http2 = false;  // what the application speaks
+
+  friend bool operator==(const ExposedPath&, const ExposedPath&) = default;
+};
+
 struct LocalInstance {
   std::string id;
   std::string service;
@@ -147,6 +157,7 @@ struct LocalInstance {
   std::string host_header{};        // replaces the request's Host, unless empty
   std::optional<ExternalHost> external{};
   model::InboundLimits limits{};
+  std::vector<ExposedPath> exposed{};
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -181,7 +192,13 @@ struct ServiceBind {
   // rejected if that is empty. If `to` is empty, the listener receives connections to mesh addresses.
   net::SharedFd socket{};
   std::string container{};  // for messages
+  // Set for a listener that leads to this local instance of `owner`; `to` is then unused. It is the instance's
+  // direct port or, if exposed_port is not 0, serves the exposed paths with that listener port.
+  std::string instance{};
+  std::uint16_t exposed_port = 0;
 
+  // Whether its clients are on other hosts. Every worker accepts these.
+  [[nodiscard]] bool is_public() const { return ingress != nullptr || !instance.empty(); }
   friend bool operator==(const ServiceBind&, const ServiceBind&) = default;
 };
 
