@@ -94,6 +94,12 @@ agent_cold_lib = static_library('agent_cold',
   'reports/flow_history.cc',
   'reports/traffic_backlog.cc',
   'reports/traffic_reports.cc',
+  'xds/explain.cc',
+  'xds/protobuf.cc',
+  'xds/routes.cc',
+  'xds/session.cc',
+  'xds/translation.cc',
+  'xds/xds_service.cc',
   cpp_pch: '../base/pch/pch.h', dependencies: [base, gossip, model, net, agent_proxy, resolv], kwargs: cold)
 agent = declare_dependency(link_with: [agent_lib, agent_cold_lib], include_directories: root, dependencies: [base, gossip, model, net, agent_proxy, resolv])
 # A separate unit, because the simulator and meshd-steer link the agent without these.

@@ -120,6 +120,13 @@ struct TokenKeysFact {
   bool has_keys = false;  // older ones
 };
 
+// The proxyless gRPC clients of a local service.
+struct XdsFact {
+  std::string service{};
+  std::size_t streams = 0;
+  std::string rejection{};  // the error of a client that has rejected its configuration
+};
+
 struct CloneFact {
   std::string copied_from{};  // the address of the machine that created this identity, if that is another machine
   std::string overwriter{};   // an address that recently replaced this host's in the catalog
@@ -159,6 +166,7 @@ struct DoctorFacts {
   std::vector<ServiceFact> services{};
   std::vector<ExposureFact> exposures{};  // of a host in a mesh
   std::vector<EgressFact> egress{};
+  std::vector<XdsFact> xds{};
   std::vector<TokenKeysFact> token_keys{};
   std::optional<TracesFact> traces{};  // none: nothing is recorded
 };

@@ -218,6 +218,13 @@ Finding of_traces(const TracesFact& traces) {
   return warning(std::move(place), fmt::format("cannot export spans: {}", traces.trouble), "start the collector, or point traces.to at its OTLP/HTTP endpoint");
 }
 
+Finding of_xds(const XdsFact& clients) {
+  Place place{"xds", clients.service};
+  if (clients.rejection.empty()) return ok(std::move(place), fmt::format("open streams of proxyless gRPC clients: {}", clients.streams));
+  return warning(std::move(place), fmt::format("a gRPC client rejected its configuration: {}", clients.rejection),
+                 "use the bootstrap file from 'meshctl workload files', or upgrade the client's gRPC library");
+}
+
 Finding of_token_keys(const TokenKeysFact& keys) {
   Place place{"tokens", keys.provider};
   const std::string fix = fmt::format("check JSONWebKeySet in 'meshctl config show jwt-provider {}'", keys.provider);
@@ -252,6 +259,7 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   for (const ExposureFact& own : facts.exposures)
     if (own.listens || !own.unguarded.empty()) out.push_back(of_exposure(own));
   for (const EgressFact& policy : facts.egress) out.push_back(of_egress(policy));
+  for (const XdsFact& clients : facts.xds) out.push_back(of_xds(clients));
   for (const TokenKeysFact& keys : facts.token_keys) out.push_back(of_token_keys(keys));
   if (facts.traces) out.push_back(of_traces(*facts.traces));
   return out;

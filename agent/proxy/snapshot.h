@@ -71,6 +71,7 @@ struct MeshEndpoint {
   model::Timeouts timeouts{};
   std::uint16_t port = 0;  // as registered; not set in the list of main ports
   std::string zone{};      // of the host, for traffic reports
+  net::Address direct_address{};  // of its direct port, for xDS; port 0 if it has none
 
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
   friend bool operator==(const MeshEndpoint&, const MeshEndpoint&) = default;

@@ -291,6 +291,14 @@ Decision IntentionRules::decide(std::string_view source, std::string_view destin
   return {false, ReasonCode::DeniedByDefault, {}};
 }
 
+bool IntentionRules::allows_any(std::string_view source, std::string_view destination) const {
+  const Decision decision = decide(source, destination);
+  const Rule* rule = decision.by_request ? match_rule(source, destination) : nullptr;
+  if (rule == nullptr) return decision.allowed;
+  return rule->permissions.empty() || default_action_ == IntentionAction::Allow ||
+         std::ranges::count(rule->permissions, IntentionAction::Allow, &CompiledPermission::action) != 0;
+}
+
 bool IntentionRules::exports_to(std::string_view source, std::string_view destination) const {
   if (!is_peer_key(source)) return true;
   const ExportPolicy* policy = exports_for(RuleSource::parse(source).peer);

@@ -13,21 +13,6 @@ std::string default_host(const ServiceName& service) {
   return service.is_remote() ? fmt::format("{}.{}", service.name(), service.peer()) : service.text();
 }
 
-std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
-                                                         const model::RouteWay* way) {
-  auto declared = service == nullptr ? nullptr : service->http;
-  if (way == nullptr || way->http == nullptr) return declared;
-  if (declared == nullptr) return way->http;
-  const model::ServiceHttp& routed = *way->http;
-  auto both = std::make_shared<model::ServiceHttp>(*declared);
-  if (routed.timeout != Duration{}) both->timeout = routed.timeout;
-  if (routed.retries != 0) both->retries = routed.retries;
-  if (routed.retries != 0) both->retry_on = routed.retry_on;
-  if (routed.idle_timeout != Duration{}) both->idle_timeout = routed.idle_timeout;
-  if (routed.hedge != model::Hedge{}) both->hedge = routed.hedge;
-  return both;
-}
-
 // Whether every reading of the path counts against the same limits.
 bool has_one_limit(const ProxySnapshot& snapshot, const std::string& service, const ProxiedRequest& request) {
   const auto agrees = [&](const RequestLimitTable& limits) {
@@ -74,6 +59,21 @@ EndReport ProxiedRequest::reject_path(std::string_view feature) const {
 std::optional<net::HttpResponse> prepare_outbound(const HttpOrigin& from, net::HttpRequest& head) {
   if (head.headers.get("host").value_or("").empty()) head.headers.set("host", default_host(from.destination));
   return net::count_forward(head);
+}
+
+std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
+                                                         const model::RouteWay* way) {
+  auto declared = service == nullptr ? nullptr : service->http;
+  if (way == nullptr || way->http == nullptr) return declared;
+  if (declared == nullptr) return way->http;
+  const model::ServiceHttp& routed = *way->http;
+  auto both = std::make_shared<model::ServiceHttp>(*declared);
+  if (routed.timeout != Duration{}) both->timeout = routed.timeout;
+  if (routed.retries != 0) both->retries = routed.retries;
+  if (routed.retries != 0) both->retry_on = routed.retry_on;
+  if (routed.idle_timeout != Duration{}) both->idle_timeout = routed.idle_timeout;
+  if (routed.hedge != model::Hedge{}) both->hedge = routed.hedge;
+  return both;
 }
 
 ServiceSettings service_settings(const ProxySnapshot& snapshot, const HttpOrigin& from,

@@ -51,6 +51,10 @@ struct ProxiedRequest {
 [[nodiscard]] std::optional<net::HttpResponse> prepare_outbound(const HttpOrigin& from,
                                                                 net::HttpRequest& head);
 
+// The route's settings override the service's. Both arguments and the result may be null.
+[[nodiscard]] std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
+                                                                       const model::RouteWay* way);
+
 struct ServiceSettings {
   std::shared_ptr<const model::ServiceHttp> http;  // of the service and the route; may be null
   bool grpc_port = false;

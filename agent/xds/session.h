@@ -1,0 +1,89 @@
+// One client's stream of the Aggregated Discovery Service, in its state-of-the-world form. No I/O.
+//
+// Each resource type has at most one unacknowledged response. Changes in the meantime are combined into the
+// next one. A rejected response is not repeated.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "agent/xds/translation.h"
+#include "base/result.h"
+#include "base/time.h"
+
+namespace mesh::agent::xds {
+
+inline constexpr std::size_t kNamesMax = 1'024;  // of one type on one stream
+inline constexpr std::size_t kNameBytesMax = 1'024;
+inline constexpr std::size_t kClientTextBytesMax = 512;  // longer errors and client names are truncated
+inline constexpr std::size_t kBatchBytes = 1 << 20;      // of routes or endpoints in one response
+inline constexpr Duration kLoadWaitMax = seconds(5);     // clients give up on a resource after 15 s
+
+// In the order of sending: a client learns of a new route before the old one's endpoints disappear.
+inline constexpr std::array<std::string_view, 4> kTypeUrls = {
+    "type.googleapis.com/envoy.config.listener.v3.Listener",
+    "type.googleapis.com/envoy.config.route.v3.RouteConfiguration",
+    "type.googleapis.com/envoy.config.cluster.v3.Cluster",
+    "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"};
+
+struct DiscoveryRequest {
+  std::string type_url;
+  std::set<std::string> names;
+  bool has_version = false;  // the client has accepted a response of this type, perhaps on an earlier stream
+  std::string nonce;
+  std::optional<std::string> error;  // printable; set if the client rejects the response with that nonce
+  std::string client;                // printable name and version of its library; node.id is never read
+};
+
+// Fails with Invalid or Corrupt.
+[[nodiscard]] Result<DiscoveryRequest> parse_request(ByteView message);
+
+class Session {
+ public:
+  // `caller` is the service that the kernel identified.
+  explicit Session(std::string caller) : caller_(std::move(caller)) {}
+
+  // Ignores other resource types. Returns true if the request rejects the latest response.
+  bool on_request(const DiscoveryRequest& request);
+  // The responses that are due. Call it after each request, for each snapshot and at next_deadline().
+  [[nodiscard]] std::vector<Bytes> poll(const proxy::ProxySnapshot& snapshot, MonoTime now);
+  [[nodiscard]] MonoTime next_deadline() const { return deadline_; }
+
+  // The services that the subscriptions need. The caller may call each of them.
+  [[nodiscard]] std::set<std::string> services() const;
+  // The error of a rejection that no acknowledgment has followed; empty if there is none.
+  [[nodiscard]] std::string rejection() const;
+
+ private:
+  struct Subscription {
+    std::optional<Resource> resource;
+    std::optional<std::uint64_t> sent_hash;
+    bool cached = false;  // by the client, from this stream or an earlier one
+    bool changed = false;
+    MonoTime wait_until = kNever;
+  };
+  struct Type {
+    std::map<std::string, Subscription> subscriptions;
+    bool requested = false;
+    std::string unacknowledged;  // nonce
+    std::string rejection;
+  };
+
+  void rebuild(std::size_t type, const proxy::ProxySnapshot& snapshot, bool policy_changed);
+  [[nodiscard]] bool is_withheld(Subscription& subscription, MonoTime now);
+  [[nodiscard]] std::optional<Bytes> respond(std::size_t type, MonoTime now);
+
+  std::string caller_;
+  std::array<Type, kTypeUrls.size()> types_;
+  Policy policy_;
+  std::uint64_t responses_ = 0;
+  MonoTime deadline_ = kNever;
+};
+
+}  // namespace mesh::agent::xds
