@@ -12,6 +12,7 @@
 #include "model/config/host_markers.h"
 #include "model/names.h"
 #include "model/identity/token.h"
+#include "model/service/consul_proxy.h"
 
 namespace mesh::agent {
 
@@ -28,7 +29,7 @@ void drop_legacy_sidecar_targets(const AgentOptions& options, LocalState& local)
   };
   std::vector<LocalService> changed;
   for (const auto& [id, service] : local.services()) {
-    if (!service.sidecar_target) continue;
+    if (!service.sidecar_target || service.in_namespace) continue;
     changed.emplace_back(service).sidecar_target.reset();
     const std::string target = endpoint(service.dialled());
     if (target == endpoint(service.instance)) continue;
@@ -60,7 +61,9 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
       rollout_(loop, servers_),
       metrics_(options.metrics),
       waiter_timer_(loop, [this] { refresh(); }),
-      status_timer_(loop, [this] { ask_status(); }) {
+      status_timer_(loop, [this] { ask_status(); }),
+      listener_timer_(loop, [this] { follow_listeners(); }) {
+  local_.configure_sidecars(options_.sidecars);
   if (!options_.data_dir.empty()) disk_ = std::make_unique<net::WorkQueue>(loop_.ref(), net::WorkerPool::blocking());
   publish();
 }
@@ -76,6 +79,14 @@ Status Agent::start(const std::vector<model::ServiceDefinition>& services, const
   drop_legacy_sidecar_targets(options_, local_);
   own_checks_ = std::move(configured.check_ids);
   if (disk_) restore();
+  if (local_.has_sidecar_port_conflict()) {  // a configured sidecar was assigned the port of a restored one
+    MESH_TRY(reassigned, prepare_reload(services, checks));
+    local_ = std::move(reassigned.state);
+    drop_legacy_sidecar_targets(options_, local_);
+  }
+  for (const auto& [id, service] : local_.services())
+    if (service.direct) listener_grace_end_ = loop_.now() + kListenerReportGrace;
+  if (listener_grace_end_ != MonoTime{}) listener_timer_.start_at(listener_grace_end_);
   started_ = true;
   leave_out_forbidden();
   local_changed();
@@ -92,13 +103,20 @@ Status Agent::check_allowed(const std::string& service, const model::ServiceProx
                service, fmt::join(options_.services_allowed, ", "));
 }
 
+Status Agent::check_sidecar_allowed(const model::ServiceDefinition& definition) const {
+  if (!local_.serves_sidecar(definition)) return {};
+  return check_allowed(model::sidecar_of(definition)->name, {});
+}
+
 void Agent::leave_out_forbidden() {
   const LocalState all = local_;
   for (const auto& [id, service] : all.services()) {
     const Status allowed = check_allowed(service.instance.name, service.instance.proxy);
-    if (allowed.ok()) continue;
-    LOG_ERROR("service not registered", {"service", id}, {"why", allowed.error()});
-    (void)local_.remove_service(id);
+    const Status listed = allowed.ok() && service.direct ? check_allowed(service.sidecar->name, {}) : allowed;
+    if (listed.ok()) continue;
+    const std::string& forbidden = allowed.ok() ? service.sidecar->id : id;
+    LOG_ERROR("service not registered", {"service", forbidden}, {"why", listed.error()});
+    (void)local_.remove_service(forbidden);
   }
 }
 
@@ -132,7 +150,11 @@ void Agent::restore() {
 
 void Agent::register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done) {
   if (Status allowed = check_allowed(registration.definition.name, registration.definition.proxy); !allowed.ok()) return done(std::move(allowed));
-  for (const model::CheckDefinition& check : model::checks_of(registration.definition))
+  if (Status allowed = check_sidecar_allowed(registration.definition); !allowed.ok()) return done(std::move(allowed));
+  std::vector<model::CheckDefinition> checks = model::checks_of(registration.definition);
+  if (local_.serves_sidecar(registration.definition))
+    std::ranges::move(model::sidecar_checks_of(registration.definition, {}), std::back_inserter(checks));
+  for (const model::CheckDefinition& check : checks)
     if (Status allowed = check_script(check, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
   Status added = local_.add_service(registration.definition, {.source = Source::Api,
                                                               .replace_existing_checks = registration.replace_existing_checks,
@@ -222,7 +244,8 @@ void Agent::commit_reload(LocalConfig prepared, model::ScriptChecks scripts) {
 containers::Rejections Agent::set_containers(const std::vector<model::ServiceDefinition>& services) {
   const std::uint64_t revision = local_.revision();
   auto rejections = containers_.apply(services, servers_now(), local_, [this](const auto& service) {
-    return check_allowed(service.name, service.proxy);
+    const Status allowed = check_allowed(service.name, service.proxy);
+    return allowed.ok() ? check_sidecar_allowed(service) : allowed;
   });
   if (store_ && local_.revision() != revision) store_->changed(local_);
   if (started_ && local_.revision() != revision) local_changed();
@@ -252,12 +275,36 @@ bool Agent::follow_aliases() {
   const std::uint64_t revision = local_.revision();
   for (const std::string& id : aliases_) {
     const LocalCheck* alias = local_.checks().find(id);
-    if (alias == nullptr || (!alias->definition.alias_node.empty() && !link_.replica().ready())) continue;
+    if (alias == nullptr) continue;
+    if (const std::string problem = sidecar_problem(*alias); !problem.empty()) {
+      (void)local_.report_check(id, model::CheckStatus::Critical, problem);
+      continue;
+    }
+    if (!alias->definition.alias_node.empty() && !link_.replica().ready()) continue;
     if (!is_alias_loaded(alias->definition, link_.replica().catalog())) continue;
     const CheckResult result = alias_result(alias->definition, local_, link_.replica().catalog());
     (void)local_.report_check(id, result.status, result.output);
   }
   return local_.revision() != revision;
+}
+
+// Empty unless the check belongs to a sidecar whose listeners are not open.
+std::string Agent::sidecar_problem(const LocalCheck& alias) const {
+  const LocalService* parent = local_.sidecar_parent(alias.row.service_id);
+  if (parent == nullptr || !parent->direct) return {};
+  const bool was_open = loop_.now() < listener_grace_end_ && alias.row.status != model::CheckStatus::Critical;
+  return sidecar_health_.problem(*parent, was_open);
+}
+
+void Agent::report_listeners(ListenerPlace place, ListenerStates states) {
+  if (sidecar_health_.report(place, std::move(states))) listener_timer_.start_after(Duration{});
+}
+
+void Agent::follow_listeners() {
+  if (loop_.now() < listener_grace_end_) listener_timer_.start_at(listener_grace_end_);
+  if (!follow_aliases()) return;
+  if (store_) store_->status_changed(local_);
+  local_state_changed();
 }
 
 void Agent::check_expired(const model::CheckDefinition& check) {

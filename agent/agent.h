@@ -22,6 +22,7 @@
 #include "agent/state/catalog_link.h"
 #include "agent/checks/external.h"
 #include "agent/checks/runner.h"
+#include "agent/checks/sidecar_health.h"
 #include "agent/containers/registrations.h"
 #include "agent/control.h"
 #include "agent/state/local_config.h"
@@ -58,6 +59,7 @@ struct AgentOptions {
   std::shared_ptr<const Monitor<model::Catalog>> shared_catalog{};  // of the server in this process, if any
   std::string run_dir{};  // for the policy log; may be empty
   CatalogPredecessor predecessor{};
+  SidecarSettings sidecars{};
 };
 
 class Agent {
@@ -94,6 +96,10 @@ class Agent {
   // and check results across a restart.
   containers::Rejections set_containers(const std::vector<model::ServiceDefinition>& services);
 
+  // Replaces the states of all sidecar listeners in this place. It takes effect in a later loop iteration,
+  // so it may be called while a view is being published.
+  void report_listeners(ListenerPlace place, ListenerStates states);
+
   [[nodiscard]] AgentViewPtr view() const { return view_; }
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a
   // person should do.
@@ -114,6 +120,7 @@ class Agent {
   };
 
   [[nodiscard]] Status check_allowed(const std::string& service, const model::ServiceProxy& proxy) const;
+  [[nodiscard]] Status check_sidecar_allowed(const model::ServiceDefinition& definition) const;
   void restore();
   void leave_out_forbidden();
   [[nodiscard]] model::Command leave_command() const;
@@ -125,6 +132,8 @@ class Agent {
   void check_result(const std::string& check_id, model::CheckStatus status, std::string_view output);
   [[nodiscard]] bool may_hold(const model::CheckDefinition& check) const;
   bool follow_aliases();
+  [[nodiscard]] std::string sidecar_problem(const LocalCheck& alias) const;
+  void follow_listeners();
   bool follow_withdrawals();
   [[nodiscard]] WallTime servers_now() const;
   void check_expired(const model::CheckDefinition& check);
@@ -170,6 +179,9 @@ class Agent {
   std::deque<Waiter> waiters_;
   net::Timer waiter_timer_;
   net::Timer status_timer_;
+  SidecarHealth sidecar_health_;
+  MonoTime listener_grace_end_{};
+  net::Timer listener_timer_;
 };
 
 }  // namespace mesh::agent

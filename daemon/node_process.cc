@@ -201,6 +201,7 @@ agent::AgentOptions NodeProcess::agent_options() const {
   options.predecessor = replacement_.catalog_predecessor();
   options.services_allowed = identity_->record.services;
   options.may_leave = [this] { return clones_->check_may_leave(); };
+  options.sidecars = {.enabled = config_.sidecars_enabled, .mesh_address = config_.bind};
   options.legacy_sidecars = access(model::consul_rules_path(config_.data_dir).c_str(), F_OK) != 0;
   return options;
 }

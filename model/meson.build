@@ -64,6 +64,7 @@ model_lib = static_library('model',
   cpp_pch: '../base/pch/pch.h', dependencies: [base], kwargs: hot)
 model_cold_lib = static_library('model_cold',
   'service/consul_proxy.cc',
+  'service/sidecar.cc',
   'config/config.cc',
   'config/config_reload.cc',
   'config/crash_report.cc',

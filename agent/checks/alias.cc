@@ -11,7 +11,7 @@ CheckResult alias_result(const model::CheckDefinition& alias, const LocalState& 
   const bool here = alias.alias_node.empty() || model::same_name(alias.alias_node, local.node().name);
   const model::Node* node = here ? &local.node() : catalog.find_node(alias.alias_node);
   if (node == nullptr) return {model::CheckStatus::Critical, fmt::format("node {} not found", alias.alias_node)};
-  if (!id.empty() && !(here ? local.services().contains(id) : catalog.instance(node->id, id) != nullptr))
+  if (!id.empty() && !(here ? local.find_instance(id) != nullptr : catalog.instance(node->id, id) != nullptr))
     return {model::CheckStatus::Critical, fmt::format("node {} has no instance with the ID {}", node->name, id)};
   std::vector<const model::Check*> checks = here ? std::vector<const model::Check*>() : catalog.checks_on(node->id);
   if (here)

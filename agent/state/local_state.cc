@@ -3,11 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
 
 #include "base/schema/message.h"
 #include "base/text/utf8.h"
-#include "model/service/consul_proxy.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent {
 namespace {
@@ -56,9 +55,9 @@ void LocalState::set_node_meta(MapOf<std::string> meta) {
 
 model::ServiceInstance LocalService::dialled() const {
   model::ServiceInstance target = instance;
-  if (!sidecar_target) return target;
-  target.address = sidecar_target->address;
-  if (sidecar_target->port != 0 && !target.ports.empty()) target.port = target.ports.front().port = sidecar_target->port;
+  if (sidecar_target) target.address = sidecar_target->address;
+  if (in_allocation()) target.address = net::namespace_alias(instance.id).to_string();
+  if (sidecar_target && sidecar_target->port != 0 && !target.ports.empty()) target.port = target.ports.front().port = sidecar_target->port;
   return target;
 }
 
@@ -73,6 +72,10 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     return error(Code::Invalid, "netns of {} can be set only in /etc/meshd/conf.d", definition.name);
   auto instance = model::instance_of(definition, node_.id);
   const auto checks = model::checks_of(definition);
+  if (!services_.contains(instance.id) && find_instance(instance.id) != nullptr)
+    return error(Code::Conflict, "a sidecar on this host has the ID {}; deregister it, or use a different ID", instance.id);
+  const bool connects = sidecars_.enabled && options.source == Source::Api && !options.restored;
+  if (connects) MESH_TRY_STATUS(model::check_connect_support(definition));
   if (!services_.contains(instance.id) && services_.size() >= kLocalServicesMax)
     return error(Code::Overloaded, "this node has reached the limit of {} services; deregister some", services_.size());
   if (checks_.size() + checks.size() > kLocalChecksMax)
@@ -86,16 +89,12 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   added.sidecar_target = options.sidecar_target;
   if (const auto& sidecar = definition.connect.sidecar; sidecar && !options.in_namespace)
     added.sidecar_target = model::ServiceAddress{.address = sidecar->proxy.address, .port = sidecar->proxy.port};
+  if (connects && definition.connect.sidecar && !model::nomad_allocation_of(id).empty()) added.in_namespace = true;
   // Reloading an unchanged definition is not a new registration, which would reset overridden tags.
   if (const LocalService* old = services_.find(id); old != nullptr && options.source == Source::File && old->instance == added.instance)
     added.revision = old->revision;
   next.services_.set(id, std::move(added));
-  if (auto sidecar = model::sidecar_of(definition)) {
-    MESH_TRY_STATUS(check_size("service", sidecar->id, *sidecar));
-    const LocalService* before = sidecar_parent(sidecar->id);
-    if (sidecar->port == 0 && before != nullptr) sidecar->port = before->sidecar->port;
-    next.set_sidecar(sidecar->proxy->service_id, *sidecar);
-  }
+  MESH_TRY_STATUS(next.put_sidecar(definition, options, *this));
   *this = std::move(next);
   return {};
 }
@@ -131,23 +130,7 @@ void LocalState::name_checks_of(const model::ServiceInstance& instance) {
   }
 }
 
-void LocalState::set_sidecar(std::string_view service_id, model::ServiceInstance sidecar) {
-  if (sidecar.port == 0) {
-    std::set<std::uint16_t> taken;
-    for (const auto& [id, other] : services_)
-      if (other.sidecar) taken.insert(other.sidecar->port);
-    for (sidecar.port = model::kSidecarPortMin; taken.contains(sidecar.port);) ++sidecar.port;
-  }
-  LocalService service = *services_.find(service_id);
-  service.sidecar = std::make_shared<const model::ServiceInstance>(std::move(sidecar));
-  services_.set(service.instance.id, service);
-}
-
-const LocalService* LocalState::sidecar_parent(std::string_view id) const {
-  const LocalService* parent = services_.find(id.substr(0, id.rfind("-sidecar-proxy")));
-  const bool found = parent != nullptr && parent->sidecar && model::same_name(parent->sidecar->id, id);
-  return found && !services_.contains(id) ? parent : nullptr;
-}
+Status LocalState::check_row_size(const model::ServiceInstance& instance) { return check_size("service", instance.id, instance); }
 
 LocalState LocalState::with_services(const std::vector<LocalService>& services, std::uint64_t revision) const {
   LocalState copy = *this;
@@ -159,12 +142,17 @@ LocalState LocalState::with_services(const std::vector<LocalService>& services, 
 Status LocalState::remove_service(std::string_view id) {
   if (const LocalService* parent = sidecar_parent(id)) {
     LocalService service = *parent;
+    remove_checks_of(id, {});
     service.sidecar.reset();
+    service.direct.reset();
+    service.sidecar_use = SidecarUse::Stored;
     services_.set(service.instance.id, service);
     ++revision_;
     return {};
   }
-  if (!services_.contains(id)) return no_such("service", id);
+  const LocalService* service = services_.find(id);
+  if (service == nullptr) return no_such("service", id);
+  if (service->direct) remove_checks_of(service->sidecar->id, {});
   remove_checks_of(id, {});
   services_.erase(id);
   ++revision_;
@@ -173,8 +161,11 @@ Status LocalState::remove_service(std::string_view id) {
 
 std::vector<std::string> LocalState::remove_withdrawn(const model::Node& row) {
   std::vector<std::string> gone;
-  for (const auto& [id, since] : row.withdrawn)
-    if (const LocalService* service = services_.find(id); service != nullptr && service->registered_at < since && remove_service(id).ok()) gone.push_back(id);
+  for (const auto& [id, since] : row.withdrawn) {
+    if (find_instance(id) == nullptr) continue;
+    const LocalService* service = services_.contains(id) ? services_.find(id) : sidecar_parent(id);
+    if (service->registered_at < since && remove_service(id).ok()) gone.push_back(id);
+  }
   return gone;
 }
 
@@ -184,7 +175,7 @@ Status LocalState::add_check(const model::CheckDefinition& definition, Source so
   if (full.name.empty()) full.name = full.check_id;
   if (full.check_id.empty()) return error(Code::Invalid, "Name: is required");
   if (const auto fault = model::check_definition_fault(full); !fault.empty()) return error(Code::Invalid, "{}", fault);
-  if (!full.service_id.empty() && !services_.contains(full.service_id)) return no_such("service", full.service_id);
+  if (!full.service_id.empty() && find_instance(full.service_id) == nullptr) return no_such("service", full.service_id);
   if (!checks_.contains(full.check_id) && checks_.size() >= kLocalChecksMax)
     return error(Code::Overloaded, "this node has reached the limit of {} checks; deregister some", checks_.size());
   MESH_TRY_STATUS(put_check(std::move(full), source));
@@ -199,10 +190,10 @@ Status LocalState::remove_check(std::string_view check_id) {
 }
 
 Status LocalState::begin_maintenance(std::string_view service_id, std::string_view reason) {
-  const LocalService* service = service_id.empty() ? nullptr : services_.find(service_id);
+  const model::ServiceInstance* service = service_id.empty() ? nullptr : find_instance(service_id);
   if (service == nullptr && !service_id.empty()) return no_such("service", service_id);
   model::CheckDefinition check;
-  if (service != nullptr) check.service_id = service->instance.id;
+  if (service != nullptr) check.service_id = service->id;
   check.check_id = maintenance_check_id(check.service_id);
   check.name = service != nullptr ? "Service Maintenance Mode" : "Node Maintenance Mode";
   check.notes = std::string(cut_text(reason, model::kCheckOutputMax));
@@ -216,7 +207,7 @@ Status LocalState::begin_maintenance(std::string_view service_id, std::string_vi
 }
 
 Status LocalState::end_maintenance(std::string_view service_id) {
-  if (!service_id.empty() && !services_.contains(service_id)) return no_such("service", service_id);
+  if (!service_id.empty() && find_instance(service_id) == nullptr) return no_such("service", service_id);
   if (checks_.erase(maintenance_check_id(service_id))) ++revision_;
   return {};
 }
@@ -247,8 +238,8 @@ void LocalState::note_report(std::string_view check_id, WallTime at) {
 }
 
 Status LocalState::put_check(model::CheckDefinition definition, Source source) {
-  const LocalService* service = definition.service_id.empty() ? nullptr : services_.find(definition.service_id);
-  model::Check row = row_of(definition, node_, service == nullptr ? std::string_view() : service->instance.name);
+  const model::ServiceInstance* service = definition.service_id.empty() ? nullptr : find_instance(definition.service_id);
+  model::Check row = row_of(definition, node_, service == nullptr ? std::string_view() : service->name);
   if (const LocalCheck* before = checks_.find(definition.check_id)) {
     if (!model::same_name(before->row.service_id, row.service_id))
       return error(Code::Conflict, "check '{}' already belongs to service '{}'; use a different CheckID",

@@ -24,6 +24,7 @@
 #include "model/names.h"
 #include "model/service/node.h"
 #include "model/service/service.h"
+#include "model/service/sidecar.h"
 
 namespace mesh::agent {
 
@@ -34,22 +35,40 @@ inline constexpr std::size_t kLocalRowBytesMax = std::size_t{256} << 10;  // one
 // Who registered it: the configuration (replaced as a whole by a reload) or the API (stays until it is deregistered).
 enum class Source : std::uint8_t { File, Api };
 
+// What the agent does with a service's sidecar.
+enum class SidecarUse : std::uint8_t {
+  Stored,      // shown by the agent API only
+  Served,      // listening and in the catalog, because the host has sidecars enabled
+  DirectPort,  // likewise, because the definition has direct_port
+};
+
+struct SidecarSettings {
+  bool enabled = false;
+  std::string mesh_address{};  // where the mesh port is bound
+};
+
 struct LocalService {
   model::ServiceInstance instance;
   Source source = Source::Api;
   WallTime registered_at{};
   std::uint64_t revision = 0;  // of the state that its registration made; 0: it has been there from the start
   bool container = false;      // reported by meshd-netns
-  bool in_namespace = false;   // a container that does not use the host's network
+  bool in_namespace = false;   // a container that does not use the host's network, or a Nomad allocation with a sidecar
   // The local_service_address and local_service_port of its sidecar_service; either may be empty.
   std::optional<model::ServiceAddress> sidecar_target{};
   std::string ignored_fields{};  // unknown fields of its registration
-  // Shown by the agent API only. It is not in the catalog, because nothing listens on its port.
+  // Never one of services(), so it has no certificate and the proxy does not route to it.
   std::shared_ptr<const model::ServiceInstance> sidecar{};
   std::shared_ptr<const model::GatewayBackend> link{};  // set for an external instance at its gateway
+  SidecarUse sidecar_use = SidecarUse::Stored;
+  std::shared_ptr<const model::DirectListener> direct{};  // set unless the sidecar is only stored
 
+  // Whether it was registered as a Nomad allocation's service with a sidecar. It never listens on the host.
+  [[nodiscard]] bool in_allocation() const { return in_namespace && !container; }
   // The instance with the address and main port at which this agent connects to the application.
   [[nodiscard]] model::ServiceInstance dialled() const;
+  // The sidecar as the catalog lists it. REQUIRES direct.
+  [[nodiscard]] model::ServiceInstance sidecar_row() const;
 };
 
 struct LocalCheck {
@@ -86,6 +105,12 @@ class LocalState {
   // Grows with every change.
   [[nodiscard]] std::uint64_t revision() const { return revision_; }
 
+  // Before any service is added.
+  void configure_sidecars(SidecarSettings settings) { sidecars_ = std::move(settings); }
+  [[nodiscard]] bool sidecars_enabled() const { return sidecars_.enabled; }
+  // Whether registering the definition would open a direct port.
+  [[nodiscard]] bool serves_sidecar(const model::ServiceDefinition& definition) const;
+
   void set_node_meta(MapOf<std::string> meta);
 
   // Registers or replaces; a check that is registered again keeps its output, and its status unless the definition
@@ -93,8 +118,11 @@ class LocalState {
   Status add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options);
   // With its checks. NotFound.
   Status remove_service(std::string_view id);
-  // Assigns a port if the sidecar has none. REQUIRES such a service.
-  void set_sidecar(std::string_view service_id, model::ServiceInstance sidecar);
+  // Without checks. Conflict: a service has the ID of a sidecar that would be served. REQUIRES such a service.
+  Status set_sidecar(std::string_view service_id, model::ServiceInstance sidecar, SidecarUse use);
+  // A service or a served sidecar: whatever has a catalog row and can have checks. Null if there is none.
+  [[nodiscard]] const model::ServiceInstance* find_instance(std::string_view id) const;
+  [[nodiscard]] bool has_sidecar_port_conflict() const;
   // The service whose sidecar has this ID. Null if there is none, or if a service has the ID itself.
   [[nodiscard]] const LocalService* sidecar_parent(std::string_view id) const;
   // A copy with these services added or replaced, for the proxy (agent/proxy_config/gateway_view.h).
@@ -120,10 +148,13 @@ class LocalState {
   Status put_check(model::CheckDefinition definition, Source source);
   Status put_service(model::ServiceInstance instance, const std::vector<model::CheckDefinition>& checks,
                      const AddServiceOptions& options);
+  Status put_sidecar(const model::ServiceDefinition& definition, const AddServiceOptions& options, const LocalState& before);
+  static Status check_row_size(const model::ServiceInstance& instance);
   void remove_checks_of(std::string_view service_id, std::span<const model::CheckDefinition> except);
   void name_checks_of(const model::ServiceInstance& instance);
 
   model::Node node_;
+  SidecarSettings sidecars_;
   Services services_;
   Checks checks_;
   std::uint64_t revision_ = 0;

@@ -65,7 +65,8 @@ class Restorer {
   void add_service(const model::ServiceInstance& instance, const LocalRecord& record) {
     if (local_.services().contains(instance.id)) return;
     note("service", instance.id, local_.add_service(definition_of(instance), {.source = Source::Api, .now = record.registered_at, .restored = true,
-                                                                              .ignored_fields = record.ignored_fields, .sidecar_target = record.sidecar_target}));
+                                                                              .ignored_fields = record.ignored_fields, .sidecar_target = record.sidecar_target,
+                                                                              .in_namespace = record.in_allocation}));
   }
 
   void add_check(const model::CheckDefinition& check) {
@@ -77,7 +78,11 @@ class Restorer {
 
   void add_sidecar(const LocalRecord& record) {
     const LocalService* parent = local_.services().find(record.service->id);
-    if (parent != nullptr && parent->source == Source::Api) local_.set_sidecar(record.service->id, *record.sidecar);
+    if (parent == nullptr || parent->source != Source::Api) return;
+    // A sidecar that was only stored stays so, because its name and checks were never authorized.
+    const bool known = record.sidecar_use <= static_cast<std::uint32_t>(SidecarUse::DirectPort) && record.sidecar->port != 0;
+    const SidecarUse use = known ? static_cast<SidecarUse>(record.sidecar_use) : SidecarUse::Stored;
+    note("service", record.sidecar->id, local_.set_sidecar(record.service->id, *record.sidecar, use));
   }
 
   // A check that is another one now, or gone, starts anew.
@@ -172,6 +177,8 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
     LocalRecord record;
     record.service = service.instance;
     if (service.sidecar) record.sidecar = *service.sidecar;
+    record.sidecar_use = static_cast<std::uint32_t>(service.sidecar_use);
+    record.in_allocation = service.in_allocation();
     record.registered_at = service.registered_at;
     record.sidecar_target = service.sidecar_target;
     record.ignored_fields = service.ignored_fields;
@@ -200,7 +207,7 @@ Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_i
   for (;;) {
     MESH_TRY(bytes, reader.next());
     if (!bytes) return stored;
-    if (stored.records.size() == 2 * kLocalServicesMax + kLocalChecksMax + 1)  // each, and the node, may be in maintenance
+    if (stored.records.size() == 3 * kLocalServicesMax + kLocalChecksMax + 1)  // each, its sidecar and the node may be in maintenance
       return error(Code::Corrupt, "the file exceeds the agent's limit on services and checks");
     MESH_TRY(record, decode<LocalRecord>(*bytes));
     stored.records.push_back(std::move(record));

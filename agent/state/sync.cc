@@ -82,12 +82,24 @@ class Differ {
     for (const auto& [id, service] : local_.services()) {
       if (full()) return;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
-      const model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
-      if (present != nullptr && same_instance(wanted, *present)) continue;
-      bytes_ += encode(wanted).size();
-      registration().services.push_back(wanted);
-      plan_.outputs_only = false;
+      model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
+      if (service.direct) {
+        const model::ServiceInstance& sidecar = *service.sidecar;
+        wanted.tagged_addresses[std::string(model::kDirectAddressTag)] = {
+            .address = sidecar.address.empty() ? local_.node().address : sidecar.address, .port = sidecar.port};
+      }
+      compare_instance(wanted, present);
+      if (!service.direct) continue;
+      if (full()) return;
+      compare_instance(service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
     }
+  }
+
+  void compare_instance(const model::ServiceInstance& wanted, const model::ServiceInstance* present) {
+    if (present != nullptr && same_instance(wanted, *present)) return;
+    bytes_ += encode(wanted).size();
+    registration().services.push_back(wanted);
+    plan_.outputs_only = false;
   }
 
   void compare_checks() {
@@ -102,7 +114,7 @@ class Differ {
   }
 
   [[nodiscard]] bool is_given_up(const model::ServiceInstance* present) const {
-    return present != nullptr && present->owner == model::Owner::Agent && !local_.services().contains(present->id);
+    return present != nullptr && present->owner == model::Owner::Agent && local_.find_instance(present->id) == nullptr;
   }
 
   // The checks of a removed instance go with it, so they are no removals of their own.

@@ -55,6 +55,7 @@ model::Config isolated_config(model::Config config, std::string data_dir) {
 // The node is the server's, so the server vouches for its health.
 agent::AgentOptions agent_options(const model::Config& config, const server::CreatedCluster& cluster) {
   agent::AgentOptions options;
+  options.sidecars = {.enabled = config.sidecars_enabled, .mesh_address = config.bind};
   options.node.id = model::NodeId(cluster.node_id);
   options.node.name = cluster.node_name;
   options.node.address = std::string(kAddress);

@@ -20,10 +20,12 @@
 #include "model/routing/header_changes.h"
 #include "model/peering/commands.h"
 #include "model/peering/site_validation.h"
+#include "model/service/sidecar.h"
 
 namespace mesh::model {
 
 MESH_MESSAGE_TABLE(ConfigPorts, MESH_CONFIG_PORTS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigSidecars, MESH_CONFIG_SIDECARS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigPeering, MESH_CONFIG_PEERING_FIELDS)
 MESH_MESSAGE_TABLE(ConfigServer, MESH_CONFIG_SERVER_FIELDS)
 MESH_MESSAGE_TABLE(ConfigDns, MESH_CONFIG_DNS_FIELDS)
@@ -543,6 +545,7 @@ Config effective_config(const ConfigFile& file) {
   config.ui = file.ui;
   config.ui.enabled = file.ui.is_enabled();
   if (file.ports) config.ports = effective_ports(*file.ports);
+  take(config.sidecars_enabled, file.sidecars.enabled);
   take(config.peering_gateway, file.peering.gateway);
   config.peering_advertise = file.peering.advertise;
   if (file.server) take(config.lease_reads, file.server->lease_reads);
@@ -637,8 +640,11 @@ std::vector<std::string> config_warnings(const Config& config) {
     if (const auto source = parse_join_source(entry); !source.ok() && !(is_address_template(entry) && expand_address_template(entry, {}).ok()))
       warnings.push_back("join entry ignored: " + source.error().message);
   if (config.join.size() > kJoinSourcesMax) warnings.push_back(fmt::format("join: only the first {} entries are used", kJoinSourcesMax));
-  for (const ServiceDefinition& service : config.services)
-    if (!connect_warning(service).empty()) warnings.push_back(fmt::format("service \"{}\": {}", service.name, connect_warning(service)));
+  for (const ServiceDefinition& service : config.services) {
+    const bool served = config.sidecars_enabled || service.direct_port != 0;
+    const std::string_view warning = served ? sidecar_warning(service) : connect_warning(service);
+    if (!warning.empty()) warnings.push_back(fmt::format("service \"{}\": {}", service.name, warning));
+  }
   for (const ServiceDefinition& service : config.services)
     if (!is_mesh_name(service.name))
       warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or"

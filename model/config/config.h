@@ -188,6 +188,12 @@ struct ConfigPeering {
   MESH_MESSAGE(ConfigPeering, MESH_CONFIG_PEERING_FIELDS)
 };
 
+#define MESH_CONFIG_SIDECARS_FIELDS(F) \
+  F(1, std::optional<bool>, enabled, "Enabled", "serve the port of each sidecar_service, and Nomad Connect jobs; default false")
+struct ConfigSidecars {
+  MESH_MESSAGE(ConfigSidecars, MESH_CONFIG_SIDECARS_FIELDS)
+};
+
 // Secrets; empty: none.
 #define MESH_CONFIG_TOKENS_FIELDS(F)                                                                  \
   F(1, std::string, for_anybody, "Default", "of callers without one, instead of the anonymous token") \
@@ -242,6 +248,7 @@ struct ConfigTokenPersistence {
   F(135, ConfigUi, ui, "UI", "the web UI") \
   F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable) \
   F(145, ConfigTokenPersistence, token_persistence, "TokenPersistence", "of tokens that are set through the API") \
+  F(147, ConfigSidecars, sidecars, "Sidecars", "Consul Connect sidecars without Envoy") \
   F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
   F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address")
 struct ConfigFile {
@@ -332,6 +339,7 @@ struct Config {
   bool io_uring = true;
   Duration restart_drain_timeout = minutes(15);
   std::uint32_t restart_max_draining = 32;
+  bool sidecars_enabled = false;
   bool peering_gateway = false;
   std::vector<std::string> peering_advertise{};
   std::string advertise_wan{};  // empty: advertise

@@ -143,6 +143,8 @@ std::string unsafe_to_ignore(const MessageTable& table, const UnknownField& fiel
   return "unknown field in a security setting; " + (hint.empty() ? "correct or remove it" : hint);
 }
 
+bool is_envoy_override(std::string_view name) { return lists_field(kEnvoyOverrides, name); }
+
 bool is_inert_entry_field(const MessageTable& table, std::string_view name, std::string_view text) {
   if (table.name == "ProxyConfig")  // free-form in Consul
     return same_spelling(name, "bind_address") ? text == "0.0.0.0" : !lists_field(kEnvoyOverrides, name);

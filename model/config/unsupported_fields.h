@@ -26,4 +26,7 @@ struct UnknownField {
 // For the replacement option of from_json() and from_yaml().
 [[nodiscard]] std::string_view entry_field_replacement(const MessageTable& table, std::string_view name);
 
+// Whether this key of a proxy's Config replaces an Envoy listener or cluster.
+[[nodiscard]] bool is_envoy_override(std::string_view name);
+
 }  // namespace mesh::model

@@ -92,6 +92,23 @@ JsonValue parsed_or_null(std::string_view text) {
   return value.ok() ? std::move(*value) : JsonValue();
 }
 
+// `registered` has the fields that only the API accepts.
+ServiceDefinition inherit_from(const ServiceDefinition& parent, const ServiceDefinition& registered) {
+  const Sidecar given = parent.connect.sidecar.value_or(Sidecar{});
+  ServiceDefinition out;
+  out.id = (parent.id.empty() ? parent.name : parent.id) + "-sidecar-proxy";
+  out.name = given.name.empty() ? parent.name + "-sidecar-proxy" : given.name;
+  out.tags = given.tags.empty() ? parent.tags : given.tags;
+  out.meta = given.meta.empty() ? parent.meta : given.meta;
+  // A plain direct port is at the node's address, wherever the application listens.
+  if (parent.connect.sidecar) out.address = given.address.empty() ? parent.address : given.address;
+  out.port = given.port != 0 ? given.port : parent.direct_port;
+  out.weights = registered.weights;
+  out.checks = registered.checks;
+  if (registered.check && *registered.check != CheckDefinition{}) out.checks.insert(out.checks.begin(), *registered.check);
+  return out;
+}
+
 }  // namespace
 
 void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition, Owner owner) {
@@ -126,23 +143,28 @@ void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {
   out.end_object();
 }
 
+Result<ServiceDefinition> sidecar_definition_of(const ServiceDefinition& definition) {
+  if (!definition.connect.sidecar || definition.connect.sidecar->json.empty()) return inherit_from(definition, {});
+  MESH_TRY(given, from_json<ServiceDefinition>(parsed_or_null(definition.connect.sidecar->json), {.allow_idle = true}));
+  return inherit_from(definition, given);
+}
+
 std::optional<ServiceInstance> sidecar_of(const ServiceDefinition& definition) {
-  if (!definition.connect.sidecar) return std::nullopt;
+  if (!definition.connect.sidecar && definition.direct_port == 0) return std::nullopt;
   const ServiceInstance parent = instance_of(definition, {});
-  const auto parsed =
-      from_json<ServiceDefinition>(parsed_or_null(definition.connect.sidecar->json), {.allow_idle = true});
-  const ServiceDefinition given = parsed.ok() ? *parsed : ServiceDefinition{};
+  const auto parsed = sidecar_definition_of(definition);
+  const ServiceDefinition given = parsed.ok() ? *parsed : inherit_from(definition, {});
   ServiceInstance out;
   out.kind = ServiceKind::ConnectProxy;
-  out.id = parent.id + "-sidecar-proxy";
-  out.name = given.name.empty() ? parent.name + "-sidecar-proxy" : given.name;
-  out.tags = given.tags.empty() ? parent.tags : given.tags;
-  out.meta = given.meta.empty() ? parent.meta : given.meta;
-  out.address = given.address.empty() ? parent.address : given.address;
+  out.id = given.id;
+  out.name = given.name;
+  out.tags = given.tags;
+  out.meta = given.meta;
+  out.address = given.address;
   out.port = given.port;
   out.weights = given.weights == Weights{} ? parent.weights : given.weights;
   ServiceProxy& proxy = out.proxy.edit();
-  proxy = definition.connect.sidecar->proxy;
+  if (definition.connect.sidecar) proxy = definition.connect.sidecar->proxy;
   proxy.service = parent.name;
   proxy.service_id = parent.id;
   if (proxy.address.empty()) proxy.address = "127.0.0.1";

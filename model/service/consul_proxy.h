@@ -17,7 +17,11 @@ void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition, 
 // Writes every registered field, with Consul's spelling and defaults.
 void write_proxy(JsonWriter& out, const ServiceProxy& proxy);
 
-// The instance that Consul would register for the definition's SidecarService. The port is 0 unless given.
+// The SidecarService, or the sidecar that direct_port stands for, as a service with the inherited values.
+// Invalid: the registered object is not a valid service.
+[[nodiscard]] Result<ServiceDefinition> sidecar_definition_of(const ServiceDefinition& definition);
+
+// The instance that Consul would register for it. The port is 0 unless given.
 [[nodiscard]] std::optional<ServiceInstance> sidecar_of(const ServiceDefinition& definition);
 
 }  // namespace mesh::model

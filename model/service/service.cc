@@ -57,6 +57,10 @@ std::string_view port_name_of(const ServicePort& port) {
 
 void port_faults(const ServiceDefinition& definition, Faults& faults) {
   faults.at_most("ports", definition.ports.size(), kServicePortsMax);
+  if (definition.direct_port != 0 && definition.port == 0 && definition.ports.empty())
+    faults.add("direct_port requires port, to which it forwards connections");
+  if (definition.direct_port != 0 && definition.kind != ServiceKind::Typical)
+    faults.add("direct_port cannot be combined with kind {}", enum_text(definition.kind));
   if (definition.port != 0 && !definition.ports.empty() && definition.ports[0].port != definition.port) {
     faults.add("port {} and ports[0].port {} differ; give only one of port and ports", definition.port,
                definition.ports[0].port);
@@ -106,18 +110,6 @@ void socket_faults(const std::string& field, const Upstream& upstream, Faults& f
   if (socket == UpstreamSocket{}) return;
   if (!upstream.bind.starts_with('/')) faults.add("{} is for a unix socket only; write bind as /run/web/db.sock", field);
   for (const std::string& fault : socket_permission_faults(field, socket)) faults.add("{}", fault);
-}
-
-// Such an upstream must never reach the local service of the same name.
-bool is_in_other_tenancy(const ProxyUpstream& upstream) {
-  const auto is_other = [](const std::string& name) { return !name.empty() && name != "default"; };
-  return is_other(upstream.ns) || is_other(upstream.partition);
-}
-
-// Catalog rows omit the fields that 0.1 agents would drop, which would invalidate their cached catalog.
-void trim_for_catalog(std::vector<ProxyUpstream>& upstreams) {
-  std::erase_if(upstreams, [](const ProxyUpstream& one) { return !one.peer.empty() || is_in_other_tenancy(one); });
-  for (ProxyUpstream& upstream : upstreams) upstream.ns = upstream.partition = upstream.socket_mode = "";
 }
 
 // Its own, then those that its sidecar was to open.
@@ -362,6 +354,17 @@ ServiceKey Upstream::key(std::string_view own_datacenter) const {
   return {std::move(site), fold_name(name)};
 }
 
+bool is_in_other_tenancy(const ProxyUpstream& upstream) {
+  const auto is_other = [](const std::string& name) { return !name.empty() && name != "default"; };
+  return is_other(upstream.ns) || is_other(upstream.partition);
+}
+
+void trim_for_catalog(ServiceProxy& proxy) {
+  proxy.config = {};
+  std::erase_if(proxy.upstreams, [](const ProxyUpstream& one) { return !one.peer.empty() || is_in_other_tenancy(one); });
+  for (ProxyUpstream& upstream : proxy.upstreams) upstream.ns = upstream.partition = upstream.socket_mode = "";
+}
+
 std::string_view connect_warning(const ServiceDefinition& definition) {
   const auto& upstreams = (definition.connect.sidecar ? definition.connect.sidecar->proxy : definition.proxy).upstreams;
   if (std::any_of(upstreams.begin(), upstreams.end(), is_in_other_tenancy))
@@ -418,8 +421,7 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
 #undef MESH_COPY_FIELD
   instance.upstreams = upstreams_of(definition);
   instance.connect = ServiceConnect{.native = definition.connect.native, .sidecar = {}};
-  if (instance.proxy->config != SidecarConfig{}) instance.proxy.edit().config = {};
-  if (!instance.proxy->upstreams.empty()) trim_for_catalog(instance.proxy.edit().upstreams);
+  if (definition.proxy != ServiceProxy{}) trim_for_catalog(instance.proxy.edit());
   if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
   if (instance.ports.empty() && instance.port != 0) {
     instance.ports.push_back({.name = {}, .port = instance.port, .protocol = definition.protocol, .mesh_port = 0});

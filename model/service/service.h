@@ -166,8 +166,8 @@ struct ServiceHttp {
   MESH_MESSAGE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
 };
 
-// What Consul's clients say of sidecars. There are none here: it is kept, so that they find it again, and upstreams that a sidecar was to
-// open are the service's own (docs/from-consul.md).
+// What Consul's clients register about sidecars. It is stored for them to read back, and a sidecar's upstreams are the service's own.
+// A host can also serve the sidecar's port (sidecar.h).
 #define MESH_PROXY_UPSTREAM_FIELDS(F)                                                                       \
   F(1, std::string, type, "DestinationType", "service, or prepared_query, which has no effect", kOmitEmpty) \
   F(2, std::string, name, "DestinationName", "")                                                            \
@@ -189,7 +189,9 @@ struct ProxyUpstream {
   F(2, std::optional<std::uint32_t>, local_connect_timeout_ms, "local_connect_timeout_ms", "to connect to the application", kOmitEmpty | kOpaque) \
   F(3, std::optional<std::uint32_t>, local_request_timeout_ms, "local_request_timeout_ms", "from the end of a request to the end of its response", kOmitEmpty | kOpaque) \
   F(4, std::optional<std::uint32_t>, local_idle_timeout_ms, "local_idle_timeout_ms", "without a byte of a request or its response", kOmitEmpty | kOpaque) \
-  F(5, std::optional<std::uint32_t>, max_request_headers_kb, "max_request_headers_kb", "of a request's headers together", kOmitEmpty | kOpaque)
+  F(5, std::optional<std::uint32_t>, max_request_headers_kb, "max_request_headers_kb", "of a request's headers together", kOmitEmpty | kOpaque) \
+  F(6, std::string, bind_address, "bind_address", "of the direct port; default: the sidecar's address", kOmitEmpty | kOpaque) \
+  F(7, std::uint16_t, bind_port, "bind_port", "of the direct port; default: the sidecar's port", kOmitEmpty | kOpaque)
 struct SidecarConfig {
   MESH_MESSAGE(SidecarConfig, MESH_SIDECAR_CONFIG_FIELDS)
 };
@@ -208,6 +210,11 @@ struct ServiceProxy {
 
 #define MESH_SIDECAR_FIELDS(F)                                                    \
   F(1, ServiceProxy, proxy, "Proxy", "", kOmitEmpty)                              \
+  F(2, std::string, name, "Name", "default: SERVICE-sidecar-proxy", kOmitEmpty | kOpaque) \
+  F(3, std::string, address, "Address", "default: the service's", kOmitEmpty | kOpaque) \
+  F(4, std::uint16_t, port, "Port", "default: the first free one from 21000", kOmitEmpty | kOpaque) \
+  F(5, ListOf<std::string>, tags, "Tags", "default: the service's", kOmitEmpty | kOpaque) \
+  F(6, MapOf<std::string>, meta, "Meta", "default: the service's", kOmitEmpty | kOpaque) \
   F(20, std::string, json, "JSON", "the complete object as registered through the API", kHidden)
 struct Sidecar {
   MESH_MESSAGE(Sidecar, MESH_SIDECAR_FIELDS)
@@ -261,6 +268,7 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   F(22, ListOf<CheckDefinition>, checks, "Checks", "further checks")                                         \
   F(23, std::string, token, "Token", "that allows the registration", kOmitEmpty)                             \
   MESH_SERVICE_MORE_FIELDS(F, Inline) \
+  F(130, std::uint16_t, direct_port, "DirectPort", "mutual TLS port that leads to the main port; 0: none", kOmitEmpty) \
   F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty)
 struct ServiceDefinition {
   MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
@@ -315,6 +323,11 @@ inline constexpr Duration kTcpKeepaliveMax = hours(9);
 
 // What it says that is kept and does nothing, or something else than with Consul, as one line; empty: nothing.
 [[nodiscard]] std::string_view connect_warning(const ServiceDefinition& definition);
+
+// Whether it names a namespace or partition. Such an upstream must never reach the local service of the same name.
+[[nodiscard]] bool is_in_other_tenancy(const ProxyUpstream& upstream);
+// Removes the fields that released agents would drop, which would invalidate their cached catalog.
+void trim_for_catalog(ServiceProxy& proxy);
 
 // The permission bits, given or default. Nothing: the mode is not an octal number up to 0777.
 [[nodiscard]] std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket);
