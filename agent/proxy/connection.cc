@@ -174,7 +174,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
   call_state_ = CallState::None;
   if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_}, std::move(client), std::move(early), worker_.share_of(party_),
+      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_, direct_}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) { finish(std::move(report)); }, [this](HttpCalls::Switched switched) {
         worker_.loop().destroy_later(std::move(http_));
         worker_.rounds().leave(*this);
@@ -214,8 +214,15 @@ Duration Connection::visit_relay(MonoTime now) {
 
 void Connection::tally_open() {
   if (tallied_open_ || destination_.empty() || !worker_.call_tally().enabled()) return;
-  if (direction_ == Direction::Outbound || source_.is_remote())
+  if (direction_ == Direction::Outbound || source_.is_remote() || direct_)
     tallied_open_ = worker_.call_tally().count_open(source_, destination_);
+}
+
+// The traffic history takes other connections from the metrics of their source's agent.
+void Connection::tally_end(ReasonCode reason) const {
+  if (tallied_open_) worker_.call_tally().count_closed(source_, destination_);
+  if (!direct_ || source_.empty() || destination_.empty() || !worker_.call_tally().enabled()) return;
+  worker_.call_tally().count_direct(source_, destination_, {reason, relay_ ? relay_->bytes_to_destination() : 0, relay_ ? relay_->bytes_to_source() : 0});
 }
 
 bool Connection::awaits_response() const {
@@ -250,13 +257,13 @@ void Connection::count_call(ReasonCode reason) {
   if (std::exchange(call_state_, CallState::Counted) == CallState::Counted && result == model::CallResult::Succeeded) return;
   worker_.metrics().tcp_call(direction_, source_.text(), destination_, result);
   const bool inbound = direction_ == Direction::Inbound;
-  if (!worker_.call_tally().enabled() || (inbound && !source_.is_remote())) return;
+  if (!worker_.call_tally().enabled() || (inbound && !source_.is_remote() && !direct_)) return;
   TalliedInstance instance(destination_, tried_.get());
   if (inbound && find_instance(*worker_.snapshot(), instance_, destination_.text()) != nullptr) {
     instance.node_id = worker_.snapshot()->node_id.text();
     instance.id = instance_;
   }
-  worker_.call_tally().count({source_, destination_, end, result, instance, subset_});
+  worker_.call_tally().count({.source = source_, .destination = destination_, .end = end, .result = result, .instance = instance, .subset = subset_, .direct = direct_ != nullptr});
 }
 
 Duration Connection::rest_if_silent() {
@@ -341,6 +348,10 @@ void Connection::fill_state(ConnectionState& state) const {
   state.from_elsewhere = from_elsewhere();
   state.age = worker_.loop().now() - accepted_at_;
   if (request_) state.request = *request_;
+  if (!direct_) return;
+  state.direct = *direct_;
+  // For exposed paths this names no service, so a release that skips `direct` forwards nothing.
+  state.destination = party_.service;
 }
 
 void Connection::take_state(const ConnectionState& before) {
@@ -352,6 +363,9 @@ void Connection::take_state(const ConnectionState& before) {
   call_state_ = before.request ? CallState::None : CallState::Counted;
   if (before.request) request_ = std::make_unique<const AllowedRequest>(*before.request);
   CHECK(admit(ServiceName::parse(before.destination), {}, true).ok());  // what flows is not cut by a limit for new ones
+  if (!before.direct) return;
+  direct_ = std::make_shared<const DirectTarget>(*before.direct);
+  destination_ = ServiceName::local(direct_->service);
 }
 
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client) {
@@ -423,7 +437,7 @@ void Connection::finish(EndReport report) {
                               worker_.loop().now());
   }
   count_call(report.reason);
-  if (tallied_open_) worker_.call_tally().count_closed(source_, destination_);
+  tally_end(report.reason);
   worker_.metrics().closed(direction_, source_.text(), destination_, report.reason);
   if (!party_.service.empty()) worker_.leave(party_);
   worker_.remove(*this);

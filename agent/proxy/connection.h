@@ -12,6 +12,7 @@
 #include <span>
 #include <string>
 
+#include "agent/proxy/direct_target.h"
 #include "agent/proxy/limits/breaker.h"
 #include "agent/proxy/limits/budgets.h"
 #include "agent/proxy/balancing/candidates.h"
@@ -121,6 +122,7 @@ class Connection : private Rounds::Visited {
   InboundSlot inbound_slot_;
   InstanceUse use_;              // outbound, while bytes flow
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
+  std::shared_ptr<const DirectTarget> direct_;  // set if its listener leads to one instance
   std::optional<PoolLease> lease_;            // set if the leg to the other agent is mesh-tcp/2
   std::shared_ptr<const MeshEndpoint> tried_;  // the last instance, if the worker's CallTally is enabled
   std::string subset_;                         // likewise
@@ -135,6 +137,7 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] bool awaits_response() const;
   [[nodiscard]] bool record_response();
   void tally_open();
+  void tally_end(model::ReasonCode reason) const;
   void count_call(model::ReasonCode reason);
   Duration rest_if_silent();
   void wake(ByteView first);

@@ -8,6 +8,7 @@ void Worker::update_container_listeners() {
   decltype(container_listeners_) previous;
   previous.swap(container_listeners_);
   for (const ServiceBind& bind : *snapshot_->containers) {
+    if (bind.is_public() && phase_ != Phase::Serving) continue;
     container_listeners_.insert(previous.extract(bind.socket));
     container_listeners_[bind.socket].what = bind;
   }
@@ -19,7 +20,7 @@ void Worker::open_container_listeners() {
     if (bind.listener != nullptr) continue;
     auto listener = net::StreamListener::share(
         loop_, socket->get(), [this, what = &bind.what](std::unique_ptr<net::Stream> stream) {
-          accept_outbound(std::move(stream), what);
+          accept_at(*what, std::move(stream));
         });
     if (listener.ok()) {
       bind.listener = std::move(*listener);

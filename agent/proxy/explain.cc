@@ -45,7 +45,7 @@ std::string processes_of(const ProxySnapshot& snapshot, const std::string& servi
   for (const ServiceBind& bind : *snapshot.binds)
     if (bind.calls_as_owner && bind.owner == service) who.push_back("any client of " + bind.at.to_string());
   for (const ServiceBind& bind : *snapshot.containers)
-    if (bind.owner == service && bind.to.service.empty()) who.push_back("any process in " + bind.container);
+    if (bind.owner == service && bind.to.service.empty() && bind.instance.empty()) who.push_back("any process in " + bind.container);
   for (const ProcessRule& rule : snapshot.processes->rules())
     if (rule.service == service) who.push_back(describe(rule));
   return joined(who);
@@ -393,10 +393,27 @@ class Explanation {
                  target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(service, name, port, all);  // "": the main ones once more
+    direct_listeners(service);
     if (known->http) requests(service, *known->http);
     rate_limits(service, !known->http_ports.empty());
     inbound_limits(service, known->inbound_limits);
     authorizer(service);
+  }
+
+  // Those of this host's instances.
+  void direct_listeners(const ServiceName& service) {
+    for (const auto* binds : {snapshot_.binds.get(), snapshot_.containers.get()}) {
+      for (const ServiceBind& bind : *binds) {
+        const LocalInstance* instance = bind.instance.empty() ? nullptr : find_instance(snapshot_, bind.instance, service.text());
+        if (instance == nullptr) continue;
+        const std::string where = bind.container.empty() ? "at " + bind.at.to_string() : "in " + bind.container;
+        if (bind.exposed_port == 0)
+          add(FindingLevel::Ok, "direct port", instance->id, fmt::format("accepts mutual TLS from this cluster {}; policy and limits apply, routes and retries do not", where));
+        for (const ExposedPath& exposed : instance->exposed)
+          if (exposed.listener_port == bind.exposed_port)
+            add(FindingLevel::Ok, "exposed path", instance->id, fmt::format("{} is open to any client {}, without a certificate or intentions", exposed.path, where));
+      }
+    }
   }
 
   // The sidecars of other hosts' instances are unknown here.

@@ -36,7 +36,8 @@ struct HttpState {
   F(8, std::optional<HttpState>, http, "HTTP", "instead of a relay")                               \
   F(9, std::optional<AllowedRequest>, request, "Request", "after which another protocol is spoken") \
   F(10, bool, from_elsewhere, "FromElsewhere", "its client is no program of this host") \
-  F(20, std::uint64_t, pinned, "Pinned", "the model::InstanceHash that the client addressed; 0: the service")
+  F(20, std::uint64_t, pinned, "Pinned", "the model::InstanceHash that the client addressed; 0: the service") \
+  F(21, std::optional<DirectTarget>, direct, "Direct", "set if its listener leads to one instance")
 struct ConnectionState {
   MESH_MESSAGE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 };

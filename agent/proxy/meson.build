@@ -11,5 +11,6 @@ agent_proxy_lib = static_library('agent_proxy',
   'telemetry/trace_context.cc', 'worker.cc', 'limits/adaptive_limit.cc', 'limits/cluster_rates.cc', 'http/http_hedge.cc', 'telemetry/flow_tally.cc', 'http/forwarded.cc', 'http/going_away.cc', 'http/request_terms.cc',
   'telemetry/call_tally.cc', 'telemetry/response_history.cc', 'service_loader.cc', 'remote_site.cc',
   'balancing/instance_route.cc', 'explain_instance.cc', 'external_host.cc',
+  'direct_listeners.cc', 'tcp/direct.cc', 'http/exposed_paths.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [base, model, net, federation])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net, federation])

@@ -51,7 +51,9 @@ Status Proxy::start() {
   for (const auto& worker : workers_) {
     MESH_TRY_STATUS(worker->listen(options_.outbound, inbound_));
     inbound_ = worker->inbound().local();  // port 0: the others share what the first one got
+    budgets_->own_listeners.push_back(worker->outbound().local());
   }
+  budgets_->own_listeners.push_back(inbound_);
   close_surplus_listeners(inbound_);
   return {};
 }
@@ -62,7 +64,7 @@ Result<std::uint16_t> Proxy::listen_ipv6() {
     MESH_TRY(port, worker->listen_ipv6(shared));
     shared = port;
   }
-  close_surplus_listeners(net::Endpoint(*net::IpAddress::parse("::1"), shared));
+  close_surplus_listeners(budgets_->own_listeners.emplace_back(*net::IpAddress::parse("::1"), shared));
   return shared;
 }
 

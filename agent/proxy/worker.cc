@@ -1,5 +1,6 @@
 #include "agent/proxy/worker.h"
 
+#include "agent/proxy/tcp/direct.h"
 #include "agent/proxy/tcp/inbound.h"
 #include "agent/proxy/tcp/outbound.h"
 #include "base/telemetry/log.h"
@@ -129,13 +130,14 @@ bool Worker::is_hosts_own(const net::Address& wanted) const {
   const auto overlaps = [&](const net::Endpoint& at) {
     return !at.is_unix() && at.address().port == wanted.port && (at.address().ip == wanted.ip || at.address().ip.is_any() || wanted.ip.is_any());
   };
-  return overlaps(inbound_->local()) || std::ranges::any_of(*snapshot_->binds, [&](const ServiceBind& one) { return !(one.ingress && one.ingress->by_entry) && overlaps(one.at); });
+  return overlaps(inbound_->local()) || std::ranges::any_of(*snapshot_->binds, [&](const ServiceBind& one) { return one.instance.empty() && !(one.ingress && one.ingress->by_entry) && overlaps(one.at); });
 }
 
 // What an address leads to may change while it is open: nobody is refused for that.
 void Worker::update_binds() {
   std::map<net::Endpoint, Bind> wanted;
   for (const ServiceBind& bind : *snapshot_->binds) {
+    if (!bind.instance.empty()) continue;
     if (bind.ingress && bind.ingress->by_entry && is_hosts_own(bind.at.address())) {
       if (options_.makes_binds)
         LOG_WARN("cannot open gateway listener: its address is already in use on this host", {"gateway", bind.owner}, {"address", bind.at.to_string()}, {"try", "use a different port in the gateway's config entry"});
@@ -151,11 +153,12 @@ void Worker::update_binds() {
     if (old != binds_.end() && old->second.listener != nullptr && bind.at.is_unix() && old->second.what.access != bind.access &&
         !net::set_socket_access(bind.at.unix_path(), bind.access).ok())
       old->second.listener.reset();  // open_bind() tries again and logs the cause
-    if (old != binds_.end() && (old->second.what.ingress == nullptr) == (bind.ingress == nullptr))
+    if (old != binds_.end() && old->second.what.is_public() == bind.is_public())
       wanted.insert(binds_.extract(old)).position->second.what = bind;
     else
       wanted.emplace(bind.at, Bind{bind, nullptr});
   }
+  add_direct_binds(wanted);
   binds_ = std::move(wanted);  // closes what nobody wants any more, before the new ones open
   open_binds();
 }
@@ -163,26 +166,28 @@ void Worker::update_binds() {
 void Worker::open_binds() {
   std::size_t failed = 0;
   for (auto& [where, bind] : binds_) {
-    if (bind.what.ingress == nullptr && !options_.makes_binds) continue;  // traffic from outside has all workers
+    if (!bind.what.is_public() && !options_.makes_binds) continue;  // traffic from outside has all workers
     if (bind.listener == nullptr) open_bind(bind);
     if (bind.listener == nullptr) ++failed;
   }
   if (options_.makes_binds) {
-    metrics_.families().binds_failed.set(static_cast<double>(failed));
+    metrics_.families().binds_failed.set(static_cast<double>(failed + direct_conflicts_.size()));
     metrics_.families().any_bind_failed = failed != 0;
+    report_direct_listeners();
   }
   if (failed != 0) bind_timer_.start_after(limits().bind_retry);
 }
 
 void Worker::open_bind(Bind& bind) {
   // The map's nodes do not move, also from map to map: the listener may keep the address of what it is for.
-  const net::ListenOptions options{.reuse_port = bind.what.ingress != nullptr && !bind.what.exclusive, .access = bind.what.access};
+  const net::ListenOptions options{.reuse_port = bind.what.is_public() && !bind.what.exclusive, .access = bind.what.access};
   auto made = net::StreamListener::listen(loop_, bind.what.at, options,
                                           [this, what = &bind.what](std::unique_ptr<net::Stream> stream) {
-                                            accept_outbound(std::move(stream), what);
+                                            accept_at(*what, std::move(stream));
                                           });
   const bool told = std::exchange(bind.told, !made.ok());
   if (made.ok()) bind.listener = std::move(*made);
+  else bind.failure = made.error().message;
   if (!options_.makes_binds || told != (bind.listener != nullptr)) return;
   if (told)
     LOG_INFO("service listener opened", {"service", bind.what.owner}, {"address", bind.what.at.to_string()});
@@ -207,6 +212,13 @@ bool Worker::full(Direction direction, const net::Endpoint& from) {
 void Worker::accept_outbound(std::unique_ptr<net::Stream> stream, const ServiceBind* bind) {
   if (full(Direction::Outbound, stream->remote())) return stream->reset();
   add(std::make_unique<OutboundConnection>(*this, std::move(stream), bind));
+}
+
+void Worker::accept_at(const ServiceBind& bind, std::unique_ptr<net::Stream> stream) {
+  if (bind.instance.empty()) return accept_outbound(std::move(stream), &bind);
+  if (full(Direction::Inbound, stream->remote())) return stream->reset();
+  const std::string host = host_of(stream->remote());
+  add(std::make_unique<DirectConnection>(*this, std::move(stream), bind, host));
 }
 
 void Worker::accept_inbound(std::unique_ptr<net::Stream> stream) {
@@ -252,7 +264,9 @@ void Worker::stop_serving(MonoTime deadline, UniqueFunction<void()> on_drained) 
   phase_ = Phase::CallingOnly;
   inbound_.reset();
   tcp_pool().close();
-  std::erase_if(binds_, [](const auto& entry) { return entry.second.what.ingress != nullptr; });
+  const auto is_public = [](const auto& entry) { return entry.second.what.is_public(); };
+  std::erase_if(binds_, is_public);
+  std::erase_if(container_listeners_, is_public);
   begin_drain(deadline, std::move(on_drained));
 }
 

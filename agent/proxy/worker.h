@@ -46,6 +46,8 @@ class Worker final : public WorkerContext {
   // Adds this worker's connections that match.
   void list(const ConnectionQuery& query, model::LiveConnections& found) const;
 
+  void watch_direct_listeners(std::function<void(const ListenerFailures&)> on_change);
+
   [[nodiscard]] PathProbes& probes() { return probes_; }
 
   void tell_if_ending(Connection& connection) const override;
@@ -56,9 +58,11 @@ class Worker final : public WorkerContext {
     ServiceBind what;
     std::unique_ptr<net::StreamListener> listener;  // null: could not be opened; tried again after bind_retry
     bool told = false;                              // that it could not
+    std::string failure{};                          // why not
   };
 
   void accept_outbound(std::unique_ptr<net::Stream> stream, const ServiceBind* bind);
+  void accept_at(const ServiceBind& bind, std::unique_ptr<net::Stream> stream);
   void accept_inbound(std::unique_ptr<net::Stream> stream);
   void accept_pooled(PooledConnection connection, ByteView data) override;
   void add(std::unique_ptr<Connection> connection);
@@ -69,6 +73,8 @@ class Worker final : public WorkerContext {
   void recheck_adopted(Connection& connection) const;
   [[nodiscard]] bool is_hosts_own(const net::Address& wanted) const;
   void update_binds();
+  void add_direct_binds(std::map<net::Endpoint, Bind>& wanted);
+  void report_direct_listeners();
   void open_binds();
   void open_bind(Bind& bind);
   void update_container_listeners();
@@ -96,6 +102,9 @@ class Worker final : public WorkerContext {
   std::unique_ptr<net::StreamListener> inbound_;
   std::map<net::Endpoint, Bind> binds_;
   std::map<net::SharedFd, Bind> container_listeners_;
+  ListenerFailures direct_conflicts_;  // with other listeners of this proxy
+  ListenerFailures direct_failures_;   // as last reported
+  std::function<void(const ListenerFailures&)> on_direct_failures_;
   std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;
   std::vector<HandedConnection> handed_http_;  // until the first snapshot
   bool published_ = false;

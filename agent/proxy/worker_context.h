@@ -49,6 +49,7 @@ struct SharedBudgets {
   CanaryTally canaries;
   RecentFailures failures;
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();
+  std::vector<net::Endpoint> own_listeners;  // the mesh port and the outbound ones; constant once the workers run
 };
 
 class WorkerContext {
@@ -115,6 +116,8 @@ class WorkerContext {
   virtual void remove(Connection& connection) = 0;
 
  protected:
+  [[nodiscard]] const std::vector<net::Endpoint>& own_listeners() const { return budgets_.own_listeners; }
+
   net::Loop& loop_;
   WorkerOptions options_;
   WorkerMetrics metrics_;

@@ -139,6 +139,9 @@ struct TlsServerOptions {
   // address for fair scheduling, or an error that ends the handshake.
   std::function<Result<std::string>(std::string_view server_name)> on_hello{};
   bool verify_checks_start = false;  // `verify` decides about a leaf that is not valid yet
+  // Clients have mesh certificates, but are not agents. Their server name is ignored (`select` gets an empty one), they
+  // may offer no ALPN and close without close_notify, and they get no session tickets.
+  bool third_party_clients = false;
 };
 
 // One handshake. on_done is called once, with a TlsStream that does not read yet, or with an error after which the stream

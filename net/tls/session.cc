@@ -103,6 +103,7 @@ class HandshakeSession::Machine {
     if (!is_client_) return server_.clients == TlsWorld::Outside;
     return client_.unchecked || (client_.trust != nullptr && client_.trust->world() == TlsWorld::Outside);
   }
+  [[nodiscard]] bool third_party() const { return outside() || server_.third_party_clients; }
   [[nodiscard]] std::string_view peer() const { return is_client_ ? "the server" : "the client"; }
 
   // What a session of before proved of the peer.
@@ -207,7 +208,7 @@ void HandshakeSession::Machine::configure(int endpoint, const std::vector<std::s
   mbedtls_ssl_conf_min_tls_version(&config_, static_cast<mbedtls_ssl_protocol_version>(oldest()));
   mbedtls_ssl_conf_max_tls_version(&config_, static_cast<mbedtls_ssl_protocol_version>(newest));
   offer_algorithms(config_, outside() ? TlsWorld::Outside : TlsWorld::Mesh);
-  session.bare_end = outside();
+  session.bare_end = third_party();
   mbedtls_ssl_conf_verify(&config_, on_verify, this);
   mbedtls_ssl_set_user_data_p(&ssl_, this);
   secrets_.collect_from(ssl_);
@@ -228,9 +229,9 @@ void HandshakeSession::Machine::configure_client() {
 }
 
 void HandshakeSession::Machine::configure_server() {
-  mbedtls_ssl_conf_sni(&config_, on_server_name, this);
+  if (!server_.third_party_clients) mbedtls_ssl_conf_sni(&config_, on_server_name, this);
   mbedtls_ssl_conf_cert_cb(&config_, on_client_hello);
-  if (outside()) show(server_.select({}));
+  if (third_party()) show(server_.select({}));
   if (outside() && !server_.cipher_suites.empty()) {
     suites_ = outside_suites_among(server_.cipher_suites);
     mbedtls_ssl_conf_ciphersuites(&config_, suites_.data());
@@ -240,7 +241,7 @@ void HandshakeSession::Machine::configure_server() {
   mbedtls_ssl_conf_authmode(&config_, required ? MBEDTLS_SSL_VERIFY_REQUIRED : MBEDTLS_SSL_VERIFY_OPTIONAL);
   mbedtls_ssl_conf_cert_req_ca_list(&config_, MBEDTLS_SSL_CERT_REQ_CA_LIST_DISABLED);
   mbedtls_ssl_conf_ca_chain(&config_, server_.trust->parts().roots.get(), nullptr);
-  if (!outside()) mbedtls_ssl_conf_session_tickets_cb(&config_, on_write_ticket, on_read_ticket, this);
+  if (!third_party()) mbedtls_ssl_conf_session_tickets_cb(&config_, on_write_ticket, on_read_ticket, this);
 }
 
 // Unless a server name decides otherwise.
@@ -328,7 +329,7 @@ bool HandshakeSession::Machine::check_alpn() {
     session.alpn = chosen;
     return true;
   }
-  if (!is_client_ && outside()) return true;  // it has offered none: mbedTLS refuses others
+  if (!is_client_ && third_party()) return true;  // it has offered none: mbedTLS refuses others
   refusal_ = no_common_protocol();
   send_alert(Alert::NoApplicationProtocol);
   return false;

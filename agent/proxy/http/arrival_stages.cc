@@ -22,11 +22,21 @@ Step check_ingress(StageContext& context) {
   return context.respond(bad_request(std::move(text), 421));
 }
 
+// The client of a direct port is a mesh caller, which may be a proxy. It must not speak for an agent.
+void sanitize_direct(StageContext& context) {
+  net::HttpHeaders& headers = context.request.head.headers;
+  if (headers.get("host").value_or("").empty()) headers.set("host", context.from.destination.text());
+  if (context.from.is_exposed()) return forward({}, context.from.address.address().ip, headers);
+  Outsider client;
+  client.is_proxy = true;
+  drop_forwarding(client, headers);
+}
+
 // A caller's agent of release 0.2.0 or earlier shares its connections among clients, and sends no mark.
 void bind_login(StageContext& context) {
   const net::HttpHeaders& headers = context.request.head.headers;
   if (!carries_connection_login(headers)) return;
-  if (context.from.direction == Direction::Outbound || headers.get(kReasonHeader) == kDedicatedMark)
+  if (!context.from.is_agent() || headers.get(kReasonHeader) == kDedicatedMark)
     context.connection.bind_login(context.call.has_own_connection());
 }
 
@@ -156,6 +166,8 @@ Step BreakerStage::operator()(StageContext& context) {
 std::optional<std::string> HttpStages::on_arrival(StageContext& context) {
   const bool outbound = context.from.direction == Direction::Outbound;
   if (outbound) check_ingress(context);
+  else if (context.from.direct) sanitize_direct(context);
+  if (context.from.is_exposed()) return std::nullopt;
   trace(context);
   bind_login(context);
   if (!outbound) return std::nullopt;

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "agent/proxy/external_host.h"
+#include "agent/proxy/http/exposed_paths.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/tcp/caller_header.h"
@@ -104,8 +105,12 @@ Step select_instance(StageContext& context) {
   return Step::Continue;
 }
 
-// The caller's agent has already selected the instance.
+// The caller's agent or the listener has already selected the instance.
 Step read_selection(StageContext& context) {
+  if (context.from.direct) {
+    assign_recycled(context.attempt.instance, context.from.direct->instance);
+    return Step::Continue;
+  }
   const net::HttpHeaders& headers = context.request.head.headers;
   assign_recycled(context.attempt.instance, headers.get(kInstanceHeader).value_or(""));
   if (context.attempt.instance.empty())
@@ -189,7 +194,7 @@ Bytes proxy_protocol_header(const StageContext& context) {
   if (context.instance->proxy_protocol == model::ProxyProtocol::None) return {};
   const HttpOrigin& from = context.from;
   const std::string_view reported = context.request.head.headers.get(kSourceHeader).value_or("");
-  const net::Endpoint client = from.direction == Direction::Inbound
+  const net::Endpoint client = from.is_agent()
                                    ? net::Endpoint(original_client(reported, from.address, from.source))
                                    : from.address;
   return caller_header(context.instance->proxy_protocol, client, *context.address, from.source.text());
@@ -354,6 +359,7 @@ Step ExternalAuthStage::resume(StageContext& context) const {
 }
 
 Step HttpStages::on_attempt(StageContext& context) {
+  if (context.from.is_exposed()) return forward_exposed(context);
   if (context.from.direction == Direction::Inbound)
     return run_stages(context, read_selection, filter_at_destination, policy, external_auth, deliver_locally);
   if (select_instance(context) == Step::Respond) return Step::Respond;

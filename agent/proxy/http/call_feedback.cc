@@ -90,11 +90,11 @@ ServiceName HttpCall::backend(model::CallResult result) const {
   return attempted;
 }
 
-// A call counts at its source, unless that reports to another cluster.
+// A call counts at its source, unless that reports to another cluster or is not an agent.
 void HttpCall::tally(const model::CallEnd& ended, model::CallResult result,
                      const ServiceName* gateway_backend) const {
   const HttpOrigin& from = calls_.from_;
-  if (from.direction == Direction::Inbound && !from.source.is_remote()) return;
+  if ((from.is_agent() && !from.source.is_remote()) || from.is_exposed()) return;
   const MeshEndpoint* chosen = instances_.has_chosen() ? &instances_.endpoint() : nullptr;
   TalliedInstance instance(service(), chosen);
   if (const FailedAttempt* before = failed_attempt_.get()) {
@@ -110,7 +110,7 @@ void HttpCall::tally(const model::CallEnd& ended, model::CallResult result,
   if (via_gateway) instance.service = gateway_backend;
   calls_.worker_.call_tally().count({from.source, via_gateway ? *instance.service : from.destination, ended,
                                      result, instance, instances_.subset(), request_.path, via_gateway,
-                                     sent(), received()});
+                                     sent(), received(), from.direct != nullptr});
 }
 
 void HttpCall::succeeded() {
@@ -129,7 +129,7 @@ void HttpCall::pass_on(net::HttpHeaders& answer) {
     answer.remove(net::kTimesHeader);
   }
   if (calls_.worker_.taps().any_for_headers()) answer_headers_ = std::make_unique<net::HttpHeaders>(answer);
-  if (!went_at_once() || calls_.is_mirror() || (!there && current_.instance.empty())) return;
+  if (!went_at_once() || calls_.is_mirror() || calls_.from_.direct || (!there && current_.instance.empty())) return;
   const TimeShares shares = split_time(
       {received_at_, current_.asked, calls_.worker_.loop().turn_began(), current_.answered}, there);
   if (calls_.from_.direction == Direction::Inbound) return answer.add(net::kTimesHeader, times_text(shares));

@@ -303,7 +303,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   status_ = answer.status;
   RecycledBytes().swap(replay_);
   answer_ended_ = ends;
-  if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(0);
+  if (!calls_.from_.is_agent() && is_grpc(answer.headers)) answer_messages_.emplace(0);
   if (grpc_only) count_grpc(*grpc_only);
   pass_on(answer.headers);
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, nullptr);
@@ -450,7 +450,7 @@ void HttpCall::refuse(const EndReport& report) {
   const int grpc = report.answer && is_grpc(request_.head.headers) ? report.answer->grpc_status : 0;
   if (grpc != 0) count_grpc(grpc);
   net::HttpResponse answer = local_response(report, grpc);
-  if (calls_.from_.direction == Direction::Inbound) adapt_reason_for_agent(report.reason, answer.headers);
+  if (calls_.from_.is_agent()) adapt_reason_for_agent(report.reason, answer.headers);
   const Bytes generated = std::exchange(answer.body, {});
   ByteView body = generated;
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, &report);

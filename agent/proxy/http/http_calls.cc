@@ -37,9 +37,9 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   net::HttpServerOptions options;
   options.http2.share = std::move(share);
   options.http2.idle_time_max = options.http1.idle_time_max;
-  if (from_.direction == Direction::Outbound) options.http2.keepalive_interval = kNoPings;
+  if (!from_.is_agent()) options.http2.keepalive_interval = kNoPings;
   else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
-  options.http2.header_case = options.http2.agent_extensions = from_.direction == Direction::Inbound;
+  options.http2.header_case = options.http2.agent_extensions = from_.is_agent();
   if (from_.source.is_remote()) configure_for_wan(options.http2);
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
@@ -89,7 +89,7 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
   ++totals_.requests;
   if (from_.direction == Direction::Outbound)
     if (auto last = prepare_outbound(from_, head)) return stream->answer(std::move(*last), true);
-  if (!head.upgrade.empty() && names_http(head.upgrade)) head.upgrade.clear();
+  if (!head.upgrade.empty() && (names_http(head.upgrade) || from_.is_exposed())) head.upgrade.clear();
   add(std::move(stream), std::move(head), ends).start();
 }
 
@@ -136,7 +136,11 @@ void HttpCalls::stop(const EndReport& why) {
 }
 
 void HttpCalls::recheck() {
-  for (HttpCall* call : running()) call->recheck();
+  if (!from_.is_exposed())
+    for (HttpCall* call : running()) call->recheck();
+  // The client must reconnect, because the port may soon belong to another instance.
+  if (from_.direct && session_ && !ending_ && find_instance(*worker_.snapshot(), from_.direct->instance, from_.direct->service) == nullptr)
+    shut_down(kNever);
 }
 
 // ---- what became of it ----

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "agent/proxy/direct_target.h"
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/snapshot.h"
@@ -23,6 +24,11 @@ struct HttpOrigin {
   std::string caller{};                        // Party::caller, for limits; empty: the source
   std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
   model::InstanceHash pinned{};                // outbound: set if the client addressed one instance
+  std::shared_ptr<const DirectTarget> direct{};  // inbound: set if the listener selects the instance
+
+  // Only agents get the protocol extensions and headers of docs/internals/formats/http.md.
+  [[nodiscard]] bool is_agent() const { return direction == Direction::Inbound && direct == nullptr; }
+  [[nodiscard]] bool is_exposed() const { return direct != nullptr && direct->is_exposed(); }
 };
 
 struct ProxiedRequest {

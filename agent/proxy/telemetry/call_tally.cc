@@ -83,7 +83,8 @@ void CallTally::count(const TalliedCall& call) {
   const bool error = call.result != model::CallResult::Succeeded;
   const std::size_t bucket = end.http ? traffic_latency_bucket(end.took) : kBuckets;
   pair->total.add(error, bucket);
-  if (call.via_gateway) {
+  pair->has_direct_calls = pair->has_direct_calls || call.direct;
+  if (call.via_gateway || (call.direct && end.http)) {
     ++pair->extra.requests;
     pair->extra.failed += call.result == model::CallResult::Failed ? 1U : 0U;
     pair->extra.rejected += call.result == model::CallResult::Rejected ? 1U : 0U;
@@ -118,6 +119,19 @@ bool CallTally::count_open(const CallerName& source, const ServiceName& destinat
 
 void CallTally::count_closed(const CallerName& source, const ServiceName& destination) {
   if (Pair* pair = find_pair(source, destination)) --pair->open;
+}
+
+void CallTally::count_direct(const CallerName& source, const ServiceName& destination,
+                             const TalliedConnection& ended) {
+  Pair* pair = find_pair(source, destination);
+  if (pair == nullptr) return;
+  model::TrafficCounts counts{};
+  model::count_traffic(counts, "meshd_proxy_closed_total", enum_text(ended.reason), 1);
+  ++pair->extra.connections;
+  pair->extra.not_connected += counts[model::TrafficColumn::NotConnected] > 0 ? 1U : 0U;
+  pair->extra.denied += counts[model::TrafficColumn::Denied] > 0 ? 1U : 0U;
+  pair->extra.sent += ended.sent;
+  pair->extra.received += ended.received;
 }
 
 CallTally::Pair* CallTally::find_pair(const CallerName& source, const ServiceName& destination) {
@@ -171,10 +185,11 @@ std::vector<model::PairCounts> CallTally::take(const ProxySnapshot& snapshot) {
   std::vector<model::PairCounts> taken;
   for (auto at = pairs_.begin(); at != pairs_.end();) {
     Pair& pair = at->second;
-    const bool idle = pair.total.empty() && pair.open == 0;
+    const bool idle = pair.total.empty() && pair.open == 0 && pair.extra.connections == 0;
     if (!idle) taken.push_back(list(pair, snapshot));
     pair.total = {};
     pair.extra = {};
+    pair.has_direct_calls = false;
     for (Dimension* dimension : {&pair.instances, &pair.subsets, &pair.paths, &pair.statuses, &pair.reasons})
       reset(*dimension);
     at = idle ? pairs_.erase(at) : std::next(at);
@@ -203,13 +218,16 @@ model::PairCounts CallTally::list(const Pair& pair, const ProxySnapshot& snapsho
   out.counts[model::TrafficColumn::Rejected] = pair.extra.rejected;
   out.counts[model::TrafficColumn::Sent] = pair.extra.sent;
   out.counts[model::TrafficColumn::Received] = pair.extra.received;
+  out.counts[model::TrafficColumn::Connections] = pair.extra.connections;
+  out.counts[model::TrafficColumn::NotConnected] = pair.extra.not_connected;
+  out.counts[model::TrafficColumn::Denied] = pair.extra.denied;
   std::ranges::copy(pair.total.latencies, &out.counts[model::TrafficColumn::Latency]);
   list_instances(pair, snapshot, out);
   list_values(pair.subsets, TrafficDimension::Subset, out);
   list_values(pair.paths, TrafficDimension::Path, out);
   list_values(pair.statuses, TrafficDimension::Status, out);
   list_values(pair.reasons, TrafficDimension::Reason, out);
-  if (!pair.source.is_remote() && pair.total.calls != 0)
+  if (!pair.source.is_remote() && !pair.has_direct_calls && pair.total.calls != 0)
     out.slices.emplace_back(pair.total.slice(TrafficDimension::CallerHost, snapshot.node_name)).retried = 0;
   return out;
 }

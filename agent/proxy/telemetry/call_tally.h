@@ -40,6 +40,14 @@ struct TalliedCall {
   bool via_gateway = false;
   std::uint64_t sent = 0;
   std::uint64_t received = 0;
+  bool direct = false;  // to a direct port, so no source agent counts it
+};
+
+// A connection to a direct port that has ended. The bytes of HTTP requests are counted with those.
+struct TalliedConnection {
+  model::ReasonCode reason = model::ReasonCode::Connected;
+  std::uint64_t sent = 0;
+  std::uint64_t received = 0;
 };
 
 class CallTally {
@@ -56,6 +64,7 @@ class CallTally {
   // count_closed() must follow.
   [[nodiscard]] bool count_open(const CallerName& source, const ServiceName& destination);
   void count_closed(const CallerName& source, const ServiceName& destination);
+  void count_direct(const CallerName& source, const ServiceName& destination, const TalliedConnection& ended);
 
   // The slices and the Calls, Errors and latency columns since the previous call. A pair may have several
   // slices with the same value, which the caller adds up.
@@ -94,6 +103,9 @@ class CallTally {
     std::uint64_t rejected = 0;
     std::uint64_t sent = 0;
     std::uint64_t received = 0;
+    std::uint32_t connections = 0;  // to direct ports, like the next two
+    std::uint32_t not_connected = 0;
+    std::uint32_t denied = 0;
   };
   struct Pair {
     CallerName source;
@@ -101,6 +113,7 @@ class CallTally {
     Counts total;
     ExtraCounts extra;
     std::size_t open = 0;
+    bool has_direct_calls = false;  // their callers may be on any host
     Dimension instances, subsets, paths, statuses, reasons;
   };
 
