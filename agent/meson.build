@@ -37,6 +37,7 @@ agent_lib = static_library('agent',
   cpp_pch: '../base/pch/pch.h', dependencies: [base, gossip, model, net, agent_proxy, resolv], kwargs: hot)
 agent_cold_lib = static_library('agent_cold',
   'agent_metrics.cc',
+  'containers/allocation.cc',
   'containers/findings.cc',
   'containers/labels.cc',
   'containers/registrations.cc',

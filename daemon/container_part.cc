@@ -29,7 +29,8 @@ ContainerPart::ContainerPart(net::Loop& loop, agent::Agent& agent, ApiLoop& api,
       agent_(agent),
       api_(api),
       socket_path_(agent::containers::helper_socket_path(config.run_dir)),
-      on_listeners_(std::move(on_listeners)) {
+      on_listeners_(std::move(on_listeners)),
+      sidecars_enabled_(config.sidecars_enabled) {
   reload(config);
   const MonoTime deadline = mono_now() + kContainerStateWaitMax;
   while (helper_ != nullptr) {
@@ -44,12 +45,29 @@ void ContainerPart::reload(const model::Config& config) {
   declared_.clear();
   for (const model::ServiceDefinition& service : config.services)
     if (!service.netns.empty()) declared_.push_back(agent::containers::declared_container(service));
-  enabled_ = !declared_.empty() || !config.container_engines.empty();
+  enabled_ = !declared_.empty() || !config.container_engines.empty() || sidecars_enabled_;
   api_.set_containers_enabled(enabled_);
   has_engines_ = !config.container_engines.empty();
   if (helper_ == nullptr && !enabled_ && !in_use_.empty()) expiry_timer_.start_after(kNetnsHelperAbsenceMax);
   if (helper_ == nullptr) return connect();
   if (const Status sent = helper_->send({}); !sent.ok()) disconnect(sent.error());
+}
+
+void ContainerPart::update(const agent::AgentView& view) {
+  if (!sidecars_enabled_ || (requests_ && services_.same_version(view.local.services()))) return;
+  services_ = view.local.services();
+  auto requests = agent::containers::sidecar_requests(view.local);
+  if (requests_ == requests) return;
+  requests_ = std::move(requests);
+  send_requests();
+  use_sockets(Descriptors(in_use_));
+}
+
+void ContainerPart::send_requests() {
+  if (helper_ == nullptr || !requests_) return;
+  const auto file = write_memory_file(encode(*requests_));
+  const Status sent = file.ok() ? helper_->send({}, file->get()) : Status(file.error());
+  if (!sent.ok()) disconnect(sent.error());
 }
 
 void ContainerPart::connect() {
@@ -60,11 +78,12 @@ void ContainerPart::connect() {
   if (!helper_->peer_is_trusted())
     return disconnect(error(Code::Denied, "{} belongs to another user", socket_path_));
   if (const Status watched = helper_->watch(loop_, [this] { on_readable(); }); !watched.ok())
-    disconnect(watched.error());
+    return disconnect(watched.error());
+  send_requests();
 }
 
 void ContainerPart::disconnect(const Error& reason) {
-  if (helper_failure_.empty() && enabled_) LOG_WARN("meshd-netns is unavailable", {"error", reason});
+  if (helper_failure_.empty() && needs_helper()) LOG_WARN("meshd-netns is unavailable", {"error", reason});
   if (helper_failure_.empty() && (!reported_.containers.empty() || !in_use_.empty()))
     expiry_timer_.start_after(kNetnsHelperAbsenceMax);
   helper_failure_ = reason.message;
@@ -91,7 +110,10 @@ Result<bool> ContainerPart::on_packet(net::Packet packet) {
     return false;
   }
   MESH_TRY(next, decode_memory_file<agent::containers::State>(packet.attachment.get()));
+  // A restarted helper that has not read the requests yet. Its state would close the sidecars' listeners.
+  if (next.awaits_sidecars && requests_) return false;
   helper_failure_.clear();
+  helper_absent_ = false;
   expiry_timer_.stop();
   apply(std::move(next));
   received_ = in_use_;
@@ -113,6 +135,7 @@ void ContainerPart::apply(agent::containers::State next) {
 // container's own loopback.
 void ContainerPart::on_helper_absent() {
   if (!enabled_) return apply({});
+  helper_absent_ = true;
   rejections_ = agent_.set_containers({});
   for (Container& container : reported_.containers) {
     rejections_[container.service.id] = "meshd-netns is unavailable";
@@ -122,42 +145,97 @@ void ContainerPart::on_helper_absent() {
 }
 
 void ContainerPart::publish_sockets(const Descriptors& available) {
+  use_sockets(available);
+  on_listeners_();
+}
+
+void ContainerPart::use_sockets(const Descriptors& available) {
   in_use_.clear();
-  const auto use = [&](std::uint64_t id) {
-    const auto found = available.find(id);
-    return found == available.end() ? nullptr : in_use_.insert(*found).first->second;
-  };
   std::vector<proxy::ServiceBind> binds;
   dns::Server::ContainerSockets resolvers;
   std::map<net::IpAddress, net::SharedFd> queues;
-  for (const Container& container : reported_.containers) {
-    if (!container.failure.empty()) continue;
-    const agent::containers::Sockets& sockets = container.sockets;
-    const auto listen = [&](std::uint64_t id, proxy::Route route) {
-      proxy::ServiceBind bind;
-      if (!rejections_.contains(container.service.id)) bind.owner = model::fold_name(container.service.name);
-      bind.to = std::move(route);
-      bind.socket = use(id);
-      bind.container = container.name;
-      if (bind.socket != nullptr) binds.push_back(std::move(bind));
-    };
-    listen(sockets.listener, {});
-    const auto upstreams = model::instance_of(container.service, model::NodeId()).upstreams;
-    for (std::size_t i = 0; i < std::min(upstreams.size(), sockets.upstreams.size()); ++i) {
-      const model::Upstream& upstream = upstreams[i];
-      listen(sockets.upstreams[i],
-             {model::ServiceName(upstream.key(agent_.view()->datacenter)), upstream.port_name});
+  for (const auto* list : {&reported_.containers, &reported_.sidecars}) {
+    for (const Container& container : *list) {
+      if (!container.failure.empty()) continue;
+      const agent::containers::Sockets& sockets = container.sockets;
+      add_binds(container, available, binds);
+      use(available, sockets.link);  // steering continues while the helper restarts
+      if (auto udp = use(available, sockets.dns_udp), tcp = use(available, sockets.dns_tcp); udp && tcp)
+        resolvers[udp] = {tcp, dns_network_of(container)};
+      auto queue = use(available, sockets.queue);
+      // Until the agent has restored its services, it has no instance that could have the same alias.
+      if (queue && (!container.sidecar || !requests_ || is_requested(container)))
+        queues.emplace(net::namespace_alias(container.service.id), queue);
     }
-    use(sockets.link);  // steering continues while the helper restarts
-    if (auto udp = use(sockets.dns_udp), tcp = use(sockets.dns_tcp); udp && tcp)
-      resolvers[udp] = {tcp, dns_network_of(container)};
-    if (auto queue = use(sockets.queue)) queues.emplace(net::namespace_alias(container.service.id), queue);
   }
-  for (const std::uint64_t link : reported_.guards) use(link);
+  for (const std::uint64_t link : reported_.guards) use(available, link);
   net::set_namespace_queues(std::move(queues));
   api_.set_container_sockets(std::move(resolvers));
   listeners_ = std::make_shared<const std::vector<proxy::ServiceBind>>(std::move(binds));
-  on_listeners_();
+  if (!requests_) return;
+  agent::ListenerStates states;
+  for (const Container& sidecar : sidecars()) states[sidecar.service.id] = sidecar_failure(sidecar);
+  agent_.report_listeners(agent::ListenerPlace::Allocation, std::move(states));
+}
+
+net::SharedFd ContainerPart::use(const Descriptors& available, std::uint64_t id) {
+  const auto found = available.find(id);
+  return found == available.end() ? nullptr : in_use_.insert(*found).first->second;
+}
+
+void ContainerPart::add_binds(const Container& container, const Descriptors& available,
+                              std::vector<proxy::ServiceBind>& binds) {
+  const agent::containers::Sockets& sockets = container.sockets;
+  const bool admitted =
+      container.sidecar ? is_requested(container) : !rejections_.contains(container.service.id);
+  const auto listen = [&](std::uint64_t id, proxy::ServiceBind bind) {
+    if (admitted) bind.owner = model::fold_name(container.service.name);
+    bind.socket = use(available, id);
+    bind.container = container.name;
+    // A direct port selects its instance by ID, which another service may have registered since.
+    if (bind.socket != nullptr && (admitted || bind.instance.empty())) binds.push_back(std::move(bind));
+  };
+  proxy::ServiceBind mesh;
+  mesh.any_port = container.sidecar.has_value();
+  listen(sockets.listener, std::move(mesh));
+  const auto upstreams = model::instance_of(container.service, model::NodeId()).upstreams;
+  for (std::size_t i = 0; i < std::min(upstreams.size(), sockets.upstreams.size()); ++i) {
+    proxy::ServiceBind bind;
+    bind.to = {model::ServiceName(upstreams[i].key(agent_.view()->datacenter)), upstreams[i].port_name};
+    listen(sockets.upstreams[i], std::move(bind));
+  }
+  if (!container.sidecar) return;
+  proxy::ServiceBind inbound;
+  inbound.instance = container.service.id;
+  listen(sockets.direct, inbound);
+  const auto& ports = container.sidecar->exposed_ports;
+  for (std::size_t i = 0; i < std::min(ports.size(), sockets.exposed.size()); ++i) {
+    inbound.exposed_port = static_cast<std::uint16_t>(ports[i]);
+    listen(sockets.exposed[i], inbound);
+  }
+}
+
+// The helper's state lags behind the registrations.
+bool ContainerPart::is_requested(const Container& sidecar) const {
+  const agent::LocalService* service = services_.find(sidecar.service.id);
+  return service != nullptr && service->in_allocation() && service->direct != nullptr &&
+         service->instance.id == sidecar.service.id && service->instance.name == sidecar.service.name;
+}
+
+// Omits the registrations on which the helper has not reported.
+std::vector<Container> ContainerPart::sidecars() const {
+  std::vector<Container> all;
+  for (const Container& sidecar : reported_.sidecars) {
+    if (!sidecar.sidecar || !is_requested(sidecar)) continue;
+    all.push_back(sidecar);
+    if (helper_absent_) all.back().failure = "meshd-netns is unavailable";
+  }
+  return all;
+}
+
+// A host can enable sidecars without running Nomad.
+bool ContainerPart::needs_helper() const {
+  return !declared_.empty() || has_engines_ || (requests_ && !requests_->sidecars.empty());
 }
 
 agent::containers::State ContainerPart::state() const {
@@ -174,16 +252,26 @@ agent::containers::State ContainerPart::state() const {
     if (std::none_of(all.containers.begin(), all.containers.end(), same))
       all.containers.emplace_back(declared).failure = "meshd-netns has not attached it";
   }
+  all.sidecars = sidecars();
+  if (!requests_) return all;
+  for (const agent::containers::SidecarRequest& request : requests_->sidecars) {
+    const auto same = [&](const Container& other) { return other.service.id == request.id; };
+    if (std::none_of(all.sidecars.begin(), all.sidecars.end(), same))
+      all.sidecars.emplace_back(agent::containers::sidecar_container(request)).failure =
+          "meshd-netns has not attached it";
+  }
   return all;
 }
 
 agent::doctor::Findings ContainerPart::findings() const {
   agent::doctor::Findings out;
-  if (enabled_ && !helper_failure_.empty())
+  if (needs_helper() && !helper_failure_.empty())
     out.push_back(agent::doctor::fault({"containers", "meshd-netns"}, "is unavailable: " + helper_failure_,
                                        "run 'systemctl enable --now meshd-netns'"));
   agent::doctor::append(out, agent::containers::container_findings(state()));
-  if (!has_engines_) agent::doctor::append(out, agent::containers::unknown_engine_findings());
+  // On a Nomad client, container_engines would let a job choose an identity by its labels.
+  if (!has_engines_ && !sidecars_enabled_)
+    agent::doctor::append(out, agent::containers::unknown_engine_findings());
   agent::doctor::append(out, agent::containers::unguarded_address_findings(agent_.view()->local));
   return out;
 }

@@ -1,9 +1,11 @@
 // The agent's connection to meshd-netns. Registers the containers that the helper reports, and passes their
-// sockets to the proxy and the DNS server. Idle unless the configuration uses containers. Agent loop.
+// sockets to the proxy and the DNS server. It also requests the listeners of Nomad's sidecars. Idle unless
+// the configuration uses containers or sidecars. Agent loop.
 #pragma once
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "agent/agent.h"
@@ -27,6 +29,7 @@ class ContainerPart final : public agent::SnapshotSource {
                 UniqueFunction<void()> on_listeners);
 
   void reload(const model::Config& config) override;
+  void update(const agent::AgentView& view) override;
   void contribute(agent::ProxyFeedInput&, proxy::SourcedParts& parts) const override {
     if (listeners_ != nullptr) parts.containers = listeners_;
   }
@@ -46,7 +49,16 @@ class ContainerPart final : public agent::SnapshotSource {
   Result<bool> on_packet(net::Packet packet);
   void apply(agent::containers::State next);
   void on_helper_absent();
+  void send_requests();
+  [[nodiscard]] bool needs_helper() const;
+  [[nodiscard]] bool is_requested(const agent::containers::Container& sidecar) const;
+  [[nodiscard]] std::vector<agent::containers::Container> sidecars() const;
   void publish_sockets(const Descriptors& available);
+  void use_sockets(const Descriptors& available);
+  // Null if the descriptor is not available.
+  net::SharedFd use(const Descriptors& available, std::uint64_t id);
+  void add_binds(const agent::containers::Container& container, const Descriptors& available,
+                 std::vector<proxy::ServiceBind>& binds);
 
   net::Loop& loop_;
   agent::Agent& agent_;
@@ -55,6 +67,11 @@ class ContainerPart final : public agent::SnapshotSource {
   UniqueFunction<void()> on_listeners_;
   bool enabled_ = false;
   bool has_engines_ = false;
+  bool helper_absent_ = false;  // for longer than kNetnsHelperAbsenceMax
+  const bool sidecars_enabled_;
+  agent::LocalState::Services services_;  // from which the requests were built
+  std::optional<agent::containers::SidecarRequests>
+      requests_;  // empty until the agent has restored its services
   std::vector<agent::containers::Container> declared_;
   std::unique_ptr<net::PacketSocket> helper_;
   std::string helper_failure_;

@@ -12,7 +12,19 @@ namespace {
 
 constexpr std::string_view kGuide = "see /usr/share/doc/meshd/docs/containers.md";
 
+model::Finding sidecar_finding(const Container& container) {
+  const doctor::Place place{"containers", container.name};
+  if (const std::string& failure = sidecar_failure(container); !failure.empty())
+    return doctor::fault(place, "is not attached: " + failure, "see /usr/share/doc/meshd/docs/nomad.md");
+  std::string text =
+      fmt::format("calls as {}; is called on port {}", container.service.name, container.sidecar->bind_port);
+  if (container.sidecar->transparent)
+    text += "; is transparent, so other inbound ports are closed unless excluded";
+  return doctor::ok(place, std::move(text));
+}
+
 model::Finding container_finding(const Container& container) {
+  if (container.sidecar) return sidecar_finding(container);
   const doctor::Place place{"containers", container.name};
   const model::ServiceDefinition& service = container.service;
   if (!container.failure.empty())
@@ -37,7 +49,7 @@ std::string unattached_address(const LocalState& local, const std::string& name)
   for (const auto& [id, service] : local.services()) {
     if (!model::same_name(service.instance.name, name)) continue;
     const auto ip = net::IpAddress::parse(service.instance.address);
-    if (service.container || !service.instance.ingress.empty() || !ip.ok()) return {};
+    if (service.container || service.in_namespace || !service.instance.ingress.empty() || !ip.ok()) return {};
     if (ip->is_loopback() || ip->is_any() || net::is_assigned(*ip)) return {};
     address = service.instance.address;
   }
@@ -56,10 +68,16 @@ doctor::Findings container_findings(const State& state) {
                                   : doctor::fault({"containers", path}, "cannot list containers: " + failure,
                                                   "start the engine's socket, or correct container_engines"));
   for (const Container& container : state.containers) out.push_back(container_finding(container));
-  for (const auto& [name, failure] : state.unguarded)
-    out.push_back(doctor::warning({"containers", name},
-                                  "reaches its own loopback if it calls a mesh name: " + failure,
-                                  std::string(kGuide)));
+  for (const Container& sidecar : state.sidecars) out.push_back(container_finding(sidecar));
+  for (const auto& [name, failure] : state.unguarded) {
+    const doctor::Place place{"containers", name};
+    if (name.starts_with(kAllocationNamePrefix))
+      out.push_back(doctor::fault(place, "has inbound ports that bypass intentions: " + failure,
+                                  "restart meshd-netns"));
+    else
+      out.push_back(doctor::warning(place, "reaches its own loopback if it calls a mesh name: " + failure,
+                                    std::string(kGuide)));
+  }
   return out;
 }
 
@@ -95,7 +113,9 @@ void explain_containers(const State& state, const LocalState& local, const std::
   doctor::Findings added;
   bool source_in_container = false;
   bool source_steered = false;
-  for (const Container& container : state.containers) {
+  std::vector<Container> all(state.containers.begin(), state.containers.end());
+  all.insert(all.end(), state.sidecars.begin(), state.sidecars.end());
+  for (const Container& container : all) {
     const bool is_source = model::same_name(container.service.name, source);
     model::Finding finding = container_finding(container);
     const bool works = finding.level == model::FindingLevel::Ok;

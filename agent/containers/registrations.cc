@@ -1,6 +1,6 @@
 #include "agent/containers/registrations.h"
 
-#include "agent/containers/state.h"
+#include <algorithm>
 
 namespace mesh::agent::containers {
 namespace {
@@ -12,7 +12,38 @@ void report_engine_check(const model::ServiceDefinition& service, LocalState& lo
       (void)local.report_check(check.check_id, *check.status, check.notes);
 }
 
+SidecarRequest sidecar_request_of(const LocalService& service) {
+  SidecarRequest request;
+  request.id = service.instance.id;
+  request.service = service.instance.name;
+  if (service.sidecar_target) request.local_address = service.sidecar_target->address;
+  request.local_port = service.dialled().port;
+  request.bind_address = service.direct->bind_address;
+  request.bind_port = service.direct->bind_port;
+  request.transparent = service.direct->transparent;
+  request.upstreams = service.instance.upstreams;
+  for (const model::ExposedPath& path : service.direct->exposed)
+    if (std::ranges::count(request.exposed_ports, path.listener_port) == 0)
+      request.exposed_ports.push_back(path.listener_port);
+  return request;
+}
+
 }  // namespace
+
+SidecarRequests sidecar_requests(const LocalState& local) {
+  constexpr std::size_t kFramingBytes = 8;
+  SidecarRequests requests;
+  std::size_t bytes_left = kSidecarRequestBytesMax;
+  for (const auto& [id, service] : local.services()) {
+    if (!service.in_allocation() || service.direct == nullptr) continue;
+    SidecarRequest request = sidecar_request_of(service);
+    const std::size_t bytes = encode(request).size() + kFramingBytes;
+    if (bytes > bytes_left) continue;
+    bytes_left -= bytes;
+    requests.sidecars.push_back(std::move(request));
+  }
+  return requests;
+}
 
 Rejections Registrations::apply(const std::vector<model::ServiceDefinition>& services, WallTime now,
                                 LocalState& local, const Authorize& authorize) {

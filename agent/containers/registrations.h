@@ -6,11 +6,16 @@
 #include <string>
 #include <vector>
 
+#include "agent/containers/state.h"
 #include "agent/state/local_state.h"
 
 namespace mesh::agent::containers {
 
 using Rejections = std::map<std::string, std::string>;  // the reason by instance ID
+
+// The listeners that the sidecars of Nomad allocations need, ordered by ID. Requests beyond
+// kSidecarRequestBytesMax are omitted, so those sidecars stay critical.
+[[nodiscard]] SidecarRequests sidecar_requests(const LocalState& local);
 
 class Registrations {
  public:

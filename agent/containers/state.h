@@ -9,10 +9,11 @@
 namespace mesh::agent::containers {
 
 inline constexpr std::size_t kContainersMax = 1024;
+inline constexpr std::size_t kSidecarRequestsMax = 8192;
 inline constexpr std::size_t kSidecarRequestBytesMax = std::size_t{4} << 20;  // all requests together
-inline constexpr std::size_t kSidecarExposedPortsMax = 64;
 // The ID of the check that mirrors the engine's view of a container is this, followed by the instance ID.
 inline constexpr std::string_view kEngineCheckPrefix = "container:";
+inline constexpr std::string_view kAllocationNamePrefix = "allocation ";  // in State.Unguarded
 
 // Descriptors are sent separately and referred to by ID. 0 means none.
 #define MESH_CONTAINER_SOCKETS_FIELDS(F)                                                      \
@@ -85,10 +86,17 @@ struct PacketHeader {
   return run_dir + "/netns.sock";
 }
 
-// Returns ALLOC for an ID of the form _nomad-task-ALLOC-group-..., and an empty string for any other ID.
-[[nodiscard]] std::string_view nomad_allocation_of(std::string_view instance_id);
-// Whether the text is a UUID in lower case.
-[[nodiscard]] bool is_allocation_id(std::string_view text);
+[[nodiscard]] inline std::string nomad_socket_path(const std::string& run_dir) {
+  return run_dir + "/nomad.sock";
+}
+
+// Empty if all of the sidecar's listeners work.
+[[nodiscard]] inline const std::string& sidecar_failure(const Container& sidecar) {
+  return sidecar.failure.empty() ? sidecar.steering_failure : sidecar.failure;
+}
+
+// A sidecar before it is admitted.
+[[nodiscard]] Container sidecar_container(const SidecarRequest& request);
 
 // A service that is declared with `netns`, before it is attached.
 [[nodiscard]] Container declared_container(const model::ServiceDefinition& service);

@@ -40,6 +40,16 @@ const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh)
   return snapshot.routes->find(mesh);
 }
 
+const Route* find_main_route(const ProxySnapshot& snapshot, const net::IpAddress& mesh) {
+  const Route* chosen = nullptr;
+  for (auto at = snapshot.routes->lower_bound(net::Address{mesh, 0}); at != snapshot.routes->end(); ++at) {
+    const auto& [address, route] = *at;
+    if (address.ip != mesh) break;
+    if (chosen == nullptr || route.port == model::kMainPort) chosen = &route;
+  }
+  return chosen;
+}
+
 net::Address redirected_address(const ProxySnapshot& snapshot, const net::Address& dialled) {
   const RegisteredAddresses* local = snapshot.registered->local.find(dialled.ip);
   const RegisteredAddresses& all = local != nullptr ? *local : *snapshot.registered->imported;

@@ -193,6 +193,7 @@ struct ServiceBind {
   // rejected if that is empty. If `to` is empty, the listener receives connections to mesh addresses.
   net::SharedFd socket{};
   std::string container{};  // for messages
+  bool any_port = false;    // every port of a mesh address leads to the service, as in Consul's transparent mode
   // Set for a listener that leads to this local instance of `owner`; `to` is then unused. It is the instance's
   // direct port or, if exposed_port is not 0, serves the exposed paths with that listener port.
   std::string instance{};
@@ -279,6 +280,8 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 
 // What an accepted connection to `mesh` leads to; null: nothing.
 [[nodiscard]] const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh);
+// To the port named "main" of the service with this mesh address, or else to its lowest port. May be null.
+[[nodiscard]] const Route* find_main_route(const ProxySnapshot& snapshot, const net::IpAddress& mesh);
 // The mesh address of a connection that nftables redirected: `dialled` itself, unless a captured program dialled a registered address.
 [[nodiscard]] net::Address redirected_address(const ProxySnapshot& snapshot, const net::Address& dialled);
 // False if the service exists but its endpoints are unknown.

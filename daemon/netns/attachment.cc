@@ -12,6 +12,7 @@
 
 #include <algorithm>
 
+#include "agent/containers/allocation.h"
 #include "agent/containers/labels.h"
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
@@ -74,7 +75,7 @@ Status Attachment::open(std::unique_ptr<Attachment> early) {
   const Status listening = open_listeners();
   early_ = nullptr;
   MESH_TRY_STATUS(listening);
-  if (uses_loopback) MESH_TRY_STATUS(open_queue());
+  if (uses_loopback || attached_.sidecar) MESH_TRY_STATUS(open_queue());
   open_steering();
   return {};
 }
@@ -91,6 +92,7 @@ bool Attachment::has_default_route() const {
 }
 
 void Attachment::open_steering() {
+  if (attached_.sockets.listener == 0) return;
   auto link = steer::steer_namespace(target_.fd, descriptors_.at(attached_.sockets.listener).get());
   if (link.ok())
     attached_.sockets.link = add(std::move(*link));
@@ -109,8 +111,10 @@ Status Attachment::open_listeners() {
   const auto serves = [&](std::uint16_t port) {
     return std::ranges::any_of(instance.ports, [&](const auto& own) { return own.port == port; });
   };
-  MESH_TRY_STATUS(listen(kMeshListener, SOCK_STREAM, sockets.listener));
-  if (!serves(net::kDnsPort)) {
+  // Sidecars can share a namespace, so only a transparent one gives its identity to mesh addresses.
+  const bool transparent = !attached_.sidecar || attached_.sidecar->transparent;
+  if (transparent) MESH_TRY_STATUS(listen(kMeshListener, SOCK_STREAM, sockets.listener));
+  if (transparent && !serves(net::kDnsPort)) {
     MESH_TRY_STATUS(listen(kDnsListener, SOCK_DGRAM, sockets.dns_udp));
     MESH_TRY_STATUS(listen(kDnsListener, SOCK_STREAM, sockets.dns_tcp));
   }
@@ -123,6 +127,16 @@ Status Attachment::open_listeners() {
       return error(Code::Invalid, "upstream {} uses the service's own port {}", upstream.name, address.port);
     MESH_TRY_STATUS(listen(address, SOCK_STREAM, id));
   }
+  return attached_.sidecar ? open_sidecar_ports(*attached_.sidecar) : Status();
+}
+
+Status Attachment::open_sidecar_ports(const agent::containers::SidecarRequest& sidecar) {
+  MESH_TRY(ip, agent::containers::bind_address_of(sidecar));
+  agent::containers::Sockets& sockets = attached_.sockets;
+  MESH_TRY_STATUS(listen({ip, sidecar.bind_port}, SOCK_STREAM, sockets.direct, Reach::AllInterfaces));
+  for (const std::uint32_t port : sidecar.exposed_ports)
+    MESH_TRY_STATUS(listen({ip, static_cast<std::uint16_t>(port)}, SOCK_STREAM,
+                           sockets.exposed.emplace_back(), Reach::AllInterfaces));
   return {};
 }
 
@@ -138,19 +152,22 @@ Result<UniqueFd> Attachment::create_socket(int family, int type) const {
   return socket;
 }
 
-// Binding to lo keeps neighbors on the bridge out even with route_localnet, and marks the socket for
+// Binding to lo keeps neighbors on the bridge out even with route_localnet. IP_MINTTL marks the socket for
 // net/socket/kept_sockets.cc. SO_REUSEPORT lets a new helper bind while the agent holds the old sockets.
-Status Attachment::listen(const net::Address& address, int type, std::uint64_t& id) {
+Status Attachment::listen(const net::Address& address, int type, std::uint64_t& id, Reach reach) {
+  const ListenerKey key{address, type, reach};
   if (early_ != nullptr) {
-    if (const auto opened = early_->listeners_.extract({address, type})) {
-      id = add(std::move(early_->descriptors_.at(opened.mapped())));
+    if (const auto opened = early_->listeners_.extract(key)) {
+      id = listeners_[key] = opened.mapped();
+      descriptors_.insert(early_->descriptors_.extract(id));
       return {};
     }
   }
   constexpr int kLoopbackIndex = 1;
   MESH_TRY(socket, create_socket(address.ip.is_v4() ? AF_INET : AF_INET6, type));
   const net::SocketName name = net::to_socket_name(address);
-  if (!set_option(socket, SO_BINDTOIFINDEX, kLoopbackIndex) || !set_option(socket, SO_REUSEADDR, 1) ||
+  if ((reach == Reach::Loopback && !set_option(socket, SO_BINDTOIFINDEX, kLoopbackIndex)) ||
+      !set_option(socket, SO_REUSEADDR, 1) ||
       !set_option(socket, IP_MINTTL, kQueuedSocketTtl + 1, IPPROTO_IP) ||
       !set_option(socket, SO_REUSEPORT, 1) || ::bind(socket.get(), name.get(), name.size) != 0 ||
       (type == SOCK_STREAM && ::listen(socket.get(), SOMAXCONN) != 0)) {
@@ -158,7 +175,7 @@ Status Attachment::listen(const net::Address& address, int type, std::uint64_t& 
     return io_error("listening on " + address.to_string(), failure);
   }
   id = add(std::move(socket));
-  listeners_[{address, type}] = id;
+  listeners_[key] = id;
   return {};
 }
 

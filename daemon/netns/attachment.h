@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <tuple>
 
 #include "agent/containers/state.h"
 #include "base/os/fd.h"
@@ -49,9 +50,13 @@ class Attachment {
   [[nodiscard]] const std::map<std::uint64_t, UniqueFd>& descriptors() const { return descriptors_; }
 
  private:
+  enum class Reach : std::uint8_t { Loopback, AllInterfaces };
+  using ListenerKey = std::tuple<net::Address, int, Reach>;  // with the socket type
+
   [[nodiscard]] Result<UniqueFd> create_socket(int family, int type) const;
-  Status listen(const net::Address& address, int type, std::uint64_t& id);
+  Status listen(const net::Address& address, int type, std::uint64_t& id, Reach reach = Reach::Loopback);
   Status open_listeners();
+  Status open_sidecar_ports(const agent::containers::SidecarRequest& sidecar);
   void open_steering();
   Status open_queue();
   void refill_queue();
@@ -62,9 +67,9 @@ class Attachment {
   agent::containers::Container requested_;
   agent::containers::Container attached_;
   std::map<std::uint64_t, UniqueFd> descriptors_;
-  std::map<std::pair<net::Address, int>, std::uint64_t> listeners_;  // by address and socket type
-  Attachment* early_ = nullptr;                                      // during open()
-  UniqueFd queue_;                                                   // the sending end
+  std::map<ListenerKey, std::uint64_t> listeners_;
+  Attachment* early_ = nullptr;  // during open()
+  UniqueFd queue_;               // the sending end
   std::unique_ptr<net::Readable> refill_requests_;
 };
 

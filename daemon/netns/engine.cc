@@ -33,6 +33,12 @@ Engine::Engine(net::Loop& loop, std::string socket_path, std::string state_dir,
   subscribe_timer_.start_after({});
 }
 
+void Engine::collect(Inventory& inventory) {
+  if (settled_) inventory.state.engines[socket_path_] = failure_;
+  for (const auto& [id, workload] : containers_) inventory.workloads.push_back(workload);
+  for (const auto& [id, outsider] : unlabelled_.containers()) inventory.outsiders.push_back(outsider);
+}
+
 void Engine::subscribe() {
   struct stat status{};
   if (::stat(socket_path_.c_str(), &status) != 0) return fail(io_error(socket_path_, errno));
@@ -160,9 +166,9 @@ void Engine::on_image(const EngineClient::Response& response) {
   if (const auto recorded = images_.find(inspecting_)) return on_image_known(*recorded);
   if (response.document.error().code != Code::NotFound) return on_inspect_failed(response.document.error());
   // An image must not choose the identity, and these labels may be the image's.
-  Entry entry{.created = {},
-              .container = agent::containers::labelled_container(details_, {}, ""),
-              .outsider = Outsider::of(details_)};
+  Workload entry{.created = {},
+                 .container = agent::containers::labelled_container(details_, {}, ""),
+                 .outsider = Outsider::of(details_)};
   entry.container.failure = fmt::format(
       "its image is gone, so the origin of its labels is unknown; if you set mesh.service={:?} and "
       "mesh.tags={:?} on the container, run 'meshd-netns admit {}'",

@@ -17,23 +17,12 @@
 
 namespace mesh::netns {
 
-class Engine {
+class Engine final : public Runtime {
  public:
-  struct Entry {
-    WallTime created;
-    agent::containers::Container container;
-    std::optional<model::CheckDefinition> health{};
-    Outsider outsider{};  // what it is if it cannot join the mesh
-  };
-
   Engine(net::Loop& loop, std::string socket_path, std::string state_dir, UniqueFunction<void()> on_change);
 
-  // Whether the first scan has completed or failed.
-  [[nodiscard]] bool settled() const { return settled_; }
-  [[nodiscard]] const std::string& failure() const { return failure_; }
-  [[nodiscard]] const std::map<std::string, Entry>& containers() const { return containers_; }
-  [[nodiscard]] const std::map<std::string, Outsider>& unlabelled() const { return unlabelled_.containers(); }
-  [[nodiscard]] bool known_empty() const { return images_.known_empty(); }
+  [[nodiscard]] bool complete() const override { return settled_ || images_.known_empty(); }
+  void collect(Inventory& inventory) override;
   // The labelled container, running or not, whose ID is in this text. Null if there is none.
   [[nodiscard]] const model::ServiceDefinition* find_announced(std::string_view text) const;
 
@@ -66,18 +55,18 @@ class Engine {
   EngineClient requests_{loop_, socket_path_};  // busy during a scan
   net::Http1Client client_{loop_};
   std::unique_ptr<net::Http1Call> events_;
-  std::string event_tail_;                   // an incomplete line
-  std::map<std::string, Entry> containers_;  // by ID, like the following
+  std::string event_tail_;                      // an incomplete line
+  std::map<std::string, Workload> containers_;  // by ID, like the following
   std::map<std::string, Announced, std::less<>> announced_;
   std::map<std::string, std::string> states_;  // of the running ones, as last listed
   std::set<std::string> current_;              // IDs that no event has mentioned since their inspection began
   std::vector<std::string> to_inspect_;
   std::string inspecting_;
   JsonValue details_;
-  Entry inspected_;
+  Workload inspected_;
   std::uint64_t scans_ = 0;
   bool scan_again_ = false;
-  bool settled_ = false;
+  bool settled_ = false;  // the first scan has completed or failed
   std::string failure_;
   net::Timer subscribe_timer_{loop_, [this] { subscribe(); }};
   net::Timer scan_timer_{loop_, [this] { scan(); }};

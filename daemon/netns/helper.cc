@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "agent/containers/labels.h"
+#include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "cli/config_files.h"
 #include "daemon/steer/bpf/namespace_steering.h"
@@ -18,7 +19,8 @@ Helper::Helper(net::Loop& loop, Namespace host, model::ConfigSources sources, ui
     : context_{loop, std::move(host)},
       sources_(std::move(sources)),
       state_dir_(std::move(state_dir)),
-      publisher_(loop, user, [this] { reload(); }) {}
+      publisher_(
+          loop, user, [this] { reload(); }, [this](auto requests) { on_requests(std::move(requests)); }) {}
 
 Status Helper::start() {
   MESH_TRY(config, cli::load_config(sources_));
@@ -44,9 +46,7 @@ void Helper::reload() {
 
 void Helper::configure(const model::Config& config) {
   config_failure_.clear();
-  declared_.clear();
-  for (const model::ServiceDefinition& service : config.services)
-    if (!service.netns.empty()) declared_.push_back(agent::containers::declared_container(service));
+  declared_.configure(config.services);
   const std::set<std::string> paths(config.container_engines.begin(), config.container_engines.end());
   std::erase_if(engines_, [&](const auto& entry) { return !paths.contains(entry.first); });
   for (const std::string& path : paths)
@@ -56,6 +56,31 @@ void Helper::configure(const model::Config& config) {
     config_failure_ = fmt::format("only {} container_engines are supported", model::kContainerEnginesMax);
   if (engines_.empty()) starts_.reset();
   if (!engines_.empty() && starts_ == nullptr) watch_starts();
+  if (!config.sidecars_enabled) {
+    nomad_.reset();
+  } else if (const Status opened = open_nomad(config.run_dir); !opened.ok()) {
+    config_failure_ = "cannot accept Nomad's allocations: " + opened.error().message;
+  }
+}
+
+Status Helper::open_nomad(const std::string& run_dir) {
+  if (nomad_ != nullptr) return {};
+  auto nomad = std::make_unique<Nomad>(context_, state_dir_, requests_, [this] { reconcile(); });
+  MESH_TRY_STATUS(nomad->open(agent::containers::nomad_socket_path(run_dir)));
+  nomad_ = std::move(nomad);
+  return {};
+}
+
+// The requests outlast their agent, so that connections wait in the listeners while it restarts.
+void Helper::on_requests(agent::containers::SidecarRequests requests) {
+  if (requests_ == requests) return;
+  requests_ = std::move(requests);
+  requests_timer_.start_at(next_requests_);
+}
+
+void Helper::apply_requests() {
+  reconcile();
+  next_requests_ = mono_now() + kSidecarRequestIntervalMin;
 }
 
 void Helper::watch_starts() {
@@ -69,102 +94,114 @@ void Helper::watch_starts() {
     LOG_WARN("containers will be attached only after they have started", {"error", opened.error()});
 }
 
-// Oldest first.
-std::vector<const Engine::Entry*> Helper::labelled() const {
-  std::vector<const Engine::Entry*> entries;
-  for (const auto& [path, engine] : engines_)
-    for (const auto& [id, entry] : engine.containers()) entries.push_back(&entry);
-  std::ranges::stable_sort(entries, {}, &Engine::Entry::created);
-  return entries;
+std::vector<Runtime*> Helper::runtimes() {
+  std::vector<Runtime*> all{&declared_};
+  for (auto& [path, engine] : engines_) all.push_back(&engine);
+  if (nomad_ != nullptr) all.push_back(nomad_.get());
+  return all;
 }
 
 void Helper::reconcile() {
-  agent::containers::State state;
-  std::vector<Outsider> outsiders;
-  for (const auto& [path, engine] : engines_) {
-    // An incomplete list would make the agent deregister running containers.
-    if (awaits_engines_ && !engine.settled() && !engine.known_empty()) return;
-    if (engine.settled()) state.engines[path] = engine.failure();
-    for (const auto& [id, outsider] : engine.unlabelled()) outsiders.push_back(outsider);
-  }
+  const std::vector<Runtime*> all = runtimes();
+  // An incomplete list would make the agent deregister running containers.
+  if (awaits_engines_ && !std::ranges::all_of(all, &Runtime::complete)) return;
   awaits_engines_ = false;
+  Inventory inventory;
+  for (Runtime* runtime : all) runtime->collect(inventory);
+  agent::containers::State& state = inventory.state;
   state.config_failure = config_failure_;
-  attach_all(state, outsiders);
-  guard_all(outsiders, state);
+  attach_all(inventory);
+  guard_all(inventory.outsiders, state);
+  for (Runtime* runtime : all) runtime->on_attached(state);
   std::map<std::uint64_t, int> descriptors;
-  for (const auto& [inode, attachment] : attachments_)
+  for (const auto& [key, attachment] : attachments_)
     for (const auto& [id, descriptor] : attachment->descriptors()) descriptors[id] = descriptor.get();
   for (const auto& [inode, guard] : guards_)
     if (guard.link.ok()) descriptors[guard.id] = guard.link->get();
   publisher_.publish(state, std::move(descriptors));
   log_changes(state);
   // No event reports that a namespace was created or deleted.
-  if (!state.containers.empty()) poll_timer_.start_after(seconds(1));
+  if (inventory.poll || !inventory.workloads.empty()) poll_timer_.start_after(seconds(1));
 }
 
-// In order of precedence for a shared namespace: declarations, then the oldest container.
-void Helper::attach_all(agent::containers::State& state, std::vector<Outsider>& outsiders) {
+// In order of precedence for a shared namespace: declarations, the oldest container, then sidecars.
+void Helper::attach_all(Inventory& inventory) {
   Attachments previous = std::exchange(attachments_, {});
-  state.containers = declared_;
-  for (Container& container : state.containers) {
-    if (const auto done = attach(container, previous); !done.ok()) container.failure = done.error().message;
-    container.host_resolvers = true;
-  }
-  for (const Engine::Entry* entry : labelled()) {
-    Container& container = state.containers.emplace_back(entry->container);
+  std::vector<Workload*> ordered;
+  for (Workload& workload : inventory.workloads) ordered.push_back(&workload);
+  std::ranges::stable_sort(ordered, {}, &Workload::created);
+  for (Workload* workload : ordered) {
+    auto& list = workload->container.sidecar ? inventory.state.sidecars : inventory.state.containers;
+    Container& container = list.emplace_back(std::move(workload->container));
     if (container.failure.empty() && !container.service.netns.empty()) {
       const auto done = attach(container, previous);
       if (!done.ok()) container.failure = done.error().message;
       // DNS must not become a way out of an internal network.
-      container.host_resolvers = done.ok() && (*done)->has_default_route();
+      container.host_resolvers = workload->always_resolves || (done.ok() && (*done)->has_default_route());
     }
     if (!container.failure.empty())
-      outsiders.push_back(entry->outsider);
-    else if (entry->health)
-      agent::containers::add_engine_check(container.service, *entry->health);
+      inventory.outsiders.push_back(workload->outsider);
+    else if (workload->health)
+      agent::containers::add_engine_check(container.service, *workload->health);
   }
 }
 
 Result<const Attachment*> Helper::attach(Container& container, Attachments& previous) {
   MESH_TRY(target, Namespace::open(container.service.netns));
-  const ino_t inode = target.inode;
-  if (const auto other = attachments_.find(inode); other != attachments_.end())
-    return error(Code::Conflict, "it shares the network of {}, so it calls as {}",
-                 other->second->attached().name, other->second->attached().service.name);
+  const Attachments::key_type key{target.inode, container.sidecar ? container.service.id : ""};
+  const Attachment* other = attachment_in(key.first);
+  if (other != nullptr && (!container.sidecar || !other->attached().sidecar || attachments_.contains(key)))
+    return error(Code::Conflict, "it shares the network of {}, so it calls as {}", other->attached().name,
+                 other->attached().service.name);
   if (attachments_.size() >= agent::containers::kContainersMax)
     return error(Code::Overloaded, "this host has reached the limit of {} namespaces", attachments_.size());
-  std::unique_ptr<Attachment> attachment = std::move(previous[inode]);
+  std::unique_ptr<Attachment> attachment = std::move(previous[key]);
   if (attachment == nullptr || attachment->broken() || !attachment->matches(container)) {
+    // A sidecar keeps its unchanged listeners when Nomad updates the registration.
+    std::unique_ptr<Attachment> early = container.sidecar ? std::move(attachment) : take_early(key.first);
     attachment = std::make_unique<Attachment>(context_, std::move(target), container);
-    MESH_TRY_STATUS(attachment->open(take_early(inode)));
+    MESH_TRY_STATUS(attachment->open(std::move(early)));
   }
   container = attachment->attached();
-  return attachments_.emplace(inode, std::move(attachment)).first->second.get();
+  return attachments_.emplace(key, std::move(attachment)).first->second.get();
 }
 
-void Helper::guard_all(const std::vector<Outsider>& outsiders, agent::containers::State& state) {
+const Attachment* Helper::attachment_in(ino_t inode) const {
+  const auto first = attachments_.lower_bound({inode, ""});
+  return first != attachments_.end() && first->first.first == inode ? first->second.get() : nullptr;
+}
+
+void Helper::guard_all(std::vector<Outsider>& outsiders, agent::containers::State& state) {
   Guards previous = std::exchange(guards_, {});
   std::set<std::string> exempt;  // the containers of a pod share a path
   for (const Outsider& outsider : outsiders)
     if (outsider.exempt) exempt.insert(outsider.netns);
+  // A namespace has one guard. Closing ports takes precedence, and has no exemptions.
+  std::ranges::stable_partition(outsiders, [](const Outsider& one) { return one.open_ports.has_value(); });
   for (const Outsider& outsider : outsiders) {
-    const auto target = Namespace::open(outsider.netns);
+    auto target = Namespace::open(outsider.netns);
+    if (!target.ok() && outsider.open_ports) state.unguarded[outsider.name] = target.error().message;
     if (!target.ok()) continue;
     const ino_t inode = target->inode;
     (void)take_early(inode);
-    if (exempt.contains(outsider.netns) || inode == context_.host.inode || attachments_.contains(inode) ||
-        guards_.contains(inode))
+    const Attachment* attached = attachment_in(inode);
+    const bool needless =
+        exempt.contains(outsider.netns) || (attached != nullptr && !attached->attached().sidecar);
+    if ((needless && !outsider.open_ports) || inode == context_.host.inode || guards_.contains(inode))
       continue;
     if (guards_.size() >= agent::containers::kContainersMax) {
       state.unguarded[outsider.name] =
           fmt::format("this host has reached the limit of {} guards", guards_.size());
       continue;
     }
-    if (auto kept = previous.extract(inode); kept && kept.mapped().path == outsider.netns)
+    auto kept = previous.extract(inode);
+    if (kept && kept.mapped().path == outsider.netns && kept.mapped().open_ports == outsider.open_ports) {
       guards_.insert(std::move(kept));
-    else
-      guards_.emplace(inode,
-                      Guard{outsider.netns, ++context_.last_id, steer::steer_namespace(target->fd, -1)});
+    } else {
+      auto link = steer::guard_namespace(target->fd, outsider.open_ports);
+      guards_.emplace(inode, Guard{outsider.netns, ++context_.last_id, std::move(link), outsider.open_ports,
+                                   outsider.open_ports ? std::move(target->fd) : UniqueFd()});
+    }
     if (const Guard& guard = guards_.at(inode); guard.link.ok())
       state.guards.push_back(guard.id);
     else
@@ -178,14 +215,18 @@ std::unique_ptr<Attachment> Helper::take_early(ino_t inode) {
 
 void Helper::log_changes(const agent::containers::State& state) {
   const auto previous = std::exchange(logged_, {});
-  for (const Container& container : state.containers) {
+  const auto log_change = [&](const Container& container) {
     const std::string& failure = container.failure.empty() ? container.steering_failure : container.failure;
-    if (previous.contains(*logged_.emplace(container.name, failure).first)) continue;
+    if (previous.contains(*logged_.emplace(container.name, failure).first)) return;
     if (failure.empty())
       LOG_INFO("attached to the mesh", {"what", container.name}, {"service", container.service.name});
     else
       LOG_WARN("cannot attach to the mesh", {"what", container.name}, {"why", failure});
-  }
+  };
+  for (const Container& container : state.containers) log_change(container);
+  // A registration normally precedes its confirmation, which supplies the namespace.
+  for (const Container& sidecar : state.sidecars)
+    if (!sidecar.service.netns.empty()) log_change(sidecar);
 }
 
 }  // namespace mesh::netns

@@ -20,9 +20,10 @@ namespace {
 constexpr const char* kStateDir = "/var/lib/meshd-netns";
 
 const cli::Program& program() {
-  const cli::Flag state_dir{.name = "state-dir",
-                            .value = "DIR",
-                            .help = "the directory for image records (default: /var/lib/meshd-netns)"};
+  const cli::Flag state_dir{
+      .name = "state-dir",
+      .value = "DIR",
+      .help = "the directory for image and allocation records (default: /var/lib/meshd-netns)"};
   static const cli::Program kProgram = {
       .name = "meshd-netns",
       .summary = "connect containers and network namespaces to the mesh",
@@ -32,6 +33,7 @@ const cli::Program& program() {
           {{.path = "serve",
             .summary = "Attach namespaces and pass their sockets to the agent",
             .details = "Follows the engines in container_engines and the services that set netns.\n"
+                       "If sidecars are enabled, it also attaches the allocations that Nomad confirms.\n"
                        "Rereads the configuration when the agent starts or reloads, and on SIGHUP.\n"
                        "Requires root with CAP_SYS_ADMIN, CAP_NET_ADMIN and CAP_NET_BIND_SERVICE.",
             .flags =

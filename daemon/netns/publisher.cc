@@ -1,16 +1,40 @@
 #include "daemon/netns/publisher.h"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
 
 namespace mesh::netns {
+namespace {
 
-Publisher::Publisher(net::Loop& loop, uid_t user, UniqueFunction<void()> on_reload)
-    : loop_(loop), user_(user), on_reload_(std::move(on_reload)) {}
+using agent::containers::SidecarRequests;
+
+// The agent chooses the descriptor. Only memory files support seals, and reading one cannot block.
+Result<SidecarRequests> read_sidecar_requests(const UniqueFd& file) {
+  constexpr std::size_t kBytesMax = agent::containers::kSidecarRequestBytesMax;
+  struct stat status{};
+  if (fcntl(file.get(), F_GET_SEALS) < 0 || fstat(file.get(), &status) != 0 ||
+      static_cast<std::size_t>(status.st_size) > kBytesMax)
+    return error(Code::Invalid, "expected a memory file of at most {} bytes", kBytesMax);
+  Bytes bytes(static_cast<std::size_t>(status.st_size), '\0');
+  if (pread(file.get(), bytes.data(), bytes.size(), 0) != status.st_size)
+    return error(Code::Corrupt, "the memory file is truncated");
+  MESH_TRY(requests, decode<SidecarRequests>(bytes, {.size_max = kBytesMax, .memory_max = 16 * kBytesMax}));
+  if (requests.sidecars.size() > agent::containers::kSidecarRequestsMax)
+    return error(Code::Overloaded, "there are more than {} requests", agent::containers::kSidecarRequestsMax);
+  return requests;
+}
+
+}  // namespace
+
+Publisher::Publisher(net::Loop& loop, uid_t user, UniqueFunction<void()> on_reload,
+                     UniqueFunction<void(SidecarRequests)> on_requests)
+    : loop_(loop), user_(user), on_reload_(std::move(on_reload)), on_requests_(std::move(on_requests)) {}
 
 Status Publisher::listen(const std::string& path) {
   if (net::PacketSocket::connect(path).ok())
@@ -44,6 +68,10 @@ void Publisher::on_readable(std::list<Client>::iterator client) {
   const auto packet = client->socket.receive();
   if (!packet.ok()) {
     clients_.erase(client);
+  } else if (packet->has_value() && (*packet)->attachment) {
+    auto requests = read_sidecar_requests((*packet)->attachment);
+    if (!requests.ok()) LOG_WARN("rejected the agent's sidecar requests", {"error", requests.error()});
+    on_requests_(requests.ok() ? std::move(*requests) : SidecarRequests());
   } else if (packet->has_value()) {
     client->up_to_date = false;
     request_reload();

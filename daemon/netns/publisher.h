@@ -21,7 +21,9 @@ inline constexpr Duration kNetnsReloadIntervalMin = milliseconds(250);
 class Publisher {
  public:
   // on_reload runs when an agent connects or has reloaded its configuration. Rapid requests share one run.
-  Publisher(net::Loop& loop, uid_t user, UniqueFunction<void()> on_reload);
+  // on_requests runs when an agent has sent sidecar requests. An invalid list counts as empty.
+  Publisher(net::Loop& loop, uid_t user, UniqueFunction<void()> on_reload,
+            UniqueFunction<void(agent::containers::SidecarRequests)> on_requests);
 
   [[nodiscard]] Status listen(const std::string& path);
   // The descriptors must stay open until the next call.
@@ -45,6 +47,7 @@ class Publisher {
   net::Loop& loop_;
   uid_t user_;
   UniqueFunction<void()> on_reload_;
+  UniqueFunction<void(agent::containers::SidecarRequests)> on_requests_;
   UniqueFd listener_;
   std::unique_ptr<net::Readable> connections_;
   std::list<Client> clients_;

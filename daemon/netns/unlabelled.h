@@ -9,17 +9,9 @@
 #include <vector>
 
 #include "daemon/netns/engine_client.h"
+#include "daemon/netns/runtime.h"
 
 namespace mesh::netns {
-
-// A container outside the mesh.
-struct Outsider {
-  std::string name;
-  std::string netns;    // empty if it has none
-  bool exempt = false;  // it is labelled mesh.guard=false
-
-  [[nodiscard]] static Outsider of(const JsonValue& details);
-};
 
 class UnlabelledContainers {
  public:

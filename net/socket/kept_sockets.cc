@@ -1,6 +1,7 @@
 #include "net/socket/kept_sockets.h"
 
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -31,10 +32,10 @@ std::atomic<std::uint64_t> changes{0};
 
 constexpr std::uint16_t kChosenPortMin = 32768;  // Linux gives these to who asks for any port
 
-int option(int descriptor, int name) {
+int option(int descriptor, int name, int level = SOL_SOCKET) {
   int value = 0;
   socklen_t size = sizeof value;
-  return getsockopt(descriptor, SOL_SOCKET, name, &value, &size) == 0 ? value : -1;
+  return getsockopt(descriptor, level, name, &value, &size) == 0 ? value : -1;
 }
 
 bool is_bound(int descriptor) {
@@ -42,6 +43,7 @@ bool is_bound(int descriptor) {
   // Apart from the raw socket for DNS responses, only listeners in other network namespaces are bound to a device.
   // A successor gets those from meshd-netns, and must not mistake one for a host socket with the same address.
   if (type != SOCK_RAW && option(descriptor, SO_BINDTOIFINDEX) > 0) return false;
+  if (option(descriptor, IP_MINTTL, IPPROTO_IP) > 0) return false;  // so is a sidecar's port, which has no device
   if (type == SOCK_STREAM) return option(descriptor, SO_ACCEPTCONN) == 1;
   if (type != SOCK_DGRAM && type != SOCK_RAW) return false;
   sockaddr_storage peer{};

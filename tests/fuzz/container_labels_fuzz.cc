@@ -2,13 +2,34 @@
 #include <cstdint>
 #include <string_view>
 
+#include "agent/containers/allocation.h"
 #include "agent/containers/labels.h"
 #include "base/check.h"
 
 using namespace mesh;
 
+// The input as a confirmation, and as the agent's requests.
+static void fuzz_nomad_input(std::string_view text) {
+  using namespace agent::containers;
+  Allocation allocation;
+  if (const auto confirmation = parse_confirmation(text); confirmation.ok()) {
+    CHECK(confirmation->allocation.find('/') == std::string::npos);
+    CHECK(add_confirmation(*confirmation, allocation).ok());
+  }
+  const auto requests = decode<SidecarRequests>(text);
+  if (!requests.ok()) return;
+  SidecarAdmission admission;
+  for (const SidecarRequest& request : requests->sidecars) {
+    allocation.services[request.id] = request.service;
+    const Container container = admission.admit(request, &allocation);
+    if (container.failure.empty()) (void)model::instance_of(container.service, model::NodeId());
+  }
+}
+
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-  const auto details = parse_json(std::string_view(reinterpret_cast<const char*>(data), size));
+  const std::string_view text(reinterpret_cast<const char*>(data), size);
+  fuzz_nomad_input(text);
+  const auto details = parse_json(text);
   if (!details.ok()) return 0;
   auto container = agent::containers::labelled_container(*details, {}, "0::/a/0123456789abcdef/b\n");
   (void)agent::containers::announced_service(agent::containers::json_at(*details, {"Config", "Labels"}));

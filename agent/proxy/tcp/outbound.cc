@@ -195,6 +195,7 @@ const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) {
   if (dialled.is_unix()) return nullptr;
   net::Address mesh = dialled.address();
   if (const Route* route = find_route(*snapshot_, mesh); route != nullptr) return route;
+  if (const Route* route = bind_ && bind_->any_port ? find_main_route(*snapshot_, mesh.ip) : nullptr) return route;
   if (const auto before = net::original_destination(client_->descriptor())) {
     dialled = *before;
     mesh = redirected_address(*snapshot_, *before);

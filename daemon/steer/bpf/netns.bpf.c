@@ -12,6 +12,7 @@
 #define MESH_NETMASK 0xffc00000u  // /10
 #define MESH_DNS 0x7f800035u      // 127.128.0.53
 #define FAMILY_IPV4 2
+#define LOOPBACK_OCTET 127
 
 struct {
   __uint(type, BPF_MAP_TYPE_SOCKMAP);
@@ -20,9 +21,33 @@ struct {
   __type(value, __u64);
 } listener SEC(".maps");
 
+// If it contains port 0, all ports that it does not contain are closed to other namespaces.
+struct {
+  __uint(type, BPF_MAP_TYPE_HASH);
+  __uint(max_entries, 256);
+  __uint(map_flags, BPF_F_NO_PREALLOC);
+  __type(key, __u32);
+  __type(value, __u32);
+} open_ports SEC(".maps");
+
+// A connection within the namespace goes to a loopback address or comes from the address that it calls. The
+// kernel discards IPv4 packets from outside that look like this, and a forged IPv6 source gets no response.
+static __always_inline int is_internal(const volatile struct bpf_sk_lookup* packet) {
+  if (packet->family == FAMILY_IPV4)
+    return bpf_ntohl(packet->local_ip4) >> 24 == LOOPBACK_OCTET || packet->local_ip4 == packet->remote_ip4;
+  return ((packet->local_ip6[0] ^ packet->remote_ip6[0]) | (packet->local_ip6[1] ^ packet->remote_ip6[1]) |
+          (packet->local_ip6[2] ^ packet->remote_ip6[2]) | (packet->local_ip6[3] ^ packet->remote_ip6[3])) ==
+         0;
+}
+
 SEC("sk_lookup")
 int steer_netns(struct bpf_sk_lookup* packet) {
-  if (packet->family != FAMILY_IPV4 || packet->protocol != IPPROTO_TCP) return SK_PASS;
+  if (packet->protocol != IPPROTO_TCP) return SK_PASS;
+  if (!is_internal(packet)) {
+    if (!lookup32(&open_ports, 0)) return SK_PASS;
+    return lookup32(&open_ports, packet->local_port) ? SK_PASS : SK_DROP;
+  }
+  if (packet->family != FAMILY_IPV4) return SK_PASS;
   const __u32 address = bpf_ntohl(packet->local_ip4);
   if ((address & MESH_NETMASK) != MESH_NETWORK) return SK_PASS;
   if (address == MESH_DNS && packet->local_port == 53) return SK_PASS;  // has an ordinary listener

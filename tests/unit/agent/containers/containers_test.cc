@@ -1,3 +1,4 @@
+#include "agent/containers/allocation.h"
 #include "agent/containers/labels.h"
 #include "agent/containers/registrations.h"
 #include "agent/state/local_config.h"
@@ -124,6 +125,70 @@ TEST_CASE("container registrations survive a reload and leave other services alo
   EXPECT(registrations.apply({web}, {}, local, allow).contains("web"));
   EXPECT(registrations.apply({}, {}, local, allow).empty());
   EXPECT(local.services().contains("web"));
+}
+
+const std::string kAllocationId = "01234567-89ab-cdef-0123-456789abcdef";
+
+std::string nomad_id(const std::string& service) {
+  return "_nomad-task-" + kAllocationId + "-group-g-" + service + "-80";
+}
+
+Result<Confirmation> bootstrap(const std::string& service, const std::string& id,
+                               const std::string& allocation = kAllocationId) {
+  return parse_confirmation(
+      fmt::format(R"({{"Allocation":"{}","Group":"g","Service":"{}","ProxyID":"{}-sidecar-proxy"}})",
+                  allocation, service, id));
+}
+
+SidecarRequest sidecar(const std::string& service, std::uint16_t port, const std::string& upstream) {
+  SidecarRequest request;
+  request.id = nomad_id(service);
+  request.service = service;
+  request.local_port = 80;
+  request.bind_port = port;
+  request.upstreams.push_back({.name = "db", .bind = upstream});
+  return request;
+}
+
+TEST_CASE("a confirmation binds an ID to one allocation and one service") {
+  EXPECT_FALSE(bootstrap("db", nomad_id("web")).ok());
+  EXPECT_FALSE(bootstrap("web", nomad_id("web"), "f1234567-89ab-cdef-0123-456789abcdef").ok());
+  EXPECT_FALSE(bootstrap("web", "_nomad-task-../x-group-g-web-80", "../x").ok());
+  for (const char* rest :
+       {"", R"(,"Netns":"a")", R"(,"Netns":"/a","OpenPorts":[0])", R"(,"Netns":"/a","OpenPorts":[65536])"})
+    EXPECT_FALSE(parse_confirmation(R"({"Allocation":")" + kAllocationId + "\"" + rest + "}").ok());
+  Allocation allocation;
+  EXPECT(add_confirmation(*bootstrap("web-api", nomad_id("web-api")), allocation).ok());
+  EXPECT(add_confirmation(*bootstrap("web-api", nomad_id("web-api")), allocation).ok());
+  EXPECT_FALSE(add_confirmation(*bootstrap("web", nomad_id("web-api")), allocation).ok());
+}
+
+TEST_CASE("only confirmed sidecars with separate listeners are admitted") {
+  Allocation allocation;
+  allocation.netns = "/run/netns/a";
+  for (const char* name : {"web", "api"})
+    REQUIRE(add_confirmation(*bootstrap(name, nomad_id(name)), allocation).ok());
+  SidecarAdmission admission;
+  const SidecarRequest web = sidecar("web", 21000, "127.0.0.1:5432");
+  const SidecarRequest api = sidecar("api", 21001, "127.0.0.2:5432");
+  EXPECT_EQ(admission.admit(web, nullptr).service.netns, "");
+  EXPECT_EQ(admission.admit(web, &allocation).service.netns, "/run/netns/a");
+  std::vector<SidecarRequest> rejected(4, api);
+  rejected[0].service = "db";
+  rejected[1].transparent = true;
+  rejected[2].exposed_ports = {5432};
+  rejected[3].local_address = "10.0.0.1";
+  for (const char* bind : {"127.0.0.1:5432", "127.0.0.1:21000", "0.0.0.0:1", "/run/db"})
+    rejected.push_back(sidecar("api", 21001, bind));
+  rejected.push_back(sidecar("api", 80, ""));
+  rejected.push_back(sidecar("db", 21002, ""));
+  for (const SidecarRequest& request : rejected) {
+    CAPTURE(to_json(request));
+    const Container container = admission.admit(request, &allocation);
+    EXPECT_FALSE(container.failure.empty());
+    EXPECT_EQ(container.service.netns, "");
+  }
+  EXPECT_EQ(admission.admit(api, &allocation).failure, "");
 }
 
 }  // namespace mesh::agent::containers::containers_test
