@@ -165,7 +165,13 @@ void Agent::register_service(const AgentControl::ServiceRegistration& registrati
 }
 
 void Agent::deregister_service(const std::string& service_id, AgentControl::Done done) {
-  registered(local_.remove_service(service_id), std::move(done));
+  const LocalService* service = local_.services().find(service_id);
+  if (service == nullptr || !service->direct || !service->in_allocation())
+    return registered(local_.remove_service(service_id), std::move(done));
+  Status drained = local_.drain_service(service_id);
+  if (drained.ok()) drain_deadlines_[service_id] = loop_.now() + kAllocationDrainMax;
+  listener_timer_.start_after(Duration{});
+  registered(std::move(drained), std::move(done));
 }
 
 void Agent::register_check(const model::CheckDefinition& definition, AgentControl::Done done) {
@@ -301,10 +307,26 @@ void Agent::report_listeners(ListenerPlace place, ListenerStates states) {
 }
 
 void Agent::follow_listeners() {
-  if (loop_.now() < listener_grace_end_) listener_timer_.start_at(listener_grace_end_);
-  if (!follow_aliases()) return;
+  const bool ended = end_drains();
+  MonoTime next = loop_.now() < listener_grace_end_ ? listener_grace_end_ : kNever;
+  for (const auto& [id, deadline] : drain_deadlines_) next = std::min(next, deadline);
+  listener_timer_.start_at(next);
+  if (!follow_aliases() && !ended) return;
   if (store_) store_->status_changed(local_);
   local_state_changed();
+}
+
+// Removes the draining services whose allocation has stopped or whose time is up. True if there was one.
+bool Agent::end_drains() {
+  const std::uint64_t revision = local_.revision();
+  std::erase_if(drain_deadlines_, [this](const auto& entry) {
+    const LocalService* service = local_.services().find(entry.first);
+    if (service == nullptr || !service->draining) return true;  // registered again
+    if (loop_.now() < entry.second && sidecar_health_.problem(*service, false).empty()) return false;
+    (void)local_.remove_service(entry.first);
+    return true;
+  });
+  return local_.revision() != revision;
 }
 
 void Agent::check_expired(const model::CheckDefinition& check) {

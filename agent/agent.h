@@ -12,6 +12,7 @@
 
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -134,6 +135,7 @@ class Agent {
   bool follow_aliases();
   [[nodiscard]] std::string sidecar_problem(const LocalCheck& alias) const;
   void follow_listeners();
+  bool end_drains();
   bool follow_withdrawals();
   [[nodiscard]] WallTime servers_now() const;
   void check_expired(const model::CheckDefinition& check);
@@ -181,6 +183,7 @@ class Agent {
   net::Timer status_timer_;
   SidecarHealth sidecar_health_;
   MonoTime listener_grace_end_{};
+  std::map<std::string, MonoTime, model::NameLess> drain_deadlines_;  // by service ID
   net::Timer listener_timer_;
 };
 

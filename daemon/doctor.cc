@@ -80,7 +80,7 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
   const auto own = net::IpAddress::parse(from.view.local.node().address);
   if (!own.ok() || own->is_loopback()) return;
   for (const auto& [id, service] : from.view.local.services()) {
-    if (!dialled(from.config, service.instance)) continue;
+    if (service.in_allocation() || !dialled(from.config, service.instance)) continue;
     for (const model::ServicePort& port : service.instance.ports)
       to.exposures.push_back({.id = id, .where = {*own, port.port}, .exposure = service.instance.exposure,
                               .unguarded = why_unguarded(*from.mesh->steering(), port.port, service.instance.exposure)});

@@ -14,6 +14,8 @@ namespace mesh::agent {
 
 // After a restart, a sidecar that was healthy stays so for this long without a report.
 inline constexpr Duration kListenerReportGrace = seconds(15);
+// How long a deregistered allocation that is still running keeps its listeners and identity.
+inline constexpr Duration kAllocationDrainMax = minutes(10);
 
 // The proxy opens the listeners on the host, and meshd-netns those in an allocation.
 enum class ListenerPlace : std::uint8_t { Host, Allocation };

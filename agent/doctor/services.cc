@@ -84,6 +84,9 @@ Findings health_findings(const LocalState& local) {
       out.push_back(warning(place, "in maintenance mode, so it receives no traffic",
                             fmt::format("end maintenance with PUT /v1/agent/{}?enable=false",
                                         service.empty() ? "maintenance" : "service/maintenance/" + service)));
+    else if (check.row.type == "alias" && local.sidecar_parent(service) != nullptr)
+      out.push_back(warning(place, "the sidecar is critical: " + check.row.output,
+                            "fix that cause; clients of the direct port avoid the instance until then"));
     else
       out.push_back(warning(
           place, fmt::format("the {} check {} is critical", check.row.type, id),

@@ -48,7 +48,7 @@ Status LocalState::put_sidecar(const model::ServiceDefinition& definition, const
   const std::string& id = definition.id.empty() ? definition.name : definition.id;
   const LocalService* old = before.services_.find(id);
   const bool served = serves_sidecar(definition);
-  if (old != nullptr && old->direct && !served) remove_checks_of(old->sidecar->id, {});
+  if (old != nullptr && old->lists_sidecar() && !served) remove_checks_of(old->sidecar->id, {});
   auto sidecar = model::sidecar_of(definition);
   if (!sidecar) return {};
   MESH_TRY_STATUS(check_row_size(*sidecar));
@@ -103,12 +103,14 @@ Status LocalState::set_sidecar(std::string_view service_id, model::ServiceInstan
 
 const LocalService* LocalState::sidecar_parent(std::string_view id) const {
   const LocalService* parent = services_.find(id.substr(0, id.rfind("-sidecar-proxy")));
-  const bool found = parent != nullptr && parent->sidecar && model::same_name(parent->sidecar->id, id);
+  const bool found = parent != nullptr && parent->sidecar && !parent->sidecar_draining &&
+                     model::same_name(parent->sidecar->id, id);
   return found && !services_.contains(id) ? parent : nullptr;
 }
 
 const model::ServiceInstance* LocalState::find_instance(std::string_view id) const {
-  if (const LocalService* service = services_.find(id)) return &service->instance;
+  if (const LocalService* service = services_.find(id))
+    return service->draining ? nullptr : &service->instance;
   const LocalService* parent = sidecar_parent(id);
   return parent != nullptr && parent->direct ? parent->sidecar.get() : nullptr;
 }

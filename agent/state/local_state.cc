@@ -143,19 +143,32 @@ Status LocalState::remove_service(std::string_view id) {
   if (const LocalService* parent = sidecar_parent(id)) {
     LocalService service = *parent;
     remove_checks_of(id, {});
-    service.sidecar.reset();
-    service.direct.reset();
-    service.sidecar_use = SidecarUse::Stored;
+    service.sidecar_draining = service.direct && service.in_allocation();
+    if (!service.sidecar_draining) {
+      service.sidecar.reset();
+      service.direct.reset();
+      service.sidecar_use = SidecarUse::Stored;
+    }
     services_.set(service.instance.id, service);
     ++revision_;
     return {};
   }
   const LocalService* service = services_.find(id);
   if (service == nullptr) return no_such("service", id);
-  if (service->direct) remove_checks_of(service->sidecar->id, {});
+  if (service->lists_sidecar()) remove_checks_of(service->sidecar->id, {});
   remove_checks_of(id, {});
   services_.erase(id);
   ++revision_;
+  return {};
+}
+
+Status LocalState::drain_service(std::string_view id) {
+  const LocalService* found = services_.find(id);
+  if (found == nullptr || found->draining) return no_such("service", id);
+  LocalService service = *found;
+  MESH_TRY_STATUS(remove_service(id));
+  service.draining = service.sidecar_draining = true;
+  services_.set(service.instance.id, service);
   return {};
 }
 

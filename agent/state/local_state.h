@@ -62,12 +62,17 @@ struct LocalService {
   std::shared_ptr<const model::GatewayBackend> link{};  // set for an external instance at its gateway
   SidecarUse sidecar_use = SidecarUse::Stored;
   std::shared_ptr<const model::DirectListener> direct{};  // set unless the sidecar is only stored
+  // Nomad deregisters the sidecar and then the service before shutdown_delay begins. Both leave the catalog and
+  // the agent API, but the allocation keeps its listeners and identity.
+  bool sidecar_draining = false;
+  bool draining = false;
 
+  [[nodiscard]] bool lists_sidecar() const { return direct && !sidecar_draining; }
   // Whether it was registered as a Nomad allocation's service with a sidecar. It never listens on the host.
   [[nodiscard]] bool in_allocation() const { return in_namespace && !container; }
   // The instance with the address and main port at which this agent connects to the application.
   [[nodiscard]] model::ServiceInstance dialled() const;
-  // The sidecar as the catalog lists it. REQUIRES direct.
+  // The sidecar as the catalog lists it. REQUIRES a sidecar.
   [[nodiscard]] model::ServiceInstance sidecar_row() const;
 };
 
@@ -118,9 +123,11 @@ class LocalState {
   Status add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options);
   // With its checks. NotFound.
   Status remove_service(std::string_view id);
+  // Marks the service and its sidecar as draining, and removes their checks. NotFound, also if it is draining.
+  Status drain_service(std::string_view id);
   // Without checks. Conflict: a service has the ID of a sidecar that would be served. REQUIRES such a service.
   Status set_sidecar(std::string_view service_id, model::ServiceInstance sidecar, SidecarUse use);
-  // A service or a served sidecar: whatever has a catalog row and can have checks. Null if there is none.
+  // A service or a served sidecar, unless it is draining: whatever has a catalog row and can have checks. Null if there is none.
   [[nodiscard]] const model::ServiceInstance* find_instance(std::string_view id) const;
   [[nodiscard]] bool has_sidecar_port_conflict() const;
   // The service whose sidecar has this ID. Null if there is none, or if a service has the ID itself.

@@ -173,10 +173,10 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
   header.saved_at = saved_at;
   writer.add(encode(header));
   for (const auto& [id, service] : local.services()) {
-    if (service.source != Source::Api) continue;
+    if (service.source != Source::Api || service.draining) continue;
     LocalRecord record;
     record.service = service.instance;
-    if (service.sidecar) record.sidecar = *service.sidecar;
+    if (service.sidecar && !service.sidecar_draining) record.sidecar = *service.sidecar;
     record.sidecar_use = static_cast<std::uint32_t>(service.sidecar_use);
     record.in_allocation = service.in_allocation();
     record.registered_at = service.registered_at;

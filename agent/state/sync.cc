@@ -81,15 +81,16 @@ class Differ {
   void compare_services() {
     for (const auto& [id, service] : local_.services()) {
       if (full()) return;
+      if (service.draining) continue;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
       model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
-      if (service.direct) {
+      if (service.lists_sidecar()) {
         const model::ServiceInstance& sidecar = *service.sidecar;
         wanted.tagged_addresses[std::string(model::kDirectAddressTag)] = {
             .address = sidecar.address.empty() ? local_.node().address : sidecar.address, .port = sidecar.port};
       }
       compare_instance(wanted, present);
-      if (!service.direct) continue;
+      if (!service.lists_sidecar()) continue;
       if (full()) return;
       compare_instance(service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
     }

@@ -6,6 +6,7 @@
 
 #include "base/text/utf8.h"
 #include "model/names.h"
+#include "model/service/sidecar.h"
 
 namespace mesh::model {
 
@@ -89,8 +90,11 @@ HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& req
   }
   for (ServiceSummary& service : catalog.services()) {
     if (!rights.shows(to_read(AclResource::Service, service.name))) continue;
+    const std::vector<InstanceView> instances = catalog.instances_of(service.name);
+    const auto is_sidecar = [](const InstanceView& view) { return is_sidecar_row(*view.instance); };
+    if (!instances.empty() && std::ranges::all_of(instances, is_sidecar)) continue;  // part of another service
     ServiceCounts row{service.name, std::move(service.tags), std::nullopt};
-    for (const InstanceView& instance : catalog.instances_of(service.name)) {
+    for (const InstanceView& instance : instances) {
       if (!rights.shows(to_read(AclResource::Node, instance.node->name))) continue;
       count_instance(row, instance.status);
       row.status = std::min(row.status.value_or(instance.status), instance.status);

@@ -275,7 +275,7 @@ struct ServiceDefinition {
 };
 
 // A row of the catalog. Invariants (instance_of makes them): id, name and weights are set; port == ports[0].port, or 0
-// and no ports; each port has a name and a mesh_port.
+// and no ports; each port has a name and a mesh_port. A sidecar's row has a port but no ports (sidecar.h).
 #define MESH_SERVICE_INSTANCE_FIELDS(F)                                                                      \
   F(1, NodeId, node_id, "NodeID", "where it runs", kHidden)                                                  \
   F(2, std::string, id, "ID", "unique on its node")                                                          \

@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "model/routing/route_chain.h"
 #include "model/routing/terminating_gateway.h"
+#include "model/service/sidecar.h"
 #include "server/peering/public_rows.h"
 #include "server/peering/site.h"
 
@@ -79,7 +80,7 @@ Projection::Rows Projection::rows_of(const model::Node& node) const {
   Rows rows;
   std::set<std::string_view, model::NameLess> exported;
   for (const model::ServiceInstance* instance : catalog_.instances_on(node.id)) {
-    if (!policy_.exports(instance->name)) continue;
+    if (!policy_.exports(instance->name) || model::is_sidecar_row(*instance)) continue;
     if (is_external(*instance) && !model::terminating_gateways_of(catalog_, instance->name).empty()) continue;
     exported.insert(instance->id);
     rows.push_back(public_row(*instance));

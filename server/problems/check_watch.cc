@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include "base/text/utf8.h"
+#include "model/names.h"
+#include "model/service/sidecar.h"
 #include "server/problems/problem_text.h"
 
 namespace mesh::server {
@@ -26,6 +28,16 @@ bool is_maintenance_check(const model::Check& check) {
 bool has_usable_instance(const model::Catalog& catalog, std::string_view service) {
   return std::ranges::any_of(catalog.instances_of(service),
                              [](const auto& view) { return view.status != model::CheckStatus::Critical; });
+}
+
+// A sidecar fails along with its instance and its node, whose own checks already explain why.
+bool repeats_other_failure(const model::Catalog& catalog, const model::Check& check) {
+  const model::ServiceInstance* sidecar = catalog.instance(check.node_id.text(), check.service_id);
+  if (sidecar == nullptr || !model::is_sidecar_row(*sidecar)) return false;
+  return std::ranges::any_of(catalog.checks_on(check.node_id.text()), [sidecar](const model::Check* other) {
+    return other->status != model::CheckStatus::Passing &&
+           (other->service_id.empty() || model::same_name(other->service_id, sidecar->proxy->service_id));
+  });
 }
 
 std::string check_subject(const model::Check& check, std::string_view node) {
@@ -97,6 +109,7 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
       const model::Node* node = catalog.node(check->node_id.text());
       const std::pair key{check->node_id.text(), check->check_id};
       if (node == nullptr || (failing_.size() >= kFailingChecksMax && !failing_.contains(key))) continue;
+      if (repeats_other_failure(catalog, *check)) continue;
       const auto [at, added] = failing_.try_emplace(key);
       Failing& failing = at->second;
       if (added) failing.since = now;
@@ -115,7 +128,7 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
       add_name(failing.services, check->service_name);
       if (!check->service_id.empty()) continue;
       for (const model::ServiceInstance* instance : catalog.instances_on(key.first))
-        add_name(failing.services, instance->name);
+        if (!model::is_sidecar_row(*instance)) add_name(failing.services, instance->name);
     }
   }
 }

@@ -76,10 +76,10 @@ void write_unknown_service(JsonWriter& out) { out.raw(R"({"AggregatedStatus":"cr
 
 void handlers::agent_health_by_id(std::unique_ptr<Call> call) {
   const AgentView& view = call->view();
-  const LocalService* found = view.local.services().find(call->argument(0));
+  const model::ServiceInstance* found = view.local.find_instance(call->argument(0));
   if (found == nullptr) return answer(*call, 404, fmt::format("ServiceId {} not found", call->argument(0)), write_unknown_service);
-  if (!call->permits(to_read(model::AclResource::Service, found->instance.name))) return;
-  const LocalHealth health = health_of(view.local, found->instance);
+  if (!call->permits(to_read(model::AclResource::Service, found->name))) return;
+  const LocalHealth health = health_of(view.local, *found);
   answer(*call, http_status_of(health), word_of(health), [&](JsonWriter& out) { write_health(out, view, health); });
 }
 
@@ -87,9 +87,12 @@ void handlers::agent_health_by_name(std::unique_ptr<Call> call) {
   const AgentView& view = call->view();
   if (!call->permits(to_read(model::AclResource::Service, call->argument(0)))) return;
   std::vector<LocalHealth> all;
-  for (const auto& [id, service] : view.local.services())
-    if (model::same_name(service.instance.name, call->argument(0)))
+  for (const auto& [id, service] : view.local.services()) {
+    if (!service.draining && model::same_name(service.instance.name, call->argument(0)))
       all.push_back(health_of(view.local, service.instance));
+    if (service.lists_sidecar() && model::same_name(service.sidecar->name, call->argument(0)))
+      all.push_back(health_of(view.local, *service.sidecar));
+  }
   if (all.empty())
     return answer(*call, 404, fmt::format("ServiceName {} Not Found", call->argument(0)), [](JsonWriter& out) { out.raw("[]"); });
   const auto worse = [](const LocalHealth& a, const LocalHealth& b) {

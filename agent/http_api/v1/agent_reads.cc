@@ -14,6 +14,9 @@
 namespace mesh::agent {
 namespace {
 
+constexpr std::int64_t kConsulGrpcPort = 8502;
+constexpr std::int64_t kConsulGrpcTlsPort = 8503;
+
 bool is_server(const AgentView& view) {
   const model::NodeId& id = view.local.node().id;
   return view.catalog.server_on(id) != nullptr ||
@@ -55,8 +58,12 @@ void write_debug_config(JsonWriter& out, const AgentView& view, const Member& ow
   const model::Node& node = view.local.node();
   const std::string& bind = listening.bind.empty() ? node.address : listening.bind;
   out.begin_object();
-  write_bool(out, "ConnectEnabled", false);  // so that Nomad places no Envoy here
-  for (const char* unused : {"GRPCPort", "GRPCTLSPort", "SerfPortWAN"}) write_number(out, unused, -1);
+  // Nomad places Connect jobs where it finds a gRPC port. Only Envoy would connect to it, so nothing listens there.
+  const bool sidecars = view.local.sidecars_enabled();
+  write_bool(out, "ConnectEnabled", sidecars);
+  write_number(out, "GRPCPort", sidecars ? kConsulGrpcPort : -1);
+  write_number(out, "GRPCTLSPort", sidecars ? kConsulGrpcTlsPort : -1);
+  write_number(out, "SerfPortWAN", -1);
   write_text(out, "Datacenter", view.datacenter);
   write_text(out, "NodeName", node.name);
   write_text(out, "NodeID", node.id);
@@ -180,11 +187,11 @@ Status handlers::agent_services(Reading& reading) {
   JsonWriter& out = reading.json();
   out.begin_object();
   for (const auto& [id, service] : reading.view().local.services()) {
-    if (!reading.shows(service.instance)) continue;
+    if (service.draining || !reading.shows(service.instance)) continue;
     selection.write(out, id, [&, &row = service.instance](JsonWriter& json) {
       write_local_service(json, row, reading.view().datacenter);
     });
-    if (!service.sidecar || reading.view().local.services().contains(service.sidecar->id)) continue;
+    if (!service.sidecar || reading.view().local.sidecar_parent(service.sidecar->id) == nullptr) continue;
     selection.write(out, service.sidecar->id, [&, &row = *service.sidecar](JsonWriter& json) {
       write_local_service(json, row, reading.view().datacenter);
     });
@@ -196,7 +203,7 @@ Status handlers::agent_services(Reading& reading) {
 Status handlers::agent_service(Reading& reading) {
   const LocalService* parent = reading.view().local.sidecar_parent(reading.argument(0));
   const auto found = parent != nullptr ? parent : reading.view().local.services().find(reading.argument(0));
-  if (found == nullptr) return error(Code::NotFound, "unknown service ID: {}", reading.argument(0));
+  if (found == nullptr || found->draining) return error(Code::NotFound, "unknown service ID: {}", reading.argument(0));
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, found->instance.name)));
   const model::ServiceInstance& instance = parent != nullptr ? *parent->sidecar : found->instance;
   if (!reading.other_than(to_json(instance) + instance.proxy->json)) return {};

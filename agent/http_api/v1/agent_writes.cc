@@ -16,6 +16,7 @@ bool may_change(Call& call, std::string_view service_id) {
   const LocalState& local = call.view().local;
   if (service_id.empty()) return call.permits(to_write(model::AclResource::Node, local.node().name));
   const LocalService* service = local.services().find(service_id);
+  if (const LocalService* parent = local.sidecar_parent(service_id); parent != nullptr && parent->direct) service = parent;  // its owner
   const model::ServiceInstance* instance = service != nullptr ? &service->instance : call.view().catalog.instance(local.node().id, service_id);
   if (instance != nullptr) return call.permits(to_write(model::AclResource::Service, instance->name));
   return call.permits({model::AclResource::Service, model::AclAccess::Write, {}, model::Need::Of::Some});
@@ -52,6 +53,15 @@ model::TopicSet missing_alias_topics(Call& call, std::span<const model::CheckDef
   return topics;
 }
 
+// An alias of the sidecar's own instance reveals nothing, and that instance is not in the catalog yet.
+std::vector<model::CheckDefinition> sidecar_checks_to_authorize(const model::ServiceDefinition& definition) {
+  auto checks = model::sidecar_checks_of(definition, {});
+  for (model::CheckDefinition& check : checks)
+    if (check.alias_node.empty() && model::same_name(check.alias_service, definition.id.empty() ? definition.name : definition.id))
+      check.alias_service.clear();
+  return checks;
+}
+
 void report(std::unique_ptr<Call> call, model::CheckStatus status) {
   if (!may_change_check(*call, call->argument(0))) return;
   AgentControl::CheckReport report{.check_id = call->argument(0),
@@ -85,21 +95,28 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   model::retain_proxy_json(call->json_body().value(), *definition, model::Owner::Agent);
   if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
-  const auto sidecar = call->rights().is_migrated() ? model::sidecar_of(*definition) : std::nullopt;
+  const bool served = call->view().local.serves_sidecar(*definition);
+  const auto sidecar = served || call->rights().is_migrated() ? model::sidecar_of(*definition) : std::nullopt;
   if (sidecar && !call->permits(to_write(model::AclResource::Service, sidecar->name))) return;
-  const auto checks = model::checks_of(*definition);
+  if (served && !may_change(*call, sidecar->id)) return;
+  auto checks = model::checks_of(*definition);
+  if (served) std::ranges::move(sidecar_checks_to_authorize(*definition), std::back_inserter(checks));
   if (auto topics = missing_alias_topics(*call, checks); !topics.empty())
     return with_topics(std::move(call), std::move(topics), &agent_service_register);
   for (const model::CheckDefinition& check : checks)
     if (!may_add_check(*call, check)) return;
-  const std::string_view warning = model::connect_warning(*definition);
+  const std::string_view warning = served ? model::sidecar_warning(*definition) : model::connect_warning(*definition);
+  // Nomad does not show the response to the job's author.
+  const bool logs_failure = call->view().local.sidecars_enabled() && !model::nomad_allocation_of(definition->id).empty();
+  const std::string nomad_id = logs_failure ? definition->id : std::string();
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
   registration.ignored_fields = unknown_fields<model::ServiceDefinition>(call->json_body().value());
   if (!registration.ignored_fields.empty())
     LOG_WARN("ignored unknown fields of a service", {"service", registration.definition.name}, {"fields", registration.ignored_fields});
   AgentControl& control = call->parts().control;
-  control.register_service(std::move(registration), [call = std::move(call), warning](const Status& registered) {
+  control.register_service(std::move(registration), [call = std::move(call), warning, nomad_id](const Status& registered) {
+    if (!registered.ok() && !nomad_id.empty()) LOG_WARN("rejected a service of a Nomad job", {"service", nomad_id}, {"why", registered.error()});
     if (!registered.ok()) return call->fail(registered.error());
     net::HttpResponse response;
     if (!warning.empty()) response.headers.add("X-Mesh-Warning", std::string(warning));

@@ -91,8 +91,7 @@ void write_local_service(JsonWriter& out, const model::ServiceInstance& instance
 }
 
 void write_local_check(JsonWriter& out, const LocalState& local, const model::Check& check) {
-  const LocalService* service = local.services().find(check.service_id);
-  write_check(out, check, local.node().name, service == nullptr ? nullptr : &service->instance);
+  write_check(out, check, local.node().name, local.find_instance(check.service_id));
 }
 
 void write_health_entry(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer) {

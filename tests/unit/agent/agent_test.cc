@@ -105,6 +105,32 @@ TEST_CASE("without a server the agent runs checks and shows what they find") {
   }));
 }
 
+TEST_CASE("an allocation's sidecar is healthy while attached, and its service drains until it is detached") {
+  net::Loop loop("test");
+  SilentChannel channel;
+  AgentOptions options = Fixture::options();
+  options.sidecars.enabled = true;
+  Agent agent(loop, channel, Rng(1), options, [](const AgentViewPtr&) {});
+  REQUIRE(agent.start({}).ok());
+  model::ServiceDefinition web;
+  web.id = "_nomad-task-0f8c1d2e-3a4b-4c5d-8e6f-708192a3b4c5-group-web-web-80";
+  web.name = "web";
+  web.port = 80;
+  web.connect.sidecar.emplace().json = fmt::format(R"({{"Check": {{"AliasService": "{}"}}}})", web.id);
+  agent.register_service({.definition = web}, [](const Status&) {});
+  const auto alias = [&] { return agent.view()->local.checks().find("service:" + web.id + "-sidecar-proxy")->row; };
+  EXPECT_EQ(alias().status, model::CheckStatus::Critical);
+  agent.report_listeners(ListenerPlace::Allocation, {{web.id, "the port is in use"}});
+  REQUIRE(net::wait_for(loop, [&] { return alias().output == "the port is in use"; }));
+  agent.report_listeners(ListenerPlace::Allocation, {{web.id, ""}});
+  REQUIRE(net::wait_for(loop, [&] { return alias().status == model::CheckStatus::Passing; }));
+  agent.deregister_service(web.id, [](const Status&) {});
+  net::settle(loop, 20);
+  EXPECT(agent.view()->local.services().contains(web.id));
+  agent.report_listeners(ListenerPlace::Allocation, {});
+  REQUIRE(net::wait_for(loop, [&] { return !agent.view()->local.services().contains(web.id); }));
+}
+
 TEST_CASE("a service whose check has been critical for too long is deregistered") {
   Fixture f;
   model::CheckDefinition check;

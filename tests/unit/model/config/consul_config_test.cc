@@ -115,7 +115,8 @@ TEST_CASE("Consul's service definitions work as they are, in one block or many")
   EXPECT_EQ(instance_of(config->services[0], {}).upstreams.at(0).bind, "127.0.0.1:9191");
   EXPECT(config->services[2].check->ttl == seconds(9));
   EXPECT_EQ(config->checks.at(0).check_id, "disk");
-  EXPECT((tells(*config, "services.connect.sidecar_service.port has") && tells(*config, "services.namespace has")));
+  EXPECT_EQ(config->services[0].connect.sidecar->port, 21000);
+  EXPECT(tells(*config, "services.namespace has"));
 }
 
 Config merged(const std::string& first, const std::string& second) {
