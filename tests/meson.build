@@ -119,6 +119,7 @@ e2e_tests = {
   'restart_policy': {'script': 'restart', 'args': [build_root, 'policy'], 'needs': needs_bpf + ['[http]']},
   'restart_traffic': {'script': 'restart', 'args': [build_root, 'traffic'], 'needs': needs_bpf + ['[http]']},
   'revocation': {},
+  'sidecars': {'needs': needs_bpf + ['[clients]']},
   'smuggling': {'needs': needs_bpf + ['[http]']},
   'steer': {'args': [meshd_steer, steer_agent]},
   'successor': {},

@@ -45,7 +45,8 @@ std::string processes_of(const ProxySnapshot& snapshot, const std::string& servi
   for (const ServiceBind& bind : *snapshot.binds)
     if (bind.calls_as_owner && bind.owner == service) who.push_back("any client of " + bind.at.to_string());
   for (const ServiceBind& bind : *snapshot.containers)
-    if (bind.owner == service && bind.to.service.empty() && bind.instance.empty()) who.push_back("any process in " + bind.container);
+    if (bind.owner == service && bind.to.service.empty() && bind.exposed_port == 0 && !bind.any_port)  // one bind per container or sidecar
+      who.push_back("any process in " + bind.container);
   for (const ProcessRule& rule : snapshot.processes->rules())
     if (rule.service == service) who.push_back(describe(rule));
   return joined(who);

@@ -1,0 +1,222 @@
+#!/usr/bin/env python3
+"""sidecars_test.py BUILD
+
+Registers services as Nomad does, for allocations made with `ip netns`, in a mesh that denies by default.
+The bootstrap command and the CNI plugin are the real ones.
+"""
+
+import json
+import os
+import signal
+import subprocess
+import uuid
+from pathlib import Path
+
+from harness import expect, run, wait_until
+from mesh import MeshHost, run_steps
+from unit_privileges import as_unit
+
+ALLOCATIONS = []  # their namespaces are removed after a failure too
+
+
+def eventually(what, probe):
+    return wait_until(what, probe, 60, 0.1)
+
+
+def fetch(inside, url, *options):
+    return run([*inside, "curl", "-sf", "--noproxy", "*", "-m", "20", *options, url], 30, False)[1]
+
+
+class Allocation:
+    """A namespace that a veth pair connects to the host."""
+
+    def __init__(self, host, number):
+        self.host, self.id, self.link = host, str(uuid.uuid4()), f"alloc{number}"
+        self.path, self.address = f"/run/netns/{self.id}", f"10.88.{number}.2"
+        self.inside = host.inside(["nsenter", f"--net={self.path}"])
+        self.tasks = []
+        run(["ip", "netns", "add", self.id])
+        ALLOCATIONS.append(self)
+        host.run(f"ip link add name {self.link} type veth peer name eth0 netns {self.id}".split())
+        host.run(["ip", "address", "add", f"10.88.{number}.1/24", "dev", self.link])
+        host.run(["ip", "link", "set", self.link, "up"])
+        run([*self.inside, "sh", "-c",
+             f"ip link set lo up && ip address add {self.address}/24 dev eth0 && ip link set eth0 up"])
+
+    def service_id(self, name):
+        return f"_nomad-task-{self.id}-group-app-{name}-http"
+
+    def serve(self, address, site):
+        command = ["nsenter", f"--net={self.path}", "busybox", "httpd", "-f", "-p", address, "-h", site]
+        self.tasks.append(self.host.start(command, "tasks", stop_signal=signal.SIGKILL))
+
+    def stop(self):
+        while self.tasks:
+            self.tasks.pop().stop(signal.SIGKILL)
+        self.remove()
+
+    def remove(self):
+        run(["ip", "netns", "del", self.id], check=False)
+
+
+class Sidecars:
+    def __init__(self, network, programs):
+        self.mesh = MeshHost(network.hosts[0], programs)
+        self.hosts, self.host = [self.mesh], self.mesh.host
+        self.local = self.host.inside([])
+        self.site = self.host.path("site")
+        self.run_dir = ["--run-dir", self.host.path("run")]
+        self.registered = []
+
+    def steps(self):
+        return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
+                self.no_namespace, self.transparent, self.helper_restart, self.cleanup]
+
+    def start(self):
+        os.mkdir(self.site)
+        for name in ("index.html", "health"):
+            Path(self.site, name).write_text("hello")
+        with open(self.mesh.config, "a") as config:
+            config.write("sidecars: {enabled: true}\ndns: {alt_domains: [consul]}\n")
+        self.mesh.add_service_file("db", "services: [{name: db, port: 80}]")
+        self.host.start(["busybox", "httpd", "-f", "-p", "80", "-h", self.site], "db",
+                        stop_signal=signal.SIGKILL)
+        self.mesh.be_first()
+        self.start_helper()
+        for pair in (("web", "db"), ("shop", "web")):
+            self.mesh.ctl("intentions", "allow", *pair)
+        self.group, self.shop = Allocation(self.host, 1), Allocation(self.host, 2)
+        self.group.serve("127.0.0.1:8080", self.site)
+        for port in ("8080", "8081"):
+            self.shop.serve(port, self.site)
+
+    def start_helper(self):
+        self.helper = self.host.start([*as_unit("meshd-netns"), self.mesh.programs.netns, "serve",
+                                       *self.mesh.place, "--user", "root", "--state-dir",
+                                       self.host.path("netns")], "netns")
+
+    def register(self, service_id, name, port, upstream=None, **proxy):
+        proxy["Config"] = {"bind_address": "0.0.0.0", "bind_port": port}
+        if upstream:
+            proxy["Upstreams"] = [{"DestinationName": "db", "LocalBindPort": upstream}]
+        sidecar = {"Address": self.host.address, "Port": port, "Proxy": proxy,
+                   "Checks": [{"Name": "Connect Sidecar Aliasing", "AliasService": service_id}]}
+        self.mesh.http.put("/v1/agent/service/register",
+                           {"ID": service_id, "Name": name, "Port": 8080,
+                            "Connect": {"SidecarService": sidecar}})
+        self.registered.append(service_id)
+
+    def bootstrap(self, allocation_id, service_id, check=True):
+        return self.host.run(["env", f"NOMAD_ALLOC_ID={allocation_id}", "NOMAD_GROUP_NAME=app",
+                              self.mesh.programs.meshctl, "nomad", "bootstrap", *self.run_dir,
+                              "--docker-socket", self.host.path("no-docker.sock"), "--", "connect", "envoy",
+                              "-proxy-id", f"{service_id}-sidecar-proxy", "-bootstrap"], 60, check)
+
+    def await_health(self, service_id, status, text=""):
+        def reached():
+            return any(check["ServiceID"] == f"{service_id}-sidecar-proxy" and check["Status"] == status
+                       and text in check["Output"]
+                       for check in self.mesh.http.json("/v1/agent/checks").values())
+        eventually(f"the sidecar of {service_id} is {status}", reached)
+
+    def unconfirmed(self):
+        path = {"Path": "/health", "LocalPathPort": 8080, "ListenerPort": 21500, "Protocol": "http"}
+        self.register(self.group.service_id("web"), "web", 21000, 5432, Expose={"Paths": [path]})
+        self.register(self.group.service_id("api"), "api", 21001, 5433)
+        self.register(self.group.service_id("spy"), "spy", 21002, 5434)
+        self.await_health(self.group.service_id("web"), "critical", "has not confirmed")
+        self.expect_no_listener(5432, 21000, 21500)
+        status, _, message = self.bootstrap(self.shop.id, self.group.service_id("spy"), check=False)
+        expect(status != 0 and "does not belong" in message, f"another allocation confirmed it: {message}")
+
+    def expect_no_listener(self, *ports):
+        for inside in (self.local, self.group.inside, self.shop.inside):
+            listening = run([*inside, "ss", "-Hltn"])[1]
+            expect(not any(f":{port} " in listening for port in ports), f"{ports} in:\n{listening}")
+
+    def two_sidecars(self):
+        for name in ("web", "api"):
+            self.bootstrap(self.group.id, self.group.service_id(name))
+        listening = run([*self.group.inside, "ss", "-Hltn"])[1]
+        expect(":5432 " in listening and ":5433 " in listening, f"the bootstrap did not wait:\n{listening}")
+        eventually("web calls db", lambda: fetch(self.group.inside, "127.0.0.1:5432") == "hello")
+        expect(not fetch(self.group.inside, "127.0.0.1:5433"), "api called db as web")
+        self.mesh.ctl("intentions", "allow", "api", "db")
+        eventually("api calls db", lambda: fetch(self.group.inside, "127.0.0.1:5433") == "hello")
+        self.await_health(self.group.service_id("web"), "passing")
+        self.await_health(self.group.service_id("spy"), "critical", "has not confirmed")
+        self.expect_no_listener(5434, 21002)
+        expect("has not confirmed" in self.mesh.ctl("doctor", "--json", check=False), "doctor omits it")
+
+    def exposed_path(self):
+        listener = f"{self.group.address}:21500"
+        eventually("the path is exposed", lambda: fetch(self.local, f"{listener}/health") == "hello")
+        expect(not fetch(self.local, f"{listener}/index.html"), "another path is exposed")
+
+    def direct_port(self):
+        leaf = self.mesh.http.json("/v1/agent/connect/ca/leaf/db")
+        pem = self.host.path("db.pem")
+        Path(pem).write_text(f"{leaf['CertPEM']}\n{leaf['PrivateKeyPEM']}")
+
+        def call():
+            return fetch(self.local, f"https://{self.group.address}:21000/", "-k", "--http1.1", "--cert", pem)
+        expect(not call(), "db called web without an intention")
+        self.mesh.ctl("intentions", "allow", "db", "web")
+        eventually("db calls web", lambda: call() == "hello")
+
+    def no_namespace(self):
+        allocation_id = str(uuid.uuid4())
+        service_id = f"_nomad-task-{allocation_id}-group-app-plain-http"
+        self.register(service_id, "plain", 21003, 5435)
+        status, _, message = self.bootstrap(allocation_id, service_id, check=False)
+        expect(status != 0 and "has no network namespace" in message, message)
+        self.expect_no_listener(5435, 21003)
+
+    def transparent(self):
+        application = f"{self.shop.address}:8080"
+        eventually("the application listens", lambda: fetch(self.local, application))
+        rules = json.dumps({"ProxyInboundPort": 21004, "ExcludeInboundPorts": ["8081"]})
+        plugin = ["env", "CNI_COMMAND=ADD", f"CNI_CONTAINERID={self.shop.id}", f"CNI_NETNS={self.shop.path}",
+                  f"CNI_ARGS=CONSUL_IPTABLES_CONFIG={rules}", self.mesh.programs.meshctl, "nomad", "cni"]
+        done = subprocess.run([*self.local, *plugin, *self.run_dir], capture_output=True, text=True,
+                              input='{"cniVersion":"0.4.0","prevResult":{}}', timeout=60, check=False)
+        expect(done.returncode == 0, done.stdout + done.stderr)
+        expect(not fetch(self.local, application), "the application's port is open")
+        expect(fetch(self.local, f"{self.shop.address}:8081"), "the excluded port is closed")
+        expect(fetch(self.shop.inside, application), "the port is closed inside the allocation")
+        self.register(self.shop.service_id("shop"), "shop", 21004, Mode="transparent")
+        self.bootstrap(self.shop.id, self.shop.service_id("shop"))
+        eventually("shop calls web on any port", lambda: fetch(self.shop.inside, "web.virtual.consul"))
+        expect(not fetch(self.shop.inside, "db.virtual.consul"), "shop called db")
+
+    def helper_restart(self):
+        def listeners():
+            return run([*self.group.inside, "ss", "-Hltne", "sport = 5432"])[1].splitlines()
+        before = listeners()
+        self.helper.stop(signal.SIGKILL)
+        expect(fetch(self.group.inside, "127.0.0.1:5432"), "web cannot call without the helper")
+        expect(not fetch(self.local, f"{self.shop.address}:8080"), "the port opened without the helper")
+        self.start_helper()
+        eventually("a new listener replaces the old", lambda: len(now := listeners()) == 1 and now != before)
+        eventually("web calls db", lambda: fetch(self.group.inside, "127.0.0.1:5432"))
+        eventually("shop calls web", lambda: fetch(self.shop.inside, "web.virtual.consul"))
+        expect(not fetch(self.local, f"{self.shop.address}:8080"), "the port opened after the restart")
+
+    def cleanup(self):
+        for service_id in self.registered:
+            self.mesh.http.put(f"/v1/agent/service/deregister/{service_id}")
+        for allocation in (self.group, self.shop):
+            allocation.stop()
+        # A veth pair disappears only after the last descriptor in its namespace is closed.
+        eventually("the namespaces are freed", lambda: "alloc" not in self.host.run(["ip", "link"])[1])
+        eventually("the records are removed", lambda: not os.listdir(self.host.path("netns", "nomad")))
+        eventually("only db remains", lambda: list(self.mesh.http.json("/v1/agent/services")) == ["db"])
+        expect(self.helper.stop(signal.SIGTERM) == 0, self.helper.log_tail())
+
+
+if __name__ == "__main__":
+    try:
+        run_steps("sidecar", 1, Sidecars)
+    finally:
+        for each in ALLOCATIONS:
+            each.remove()
