@@ -15,6 +15,8 @@ void add_timeout_flags(std::vector<Command>& commands) {
       {{"join"}, "how long to retry unreachable servers (default: 30s), and to wait until the host is ready (default: 1m)"},
       {{"cluster replace"}, "time limit for each request (default: 15s)"},
       {{"reload"}, "time limit for the request (default: 25s)"},
+      {{"nomad setup"}, "time limit for each request (default: 25s)"},
+      {{"nomad bootstrap", "nomad cni"}, "how long to wait for the agent, and for meshd-netns (default: 20s)"},
       {{"keyring rotate", "peer token", "peer join"}, "time limit for each request (default: 30s)"},
       {{"top", "tax"}, "time limit for each request (default: 10s, or 30s with --node)"},
       {{"kv export", "kv import", "migrate"}, "time limit for each request (default: 1m)"},
@@ -30,7 +32,7 @@ void add_timeout_flags(std::vector<Command>& commands) {
 
 std::vector<Command> all_commands() {
   std::vector<Command> all;
-  for (auto* list : {cluster_commands, snapshot_commands, backup_commands, migrate_commands, peer_commands, token_commands, join_token_commands, acl_commands, host_commands, restart_commands, services_commands, adopt_commands, capture_commands, egress_commands, nodes_commands, members_commands, health_commands, maint_commands, kv_commands, kv_transfer_commands, lock_commands, sessions_commands, intentions_commands,
+  for (auto* list : {cluster_commands, snapshot_commands, backup_commands, migrate_commands, peer_commands, token_commands, join_token_commands, acl_commands, host_commands, restart_commands, services_commands, adopt_commands, nomad_commands, capture_commands, egress_commands, nodes_commands, members_commands, health_commands, maint_commands, kv_commands, kv_transfer_commands, lock_commands, sessions_commands, intentions_commands,
                      apply_commands, config_commands, history_commands, rollout_commands, watch_commands, routes_commands, canary_commands, connections_commands, top_commands, traffic_commands, flow_commands, tap_commands, logs_commands, overview_commands,
                      ca_commands, certificates_commands, keyring_commands, dns_commands, problems_commands, doctor_commands, validate_commands, reload_commands, version_commands, completion_commands}) {
     auto part = list();
@@ -43,7 +45,7 @@ std::vector<Command> all_commands() {
 std::vector<Topic> help_topics() {
   return {{"Cluster", {"cluster", "members", "nodes", "token", "backup", "snapshot", "migrate"}},
           {"Federation", {"peer"}},
-          {"This host", {"join", "leave", "wait", "dns", "validate", "reload", "restart", "identity"}},
+          {"This host", {"join", "leave", "wait", "dns", "nomad", "validate", "reload", "restart", "identity"}},
           {"Services", {"services", "health", "maint", "adopt", "capture"}},
           {"Routing", {"apply", "config", "routes", "canary", "rollout"}},
           {"Access control", {"intentions", "egress", "acl"}},

@@ -84,6 +84,11 @@ cli_lib = static_library('cli',
   'migrate/mirror.cc',
   'migrate/msgpack.cc',
   'migrate/plan_findings.cc',
+  'nomad/client_files.cc',
+  'nomad/hook_messages.cc',
+  'nomad/hooks.cc',
+  'nomad/setup.cc',
+  'nomad/sidecar_image.cc',
   'output.cc',
   'peer/export_edit.cc',
   'peer/peer_commands.cc',
@@ -98,3 +103,12 @@ cli = declare_dependency(link_with: cli_lib, include_directories: root, dependen
 
 meshctl = executable('meshctl', 'main.cc', dependencies: cli, install: true,
   include_directories: root, implicit_include_directories: false)
+
+# The only file in its container image, so it is static and has no sanitizer runtime.
+idle_link_args = ['-static', '-fno-sanitize=all']
+if host_machine.cpu_family() in ['x86_64', 'aarch64']
+  idle_link_args += '-nostdlib'
+endif
+meshd_idle = executable('meshd-idle', 'nomad/idle.c', c_args: ['-fno-sanitize=all', '-fno-stack-protector'],
+  link_args: idle_link_args, pie: false, override_options: ['b_coverage=false'],
+  install: true, install_dir: get_option('libexecdir') / 'meshd')

@@ -23,6 +23,7 @@ namespace {
 // From this program's folder.
 constexpr std::string_view kDaemonPlaces[] = {"../sbin/meshd", "meshd", "../daemon/meshd"};
 constexpr std::string_view kSteerPlaces[] = {"../sbin/meshd-steer", "meshd-steer", "../daemon/steer/meshd-steer"};
+constexpr std::string_view kIdlePlaces[] = {"../libexec/meshd/meshd-idle", "meshd-idle"};
 
 // Requests the error code in failure_line(). Not named MESHD_*, because daemons reject unknown settings.
 constexpr const char* kErrorCodeVariable = "MESHCTL_ERROR_CODE";
@@ -161,6 +162,8 @@ Result<ProgramOutput> run_program(const std::string& path, const std::vector<std
 }
 
 Result<std::string> find_daemon() { return find_beside("meshd", kDaemonPlaces); }
+
+Result<std::string> find_idle_sidecar() { return find_beside("meshd-idle", kIdlePlaces); }
 
 Result<std::string> run_daemon(Invocation& run, const std::vector<std::string>& words) {
   MESH_TRY(daemon, find_daemon());

@@ -27,6 +27,9 @@ struct ProgramOutput {
 // was looked for.
 [[nodiscard]] Result<std::string> find_daemon();
 
+// The same for meshd-idle, the sidecar task of Nomad jobs.
+[[nodiscard]] Result<std::string> find_idle_sidecar();
+
 // Runs `meshd WORDS...` for the command `run` and relays its progress messages. On failure, returns the
 // daemon's last message with its error code; meshctl then exits with 2 for invalid input and otherwise with 1.
 [[nodiscard]] Result<std::string> run_daemon(Invocation& run, const std::vector<std::string>& words);

@@ -25,7 +25,7 @@ foreach text : [['_meshctl', 'zsh', 'zsh/vendor-completions'], ['meshctl.fish', 
   texts += custom_target(text[0], output: text[0], command: [meshctl, 'completion', '--format', text[1]], capture: true,
     install: true, install_dir: get_option('prefix') / get_option('datadir') / text[2])
 endforeach
-alias_target('installed', meshctl, meshd, meshd_server, meshd_steer, meshd_netns, texts)
+alias_target('installed', meshctl, meshd, meshd_server, meshd_steer, meshd_netns, meshd_idle, texts)
 # The daemons and ufw look there, whatever the prefix.
 install_emptydir('/etc/meshd/conf.d')
 install_data('firewall/meshd.ufw', rename: 'meshd', install_dir: '/etc/ufw/applications.d')

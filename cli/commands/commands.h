@@ -66,6 +66,7 @@ class Client;
 [[nodiscard]] std::vector<Command> certificates_commands();
 [[nodiscard]] std::vector<Command> keyring_commands();
 [[nodiscard]] std::vector<Command> dns_commands();
+[[nodiscard]] std::vector<Command> nomad_commands();
 [[nodiscard]] std::vector<Command> doctor_commands();
 [[nodiscard]] Command debug_command();
 [[nodiscard]] std::vector<Command> validate_commands();

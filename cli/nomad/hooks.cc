@@ -1,0 +1,161 @@
+#include "cli/nomad/hooks.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "base/clock.h"
+#include "base/os/file.h"
+#include "cli/invocation.h"
+#include "cli/nomad/hook_messages.h"
+#include "cli/nomad/sidecar_image.h"
+#include "cli/output.h"
+#include "net/socket/packet_socket.h"
+
+namespace mesh::cli {
+namespace {
+
+constexpr Duration kHookTimeout = seconds(20);
+constexpr Duration kHookPause = milliseconds(100);
+constexpr ByteCount kCniConfigBytesMax{1 << 20};
+
+std::string hook_variable(const char* name) {
+  const char* value = std::getenv(name);
+  return value == nullptr ? "" : value;
+}
+
+std::string hook_socket(const Invocation& run, std::string_view name) {
+  return fmt::format("{}/{}", run.flag("run-dir", "/run/meshd"), name);
+}
+
+// Without a token, the agent trusts root on this socket.
+Result<std::unique_ptr<Client>> hook_client(const Invocation& run, std::string token = {}) {
+  return Client::make({.address = "unix:" + hook_socket(run, "agent.sock"), .token = std::move(token)});
+}
+
+// Repeats an attempt while it fails with Unavailable.
+Status retry_hook(const Invocation& run, UniqueFunction<Status()> attempt) {
+  MESH_TRY(timeout, run.timeout(kHookTimeout));
+  MESH_TRY(client, hook_client(run));
+  const auto deadline = mono_now() + timeout;
+  for (;;) {
+    Status status = attempt();
+    if (status.ok() || status.error().code != Code::Unavailable || mono_now() >= deadline) return status;
+    client->pause(kHookPause);
+  }
+}
+
+Status send_to_netns_helper(const std::string& path, const JsonValue& request) {
+  auto socket = net::PacketSocket::connect(path);
+  if (!socket.ok())
+    return error(socket.error().code, "cannot reach meshd-netns: {}; run 'meshctl nomad setup --check'",
+                 socket.error().message);
+  MESH_TRY_STATUS((*socket)->send(json_text(request)));
+  MESH_TRY(packet, (*socket)->wait(kHookTimeout).context("while waiting for meshd-netns"));
+  MESH_TRY(reply, parse_json(packet.bytes).context("in the reply of meshd-netns"));
+  const std::string status = string_at(reply, "Status");
+  if (status == "ok") return {};
+  return error(status == "pending" ? Code::Unavailable : Code::Precondition, "meshd-netns: {}",
+               string_at(reply, "Message"));
+}
+
+Status ask_netns_helper(const Invocation& run, JsonMembers members) {
+  const JsonValue request(std::move(members));
+  return retry_hook(run, [&] { return send_to_netns_helper(hook_socket(run, "nomad.sock"), request); });
+}
+
+// Nomad registers the service concurrently.
+Result<std::string> registered_service_of(const Invocation& run, const std::string& proxy_id) {
+  MESH_TRY(agent, hook_client(run));
+  std::string service;
+  MESH_TRY_STATUS(retry_hook(run, [&]() -> Status {
+    const auto proxy = agent->get_json("/v1/agent/service/" + url_escape(proxy_id));
+    if (proxy.ok()) service = string_at(json_at(*proxy, "Proxy"), "DestinationServiceName");
+    if (!service.empty()) return {};
+    if (!proxy.ok() && proxy.error().code != Code::NotFound) return proxy.error();
+    return error(Code::Unavailable,
+                 "the agent has no sidecar {}; if it rejected the registration, Nomad's log has the reason",
+                 proxy_id);
+  }));
+  return service;
+}
+
+// Another service's token could have registered an ambiguous ID first. The task's own token decides.
+Status check_task_token(const Invocation& run, const std::string& token, const std::string& service) {
+  MESH_TRY(agent, hook_client(run, token));
+  const auto self = agent->get_json("/v1/acl/token/self");
+  if (!self.ok()) return agent->last_status() == 401 ? Status() : Status(self.error());  // ACLs are off
+  const JsonList& identities = json_at(*self, "ServiceIdentities").items();
+  const auto is_service = [&](const JsonValue& each) { return string_at(each, "ServiceName") == service; };
+  if (std::ranges::any_of(identities, is_service)) return {};
+  const auto leaf = agent->get_json("/v1/agent/connect/ca/leaf/" + url_escape(service));
+  if (leaf.ok()) return {};
+  return error(leaf.error().code, "the task's token cannot act as '{}', which has its sidecar's ID: {}",
+               service, leaf.error().message);
+}
+
+Result<std::string> run_cni_command(const Invocation& run, const std::string& command, JsonValue& config) {
+  MESH_TRY(input, read_input_file("/dev/stdin", kCniConfigBytesMax));
+  MESH_TRY(parsed, parse_json(input.empty() ? "{}" : input).context("in the network configuration"));
+  config = std::move(parsed);
+  if (command == "VERSION") return json_text(cni_version_result(config));
+  // meshd-netns holds the rules for as long as the namespace exists.
+  if (command == "DEL" || command == "CHECK") return std::string();
+  if (command != "ADD") return error(Code::Invalid, "CNI_COMMAND '{}' is not supported", command);
+  MESH_TRY(result, cni_add_result(config));
+  MESH_TRY(ports, cni_open_ports(hook_variable("CNI_ARGS")));
+  // A job can add CNI_ARGS, so the allocation ID is not read from there.
+  MESH_TRY_STATUS(ask_netns_helper(run, {{"Allocation", JsonValue(hook_variable("CNI_CONTAINERID"))},
+                                         {"Netns", JsonValue(hook_variable("CNI_NETNS"))},
+                                         {"OpenPorts", JsonValue(std::move(ports))}}));
+  return json_text(result);
+}
+
+}  // namespace
+
+Status run_nomad_bootstrap(Invocation& run) {
+  std::vector<std::string> words(run.argument_count());
+  for (std::size_t i = 0; i < words.size(); ++i) words[i] = run.argument(i);
+  MESH_TRY(arguments, parse_bootstrap_arguments(words));
+  const std::string allocation = hook_variable("NOMAD_ALLOC_ID");
+  const std::string group = hook_variable("NOMAD_GROUP_NAME");
+  if (allocation.empty() || group.empty())
+    return error(Code::Invalid,
+                 "NOMAD_ALLOC_ID or NOMAD_GROUP_NAME is not set; only Nomad runs this command");
+
+  MESH_TRY(service, registered_service_of(run, arguments.proxy_id));
+  const std::string token = arguments.token.empty() ? hook_variable("CONSUL_HTTP_TOKEN") : arguments.token;
+  if (!token.empty() && is_ambiguous_proxy_id(arguments.proxy_id, allocation, group))
+    MESH_TRY_STATUS(check_task_token(run, token, service));
+  const std::string docker = run.flag("docker-socket", kDockerSocket);
+  MESH_TRY_STATUS(ask_netns_helper(run, {{"Allocation", JsonValue(allocation)},
+                                         {"Group", JsonValue(group)},
+                                         {"ProxyID", JsonValue(arguments.proxy_id)},
+                                         {"Service", JsonValue(service)},
+                                         {"Engine", JsonValue(docker)}}));
+
+  // Nomad deletes unused images. A failure is only a warning, because the sidecar may use another driver.
+  if (access(docker.c_str(), F_OK) == 0) {
+    if (const Status imported = import_sidecar_image(docker); !imported.ok())
+      print_warnings({imported.error().message});
+  }
+  run.print("{}\n");
+  return {};
+}
+
+Status run_nomad_cni(Invocation& run) {
+  const std::string command = hook_variable("CNI_COMMAND");
+  if (command.empty()) {
+    // Nomad takes the first word that is a version number, and requires 1.4.2.
+    run.print("CNI consul-cni plugin 1.4.2 (provided by meshd)\n");
+    return {};
+  }
+  JsonValue config;
+  const auto output = run_cni_command(run, command, config);
+  run.print(output.ok() ? *output : json_text(cni_error_result(config, output.error())));
+  if (!output.ok()) run.set_exit(Exit::Error);
+  return {};
+}
+
+}  // namespace mesh::cli
