@@ -145,6 +145,9 @@ void AgentPart::open_containers() {
 
 Status AgentPart::open_services(AgentServices::Options options, net::HandshakePool& pool) {
   options.on_peer_connection = options_.on_peer_connection;
+  options.on_direct_ports = [this](agent::ListenerStates states) {
+    agent_->report_listeners(agent::ListenerPlace::Host, std::move(states));
+  };
   auto opened = std::make_unique<AgentServices>(loop_, options.node.record);
   MESH_TRY_STATUS(opened->open(std::move(options), pool, metrics_, *channel_, rng_.fork()));
   services_ = std::move(opened);

@@ -6,6 +6,7 @@
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/proxy_config/credential_source.h"
 #include "agent/proxy_config/dev_listeners.h"
+#include "agent/proxy_config/direct_ports.h"
 #include "agent/proxy_config/gateway_keys.h"
 #include "agent/proxy_config/outside_names.h"
 #include "agent/reports/canary_reports.h"
@@ -91,6 +92,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   add<agent::OutsideNames>(loop_, metrics, publish);
   add<agent::CredentialSource>(loop_, pool, metrics, rng.fork(), builder_);
   add<MeshDomains>(config);
+  add<agent::DirectPorts>(loop_, proxy, std::move(options.on_direct_ports));
   traces_ = &add<agent::TraceExporter>(loop_, pool, metrics, config.node, rng.fork());
   traces_->reload(config);
   add<SeriesExpiry>(loop_, metrics, proxy);

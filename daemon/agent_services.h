@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "agent/checks/sidecar_health.h"
 #include "agent/identity/certificate_keeper.h"
 #include "agent/proxy/handed_connection.h"
 #include "daemon/data_plane.h"
@@ -34,6 +35,7 @@ class AgentServices {
     // upstream listener identifies the caller unless its service has a `process` rule.
     bool dev = false;
     federation::InboundControlHandler on_peer_connection{};  // set only on a server
+    UniqueFunction<void(agent::ListenerStates)> on_direct_ports{};  // whether those on the host are open
   };
 
   AgentServices(net::Loop& loop, const agent::NodeRecord& node);

@@ -89,7 +89,9 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
 
 void add_listeners(const proxy::ProxySnapshot& snapshot, agent::DoctorFacts& to) {
   for (const proxy::ServiceBind& bind : *snapshot.binds)
-    if (!bind.at.is_unix())
+    if (!bind.instance.empty())
+      to.ports.push_back({.key = "direct_port of " + bind.instance, .protocol = PortProtocol::Tcp, .where = bind.at.address(), .instance = bind.instance});
+    else if (!bind.at.is_unix())
       to.ports.push_back({.key = fmt::format("{} of {}", bind.ingress != nullptr ? "ingress" : "upstream", bind.owner),
                           .protocol = PortProtocol::Tcp, .where = bind.at.address()});
 }

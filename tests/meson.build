@@ -70,6 +70,7 @@ e2e_tests = {
   'differential_long': {'script': 'differential', 'args': [build_root, '--seed', '2', '--cases', '1500', '--peer'],
     'needs': needs_bpf + ['[test]'], 'full': true, 'timeout': 900, 'priority': 1},
   'crash': {},
+  'direct_port': {},
   'dns': {},
   'enforcement': {},
   'exposure': {},

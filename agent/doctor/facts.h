@@ -21,6 +21,8 @@ struct PortFact {
   net::Address where;
   std::string owner{};  // looked at: "nginx (pid 812)"; empty: nobody
   bool ours = false;    // looked at
+  std::string instance{};  // the ID, for a direct port
+  std::string failure{};   // why the proxy has not opened that
 };
 
 struct ServersFact {

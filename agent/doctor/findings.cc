@@ -32,6 +32,7 @@ constexpr Duration kAuthorityEndsError = hours(7 * 24);  // from here on leaves 
 Finding of_port(const PortFact& port) {
   const std::string_view protocol = port.protocol == net::PortProtocol::Tcp ? "tcp" : "udp";
   Place place{"ports", fmt::format("{} {} ({})", protocol, port.where.to_string(), port.key)};
+  if (port.ours && !port.failure.empty()) return fault(std::move(place), port.failure, "choose another direct_port or sidecar port");
   if (port.ours) return ok(std::move(place), "the agent is listening");
   if (port.owner.empty()) return fault(std::move(place), "the port is not open", "check that the address belongs to this host; the agent log has the error");
   return fault(std::move(place), fmt::format("in use by {}", port.owner),

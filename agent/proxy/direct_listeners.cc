@@ -28,7 +28,7 @@ class TakenAddresses {
 
 // API clients can request these listeners, so they yield to all others, and a new one yields to an open one.
 void Worker::add_direct_binds(std::map<net::Endpoint, Bind>& wanted) {
-  const ListenerFailures logged = std::exchange(direct_conflicts_, {});
+  const DirectListenerStates logged = std::exchange(direct_conflicts_, {});
   TakenAddresses taken;
   for (const net::Endpoint& own : own_listeners()) taken.add(own);
   for (const auto& [at, bind] : wanted) taken.add(at);
@@ -57,26 +57,28 @@ void Worker::add_direct_binds(std::map<net::Endpoint, Bind>& wanted) {
   }
 }
 
-void Worker::watch_direct_listeners(std::function<void(const ListenerFailures&)> on_change) {
-  on_direct_failures_ = std::move(on_change);
-  if (!direct_failures_.empty()) on_direct_failures_(direct_failures_);
+void Worker::watch_direct_listeners(std::function<void(const DirectListenerStates&)> on_change) {
+  on_direct_states_ = std::move(on_change);
+  if (!direct_states_.empty()) on_direct_states_(direct_states_);
 }
 
 void Worker::report_direct_listeners() {
-  ListenerFailures failures = direct_conflicts_;
-  for (const auto& [at, bind] : binds_)
-    if (!bind.what.instance.empty() && bind.listener == nullptr)
-      failures.emplace(bind.what.instance, bind.failure);
-  if (failures == direct_failures_) return;
-  direct_failures_ = std::move(failures);
-  if (on_direct_failures_) on_direct_failures_(direct_failures_);
+  DirectListenerStates states = direct_conflicts_;
+  for (const auto& [at, bind] : binds_) {
+    if (bind.what.instance.empty()) continue;
+    std::string& failure = states[bind.what.instance];
+    if (bind.listener == nullptr) failure = bind.failure;
+  }
+  if (states == direct_states_) return;
+  direct_states_ = std::move(states);
+  if (on_direct_states_) on_direct_states_(direct_states_);
 }
 
 void Proxy::watch_direct_listeners(net::LoopRef where,
-                                   std::function<void(ListenerFailures)> on_change) const {
+                                   std::function<void(DirectListenerStates)> on_change) const {
   post(workers_.front(), [loop = std::move(where), report = std::move(on_change)](Worker& worker) {
-    worker.watch_direct_listeners([loop, report](const ListenerFailures& failures) {
-      (void)loop.post([report, failures] { report(failures); });
+    worker.watch_direct_listeners([loop, report](const DirectListenerStates& states) {
+      (void)loop.post([report, states] { report(states); });
     });
   });
 }

@@ -52,6 +52,10 @@ std::string processes_of(const ProxySnapshot& snapshot, const std::string& servi
   return joined(who);
 }
 
+std::string describe_direct_port(std::string_view where) {
+  return fmt::format("accepts mutual TLS from this cluster {}; policy and limits apply, routes and retries do not", where);
+}
+
 ProxiedRequest request_of(const model::ExplainQuestion& question) {
   net::HttpRequest head{net::method_of(question.method), question.method, question.path};
   for (const auto& [name, value] : question.headers) head.headers.add(name, value);
@@ -409,7 +413,7 @@ class Explanation {
         if (instance == nullptr) continue;
         const std::string where = bind.container.empty() ? "at " + bind.at.to_string() : "in " + bind.container;
         if (bind.exposed_port == 0)
-          add(FindingLevel::Ok, "direct port", instance->id, fmt::format("accepts mutual TLS from this cluster {}; policy and limits apply, routes and retries do not", where));
+          add(FindingLevel::Ok, "direct port", instance->id, describe_direct_port(where));
         for (const ExposedPath& exposed : instance->exposed)
           if (exposed.listener_port == bind.exposed_port)
             add(FindingLevel::Ok, "exposed path", instance->id, fmt::format("{} is open to any client {}, without a certificate or intentions", exposed.path, where));
@@ -476,6 +480,7 @@ class Explanation {
       if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is unhealthy but receives traffic because too few instances are healthy (PanicThreshold)", list_checks);
       else if (one.usable()) add(FindingLevel::Ok, "instances", where, one.local ? "healthy, on this host" : "healthy, at " + one.mesh.to_string());
       else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", list_checks);
+      if (!one.local && one.direct_address.port != 0) add(FindingLevel::Ok, "direct port", where, describe_direct_port("at " + one.direct_address.to_string()));
     }
     if (all.size() > kInstancesTold) add(FindingLevel::Ok, "instances", name, fmt::format("and {} more", all.size() - kInstancesTold));
     if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} (NO_HEALTHY_INSTANCE)", port), list_checks);

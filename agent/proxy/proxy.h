@@ -95,8 +95,8 @@ struct ConnectionQuery {
   std::string destination;
 };
 
-// Why a direct port or a listener of exposed paths is not open on the host, by instance ID.
-using ListenerFailures = std::map<std::string, std::string>;
+// The instances with a direct listener on the host, by ID: why it is not open, or empty if it is.
+using DirectListenerStates = std::map<std::string, std::string>;
 
 class Taps;
 class ClusterRates;
@@ -127,8 +127,8 @@ class Proxy {
   [[nodiscard]] std::size_t open_connections() const;
   // Whether an upstream or gateway listener could not be opened. Any thread.
   [[nodiscard]] bool has_unopened_listener() const;
-  // `on_change` runs on `where` after each change. There are no failures at first. Any thread.
-  void watch_direct_listeners(net::LoopRef where, std::function<void(ListenerFailures)> on_change) const;
+  // `on_change` runs on `where` after each change. The map is empty at first. Any thread.
+  void watch_direct_listeners(net::LoopRef where, std::function<void(DirectListenerStates)> on_change) const;
 
   // The open connections that match, kConnectionsListedMax at most. done: on `where`; never, if the workers stop meanwhile.
   void list_connections(ConnectionQuery query, net::LoopRef where, UniqueFunction<void(model::LiveConnections)> done) const;

@@ -172,7 +172,7 @@ void Worker::open_binds() {
   }
   if (options_.makes_binds) {
     metrics_.families().binds_failed.set(static_cast<double>(failed + direct_conflicts_.size()));
-    metrics_.families().any_bind_failed = failed != 0;
+    metrics_.families().any_bind_failed = failed != 0 || !direct_conflicts_.empty();
     report_direct_listeners();
   }
   if (failed != 0) bind_timer_.start_after(limits().bind_retry);

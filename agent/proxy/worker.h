@@ -46,7 +46,7 @@ class Worker final : public WorkerContext {
   // Adds this worker's connections that match.
   void list(const ConnectionQuery& query, model::LiveConnections& found) const;
 
-  void watch_direct_listeners(std::function<void(const ListenerFailures&)> on_change);
+  void watch_direct_listeners(std::function<void(const DirectListenerStates&)> on_change);
 
   [[nodiscard]] PathProbes& probes() { return probes_; }
 
@@ -102,9 +102,9 @@ class Worker final : public WorkerContext {
   std::unique_ptr<net::StreamListener> inbound_;
   std::map<net::Endpoint, Bind> binds_;
   std::map<net::SharedFd, Bind> container_listeners_;
-  ListenerFailures direct_conflicts_;  // with other listeners of this proxy
-  ListenerFailures direct_failures_;   // as last reported
-  std::function<void(const ListenerFailures&)> on_direct_failures_;
+  DirectListenerStates direct_conflicts_;  // with other listeners of this proxy
+  DirectListenerStates direct_states_;   // as last reported
+  std::function<void(const DirectListenerStates&)> on_direct_states_;
   std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;
   std::vector<HandedConnection> handed_http_;  // until the first snapshot
   bool published_ = false;

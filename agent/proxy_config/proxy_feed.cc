@@ -10,6 +10,7 @@
 #include "base/schema/message_json.h"
 #include "model/names.h"
 #include "model/peering/exports.h"
+#include "model/routing/http_match.h"
 #include "model/service/selectors.h"
 #include "net/host/own_address.h"
 
@@ -56,6 +57,26 @@ std::optional<proxy::ExternalHost> external_host(const model::ServiceInstance& r
   return proxy::ExternalHost{has_tls_name ? row.tls->name : row.address, input.domains};
 }
 
+// A path without a normal form matches no request. One that leads to a listener of exposed paths would loop.
+std::vector<proxy::ExposedPath> exposed_paths_of(const model::DirectListener& listener, const net::IpAddress& application) {
+  std::vector<proxy::ExposedPath> paths;
+  for (const model::ExposedPath& exposed : listener.exposed) {
+    auto path = model::normal_path(exposed.path);
+    if (!path.ok() || std::ranges::count(listener.exposed, exposed.local_port, &model::ExposedPath::listener_port) != 0) continue;
+    paths.push_back({exposed.listener_port, std::move(*path), net::Endpoint(application, exposed.local_port), exposed.protocol != model::Protocol::Http});
+  }
+  return paths;
+}
+
+// meshd-netns opens the direct port of an allocation.
+std::optional<ServiceBind> direct_bind_of(const LocalService& service, const ProxyFeedInput& input) {
+  if (service.direct == nullptr || service.in_allocation()) return std::nullopt;
+  const std::string& address = service.direct->bind_address;
+  const auto ip = address.empty() ? Result<net::IpAddress>(input.mesh_ip) : net::IpAddress::parse(address);
+  if (!ip.ok()) return std::nullopt;
+  return ServiceBind{.at = net::Endpoint(*ip, service.direct->bind_port), .owner = model::fold_name(service.instance.name), .to = {}, .instance = service.instance.id};
+}
+
 LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input) {
   const model::ServiceInstance row = service.dialled();
   LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
@@ -75,6 +96,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   if (row.address.empty() && !service.instance.address.empty())
     std::ranges::copy(addresses_of(service.instance.address, input.names.get()), std::back_inserter(ips));
   if (ips.empty()) return instance;
+  if (service.direct) instance.exposed = exposed_paths_of(*service.direct, ips.front());
   const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
   for (const model::ServicePort& port : row.ports) {
     instance.dial.emplace(port.name, net::Endpoint(ips.front(), port.port));
@@ -313,6 +335,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   for (const auto& [id, service] : input.local.services()) {
     instances.emplace(id, instance_of(service, input));
     if (service.link) apply_link(service, input, instances.at(id));
+    if (auto bind = direct_bind_of(service, input)) binds.push_back(std::move(*bind));
     if (service.in_namespace) continue;  // meshd-netns opens its listeners
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (auto bind = bind_of(service.instance, upstream, input)) binds.push_back(std::move(*bind));

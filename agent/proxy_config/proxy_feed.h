@@ -67,6 +67,7 @@ struct ProxyFeedInput {
   std::shared_ptr<CatalogDemand> demand{};
   bool offline = false;  // no server is connected
   std::vector<std::string> domains{};  // of mesh names; folded
+  net::IpAddress mesh_ip = net::IpAddress::loopback();  // where the mesh port is bound; constant
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a

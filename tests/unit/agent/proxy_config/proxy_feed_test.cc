@@ -517,6 +517,20 @@ TEST_CASE("an inbound limit comes from the sidecar, else service-defaults, else 
   EXPECT(proxy::connect_timeout(*world.update(), "api", "db") == Duration{});
 }
 
+TEST_CASE("a direct port is bound on the mesh port's address, and closes with its definition") {
+  World world;
+  auto web = definition("Web", 8080);
+  web.direct_port = 21000;
+  world.add_local(web);
+  const auto binds = world.update()->binds;
+  REQUIRE_EQ(binds->size(), 1u);
+  EXPECT_EQ(binds->front().at.to_string(), "127.0.0.1:21000");
+  EXPECT_EQ(binds->front().owner, "web");
+  EXPECT_EQ(binds->front().instance, "Web-1");
+  world.add_local(definition("Web", 8080));
+  EXPECT(world.update()->binds->empty());
+}
+
 TEST_CASE("binds of upstreams are taken from local services") {
   World world;
   auto web = definition("web", 8080);

@@ -146,20 +146,21 @@ TEST_CASE("a listener of exposed paths forwards only those, also in the next pro
 
 TEST_CASE("a direct port that is taken is reported and retried, and displaces no listener") {
   TwoHosts two({.bind_retry = milliseconds(10)});
-  ListenerFailures failures;
+  DirectListenerStates states;
   two.b.proxy->watch_direct_listeners(two.loop.ref(),
-                                      [&](ListenerFailures now) { failures = std::move(now); });
+                                      [&](DirectListenerStates now) { states = std::move(now); });
   Program other(two.loop);
   const net::Endpoint at = other.where();
   set_binds(two.b, {direct_bind(at, "db-1")});
-  REQUIRE(two.until([&] { return failures.contains("db-1"); }));
+  REQUIRE(two.until([&] { return states.contains("db-1"); }));
+  EXPECT_FALSE(states.at("db-1").empty());
   other.listener.reset();
-  REQUIRE(two.until([&] { return failures.empty(); }));
+  REQUIRE(two.until([&] { return states.at("db-1").empty(); }));
   set_binds(two.b,
             {direct_bind(at, "db-0"), direct_bind(at, "db-1"),
              direct_bind(two.b.proxy->inbound_address(), "db-2"), direct_bind(two.b.mesh_address(), "db-3")});
-  REQUIRE(two.until([&] { return failures.size() == 3; }));
-  EXPECT_FALSE(failures.contains("db-1"));
+  REQUIRE(two.until([&] { return states.size() == 4; }));
+  for (const auto& [id, failure] : states) EXPECT_EQ(failure.empty(), id == "db-1");
 }
 
 TEST_CASE("each listener in a shared namespace has the identity of its own service") {
