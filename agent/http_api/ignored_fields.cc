@@ -48,6 +48,15 @@ std::string field_list(const std::vector<std::string>& paths) {
   return list;
 }
 
+bool is_sidecar_field(const std::string& path) {
+  constexpr std::string_view kNames[] = {"Check", "Checks",           "Weights",         "Expose",
+                                         "Mode",  "TransparentProxy", "envoy_stats_tags"};
+  const std::string_view text = path;
+  const std::string_view name = text.substr(text.rfind('.') + 1);
+  return same_spelling(text.substr(0, text.find('.')), "Connect") &&
+         std::ranges::any_of(kNames, [name](std::string_view known) { return same_spelling(known, name); });
+}
+
 Status check_ignored_fields(const JsonValue& object, std::span<const MessageTable* const> tables) {
   for (const auto& [name, value] : object.members()) {
     const FieldRow* row = nullptr;

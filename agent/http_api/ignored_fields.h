@@ -18,12 +18,18 @@ namespace mesh::agent {
 // Joins field paths into bounded, printable ASCII for a log line or header.
 [[nodiscard]] std::string field_list(const std::vector<std::string>& paths);
 
-// The field_list() of the non-empty fields that M lacks.
+// Whether the path is that of a field which a served sidecar takes from the registered JSON, or which
+// Nomad always adds.
+[[nodiscard]] bool is_sidecar_field(const std::string& path);
+
+// The field_list() of the non-empty fields that M lacks, except those that `is_known` accepts.
 template <Message M>
-[[nodiscard]] std::string unknown_fields(const JsonValue& json) {
+[[nodiscard]] std::string unknown_fields(const JsonValue& json,
+                                         bool (*is_known)(const std::string& path) = nullptr) {
   std::vector<std::string> paths;
   const auto any = [](const MessageTable&, std::string_view, std::string_view) { return true; };
   (void)from_json<M>(json, {.allow_idle = true, .may_ignore = any, .ignored = &paths});
+  if (is_known != nullptr) std::erase_if(paths, is_known);
   return field_list(paths);
 }
 

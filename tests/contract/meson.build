@@ -1,7 +1,7 @@
 # Real daemons on loopback; no root. The longest first: it waits, mostly.
 foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', 'external', 'history', 'hostile', 'keys', 'leaf', 'login', 'owners',
     'inputs', 'peer_policy',
-    'secrets',
+    'secrets', 'sidecars',
     'forwarding', 'peering',
     'consul_merge', 'fail_closed', 'migration',
     'consul_api', 'consul_commands', 'entries',

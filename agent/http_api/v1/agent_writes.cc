@@ -111,7 +111,7 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   const std::string nomad_id = logs_failure ? definition->id : std::string();
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
-  registration.ignored_fields = unknown_fields<model::ServiceDefinition>(call->json_body().value());
+  registration.ignored_fields = unknown_fields<model::ServiceDefinition>(call->json_body().value(), served ? &is_sidecar_field : nullptr);
   if (!registration.ignored_fields.empty())
     LOG_WARN("ignored unknown fields of a service", {"service", registration.definition.name}, {"fields", registration.ignored_fields});
   AgentControl& control = call->parts().control;
