@@ -8,6 +8,7 @@
 #include "model/peering/exports.h"
 #include "model/routing/subset_instances.h"
 #include "model/routing/terminating_gateway.h"
+#include "model/service/sidecar.h"
 
 namespace mesh::agent {
 namespace {
@@ -46,6 +47,9 @@ std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const m
   endpoint.zone = model::zone_of(*view.node);
   endpoint.own_zone =
       local || imported || model::zone_of(own).empty() || model::zone_of(own) == model::zone_of(*view.node);
+  if (const model::ServiceAddress* direct = imported ? nullptr : model::direct_address_of(*view.instance))
+    if (const auto direct_ip = net::IpAddress::parse(direct->address); direct_ip.ok())
+      endpoint.direct_address = net::Address{*direct_ip, direct->port};
   return endpoint;
 }
 

@@ -44,6 +44,7 @@ fuzz_targets = {
   'trace_context': [agent_proxy],
   'tunnel_header': [federation],
   'wire': [model],
+  'xds_request': [agent],
   'yaml': [model],
 }
 

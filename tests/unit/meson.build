@@ -183,6 +183,7 @@ unit_agent = executable('unit_agent',
   'agent/reports/flow_history_test.cc',
   'agent/reports/host_reports_test.cc',
   'agent/reports/traffic_reports_test.cc',
+  'agent/xds_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, unit_test_dep])
 test('unit_agent', unit_agent, timeout: 120)
 
