@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Benchmarks of whole daemons on hosts of tests/e2e/hosts.py, each beside its peer in the same run. Called by scripts/bench.
 
-    mesh_bench.py BUILD-FOLDER tcp|connect|workers|databases|http|requests|rules|connections|burst|neighbour|writes|reads|idle|failover|servers|transfer|federation
+    mesh_bench.py BUILD-FOLDER tcp|connect|workers|databases|http|requests|rules|connections|burst|neighbour|writes|reads|idle|failover|servers|transfer|federation|proxyless
 """
 
 import json
@@ -21,6 +21,7 @@ from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
 from neighbour import neighbour  # noqa: E402
 from new_connections import connect  # noqa: E402
+from proxyless_grpc import proxyless  # noqa: E402
 from peers import Etcd, HaproxyPair  # noqa: E402
 from request_cost import requests  # noqa: E402
 from servers import failover, servers, transfer  # noqa: E402
@@ -140,7 +141,7 @@ def anonymous_mib(pid):
         return next(int(line.split()[1]) for line in status if line.startswith("RssAnon:")) / 1024
 
 
-CASES = (tcp, connect, workers, databases, http, requests, rules, connections, burst, neighbour, writes, reads, idle, failover, servers, transfer, federation)
+CASES = (tcp, connect, workers, databases, http, requests, rules, connections, burst, neighbour, writes, reads, idle, failover, servers, transfer, federation, proxyless)
 
 
 def main():

@@ -29,6 +29,7 @@ FAMILIES = {
     "python-consul2": "python_libraries.PythonConsul2",
     "tooz": "tooz_groups.Tooz",
     "node-consul": "node_library.NodeConsul",
+    "proxyless-grpc": "proxyless_grpc.ProxylessGrpc",
     "haproxy": "balancers.Haproxy",
     "nginx": "balancers.Nginx",
     "caddy": "balancers.Caddy",
