@@ -75,7 +75,7 @@ Result<std::string> registered_service_of(const Invocation& run, const std::stri
     if (!service.empty()) return {};
     if (!proxy.ok() && proxy.error().code != Code::NotFound) return proxy.error();
     return error(Code::Unavailable,
-                 "the agent has no sidecar {}; if it rejected the registration, Nomad's log has the reason",
+                 "the agent has no sidecar {}; if it rejected the registration, its log has the reason",
                  proxy_id);
   }));
   return service;
@@ -85,7 +85,11 @@ Result<std::string> registered_service_of(const Invocation& run, const std::stri
 Status check_task_token(const Invocation& run, const std::string& token, const std::string& service) {
   MESH_TRY(agent, hook_client(run, token));
   const auto self = agent->get_json("/v1/acl/token/self");
-  if (!self.ok()) return agent->last_status() == 401 ? Status() : Status(self.error());  // ACLs are off
+  if (!self.ok()) {
+    // Only the deny mode rejects an unknown token. In the others, any client may register any service.
+    const auto services = agent->get_json("/v1/agent/services");
+    return self.error().code == Code::Denied && services.ok() ? Status() : Status(self.error());
+  }
   const JsonList& identities = json_at(*self, "ServiceIdentities").items();
   const auto is_service = [&](const JsonValue& each) { return string_at(each, "ServiceName") == service; };
   if (std::ranges::any_of(identities, is_service)) return {};

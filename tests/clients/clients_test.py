@@ -56,6 +56,7 @@ FAMILIES = {
     "vault-migration": "vault_migration.VaultMigration",
     "nomad": "nomad_job.Nomad",
     "nomad-identity": "nomad_identity.NomadIdentity",
+    "nomad-connect": "nomad_connect.NomadConnect",
     "opentofu": "opentofu_provider.OpentofuProvider",
     "opentofu-backend": "opentofu_backend.OpentofuBackend",
     "webdav": "apache_applications.Webdav",

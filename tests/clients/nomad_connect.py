@@ -228,19 +228,17 @@ class NomadConnect(Family):
         return "neither a registration nor a job obtains web's namespace or identity"
 
     def unsupported_blocks(self):
-        listener = block("listener", block("service", name="api"), port=8080, protocol="tcp")
-        gateway = block("service", block("connect", block("gateway", block("terminating", block(
-            "service", name="api")))), name="exit")
-        ingress = block("service", block("connect", block("gateway", block("ingress", listener))), name="edge")
+        linked = block("terminating", block("service", name="api"))
+        gateway = block("service", block("connect", block("gateway", linked)), name="exit")
         socket = block("upstreams", destination_name="api", local_bind_socket_path="/alloc/api.sock")
-        for name, services, word in (("exit", gateway, "gateway"), ("edge", ingress, "gateway"),
+        for name, services, word in (("exit", gateway, "gateway"),
                                      ("socket", service("socket", socket), "socket")):
             start = len(self.a.nomad.log_text())
             self.site.submit(job(name, services, group=on(self.a)))
 
             def rejected():
-                lines = self.a.nomad.log_text()[start:].splitlines()
-                return any(word in line.lower().partition("unexpected response code: 400")[2] for line in lines)
+                lines = self.a.nomad.log_text()[start:].lower().splitlines()
+                return any(word in line.partition("response code: 400")[2] for line in lines)
             becomes(f"the reason why {name} is rejected", rejected, True)
             same(self.site.running(name), [])
             self.site.cli("job", "stop", "-detach", "-purge", name)

@@ -57,7 +57,6 @@ plugin "docker" {{
   config {{
     endpoint = "unix://{socket}"
     infra_image = "pause:1"
-    disable_log_collection = {quiet}
     gc {{ image = false }}
   }}
 }}
@@ -123,7 +122,7 @@ SERVICE = """service {{
 """
 
 
-def block(name, *blocks, **values):
+def block(name, /, *blocks, **values):
     lines = [*(f"{key} = {json.dumps(value)}" for key, value in values.items()), *blocks]
     return "\n".join([f"{name} {{", *lines, "}", ""])
 
@@ -223,11 +222,11 @@ class NomadHost(MeshHost):
         assert out and status in (None, code), f"nomad setup exited with {code}: {out}{err}"
         return json.loads(out)
 
-    def configure_nomad(self, server, token, task_logs):
+    def configure_nomad(self, server, token):
         Path(self.nomad_dir, "nomad.hcl").write_text(AGENT.format(
             name=self.name, address=self.host.address, is_server=json.dumps(self is server), token=token,
             server=server.host.address, rootfs=self.docker.rootfs, socket=self.docker.socket,
-            idle=self.programs.idle, quiet=json.dumps(not task_logs)))
+            idle=self.programs.idle))
 
     def start_nomad(self):
         self.nomad = self.spawn([*self.sandbox, find("nomad"), "agent", "-config", self.nomad_dir], "nomad")
@@ -269,12 +268,12 @@ class Site(contextlib.ExitStack):
         self.server.http.put("/v1/acl/policy", {"Name": name, "Rules": rules})
         return json.loads(self.server.http.put("/v1/acl/token", {"Policies": [{"Name": name}]}))["SecretID"]
 
-    def prepare_hosts(self, task_logs=True):
-        token = self.token("nomad", RULES)
+    def prepare_hosts(self):
+        token = self.token("nomad", RULES + 'mesh = "write"')  # for the entries of gateway jobs
         for host in self.hosts:
             host.start_docker()
             host.start_sandbox()
-            host.configure_nomad(self.server, token, task_logs)
+            host.configure_nomad(self.server, token)
 
     def set_up_hosts(self):
         for host in self.hosts:

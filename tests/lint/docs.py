@@ -16,8 +16,6 @@ CLIENT_LIST = "tests/clients/clients_test.py"
 # The part of each page that names Consul's clients.
 CLIENT_CLAIMS = {"README.md": r"Compatible with Consul\.\*\*(.+?) use its HTTP API",
                  "docs/features.md": r"tested with unmodified (.+?) \|"}
-# Clients that are tested in only one mode, which a claim must state.
-CLIENT_MODES = {"nomad": "without Connect", "traefik": "without `connectAware`"}
 
 _FENCED_CODE = re.compile(r"^ *(```+|~~~+).*?^ *\1", re.M | re.S)
 _INLINE_CODE = re.compile(r"(`+).+?\1")
@@ -69,8 +67,7 @@ def _untested_claims(tree):
             yield Finding(path, 0, "docs", "the list of Consul clients was not found; update CLIENT_CLAIMS")
             continue
         for claim in re.split(r",? and |, ", _without(_LINK, match[1]).replace("[", "").strip()):
-            name, _, mode = claim.partition(" ")
-            if name.lower() not in tested or mode != CLIENT_MODES.get(name.lower(), ""):
+            if claim.lower() not in tested:
                 line = line_of(tree[path], match.start())
                 yield Finding(path, line, "docs", f"scripts/clients does not test {claim!r}")
 

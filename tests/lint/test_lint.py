@@ -234,8 +234,8 @@ class Docs(unittest.TestCase):
 
     def test_only_tested_clients_and_modes_are_claimed(self):
         tree = Tree({docs.CLIENT_LIST: '    "vault": "a.B",\n    "nomad": "c.D",\n',
-                     "README.md": "**Compatible with Consul.** [Vault](README.md) and Nomad without Connect use its HTTP API"})
-        for clients, count in [("Vault", 0), ("Vault, and Nomad without Connect", 0), ("Vault and Nomad", 1), ("Fabio, Vault", 1), ("", 1)]:
+                     "README.md": "**Compatible with Consul.** [Vault](README.md) and Nomad use its HTTP API"})
+        for clients, count in [("Vault", 0), ("Vault, and Nomad", 0), ("Vault and Nomad Enterprise", 1), ("Fabio, Vault", 1), ("", 1)]:
             with self.subTest(clients=clients):
                 tree["docs/features.md"] = f"| tested with unmodified {clients} |"
                 self.assertEqual(len(docs.check(tree)), count)
