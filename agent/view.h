@@ -22,6 +22,7 @@ struct ListenAddresses {
   std::int32_t rpc_port = -1;
   std::vector<net::Endpoint> http{}, https{}, dns{};
   std::vector<std::string> dns_alt_domains{};
+  std::string jwt_issuer{};  // the URL at which others reach /v1/spiffe; may be empty
 };
 
 struct AgentView {

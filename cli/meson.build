@@ -97,6 +97,7 @@ cli_lib = static_library('cli',
   'resolver/resolver_look.cc',
   'resolver/resolver_plan.cc',
   'self.cc',
+  'workload_files.cc',
   objects: cli_parse.extract_all_objects(recursive: false),
   cpp_pch: pch, dependencies: [base, model, net], kwargs: cold)
 cli = declare_dependency(link_with: cli_lib, include_directories: root, dependencies: [base, model, net])

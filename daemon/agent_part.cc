@@ -7,6 +7,7 @@
 
 #include "agent/doctor/absent_services.h"
 #include "agent/doctor/cluster.h"
+#include "agent/library/access.h"
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
@@ -49,7 +50,8 @@ void add_segment_meta(MapOf<std::string>& meta) {
 
 agent::ListenAddresses listen_addresses(const model::Config& config, const std::vector<net::Endpoint>& api,
                                         const std::vector<net::Address>& dns) {
-  agent::ListenAddresses out{.bind = config.bind, .rpc_port = config.ports.rpc, .dns_alt_domains = config.dns.alt_domains};
+  agent::ListenAddresses out{.bind = config.bind, .rpc_port = config.ports.rpc, .dns_alt_domains = config.dns.alt_domains,
+                             .jwt_issuer = config.library_mode.jwt_issuer.value_or("")};
   for (const net::Endpoint& endpoint : api)
     (!endpoint.is_unix() && endpoint.address().port == config.ports.https ? out.https : out.http).push_back(endpoint);
   for (const net::Address& address : dns) out.dns.emplace_back(address.ip, address.port);
@@ -355,6 +357,7 @@ void AgentPart::add_host_causes(const model::ExplainQuestion& question, agent::d
   const auto& allowed = options_.agent.services_allowed;
   for (const model::ServiceDefinition& service : options_.config.services)
     if (!allowed.empty() && !model::service_allowed(allowed, service.name)) facts.forbidden.push_back(model::fold_name(service.name));
+  agent::explain_library_mode(view->local, options_.config.library_mode.enabled.value_or(false), question.source, steps);
   agent::doctor::explain_absent_services(facts, question, steps);
   if (containers_ != nullptr) containers_->explain(question, steps);
 }

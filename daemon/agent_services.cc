@@ -3,6 +3,9 @@
 #include <unistd.h>
 
 #include "agent/callers/caller_watch.h"
+#include "agent/library/access.h"
+#include "agent/library/grpc_server.h"
+#include "agent/library/workload_api.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/proxy_config/credential_source.h"
 #include "agent/proxy_config/dev_listeners.h"
@@ -64,6 +67,7 @@ class SeriesExpiry final : public agent::AgentService {
 AgentServices::AgentServices(net::Loop& loop, const agent::NodeRecord& node)
     : loop_(loop),
       builder_(loop, {node.datacenter, agent::trust_domain_of(node), [this](proxy::ProxySnapshotPtr next) {
+                        if (grpc_ != nullptr) grpc_->publish(next);
                         data_plane_->proxy->publish(std::move(next));
                       }}) {}
 
@@ -112,6 +116,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   add<agent::RateReports>(loop_, servers, proxy.cluster_rates(), metrics);
   federation_ = &add<FederationPart>(loop_, servers, metrics, config, std::move(options.on_peer_connection),
                                      rng.fork());
+  MESH_TRY_STATUS(open_library_mode(config, metrics, servers, rng.fork()));
 
   on_identities_ = std::move(options.on_identities);
   const auto on_change = [this](const agent::IdentitiesPtr& identities) {
@@ -129,6 +134,17 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   keeper_ = &add<agent::CertificateKeeper>(loop_, servers, metrics, rng, std::move(certificates));
   on_change(keeper_->identities());
   for (LoopThread& worker : data_plane_->workers) worker.start();
+  return {};
+}
+
+Status AgentServices::open_library_mode(const model::Config& config, MetricRegistry& metrics,
+                                        net::RpcChannel& servers, Rng rng) {
+  const agent::GrpcMetrics counts(metrics);  // every agent lists the same metrics
+  if (!config.library_mode.enabled.value_or(false)) return {};
+  MESH_TRY(server, agent::GrpcServer::open(loop_, config, counts).context("while starting library mode"));
+  grpc_ = server.get();
+  services_.push_back(std::move(server));
+  agent::serve_workload_api(*grpc_, loop_, servers, rng, config.library_mode.jwt_issuer.value_or(""));
   return {};
 }
 
@@ -156,6 +172,8 @@ void AgentServices::reload(const model::Config& config) {
 
 void AgentServices::add_facts(agent::DoctorFacts& facts) const {
   facts.has_unopened_listener = data_plane_->proxy->has_unopened_listener();
+  if (builder_.view() != nullptr)
+    facts.library_mode = agent::library_mode_findings(builder_.view()->local, grpc_ != nullptr);
   for (const auto& service : services_) service->add_facts(facts);
 }
 

@@ -12,6 +12,7 @@
 #include "daemon/steering_service.h"
 
 namespace mesh::agent {
+class GrpcServer;
 class TraceExporter;
 class TrafficReports;
 }  // namespace mesh::agent
@@ -67,6 +68,8 @@ class AgentServices {
  private:
   template <class Service, class... Args>
   Service& add(Args&&... args);
+  [[nodiscard]] Status open_library_mode(const model::Config& config, MetricRegistry& metrics,
+                                         net::RpcChannel& servers, Rng rng);
   void add_traffic_reports(const model::Config& config, MetricRegistry& metrics, net::RpcChannel& servers);
 
   net::Loop& loop_;
@@ -74,6 +77,7 @@ class AgentServices {
   agent::SnapshotBuilder builder_;
   UniqueFunction<void(const proxy::Identities&)> on_identities_;
   std::vector<std::unique_ptr<agent::AgentService>> services_;
+  agent::GrpcServer* grpc_ = nullptr;  // null unless library mode is enabled
   agent::TraceExporter* traces_ = nullptr;
   agent::TrafficReports* traffic_ = nullptr;
   SteeringService* steering_ = nullptr;

@@ -28,7 +28,7 @@ if host_machine.cpu_family() == 'x86_64'
 endif
 
 crypto_sources = files('crypto/crypto.cc', 'crypto/digest.cc', 'crypto/gcm.cc', 'crypto/gcm_ipsec_mb.cc', 'crypto/gcm_nettle.cc', 'crypto/key_set.cc', 'crypto/mbedtls.cc', 'crypto/p256.cc', 'crypto/passphrase_key.cc', 'crypto/signature.cc',
-  'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/record.cc', 'tls/session.cc',
+  'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/key_export.cc', 'crypto/es256.cc', 'tls/record.cc', 'tls/session.cc',
   'crypto/chacha20.cc', 'crypto/file_formats.cc', 'crypto/pem.cc', 'crypto/psa_driver.cc', 'crypto/rsa_sign.cc',
   'tls/algorithms.cc', 'tls/key_schedule.cc', 'tls/name_constraints.cc', 'tls/version.cc',
   'tls/dial.cc', 'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')

@@ -20,6 +20,7 @@
 #include "server/auth/login_service.h"
 #include "server/auth/token_secret_service.h"
 #include "server/ca/ca_service.h"
+#include "server/ca/jwt_service.h"
 #include "server/forwarding/forward_service.h"
 #include "server/forwarding/policy_read_service.h"
 #include "server/kv/session_service.h"
@@ -140,6 +141,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<IdentityService>(options.refusal_delay);
   add_service<KeyringService>(options.keyring_settle);
   add_service<CaService>();
+  add_service<JwtService>();
   add_service<GatewayKeyService>();
   add_service<LoginService>();
   add_service<TokenSecretService>();

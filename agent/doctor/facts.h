@@ -9,6 +9,7 @@
 
 #include "base/time.h"
 #include "model/service/service.h"
+#include "model/telemetry/finding.h"
 #include "net/address.h"
 #include "net/host/port_owner.h"
 
@@ -171,6 +172,7 @@ struct DoctorFacts {
   std::vector<XdsFact> xds{};
   std::vector<TokenKeysFact> token_keys{};
   std::optional<TracesFact> traces{};  // none: nothing is recorded
+  std::vector<model::Finding> library_mode{};
 };
 
 }  // namespace mesh::agent

@@ -131,6 +131,9 @@
       "Lists the CA's root certificates, even if no server is reachable")                                              \
   ACT(Named, Get, "/v1/agent/connect/ca/leaf/:service", connect_ca_leaf, "index wait",                                 \
       "Returns a certificate and key for a local service; requires an explicit `service:write` rule")                  \
+  ACT(Free, Get, "/v1/spiffe/keys", spiffe_keys, "", "Returns the JSON Web Key Set that verifies JWT-SVIDs")           \
+  ACT(Free, Get, "/v1/spiffe/.well-known/openid-configuration", spiffe_discovery, "",                                  \
+      "Returns the OIDC discovery document for JWT-SVIDs; requires `library_mode.jwt_issuer`")                         \
   READ(Policy, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "",                        \
       "Returns the CA configuration")                                                                                  \
   ACT(AclWrite, Put, "/v1/connect/ca/configuration", connect_ca_configuration_put, "dc",                               \

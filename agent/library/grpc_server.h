@@ -29,7 +29,8 @@ class Loop;
 namespace mesh::agent {
 
 inline constexpr std::size_t kGrpcConnectionsMax = 1024;
-inline constexpr std::size_t kGrpcConnectionsPerCaller = 128;  // per service, or per user without one
+inline constexpr std::size_t kGrpcAnonymousConnectionsMax = 256;  // then the oldest is closed
+inline constexpr std::size_t kGrpcConnectionsPerCaller = 128;     // per service, or per user without one
 inline constexpr std::uint32_t kGrpcCallsPerConnection = 32;
 inline constexpr std::size_t kGrpcCallsPerService = 512;
 inline constexpr std::size_t kGrpcRequestBytesMax = std::size_t{256} * 1024;
@@ -85,13 +86,21 @@ class GrpcHandler {
 // May finish the call and return null.
 using GrpcMethod = std::function<std::unique_ptr<GrpcHandler>(GrpcCall&)>;
 
+struct GrpcMetrics {
+  explicit GrpcMetrics(MetricRegistry& registry);
+  Gauge connections;
+  CounterFamily calls;
+  Counter rejected_connections;
+};
+
 class GrpcServer : public AgentService {
  public:
   // Listens on the configured socket and port. Errors: those of StreamListener::listen and SocketOwner::open.
   static Result<std::unique_ptr<GrpcServer>> open(net::Loop& loop, const model::Config& config,
-                                                  MetricRegistry& metrics);
+                                                  const GrpcMetrics& metrics);
 
-  // `path` is "/package.Service/Method". Other paths get UNIMPLEMENTED.
+  // `path` is "/package.Service/Method". Other paths get UNIMPLEMENTED. The method outlives its handlers,
+  // so it can own the state that they share.
   virtual void add_method(std::string path, GrpcMethod method) = 0;
   // Connections wait in the kernel's queue until the first snapshot. Handlers run on a later turn.
   virtual void publish(proxy::ProxySnapshotPtr snapshot) = 0;

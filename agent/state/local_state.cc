@@ -70,6 +70,8 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     return error(Code::Invalid, "ingress exposes this host to external clients: define '{}' in the configuration (conf.d), not through the API", definition.name);
   if (options.source == Source::Api && !definition.netns.empty())
     return error(Code::Invalid, "netns of {} can be set only in /etc/meshd/conf.d", definition.name);
+  if (options.source == Source::Api && definition.library_mode)
+    return error(Code::Invalid, "library_mode of {} can be set only in /etc/meshd/conf.d", definition.name);
   auto instance = model::instance_of(definition, node_.id);
   const auto checks = model::checks_of(definition);
   if (!services_.contains(instance.id) && find_instance(instance.id) != nullptr)
@@ -86,6 +88,7 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   MESH_TRY_STATUS(next.put_service(std::move(instance), checks, options));
   LocalService added = *next.services_.find(id);
   added.ignored_fields = options.ignored_fields;
+  added.library_mode = definition.library_mode;
   added.sidecar_target = options.sidecar_target;
   if (const auto& sidecar = definition.connect.sidecar; sidecar && !options.in_namespace)
     added.sidecar_target = model::ServiceAddress{.address = sidecar->proxy.address, .port = sidecar->proxy.port};

@@ -60,6 +60,7 @@ struct LocalService {
   // Never one of services(), so it has no certificate and the proxy does not route to it.
   std::shared_ptr<const model::ServiceInstance> sidecar{};
   std::shared_ptr<const model::GatewayBackend> link{};  // set for an external instance at its gateway
+  bool library_mode = false;
   SidecarUse sidecar_use = SidecarUse::Stored;
   std::shared_ptr<const model::DirectListener> direct{};  // set unless the sidecar is only stored
   // Nomad deregisters the sidecar and then the service before shutdown_delay begins. Both leave the catalog and

@@ -39,6 +39,7 @@ class Client;
 [[nodiscard]] std::vector<Command> kv_transfer_commands();  // kv export, kv import
 [[nodiscard]] std::vector<Command> maint_commands();
 [[nodiscard]] std::vector<Command> logs_commands();
+[[nodiscard]] std::vector<Command> workload_commands();
 [[nodiscard]] Command services_import_command();
 [[nodiscard]] std::vector<Command> lock_commands();
 [[nodiscard]] std::vector<Command> sessions_commands();

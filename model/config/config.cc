@@ -18,6 +18,7 @@
 #include "model/config/join_source.h"
 #include "model/names.h"
 #include "model/routing/header_changes.h"
+#include "model/identity/jwt_svid.h"
 #include "model/peering/commands.h"
 #include "model/peering/site_validation.h"
 #include "model/service/sidecar.h"
@@ -27,6 +28,7 @@ namespace mesh::model {
 MESH_MESSAGE_TABLE(ConfigPorts, MESH_CONFIG_PORTS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigSidecars, MESH_CONFIG_SIDECARS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigPeering, MESH_CONFIG_PEERING_FIELDS)
+MESH_MESSAGE_TABLE(ConfigLibraryMode, MESH_CONFIG_LIBRARY_MODE_FIELDS)
 MESH_MESSAGE_TABLE(ConfigServer, MESH_CONFIG_SERVER_FIELDS)
 MESH_MESSAGE_TABLE(ConfigDns, MESH_CONFIG_DNS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigLog, MESH_CONFIG_LOG_FIELDS)
@@ -148,6 +150,7 @@ class Checker {
     if (file.limits) limits(*file.limits);
     restart(file.restart);
     peering(file.peering);
+    library_mode(file.library_mode);
     if (file.snapshots) snapshots(*file.snapshots);
     if (file.tls) tls(*file.tls);
     if (file.autopilot) autopilot(*file.autopilot);
@@ -241,6 +244,14 @@ class Checker {
       if (!is_peer_address(entry))
         find(at("peering", "advertise"), fmt::format("peering.advertise: \"{}\" is not a valid HOST:PORT", entry),
              "write it as gateway.example.com:8304");
+  }
+
+  void library_mode(const ConfigLibraryMode& wanted) {
+    folder("library_mode.socket", wanted.socket);
+    if (wanted.port == 0) find(at("library_mode", "port"), "library_mode.port: 0 is not a port", "1 to 65535, or omit the key");
+    if (wanted.jwt_issuer && !is_jwt_issuer(*wanted.jwt_issuer))
+      find(at("library_mode", "jwt_issuer"), fmt::format("library_mode.jwt_issuer: \"{}\" is not a valid issuer URL", *wanted.jwt_issuer),
+           "write it as https://mesh.example.com:8501/v1/spiffe");
   }
 
   void restart(const ConfigRestart& wanted) {
@@ -527,6 +538,13 @@ Config::Ports effective_ports(const ConfigPorts& ports) {
 
 }  // namespace
 
+static ConfigLibraryMode effective_library_mode(ConfigLibraryMode written) {
+  written.enabled = written.enabled.value_or(false);
+  return written;
+}
+
+std::string workload_socket(const Config& config) { return config.library_mode.socket.value_or(config.run_dir + "/workload.sock"); }
+
 Config effective_config(const ConfigFile& file) {
   Config config;
   take(config.node, file.node);
@@ -544,6 +562,7 @@ Config effective_config(const ConfigFile& file) {
   config.http_config = file.http_config;
   config.ui = file.ui;
   config.ui.enabled = file.ui.is_enabled();
+  config.library_mode = effective_library_mode(file.library_mode);
   if (file.ports) config.ports = effective_ports(*file.ports);
   take(config.sidecars_enabled, file.sidecars.enabled);
   take(config.peering_gateway, file.peering.gateway);

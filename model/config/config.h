@@ -194,6 +194,15 @@ struct ConfigSidecars {
   MESH_MESSAGE(ConfigSidecars, MESH_CONFIG_SIDECARS_FIELDS)
 };
 
+#define MESH_CONFIG_LIBRARY_MODE_FIELDS(F)                                                            \
+  F(1, std::optional<bool>, enabled, "Enabled", "serve the Workload API and xDS; default false")      \
+  F(2, std::optional<std::string>, socket, "Socket", "default: workload.sock in run_dir")             \
+  F(3, std::optional<std::uint16_t>, port, "Port", "an additional listener on 127.0.0.1")             \
+  F(4, std::optional<std::string>, jwt_issuer, "JWTIssuer", "URL for the iss claim and OIDC discovery")
+struct ConfigLibraryMode {
+  MESH_MESSAGE(ConfigLibraryMode, MESH_CONFIG_LIBRARY_MODE_FIELDS)
+};
+
 // Secrets; empty: none.
 #define MESH_CONFIG_TOKENS_FIELDS(F)                                                                  \
   F(1, std::string, for_anybody, "Default", "of callers without one, instead of the anonymous token") \
@@ -250,7 +259,8 @@ struct ConfigTokenPersistence {
   F(145, ConfigTokenPersistence, token_persistence, "TokenPersistence", "of tokens that are set through the API") \
   F(147, ConfigSidecars, sidecars, "Sidecars", "Consul Connect sidecars without Envoy") \
   F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
-  F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address")
+  F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address") \
+  F(170, ConfigLibraryMode, library_mode, "LibraryMode", "identities and routes for applications")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -310,6 +320,7 @@ struct Config {
   UpstreamSocket unix_sockets{};
   ConfigHttp http_config{};
   ConfigUi ui{};
+  ConfigLibraryMode library_mode{};  // `enabled` is always set
   Ports ports;
   bool lease_reads = true;
   bool tls_nettle = true;
@@ -377,6 +388,8 @@ struct Config {
   ReapTimeouts reap{};
   std::uint32_t command_level_max = UINT32_MAX;
 };
+
+[[nodiscard]] std::string workload_socket(const Config& config);
 
 // A single value that may be given as a flag (--http-port) or in the environment (MESHD_HTTP_PORT).
 struct Setting {

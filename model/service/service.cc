@@ -337,6 +337,8 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
   http_faults(definition, faults);
   exposure_faults(definition, faults);
   netns_faults(definition, faults);
+  if (definition.library_mode && definition.process == ProcessMatch{})
+    faults.add("library_mode requires a process rule, because the matching processes receive a private key");
   port_faults(definition, faults);
   faults.meta("meta", definition.meta);
   check_faults(definition, faults);

@@ -269,7 +269,8 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   F(23, std::string, token, "Token", "that allows the registration", kOmitEmpty)                             \
   MESH_SERVICE_MORE_FIELDS(F, Inline) \
   F(130, std::uint16_t, direct_port, "DirectPort", "mutual TLS port that leads to the main port; 0: none", kOmitEmpty) \
-  F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty)
+  F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty) \
+  F(170, bool, library_mode, "LibraryMode", "its processes may use the Workload API and xDS; configuration files only", kOmitEmpty)
 struct ServiceDefinition {
   MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
 };

@@ -54,6 +54,8 @@ FAMILIES = {
     "migration-newer": "migration_newer.NewerVersion",
     "vault": "vault_pair.Vault",
     "vault-migration": "vault_migration.VaultMigration",
+    "spiffe": "spiffe_clients.Spiffe",
+    "spiffe-grpc": "spiffe_clients.SpiffeGrpc",
     "nomad": "nomad_job.Nomad",
     "nomad-identity": "nomad_identity.NomadIdentity",
     "nomad-connect": "nomad_connect.NomadConnect",

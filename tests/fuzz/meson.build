@@ -45,6 +45,7 @@ fuzz_targets = {
   'tunnel_header': [federation],
   'wire': [model],
   'xds_request': [agent],
+  'workload_api': [agent],
   'yaml': [model],
 }
 

@@ -142,6 +142,7 @@ test('unit_cluster', unit_cluster, timeout: 120, priority: 1)
 unit_agent = executable('unit_agent',
   'agent/agent_test.cc',
   'agent/callers/rule_finder_test.cc', 'agent/callers/caller_watch_test.cc',
+  'agent/library/library_test.cc',
   'agent/state/catalog_cache_test.cc',
   'agent/state/catalog_files_test.cc',
   'agent/state/policy_log_test.cc',

@@ -1,6 +1,7 @@
 // Dispatch, tested with a service and a destination that are defined outside server/.
 #include "server/rpc_service.h"
 
+#include "model/identity/jwt_svid.h"
 #include "model/acl/login.h"
 #include "model/catalog/health_summary.h"
 #include "model/policy/rollout.h"
@@ -147,7 +148,7 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kFlowReportPath,    kFlowsPath,         kRolloutReportPath,  kRolloutPath,
           kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath, kRelayPath,
           kProblemsPath,      kHostReportPath,    kRelayDeliverPath,   kGatewayKeyPath,
-          kCanaryControlPath, kTrafficPullPath}) {
+          kCanaryControlPath, kTrafficPullPath,   kJwtSignPath,        kJwtKeysPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));

@@ -1,0 +1,78 @@
+#include "agent/library/access.h"
+
+#include <algorithm>
+#include <set>
+
+#include "agent/doctor/finding.h"
+#include "agent/proxy/auth/caller.h"
+#include "model/names.h"
+
+namespace mesh::agent {
+namespace {
+
+// Process rules name a service, not an instance. An instance without library_mode may have an inferred rule,
+// which must not lead to a key.
+Status check_library_mode(const LocalState& local, std::string_view service) {
+  bool found = false;
+  for (const auto& [id, each] : local.services()) {
+    if (!model::same_name(each.instance.name, service)) continue;
+    if (!each.library_mode)
+      return error(Code::Denied, "the instance {} of {} does not set library_mode", id, service);
+    found = true;
+  }
+  if (!found) return error(Code::Denied, "the service {} is not registered on this host", service);
+  return {};
+}
+
+}  // namespace
+
+Result<std::string> library_service_of(const LibraryCaller& caller, const proxy::ProcessRules& rules,
+                                       const proxy::CgroupNow& cgroups, const LocalState& local) {
+  const proxy::CallerFacts& facts = caller.facts;
+  const auto denied = [&facts](std::string_view why) {
+    return error(Code::Denied, "the caller ({}) has no identity: {}", proxy::describe(facts), why);
+  };
+  const auto& all = rules.rules();
+  const auto names_cgroup = [](const proxy::ProcessRule& rule) { return !rule.folder.empty(); };
+  if (!facts.uid || (!facts.cgroup && std::any_of(all.begin(), all.end(), names_cgroup)))
+    return denied("the kernel does not report its user and cgroup");
+  const proxy::ProcessRules::Match match = rules.match(facts, cgroups);
+  if (match.rival != nullptr || match.unsure != nullptr) return denied("it may belong to several services");
+  if (match.service == nullptr) return denied("it matches no service's process rule");
+  const auto matched_by_cgroup = [&](const proxy::ProcessRule& rule) {
+    return &rule.service == match.service && names_cgroup(rule);
+  };
+  if (caller.isolated && std::none_of(all.begin(), all.end(), matched_by_cgroup))
+    return denied("a process in another namespace requires a unit or cgroup rule");
+  if (const Status allowed = check_library_mode(local, *match.service); !allowed.ok())
+    return denied(allowed.error().message);
+  return *match.service;
+}
+
+std::vector<model::Finding> library_mode_findings(const LocalState& local, bool enabled) {
+  std::set<std::string> services;
+  for (const auto& [id, each] : local.services())
+    if (each.library_mode) services.insert(model::fold_name(each.instance.name));
+  std::vector<model::Finding> findings;
+  for (const std::string& service : services) {
+    const doctor::Place place{"library", service};
+    const Status allowed = check_library_mode(local, service);
+    if (!enabled)
+      findings.push_back(doctor::warning(place, "library mode is not enabled on this host",
+                                         "set library_mode.enabled to true, and restart the agent"));
+    else if (!allowed.ok())
+      findings.push_back(doctor::warning(place, allowed.error().message,
+                                         "set library_mode for all local instances of the service"));
+    else
+      findings.push_back(doctor::ok(place, "its processes may use the Workload API and xDS"));
+  }
+  return findings;
+}
+
+void explain_library_mode(const LocalState& local, bool enabled, std::string_view source,
+                          std::vector<model::Finding>& steps) {
+  for (model::Finding& finding : library_mode_findings(local, enabled))
+    if (model::same_name(finding.where, source)) steps.insert(steps.begin(), std::move(finding));
+}
+
+}  // namespace mesh::agent

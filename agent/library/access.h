@@ -1,0 +1,33 @@
+// Decides which service a caller of the gRPC server is, and reports why a service cannot use library mode.
+// Pure; any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "agent/proxy/auth/process_rules.h"
+#include "agent/state/local_state.h"
+#include "model/telemetry/finding.h"
+
+namespace mesh::agent {
+
+struct LibraryCaller {
+  proxy::CallerFacts facts{};
+  // In another PID or network namespace. A container chooses its users, so only a cgroup identifies it.
+  bool isolated = false;
+};
+
+// The caller's service, folded. Errors: Denied, with the reason.
+[[nodiscard]] Result<std::string> library_service_of(const LibraryCaller& caller,
+                                                     const proxy::ProcessRules& rules,
+                                                     const proxy::CgroupNow& cgroups,
+                                                     const LocalState& local);
+
+// One finding for each service that asks for library mode. `enabled` is the host's setting.
+[[nodiscard]] std::vector<model::Finding> library_mode_findings(const LocalState& local, bool enabled);
+// Appends the finding about `source`, if it has one.
+void explain_library_mode(const LocalState& local, bool enabled, std::string_view source,
+                          std::vector<model::Finding>& steps);
+
+}  // namespace mesh::agent
