@@ -105,25 +105,31 @@ bool Session::on_request(const DiscoveryRequest& request) {
   return request.error.has_value();
 }
 
-std::vector<Bytes> Session::poll(const proxy::ProxySnapshot& snapshot, MonoTime now) {
-  deadline_ = kNever;
+bool Session::update(const proxy::ProxySnapshot& snapshot, std::size_t bytes_max) {
+  constexpr std::size_t kOverheadBytes = 256;  // of a subscription, and of each of its inputs
   const Policy previous = std::exchange(policy_, policy_of(snapshot));
   const bool policy_changed = previous != policy_;
-  std::vector<Bytes> responses;
+  bytes_ = 0;
   for (std::size_t type = 0; type < types_.size(); ++type) {
-    rebuild(type, snapshot, policy_changed);
-    if (auto response = respond(type, now)) responses.push_back(std::move(*response));
+    for (auto& [name, subscription] : types_[type].subscriptions) {
+      std::optional<Resource>& resource = subscription.resource;
+      if (!resource || policy_changed || !has_current_inputs(*resource, snapshot)) {
+        resource = translate(type, Translation(snapshot, caller_), name);
+        subscription.changed = subscription.sent_hash != xxh3_64(resource->body);
+      }
+      bytes_ += name.size() + resource->body.size() + (1 + resource->inputs.size()) * kOverheadBytes;
+      if (bytes_ > bytes_max) return false;
+    }
   }
-  return responses;
+  return true;
 }
 
-void Session::rebuild(std::size_t type, const proxy::ProxySnapshot& snapshot, bool policy_changed) {
-  for (auto& [name, subscription] : types_[type].subscriptions) {
-    std::optional<Resource>& resource = subscription.resource;
-    if (resource && !policy_changed && has_current_inputs(*resource, snapshot)) continue;
-    resource = translate(type, Translation(snapshot, caller_), name);
-    subscription.changed = subscription.sent_hash != xxh3_64(resource->body);
-  }
+std::vector<Bytes> Session::poll(MonoTime now) {
+  deadline_ = kNever;
+  std::vector<Bytes> responses;
+  for (std::size_t type = 0; type < types_.size(); ++type)
+    if (auto response = respond(type, now)) responses.push_back(std::move(*response));
+  return responses;
 }
 
 // A client keeps the routes and endpoints that a response omits, which is better than an incomplete version.

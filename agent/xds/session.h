@@ -21,9 +21,10 @@ namespace mesh::agent::xds {
 
 inline constexpr std::size_t kNamesMax = 1'024;  // of one type on one stream
 inline constexpr std::size_t kNameBytesMax = 1'024;
-inline constexpr std::size_t kClientTextBytesMax = 512;  // longer errors and client names are truncated
-inline constexpr std::size_t kBatchBytes = 1 << 20;      // of routes or endpoints in one response
-inline constexpr Duration kLoadWaitMax = seconds(5);     // clients give up on a resource after 15 s
+inline constexpr std::size_t kClientTextBytesMax = 512;    // longer errors and client names are truncated
+inline constexpr std::size_t kBatchBytes = 1 << 20;        // of routes or endpoints in one response
+inline constexpr std::size_t kBytesPerService = 32 << 20;  // in the sessions of one caller
+inline constexpr Duration kLoadWaitMax = seconds(5);       // clients give up on a resource after 15 s
 
 // In the order of sending: a client learns of a new route before the old one's endpoints disappear.
 inline constexpr std::array<std::string_view, 4> kTypeUrls = {
@@ -51,8 +52,14 @@ class Session {
 
   // Ignores other resource types. Returns true if the request rejects the latest response.
   bool on_request(const DiscoveryRequest& request);
-  // The responses that are due. Call it after each request, for each snapshot and at next_deadline().
-  [[nodiscard]] std::vector<Bytes> poll(const proxy::ProxySnapshot& snapshot, MonoTime now);
+  // Rebuilds the resources that are new or outdated. Call it after each request and for each snapshot.
+  // Returns false, and the stream must end, if they need more than `bytes_max`.
+  [[nodiscard]] bool update(const proxy::ProxySnapshot& snapshot, std::size_t bytes_max = kBytesPerService);
+  [[nodiscard]] std::size_t bytes() const { return bytes_; }
+
+  // The responses that are due. Call it at next_deadline() too. REQUIRES a successful update() since the last
+  // request.
+  [[nodiscard]] std::vector<Bytes> poll(MonoTime now);
   [[nodiscard]] MonoTime next_deadline() const { return deadline_; }
 
   // The services that the subscriptions need. The caller may call each of them.
@@ -75,13 +82,13 @@ class Session {
     std::string rejection;
   };
 
-  void rebuild(std::size_t type, const proxy::ProxySnapshot& snapshot, bool policy_changed);
   [[nodiscard]] bool is_withheld(Subscription& subscription, MonoTime now);
   [[nodiscard]] std::optional<Bytes> respond(std::size_t type, MonoTime now);
 
   std::string caller_;
   std::array<Type, kTypeUrls.size()> types_;
   Policy policy_;
+  std::size_t bytes_ = 0;
   std::uint64_t responses_ = 0;
   MonoTime deadline_ = kNever;
 };

@@ -19,6 +19,7 @@ class Stream;
 struct Streams {
   XdsMetrics metrics;
   std::set<const Stream*> open{};
+  std::map<std::string, std::size_t> bytes{};  // by service
 };
 
 class Stream final : public GrpcHandler {
@@ -30,6 +31,7 @@ class Stream final : public GrpcHandler {
   }
   ~Stream() override {
     streams_->open.erase(this);
+    if ((streams_->bytes[service_] -= session_.bytes()) == 0) streams_->bytes.erase(service_);
     streams_->metrics.streams.add(-1);
   }
 
@@ -48,8 +50,19 @@ class Stream final : public GrpcHandler {
   void on_end() override { finish(GrpcStatus::Ok, {}); }
 
   void on_update() override {
-    if (finished_ || !call_.writable()) return;
-    std::vector<Bytes> responses = session_.poll(call_.snapshot(), loop_.now());
+    if (finished_) return;
+    std::size_t& total = streams_->bytes[service_];
+    total -= session_.bytes();
+    const bool fits = session_.update(call_.snapshot(), kBytesPerService - std::min(total, kBytesPerService));
+    total += session_.bytes();
+    if (!fits) {
+      LOG_WARN("the xDS subscriptions of a service exceed their memory limit", {"service", service_});
+      return finish(GrpcStatus::ResourceExhausted,
+                    fmt::format("the xDS subscriptions of {} exceed {} bytes; use fewer targets or processes",
+                                service_, kBytesPerService));
+    }
+    if (!call_.writable()) return;
+    std::vector<Bytes> responses = session_.poll(loop_.now());
     deadline_timer_.start_at(session_.next_deadline());
     report_use();
     for (Bytes& response : responses) {

@@ -9,7 +9,8 @@ import grpc
 def serve(name: str, port: str) -> None:
     """Plaintext on loopback: the agent terminates mutual TLS on the direct port."""
     hello = grpc.unary_unary_rpc_method_handler(lambda request, context: f"hello from {name}".encode())
-    server = grpc.server(ThreadPoolExecutor(), [grpc.method_handlers_generic_handler("Greeter", {"Hello": hello})])
+    greeter = grpc.method_handlers_generic_handler("Greeter", {"Hello": hello})
+    server = grpc.server(ThreadPoolExecutor(), [greeter])
     server.add_insecure_port(f"127.0.0.1:{port}")
     server.start()
     server.wait_for_termination()

@@ -1,11 +1,11 @@
-"""A gRPC server and a proxyless client, without generated code. tests/clients/grpc/client.js is the same client.
+"""A gRPC server and a proxyless client, without generated code. tests/clients/grpc has the same client.
 
     grpc_peer.py serve NAME=ADDRESS:PORT...    plaintext instances that respond with their names
     grpc_peer.py call                          runs the commands on standard input
 
-A command is a line of JSON: target, method, count and metadata. The reply lists each call's response or status.
-The method Hold is a stream, with one reply when it is open and one when it ends. With `time`, the reply lists
-the duration of each call in microseconds instead.
+A command is a line of JSON: target, method, count and metadata. The reply lists each call's response or
+status, or with `time` its duration in microseconds. The method Hold is a stream, with one reply when it is
+open and one when it ends.
 """
 
 import concurrent.futures
@@ -80,9 +80,10 @@ def call():
     credentials = grpc.xds_channel_credentials(grpc.ssl_channel_credentials())
     for command in map(json.loads, sys.stdin):
         target, path, count = command["target"], "/test.Echo/" + command["method"], command["count"]
-        if target not in channels:
-            is_xds = target.startswith("xds:")
-            channels[target] = grpc.secure_channel(target, credentials) if is_xds else grpc.insecure_channel(target)
+        if target not in channels and target.startswith("xds:"):
+            channels[target] = grpc.secure_channel(target, credentials)
+        elif target not in channels:
+            channels[target] = grpc.insecure_channel(target)
         if command["method"] == "Hold":
             stream = channels[target].unary_stream(path)(b"")
             reply([outcome(lambda: next(stream))])
@@ -93,7 +94,8 @@ def call():
             reply([microseconds(stub) for _ in range(count)])
             continue
         metadata = list(command["metadata"].items())
-        reply([outcome(lambda: stub(uuid.uuid4().bytes, timeout=DEADLINE, metadata=metadata)) for _ in range(count)])
+        reply([outcome(lambda: stub(uuid.uuid4().bytes, timeout=DEADLINE, metadata=metadata))
+               for _ in range(count)])
 
 
 if __name__ == "__main__":

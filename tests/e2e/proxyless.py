@@ -1,7 +1,7 @@
 """Proxyless gRPC on two hosts under default deny, with a partial catalog. The steps work with any client that
 takes the commands of grpc_peer.py.
 
-The service web runs on the agent's host, as root. Its destinations run on the server's host and listen on loopback.
+The service web runs on the agent's host, as root. Its destinations listen on the server's loopback.
 """
 
 import collections
@@ -26,8 +26,8 @@ STRANGER = 4501
 OPEN_STREAM = r"""
 import grpc, sys
 path = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources"
-stream = grpc.insecure_channel("unix:" + sys.argv[1]).stream_stream(path)(iter([b"\x12\x05\x0a\x03web"]), timeout=30)
-print(stream.code().name)
+channel = grpc.insecure_channel("unix:" + sys.argv[1])
+print(channel.stream_stream(path)(iter([b"\x12\x05\x0a\x03web"]), timeout=30).code().name)
 """
 
 
@@ -58,7 +58,7 @@ class Client:
         end = time.monotonic() + 30
         while set(outcomes := self.call(method, count, **more)) != set(wanted):
             expect(time.monotonic() < end,
-                   f"expected {wanted}, got {dict(outcomes)}; the client's log ends:\n{self.program.log_tail(5)}")
+                   f"expected {wanted}, got {dict(outcomes)}; the log ends:\n{self.program.log_tail(5)}")
             time.sleep(0.05)
         return outcomes
 
@@ -79,8 +79,8 @@ class Proxyless:
 
     def mesh(self):
         become_subreaper()
-        backends = self.server.host.start(
-            [PYTHON, "-B", PEER, "serve", *(f"{name}=127.0.0.1:{port}" for name, (_, port) in INSTANCES.items())], "backends")
+        addresses = [f"{name}=127.0.0.1:{port}" for name, (_, port) in INSTANCES.items()]
+        backends = self.server.host.start([PYTHON, "-B", PEER, "serve", *addresses], "backends")
         configure(self.server, *(
             {"name": service, "id": name, "port": port, "direct_port": port + 12000, "protocol": "grpc",
              "meta": {"version": name}, "check": {"ttl": "1h", "status": "passing"}}
@@ -105,7 +105,8 @@ class Proxyless:
         if self.client:
             self.client.stop()
         self.command = command
-        self.environment = {"PATH": os.environ["PATH"], "GRPC_XDS_BOOTSTRAP": f"{self.files}/grpc-bootstrap.json", **environment}
+        bootstrap = f"{self.files}/grpc-bootstrap.json"
+        self.environment = {"PATH": os.environ["PATH"], "GRPC_XDS_BOOTSTRAP": bootstrap, **environment}
         self.client = self.new_client()
         self.client.reaches("v1", "v2")
         return "calls reach both instances through their direct ports"
@@ -126,14 +127,16 @@ class Proxyless:
         self.write("resolver", DefaultSubset="v1", Subsets=subsets, **more)
 
     def route(self, *routes):
-        self.write("router", Routes=[{"Match": {"HTTP": {"PathExact": f"/test.Echo/{method}"}}, "Destination": to}
-                                     for method, to in routes])
+        self.write("router", Routes=[
+            {"Match": {"HTTP": {"PathExact": f"/test.Echo/{method}"}}, "Destination": to}
+            for method, to in routes])
 
     def calls_until(self, what, done):
         """No call may fail until done(outcomes) holds."""
         def probe():
             outcomes = self.client.call(count=20)
-            expect(set(outcomes) <= {"v1", "v2"}, f"calls failed: {dict(outcomes)}\n{self.client.program.log_tail(5)}")
+            expect(set(outcomes) <= {"v1", "v2"},
+                   f"calls failed: {dict(outcomes)}\n{self.client.program.log_tail(5)}")
             return done(outcomes)
         eventually(what, probe)
 
@@ -153,10 +156,11 @@ class Proxyless:
     def split(self):
         self.use_subsets()
         self.calls_until("the default subset applies", lambda outcomes: "v2" not in outcomes)
-        self.write("splitter", Splits=[{"Weight": 80, "ServiceSubset": "v1"}, {"Weight": 20, "ServiceSubset": "v2"}])
+        self.write("splitter", Splits=[{"Weight": 80, "ServiceSubset": "v1"},
+                                       {"Weight": 20, "ServiceSubset": "v2"}])
         self.calls_until("the split applies", lambda outcomes: "v2" in outcomes)
         outcomes = self.client.call(count=200)
-        expect(set(outcomes) == {"v1", "v2"} and 12 <= outcomes["v2"] <= 75, f"not 80 to 20: {dict(outcomes)}")
+        expect(set(outcomes) == {"v1", "v2"} and 12 <= outcomes["v2"] <= 75, f"not 80:20: {dict(outcomes)}")
         self.delete("splitter", "resolver")
         self.calls_until("the subsets are gone", lambda outcomes: outcomes["v1"] == outcomes["v2"])
         return f"{dict(outcomes)}, and no call fails while the routes change"
@@ -165,7 +169,8 @@ class Proxyless:
         self.use_subsets()
         self.client.reaches("UNAVAILABLE", method="Flaky", count=2)
         # gRPC's C core can expire a route's timeout up to 2 s early. Slow responds after 5 s.
-        self.route(("Other", {"ServiceSubset": "v2"}), ("Flaky", {"NumRetries": 2}), ("Slow", {"RequestTimeout": "3s"}))
+        self.route(("Other", {"ServiceSubset": "v2"}), ("Flaky", {"NumRetries": 2}),
+                   ("Slow", {"RequestTimeout": "3s"}))
         self.client.reaches("v2", method="Other")
         self.client.reaches("v1")
         self.client.reaches("v1", method="Flaky", count=3)
@@ -192,13 +197,15 @@ class Proxyless:
         return "denied and unknown names fail without a stall, and node.id grants nothing"
 
     def diagnostics(self):
-        self.route(("Other", {"DirectResponse": {"Status": 403}}), ("Name", {"RequestMirror": {"Service": "backup"}}))
+        self.route(("Other", {"DirectResponse": {"Status": 403}}),
+                   ("Name", {"RequestMirror": {"Service": "backup"}}))
         self.client.reaches("UNAVAILABLE", method="Other")
         text = self.agent.ctl("explain", "web", "api", check=False)
         words = " ".join(text.split())
         expect("cannot express DirectResponse" in words and "RequestMirror is not applied" in words, text)
         self.delete("router")
-        findings = [one for one in json.loads(self.agent.ctl("doctor", "--json", check=False))["Findings"] if one["Check"] == "xds"]
+        report = json.loads(self.agent.ctl("doctor", "--json", check=False))
+        findings = [one for one in report["Findings"] if one["Check"] == "xds"]
         expect([(one["Where"], one["Level"]) for one in findings] == [("web", "ok")], findings)
         expect("rejected its xDS" not in self.agent.daemon.log_text(), self.agent.daemon.complaints())
         return "explain names what xDS cannot express, and the client has rejected nothing"
@@ -210,7 +217,8 @@ class Proxyless:
         self.client.reaches("v1", "v2")
         self.write("intentions", Sources=[{"Name": "web", "Action": "allow"}])
         self.write("defaults", RateLimits={"InstanceLevel": {"RequestsPerSecond": 1, "RequestsMaxBurst": 1}})
-        eventually("the rate limit applies", lambda: {"RESOURCE_EXHAUSTED", "UNAVAILABLE"} & set(self.client.call(count=20)))
+        eventually("the rate limit applies",
+                   lambda: {"RESOURCE_EXHAUSTED", "UNAVAILABLE"} & set(self.client.call(count=20)))
         self.delete("defaults")
         self.client.reaches("v1", "v2", count=40)
         eventually("the calls are recorded", lambda: "web" in self.server.ctl("flows", "--service", "api"))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Debian's grpcio calls a service without the proxy. `scripts/clients proxyless-grpc` runs more steps and clients.
+"""Debian's grpcio calls a service without the proxy. `scripts/clients proxyless-grpc` tests more.
 
 Argument: the build folder.
 """

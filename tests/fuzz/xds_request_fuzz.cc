@@ -17,10 +17,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   snapshot.datacenter = "dc1";
   agent::xds::Session session("web");
   CHECK(!session.on_request(*request));
-  const std::vector<Bytes> responses = session.poll(snapshot, {});
+  CHECK(session.update(snapshot));
+  const std::vector<Bytes> responses = session.poll({});
   CHECK(responses.size() <= 1);
   for (const Bytes& response : responses) CHECK(response.size() < 4 << 20);
   CHECK(session.services().empty());
-  CHECK(session.poll(snapshot, {}).empty());
+  CHECK(session.update(snapshot) && session.poll({}).empty());
   return 0;
 }

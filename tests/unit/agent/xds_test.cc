@@ -115,7 +115,10 @@ struct World {
     return text;
   }
 
-  std::vector<Bytes> poll() { return session.poll(snapshot, now); }
+  std::vector<Bytes> poll() {
+    REQUIRE(session.update(snapshot));
+    return session.poll(now);
+  }
   std::vector<Bytes> request(Type type, std::set<std::string> names,
                              const std::vector<Bytes>& acknowledged = {}) {
     DiscoveryRequest next;
@@ -280,6 +283,15 @@ TEST_CASE("the endpoints of a deleted subset stay until the xDS client has chang
   EXPECT(world.request(kEds, {"v1.api"}, world.request(kEds, {"v1.api"})).empty());
   world.remove("v1.api");
   EXPECT(world.poll().empty());
+}
+
+TEST_CASE("an xDS session stops building resources at its memory limit") {
+  World world;
+  EXPECT_EQ(world.request(kEds, {"api,a", "api,b", "api,c"}).size(), 1U);
+  const std::size_t all = world.session.bytes();
+  EXPECT(world.session.update(world.snapshot, all));
+  EXPECT_FALSE(world.session.update(world.snapshot, all / 2));
+  EXPECT_LT(world.session.bytes(), all);
 }
 
 TEST_CASE("discovery requests are bounded") {

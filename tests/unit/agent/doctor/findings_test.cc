@@ -268,6 +268,15 @@ TEST_CASE("egress policies are told with what they did, and when they may not ho
   EXPECT(has(only(facts).what, "no such tree"));
 }
 
+TEST_CASE("a gRPC client that rejects its xDS configuration is a warning") {
+  DoctorFacts facts;
+  facts.xds = {{.service = "web", .streams = 2}};
+  EXPECT_EQ(only(facts).level, FindingLevel::Ok);
+  facts.xds[0].rejection = "unknown certificate provider";
+  EXPECT_EQ(only(facts).level, FindingLevel::Warning);
+  EXPECT(has(only(facts).what, "unknown certificate provider"));
+}
+
 TEST_CASE("a collector that does not take traces is a warning") {
   DoctorFacts facts;
   facts.traces = {.to = "http://127.0.0.1:4318"};

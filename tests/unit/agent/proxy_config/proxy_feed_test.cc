@@ -118,6 +118,17 @@ RowChange from_west(RowChange row) {
   return row;
 }
 
+TEST_CASE("an endpoint has the direct port of its catalog row") {
+  World world;
+  model::ServiceInstance row = model::instance_of(definition("db", 5432), kOther);
+  row.tagged_addresses["meshd_direct"] = {.address = "10.0.0.2", .port = 21000};
+  world.apply({row_of(row)});
+  const auto endpoints = proxy::find_endpoints(*world.update(), "db");
+  REQUIRE(endpoints != nullptr);
+  EXPECT_EQ(endpoints->ports.at("").at(0).direct_address.port, 0);
+  EXPECT_EQ(endpoints->ports.at("").at(1).direct_address.to_string(), "10.0.0.2:21000");
+}
+
 TEST_CASE("an imported service is routed while its peer is trusted, and its instances are never local") {
   World world;
   const std::string key = "peer/west/db";
