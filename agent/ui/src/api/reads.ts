@@ -63,6 +63,16 @@ export const useSummary = (only?: "services" | "nodes") =>
   });
 export const useInstances = (service: string | false) =>
   useReplica<T.Instance[]>(!!service && `health/service/${encodeURIComponent(service)}`, CATALOG);
+
+export const directAddress = (instance: T.Instance) => instance.Service.TaggedAddresses?.meshd_direct;
+
+/** This read covers the whole catalog, so it is skipped for a service without direct ports. */
+export const useSidecars = (service: string, instances?: T.Instance[]) =>
+  useReplica<T.Instance[]>(
+    !!instances?.some(directAddress) && `health/connect/${encodeURIComponent(service)}`,
+    CATALOG,
+  );
+
 export const useIntentions = () => useReplica<T.Intention[]>("connect/intentions", POLICY);
 export const useEntries = () => useReplica<T.Entry[]>("mesh/config", POLICY);
 

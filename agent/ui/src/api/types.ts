@@ -86,6 +86,8 @@ export interface Service {
   Meta: Record<string, string> | null;
   Kind?: string;
   Ingress?: Ingress[];
+  TaggedAddresses?: { meshd_direct?: { Address: string; Port: number } } | null;
+  Proxy?: { DestinationServiceName?: string };
 }
 
 /** A listener of a service definition, or with `Gateway` the address for the listeners of an entry. */

@@ -1,10 +1,11 @@
 // Parts that the service and node screens share.
+import { directAddress } from "../api/reads";
 import type { Check, Counts, Health, Instance, Summary } from "../api/types";
 import { Choice, Filter } from "../components/controls";
 import { Dialog, dialog } from "../components/dialog";
 import { Card, Empty, Notice } from "../components/layout";
 import { Table, type Column } from "../components/table";
-import { HealthBar, NodeLink, ServiceLink, Status, Tags } from "../components/text";
+import { Facts, HealthBar, NodeLink, ServiceLink, Status, Tags } from "../components/text";
 import { NONE, SEVERITY, count, hostPort, pairs, plural, worst, worstFirst } from "../format";
 import { Checks } from "./findings";
 
@@ -58,18 +59,82 @@ export function HealthFilter({ label, rows = [] }: { label: string; rows?: Count
   );
 }
 
-export function InstanceTable({ instances, linkTo }: { instances: Instance[]; linkTo: "Node" | "Service" }) {
-  const rows = instances
-    .map((each) => ({ ...each, Status: worst(each.Checks), key: `${each.Service.ID} on ${each.Node.Node}` }))
+/** Moves each sidecar that an agent serves into the row of its instance. */
+function instanceRows(instances: Instance[], sidecars: Instance[]) {
+  const keyOf = (each: Instance, id = each.Service.ID) => `${id} on ${each.Node.Node}`;
+  const byKey = new Map(sidecars.map((each) => [keyOf(each), each]));
+  const rows = instances.map((each) => {
+    const direct = directAddress(each);
+    const sidecar = direct && byKey.get(keyOf(each, `${each.Service.ID}-sidecar-proxy`));
+    return {
+      ...each,
+      key: keyOf(each),
+      Status: worst(each.Checks),
+      Checks: [...each.Checks, ...(sidecar?.Checks.filter((check) => check.ServiceID) ?? [])],
+      direct,
+      sidecar,
+      allocation: /^_nomad-task-([0-9a-f-]{36})-/.exec(each.Service.ID)?.[1],
+    };
+  });
+  const moved = new Set(rows.map((row) => row.sidecar && keyOf(row.sidecar)));
+  return rows
+    .filter((row) => !moved.has(row.key))
     .sort((a, b) => SEVERITY[a.Status] - SEVERITY[b.Status] || (a.key < b.key ? -1 : 1));
-  const showChecks = (row: (typeof rows)[number]) =>
-    dialog.set(
-      <Dialog title={`Checks of ${row.key}`}>
+}
+type InstanceRow = ReturnType<typeof instanceRows>[number];
+
+const directPortColumn: Column<InstanceRow> = {
+  title: "Direct port",
+  width: 150,
+  value: (row) => row.direct?.Port ?? 0,
+  cell: ({ direct, sidecar }) =>
+    direct ? (
+      <span class="inline" title={hostPort(direct.Address, direct.Port)}>
+        {direct.Port} <Status state={sidecar ? worst(sidecar.Checks) : "unknown"} />
+      </span>
+    ) : (
+      NONE
+    ),
+};
+const allocationColumn: Column<InstanceRow> = {
+  title: "Allocation",
+  width: 96,
+  value: (row) => row.allocation?.slice(0, 8) ?? NONE,
+};
+
+const showChecks = ({ key, direct, sidecar, allocation, Checks: checks }: InstanceRow) =>
+  dialog.set(
+    <Dialog title={`Checks of ${key}`}>
+      {(direct ?? allocation) && (
         <div class="card">
-          <Checks checks={row.Checks} />
+          <Facts
+            facts={{
+              "Direct port": direct && hostPort(direct.Address, direct.Port),
+              Sidecar: sidecar?.Service.Service,
+              "Nomad allocation": allocation,
+            }}
+          />
         </div>
-      </Dialog>,
-    );
+      )}
+      <div class="card">
+        <Checks checks={checks} />
+      </div>
+    </Dialog>,
+  );
+
+interface InstanceTableProps {
+  instances: Instance[];
+  /** Where to find the instances' sidecars, if not among `instances`. */
+  sidecars?: Instance[];
+  linkTo: "Node" | "Service";
+}
+
+export function InstanceTable({ instances, sidecars = instances, linkTo }: InstanceTableProps) {
+  const rows = instanceRows(instances, sidecars);
+  const optional = [
+    ...(rows.some((row) => row.direct) ? [directPortColumn] : []),
+    ...(rows.some((row) => row.allocation) ? [allocationColumn] : []),
+  ];
   return (
     <Table
       label="Instances"
@@ -94,9 +159,10 @@ export function InstanceTable({ instances, linkTo }: { instances: Instance[]; li
           title: "Address",
           value: (row) => hostPort(row.Service.Address || row.Node.Address, row.Service.Port),
         },
+        ...optional,
         {
           title: "Tags and metadata",
-          width: 280,
+          width: optional.length ? 160 : 280,
           cell: (row) => <Tags tags={[...(row.Service.Tags ?? []), ...pairs(row.Service.Meta)]} />,
         },
         {

@@ -2,11 +2,19 @@ import { useMemo } from "preact/hooks";
 import { site } from "../api/client";
 import { useGateway, type Gateway } from "../api/gateways";
 import type { Result } from "../api/query";
-import { useCurrentTraffic, useInstances, useNodeOf, useSummary, useTraffic } from "../api/reads";
-import type { Counts, Instance, Pair, Rates, Traffic } from "../api/types";
+import {
+  useCurrentTraffic,
+  useInstances,
+  useNodeOf,
+  useNodeQuery,
+  useSidecars,
+  useSummary,
+  useTraffic,
+} from "../api/reads";
+import type { Counts, Diagnosis, Instance, Pair, Rates, Traffic } from "../api/types";
 import { ParamForm, Tabs, WriteButton } from "../components/controls";
 import { dialog } from "../components/dialog";
-import { Card, Empty, Loaded, Loading, Page } from "../components/layout";
+import { Card, Empty, Loaded, Loading, Notice, Page } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { ServiceLink, Status, Tags, isConcrete, pairText } from "../components/text";
 import { meshctl, plural, sameName, search, worst } from "../format";
@@ -22,6 +30,7 @@ import {
   statusColumn,
 } from "../panels/catalog";
 import { Period, TrafficCharts } from "../panels/charts";
+import { Findings } from "../panels/findings";
 import { GatewayPanels } from "../panels/gateway";
 import { IntentionDialog, IntentionTable } from "../panels/intentions";
 import { RelatedProblems, aboutService } from "../panels/problems";
@@ -156,16 +165,29 @@ function ServiceSummary({ name, instances, gateway }: SummaryProps) {
   const inbound = useCurrentTraffic({ ...params, destination: name });
   const outbound = useCurrentTraffic({ ...params, source: name });
   const isCalled = !gateway?.data?.dedicated;
+  const sidecars = useSidecars(name, instances.data).data ?? [];
+  const all = [...(instances.data ?? []), ...sidecars];
+  const parent = instances.data?.find((each) => each.Service.Kind === "connect-proxy")?.Service.Proxy
+    ?.DestinationServiceName;
   return (
     <>
-      <FailingChecks checks={instances.data?.flatMap((each) => each.Checks) ?? []} />
+      <Notice tone="neutral">
+        {parent && (
+          <>
+            This is the sidecar of <ServiceLink name={parent} />.
+          </>
+        )}
+      </Notice>
+      <FailingChecks checks={all.flatMap((each) => each.Checks)} />
       {isCalled && <TrafficCharts result={inbound} service={name} />}
       {isCalled && inbound.data?.Pairs.length !== 0 && !inbound.error && <Breakdown destination={name} />}
       {gateway && (
         <Loaded result={gateway}>{(data) => <GatewayPanels gateway={data} traffic={!isCalled} />}</Loaded>
       )}
       <Card title="Instances">
-        <Loaded result={instances}>{(data) => <InstanceTable instances={data} linkTo="Node" />}</Loaded>
+        <Loaded result={instances}>
+          {(data) => <InstanceTable instances={data} sidecars={sidecars} linkTo="Node" />}
+        </Loaded>
       </Card>
       {isCalled && (
         <>
@@ -195,6 +217,29 @@ function ServiceOverhead({ name }: { name: string }) {
   );
 }
 
+/** Library mode is not in the catalog, so this shows what `doctor` reports on one of the service's nodes. */
+function LibraryMode({ name, node }: { name: string; node: string }) {
+  const result = useNodeQuery<Diagnosis>("mesh/doctor", node, 30);
+  const findings = result.data?.Findings.filter(
+    (each) => ["library", "xds"].includes(each.Check) && sameName(each.Where, name),
+  );
+  return (
+    <Card title="Workload API and xDS" note={node}>
+      <Loaded result={result}>
+        {() =>
+          findings?.length ? (
+            <Findings findings={findings} />
+          ) : (
+            <Empty title="Library mode is off">
+              No instance on this node sets <code>library_mode</code>.
+            </Empty>
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
 function ServiceHealth({ name, instances }: { name: string; instances: Instance[] }) {
   const { data, error } = useSummary("services");
   const row = data?.Services.find((each) => sameName(each.Name, name));
@@ -219,6 +264,8 @@ export function ServiceScreen({ name }: { name: string }) {
   const instances = useInstances(name);
   const gateway = useGateway(name, instances.data);
   const isGateway = !!gateway?.data?.dedicated;
+  const ownNode = useNodeOf(name);
+  const { node = ownNode } = useParams();
   const dashboard = site.DashboardURL.replaceAll("{{Service.Name}}", encodeURIComponent(name)).replaceAll(
     "{{Datacenter}}",
     encodeURIComponent(site.Datacenter),
@@ -227,6 +274,7 @@ export function ServiceScreen({ name }: { name: string }) {
     routing: isGateway ? meshctl("config list") : meshctl("routes show", [name]),
     intentions: meshctl("intentions list"),
     overhead: meshctl("tax", [], { service: name }),
+    library: meshctl("doctor", [], { node }),
     history: meshctl("history", [], { service: name }),
   };
   return (
@@ -260,6 +308,7 @@ export function ServiceScreen({ name }: { name: string }) {
           routing: "Routing",
           intentions: "Intentions",
           overhead: "Overhead",
+          library: "Library mode",
           history: "History",
         }}
       />
@@ -286,6 +335,15 @@ export function ServiceScreen({ name }: { name: string }) {
         </Card>
       )}
       {tab === "overhead" && <ServiceOverhead name={name} />}
+      {tab === "library" && (
+        <>
+          <ParamForm
+            submit="Show"
+            fields={{ node: { label: "Node", suggest: "nodes", placeholder: ownNode } }}
+          />
+          {node ? <LibraryMode name={name} node={node} /> : <Loading />}
+        </>
+      )}
       {tab === "history" && <HistoryCard filter={{ service: name }} />}
     </Page>
   );
