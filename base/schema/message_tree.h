@@ -119,14 +119,15 @@ class TreeReader {
       seen.push_back(row);
       const std::size_t faults_before = faults_.size();
       if (!row->has(kOutput)) field(*row, row->in(message), view.value(i));
-      if (row->has(kOpaque) && !options_.strict && faults_.size() != faults_before) ignore_invalid(*row, row->in(message));
+      if (row->has(kOpaque) && !options_.strict && faults_.size() != faults_before) ignore_invalid(*row, row->in(message), faults_before);
     }
   }
 
-  void ignore_invalid(const FieldRow& row, void* member) {
+  // A list or map can have added several faults.
+  void ignore_invalid(const FieldRow& row, void* member, std::size_t faults_before) {
     if (row.container != nullptr) row.container->clear(member);
     if (options_.may_ignore != nullptr && ignored_.size() < kTreeFaultsMax) ignored_.push_back(std::move(faults_.back()));
-    faults_.pop_back();
+    while (faults_.size() > faults_before) faults_.pop_back();
   }
 
   // Consul prints some durations in nanoseconds. A smaller number more likely means seconds or milliseconds.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/schema/message_tree.h"
+#include "base/schema/message_yaml.h"
 #include "base/text/hcl.h"
 #include "model/config/config.h"
 #include "model/config/unsupported_fields.h"
@@ -82,9 +83,29 @@ void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode&
       unknown_field(row.element->message(), entry, inner_path);
     else if (inner->name == "token")
       warn(entry.mark, inner_path + " has no effect", "the agent authenticates with its certificate");
-    else if (!is_unset_value(entry.value))
+    else if (is_unset_value(entry.value))
+      continue;
+    else if (const std::string why = ignorable_error(row.element->message(), *inner, entry); !why.empty())
+      warn(entry.mark, inner_path + " has no effect", why);
+    else
       field(entry_in(place, name, entry.mark), *inner, entry.value, inner_path);
   }
+}
+
+// Releases ignored these fields of a sidecar, so a mistyped value must not keep the agent from starting.
+std::string ConsulWriter::ignorable_error(const MessageTable& table, const FieldRow& row,
+                                          const YamlNode::Entry& entry) {
+  if (!row.has(kOpaque)) return {};
+  if (row.kind == FieldKind::Message) {
+    const auto is_block = [](const YamlNode* one) { return one->kind == YamlNode::Kind::Map; };
+    return std::ranges::all_of(blocks_of(entry.value), is_block) ? "" : "expected a block";
+  }
+  YamlNode trial;
+  field(entry_in(trial, entry.name, entry.mark), row, entry.value, {});
+  std::vector<YamlFinding> errors;
+  if (&table == &Sidecar::table()) (void)from_yaml<Sidecar>(trial, file_.path, errors);
+  if (&table == &SidecarConfig::table()) (void)from_yaml<SidecarConfig>(trial, file_.path, errors);
+  return errors.empty() ? std::string() : errors.front().message;
 }
 
 void ConsulWriter::unknown_field(const MessageTable& table, const YamlNode::Entry& entry,

@@ -24,6 +24,8 @@ class ConsulWriter {
  private:
   void field(YamlNode& place, const FieldRow& row, const YamlNode& value, const std::string& path);
   void element(YamlNode& place, const FieldRow& row, const YamlNode& value, const std::string& path);
+  // Why the value of an opaque field is invalid. Empty if it is valid, and for other fields.
+  std::string ignorable_error(const MessageTable& table, const FieldRow& row, const YamlNode::Entry& entry);
   void unknown_field(const MessageTable& table, const YamlNode::Entry& entry, const std::string& path);
 
   TranslatedFile& file_;

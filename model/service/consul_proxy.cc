@@ -145,7 +145,11 @@ void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {
 
 Result<ServiceDefinition> sidecar_definition_of(const ServiceDefinition& definition) {
   if (!definition.connect.sidecar || definition.connect.sidecar->json.empty()) return inherit_from(definition, {});
-  MESH_TRY(given, from_json<ServiceDefinition>(parsed_or_null(definition.connect.sidecar->json), {.allow_idle = true}));
+  const JsonValue registered = parsed_or_null(definition.connect.sidecar->json);
+  JsonMembers untyped;  // the other fields were read into Sidecar, which ignores mistyped values
+  for (const std::string_view name : {"Check", "Checks", "Weights"})
+    untyped.emplace_back(name, member_spelled(registered, name));
+  MESH_TRY(given, from_json<ServiceDefinition>(JsonValue(std::move(untyped)), {.allow_idle = true}));
   return inherit_from(definition, given);
 }
 

@@ -18,7 +18,7 @@ void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition, 
 void write_proxy(JsonWriter& out, const ServiceProxy& proxy);
 
 // The SidecarService, or the sidecar that direct_port stands for, as a service with the inherited values.
-// Invalid: the registered object is not a valid service.
+// Invalid: the registered checks or weights are mistyped.
 [[nodiscard]] Result<ServiceDefinition> sidecar_definition_of(const ServiceDefinition& definition);
 
 // The instance that Consul would register for it. The port is 0 unless given.

@@ -119,6 +119,15 @@ TEST_CASE("Consul's service definitions work as they are, in one block or many")
   EXPECT(tells(*config, "services.namespace has"));
 }
 
+TEST_CASE("a mistyped value in sidecar_service is ignored with a warning") {
+  const auto config = load({{"a.hcl", R"(service { name = "web", connect { sidecar_service {
+      port = "none", name { a = 1 }, meta = "x", tags = ["v1"], proxy { config { bind_port = 70000 } } } } })"}});
+  REQUIRE_EQ(error_text(config), "(success)");
+  for (const std::string field : {"port", "name", "meta", "proxy.config.bind_port"})
+    EXPECT(tells(*config, "sidecar_service." + field + " has no effect"));
+  EXPECT_EQ(config->services.at(0).connect.sidecar->tags.size(), 1);
+}
+
 Config merged(const std::string& first, const std::string& second) {
   const auto config = load({{"a.hcl", first}, {"b.hcl", second}});
   REQUIRE_EQ(error_text(config), "(success)");
