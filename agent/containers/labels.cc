@@ -254,6 +254,15 @@ Container labelled_container(const JsonValue& details, const JsonValue& image, s
   return container;
 }
 
+// Nomad's Podman driver sets the label only if it is configured to.
+bool is_nomad_task(const JsonValue& details) {
+  const auto names_allocation = [](const JsonValue& variable) {
+    return variable.string().value_or("").starts_with("NOMAD_ALLOC_ID=");
+  };
+  return !json_at(details, {"Config", "Labels", "com.hashicorp.nomad.alloc_id"}).is_null() ||
+         std::ranges::any_of(json_at(details, {"Config", "Env"}).items(), names_allocation);
+}
+
 model::ServiceDefinition announced_service(const JsonValue& labels) {
   const JsonValue details(JsonMembers{{"Config", JsonValue(JsonMembers{{"Labels", labels}})}});
   model::ServiceDefinition service;

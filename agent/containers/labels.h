@@ -22,6 +22,9 @@ inline constexpr std::string_view kGuardLabel = "mesh.guard";
 [[nodiscard]] Container labelled_container(const JsonValue& details, const JsonValue& image,
                                            std::string_view cgroups);
 
+// Whether Nomad started the container. A job's author chooses its labels, but cannot remove these marks.
+[[nodiscard]] bool is_nomad_task(const JsonValue& details);
+
 // What the labels alone determine, before the container starts: the port and the upstreams.
 [[nodiscard]] model::ServiceDefinition announced_service(const JsonValue& labels);
 

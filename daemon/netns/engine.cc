@@ -190,6 +190,7 @@ void Engine::on_image_known(const JsonValue& image) {
   inspected_ = {parse_time(text_at(details_, {"Created"})).value_or(WallTime{}),
                 agent::containers::labelled_container(details_, image, cgroups.ok() ? *cgroups : ""),
                 agent::containers::engine_check(details_), Outsider::of(details_)};
+  inspected_.labelled_by_job = agent::containers::is_nomad_task(details_);
   // Docker resolves the names of siblings before it forwards a query.
   if (!requests_.is_podman()) return on_networks({JsonValue(), true});
   requests_.get("/v4.0.0/libpod/networks/json", [this](const auto& response) { on_networks(response); });

@@ -56,7 +56,8 @@ void Helper::configure(const model::Config& config) {
     config_failure_ = fmt::format("only {} container_engines are supported", model::kContainerEnginesMax);
   if (engines_.empty()) starts_.reset();
   if (!engines_.empty() && starts_ == nullptr) watch_starts();
-  if (!config.sidecars_enabled) {
+  sidecars_enabled_ = config.sidecars_enabled;
+  if (!sidecars_enabled_) {
     nomad_.reset();
   } else if (const Status opened = open_nomad(config.run_dir); !opened.ok()) {
     config_failure_ = "cannot accept Nomad's allocations: " + opened.error().message;
@@ -133,6 +134,8 @@ void Helper::attach_all(Inventory& inventory) {
   for (Workload* workload : ordered) {
     auto& list = workload->container.sidecar ? inventory.state.sidecars : inventory.state.containers;
     Container& container = list.emplace_back(std::move(workload->container));
+    if (sidecars_enabled_ && workload->labelled_by_job)
+      container.failure = "a Nomad job cannot choose its identity with labels; give it a sidecar_service";
     if (container.failure.empty() && !container.service.netns.empty()) {
       const auto done = attach(container, previous);
       if (!done.ok()) container.failure = done.error().message;

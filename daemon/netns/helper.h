@@ -67,6 +67,7 @@ class Helper {
   std::unique_ptr<StartWatcher> starts_;                  // null without engines
   std::set<std::pair<std::string, std::string>> logged_;  // names and failures
   bool awaits_engines_ = false;                           // before the first state after a restart
+  bool sidecars_enabled_ = false;
   MonoTime next_requests_{};
   Publisher publisher_;
   net::Timer poll_timer_{context_.loop, [this] { reconcile(); }};

@@ -32,6 +32,7 @@ struct Workload {
   std::optional<model::CheckDefinition> health{};
   Outsider outsider{};           // what it is if it cannot join the mesh
   bool always_resolves = false;  // it may use the host's name servers without a default route
+  bool labelled_by_job = false;  // Nomad started the container, so a job's author chose its labels
 };
 
 struct Inventory {

@@ -56,6 +56,15 @@ TEST_CASE("an image cannot choose a container's tags") {
   EXPECT_EQ(tagged("").failure, "");
 }
 
+TEST_CASE("a container that Nomad started is recognized by its label or environment") {
+  const auto is_task = [](const std::string& config) {
+    return is_nomad_task(*parse_json(R"({"Config":)" + config + "}"));
+  };
+  EXPECT(is_task(R"({"Labels":{"com.hashicorp.nomad.alloc_id":""}})"));
+  EXPECT(is_task(R"({"Env":["A=b","NOMAD_ALLOC_ID="]})"));
+  EXPECT_FALSE(is_task(R"({"Labels":{"mesh.service":"web"},"Env":["NOMAD_ADDR=x"]})"));
+}
+
 TEST_CASE("an image's summary gives the same verdict as the image") {
   for (const char* labels : {R"({"mesh.service":"web"})", R"({"mesh.tags":"a"})", R"({"a":"b"})", "null"}) {
     const auto image = *parse_json(fmt::format(R"({{"Config":{{"Labels":{}}}}})", labels));
