@@ -286,6 +286,10 @@ bool Agent::follow_aliases() {
       (void)local_.report_check(id, model::CheckStatus::Critical, problem);
       continue;
     }
+    if (allocation_checked_by(*alias) != nullptr) {
+      (void)local_.report_check(id, model::CheckStatus::Passing, "meshd-netns has attached the allocation");
+      continue;
+    }
     if (!alias->definition.alias_node.empty() && !link_.replica().ready()) continue;
     if (!is_alias_loaded(alias->definition, link_.replica().catalog())) continue;
     const CheckResult result = alias_result(alias->definition, local_, link_.replica().catalog());
@@ -294,9 +298,19 @@ bool Agent::follow_aliases() {
   return local_.revision() != revision;
 }
 
-// Empty unless the check belongs to a sidecar whose listeners are not open.
+// The service whose allocation_check_id() this check has, or null.
+const LocalService* Agent::allocation_checked_by(const LocalCheck& check) const {
+  const LocalService* service = local_.services().find(check.row.service_id);
+  const bool matches = service != nullptr && service->in_allocation() &&
+                       model::same_name(check.row.check_id, allocation_check_id(service->instance.id));
+  return matches ? service : nullptr;
+}
+
+// Empty unless the check belongs to a sidecar or an allocation whose listeners are not open.
 std::string Agent::sidecar_problem(const LocalCheck& alias) const {
-  const LocalService* parent = local_.sidecar_parent(alias.row.service_id);
+  const LocalService* parent = allocation_checked_by(alias);
+  if (parent != nullptr && !parent->direct) return "its sidecar is deregistered, or sidecars are disabled on this host";
+  if (parent == nullptr) parent = local_.sidecar_parent(alias.row.service_id);
   if (parent == nullptr || !parent->direct) return {};
   const bool was_open = loop_.now() < listener_grace_end_ && alias.row.status != model::CheckStatus::Critical;
   return sidecar_health_.problem(*parent, was_open);

@@ -133,6 +133,7 @@ class Agent {
   void check_result(const std::string& check_id, model::CheckStatus status, std::string_view output);
   [[nodiscard]] bool may_hold(const model::CheckDefinition& check) const;
   bool follow_aliases();
+  [[nodiscard]] const LocalService* allocation_checked_by(const LocalCheck& check) const;
   [[nodiscard]] std::string sidecar_problem(const LocalCheck& alias) const;
   void follow_listeners();
   bool end_drains();

@@ -164,8 +164,9 @@ void ContainerPart::use_sockets(const Descriptors& available) {
         resolvers[udp] = {tcp, dns_network_of(container)};
       auto queue = use(available, sockets.queue);
       // Until the agent has restored its services, it has no instance that could have the same alias.
-      if (queue && (!container.sidecar || !requests_ || is_requested(container)))
-        queues.emplace(net::namespace_alias(container.service.id), queue);
+      if (!queue || (container.sidecar && requests_ && !is_requested(container))) continue;
+      const std::string& id = container.service.id;
+      queues.emplace(container.sidecar ? agent::allocation_alias(id) : net::namespace_alias(id), queue);
     }
   }
   for (const std::uint64_t link : reported_.guards) use(available, link);
@@ -269,7 +270,7 @@ agent::doctor::Findings ContainerPart::findings() const {
     out.push_back(agent::doctor::fault({"containers", "meshd-netns"}, "is unavailable: " + helper_failure_,
                                        "run 'systemctl enable --now meshd-netns'"));
   agent::doctor::append(out, agent::containers::container_findings(state()));
-  // On a Nomad client, container_engines would let a job choose an identity by its labels.
+  // A Nomad client has an engine, but does not need container_engines.
   if (!has_engines_ && !sidecars_enabled_)
     agent::doctor::append(out, agent::containers::unknown_engine_findings());
   agent::doctor::append(out, agent::containers::unguarded_address_findings(agent_.view()->local));

@@ -5,6 +5,9 @@
 
 #include "agent/state/local_state.h"
 #include "model/service/consul_proxy.h"
+#include "net/crypto/crypto.h"
+#include "net/crypto/digest.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent {
 namespace {
@@ -29,7 +32,34 @@ std::set<std::uint16_t> other_sidecar_ports(const LocalState::Services& services
   return ports;
 }
 
+// It is an alias check so that the agent decides its status (Agent::follow_aliases).
+model::CheckDefinition allocation_check_of(const std::string& service_id) {
+  model::CheckDefinition check;
+  check.check_id = allocation_check_id(service_id);
+  check.name = "Allocation attached";
+  check.service_id = check.alias_service = service_id;
+  return check;
+}
+
 }  // namespace
+
+std::string allocation_check_id(std::string_view service_id) {
+  return fmt::format("allocation:{}", service_id);
+}
+
+net::IpAddress allocation_alias(std::string_view service_id) {
+  static const Bytes kKey = net::random_bytes(net::kSha256Bytes);
+  return net::namespace_alias(net::hmac_sha256(kKey, service_id));
+}
+
+Status LocalState::check_connect_registration(const model::ServiceDefinition& definition) {
+  const auto& sidecar = definition.connect.sidecar;
+  for (const std::string& address : {definition.address, sidecar ? sidecar->proxy.address : std::string()})
+    if (const auto ip = net::IpAddress::parse(address); ip.ok() && net::is_namespace_alias(*ip))
+      return error(Code::Invalid, "{} is reserved for network namespaces; use the application's address",
+                   address);
+  return model::check_connect_support(definition);
+}
 
 model::ServiceInstance LocalService::sidecar_row() const {
   model::ServiceInstance row = *sidecar;
@@ -49,6 +79,12 @@ Status LocalState::put_sidecar(const model::ServiceDefinition& definition, const
   const LocalService* old = before.services_.find(id);
   const bool served = serves_sidecar(definition);
   if (old != nullptr && old->lists_sidecar() && !served) remove_checks_of(old->sidecar->id, {});
+  // Callers select instances by their own health, not by that of their sidecars.
+  if (!services_.find(id)->in_allocation()) {
+    if (old != nullptr && old->in_allocation()) checks_.erase(allocation_check_id(id));
+  } else if (!options.restored) {  // otherwise the check is restored too
+    MESH_TRY_STATUS(put_check(allocation_check_of(id), options.source));
+  }
   auto sidecar = model::sidecar_of(definition);
   if (!sidecar) return {};
   MESH_TRY_STATUS(check_row_size(*sidecar));

@@ -6,7 +6,6 @@
 
 #include "base/schema/message.h"
 #include "base/text/utf8.h"
-#include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent {
 namespace {
@@ -56,7 +55,7 @@ void LocalState::set_node_meta(MapOf<std::string> meta) {
 model::ServiceInstance LocalService::dialled() const {
   model::ServiceInstance target = instance;
   if (sidecar_target) target.address = sidecar_target->address;
-  if (in_allocation()) target.address = net::namespace_alias(instance.id).to_string();
+  if (in_allocation()) target.address = allocation_alias(instance.id).to_string();
   if (sidecar_target && sidecar_target->port != 0 && !target.ports.empty()) target.port = target.ports.front().port = sidecar_target->port;
   return target;
 }
@@ -77,7 +76,7 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   if (!services_.contains(instance.id) && find_instance(instance.id) != nullptr)
     return error(Code::Conflict, "a sidecar on this host has the ID {}; deregister it, or use a different ID", instance.id);
   const bool connects = sidecars_.enabled && options.source == Source::Api && !options.restored;
-  if (connects) MESH_TRY_STATUS(model::check_connect_support(definition));
+  if (connects) MESH_TRY_STATUS(check_connect_registration(definition));
   if (!services_.contains(instance.id) && services_.size() >= kLocalServicesMax)
     return error(Code::Overloaded, "this node has reached the limit of {} services; deregister some", services_.size());
   if (checks_.size() + checks.size() > kLocalChecksMax)

@@ -25,6 +25,7 @@
 #include "model/service/node.h"
 #include "model/service/service.h"
 #include "model/service/sidecar.h"
+#include "net/address.h"
 
 namespace mesh::agent {
 
@@ -86,6 +87,11 @@ struct LocalCheck {
 
 // Of the check by which an instance or, with an empty id, the node is out of service; as Consul's clients look for it.
 [[nodiscard]] std::string maintenance_check_id(std::string_view service_id);
+// The check that is critical while an allocation's service cannot be reached in its namespace.
+[[nodiscard]] std::string allocation_check_id(std::string_view service_id);
+// The address at which this process connects to the loopback of an allocation's service. It cannot be derived
+// from the ID, or any service or check could be pointed at another allocation's ports.
+[[nodiscard]] net::IpAddress allocation_alias(std::string_view service_id);
 
 struct AddServiceOptions {
   Source source = Source::Api;
@@ -157,6 +163,7 @@ class LocalState {
   Status put_service(model::ServiceInstance instance, const std::vector<model::CheckDefinition>& checks,
                      const AddServiceOptions& options);
   Status put_sidecar(const model::ServiceDefinition& definition, const AddServiceOptions& options, const LocalState& before);
+  static Status check_connect_registration(const model::ServiceDefinition& definition);
   static Status check_row_size(const model::ServiceInstance& instance);
   void remove_checks_of(std::string_view service_id, std::span<const model::CheckDefinition> except);
   void name_checks_of(const model::ServiceInstance& instance);

@@ -119,11 +119,14 @@ TEST_CASE("an allocation's sidecar is healthy while attached, and its service dr
   web.connect.sidecar.emplace().json = fmt::format(R"({{"Check": {{"AliasService": "{}"}}}})", web.id);
   agent.register_service({.definition = web}, [](const Status&) {});
   const auto alias = [&] { return agent.view()->local.checks().find("service:" + web.id + "-sidecar-proxy")->row; };
+  const auto own = [&] { return agent.view()->local.checks().find(allocation_check_id(web.id))->row; };
   EXPECT_EQ(alias().status, model::CheckStatus::Critical);
+  EXPECT_EQ(own().status, model::CheckStatus::Critical);
   agent.report_listeners(ListenerPlace::Allocation, {{web.id, "the port is in use"}});
   REQUIRE(net::wait_for(loop, [&] { return alias().output == "the port is in use"; }));
   agent.report_listeners(ListenerPlace::Allocation, {{web.id, ""}});
   REQUIRE(net::wait_for(loop, [&] { return alias().status == model::CheckStatus::Passing; }));
+  EXPECT_EQ(own().status, model::CheckStatus::Passing);
   agent.deregister_service(web.id, [](const Status&) {});
   net::settle(loop, 20);
   EXPECT(agent.view()->local.services().contains(web.id));

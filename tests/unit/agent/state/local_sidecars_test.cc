@@ -89,13 +89,27 @@ TEST_CASE("an allocation's sidecar never listens on the host, and drains after i
   EXPECT(*local.services().find(id)->direct == wanted);
   const LocalState disabled = restarted(local, false);
   EXPECT(disabled.services().find(id)->direct == nullptr);
-  EXPECT_EQ(disabled.services().find(id)->dialled().address, net::namespace_alias(id).to_string());
+  EXPECT_EQ(disabled.services().find(id)->dialled().address, allocation_alias(id).to_string());
+  EXPECT(allocation_alias(id) != net::namespace_alias(id));
+  EXPECT(local.checks().contains(allocation_check_id(id)));
+  const std::string borrowed =
+      fmt::format(R"({{"Proxy": {{"LocalServiceAddress": "{}"}}}})", allocation_alias(id).to_string());
+  EXPECT_EQ(outcome_of(add(local, "other", borrowed)), Code::Invalid);
   REQUIRE(local.remove_service(id + "-sidecar-proxy").ok());
   EXPECT_EQ(rows(local).size(), 1);
   REQUIRE(local.drain_service(id).ok());
   EXPECT(rows(local).empty());
   EXPECT(*local.services().find(id)->direct == wanted);
   EXPECT_EQ(outcome_of(local.drain_service(id)), Code::NotFound);
+}
+
+TEST_CASE("mistyped values of a sidecar are ignored") {
+  for (const bool enabled : {false, true}) {
+    LocalState local = host(enabled);
+    REQUIRE(add(local, "a", R"({"Name": 1, "Port": "x", "Tags": [1, 2], "Meta": {"a": 1, "b": 2}})").ok());
+    EXPECT_EQ(local.services().find("a")->sidecar->port, 21000);
+    EXPECT(local.services().find("a")->sidecar->tags.empty());
+  }
 }
 
 TEST_CASE("a sidecar that relies on Envoy or is malformed is rejected") {
