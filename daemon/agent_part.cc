@@ -9,6 +9,7 @@
 #include "agent/doctor/cluster.h"
 #include "agent/library/access.h"
 #include "agent/proxy/explain.h"
+#include "agent/xds/explain.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/host_config.h"
@@ -346,6 +347,8 @@ void AgentPart::explain(const model::ExplainQuestion& question, agent::ExamineDo
     if (services_->snapshot() == nullptr) return respond(no_catalog());
     Result<model::Diagnosis> steps = proxy::explain(*services_->snapshot(), question);
     if (steps.ok()) add_host_causes(question, steps->findings);
+    if (steps.ok() && options_.config.library_mode.enabled.value_or(false) && agent::check_library_mode(agent_->view()->local, question.source).ok())
+      for (model::Finding& finding : agent::xds::explain(*services_->snapshot(), question.source, question.destination)) steps->findings.push_back(std::move(finding));
     respond(std::move(steps));
   });
 }

@@ -17,6 +17,7 @@
 #include "agent/reports/rate_reports.h"
 #include "agent/reports/trace_exporter.h"
 #include "agent/reports/traffic_reports.h"
+#include "agent/xds/xds_service.h"
 #include "daemon/federation_part.h"
 #include "daemon/host_config.h"
 #include "daemon/process/burst_memory.h"
@@ -140,11 +141,13 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
 Status AgentServices::open_library_mode(const model::Config& config, MetricRegistry& metrics,
                                         net::RpcChannel& servers, Rng rng) {
   const agent::GrpcMetrics counts(metrics);  // every agent lists the same metrics
+  const agent::xds::XdsMetrics xds_counts(metrics);
   if (!config.library_mode.enabled.value_or(false)) return {};
   MESH_TRY(server, agent::GrpcServer::open(loop_, config, counts).context("while starting library mode"));
   grpc_ = server.get();
   services_.push_back(std::move(server));
   agent::serve_workload_api(*grpc_, loop_, servers, rng, config.library_mode.jwt_issuer.value_or(""));
+  add<agent::xds::XdsService>(loop_, *grpc_, xds_counts);
   return {};
 }
 

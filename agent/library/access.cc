@@ -8,7 +8,6 @@
 #include "model/names.h"
 
 namespace mesh::agent {
-namespace {
 
 // Process rules name a service, not an instance. An instance without library_mode may have an inferred rule,
 // which must not lead to a key.
@@ -23,8 +22,6 @@ Status check_library_mode(const LocalState& local, std::string_view service) {
   if (!found) return error(Code::Denied, "the service {} is not registered on this host", service);
   return {};
 }
-
-}  // namespace
 
 Result<std::string> library_service_of(const LibraryCaller& caller, const proxy::ProcessRules& rules,
                                        const proxy::CgroupNow& cgroups, const LocalState& local) {

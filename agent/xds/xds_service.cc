@@ -121,8 +121,8 @@ XdsMetrics::XdsMetrics(MetricRegistry& registry)
       rejections(registry.counter({.name = "meshd_xds_rejections_total",
                                    .help = "xDS responses that a gRPC client rejected (NACK)."})) {}
 
-XdsService::XdsService(net::Loop& loop, GrpcServer& server, MetricRegistry& metrics)
-    : streams_(std::make_shared<Streams>(Streams{XdsMetrics(metrics)})) {
+XdsService::XdsService(net::Loop& loop, GrpcServer& server, const XdsMetrics& metrics)
+    : streams_(std::make_shared<Streams>(Streams{metrics})) {
   server.add_method("/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
                     [&loop, streams = streams_](GrpcCall& call) -> std::unique_ptr<GrpcHandler> {
                       return std::make_unique<Stream>(loop, call, streams);

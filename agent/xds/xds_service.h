@@ -22,7 +22,7 @@ struct Streams;
 class XdsService final : public AgentService {
  public:
   // It may be destroyed before or after the server.
-  XdsService(net::Loop& loop, GrpcServer& server, MetricRegistry& metrics);
+  XdsService(net::Loop& loop, GrpcServer& server, const XdsMetrics& metrics);
 
   void add_facts(DoctorFacts& facts) const override;
 

@@ -36,6 +36,7 @@ std::vector<cli::Flag> dev_flags() {
   std::vector<cli::Flag> flags = setting_flags();
   std::erase_if(flags, [](const cli::Flag& flag) { return flag.name == "data-dir" || flag.name == "run-dir"; });
   flags.insert(flags.begin(), {.name = "services", .value = "FILE", .help = "YAML file with 'services:', as in conf.d; required for an ingress"});
+  flags.push_back({.name = "workload-socket", .value = "PATH", .help = "enable library mode on this Unix socket (an absolute path)"});
   return flags;
 }
 
@@ -199,6 +200,12 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
     if (given != parsed.flags.end()) sources.flags.emplace_back(setting.flag, given->second.back());
   }
   MESH_TRY(config, cli::load_config(sources));
+  if (parsed.flags.contains("workload-socket")) {
+    const std::string path = flag_of(parsed, "workload-socket");
+    if (!path.starts_with('/')) return error(Code::Invalid, "--workload-socket: \"{}\" is not an absolute path", path);
+    config.library_mode.enabled = true;
+    config.library_mode.socket = path;
+  }
   if (parsed.flags.contains("services")) {
     const std::string file = flag_of(parsed, "services");
     MESH_TRY(text, read_input_file(file, kServicesFileBytesMax));
