@@ -40,12 +40,14 @@ exit 127
                      shell_word(layout.docker_socket));
 }
 
+// Without gateway_image, a gateway job would fail on Envoy's version instead of with the reason.
 std::string nomad_fragment(const NomadLayout& layout) {
-  return fmt::format(R"({}client {{
-  cni_path = {}
+  return fmt::format(R"({0}client {{
+  cni_path = {1}
   meta {{
-    "connect.sidecar_image" = "{}"
-    "meshd.sidecar_command" = {}
+    "connect.sidecar_image" = "{2}"
+    "connect.gateway_image" = "{2}"
+    "meshd.sidecar_command" = {3}
   }}
 }}
 )",

@@ -21,6 +21,8 @@
 namespace mesh::cli {
 namespace {
 
+constexpr Duration kSetupTimeout = seconds(25);  // as for `meshctl reload`
+
 struct SetupCheck {
   std::string name;
   std::string problem;  // with its remedy; empty if the check passed
@@ -110,7 +112,9 @@ Status run_systemctl(const std::vector<std::string>& words) {
 }
 
 std::string agent_problem(Invocation& run) {
-  const auto self = run.get_json("/v1/agent/self");
+  const auto client = run.client(kSetupTimeout);
+  if (!client.ok()) return client.error().message;
+  const auto self = (*client)->get_json("/v1/agent/self");
   if (!self.ok()) return self.error().message;
   if (json_at(json_at(*self, "DebugConfig"), "ConnectEnabled").boolean().value_or(false)) return {};
   return "sidecars are not enabled; run 'meshctl restart' after the setup";
@@ -175,7 +179,7 @@ Result<std::vector<SetupCheck>> verify_setup(Invocation& run, const NomadLayout&
 
 // Returns whether the running agent has applied its configuration.
 Result<bool> reload_for_sidecars(Invocation& run) {
-  MESH_TRY(client, run.client(seconds(25)));
+  MESH_TRY(client, run.client(kSetupTimeout));
   const auto response = client->call(net::HttpMethod::Put, "/v1/agent/reload");
   if (response.ok()) return !response->headers.get("X-Mesh-Restart-Required").has_value();
   if (client->answered())

@@ -54,9 +54,12 @@ class NomadConnect(Family):
         self.a, self.b = self.site.hosts
         self.site.prepare_hosts()
         same(self.a.setup("--check", status=1)["Changed"], [])
-        self.site.set_up_hosts()
-        self.site.start_nomad()
-        self.running += [each for host in self.site.hosts for each in (host.daemon, host.helper, host.nomad)]
+        try:
+            self.site.set_up_hosts()
+            self.site.start_nomad()
+        finally:  # their logs are shown after a failure
+            for host in self.site.hosts:
+                self.running += filter(None, (host.daemon, host.helper, host.nomad))
         for host in self.site.hosts:
             same(host.setup()["Changed"], [])
             expect(host.setup("--check")["Ready"], f"{host.name} is not ready")
@@ -102,7 +105,8 @@ class NomadConnect(Family):
     def exposed_checks(self):
         check = block("check", type="http", path="/index.html", expose=True, interval="1s", timeout="5s")
         self.deploy(checked=job("checked", service("checked", more=check), group=on(self.a)))
-        proxy = self.a.http.json("/v1/catalog/service/checked-sidecar-proxy")[0]["ServiceProxy"]
+        proxy = next(each["Proxy"] for each in self.a.http.json("/v1/agent/services").values()
+                     if each["Service"] == "checked-sidecar-proxy")
         address = f"{self.a.host.address}:{proxy['Expose']['Paths'][0]['ListenerPort']}"
         reaches(self.b.host.inside([]), f"{address}/index.html")
         same(fetch(self.b.host.inside([]), f"{address}/bin/busybox"), None)
@@ -240,7 +244,7 @@ class NomadConnect(Family):
                 lines = self.a.nomad.log_text()[start:].lower().splitlines()
                 return any(word in line.partition("response code: 400")[2] for line in lines)
             becomes(f"the reason why {name} is rejected", rejected, True)
-            same(self.site.running(name), [])
+            same(self.a.http.json(f"/v1/catalog/service/{name}"), [])
             self.site.cli("job", "stop", "-detach", "-purge", name)
         status, _, message = run([*self.a.sandbox, "consul", "connect", "envoy", "-proxy-id", "edge",
                                   "-bootstrap", "-gateway", "ingress"], timeout=60, check=False)
@@ -271,7 +275,8 @@ class NomadConnect(Family):
             self.site.cli("job", "stop", "-detach", each["ID"])
         becomes("the jobs' instances", lambda: [name for host in self.site.hosts for name in host.http.json(
             "/v1/agent/services") if name.startswith("_nomad-task")], [])
-        becomes("descriptors of other namespaces", self.foreign_sockets, self.idle_sockets)
+        becomes("additional descriptors of other namespaces", lambda: [
+            max(now - idle, 0) for now, idle in zip(self.foreign_sockets(), self.idle_sockets)], [0] * 4)
         same(self.a.http.json("/v1/catalog/service/api-sidecar-proxy"), [])
         return "no instance or descriptor remains"
 

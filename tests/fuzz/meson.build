@@ -23,6 +23,7 @@ fuzz_targets = {
   'json': [model],
   'jwt': [agent_proxy, nettle, dependency('hogweed')],
   'log_record': [storage, sim_disk],
+  'nomad_hooks': [cli],
   'path': [model],
   'peer_message': [server, sim_site],
   'preface': [agent_proxy],

@@ -1,4 +1,5 @@
 #include "base/os/file.h"
+#include "cli/command.h"
 #include "cli/nomad/client_files.h"
 #include "cli/nomad/hook_messages.h"
 #include "cli/nomad/sidecar_image.h"
@@ -75,6 +76,8 @@ TEST_CASE("the consul script passes Nomad's arguments to meshctl") {
   for (const ClientFile& file : files_in(dir)) REQUIRE(install_client_file(file).ok());
   EXPECT_EQ(run_program("/bin/sh", {dir.file("lib/bin/consul"), "connect", "envoy", "-x"}).value().out,
             "nomad bootstrap --run-dir /run/a b --docker-socket /run/docker.sock -- connect envoy -x\n");
+  const std::vector<std::string> words = {"nomad", "bootstrap", "--", "connect", "envoy", "-x"};
+  EXPECT_EQ(parse(words, meshctl()).value().arguments, std::vector(words.begin() + 3, words.end()));
 }
 
 TEST_CASE("setup extends the cni_path of Nomad's other files") {
