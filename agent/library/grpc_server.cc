@@ -6,6 +6,8 @@
 #include <set>
 #include <vector>
 
+#include "agent/doctor/facts.h"
+#include "agent/doctor/finding.h"
 #include "agent/library/access.h"
 #include "agent/library/unix_peer.h"
 #include "base/telemetry/log.h"
@@ -99,6 +101,8 @@ class Call final : public GrpcCall, private net::Http2StreamObserver {
     if (!finished_ && handler_ != nullptr) handler_->on_update();
   }
   [[nodiscard]] bool finished() const { return finished_; }
+  // Only the Workload API has methods with this prefix.
+  [[nodiscard]] bool fetches_identity() const { return !finished_ && method_name_.starts_with("Fetch"); }
 
   [[nodiscard]] const std::string& service() const override { return service_; }
   [[nodiscard]] std::optional<std::string_view> header(std::string_view name) const override {
@@ -347,6 +351,16 @@ class Server final : public GrpcServer {
       refresh_.start_after({});
     }
     context_.view = view;
+  }
+
+  void add_facts(DoctorFacts& facts) const override {
+    const auto fetches = [](const Call* call) { return call->fetches_identity(); };
+    for (const auto& [service, quota] : context_.quotas) {
+      const auto streams = std::count_if(quota->calls.begin(), quota->calls.end(), fetches);
+      if (streams == 0) continue;
+      facts.library_mode.push_back(doctor::ok(doctor::Place{"library", service},
+                                              fmt::format("open Workload API streams: {}", streams)));
+    }
   }
 
  private:
