@@ -64,7 +64,7 @@ constexpr std::array kParameters = {
     Parameter{"reason", "a free-text reason"},
     Parameter{"recurse", "treat the key as a prefix"},
     Parameter{"redact", "return `<hidden>` instead of [readable token secrets](acl.md#readable-secrets)"},
-    Parameter{"registered", "omit the built-in service `consul`"},
+    Parameter{"registered", "omit sidecars and the built-in service `consul`"},
     Parameter{"relay-factor", "no effect"},
     Parameter{"release", "release this session's lock; false if it does not hold the lock"},
     Parameter{"replace-existing-checks", "remove the service's checks that the request omits"},

@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
 #include "base/text/yaml.h"
@@ -7,6 +9,7 @@
 #include "model/config/config.h"
 #include "model/names.h"
 #include "model/peering/service_key.h"
+#include "model/service/sidecar.h"
 
 namespace mesh::cli {
 namespace {
@@ -71,6 +74,12 @@ std::string instance_address(const JsonValue& entry, const JsonValue& service) {
   return own.empty() ? cell(json_at(entry, "Node"), "Address") : own;
 }
 
+// Empty if the instance has none.
+std::string direct_port_cell(const JsonValue& entry) {
+  const JsonValue& addresses = json_at(json_at(entry, "Service"), "TaggedAddresses");
+  return cell(json_at(addresses, model::kDirectAddressTag), "Port");
+}
+
 Status show_service(Invocation& run) {
   MESH_TRY(client, run.client());
   const std::string& name = run.argument(0);
@@ -82,14 +91,20 @@ Status show_service(Invocation& run) {
     run.print_json(entries);
     return {};
   }
-  Table table({"ID", "NODE", "ADDRESS", "PORT", "STATUS", "OWNER", "TAGS"});
+  const bool has_direct_ports =
+      std::ranges::any_of(entries.items(), [](const JsonValue& entry) { return !direct_port_cell(entry).empty(); });
+  std::vector<std::string> heads{"ID", "NODE", "ADDRESS", "PORT", "STATUS", "OWNER", "TAGS"};
+  if (has_direct_ports) heads.emplace_back("DIRECT");
+  Table table(std::move(heads));
   table.order_on_terminal(RowOrder::WorstFirst);
   for (const JsonValue& entry : entries.items()) {
     const JsonValue* service = entry.find("Service");
     const JsonValue* node = entry.find("Node");
     if (service == nullptr || node == nullptr) return error(Code::Internal, "the agent's response has no Service or Node");
-    table.add({cell(*service, "ID"), cell(*node, "Node"), instance_address(entry, *service), cell(*service, "Port"),
-               std::string(worst_of(json_at(entry, "Checks"))), cell(*service, "Owner"), joined(json_at(*service, "Tags"), ",")});
+    std::vector<std::string> cells{cell(*service, "ID"), cell(*node, "Node"), instance_address(entry, *service), cell(*service, "Port"),
+                                   std::string(worst_of(json_at(entry, "Checks"))), cell(*service, "Owner"), joined(json_at(*service, "Tags"), ",")};
+    if (has_direct_ports) cells.push_back(direct_port_cell(entry));
+    table.add(std::move(cells));
   }
   run.print(table.text());
   return {};

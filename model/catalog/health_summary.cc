@@ -1,6 +1,7 @@
 #include "model/catalog/health_summary.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <span>
 #include <unordered_map>
 
@@ -79,6 +80,13 @@ void apply_effects(std::vector<Counts>& rows, const ProblemEffects& effects) {
 
 }  // namespace
 
+bool is_sidecar_service(const Catalog& catalog, std::string_view name) {
+  const auto is_sidecar = [](const InstanceView& view) { return is_sidecar_row(*view.instance); };
+  // One instance settles it for an ordinary service.
+  return std::ranges::any_of(catalog.unjoined_instances_of(name, 1), is_sidecar) &&
+         std::ranges::all_of(catalog.unjoined_instances_of(name, SIZE_MAX), is_sidecar);
+}
+
 HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request, WallTime now) {
   Rights rights = request.viewer.rights(catalog, now);
   HealthSummary summary{.index = catalog.index()};
@@ -90,11 +98,9 @@ HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& req
   }
   for (ServiceSummary& service : catalog.services()) {
     if (!rights.shows(to_read(AclResource::Service, service.name))) continue;
-    const std::vector<InstanceView> instances = catalog.instances_of(service.name);
-    const auto is_sidecar = [](const InstanceView& view) { return is_sidecar_row(*view.instance); };
-    if (!instances.empty() && std::ranges::all_of(instances, is_sidecar)) continue;  // part of another service
+    if (is_sidecar_service(catalog, service.name)) continue;
     ServiceCounts row{service.name, std::move(service.tags), std::nullopt};
-    for (const InstanceView& instance : instances) {
+    for (const InstanceView& instance : catalog.instances_of(service.name)) {
       if (!rights.shows(to_read(AclResource::Node, instance.node->name))) continue;
       count_instance(row, instance.status);
       row.status = std::min(row.status.value_or(instance.status), instance.status);

@@ -74,6 +74,9 @@ struct HealthSummary {
   MESH_MESSAGE(HealthSummary, MESH_HEALTH_SUMMARY_FIELDS)
 };
 
+// Whether all instances of this name are sidecars, which belong to another service.
+[[nodiscard]] bool is_sidecar_service(const Catalog& catalog, std::string_view name);
+
 // Linear in the size of the catalog, so call it off the event loops.
 [[nodiscard]] HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request,
                                              WallTime now);

@@ -1,6 +1,7 @@
 #include "server/peering/peering_thread.h"
 
 #include "base/telemetry/log.h"
+#include "model/catalog/health_summary.h"
 #include "model/rpc/protocol.h"
 #include "server/peering/import_scheduler.h"
 #include "server/peering/peer_client.h"
@@ -228,7 +229,8 @@ model::PeeringLiveStatus PeeringThread::Worker::live_status(const model::Peering
   auto exported = policy.listed_services();
   if (policy.exports_all_services())
     for (const model::ServiceSummary& service : catalog().services())
-      if (policy.exports(service.name)) exported.insert(service.name);
+      if (policy.exports(service.name) && !model::is_sidecar_service(catalog(), service.name))
+        exported.insert(service.name);
   live.exported_services.assign(exported.begin(), exported.end());
 
   const Importer* importer = scheduler_.importer(peering.id);

@@ -146,6 +146,32 @@ def live_updates_show_markup_as_text(shop, page):
     shop.api.put("/v1/agent/service/deregister/probe")
 
 
+def direct_ports_and_library_mode(shop, page):
+    agent, allocation = shop.agent, "0b1c2d3e-0000-4000-8000-000000000001"
+    agent.add_service_file("ledger", json.dumps({"services": [{
+        "name": "ledger", "port": 7100, "direct_port": 21500, "library_mode": True,
+        "process": {"user": "daemon"}}]}))
+    agent.ctl("reload")
+    register_probe(shop, ID=f"_nomad-task-{allocation}-group-app-probe-80")
+    page.open("services/probe", "Allocation")
+    page.click("2 checks")
+    page.see(f"Nomad allocation {allocation}")
+    page.click("Close")
+    page.open("services/ledger", "21500 Passing")
+    shown = agent.ctl("services", "show", "ledger")
+    expect("DIRECT" in shown and "21500" in shown, shown)
+    expect("sidecar-proxy" not in agent.ctl("services", "list"), "meshctl lists the sidecar as a service")
+    page.click("Library mode")
+    page.see("library mode is not enabled on this host")
+    for view, text in (("nodes/shop-b", "21500 Passing"), ("services", "ledger")):
+        page.open(view, text)
+        expect(not page.count(".table a[href*=sidecar-proxy]"), f"{view} lists the sidecar as a service")
+    page.open("services/ledger-sidecar-proxy", "This is the sidecar of ledger")
+    shop.api.put(f"/v1/agent/service/deregister/_nomad-task-{allocation}-group-app-probe-80")
+    agent.remove_service_file("ledger")
+    agent.ctl("reload")
+
+
 def every_view_and_its_command(shop, page):
     commands = {page.run("return document.querySelector('.page-head code').textContent")
                 for _ in visit_views(page)}
@@ -747,7 +773,8 @@ GROUPS = {
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still, graph_traces_and_groups,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
               many_taps, peers, unused_files_take_no_heap, empty_graph_names_only_causes_that_apply,
-              gateway_pages, a_large_graph_is_traceable, submit_while_the_server_stalls, servers_down],
+              gateway_pages, direct_ports_and_library_mode, a_large_graph_is_traceable,
+              submit_while_the_server_stalls, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,

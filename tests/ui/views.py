@@ -8,6 +8,7 @@ VIEWS = {
     "services/catalog?tab=routing": "Service.Meta.version == 2",
     "services/catalog?tab=intentions": "storefront",
     "services/catalog?tab=overhead": "storefront → catalog",
+    "services/catalog?tab=library": "Library mode is off",
     "services/catalog?tab=history": "deploy-pipeline",
     "nodes": "Alive",
     "nodes/shop-c": "10.77.0.13:7005",

@@ -8,9 +8,11 @@
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
 #include "model/catalog/discovery.h"
+#include "model/catalog/health_summary.h"
 #include "model/names.h"
 #include "model/routing/gateway.h"
 #include "model/routing/terminating_gateway.h"
+#include "model/service/sidecar.h"
 
 namespace mesh::agent {
 namespace {
@@ -28,6 +30,7 @@ void write_services_of(Reading& reading, const Selection& selection) {
   for (const model::Node* node : catalog.nodes()) {
     if (!selection.has(*node)) continue;
     for (const model::ServiceInstance* instance : registered ? catalog.instances_on(node->id) : listed_instances_on(catalog, node->id)) {
+      if (registered && model::is_sidecar_row(*instance)) continue;
       const model::InstanceView view{.node = node, .instance = instance, .checks = {}};
       if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view, import_label(reading)); })) continue;
       services[instance->name].insert(instance->tags.begin(), instance->tags.end());
@@ -175,10 +178,13 @@ Status handlers::catalog_services(Reading& reading) {
   if (by_instance) {
     write_services_of(reading, selection);
   } else {
-    for (const model::ServiceSummary& service : catalog.services())
+    const bool registered = reading.target().flag("registered");
+    for (const model::ServiceSummary& service : catalog.services()) {
+      if (registered && model::is_sidecar_service(catalog, service.name)) continue;
       if (reading.shows(model::AclResource::Service, service.name)) write_tags(out, service.name, service.tags);
+    }
     const bool builtin = catalog.server_rows().size() != 0 && !catalog.has_service(model::kServerService);
-    if (builtin && !reading.target().flag("registered") && reading.shows(model::AclResource::Service, model::kServerService))
+    if (builtin && !registered && reading.shows(model::AclResource::Service, model::kServerService))
       write_tags(out, std::string(model::kServerService), ListOf<std::string>());
   }
   out.end_object();
