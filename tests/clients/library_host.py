@@ -84,15 +84,16 @@ class LibraryHost(Family):
             return json.loads(lines[-1]) if lines else {}
         return last
 
-    def check_certificate_changes(self, last):
-        """Revokes the watched certificate, then rotates the CA. `last` reports "serial" and "roots"."""
+    def check_certificate_changes(self, last, wait_for_renewal=False):
+        """Rotates the CA, then revokes the watched certificate. `last` reports "serial" and "roots"."""
         becomes("the first certificate", lambda: last().get("roots"), 1)
-        revoked = last()["serial"]
-        self.meshctl("certificates", "revoke", revoked)
-        becomes("a replacement", lambda: last().get("serial", revoked) != revoked, True)
-        replacement = last()["serial"]
+        first = last()["serial"]
         old_root = self.api("GET", "/v1/connect/ca/roots")["ActiveRootID"]
         self.meshctl("ca", "rotate")
         becomes("both roots", lambda: last().get("roots"), 2)
-        becomes("a renewal", lambda: last().get("serial", replacement) != replacement, True)
+        if wait_for_renewal:  # an agent renews a certificate at most once a minute
+            becomes("a renewal", lambda: last().get("serial", first) != first, True)
+        revoked = last()["serial"]
+        self.meshctl("certificates", "revoke", revoked)
+        becomes("a replacement", lambda: last().get("serial", revoked) != revoked, True)
         return old_root

@@ -59,7 +59,7 @@ class SpiffeGrpc(LibraryHost):
                                       svid.with_name("bundle.pem").read_text().count("BEGIN")), (True, 2))
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(svid)
         same(svid.stat().st_mode & 0o777, 0o600)
-        return "revocation, CA rotation and renewal"
+        return "CA rotation and revocation"
 
     def ends_with_the_identity(self):
         services = [{**each, "library_mode": False} for each in self.definitions()]
@@ -143,7 +143,7 @@ class Spiffe(LibraryHost):
 
     def updates_open_streams(self):
         last = self.follow("watch", "web", self.app, "watch")
-        old_root = self.check_certificate_changes(last)
+        old_root = self.check_certificate_changes(last, wait_for_renewal=True)
         self.run(*self.inside("web", self.app, "jwt", "after-rotation"))
         becomes("the old root's revocation", lambda: self.meshctl("ca", "revoke", old_root) is not None, True)
         becomes("one root", lambda: last().get("roots"), 1)
