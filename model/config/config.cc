@@ -404,11 +404,19 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
   return source;
 }
 
+// Releases know these keys only in Consul's files, so a file that has them keeps Consul's rules.
+bool has_consul_proxy_keys(const ServiceDefinition& service) {
+  if (service.proxy.config != SidecarConfig{}) return true;
+  const std::optional<Sidecar>& sidecar = service.connect.sidecar;
+  return sidecar && (sidecar->proxy.config != SidecarConfig{} || *sidecar != Sidecar{.proxy = sidecar->proxy});
+}
+
 // Nothing if the file is one of Consul's. A file that is valid for both is meshd's.
 std::optional<Source> native_source(const ConfigText& file, std::vector<YamlFinding>& findings) {
   std::vector<YamlFinding> errors;
   Source source = make_source(file.path, parse_document(file.text, file.path, errors), errors);
-  if (!errors.empty() && is_consul_file(file.text, file.path)) return std::nullopt;
+  const bool foreign = !errors.empty() || std::ranges::any_of(source.file.services, has_consul_proxy_keys);
+  if (foreign && is_consul_file(file.text, file.path)) return std::nullopt;
   explain_lookalikes(file.text, file.path, errors);
   findings.insert(findings.end(), errors.begin(), errors.end());
   return source;

@@ -128,6 +128,16 @@ TEST_CASE("a mistyped value in sidecar_service is ignored with a warning") {
   EXPECT_EQ(config->services.at(0).connect.sidecar->tags.size(), 1);
 }
 
+TEST_CASE("a file in conf.d keeps Consul's rules if only its sidecar marks it as Consul's") {
+  for (const std::string sidecar : {R"({"port": 21000})", R"({"proxy": {"config": {"max_inbound_connections": 5}}})"}) {
+    const std::string text = R"({"services": [{"name": "web", "port": 80, "check": {"ttl": "5s"}, "checks": [{"ttl": "9s"}],
+        "connect": {"sidecar_service": )" + sidecar + "}}]}";
+    const auto config = parse_config({}, {.yaml = {{"conf.d/web.json", text}}, .consul = {}, .host_name = {}});
+    REQUIRE_EQ(error_text(config), "(success)");
+    EXPECT_EQ(config->services.at(0).checks.size(), 2);  // Consul counts `check` last
+  }
+}
+
 Config merged(const std::string& first, const std::string& second) {
   const auto config = load({{"a.hcl", first}, {"b.hcl", second}});
   REQUIRE_EQ(error_text(config), "(success)");
