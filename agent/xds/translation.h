@@ -1,7 +1,7 @@
 // Translates the proxy's snapshot into the xDS resources of one caller. No I/O.
 //
 // Every name has a resource, so a client never waits for one that does not exist. A service that the caller
-// may not call looks like an unknown one. A cluster's name lists its failover targets, as in "v2.web,backup",
+// may not call appears not to exist. A cluster's name lists its failover targets, as in "v2.web,backup",
 // so a restarted agent can serve the names that its clients already have.
 #pragma once
 

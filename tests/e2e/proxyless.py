@@ -168,7 +168,7 @@ class Proxyless:
     def routes(self):
         self.use_subsets()
         self.client.reaches("UNAVAILABLE", method="Flaky", count=2)
-        # gRPC's C core can expire a route's timeout up to 2 s early. Slow responds after 5 s.
+        # gRPC's C core expires a route's timeout about 1 s early. Slow responds after 5 s.
         self.route(("Other", {"ServiceSubset": "v2"}), ("Flaky", {"NumRetries": 2}),
                    ("Slow", {"RequestTimeout": "3s"}))
         self.client.reaches("v2", method="Other")
