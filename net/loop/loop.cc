@@ -118,8 +118,12 @@ Status Loop::open() {
   Handles& h = *handles_;
   h.loop.data = this;
   uv_poll_init(&h.loop, &h.posted, slot_->descriptor());
-  uv_poll_start(&h.posted, UV_READABLE,
-                [](uv_poll_t* poll, int, int) { static_cast<Loop*>(poll->loop->data)->slot_->woken(); });
+  // epoll reports descriptors in the order in which they became ready, so a post runs before I/O that followed it.
+  uv_poll_start(&h.posted, UV_READABLE, [](uv_poll_t* poll, int, int) {
+    auto* self = static_cast<Loop*>(poll->loop->data);
+    self->slot_->woken();
+    self->run_posted();
+  });
   uv_prepare_init(&h.loop, &h.before_wait);
   uv_prepare_start(&h.before_wait, [](uv_prepare_t* p) { static_cast<Loop*>(p->loop->data)->before_wait(); });
   uv_check_init(&h.loop, &h.after_wait);
@@ -206,9 +210,14 @@ void Loop::run_posted() {
 void Loop::before_wait() {
   ++turn_;
   finish_turn();
+  const bool busy = extend_polling() || !deferred_.empty();
+  const bool posted = !busy && !slot_->rest();
+  if (posted) {  // while the loop was awake, so its descriptor will not report it
+    run_posted();
+    finish_turn();
+  }
   const bool over = until_ != nullptr && (*until_)();
-  const bool polling = extend_polling();
-  if (polling || over || !deferred_.empty() || !slot_->rest())
+  if (busy || posted || over || !deferred_.empty())
     uv_idle_start(&handles_->busy, [](uv_idle_t*) {});
   else
     uv_idle_stop(&handles_->busy);

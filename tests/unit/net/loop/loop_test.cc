@@ -1,9 +1,13 @@
 #include "net/loop/loop.h"
 
+#include <sys/eventfd.h>
+
 #include <csignal>
 #include <vector>
 
+#include "base/os/fd.h"
 #include "base/os/thread.h"
+#include "net/loop/readable.h"
 #include "net/loop/signal.h"
 #include "net/loop/timer.h"
 #include "tests/unit/net/net_fixture.h"
@@ -39,6 +43,36 @@ TEST_CASE("posting to a loop that is gone destroys the function uncalled") {
   EXPECT_FALSE(ref.post([witness, &called] { called = true; }));
   EXPECT_FALSE(called);
   EXPECT_EQ(witness.use_count(), 1);
+}
+
+TEST_CASE("a posted function runs before input that arrived after it") {
+  Loop loop("test");
+  const UniqueFd input(eventfd(0, EFD_NONBLOCK));
+  std::string order;
+  const auto watch = Readable::watch(loop, input.get(), [&] {
+    eventfd_t count = 0;
+    if (eventfd_read(input.get(), &count) == 0) order += " input";
+  });
+  REQUIRE(watch.ok());
+  settle(loop);
+  const auto post_then_send = [&] {
+    loop.post([&] { order += "post"; });
+    EXPECT_EQ(eventfd_write(input.get(), 1), 0);
+  };
+  const auto both_ran = [&] { return order.size() == std::string_view("post input").size(); };
+
+  SUBCASE("while the loop is awake") {
+    post_then_send();
+    REQUIRE(wait_for(loop, both_ran));
+  }
+  SUBCASE("while the loop waits") {
+    int looks = 0;  // the second one directly precedes the wait
+    REQUIRE(wait_for(loop, [&] {
+      if (++looks == 2) post_then_send();
+      return both_ran();
+    }));
+  }
+  EXPECT_EQ(order, "post input");
 }
 
 TEST_CASE("deferred work runs after the callback in progress and before the loop waits") {
