@@ -17,8 +17,10 @@ using model::RegisterCommand;
 
 constexpr std::string_view kMeshCopySuffix = "-meshd";
 constexpr std::string_view kHoldSuffix = "-moving";
+constexpr std::string_view kConsulSideSuffix = "-consul";
 constexpr const char* kHoldUntilMeta = "meshd-hold-until";
 constexpr const char* kHoldNewNameMeta = "meshd-hold-as";
+constexpr const char* kConsulAgentMeta = "consul-network-segment";  // every agent sets it
 constexpr const char* kMeshAliveCheck =
     "meshd-alive";  // Consul deletes unknown nodes that have a serfHealth check
 
@@ -218,6 +220,13 @@ bool has_failed_agent(const RegisterCommand& body) {
   return alive != nullptr && alive->status == model::CheckStatus::Critical;
 }
 
+// An agent can register itself once more in the seconds between leaving and exiting. That node has no
+// serfHealth check, and stays until Consul's leader reconciles its members, which takes up to a minute.
+bool has_departed_agent(const RegisterCommand& body) {
+  return has_failed_agent(body) || (migration_origin(body.node) == model::kFromConsulCatalog &&
+                                    body.node.meta.contains(kConsulAgentMeta));
+}
+
 bool awaits_move(const RegisterCommand& body) {
   return !body.services.empty() && migration_origin(body.node) != model::kFromConsulCatalog &&
          !has_failed_agent(body);
@@ -231,7 +240,7 @@ std::string successor_of(const ConsulData& data, const model::Node& hold) {
   const std::string expected =
       (given != hold.meta.end() ? given->second : host) + std::string(kMeshCopySuffix);
   const RegisterCommand old = node_in_consul(data, host);
-  const bool by_address = given == hold.meta.end() && (old.node.name.empty() || has_failed_agent(old));
+  const bool by_address = given == hold.meta.end() && (old.node.name.empty() || has_departed_agent(old));
   std::string found;
   for (const auto& [name, source] : data.nodes) {
     if (model::same_name(name, expected)) return name;
@@ -255,6 +264,13 @@ bool hold_has_ended(const ConsulData& data, RegisterCommand hold, WallTime now) 
 bool has_consul_agent(const ConsulNode& node) {
   return std::ranges::any_of(
       node.checks, [](const JsonValue& check) { return string_at(check, "CheckID") == model::kSerfHealth; });
+}
+
+std::vector<std::string> copy_names(const std::string& host) {
+  std::vector<std::string> names;
+  for (const std::string_view suffix : {kHoldSuffix, kMeshCopySuffix, kConsulSideSuffix})
+    names.push_back(host + std::string(suffix));
+  return names;
 }
 
 RegisterCommand registration_of(const model::Catalog& mesh, const model::Node& node) {
@@ -287,11 +303,12 @@ void convert_nodes(const ConsulData& data, const model::Catalog& mesh, Converted
     }
     const std::string_view origin = migration_origin(body->node);
     if (origin == model::kFromMesh || (!data.policy && origin != model::kFromConsulCatalog)) continue;
-    if (has_failed_agent(*body) && agent_addresses.contains(body->node.address)) continue;  // it was renamed
+    if (has_departed_agent(*body) && agent_addresses.contains(body->node.address))
+      continue;  // it was renamed
     if (const model::Node* own = mesh.node_by_name(name); own != nullptr && migration_origin(*own).empty()) {
       // The host is in both systems. Its Consul side matters only while that agent is alive.
-      if (body->services.empty() || has_failed_agent(*body)) continue;
-      body->node.name += "-consul";
+      if (body->services.empty() || has_departed_agent(*body)) continue;
+      body->node.name += kConsulSideSuffix;
     }
     if (awaits_move(*body)) out.hosts_to_move.insert(origin == model::kFromHold ? held_host(name) : name);
     out.add({.node = std::move(*body)});

@@ -16,6 +16,9 @@ struct ConsulWrite {
 
 [[nodiscard]] bool has_consul_agent(const ConsulNode& node);
 
+// The other names under which a host can appear while it moves.
+[[nodiscard]] std::vector<std::string> copy_names(const std::string& host);
+
 // Adds the copies of Consul's nodes. From a snapshot it takes only external nodes.
 void convert_nodes(const ConsulData& data, const model::Catalog& mesh, Converted& out);
 

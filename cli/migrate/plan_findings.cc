@@ -18,6 +18,25 @@ bool is_given(const JsonValue& object, std::string_view name) {
          !value.string().value_or("").empty() || !value.items().empty() || !value.members().empty();
 }
 
+// The rule of one policy that decides access to a node: an exact one, or else the longest prefix.
+const model::AclRule* node_rule_for(const std::vector<model::AclRule>& rules, const std::string& node) {
+  const auto rank = [](const model::AclRule& rule) { return std::pair(!rule.prefix, rule.name.size()); };
+  const model::AclRule* best = nullptr;
+  for (const model::AclRule& rule : rules) {
+    const bool matches = rule.prefix ? node.starts_with(rule.name) : node == rule.name;
+    if (rule.resource != model::AclResource::Node || !matches) continue;
+    if (best == nullptr || rank(rule) > rank(*best) ||
+        (rank(rule) == rank(*best) && rule.access == model::AclAccess::Deny))
+      best = &rule;
+  }
+  return best;
+}
+
+bool denies_node(const std::vector<model::AclRule>& rules, const std::string& node) {
+  const model::AclRule* rule = node_rule_for(rules, node);
+  return rule != nullptr && rule->access == model::AclAccess::Deny;
+}
+
 class ChangeReport {
  public:
   ChangeReport(const ConsulData& data, const std::string& datacenter, Converted& out)
@@ -28,6 +47,7 @@ class ChangeReport {
   void permissions();
   void dropped_rule_fields();
   void nodes();
+  void exposed_copies();
   void proxies();
 
  private:
@@ -183,14 +203,6 @@ void ChangeReport::agent(const std::string& name, const std::vector<model::AclRu
   const auto covers = [&name](const model::AclRule& rule) {
     return rule.prefix ? name.starts_with(rule.name) : name == rule.name;
   };
-  const auto hides = [&name](const model::AclRule& rule) {
-    return rule.resource == model::AclResource::Node && rule.access == model::AclAccess::Deny &&
-           !rule.prefix && rule.name == name;
-  };
-  if (std::ranges::any_of(rules, hides))
-    note("node " + name, fmt::format("a rule denies it, but not its copies {0}-moving and {0}-meshd; add a "
-                                     "node_prefix rule to hide them during the move",
-                                     name));
   if (model::is_agent_name(name)) return;
   if (std::ranges::any_of(rules, covers))
     out_.report(MigrationSeverity::Blocker, "node " + name,
@@ -236,6 +248,30 @@ void ChangeReport::nodes() {
          "and other settings");
 }
 
+// Another policy of a token may grant access to the copies, so the policy that hides a host must hide them
+// too.
+void ChangeReport::exposed_copies() {
+  if (!data_.policy) return;  // a snapshot's agents are not mirrored
+  for (const auto& [key, item] : out_.items) {
+    if (!item.acl || item.acl->kind != model::AclKind::Policy) continue;
+    const auto rules = model::rules_of(*item.acl, datacenter_).value();  // validated by convert_rules()
+    for (const model::AclRule& rule : rules) {
+      if (rule.resource != model::AclResource::Node || rule.prefix || rule.access != model::AclAccess::Deny)
+        continue;
+      const auto node = data_.nodes.find(rule.name);
+      if (node == data_.nodes.end() || !has_consul_agent(node->second)) continue;
+      std::vector<std::string> exposed = copy_names(rule.name);
+      std::erase_if(exposed, [&rules](const std::string& copy) { return denies_node(rules, copy); });
+      if (!exposed.empty())
+        out_.report(
+            MigrationSeverity::Blocker, "node " + rule.name,
+            fmt::format("the policy {} denies it, but not the copies that stand for it while it moves; "
+                        "in Consul, add deny rules for the nodes {} to that policy",
+                        item.acl->name, fmt::join(exposed, ", ")));
+    }
+  }
+}
+
 void ChangeReport::proxies() {
   std::map<std::string, std::set<std::string>> by_kind;
   for (const auto& [name, node] : data_.nodes)
@@ -264,6 +300,7 @@ void report_changes(const ConsulData& data, const ConsulInventory& inventory, co
   report.permissions();
   report.dropped_rule_fields();
   report.nodes();
+  report.exposed_copies();
   report.proxies();
 }
 

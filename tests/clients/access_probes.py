@@ -26,7 +26,8 @@ POLICIES = {
     "no-intentions": rule("service_prefix", "", "read", 'intentions = "deny"'),
     "only-intentions": rule("service", "pub-svc", "deny", 'intentions = "read"'),
     "nodes": rule("node", "$host", "write") + rule("node", "pub-node", "write"),
-    "other-nodes": read_all("node", "service") + rule("node", "$host", "deny"),
+    "other-nodes": read_all("node", "service") + "".join(
+        rule("node", "$host" + suffix, "deny") for suffix in ("", "-moving", "-meshd", "-consul")),
     "sessions": rule("session", "$host", "write") + rule("key_prefix", "pub-dir/", "write"),
     "other-sessions": rule("session_prefix", "", "write") + rule("session", "$host", "deny"),
     "events": rule("event", "pub-event", "write"),

@@ -75,11 +75,13 @@ class NodeNames(MatrixSite):
 
     def plan(self):
         self.expect_findings((f"note: node {self.box.name}", "cannot keep this name"),
-                             (f"note: node {self.web.name}", f"{self.web.name}-meshd"),
                              absent=[f"note: node {self.twin.name}"])
-        policy = self.old.api("PUT", "acl/policy",
-                              {"Name": "no-box", "Rules": rule("session", self.box.name, "deny")})
-        self.expect_findings((f"blocker: node {self.box.name}", "would stop applying"), status=1)
+        rules = rule("session", self.box.name, "deny") + rule("node", self.twin.name, "deny") + rule(
+            "node_prefix", f"{self.twin.name}-m", "deny")
+        policy = self.old.api("PUT", "acl/policy", {"Name": "no-box", "Rules": rules})
+        self.expect_findings((f"blocker: node {self.box.name}", "would stop applying"),
+                             (f"blocker: node {self.twin.name}", f"the nodes {self.twin.name}-consul to"),
+                             absent=[f"blocker: node {self.web.name}"], status=1)
         self.old.api("DELETE", "acl/policy/" + policy["ID"])
         self.dns = create_token(self.old, "dns", rule("node_prefix", "web1", "read"))
         self.expect_untouched()
@@ -92,6 +94,9 @@ class NodeNames(MatrixSite):
         self.move(self.web)
         self.move(self.twin)
         self.expect_instances(*(host.name for host in self.hosts))
+        visible = [node["Node"] for node in self.old.api(
+            "GET", "catalog/nodes", token=self.tokens["other-nodes"])]
+        expect([name for name in visible if name.startswith("web1")] == [f"{self.twin.name}-meshd"], visible)
 
     def rename(self):
         """Consul retains a killed agent as a failed node, which must not be listed as a second instance."""

@@ -10,7 +10,7 @@ from cases import Suite, b64, blocks, ctl, delete, does, get, on, post, put, sto
 from consul_snapshot import (INTENTION, METHOD, NODE, POLICY, QUERY, ROLE, RULE, SESSION, TOKEN, entry,
                              go_time, key, snapshot)
 from loopback_site import Host
-from patterns import ABSENT, All, Has, Keep, Text
+from patterns import ABSENT, All, Has, Keep, Not, Text
 from targets import certificate, serve
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -125,6 +125,21 @@ class MovingConsul(http.server.BaseHTTPRequestHandler):
         pass
 
 
+class DepartedAgent(MovingConsul):
+    """The agent of `new` registered itself again after it had left, so the node has no serfHealth check."""
+
+    nodes = {"new": {"consul-network-segment": ""}}
+
+    def do_GET(self):
+        if self.path.startswith("/v1/health/"):
+            self.path = "/v1/empty"
+        super().do_GET()
+
+
+class ExternalNamesake(DepartedAgent):
+    nodes = {"new": {}}
+
+
 class SecondaryConsul(http.server.BaseHTTPRequestHandler):
     """Responds as a secondary datacenter of Consul 1.7.3 without token replication does."""
 
@@ -216,6 +231,11 @@ with Suite() as suite:
     suite.run(new.socket, [
         ctl("each host counts once", f"migrate plan --json --consul {serve(MovingConsul)}",
             {"HostsToMove": ["a", "new"], "Counts": {"node": 3}}),
+        ctl("a departed agent is not copied as an external node",
+            f"migrate plan --json --consul {serve(DepartedAgent)}",
+            {"HostsToMove": [], "Counts": Not({"node": 1})}),
+        ctl("an external node with a host's name is",
+            f"migrate plan --json --consul {serve(ExternalNamesake)}", {"Counts": {"node": 1}}),
         ctl("Connect is off", f"migrate plan --consul {serve(ConnectOff)}",
             Text("Ready", r"(?s)\A(?!.*incomplete plan)")),
         migrate("a snapshot's proxy-defaults has a computed Protocol", "plan",
