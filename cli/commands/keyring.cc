@@ -67,6 +67,17 @@ Result<JsonValue> rotation_step(Invocation& run, net::HttpMethod method, const s
   }
 }
 
+// The agent repeats a request whose response was lost, for example in an election, and the repeated removal
+// finds no key. Only the keyring can confirm that, because NotFound may have other causes.
+Result<JsonValue> remove_old_key(Invocation& run, const std::string& key) {
+  auto removed = rotation_step(run, net::HttpMethod::Delete, key);
+  if (removed.ok() || removed.error().code != Code::NotFound) return removed;
+  MESH_TRY(pool, request_pool(run, net::HttpMethod::Get, kKeyringPath));
+  const JsonValue& keys = json_at(pool, "Keys");
+  if (keys.members().empty() || keys.find(key) != nullptr) return removed;
+  return pool;
+}
+
 // Each step answers when every host that lives has taken it, and the next one is refused until then.
 Status rotate_gossip_key(Invocation& run) {
   const std::string key = new_key();
@@ -75,9 +86,7 @@ Status rotate_gossip_key(Invocation& run) {
                                                                      "with 'keyring use'"));
   for (const auto& [old, nodes] : json_at(installed, "Keys").members()) {
     if (old == key) continue;
-    auto removed = rotation_step(run, net::HttpMethod::Delete, old);
-    if (!removed.ok() && removed.error().code == Code::NotFound) continue;  // it is already gone
-    MESH_TRY(left, std::move(removed).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
+    MESH_TRY(left, remove_old_key(run, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
     pool = std::move(left);
   }
   return show_pool(run, pool);

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""meshctl kv export and import, maint, logs and services import."""
+"""meshctl kv export and import, maint, logs, services import and a repeated step of keyring rotate."""
 
+import http.server
 import json
 import time
 
 from background import Background
 from cases import Case, Suite, b64, ctl, get, put, soon, story, write
-from patterns import Text
+from patterns import ABSENT, Text
+from targets import serve
 
 ENTRIES = [{"key": "app/", "flags": 0, "value": ""},
            {"key": 'app/a b?"é', "flags": 2**64 - 1, "value": "AP8K"},
@@ -72,8 +74,37 @@ def registrations():
             ctl("another directory is rejected", "services import @folder", Text("Consul data directory"), 3)]
 
 
+def agent_without_old_key(removes):
+    """Responds to a removal with 404, as an agent does that has repeated it after losing the response."""
+    installed = {"old": 1}
+
+    class Keyring(http.server.BaseHTTPRequestHandler):
+        def respond(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            if self.command == "POST":
+                installed[json.loads(body)["Key"]] = 1
+            if self.command == "DELETE" and removes:
+                del installed["old"]
+            self.send_response(404 if self.command == "DELETE" else 200)
+            self.end_headers()
+            self.wfile.write(json.dumps([{"Keys": installed}]).encode())
+
+        do_GET = do_POST = do_PUT = do_DELETE = respond
+
+        def log_message(self, *_):
+            pass
+    return serve(Keyring)
+
+
+def rotations():
+    return [ctl("a rotation accepts that the old key is gone",
+                f"keyring rotate --json --address {agent_without_old_key(True)}", {"Keys": {"old": ABSENT}}),
+            ctl("but fails if it is still installed",
+                f"keyring rotate --address {agent_without_old_key(False)}", Text("removing an old key"), 3)]
+
+
 with Suite() as suite:
     suite.run(suite.dev(), [
         *keys(), maintenance("", "node", "n1"), maintenance("--service web/1", "service", "web/1"),
         ctl("", "maint --enable --disable", status=2), ctl("", "maint --enable --service ''", status=2),
-        ctl("", "maint --enable --service unknown", status=3), logs(), *registrations()])
+        ctl("", "maint --enable --service unknown", status=3), logs(), *registrations(), *rotations()])
