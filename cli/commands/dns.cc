@@ -14,6 +14,7 @@
 #include "cli/resolver/resolver_plan.h"
 #include "cli/self.h"
 #include "model/config/config.h"
+#include "model/names.h"
 #include "net/address.h"
 #include "net/mesh_range.h"
 #include "net/host/resolv_conf.h"
@@ -29,10 +30,29 @@ struct OwnName {
   std::string alt_domains;
 };
 
+bool fits_in_dns(std::string_view name) {
+  constexpr std::size_t kLabelBytesMax = 63;
+  std::size_t label = 0;
+  for (const char c : name) {
+    label = c == '.' ? 0 : label + 1;
+    if (label > kLabelBytesMax) return false;
+  }
+  return name.size() <= model::kDnsNameMax;
+}
+
+// A node whose name is too long for DNS has only its `addr` name.
+Result<std::string> dns_name_of(const Self& self) {
+  std::string name = fmt::format("{}.node.{}", self.node, self.domain);
+  if (fits_in_dns(name)) return name;
+  MESH_TRY(ip, net::IpAddress::parse(self.address));
+  return fmt::format("{:02x}.addr.{}", fmt::join(ip.bytes().begin(), ip.bytes().begin() + (ip.is_v4() ? 4 : 16), ""), self.domain);
+}
+
 Result<OwnName> own_name(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(self, read_self(*client));
-  return OwnName{fmt::format("{}.node.{}", self.node, self.domain), self.address, self.domain, self.alt_domains};
+  MESH_TRY(name, dns_name_of(self));
+  return OwnName{std::move(name), self.address, self.domain, self.alt_domains};
 }
 
 // Where the agent answers: port 53 if it is steered there, which all resolvers can ask, else the port of its configuration.

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Agents keep the node names that Consul sites use: with dots, underscores and capitals, or very long."""
 
+import json
+
 from cases import MESHCTL, Case, Suite, ctl, dig, expect, get, logged, on, put, run, soon, story, write
 from loopback_site import Host
 from patterns import All, Has, Keep, Text
@@ -51,9 +53,14 @@ def rules(server, web):
 
 
 def long_name(host):
+    def dns_status_falls_back_to_the_address(_):
+        out = run([MESHCTL, "dns", "status", "--json", "--address", host.socket.http.address], check=False)[1]
+        return dig("", json.loads(out)["Name"], [host.address])(host.socket)
+
     return [register(host, "far", "far"),
             get("", f"catalog/node/{LONG}", {"Node": {"Node": LONG}}),
             dig("SRV falls back to the address", "far.service.mesh SRV", [Text(r"\.addr\.dc1\.mesh\.$")]),
+            dns_status_falls_back_to_the_address,
             on(host.holding("@root"), put("it can write policy", "config",
                                           {"Kind": "service-defaults", "Name": "far"})),
             ctl("it can be a source", f"intentions allow node/{LONG} web")]
