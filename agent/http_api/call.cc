@@ -9,6 +9,7 @@
 #include "base/text/time_text.h"
 #include "base/text/utf8.h"
 #include "model/acl/permit.h"
+#include "model/rpc/txn.h"
 #include "model/rpc/entry_level.h"
 #include "model/rpc/protocol.h"
 #include "net/loop/loop.h"
@@ -189,15 +190,31 @@ bool names_nodes(const model::Command& command) {
   return command.registration() || command.deregistration() || command.check_update() || (command.txn() && names_nodes(*command.txn()));
 }
 
-// An instance or check that was just registered may not have reached this agent yet.
-bool removes_unknown_row(const model::Catalog&, const model::KvReadRequest&) { return false; }
-bool removes_unknown_row(const model::Catalog& catalog, const model::Command& command) {
-  const auto& body = command.deregistration();
-  if (!body || (body->service_id.empty() && body->check_id.empty())) return false;
-  const model::Node* node = catalog.find_node(body->node);
+// A node, instance or check that was just registered may not have reached this agent yet.
+bool names_unknown_row(const model::Catalog& catalog, const model::DeregisterCommand& body) {
+  if (body.service_id.empty() && body.check_id.empty()) return false;
+  const model::Node* node = catalog.find_node(body.node);
   if (node == nullptr) return true;
-  if (body->service_id.empty()) return catalog.check(node->id, body->check_id) == nullptr;
-  return catalog.instance(node->id, body->service_id) == nullptr;
+  if (body.service_id.empty()) return catalog.check(node->id, body.check_id) == nullptr;
+  return catalog.instance(node->id, body.service_id) == nullptr;
+}
+bool names_unknown_row(const model::Catalog& catalog, const model::RegisterCommand& body) {
+  const model::Node* node = body.node.id.empty() ? catalog.node_by_name(body.node.name) : catalog.node(body.node.id);
+  if (node == nullptr) return body.skip_node_update;
+  return body.services.empty() && std::ranges::any_of(body.checks, [&](const model::Check& check) {
+    return !check.service_id.empty() && catalog.instance(node->id, check.service_id) == nullptr;
+  });
+}
+bool names_unknown_row(const model::Catalog&, const model::KvReadRequest&) { return false; }
+bool names_unknown_row(const model::Catalog& catalog, const model::Command& command) {
+  if (command.registration()) return names_unknown_row(catalog, *command.registration());
+  if (command.deregistration()) return names_unknown_row(catalog, *command.deregistration());
+  if (!command.txn() || !model::check_shape(*command.txn()).ok()) return false;
+  for (const model::TxnOp& op : command.txn()->ops) {
+    const auto write = op.row.node ? model::write_of(op) : std::nullopt;
+    if (write && names_unknown_row(catalog, *write)) return true;
+  }
+  return false;
 }
 
 // The servers repeat this check with the same token. It is left to them if it depends on rows that a partial or
@@ -205,7 +222,7 @@ bool removes_unknown_row(const model::Catalog& catalog, const model::Command& co
 template <class Request>
 Status check_permissions(Call& call, const Request& request) {
   const model::Catalog& catalog = call.view().catalog;
-  const bool lacks_rows = (catalog.is_partial() && names_nodes(request)) || removes_unknown_row(catalog, request);
+  const bool lacks_rows = (catalog.is_partial() && names_nodes(request)) || names_unknown_row(catalog, request);
   if (!lacks_rows) return model::permit(call.rights(), catalog, request);
   if (catalog.acl_mode() == model::AclMode::Migrating) (void)model::permit(call.rights(), catalog, request);
   return {};

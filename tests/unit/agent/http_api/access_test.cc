@@ -47,6 +47,28 @@ TEST_CASE("the token travels with a write to the servers, who decide") {
   EXPECT_EQ(at.command_token, kGoodToken);
 }
 
+TEST_CASE("the servers decide on a write to a row that this agent has not received yet") {
+  ApiFixture at;
+  at.put_example();
+  at.set_default(model::IntentionAction::Deny);
+  at.put_token("web", R"(service "web" { policy = "write" })");
+  const auto reaches_servers = [&](const std::string& path, Bytes body) {
+    at.commands.clear();
+    (void)at.put(path + "?token=web", std::move(body));
+    return at.commands.size() == 1 && at.command_token == "web";
+  };
+  for (const std::string id : {"new", "db"}) {
+    CAPTURE(id);
+    const std::string check = R"({"Node":"host-a","CheckID":"c","Name":"c","ServiceID":")" + id + R"("})";
+    const std::string registration = R"({"Node":"host-a","Address":"10.0.0.1","SkipNodeUpdate":true,"Check":)" + check + "}";
+    const std::string removal = R"([{"Service":{"Verb":"delete","Node":"host-a","Service":{"ID":")" + id + R"("}}}])";
+    EXPECT_EQ(reaches_servers("/v1/catalog/register", registration), id == "new");
+    EXPECT_EQ(reaches_servers("/v1/txn", R"([{"Check":{"Verb":"set","Check":)" + check + "}}]"), id == "new");
+    EXPECT_EQ(reaches_servers("/v1/txn", removal), id == "new");
+  }
+  EXPECT(reaches_servers("/v1/txn", R"([{"Service":{"Verb":"set","Node":"new","Service":{"ID":"web","Service":"web"}}}])"));
+}
+
 TEST_CASE("the daemon's own user may write through the socket without a token") {
   ApiFixture at;
   at.set_default(model::IntentionAction::Deny);
