@@ -1,6 +1,7 @@
 #include "model/routing/route_chain.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <functional>
 
@@ -353,10 +354,23 @@ void RouteChain::collect_services(std::set<std::string>& services) const {
   for (const Site& site : sites_) site.chain->collect_services(services);
 }
 
+namespace {
+
+constexpr std::string_view kDefaultIngressHostEnd = ".ingress.*";
+
+// LABEL.ingress.*, of which the service * yields one for each service. A request's first label selects it.
+bool is_default_ingress_host(std::string_view pattern) {
+  const std::size_t end = pattern.find_first_of(".*");
+  return end <= kServiceNameMax && pattern.substr(end) == kDefaultIngressHostEnd;
+}
+
+}  // namespace
+
 RouteChain::RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by, std::vector<Site> sites)
     : rules_(std::move(rules)), sticky_by_(std::move(sticky_by)), sites_(std::move(sites)) {
   for (const Site& site : sites_) {
-    if (site.host.empty() || site.host.find('*') != std::string::npos) break;
+    const bool is_exact = !site.host.empty() && site.host.find('*') == std::string::npos;
+    if (!is_exact && !is_default_ingress_host(site.host)) break;
     by_name_.emplace(site.host, site.chain.get());
     ++first_pattern_;
   }
@@ -428,7 +442,13 @@ double RouteChain::Rule::percent(std::size_t share) const { return 100.0 * (shar
 const RouteChain& RouteChain::site_for(const HttpFacts& request) const {
   if (sites_.empty()) return *this;
   const std::string_view host = host_of(request.headers);
-  if (const auto named = by_name_.find(host_name(host)); named != by_name_.end()) return *named->second;
+  const std::string_view name = host_name(host);
+  if (const auto named = by_name_.find(name); named != by_name_.end() && !name.ends_with('*')) return *named->second;
+  std::array<char, kServiceNameMax + kDefaultIngressHostEnd.size()> pattern{};
+  const std::size_t label = name.copy(pattern.data(), std::min(name.find('.'), kServiceNameMax));
+  const std::size_t size = label + kDefaultIngressHostEnd.copy(pattern.data() + label, kDefaultIngressHostEnd.size());
+  const auto labelled = by_name_.find(std::string_view(pattern.data(), size));
+  if (labelled != by_name_.end() && host_matches(labelled->first, host)) return *labelled->second;
   const auto site = std::find_if(sites_.begin() + static_cast<std::ptrdiff_t>(first_pattern_), sites_.end(), [host](const Site& one) { return host_matches(one.host, host); });
   return site == sites_.end() ? *this : *site->chain;
 }

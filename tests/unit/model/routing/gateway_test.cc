@@ -267,6 +267,19 @@ TEST_CASE("the service * stands for the unlisted services of the listener's prot
   EXPECT_EQ(fmt::format("{}", fmt::join(hosts, " ")), "api.test web.ingress.*");
 }
 
+TEST_CASE("default ingress hosts are found by their first label, in the same order as other patterns") {
+  const auto found = ports("- {kind: ingress-gateway, name: edge, listeners: [{port: 1, protocol: http, services: ['*', {name: api, hosts: ['*.ingress.test']}]}]}\n"
+                           "- {kind: proxy-defaults, name: global, config: {protocol: http}}\n"
+                           "- {kind: service-defaults, name: db}\n- {kind: service-defaults, name: checkout}");
+  const GatewayPort& port = found.at(0);
+  EXPECT_EQ(sent(port, "Checkout.Ingress.mesh.:80", "/"), "to checkout");
+  EXPECT_EQ(sent(port, "checkout.ingress.test", "/"), "to checkout");
+  EXPECT_EQ(sent(port, "db.ingress.mesh", "/"), "to db");
+  EXPECT_EQ(sent(port, "db.ingress.test", "/"), "to api");
+  for (const char* host : {"checkout", "checkout.ingress", "checkout.ingress.*", "checkout.other.mesh", "a.checkout.ingress.mesh"})
+    EXPECT_EQ(sent(port, host, "/"), "404");
+}
+
 TEST_CASE("what a gateway's host would have to hold counts against the limit of shares") {
   const auto many = [](int count, std::string_view format) {
     std::string out;
