@@ -15,7 +15,11 @@ std::string consul_tokens_path(const std::string& consul_data_dir) {
 
 Result<AgentTokens> parse_saved_tokens(std::string_view text) {
   const auto json = parse_json(text);
-  if (!json.ok() || !json->is_object()) return error(Code::Invalid, "expected a JSON object");
+  if (!json.ok()) {  // only the position, because the rest of the message may quote a secret
+    const std::string& why = json.error().message;
+    return error(Code::Invalid, "syntax error ({})", why.substr(0, why.find(':')));
+  }
+  if (!json->is_object()) return error(Code::Invalid, "expected a JSON object");
   auto tokens = from_json<AgentTokens>(*json);
   if (!tokens.ok()) return error(Code::Invalid, "a token is not a string");
   if (std::max({tokens->for_anybody.size(), tokens->for_dns.size(), tokens->for_operators.size()}) >

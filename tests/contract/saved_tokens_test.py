@@ -4,9 +4,11 @@
 import json
 import os
 import stat
+import tarfile
 
-from cases import MESHCTL, MESHD, Case, Suite, dig, does, expect, put, run, soon, story, write
+from cases import MESHCTL, MESHD, Case, Suite, ctl, dig, does, expect, put, run, soon, story, write
 from loopback_site import Host
+from manager import Adopted, become_subreaper
 from patterns import All, Keep, Not, Text
 
 ANONYMOUS = "acl/token/00000000-0000-0000-0000-000000000002"
@@ -54,6 +56,29 @@ def restart(host, *flags):
     return does("restart", lambda: (host.stop(), host.start("agent", *flags)))
 
 
+def hot_restart(host):
+    def replace(_):
+        old = host.daemon.process
+        pid = ctl("", "restart --json")(host.socket)["Main"]["PID"]
+        host.daemon.process = Adopted(pid, old.stdout)
+        expect(old.wait(30) == 0, "the replaced process failed")
+    return Case("hot restart", replace)
+
+
+def bundle_lacks_tokens(suite, host):
+    def search(_):
+        path = suite.path("bundle.tar.gz")
+        place = " ".join(host.place)
+        ctl("", f"debug --output {path} --log-file {host.daemon.log_path} {place}")(host.socket)
+        with tarfile.open(path) as bundle:
+            files = {member.name: bundle.extractfile(member).read() for member in bundle if member.isfile()}
+        expect(any(b"token_persistence" in data for data in files.values()), "the configuration is missing")
+        found = [(name, token) for name, data in files.items() for token in POLICIES
+                 if suite.kept[token].strip('"').encode() in data]
+        expect(not found, f"secrets in the bundle: {found}")
+    return Case("a debug bundle has no saved token", search)
+
+
 def set_default(host, secret):
     return at(host, "socket", put("", "agent/token/default", {"Token": secret}))
 
@@ -80,7 +105,7 @@ def converted(suite, server, folder):
         write(saved, '{"Default": "hush', 0o600)
         status, _, err = run([MESHD, "agent", *host.place], 30, check=False)
         expect(status != 0, "the agent started")
-        return agent.require(All(Text("tokens.json is corrupt"), Not(Text("hush"))), err)
+        return agent.require(All(Text("tokens.json is corrupt.*line 1"), Not(Text("hush"))), err)
 
     def a_reset_deletes_the_file(_):
         run([MESHD, "reset", *host.place])
@@ -97,6 +122,10 @@ def converted(suite, server, folder):
               does("", write, suite.path(host.name, "conf.d", "later.yaml"), 'tokens: {default: ""}'),
               at(host, "socket", put("", "agent/reload")), may_write(host, "app")),
         story("a new token survives a restart", set_default(host, "@wide"), restart(host),
+              may_write(host, "app", "other"), resolves(host)),
+        bundle_lacks_tokens(suite, host),
+        story("and a hot restart", set_default(host, "@app"), hot_restart(host), may_write(host, "app"),
+              set_default(host, "@wide"), hot_restart(host),
               may_write(host, "app", "other"), resolves(host)),
         story("a cleared token is not imported again", set_default(host, ""), may_write(host), restart(host),
               may_write(host), resolves(host)),
@@ -136,6 +165,7 @@ def dropped_registrations(suite, server):
                               "db-sidecar-proxy is skipped")))
 
 
+become_subreaper()
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("deny")
     close_the_mesh(server)
