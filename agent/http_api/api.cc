@@ -20,6 +20,15 @@ namespace {
 
 constexpr std::string_view kSnapshotPath = "/v1/snapshot";
 
+// Consul's Go client cannot read an entry with text in certain durations, or a list that contains one. Other
+// clients get them as they were written, as in earlier releases.
+Result<net::QueryParameters> query_of(const net::HttpRequest& request) {
+  const bool go_reads_entries = request.method == net::HttpMethod::Get && request.path().starts_with("/v1/config/") &&
+                                request.headers.get("User-Agent").value_or("").starts_with("Go-http-client/");
+  if (!go_reads_entries) return net::QueryParameters::parse(request.query());
+  return net::QueryParameters::parse(fmt::format("{}{}nanoseconds", request.query(), request.query().empty() ? "" : "&"));
+}
+
 std::string no_such_path(std::string_view path) {
   std::vector<std::string_view> known;
   for (const Route& route : routes()) known.push_back(route.path);
@@ -139,7 +148,7 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
   }
   if (auto file = static_routes_.respond(request)) return exchange->reply(std::move(*file));
   auto routed = find_route(request.method, request.path());
-  auto query = net::QueryParameters::parse(request.query());
+  auto query = query_of(request);
   const Status place = query.ok() ? check_place(*query, request.headers) : Status(query.error());
   if (!routed.ok() || !place.ok()) {
     refusals_.with({"400"}).add();

@@ -123,7 +123,20 @@ def rejected(field, remedy, written):
                Text(f"{field}: not supported", remedy), 400)
 
 
+def with_interval(interval):
+    return entry("service-defaults", "timed",
+                 UpstreamConfig={"Defaults": {"PassiveHealthCheck": {"Interval": interval}}})
+
+
+GO_CLIENT = {"User-Agent": "Go-http-client/1.1"}
 NORMALIZED = [
+    story("a Go client gets nanoseconds for a duration that was written as text",
+          put("", "config", with_interval("10s")),
+          get("", "config/service-defaults/timed", with_interval(10**10), send=GO_CLIENT),
+          get("", "config/service-defaults?stale", Has(with_interval(10**10)), send=GO_CLIENT),
+          get("", "config/service-defaults?stale", Has(with_interval("10s"))),
+          get("", "config/service-defaults/timed?nanoseconds", with_interval(10**10)),
+          delete("", "config/service-defaults/timed")),
     story("a router's methods become uppercase",
           put("", "config",
               entry("service-router", "verbs", Routes=[{"Match": {"HTTP": {"Methods": ["put"]}}}])),

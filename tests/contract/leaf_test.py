@@ -97,10 +97,13 @@ LIFETIME = [
     story("the proxy gets the lifetime for services only", registered("brief"), soon(get("", "agent/metrics?format=prometheus", Text('expires_seconds{service="brief"'))),
           holds_for("brief", 2), holds_for("", 168)),
     *[configure(f"{name} cannot be {value}", {name: value}, Text(name), 400) for name, value in (
-        ("LeafCertTTL", "59m"), ("LeafCertTTL", "169h"), ("LeafCertTTL", "0s"), ("LeafCertTTL", "soon"), ("LeafCertTL", "1h"), ("RootCertTTL", "8760h"))],
+        ("LeafCertTTL", "59m"), ("LeafCertTTL", "0s"), ("LeafCertTTL", "soon"), ("LeafCertTL", "1h"), ("RootCertTTL", "8760h"))],
     configure("its size is bounded", {"RotationPeriod": "1" * 5000}, Text("Config"), 400),
     story("a rejected root changes no setting", configure("", {"RootCert": "c", "PrivateKey": "k"}, Text("certificate"), 400),
           get("", "connect/ca/configuration", {"Config": WRITTEN})),
+    story("a lifetime above the maximum reads back, but certificates last 168 h",
+          configure("", {"LeafCertTTL": "720h"}, headers={"x-mesh-warning": Text("LeafCertTTL")}),
+          get("", "connect/ca/configuration", {"Config": {"LeafCertTTL": "720h"}}), lasts("capped", 168), configure("", WRITTEN)),
     story("an empty configuration restores the default", configure("", {}), lasts("later", 168)),
 ]
 

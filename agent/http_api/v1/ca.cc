@@ -73,6 +73,10 @@ Result<CaSettings> read_ca_settings(const JsonValue& json, std::vector<std::stri
                  "for a shorter lifetime, supply your own CA with 'meshctl ca rotate --certificate'",
                  format_duration(*settings.root_ttl));
   if (settings.root_ttl) inert.emplace_back("Config.RootCertTTL");
+  if (settings.leaf_ttl > model::kLeafTtlMax) {  // the default is the longest lifetime
+    inert.emplace_back("Config.LeafCertTTL");
+    strict.settings.leaf_ttl.reset();
+  }
   if (settings.leaf_ttl) MESH_TRY_STATUS(model::check_leaf_ttl(*settings.leaf_ttl));
   return settings;
 }

@@ -56,7 +56,9 @@ Result<model::ConfigDeleteCommand> delete_entry_command(const Call& call) {
 Result<model::ConfigKind> kind_to_read(std::string_view text) { return model::is_foreign_kind(text) ? model::ConfigKind::None : model::config_kind(text); }
 
 void write_config_entry(JsonWriter& out, Reading& reading, const model::ConfigEntry& entry) {
-  const JsonValue json = consul_entry_json(model::redacted(reading.rights(), entry));
+  model::ConfigEntry shown = model::redacted(reading.rights(), entry);
+  if (reading.target().flag("nanoseconds")) shown.numeric_durations = true;
+  const JsonValue json = consul_entry_json(shown);
   out.begin_object();
   for (const auto& [name, value] : json.members()) {
     out.key(name);
