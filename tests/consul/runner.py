@@ -3,7 +3,7 @@
 import itertools
 
 from compare import Comparison, Difference, parse
-from operations import ANONYMOUS_ACCESSOR, MANAGEMENT, Op, set_anonymous_policies
+from operations import ANONYMOUS_ACCESSOR, MANAGEMENT, UNKNOWN, Op, set_anonymous_policies
 
 WAKE_SECONDS_MAX = (0.5, 20)  # for Consul, which misses some wake-ups, and for meshd
 SHRINK_OPERATIONS_MAX = 6000
@@ -20,12 +20,20 @@ def reset_acls(server):
             server.api("DELETE", f"/v1/acl/policy/{policy['ID']}")
 
 
+def rejects_unknown_token(op, response):
+    if op.send or response.status < 400:
+        return False
+    return op.token == UNKNOWN or (op.token.startswith("<secret-") and response.body == b"ACL not found")
+
+
 class Runner:
     def __init__(self, servers, domains, trace=False):
         self.servers, self.domains, self.trace = servers, domains, trace
         self.run_numbers = itertools.count(1)
         self.comparison, self.seen = None, {}
         self.resets = 0
+        self.position = 0
+        self.delayed = []  # (position, op, Consul's response, the connection that awaits meshd's)
 
     def reset(self, setup):
         number = next(self.run_numbers)
@@ -41,13 +49,26 @@ class Runner:
 
     def run(self, sequence):
         """Yields (position, difference), including the listed differences."""
+        for *_, connection in self.delayed:  # of a run that was abandoned
+            connection.close()
+        self.delayed = []
+        yield from self.run_steps(sequence)
+        yield from self.compare_delayed(self.delayed)
+
+    def compare_delayed(self, delayed):
+        for position, op, consul, connection in delayed:
+            found = Comparison(self.servers).responses(op, consul, connection.receive())
+            connection.close()
+            yield from ((position, difference) for difference in found)
+
+    def run_steps(self, sequence):
         setup = [op for op in sequence if op.setup]
         self.reset(setup)
-        for position, op in enumerate(sequence):
+        for self.position, op in enumerate(sequence):
             if op.setup:
                 continue
             found, responses = self.write_while_parked(op) if op.parked else self.step(op)
-            yield from ((position, difference) for difference in found)
+            yield from ((self.position, difference) for difference in found)
             if op.writes and responses[0].accepted != responses[1].accepted:
                 self.repair(op, setup)
 
@@ -66,7 +87,13 @@ class Runner:
             self.servers[1].require(Op("GET", "/v1/catalog/node/nowhere", token=MANAGEMENT))
         for server in self.servers:
             server.start(op)
-        responses = [server.finish(op) for server in self.servers]
+        consul, meshd = self.servers
+        responses = [consul.finish(op)]
+        if rejects_unknown_token(op, responses[0]):
+            # meshd delays this response by a second to slow down guessing. It is compared at the end.
+            self.delayed.append((self.position, op, responses[0], meshd.detach()))
+        else:
+            responses.append(meshd.finish(op))
         if self.trace:
             print(op, *(f"    {server.name}: {r.status} index {r.index} {b' '.join(r.body.split())[:600]}"
                         for server, r in zip(self.servers, responses)), sep="\n", flush=True)
@@ -74,6 +101,8 @@ class Runner:
 
     def step(self, op):
         responses = self.send(op)
+        if len(responses) == 1:
+            return [], responses * 2
         if op.writes and op.path.startswith("/v1/acl/"):  # permissions change results, but not their indexes
             self.seen = {key: value for key, value in self.seen.items() if key[1] == MANAGEMENT}
         if op.method != "GET" or not op.watch:

@@ -144,9 +144,13 @@ class Server:
                 self.bind(placeholder, created[field])
         return response
 
+    def detach(self):
+        """Returns the connection. The next operation opens another."""
+        connection, self.connection = self.connection, None
+        return connection
+
     def disconnect(self):
-        self.connection.close()
-        self.connection = None
+        self.detach().close()
 
     def call(self, op):
         self.start(op)
