@@ -35,7 +35,7 @@ class AgentServices {
     // `meshd dev`: no steering, and listeners only on loopback. One user typically runs every service, so the
     // upstream listener identifies the caller unless its service has a `process` rule.
     bool dev = false;
-    federation::InboundControlHandler on_peer_connection{};  // set only on a server
+    federation::InboundControlHandler on_peer_connection{};         // set only on a server
     UniqueFunction<void(agent::ListenerStates)> on_direct_ports{};  // whether those on the host are open
   };
 

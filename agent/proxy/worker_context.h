@@ -49,7 +49,8 @@ struct SharedBudgets {
   CanaryTally canaries;
   RecentFailures failures;
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();
-  std::vector<net::Endpoint> own_listeners;  // the mesh port and the outbound ones; constant once the workers run
+  std::vector<net::Endpoint>
+      own_listeners;  // the mesh port and the outbound ones; constant once the workers run
 };
 
 class WorkerContext {

@@ -105,7 +105,8 @@ ServiceDefinition inherit_from(const ServiceDefinition& parent, const ServiceDef
   out.port = given.port != 0 ? given.port : parent.direct_port;
   out.weights = registered.weights;
   out.checks = registered.checks;
-  if (registered.check && *registered.check != CheckDefinition{}) out.checks.insert(out.checks.begin(), *registered.check);
+  if (registered.check && *registered.check != CheckDefinition{})
+    out.checks.insert(out.checks.begin(), *registered.check);
   return out;
 }
 
@@ -144,7 +145,8 @@ void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {
 }
 
 Result<ServiceDefinition> sidecar_definition_of(const ServiceDefinition& definition) {
-  if (!definition.connect.sidecar || definition.connect.sidecar->json.empty()) return inherit_from(definition, {});
+  if (!definition.connect.sidecar || definition.connect.sidecar->json.empty())
+    return inherit_from(definition, {});
   const JsonValue registered = parsed_or_null(definition.connect.sidecar->json);
   JsonMembers untyped;  // the other fields were read into Sidecar, which ignores mistyped values
   for (const std::string_view name : {"Check", "Checks", "Weights"})

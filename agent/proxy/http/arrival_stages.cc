@@ -165,8 +165,10 @@ Step BreakerStage::operator()(StageContext& context) {
 // encoded for gRPC-Web.
 std::optional<std::string> HttpStages::on_arrival(StageContext& context) {
   const bool outbound = context.from.direction == Direction::Outbound;
-  if (outbound) check_ingress(context);
-  else if (context.from.direct) sanitize_direct(context);
+  if (outbound)
+    check_ingress(context);
+  else if (context.from.direct)
+    sanitize_direct(context);
   if (context.from.is_exposed()) return std::nullopt;
   trace(context);
   bind_login(context);

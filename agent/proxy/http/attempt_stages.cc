@@ -194,9 +194,8 @@ Bytes proxy_protocol_header(const StageContext& context) {
   if (context.instance->proxy_protocol == model::ProxyProtocol::None) return {};
   const HttpOrigin& from = context.from;
   const std::string_view reported = context.request.head.headers.get(kSourceHeader).value_or("");
-  const net::Endpoint client = from.is_agent()
-                                   ? net::Endpoint(original_client(reported, from.address, from.source))
-                                   : from.address;
+  const net::Endpoint client =
+      from.is_agent() ? net::Endpoint(original_client(reported, from.address, from.source)) : from.address;
   return caller_header(context.instance->proxy_protocol, client, *context.address, from.source.text());
 }
 

@@ -129,7 +129,8 @@ void HttpCall::pass_on(net::HttpHeaders& answer) {
     answer.remove(net::kTimesHeader);
   }
   if (calls_.worker_.taps().any_for_headers()) answer_headers_ = std::make_unique<net::HttpHeaders>(answer);
-  if (!went_at_once() || calls_.is_mirror() || calls_.from_.direct || (!there && current_.instance.empty())) return;
+  if (!went_at_once() || calls_.is_mirror() || calls_.from_.direct || (!there && current_.instance.empty()))
+    return;
   const TimeShares shares = split_time(
       {received_at_, current_.asked, calls_.worker_.loop().turn_began(), current_.answered}, there);
   if (calls_.from_.direction == Direction::Inbound) return answer.add(net::kTimesHeader, times_text(shares));

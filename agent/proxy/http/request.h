@@ -16,14 +16,14 @@ namespace mesh::proxy {
 // The connection that requests arrive on.
 struct HttpOrigin {
   Direction direction = Direction::Outbound;
-  CallerName source;                           // authenticated name
-  ServiceName destination;                     // the service
-  std::string port{};                          // outbound: the port name
-  net::Endpoint address{};                     // of the client
-  std::shared_ptr<const EndReport> refusal{};  // rejects every request
-  std::string caller{};                        // Party::caller, for limits; empty: the source
-  std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
-  model::InstanceHash pinned{};                // outbound: set if the client addressed one instance
+  CallerName source;                             // authenticated name
+  ServiceName destination;                       // the service
+  std::string port{};                            // outbound: the port name
+  net::Endpoint address{};                       // of the client
+  std::shared_ptr<const EndReport> refusal{};    // rejects every request
+  std::string caller{};                          // Party::caller, for limits; empty: the source
+  std::shared_ptr<const Outsider> outsider{};    // set for ingress clients
+  model::InstanceHash pinned{};                  // outbound: set if the client addressed one instance
   std::shared_ptr<const DirectTarget> direct{};  // inbound: set if the listener selects the instance
 
   // Only agents get the protocol extensions and headers of docs/internals/formats/http.md.

@@ -1,9 +1,9 @@
 // Dispatch, tested with a service and a destination that are defined outside server/.
 #include "server/rpc_service.h"
 
-#include "model/identity/jwt_svid.h"
 #include "model/acl/login.h"
 #include "model/catalog/health_summary.h"
+#include "model/identity/jwt_svid.h"
 #include "model/policy/rollout.h"
 #include "model/problems/problem_list.h"
 #include "model/routing/canary_control.h"
