@@ -49,6 +49,8 @@ constexpr std::array kParameters = {
     Parameter{"merge-central-config", "no effect"},
     Parameter{"method", "an HTTP method, such as GET"},
     Parameter{"name", "an event name; for the history, an object's name; for intentions, a service name, which may be repeated"},
+    Parameter{"nanoseconds",
+              "return entry durations [as Consul's Go client reads them](consul-configuration.md#reading-entries-back)"},
     Parameter{"near", "sort by round-trip time from this node; `_agent` is the local node"},
     Parameter{"node", "for events, a node name pattern; for diagnostics, the [node to run on](mesh-api.md#other-nodes); otherwise a node name"},
     Parameter{"node-meta", "only nodes with this pair, KEY:VALUE; may be repeated"},

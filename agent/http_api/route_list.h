@@ -165,9 +165,9 @@
       "Lists exported services and the peers that receive them")                                                       \
   READ(Shared, MeshRead, Get, "/v1/imported-services", imported_services, "",                                          \
       "Lists imported services and the peers that they come from")                                                     \
-  READ(Policy, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
+  READ(Policy, Rows, Get, "/v1/config/:kind", config_list, "filter nanoseconds",                                       \
       "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route, inline-certificate, exported-services, sameness-group, terminating-gateway, mesh") \
-  READ(Policy, Named, Get, "/v1/config/:kind/:name", config_show, "", "Returns a configuration entry")                 \
+  READ(Policy, Named, Get, "/v1/config/:kind/:name", config_show, "nanoseconds", "Returns a configuration entry")      \
   ACT(Named, Put, "/v1/config", config_put, "cas dc",                                                                  \
       "Writes an entry; returns false if `cas` does not match. Dangling references and loops are rejected")            \
   ACT(Named, Delete, "/v1/config/:kind/:name", config_delete, "cas dc",                                                \
@@ -201,8 +201,9 @@
   READ(Policy, AclRead, Get, "/v1/acl/auth-methods", acl_auth_methods, "",                                             \
       "Lists auth methods")                                                                                            \
   READ(Policy, AclRead, Get, "/v1/acl/auth-method/:name", acl_auth_method, "", "Returns an auth method")               \
-  ACT(AclWrite, Put, "/v1/acl/auth-method", acl_auth_method_put, "dc", "Creates an auth method")                       \
-  ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc cas", "Replaces an auth method")            \
+  ACT(AclWrite, Put, "/v1/acl/auth-method", acl_auth_method_put, "dc", "Creates or replaces an auth method")           \
+  ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc cas",                                       \
+      "Creates or replaces an auth method")                                                                            \
   ACT(AclWrite, Delete, "/v1/acl/auth-method/:name", acl_auth_method_delete, "dc cas",                                 \
       "Deletes an auth method with its binding rules and tokens")                                                      \
   READ(Policy, AclRead, Get, "/v1/acl/binding-rules", acl_binding_rules, "authmethod", "Lists binding rules")          \

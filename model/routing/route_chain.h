@@ -144,7 +144,7 @@ class RouteChain {
   std::vector<RouteTarget> opaque_;
   std::vector<HashPolicy> sticky_by_;
   std::vector<Site> sites_;
-  std::map<std::string, const RouteChain*, NameLess> by_name_;  // the sites before the first pattern
+  std::map<std::string, const RouteChain*, NameLess> by_name_;  // the sites before the first pattern other than LABEL.ingress.*
   std::size_t first_pattern_ = 0;
 };
 
