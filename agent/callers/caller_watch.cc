@@ -34,6 +34,7 @@ std::vector<ServiceProcess> processes_of(const LocalState& local) {
   for (const auto& [id, service] : local.services()) {
     if (service.in_namespace) continue;  // a host process on the same port must not get its identity
     ServiceProcess one{id, model::fold_name(service.instance.name), service.instance.process, {}};
+    one.library_mode = service.library_mode;
     if (const auto ip = dial_ip(service.instance.address))
       for (const model::ServicePort& port : service.instance.ports) one.listens.push_back({*ip, port.port});
     if (service.sidecar_target) {  // counts only while nothing listens on the registered address

@@ -131,6 +131,7 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
   round.guarded.push_back(service.service);
   proxy::ProcessRule rule;
   rule.service = service.service;
+  rule.library_mode = service.library_mode;
   if (!match.user.empty()) {
     const auto uid = uid_of(round.host, match.user);
     if (!uid.ok()) return round.note(service, true, uid.error().message);

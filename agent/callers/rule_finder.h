@@ -41,6 +41,7 @@ struct ServiceProcess {
   bool infer = true;  // without a rule, derive one from the listening process
   std::vector<std::uint16_t> ipv6_ports{};  // on which it may listen at ::1 in place of 127.0.0.1
   bool ipv6_needs_rule = false;             // only a written rule can vouch for a listener there
+  bool library_mode = false;
 
   friend bool operator==(const ServiceProcess&, const ServiceProcess&) = default;
 };

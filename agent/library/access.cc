@@ -9,8 +9,6 @@
 
 namespace mesh::agent {
 
-// Process rules name a service, not an instance. An instance without library_mode may have an inferred rule,
-// which must not lead to a key.
 Status check_library_mode(const LocalState& local, std::string_view service) {
   bool found = false;
   for (const auto& [id, each] : local.services()) {
@@ -36,13 +34,14 @@ Result<std::string> library_service_of(const LibraryCaller& caller, const proxy:
   const proxy::ProcessRules::Match match = rules.match(facts, cgroups);
   if (match.rival != nullptr || match.unsure != nullptr) return denied("it may belong to several services");
   if (match.service == nullptr) return denied("it matches no service's process rule");
-  const auto matched_by_cgroup = [&](const proxy::ProcessRule& rule) {
-    return &rule.service == match.service && names_cgroup(rule);
-  };
-  if (caller.isolated && std::none_of(all.begin(), all.end(), matched_by_cgroup))
-    return denied("a process in another namespace requires a unit or cgroup rule");
+  const auto is_match = [&match](const proxy::ProcessRule& rule) { return &rule.service == match.service; };
+  const proxy::ProcessRule& matched = *std::find_if(all.begin(), all.end(), is_match);
+  if (caller.isolated && !names_cgroup(matched))
+    return denied("a process in another namespace or on the TCP port requires a unit or cgroup rule");
   if (const Status allowed = check_library_mode(local, *match.service); !allowed.ok())
     return denied(allowed.error().message);
+  // The rules lag behind `local`, so this one may belong to an API registration that was just removed.
+  if (!matched.library_mode) return denied("its process rule belongs to an instance without library_mode");
   return *match.service;
 }
 

@@ -14,7 +14,7 @@ namespace mesh::agent {
 
 struct LibraryCaller {
   proxy::CallerFacts facts{};
-  // In another PID or network namespace. A container chooses its users, so only a cgroup identifies it.
+  // Possibly in another PID or network namespace. A container chooses its users, so only a cgroup counts.
   bool isolated = false;
 };
 

@@ -222,7 +222,8 @@ class Connection final : private net::Http2SessionObserver {
   [[nodiscard]] Status start_tcp(net::SocketOwner& sockets) {
     MESH_TRY(owner, sockets.client_of({stream_->remote().address(), stream_->local().address()}));
     MESH_TRY_STATUS(charge(fmt::format("uid {}", owner.uid.value_or(0))));
-    return serve({.facts = {.uid = owner.uid, .cgroup = owner.cgroup_id}}, {});
+    // TCP does not reveal the process, which could be in a container that uses the host's network.
+    return serve({.facts = {.uid = owner.uid, .cgroup = owner.cgroup_id}, .isolated = true}, {});
   }
 
   void reject(const Error& why) {

@@ -41,6 +41,7 @@ struct ProcessRule {
   std::string folder{};                  // of the cgroup, absolute; empty: any cgroup will do
   std::vector<std::uint64_t> cgroups{};  // the folder and those below it, at the last look
   std::uint32_t rank = 0;                // higher: narrower
+  bool library_mode = false;             // written in a definition that sets library_mode
 
   friend bool operator==(const ProcessRule&, const ProcessRule&) = default;
 };

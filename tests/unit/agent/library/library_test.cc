@@ -31,8 +31,10 @@ TEST_CASE("a caller gets an identity only from a definite rule of a service in l
   LocalState local(node);
   for (const char* name : {"web", "db"})
     REQUIRE(local.add_service(library_service(name), {.source = Source::File}).ok());
-  const proxy::ProcessRules rules(
-      {{"web", {}, "/web", {10}, 2}, {"db", 7, "", {}, 1}, {"plain", 8, "", {}, 1}});
+  const proxy::ProcessRules rules({{"web", {}, "/web", {10}, 2, true},
+                                   {"db", 7, "", {}, 1, true},
+                                   {"plain", 8, "", {}, 1},
+                                   {"web", 6, "", {}, 1}});
   const auto service_of = [&](const LibraryCaller& caller) {
     const auto found = library_service_of(caller, rules, NoYoungCgroups(), local);
     return found.ok() ? *found : "denied";
@@ -42,6 +44,7 @@ TEST_CASE("a caller gets an identity only from a definite rule of a service in l
   EXPECT_EQ(service_of({{7, 10}, true}), "web");
   EXPECT_EQ(service_of({{7, 11}, true}), "denied");  // a container that has db's user ID
   EXPECT_EQ(service_of({{7}}), "denied");            // it may be in web's cgroup
+  EXPECT_EQ(service_of({{6, 11}}), "denied");        // the rule of an instance that was just deregistered
   EXPECT_EQ(service_of({{8, 11}}), "denied");
   EXPECT_EQ(service_of({{9, 11}}), "denied");
 
