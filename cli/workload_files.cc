@@ -134,9 +134,10 @@ Status fetch_svid_files(Invocation& run, net::Loop& loop, const net::Endpoint& a
   while (true) {
     const auto svid = SvidStream(loop, agent).next(std::max(deadline - loop.now(), kSvidRetryDelay));
     if (svid.ok()) {
+      MESH_TRY_STATUS(write_svid_files(folder, *svid, agent));
       run.show(JsonValue(JsonMembers{{"SPIFFEID", JsonValue(svid->id)}, {"Directory", JsonValue(folder)}}),
                fmt::format("wrote the certificate of {} to {}\n", svid->id, folder));
-      return write_svid_files(folder, *svid, agent);
+      return {};
     }
     if (svid.error().code != Code::Unavailable || loop.now() >= deadline) return svid.error();
     loop.run_until([] { return false; }, kSvidRetryDelay);
