@@ -81,8 +81,10 @@ std::string parent_of(const std::string& path) {
 }
 
 Status write_synced(const std::string& path, ByteView content, mode_t mode) {
-  MESH_TRY(fd, open_fd(path, O_WRONLY | O_CREAT | O_TRUNC, mode));
-  // The mode given to open() is cut by the umask and ignored for a left-over file.
+  // An existing file could be another user's link, or be open in another process.
+  ::unlink(path.c_str());
+  MESH_TRY(fd, open_fd(path, O_WRONLY | O_CREAT | O_EXCL, mode));
+  // The umask reduces the mode given to open().
   if (::fchmod(fd.get(), mode) != 0) return failed("set the mode of", path, errno);
   MESH_TRY_STATUS(write_all(fd.get(), content, path));
   if (::fsync(fd.get()) != 0) return failed("sync", path, errno);

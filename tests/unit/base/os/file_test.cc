@@ -24,6 +24,15 @@ TEST_CASE("a file is written whole, replaced whole and read back") {
   EXPECT_EQ(outcome_of(read_file(path + ".tmp", kMax)), Code::NotFound);
 }
 
+TEST_CASE("an atomic write does not follow a link at its temporary path") {
+  const TempDir dir = TempDir::make().value();
+  REQUIRE(write_file_atomic(dir.file("other"), "unchanged").ok());
+  REQUIRE_EQ(::symlink(dir.file("other").c_str(), dir.file("state.tmp").c_str()), 0);
+  REQUIRE(write_file_atomic(dir.file("state"), "new").ok());
+  EXPECT_EQ(read_file(dir.file("state"), kMax).value(), "new");
+  EXPECT_EQ(read_file(dir.file("other"), kMax).value(), "unchanged");
+}
+
 TEST_CASE("reading refuses what is missing, too large or a folder") {
   const TempDir dir = TempDir::make().value();
   EXPECT_EQ(error_text(read_file(dir.file("none"), kMax)), dir.file("none") + " does not exist");
