@@ -30,8 +30,11 @@ std::vector<InstanceView> listed_instances_of(const Catalog& catalog, std::strin
 std::vector<const ServiceInstance*> listed_instances_on(const Catalog& catalog, const NodeId& node_id) {
   std::vector<const ServiceInstance*> instances = catalog.instances_on(node_id);
   if (catalog.server_on(node_id) == nullptr) return instances;
-  for (const InstanceView& view : catalog.server_instances())
-    if (view.node->id == node_id) instances.push_back(view.instance);
+  for (const InstanceView& view : catalog.server_instances()) {
+    if (view.node->id != node_id) continue;
+    const auto is_later = [&view](const ServiceInstance* other) { return NameLess()(view.instance->id, other->id); };
+    instances.insert(std::ranges::find_if(instances, is_later), view.instance);
+  }
   return instances;
 }
 
