@@ -4,7 +4,8 @@
     header.NAME          a header in HEADERS or PRESENCE_HEADERS
     error                the phrases of ERROR_PHRASES in an error's text
     body, body[].Field   a JSON value; for lists of different lengths, the identities of their items
-    body[].ModifyIndex   whether a Raft index is "zero", or "same", "higher" or "lower" than when last seen
+    body[].ModifyIndex   whether a Raft index is "zero", or "same", "higher" or "lower" than when last seen,
+                         or "same after a change" of the object
     order.body[].CreateIndex   two items of a list whose indexes are in opposite order
     wake                 whether a repeated read with an unchanged result has a new X-Consul-Index
     missed-wake          a changed result that does not wake a blocking query; this cannot be listed
@@ -27,6 +28,9 @@ ERROR_PHRASES = ["ACL not found", "Permission denied", "invalid session", "Missi
 INDEX_FIELDS = {"CreateIndex", "ModifyIndex"}
 IDENTITY_FIELDS = ["Key", "Node", "Kind", "CheckID", "ServiceID", "AccessorID", "ID", "Name", "OpIndex",
                    "Service", "KV", "Check"]
+# Fields that cannot change without a new ModifyIndex. Others may come from related objects.
+OWN_FIELDS = ["Status", "Output", "Notes", "Port", "Tags", "Meta", "Weights", "ServicePort", "ServiceAddress",
+              "ServiceMeta", "Description", "Rules", "Action", "Protocol", "Routes", "Splits", "Listeners"]
 TIME = re.compile(r'"2\d{3}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)"')
 
 
@@ -37,6 +41,7 @@ class Difference:
     consul: str
     meshd: str
     status: int = 0  # of meshd's response; set for wake-ups
+    state: str = ""  # see Op.state
 
     def signature(self):
         """Groups differences that probably have the same cause."""
@@ -48,7 +53,8 @@ class Difference:
         return f"{self.op.method} {route} {self.where}: {shapes[0]} | {shapes[1]}"
 
     def __str__(self):
-        return (f"{self.op}\n    {self.where}\n    Consul: {abridge(self.consul, 400)}\n"
+        where = f"{self.where} ({self.state})" if self.state else self.where
+        return (f"{self.op}\n    {where}\n    Consul: {abridge(self.consul, 400)}\n"
                 f"    meshd:  {abridge(self.meshd, 400)}")
 
 
@@ -96,10 +102,13 @@ class Comparison:
     def __init__(self, servers):
         self.servers = servers
         self.indexes = {}  # (object, field) -> (Consul's, meshd's)
+        self.latest = {}  # the same for the current response, in which an object can appear repeatedly
+        self.contents = {}  # (object, field) -> OWN_FIELDS in meshd
         self.op, self.found = None, []
 
     def responses(self, op, consul, meshd):
-        self.op, self.found = op, []
+        self.indexes.update(self.latest)
+        self.op, self.found, self.latest = op, [], {}
         if consul.status != meshd.status:
             self.add("status", *map(status_text, self.servers, (consul, meshd)))
             return self.found
@@ -150,7 +159,7 @@ class Comparison:
                 self.values(f"{where}.{field}", owner, theirs, ours)
 
     def raft_index(self, where, owner, field, consul, meshd):
-        """An object is compared with its last appearance, or at first with its own CreateIndex."""
+        """An object is compared with its last appearance in an earlier response, or with its CreateIndex."""
         name = identity(consul)
         # An instance is identified only together with its node, which some responses omit.
         key = ("Address" in consul, owner or ("Service" in consul and id(self.op)), name, field)
@@ -160,10 +169,17 @@ class Comparison:
         if field == "ModifyIndex":
             before = self.indexes.get(key := (*key, created), created)
         if all(now):
-            self.indexes[key] = now
+            self.latest[key] = now
         moved = [movement(*pair) for pair in zip(before or now, now)]
+        if field == "ModifyIndex" and self.has_changed(key, meshd) and moved == ["higher", "same"]:
+            moved[1] = "same after a change"
         if moved[0] != moved[1]:
             self.add(f"{where}.{field}", *moved)
+
+    def has_changed(self, key, item):
+        before = self.contents.get(key, {})
+        now = self.contents[key] = {field: item[field] or None for field in OWN_FIELDS if field in item}
+        return any(before[field] != now[field] for field in before.keys() & now.keys())
 
     def lists(self, where, owner, consul, meshd):
         if where in self.op.unordered:

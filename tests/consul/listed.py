@@ -13,9 +13,9 @@ import tomllib
 
 HERE = pathlib.Path(__file__).resolve().parent
 PAGE = HERE.parents[1] / "docs/reference/consul-differences.md"
-KINDS = {"changed": "Consul {version} changed this.", "secure": "Security.",
+KINDS = {"changed": "Changed in a later Consul.", "secure": "Security.",
          "promised": "Kept from meshd {version}."}
-REQUIRED, OPTIONAL = {"request", "where", "consul", "meshd"}, {"body", "token", "status"}
+REQUIRED, OPTIONAL = {"request", "where", "consul", "meshd"}, {"body", "token", "status", "state"}
 INTRODUCTION = """# Differences from Consul 1.8.7
 
 <!-- Generated from tests/consul/differences by tests/consul/listed.py --write. -->
@@ -36,8 +36,8 @@ more secure, or users of a released meshd may depend on it.
 class Entry:
     def __init__(self, file, summary, kind, reason, match, version=None):
         self.name = f"{file}: {summary}"
-        if kind not in KINDS or (version is None) != (kind == "secure"):
-            raise ValueError(f"{self.name}: kind must be secure, or changed or promised with a version")
+        if kind not in KINDS or (version is None) == (kind == "promised"):
+            raise ValueError(f"{self.name}: kind must be secure, changed, or promised with a version")
         for matcher in match:
             if not REQUIRED <= set(matcher) <= REQUIRED | OPTIONAL:
                 raise ValueError(f"{self.name}: a matcher needs {REQUIRED} and may have {OPTIONAL}")
@@ -73,6 +73,7 @@ def find(difference):
             and matcher["meshd"].fullmatch(difference.meshd)
             and ("token" not in matcher or matcher["token"].fullmatch(op.token_name))
             and ("status" not in matcher or matcher["status"].fullmatch(str(difference.status)))
+            and ("state" not in matcher or matcher["state"].fullmatch(difference.state))
             and ("body" not in matcher or matcher["body"].search((op.body or b"").decode("latin-1")))}
 
 

@@ -21,6 +21,7 @@ UNKNOWN = "756e6b6e-6f77-4e00-8000-000000000002"
 ANONYMOUS = ""
 ANONYMOUS_ACCESSOR = "00000000-0000-0000-0000-000000000002"
 RESTRICTED = ["<restricted-1>", "<restricted-2>", "<restricted-3>"]
+SERVICE_READER = "<service-reader>"  # a token with only service:read, for the domains' examples
 TOKEN_NAMES = {MANAGEMENT: "management", UNKNOWN: "unknown", ANONYMOUS: "anonymous"}
 
 NODE = "one"  # the agent's node
@@ -31,6 +32,8 @@ ACCESS = ["read", "write", "write", "deny"]
 # Shares of writes. Every write is followed by a recent read of its own domain.
 OTHER_READ_SHARE = 0.3
 PARKED_SHARE = 0.1
+
+SEEDS_PER_EXAMPLES = 100
 
 
 @dataclasses.dataclass
@@ -46,6 +49,9 @@ class Op:
     writes: bool | None = None  # by default, every method but GET
     watch: bool = True  # whether a read that returns X-Consul-Index is repeated after writes
     send: Callable | None = None  # (server, op) -> Response, for protocols other than HTTP
+    state: Callable | None = None  # (consul, meshd) -> a fact about the stored state, for matchers
+    arbitrary: Callable | None = None  # (consul, difference) -> whether Consul picks either value at random
+    settle: Callable | None = None  # (consul, meshd); completes work that an accepted write has deferred
     setup: bool = False  # must succeed, is not compared, and is repeated after a reset
     parked: "Op | None" = None  # a read that blocks during this write
 
@@ -170,6 +176,17 @@ def set_anonymous_policies(policies):
     return Op("PUT", f"/v1/acl/token/{ANONYMOUS_ACCESSOR}", body, MANAGEMENT, setup=True)
 
 
+def examples(domains):
+    """Fixed operations for the listed differences that random ones rarely reach."""
+    policy = {"Name": "service-reader", "Rules": 'service_prefix "" { policy = "read" }'}
+    yield Op("PUT", "/v1/acl/policy", policy, MANAGEMENT, {"ID": "<policy-service-reader>"}, setup=True)
+    yield Op("PUT", "/v1/acl/token", {"Policies": [{"Name": policy["Name"]}]}, MANAGEMENT,
+             {"SecretID": SERVICE_READER, "AccessorID": "<accessor-service-reader>"}, setup=True)
+    for domain in domains:
+        if hasattr(domain, "examples"):
+            yield from isolated(*domain.examples())
+
+
 def generate(seed, count, domains):
     """The setup, then `count` operations. Each write is followed by repeats of recent reads."""
     g = Generator(seed)
@@ -196,4 +213,6 @@ def generate(seed, count, domains):
             elif op.method == "GET" and op.watch and op.token != UNKNOWN:
                 reads[domain].append(op)
                 reads[None].append(op)
+    if seed % SEEDS_PER_EXAMPLES == 1:
+        sequence += examples(domains)
     return sequence

@@ -105,17 +105,29 @@ class Runner:
             return [], responses * 2
         if op.writes and op.path.startswith("/v1/acl/"):  # permissions change results, but not their indexes
             self.seen = {key: value for key, value in self.seen.items() if key[1] == MANAGEMENT}
+        if op.settle and all(response.accepted for response in responses):
+            op.settle(*self.servers)
         if op.method != "GET" or not op.watch:
-            return self.comparison.responses(op, *responses), responses
+            return self.compare(op, responses), responses
         before, self.seen[op.path, op.token] = self.seen.get((op.path, op.token)), responses
         if before and all(old.body == new.body and old.status == new.status
                           for old, new in zip(before, responses)):
             found = []
         else:
-            found = self.comparison.responses(op, *responses)
+            found = self.compare(op, responses)
         if before and all(response.index for response in (*before, *responses)):
             found += self.wake_by_index(op, before, responses)
         return found, responses
+
+    def compare(self, op, responses):
+        found = self.comparison.responses(op, *responses)
+        if op.arbitrary:
+            found = [difference for difference in found if not op.arbitrary(self.servers[0], difference)]
+        if op.state and any(not difference.where.startswith("header.") for difference in found):
+            state = op.state(*self.servers)
+            for difference in found:
+                difference.state = state
+        return found
 
     def changed(self, op, before, after):
         """For each server, whether the result of a read has changed."""

@@ -165,6 +165,11 @@ class Server:
         """Sends a request that must succeed, with the management token. Returns the parsed response."""
         return json.loads(self.require(Op(method, path, body, MANAGEMENT)).body or "null")
 
+    def read(self, path):
+        """The parsed response to the management token, or None after an error."""
+        response = self.call(Op("GET", path, token=MANAGEMENT))
+        return json.loads(response.body) if response.status == 200 else None
+
     def park(self, op, index):
         """Starts `op` as a blocking query on a separate connection."""
         method, path, body, token = self.request(op)

@@ -3,7 +3,10 @@
 Both agents sync a write to the catalog before they respond, so the next read does not have to wait for it.
 """
 
-from domains.catalog import STATUSES, instance_id, parameters, service_fields, unusual_service_fields
+import json
+
+from domains.catalog import STATUSES, instance_id, parameters, service_fields, takes_over
+from domains.catalog import unusual_service_fields
 from operations import MANAGEMENT, NODE, SERVICES, Op, isolated
 
 CHECKS = ["ttl-1", "ttl-2"]
@@ -106,7 +109,12 @@ def register_check(g):
             **g.some(0.4, ServiceID=instance_id(g))}
     body.update(g.rarely({}, {"Name": ""}, {"TTL": g.pick("", "x", "-1s", 3600 * 10**9)}, {"Status": "bad"},
                          {"Unknown": 1}, {"Interval": "10s"}, probability=0.12))
-    return write("check/register", body, repair=(write(f"check/deregister/{check}"),))
+
+    def state(_, meshd):
+        stored = meshd.read("/v1/agent/checks").values()
+        return "takes over a check" if takes_over([{**body, "CheckID": check}], stored) else ""
+
+    return write("check/register", body, repair=(write(f"check/deregister/{check}"),), state=state)
 
 
 def deregister_check(g):
@@ -114,15 +122,28 @@ def deregister_check(g):
     return write(path, repair=(write(path),))
 
 
+def sync_output(consul, meshd):
+    """Both agents defer a change of only the output until their next sync.
+
+    check_update_interval turns this off in Consul. meshd has no such setting, so this causes a sync.
+    """
+    local = meshd.read("/v1/agent/checks")
+    pairs = [(row, local.get(row["CheckID"], row)) for row in meshd.read(f"/v1/health/node/{NODE}")]
+    if any(row["Status"] == own["Status"] and row["Output"] != own["Output"] for row, own in pairs):
+        for server in consul, meshd:
+            server.api("PUT", "/v1/agent/service/register", {"Name": "sync"})
+            server.api("PUT", "/v1/agent/service/deregister/sync")
+
+
 def update_check(g):
     check = check_id(g)
     repair = (write(f"check/deregister/{check}"),)
     if g.chance(0.5):
         verb = g.pick("pass", "warn", "fail")
-        return write(f"check/{verb}/{check}{g.pick('', '?note=a+note')}", repair=repair)
+        return write(f"check/{verb}/{check}{g.pick('', '?note=a+note')}", repair=repair, settle=sync_output)
     body = {"Status": g.rarely(g.choice(STATUSES), "", "bad"),
             **g.some(Output=g.rarely("ok", "x" * 4096, "x" * 4097, probability=0.2))}
-    return write(f"check/update/{check}", g.rarely(body, "", "{"), repair=repair)
+    return write(f"check/update/{check}", g.rarely(body, "", "{"), repair=repair, settle=sync_output)
 
 
 def maintenance(g):
@@ -153,9 +174,20 @@ def read(g):
         Op("GET", f"/v1/agent/service/{instance_id(g)}", normalize=without_hash))
 
 
+def is_tie(consul, difference):
+    """Consul reports the first of the worst instances in a hash table."""
+    worst = {"critical", "maintenance"}
+    if {difference.consul.strip('"'), difference.meshd.strip('"')} != worst or "/id/" in difference.op.path:
+        return False
+    response = consul.call(Op("GET", difference.op.path.partition("?")[0], token=MANAGEMENT))
+    statuses = {instance["AggregatedStatus"] for instance in json.loads(response.body)}
+    return difference.where in ("body", "header.x-consul-reason") and worst <= statuses
+
+
 def read_health(g):
     path = g.pick(f"id/{instance_id(g)}", f"name/{g.choice(SERVICES)}") + g.pick("", "", "?format=text")
-    return Op("GET", f"/v1/agent/health/service/{path}", unordered=("body", "body.Checks", "body[].Checks"))
+    return Op("GET", f"/v1/agent/health/service/{path}", unordered=("body", "body.Checks", "body[].Checks"),
+              arbitrary=is_tie)
 
 
 OPERATIONS = {register_service: 22, register_unusual_service: 4, deregister_service: 5, register_check: 10,

@@ -3,10 +3,11 @@
 Nothing is registered on the agent's node, where Consul's anti-entropy would remove it at a random time.
 """
 
+import functools
 import urllib.parse
 
 from domains.txn import CHECKS
-from operations import EXTERNAL_NODES, MANAGEMENT, NODE, SERVICES, Op, isolated
+from operations import EXTERNAL_NODES, MANAGEMENT, NODE, SERVICE_READER, SERVICES, Op, isolated
 
 NODES = [*EXTERNAL_NODES[:2], *EXTERNAL_NODES[:2], "ext-d.example.com"]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "2001:db8::1"]
@@ -63,7 +64,25 @@ def register(g):
         body["Check"] = check_fields(g, service)
     elif g.chance(0.2):
         body["Checks"] = [check_fields(g, service) for _ in range(g.pick(0, 1, 2))]
-    return Op("PUT", "/v1/catalog/register", body, repair=(removal(body["Node"]),))
+    return Op("PUT", "/v1/catalog/register", body, repair=(removal(body["Node"]),),
+              state=functools.partial(registration_state, body))
+
+
+def registration_state(body, consul, meshd):
+    checks = [body["Check"]] if "Check" in body else body.get("Checks", [])
+    if takes_over(checks, meshd.read(f"/v1/health/node/{body['Node']}")):
+        return "takes over a check"
+    node = (consul.read(f"/v1/catalog/node/{body['Node']}") or {}).get("Node")
+    if node and node["Address"] == body["Address"] and node["TaggedAddresses"] == body.get("TaggedAddresses"):
+        if (node["Meta"], body.get("NodeMeta")) in ((None, {}), ({}, None)):
+            return "changes only the form of empty metadata"
+    return ""
+
+
+def takes_over(checks, stored):
+    owners = {check["CheckID"]: check["ServiceID"] for check in stored}
+    return any(owners[check["CheckID"]] != check.get("ServiceID", "")
+               for check in checks if check["CheckID"] in owners)
 
 
 def removal(node):
@@ -173,6 +192,14 @@ def read_unusual(g):
     path = g.pick("datacenters", "node/", "node-services/", "service/", "nodes?dc=nowhere", "nodes?index=x",
                   "nodes?wait=x", "nodes?stale&consistent", "register", "service/web?near=_agent&tag=none")
     return Op("GET", f"/v1/catalog/{path}", watch=False)
+
+
+def examples():
+    node = {"Node": "ext-unusual", "Address": "10.0.0.9", "NodeMeta": {"rack": "9"}}
+    for fields in {"Service": {"Service": "web"}}, {"Check": {"Name": "disk", "Node": "ext-a"}}:
+        yield Op("PUT", "/v1/catalog/register", {**node, **fields}, MANAGEMENT)
+    yield Op("GET", "/v1/catalog/services?node-meta=rack:9", token=SERVICE_READER)
+    yield Op("PUT", "/v1/catalog/deregister", {"Node": node["Node"]}, MANAGEMENT)
 
 
 OPERATIONS = {register: 36, register_unusual: 5, deregister: 8, read_nodes: 8, read_services: 8,

@@ -79,7 +79,22 @@ def put(g):
                     {key.lower(): value for key, value in body.items()}, probability=0.1)
     path = f"/v1/config/{kind}/{name}"
     cas = g.pick(0, "x", index_of(path, "ModifyIndex"), index_of(path, "ModifyIndex", 1))
-    return Op("PUT", "/v1/config" + (f"?cas={cas}" if g.chance(0.2) else ""), body)
+
+    def state(*servers):
+        theirs, ours = (contents(server.read(path)) for server in servers)
+        return "same contents" if theirs == ours else ""
+
+    return Op("PUT", "/v1/config" + (f"?cas={cas}" if g.chance(0.2) else ""), body, state=state)
+
+
+def contents(value):
+    """An entry without its empty fields and its history."""
+    if isinstance(value, list):
+        return [contents(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    return {key: contents(item) for key, item in value.items()
+            if item and key not in ("CreateIndex", "ModifyIndex", "UpdatedBy")}
 
 
 def delete(g):
@@ -111,7 +126,31 @@ def destinations(body, server):
 
 
 def chain(g):
-    return Op("GET", f"/v1/discovery-chain/{g.choice(SERVICES)}", normalize=destinations, watch=False)
+    service = g.choice(SERVICES)
+
+    def state(consul, _):
+        defaults = consul.read(f"/v1/config/service-defaults/{service}")
+        return "defaults without a protocol" if defaults and not defaults.get("Protocol") else ""
+
+    return Op("GET", f"/v1/discovery-chain/{service}", normalize=destinations, watch=False, state=state)
+
+
+def examples():
+    """Consul accepts few random routers and splitters, because their services must use HTTP."""
+    routes = [{"Match": {"HTTP": {"PathPrefix": "/a", "Methods": ["GET", "put"]}},
+               "Destination": {"ServiceSubset": "v2", "PrefixRewrite": "/", "RequestTimeout": "5s",
+                               "NumRetries": 2, "RetryOnStatusCodes": [503]}},
+              {"Match": {"HTTP": {"Header": [{"Name": "x", "Exact": "1"}],
+                                  "QueryParam": [{"Name": "q", "Present": True}]}}, "Destination": {}}]
+    entries = {"service-defaults": {"Protocol": "http"}, "service-resolver": {"Subsets": SUBSETS},
+               "service-splitter": {"Splits": [{"Weight": 33.33, "ServiceSubset": "v1"}, {"Weight": 66.67}]},
+               "service-router": {"Routes": routes}}
+    for kind, rest in entries.items():
+        yield Op("PUT", "/v1/config", {"Kind": kind, "Name": "example", **rest}, MANAGEMENT)
+        yield Op("GET", f"/v1/config/{kind}/example", token=MANAGEMENT)
+    yield Op("GET", "/v1/discovery-chain/example", token=MANAGEMENT, normalize=destinations)
+    for kind in reversed(entries):
+        yield Op("DELETE", f"/v1/config/{kind}/example", token=MANAGEMENT)
 
 
 OPERATIONS = {put: 50, delete: 8, read: 32, chain: 10}

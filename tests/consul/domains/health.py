@@ -13,7 +13,9 @@ def read_service(g):
     query = parameters(g, "v1 in Service.Tags", 'Node.Meta.rack == "1"', "Checks.Status == critical",
                        "Checks.Status != passing", "Service.Port == 80", "Checks is empty",
                        tags=True, more=[("passing", passing)] if g.chance(0.4) else [])
-    return Op("GET", f"/v1/health/{g.rarely('service', 'connect')}/{service_name(g)}{query}")
+    # Consul fills the gap that an unhealthy instance leaves with the last one.
+    return Op("GET", f"/v1/health/{g.rarely('service', 'connect')}/{service_name(g)}{query}",
+              unordered=("body",) if "passing=" in query else ())
 
 
 def read_node(g):

@@ -73,4 +73,12 @@ def authorize(g):
               g.pick(MANAGEMENT, None), send=send, normalize=lambda body, server: sorted(body))
 
 
+def examples():
+    path = f"{PATH}/<intention-999>"
+    intention = {"SourceName": "example", "DestinationName": "example", "Action": "allow"}
+    return [Op("POST", PATH, intention, MANAGEMENT, {"ID": "<intention-999>"}),
+            Op("PUT", path, intention, MANAGEMENT),
+            *(Op(method, path, token=MANAGEMENT) for method in ("GET", "DELETE"))]
+
+
 OPERATIONS = {create: 28, update: 8, delete: 7, read: 20, match: 15, check: 18, authorize: 4}

@@ -3,6 +3,7 @@
 Both servers use the anonymous token. A response is compared as JSON, with its records sorted.
 """
 
+import dataclasses
 import ipaddress
 import json
 import socket
@@ -52,7 +53,13 @@ def node(g):
 
 
 def prepared_query(g):
-    return question(g, f"{lookup(g)}.query", "A", "SRV")
+    name = lookup(g)
+
+    def state(consul, _):
+        explained = consul.read(f"/v1/query/{name}/explain")
+        return "ignores checks" if explained and explained["Query"]["Service"]["IgnoreCheckIDs"] else ""
+
+    return dataclasses.replace(question(g, f"{name}.query", "A", "SRV"), state=state)
 
 
 def address(g):
@@ -67,6 +74,10 @@ def reverse(g):
 
 def incomplete(g):
     return question(g, g.pick("service", "node", "query", "a.b.c.unknown"), "A", "SRV")
+
+
+def examples():
+    return [Op("DNS", "A 0a000101.addr.nowhere.consul.", token=ANONYMOUS, send=send)]
 
 
 OPERATIONS = {service: 50, host_name: 6, node: 20, prepared_query: 12, address: 4, reverse: 8, incomplete: 2}

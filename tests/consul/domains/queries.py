@@ -1,7 +1,7 @@
 """Prepared queries and templates."""
 
 from domains.catalog import TAGS, any_case
-from operations import MANAGEMENT, SERVICES, Op, isolated
+from operations import MANAGEMENT, SERVICE_READER, SERVICES, Op, isolated
 
 WEIGHT = 0.6
 NAMES = ["find", "find-db", "geo-"]
@@ -56,14 +56,18 @@ def create_in_another_case(g):
                     Op("GET", "/v1/query/Find/explain"), Op("DELETE", f"/v1/query/{query}", token=MANAGEMENT))
 
 
+def naming(path):
+    return lambda _, meshd: "unnamed" if (meshd.read(path) or [{}])[0].get("Name") == "" else ""
+
+
 def update(g):
     path = f"/v1/query/{g.known('query')}"
-    return Op("PUT", path, definition(g), repair=(Op("DELETE", path),))
+    return Op("PUT", path, definition(g), repair=(Op("DELETE", path),), state=naming(path))
 
 
 def delete(g):
     path = f"/v1/query/{g.known('query')}"
-    return Op("DELETE", path, repair=(Op("DELETE", path),))
+    return Op("DELETE", path, repair=(Op("DELETE", path),), state=naming(path))
 
 
 def reader(g):
@@ -103,6 +107,16 @@ def execute(g):
 
 def explain(g):
     return Op("GET", f"/v1/query/{lookup(g)}/explain", token=reader(g), watch=False)
+
+
+def examples():
+    path, session = "/v1/query/<query-999>", "<query-session>"
+    query = {"Session": session, "Service": {"Service": "web"}}
+    return [Op("PUT", "/v1/session/create", {}, MANAGEMENT, {"ID": session}),
+            Op("POST", "/v1/query", query, MANAGEMENT, {"ID": "<query-999>"}),
+            Op("GET", path, token=SERVICE_READER),
+            Op("DELETE", path, token=SERVICE_READER, state=naming(path)),
+            Op("PUT", f"/v1/session/destroy/{session}", token=MANAGEMENT)]
 
 
 OPERATIONS = {create: 22, create_in_another_case: 1, update: 8, delete: 6, read: 16, execute: 36, explain: 12,
