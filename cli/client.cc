@@ -22,16 +22,23 @@ namespace {
 constexpr std::size_t kAnswerBytesMax = 64 * 1024 * 1024;
 constexpr std::size_t kRefusalBytesMax = 4096;
 constexpr JsonLimits kAnswerJson{.size_max = kAnswerBytesMax};
+// No release serves this path. Every release adds X-Mesh-Error to its rejection, even while it starts.
+constexpr std::string_view kIdentifyPath = "/v1/mesh/identify";
+constexpr Duration kIdentifiedFor = seconds(1);
+
+net::Endpoint default_socket() { return net::Endpoint(net::UnixPath{std::string(kDefaultSocket)}); }
+
+bool has_default_socket() {
+  struct stat info{};
+  return stat(std::string(kDefaultSocket).c_str(), &info) == 0 && S_ISSOCK(info.st_mode);
+}
 
 std::string choose_address(const ClientOptions& options) {
   if (!options.address.empty()) {
     std::string address = options.address.substr(options.address.starts_with("http://") ? std::strlen("http://") : 0);
     return address.starts_with("localhost:") ? address.replace(0, address.find(':'), "127.0.0.1") : address;
   }
-  struct stat info{};
-  const std::string socket(kDefaultSocket);
-  if (stat(socket.c_str(), &info) == 0 && S_ISSOCK(info.st_mode)) return "unix:" + socket;
-  return std::string(kDefaultAddress);
+  return has_default_socket() ? fmt::format("unix:{}", kDefaultSocket) : std::string(kDefaultAddress);
 }
 
 // Who logged in at this terminal or session, also behind sudo.
@@ -101,6 +108,7 @@ Client::Client(net::Endpoint agent, const ClientOptions& options)
     : agent_(std::move(agent)),
       timeout_(options.timeout),
       token_(options.token),
+      is_fallback_(options.address.empty() && !agent_.is_unix()),
       loop_(std::make_unique<net::Loop>("meshctl")),
       http_(std::make_unique<net::Http1Client>(*loop_)) {}
 
@@ -109,6 +117,29 @@ Client::~Client() = default;
 Result<std::unique_ptr<Client>> Client::make(const ClientOptions& options) {
   MESH_TRY(agent, net::Endpoint::parse(choose_address(options)).context("in --address"));
   return std::unique_ptr<Client>(new Client(std::move(agent), options));
+}
+
+Status Client::identify_agent() {
+  if (!is_fallback_ || (identified_at_ && loop_->now() < *identified_at_ + kIdentifiedFor)) return {};
+  identified_at_.reset();
+  if (has_default_socket()) {  // the agent has started in the meantime
+    agent_ = default_socket();
+    is_fallback_ = false;
+    return {};
+  }
+  std::optional<Result<net::HttpResponse>> response;
+  const auto call = http_->send({.method = net::HttpMethod::Get, .method_text = "GET", .target = std::string(kIdentifyPath)},
+                                {.to = agent_, .deadline = loop_->now() + timeout_, .body_bytes_max = kAnswerBytesMax},
+                                [&response](Result<net::HttpResponse> result) { response = std::move(result); });
+  loop_->run_until([&response] { return response.has_value(); }, timeout_ + seconds(1));
+  if (!response || (!response->ok() && response->error().code == Code::Timeout)) return slow(agent_, timeout_);
+  if (!response->ok()) return unreachable(Error(Code::Unavailable, response->error().message), agent_);
+  if (!(*response)->headers.get("X-Mesh-Error"))
+    return error(Code::Unavailable,
+                 "{} does not exist, and the server at {} is not meshd (it may be Consul); start meshd, or select an agent with --address",
+                 kDefaultSocket, agent_.to_string());
+  identified_at_ = loop_->now();
+  return {};
 }
 
 Result<net::HttpResponse> Client::call(net::HttpMethod method, std::string_view path, Bytes body) {
@@ -152,13 +183,20 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
   request.headers.add(model::kPatienceHeader, format_duration(timeout));
   if (std::string login = login_name(); !login.empty()) request.headers.add(model::kLoginHeader, login);
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
-  net::HttpCallOptions options{.to = agent_, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax};
+  const net::Endpoint to = is_fallback_ && !identified_at_ ? default_socket() : agent_;
+  net::HttpCallOptions options{.to = to, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax};
   options.on_body = std::move(on_body);
   return http_->send(std::move(request), std::move(options), std::move(done));
 }
 
 Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view path, Bytes body,
                                        UniqueFunction<void(ByteView)> on_body) {
+  if (Status identified = identify_agent(); !identified.ok()) {
+    answered_ = false;
+    last_status_ = 0;
+    last_index_.clear();
+    return std::move(identified).error();
+  }
   std::optional<Result<net::HttpResponse>> answer;
   const auto call = start(method, path, std::move(body), timeout_, std::move(on_body),
                           [&answer](Result<net::HttpResponse> result) { answer = std::move(result); });
@@ -187,7 +225,7 @@ Result<pid_t> Client::agent_process() const {
 void Client::await_change() {
   constexpr Duration kWait = minutes(5), kWithJitter = minutes(6), kWithoutIndex = seconds(1);
   std::optional<bool> waited;
-  if (std::exchange(reads_, 0) == 1 && !last_index_.empty()) {
+  if (std::exchange(reads_, 0) == 1 && !last_index_.empty() && identify_agent().ok()) {
     const std::string path = fmt::format("{}{}index={}&wait={}", last_read_, last_read_.find('?') == std::string::npos ? '?' : '&', last_index_, format_duration(kWait));
     const auto call = start(net::HttpMethod::Get, path, {}, kWithJitter, [](ByteView) {},
                             [&waited](const Result<net::HttpResponse>& answer) { waited = answer.ok() && answer->headers.get("X-Consul-Index").has_value(); });

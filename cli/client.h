@@ -29,7 +29,7 @@ inline constexpr std::string_view kDefaultAddress = "127.0.0.1:8500";
 
 // What the user said about where the agent is and how long to wait.
 struct ClientOptions {
-  std::string address;   // "HOST:PORT", "unix:/PATH", or empty: the socket if it is there, else kDefaultAddress
+  std::string address;   // "HOST:PORT", "unix:/PATH", or empty: the socket if it is there, else a meshd at kDefaultAddress
   Duration timeout = seconds(10);
   std::string token = {};  // sent along if not empty
 };
@@ -41,6 +41,10 @@ class Client {
   ~Client();
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
+
+  // Consul listens on kDefaultAddress too, so nothing is sent there until meshd has identified itself. Does nothing
+  // if the user gave the address or the socket is used. Errors: Unavailable, Timeout. call() and fetch() include it.
+  [[nodiscard]] Status identify_agent();
 
   // A path with query, e.g. "/v1/kv/a?raw". Errors: Unavailable and Timeout with the agent's address and what to try;
   // NotFound (404), Denied (401, 403), Invalid (400), Unavailable and Timeout of the servers, Internal otherwise, each with the
@@ -59,7 +63,7 @@ class Client {
   [[nodiscard]] int last_status() const { return last_status_; }
 
   // For commands that do several things at a time: the same as call(), while somebody runs loop(). `done` fires once, later;
-  // destroying the result cancels.
+  // destroying the result cancels. Fails unless identify_agent() has succeeded.
   using Done = UniqueFunction<void(Result<net::HttpResponse>)>;
   [[nodiscard]] std::unique_ptr<net::Http1Call> begin(net::HttpMethod method, std::string_view path, Duration timeout, Done done);
   [[nodiscard]] net::Loop& loop() { return *loop_; }
@@ -96,6 +100,8 @@ class Client {
   Duration timeout_;
   std::string token_;
   std::string datacenter_;
+  bool is_fallback_;                       // agent_ is kDefaultAddress, and the user did not choose it
+  std::optional<MonoTime> identified_at_;  // when meshd last identified itself there
   bool answered_ = false;
   int last_status_ = 0;
   std::string error_body_;

@@ -27,6 +27,7 @@ constexpr std::size_t kHintReasonsMax = 3;
 constexpr double kFailingInstanceShare = 0.1;
 
 Result<JsonValue> query_for_hint(Client& client, const std::string& path) {
+  MESH_TRY_STATUS(client.identify_agent());
   std::optional<Result<net::HttpResponse>> response;
   const Duration timeout = std::min(client.timeout(), kHintTimeout);
   const auto call =
