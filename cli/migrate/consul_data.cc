@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/text/time_text.h"
+
 namespace mesh::cli {
 
 JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names) {
@@ -15,6 +17,16 @@ JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue va
   JsonMembers members = json_without(object, {name}).members();
   members.emplace_back(name, std::move(value));
   return JsonValue(std::move(members));
+}
+
+std::string consul_leaf_ttl(const JsonValue& ca) {
+  if (string_at(ca, "Provider").empty()) return {};
+  const JsonValue& config = json_at(ca, "Config");
+  if (const std::uint64_t ns = number_at(config, "LeafCertTTL"); ns != 0 && ns <= INT64_MAX)
+    return format_duration(
+        std::chrono::duration_cast<Duration>(std::chrono::nanoseconds(static_cast<std::int64_t>(ns))));
+  const std::string text = string_at(config, "LeafCertTTL");
+  return text.empty() ? "72h" : text;
 }
 
 void add_consul_key(KeyMap& keys, const JsonValue& entry, Bytes value) {

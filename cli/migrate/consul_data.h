@@ -39,6 +39,7 @@ struct ConsulInventory {
   std::set<std::string> tenants;  // such as "namespace team"
   std::size_t sessions = 0;
   std::string ca_provider;  // empty if Connect is off
+  std::string leaf_ttl;     // empty if Connect is off
   std::vector<std::string> errors;
 };
 
@@ -61,6 +62,9 @@ struct ConsulData {
 
 [[nodiscard]] JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names);
 [[nodiscard]] JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue value);
+
+// LeafCertTTL of a CA configuration, or Consul's default. Empty if no CA is configured.
+[[nodiscard]] std::string consul_leaf_ttl(const JsonValue& ca);
 
 // The value is separate because the API and snapshots encode it differently.
 void add_consul_key(KeyMap& keys, const JsonValue& entry, Bytes value);

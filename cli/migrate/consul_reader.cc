@@ -14,6 +14,20 @@ bool lacks_endpoint(const Result<ConsulResponse>& response) {
   return !response.ok() && response.error().code == Code::NotFound;
 }
 
+constexpr std::string_view kReplacementCharacter = "\xef\xbf\xbd";  // U+FFFD
+
+Status add_listed_key(KeyMap& keys, const JsonValue& entry) {
+  MESH_TRY(value, base64_decode(string_at(entry, "Value")));
+  add_consul_key(keys, entry, std::move(value));
+  return {};
+}
+
+// Consul redirects a path that is not canonical, and rejects one with unprintable characters.
+bool is_unusable_path(const Result<ConsulResponse>& response) {
+  return failed_with(response, "status 301 for") || failed_with(response, "status 307 for") ||
+         failed_with(response, "status 400 for");
+}
+
 }  // namespace
 
 Status ConsulReader::read_settings() {
@@ -62,12 +76,36 @@ Status ConsulReader::read_keys() {
   if (data_.keys != nullptr && top.index == data_.key_index) return {};
   MESH_TRY(all, consul_.get("kv/?recurse"));
   KeyMap keys;
+  std::map<std::string, std::size_t> ambiguous;
   for (const JsonValue& entry : all.body.items()) {
-    MESH_TRY(value, base64_decode(string_at(entry, "Value")));
-    add_consul_key(keys, entry, std::move(value));
+    if (const std::string name = string_at(entry, "Key");
+        name.find(kReplacementCharacter) != std::string::npos)
+      ++ambiguous[name];
+    else
+      MESH_TRY_STATUS(add_listed_key(keys, entry));
   }
+  MESH_TRY_STATUS(read_ambiguous_keys(ambiguous, keys));
   data_.keys = std::make_shared<const KeyMap>(std::move(keys));
   data_.key_index = all.index;
+  return {};
+}
+
+// Consul's JSON replaces bytes that are not UTF-8 with U+FFFD, so several keys can be listed under one name.
+// Only a key that can be read by that name really has it. The others are added without a name, which the plan
+// reports as unsupported.
+Status ConsulReader::read_ambiguous_keys(const std::map<std::string, std::size_t>& listed, KeyMap& keys) {
+  std::vector<std::string> unreadable;
+  for (const auto& [name, count] : listed) {
+    auto response = consul_.get("kv/" + url_escape(name, "/"));
+    if (is_unusable_path(response)) response = ConsulResponse();
+    MESH_TRY(exact, std::move(response));
+    for (const JsonValue& entry : exact.body.items()) MESH_TRY_STATUS(add_listed_key(keys, entry));
+    unreadable.insert(unreadable.end(), count - (keys.contains(name) ? 1U : 0U), name);
+  }
+  std::size_t number = 0;
+  for (const std::string& name : unreadable)
+    for (bool added = false; !added;)
+      added = keys.try_emplace(fmt::format("{} (#{})", name, ++number)).second;
   return {};
 }
 
@@ -228,7 +266,9 @@ void ConsulReader::read_inventory() {
         found.tenants.insert(fmt::format("{} {}", kind, name));
   }
   found.sessions = read("session/list").items().size();
-  found.ca_provider = string_at(read("connect/ca/configuration"), "Provider");
+  const JsonValue ca = read("connect/ca/configuration");
+  found.ca_provider = string_at(ca, "Provider");
+  found.leaf_ttl = consul_leaf_ttl(ca);
   data_.inventory = std::move(found);
 }
 

@@ -24,6 +24,7 @@ class ConsulReader {
  private:
   Status check_token();
   Status read_keys();
+  Status read_ambiguous_keys(const std::map<std::string, std::size_t>& listed, KeyMap& keys);
   Status read_acl(model::AclKind kind, std::string_view list_path, std::string_view id_field);
   Status read_templates();
   Status read_rules();

@@ -196,6 +196,9 @@ Status add_snapshot_record(ConsulData& data, KeyMap& keys, ByteView& state, std:
     case ConsulRecord::Federation:
       data.inventory->datacenters.insert(string_at(json_at(record, "State"), "Datacenter"));
       break;
+    case ConsulRecord::CaConfig:
+      data.inventory->leaf_ttl = consul_leaf_ttl(record);
+      [[fallthrough]];
     default:
       ++data.skipped[skipped_kind(type)];
   }

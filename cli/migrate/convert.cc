@@ -368,6 +368,19 @@ void convert_rules(const ConsulData& data, WallTime now, Converted& out) {
   for (const JsonValue& json : data.queries) add_prepared_query(json, out);
 }
 
+std::string escape_invalid_utf8(std::string_view text) {
+  std::string out;
+  while (!text.empty()) {
+    const std::size_t size = utf8_length(text);
+    if (size == 0)
+      out += fmt::format("\\x{:02x}", static_cast<unsigned char>(text.front()));
+    else
+      out += text.substr(0, size);
+    text.remove_prefix(std::max<std::size_t>(size, 1));
+  }
+  return out;
+}
+
 std::string key_problem(const model::KvEntry& entry) {
   if (entry.key.empty() || !is_utf8(entry.key)) return "the name is empty or not UTF-8";
   if (const std::string fault = model::text_fault(entry.key, model::kKvKeyMax); !fault.empty())

@@ -46,6 +46,9 @@ struct Converted {
 // ACLs, intentions, configuration entries and prepared queries.
 void convert_rules(const ConsulData& data, WallTime now, Converted& out);
 
+// Writes each byte that is not UTF-8 as \xNN.
+[[nodiscard]] std::string escape_invalid_utf8(std::string_view text);
+
 // Why the mesh cannot store the key; empty if it can.
 [[nodiscard]] std::string key_problem(const model::KvEntry& entry);
 

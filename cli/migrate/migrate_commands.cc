@@ -43,7 +43,8 @@ std::string counts_table(const MapOf<std::uint64_t>& counts) {
 }
 
 std::string finding_line(const MigrationFinding& finding) {
-  return printable(fmt::format("{}: {}: {}", enum_text(finding.severity), finding.object, finding.message));
+  return printable(escape_invalid_utf8(
+      fmt::format("{}: {}: {}", enum_text(finding.severity), finding.object, finding.message)));
 }
 
 class MigrateRun {
@@ -422,7 +423,9 @@ std::vector<Command> migrate_commands() {
            .summary = "Keep the copy current and mirror services both ways",
            .details = "Runs until the cutover. It can be stopped and restarted at any time.",
            .flags = with_consul_flags(
-               {{.name = "interval", .value = "TIME", .help = "pause between comparisons (default: 1s)"}}),
+               {{.name = "interval", .value = "TIME", .help = "pause between comparisons (default: 1s)"},
+                {.name = "skip-unsupported",
+                 .help = "no effect: sync always logs and omits unsupported objects"}}),
            .examples = {{"meshctl migrate sync --consul 10.0.0.1:8500", "run while hosts move"}},
            .run = run_stage<&MigrateRun::sync>},
           {.path = "migrate hold",

@@ -273,7 +273,7 @@ KeyPlan plan_keys(const KeyMap& consul, const KeyHashes& mesh, std::string_view 
       problem = fmt::format("the name exceeds {} bytes; first upgrade {}", model::kKvShortKeyMax, too_old);
     if (!problem.empty()) {
       plan.findings.push_back({MigrationSeverity::Unsupported,
-                               fmt::format("key {}", cut_text(key, kShownBytes)), std::move(problem)});
+                               "key " + escape_invalid_utf8(cut_text(key, kShownBytes)), std::move(problem)});
       if (present != mesh.end()) plan.removals.push_back(key);
       continue;
     }

@@ -83,6 +83,11 @@ void ChangeReport::cluster(const ConsulInventory& inventory) {
     note("CA", fmt::format("the CA (provider {}) is not copied, so the roots, the trust domain and virtual "
                            "IPs change; to use your own CA, run 'meshctl ca rotate --certificate'",
                            inventory.ca_provider));
+  if (!inventory.leaf_ttl.empty())
+    note("LeafCertTTL",
+         fmt::format("Consul's {} is not copied, and service certificates last 168h by default; "
+                     "to shorten that, set it with PUT /v1/connect/ca/configuration",
+                     inventory.leaf_ttl));
   for (const std::string& peering : inventory.peerings)
     note("peering " + peering,
          "it is not copied, and neither are its imported services; migrate the peer too, then create the "

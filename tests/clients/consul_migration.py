@@ -110,6 +110,7 @@ class ConsulMigration(MigrationSite):
         plan = self.expect_findings(
             ("note: key app/leader", "lock"), ("note: sessions", "1 not copied"),
             ("note: CA", "provider consul"), ("note: servers", "autopilot"), ("note: events", "not copied"),
+            ("note: LeafCertTTL", "72h"),
             ("note: hosts", "node ID"), ("note: indexes", "timestamps"), ("note: local operators", "root"),
             ("note: permissions", "agent/host"),
             absent=["note: incomplete plan", "note: datacenter", "note: replication"])

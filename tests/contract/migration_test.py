@@ -178,6 +178,20 @@ class ConnectOff(MovingConsul):
         self.wfile.write(b"Connect must be enabled in order to use this endpoint")
 
 
+class ReplacedBytes(MovingConsul):
+    """Lists three keys as a\\ufffd and one as b\\ufffd. Only one of the former really has that name."""
+
+    def do_GET(self):
+        real = key("a\ufffd", b64("real"), 5)[1]
+        body = {"/v1/kv/?recurse&consistent": [real, *[key(f"{name}\ufffd", "", 6)[1] for name in "aab"]],
+                "/v1/kv/a%EF%BF%BD?consistent": [real]}.get(self.path)
+        if body is None:
+            return super().do_GET()
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps(body).encode())
+
+
 def inline_certificate(name, **more):
     chain, private_key = (pathlib.Path(path).read_text() for path in certificate(suite, name))
     return entry({"Kind": "inline-certificate", "Name": name, "Certificate": chain, "PrivateKey": private_key,
@@ -236,6 +250,14 @@ with Suite() as suite:
             {"HostsToMove": [], "Counts": Not({"node": 1})}),
         ctl("an external node with a host's name is",
             f"migrate plan --json --consul {serve(ExternalNamesake)}", {"Counts": {"node": 1}}),
+        ctl("keys that are not UTF-8 are not merged", f"migrate plan --consul {serve(ReplacedBytes)}",
+            Text(r"key +1\n", r"(?s)(unsupported: key [ab].*?not UTF-8.*?){3}"), 1),
+        migrate("their bytes are escaped", "plan", snapshot([key(b"a\xff", "x", 5)]), Text(r"a\\xff"), 1),
+        migrate("LeafCertTTL is reported", "plan",
+                snapshot([(15, {"Provider": "consul", "Config": {"LeafCertTTL": "24h"}})]),
+                Text("note: LeafCertTTL: Consul's 24h")),
+        ctl("sync accepts --skip-unsupported", "migrate sync --skip-unsupported --consul 127.0.0.1:1",
+            Text("migrate import' first"), 1),
         ctl("Connect is off", f"migrate plan --consul {serve(ConnectOff)}",
             Text("Ready", r"(?s)\A(?!.*incomplete plan)")),
         migrate("a snapshot's proxy-defaults has a computed Protocol", "plan",
