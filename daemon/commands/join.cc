@@ -2,9 +2,11 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <optional>
 
 #include "agent/identity/join.h"
 #include "agent/identity/node_files.h"
+#include "agent/rpc/server_channel.h"
 #include "base/os/file.h"
 #include "base/text/json.h"
 #include "base/text/time_text.h"
@@ -14,11 +16,17 @@
 #include "daemon/process/process.h"
 #include "model/config/join_source.h"
 #include "model/identity/join_ticket.h"
+#include "model/identity/spiffe.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc_http2.h"
+#include "net/rpc/rpc_tls.h"
 
 namespace mesh::daemon {
 namespace {
 
 constexpr ByteCount kTokenFileBytesMax{model::kJoinTicketTextMax + 1024};
+constexpr Duration kRemovalQueryTime = seconds(3);  // for all servers together
+constexpr Duration kRemovalQueryServerTime = seconds(1);
 
 // A token is one line; empty ones before it do not count.
 bool has_line(std::string_view text) {
@@ -105,7 +113,50 @@ Status finish_ownership(const agent::NodeFiles& files) {
   return give_to_daemon_user(files.data_dir());
 }
 
-// Contacts no server, so it also succeeds with a token that has since been used up or has expired.
+Result<model::StatusResponse> query_status(net::Loop& loop, net::RpcDialer& dialer, const std::string& server) {
+  MESH_TRY(endpoint, net::Endpoint::parse(server));
+  const MonoTime deadline = loop.now() + kRemovalQueryServerTime;
+  std::optional<Result<Bytes>> reply;
+  std::unique_ptr<net::RpcHttp2Channel> channel;
+  std::unique_ptr<net::RpcCall> call;
+  const auto dial = dialer.dial(endpoint, deadline, [&](Result<std::unique_ptr<net::ByteStream>> stream) {
+    if (!stream.ok()) {
+      reply.emplace(std::move(stream).error());
+      return;
+    }
+    channel = std::make_unique<net::RpcHttp2Channel>(std::move(*stream), net::RpcHttp2ChannelOptions{}, [](const Status&) {});
+    call = channel->call({model::kStatusPath}, encode(model::StatusRequest{}), deadline,
+                         [&reply](Result<Bytes> result) { reply = std::move(result); });
+  });
+  (void)loop.run_until([&reply] { return reply.has_value(); }, 2 * kRemovalQueryServerTime);
+  if (!reply) return error(Code::Timeout, "no response from {}", server);
+  MESH_TRY(bytes, std::move(*reply));
+  return decode<model::StatusResponse>(bytes);
+}
+
+// A host that was removed while its agent was stopped has no record of that. False if no server responds.
+bool servers_report_removal(const agent::NodeIdentity& node, const model::JoinTicket& ticket) {
+  net::HandshakePool pool({.threads = 1});
+  const auto loop = net::Loop::create("join");
+  if (!loop.ok()) return false;
+  const std::string trust_domain = agent::trust_domain_of(node.record);
+  net::TlsDialer dialer(**loop, pool, [&] {
+    net::TlsClientOptions options{.identity = node.identity, .trust = node.trust};
+    options.server_name = model::server_sni(node.record.datacenter, trust_domain);
+    options.verify = [cluster = model::ClusterName{trust_domain, node.record.datacenter}](const net::CertificateInfo& peer) {
+      return agent::verify_server(peer, cluster);
+    };
+    return options;
+  });
+  const MonoTime deadline = (*loop)->now() + kRemovalQueryTime;
+  for (const std::string& server : ticket.servers) {
+    if ((*loop)->now() >= deadline) break;
+    if (const auto status = query_status(**loop, dialer, server); status.ok()) return status->removed;
+  }
+  return false;
+}
+
+// Does not present the token, so it also succeeds with one that has since been used up or has expired.
 Status repeat_join(const agent::NodeFiles& files, const model::JoinTicket& ticket) {
   MESH_TRY(node, files.read());
   const agent::NodeRecord& record = node.record;
@@ -117,7 +168,7 @@ Status repeat_join(const agent::NodeFiles& files, const model::JoinTicket& ticke
     return error(Code::Conflict, "node {} has the role {}, but the token is for the role {}; run 'meshctl leave' first",
                  record.name, enum_text(record.kind), enum_text(ticket.kind));
   }
-  if (access((files.data_dir() + "/cache/removed").c_str(), F_OK) == 0)
+  if (access((files.data_dir() + "/cache/removed").c_str(), F_OK) == 0 || servers_report_removal(node, ticket))
     return error(Code::Precondition, "node {} was removed from the cluster; run 'meshctl leave --force', then join again", record.name);
   MESH_TRY_STATUS(finish_ownership(files));
   print(record, Outcome::Unchanged);

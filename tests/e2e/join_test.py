@@ -66,7 +66,24 @@ class Joining:
         output = self.c.fails(self.c.join_words(self.used, "--json"), 1, '"Code":"conflict"')
         expect("[code" not in output, output)
         self.c.ctl(*self.c.local("leave", "--force"))
+        self.leave_with_another_server_on_8500()
         return "nothing changes; another role or cluster is an error"
+
+    def leave_with_another_server_on_8500(self):
+        """An empty /run hides the default socket, so meshctl falls back to the port that Consul uses."""
+        self.c.init()
+        other = self.c.host.start([sys.executable, "-um", "http.server", "8500", "-b", "127.0.0.1",
+                                   "-d", self.c.conf_dir], "other")
+        other.read_ready_line()
+        leave = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs /run && exec "$@"', "-",
+                 "env", "-u", "MESHD_HTTP_ADDR", self.c.programs.meshctl, "leave", "--no-start",
+                 *self.c.place]
+        status, _, error = self.c.host.run(leave, check=False)
+        expect(status == 5 and "is not meshd" in error, f"exit status {status}: {error}")
+        self.c.host.run([*leave, "--force"])
+        expect(not os.path.exists(self.c.host.path("data", "node.json")), "the state was not deleted")
+        expect("/v1/agent/leave" not in other.log_text(), other.log_text())
+        other.stop()
 
     def list_and_revoke(self):
         def listed(*flags):
@@ -91,6 +108,7 @@ class Joining:
         for host in (self.b, self.c):
             host.kill()
             self.server.ctl("cluster", "remove", host.name)
+            host.fails(host.join_words(self.used), 1, "was removed from the cluster")
             host.ctl(*host.local("leave", "--force"))
         return "a revoked token admits no host, and its hosts are named"
 
