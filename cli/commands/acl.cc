@@ -197,6 +197,8 @@ Status acl_mode(Invocation& run) {
 }
 
 Status acl_secrets(Invocation& run) {
+  if (run.argument_count() > 0 && model::same_name(run.argument(0), "hashed"))
+    MESH_TRY_STATUS(confirm(run, "Permanently erase all stored secrets of tokens and prepared queries? The tokens keep working."));
   if (run.argument_count() > 0) MESH_TRY_STATUS(run.call(net::HttpMethod::Put, kAclSecretsPath, fmt::format(R"({{"Secrets":"{}"}})", url_escape(run.argument(0)))));
   MESH_TRY(now, run.get_json(kAclSecretsPath));
   run.show(now, cell(now, "Secrets") + "\n");
@@ -282,6 +284,7 @@ std::vector<Command> acl_commands() {
                           "prepared queries are also stored encrypted, and clients with acl:write can read them.\n"
                           "Setting hashed erases them permanently; the tokens keep working.",
                .arguments = {{.name = "STORAGE", .help = "hashed or readable", .optional = true}},
+               .flags = {{.name = "yes", .help = "do not prompt for confirmation"}},
                .examples = {{"meshctl acl secrets readable", "let Terraform read the secrets of the tokens that it creates"}},
                .run = acl_secrets}});
   return all;

@@ -8,6 +8,7 @@
 
 import json
 import pathlib
+import subprocess
 import sys
 import tarfile
 import time
@@ -214,13 +215,20 @@ def leaks(suite, pair, host):
     ]
 
 
+def erase_unconfirmed(server):
+    done = subprocess.run([MESHCTL, "acl", "secrets", "hashed", "--address", server.socket.http.address],
+                          input="n\n", capture_output=True, text=True, timeout=30, check=False)
+    expect(done.returncode != 0 and "nothing was changed" in done.stderr, done.stderr)
+
+
 def erasure(server):
     restore = on(server.socket, ctl("", "snapshot restore @folder/e1/readable.snap"))
     return [
         story("a snapshot brings back a deleted token's secret", delete("", "acl/token/@shop_id"), restore,
               soon(shows("shop"))),
+        story("erasing needs confirmation", does("", erase_unconfirmed, server), shows("shop")),
         blocks("hashed wakes a blocking query", "acl/token/@shop_id",
-               [on(server.socket, ctl("", "acl secrets hashed", "hashed\n"))], {"SecretID": HIDDEN}),
+               [on(server.socket, ctl("", "acl secrets hashed --yes", "hashed\n"))], {"SecretID": HIDDEN}),
         get("the token still works", "acl/token/self", {"AccessorID": "@shop_id"}, token="@shop"),
         story("a restore does not undo the erasure", restore,
               soon(get("", "mesh/acl/secrets", {"Secrets": "hashed"})),
