@@ -184,6 +184,7 @@ Found add_meta(Lookup& lookup, const Node& node, std::uint32_t ttl_s) {
 }
 
 std::optional<Name> node_name(const Lookup& lookup, std::string_view node, std::string_view peer) {
+  if (node.ends_with('.')) return std::nullopt;  // a query cannot express the final dot
   auto name = Name::from_text(node);
   if (!name.ok() || name->label_count() == 0) return std::nullopt;
   return under_domain(lookup, *name, "node", peer);

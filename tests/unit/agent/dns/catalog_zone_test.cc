@@ -67,6 +67,17 @@ TEST_CASE("the catalog's instances, nodes and mesh names are answered") {
   EXPECT_EQ(ask(catalog, "web.mesh", "A"), "NOERROR aa | web.mesh. 0 A 127.128.0.5 | - | -");
 }
 
+TEST_CASE("a node whose name ends with a dot gets an addr target") {
+  model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
+  model::Node node = *catalog.node(kNode);
+  node.name = "trail.test.";
+  put(catalog, model::kTableNodes, Bytes(kNode.text()), node);
+  model::ServiceInstance web = *catalog.instance(kNode, "web-1");
+  web.address.clear();
+  put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), "web-1"), web);
+  EXPECT(ask(catalog, "web.service.mesh", "SRV").find("8080 0a000001.addr.dc1.mesh.") != std::string::npos);
+}
+
 TEST_CASE("a partial catalog answers only for its topics, even if it has some of a service's rows") {
   model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
   const model::Topic node = model::Topic::node(kNode), web = model::Topic::service("web");
