@@ -79,6 +79,8 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/acl/info/*", kLegacyAcl},
     {"/v1/acl/list", kLegacyAcl},
     {"/v1/acl/oidc/*", kPaid},
+    {"/v1/acl/rules/translate", kLegacyAcl},
+    {"/v1/acl/rules/translate/*", kLegacyAcl},
     {"/v1/acl/update", kLegacyAcl},
     {"/v1/agent/metrics/certificates", "/metrics has meshd_certificate_expires_seconds"},
     {"/v1/internal/*", "Consul's internal API is not supported"},

@@ -125,6 +125,8 @@ const std::vector<Behaviour> kOperators = {
     {"tokens that an agent does not need are taken", "consul acl set-agent-token", put("/v1/agent/token/agent", R"({"Token":""})"), 200, "="},
     {"a query that is not there, in these very words", "dapr, Terraform", get("/v1/query/web/execute"), 404, "=Query not found"},
     {"what is not offered says so", "Terraform", get("/v1/namespaces"), 501, "Consul Enterprise"},
+    {"so does the legacy ACL API", "consul acl translate-rules", get("/v1/acl/rules/translate"), 501, "legacy ACL"},
+    {"with a token's ID too", "consul acl translate-rules", get("/v1/acl/rules/translate/id"), 501, "legacy ACL"},
     {"an unknown peering", "Terraform", get("/v1/peering/east"), 404, "Peering not found"},
     {"and what Consul sells", "Go api", get("/v1/namespaces"), 501, "Enterprise"},
 };
