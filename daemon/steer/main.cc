@@ -1,6 +1,7 @@
 // meshd-steer: the privileged helper that steers traffic. See README.md here.
 #include <pwd.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <csignal>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "agent/capture/registered.h"
+#include "base/os/file.h"
 #include "base/text/integer.h"
 #include "base/text/json.h"
 #include "base/telemetry/log.h"
@@ -164,10 +166,23 @@ std::string one_line(const Answer& answer) {
   return line;
 }
 
+// Without systemd, the helper may start before the agent has created the directory. The agent's user must be able
+// to create its sockets there later.
+Status create_run_dir(const std::string& path, uid_t user) {
+  if (path.empty() || access(path.c_str(), F_OK) == 0) return {};
+  MESH_TRY_STATUS(make_dirs(path, 0755));
+  if (chmod(path.c_str(), 0775) != 0 || lchown(path.c_str(), user, static_cast<gid_t>(-1)) != 0)
+    LOG_WARN("the agent may be unable to write to its run directory", {"cause", io_error("chown " + path, errno)});
+  return {};
+}
+
 Status serve(const cli::Parsed& parsed) {
   const std::string mode = flag_of(parsed, "mode", "auto");
   MESH_TRY(user, user_of(parsed));
   MESH_TRY(stop, stop_signals());
+  MESH_TRY_STATUS(create_run_dir(flag_of(parsed, "run-dir", ""), user));
+  if (const std::string path = socket_path(parsed); path.find('/') != std::string::npos)
+    MESH_TRY_STATUS(create_run_dir(path.substr(0, path.rfind('/')), user));
   Backend backend({.bpf_folder = bpf_folder(parsed),
                    .choice = mode == "sk_lookup" ? Choice::SkLookup : mode == "nftables" ? Choice::Nftables : Choice::Auto});
   Capture capture(places_of(parsed));

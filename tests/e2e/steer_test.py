@@ -469,6 +469,18 @@ def step_no_bpffs(host):
     return line
 
 
+def step_no_run_dir(host):
+    """Without systemd, the helper may start before the agent has created the directory."""
+    run_dir = f"{host.folder}/new/run"
+    helper = host.start([host.meshd_steer, "serve", "--bpf-dir", host.bpf, "--run-dir", run_dir,
+                         "--capture-file", f"{host.folder}/capture", "--user", str(AGENT_UID)], "helper")
+    line = helper.wait_line("ready")
+    helper.stop()
+    host.steer("remove")
+    expect(os.stat(run_dir).st_uid == AGENT_UID, "the agent's user does not own the directory")
+    return line
+
+
 def step_no_permission(host):
     """With no capability at all, declared upstreams are what is left."""
     words = ["setpriv", "--bounding-set", "-all", "--inh-caps", "-all", host.meshd_steer, "serve", *host.flags(), *host.serve_flags(), "--user", str(AGENT_UID)]
@@ -509,6 +521,7 @@ def main_steps(steps, one, two):
     else:
         print("skip  nftables in a user namespace: the kernel makes none here, as in any chroot")
     steps.step("no bpf file system", lambda: step_no_bpffs(one))
+    steps.step("no run directory", lambda: step_no_run_dir(one))
     steps.step("no permission", lambda: step_no_permission(one))
 
 
