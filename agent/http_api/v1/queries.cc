@@ -20,6 +20,9 @@ void write_query(Reading& reading, const model::PreparedQuery& query) {
   out.end_object();
 }
 
+// Anyone who knows the ID of such a query can execute it, with its token.
+bool is_unnamed_query(const model::PreparedQuery& query) { return query.name.empty() && !query.is_template(); }
+
 // Pointing a query elsewhere would lend its token to the caller, unless the caller can create any token anyway.
 bool may_keep_query_token(Call& call, const model::PreparedQuery& present, const model::PreparedQuery& query) {
   const bool same = present.selection == query.selection && present.pattern == query.pattern && (!query.is_template() || present.name == query.name);
@@ -90,8 +93,8 @@ Status handlers::query_list(Reading& reading) {
   if (!reading.newer(reading.catalog().queries_index())) return {};
   reading.json().begin_list();
   reading.catalog().queries().each({}, [&reading](const Bytes&, const model::PreparedQuery& query) {
-    const bool by_id_alone = query.name.empty() && !query.is_template();  // who knows it may run it, with its token
-    if (by_id_alone && reading.rights().is_migrated() && !reading.rights().shows(to_write(model::AclResource::Acl))) return;  // as in Consul
+    const bool by_id_alone = is_unnamed_query(query);
+    if (by_id_alone && reading.rights().is_migrated() && !reading.rights().shows(by_rule(to_write(model::AclResource::Acl)))) return;  // as in Consul
     if (reading.rights().shows(by_id_alone ? to_write(model::AclResource::Query) : to_read(model::AclResource::Query, query.name))) write_query(reading, query);
   });
   reading.json().end_list();
@@ -113,6 +116,8 @@ Status handlers::query_explain(Reading& reading) {
   if (!reading.newer(reading.catalog().queries_index())) return {};
   MESH_TRY(query, model::find_query(reading.catalog(), reading.argument(0)));
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Query, query.name)));
+  if (is_unnamed_query(query) && reading.rights().is_migrated())  // as in Consul
+    MESH_TRY_STATUS(reading.rights().require(by_rule(to_write(model::AclResource::Acl))));
   reading.json().begin_object();
   reading.json().key("Query");
   write_query(reading, query);
