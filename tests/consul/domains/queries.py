@@ -106,7 +106,8 @@ def execute(g):
 
 
 def explain(g):
-    return Op("GET", f"/v1/query/{lookup(g)}/explain", token=reader(g), watch=False)
+    path = f"/v1/query/{lookup(g)}"
+    return Op("GET", f"{path}/explain", token=reader(g), watch=False, state=naming(path))
 
 
 def examples():
