@@ -1,6 +1,6 @@
 # Suites: 'e2e' tests run the real programs. 'full' tests are slow, so only scripts/test --full and plain meson test run them.
 requires = find_program('requires')
-programs = [meshd, meshd_server, meshctl, meshd_steer, meshd_netns]
+programs = [meshd, meshd_server, meshctl, meshd_steer, meshd_netns, meshd_idle]
 needs_hosts = ['root', 'namespaces']
 needs_bpf = needs_hosts + ['bpf']
 
