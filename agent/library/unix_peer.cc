@@ -18,7 +18,8 @@ namespace mesh::agent {
 namespace {
 
 constexpr std::size_t kClientPrefaceBytes = 24;
-constexpr ByteView kEmptySettings{"\0\0\0\4\0\0\0\0\0", 9};
+// Http2Session sets SETTINGS_NO_RFC7540_PRIORITIES, which must not change after the first frame (RFC 9218).
+constexpr ByteView kProbeSettings{"\0\0\6\4\0\0\0\0\0\0\x09\0\0\0\1", 15};
 constexpr ByteView kSettingsAck{"\0\0\0\4\1\0\0\0\0", 9};
 constexpr std::size_t kEarlyInputBytesMax = std::size_t{96} * 1024;  // the initial window, and headers
 constexpr ByteCount kProcessListBytesMax{std::size_t{4} * 1024 * 1024};
@@ -88,8 +89,8 @@ Status UnixPeerProbe::start(const net::Stream& stream, int listener) {
     more = sender.has_value();
   }
   if (remove_settings_ack(received_)) return error(Code::Corrupt, "the client acknowledged unsent settings");
-  if (send(socket_.get(), kEmptySettings.data(), kEmptySettings.size(), MSG_NOSIGNAL) !=
-      std::ssize(kEmptySettings))
+  if (send(socket_.get(), kProbeSettings.data(), kProbeSettings.size(), MSG_NOSIGNAL) !=
+      std::ssize(kProbeSettings))
     return error(Code::Unavailable, "the client closed the connection");
   MESH_TRY(watcher, net::Readable::watch(stream.loop(), socket_.get(), [this] {
              const Status status = on_readable();

@@ -2,7 +2,7 @@
 //
 // SO_PEERCRED gives the ID of a process that may have exited since, and SO_PEERPIDFD requires Linux 6.5. So:
 //   1. Open a pidfd for that ID, and read everything that the client has sent so far.
-//   2. Send an empty SETTINGS frame. The kernel stamps the acknowledgement with its sender's ID, which must
+//   2. Send a SETTINGS frame. The kernel stamps the acknowledgement with its sender's ID, which must
 //      be the same.
 //   3. Find the ID in the cgroup.procs files, because the agent cannot see other users' entries in /proc.
 //   4. Check that the pidfd's process still runs. It has then held the ID during steps 2 and 3.
