@@ -30,9 +30,11 @@ bool same_instance(const model::ServiceInstance& wanted, const model::ServiceIns
 }
 
 // Only changes of output can wait. A check starts as critical, so its first failure changes nothing else, yet
-// operators need the reason immediately.
+// operators need the reason immediately. An alias check is not periodic: a new output is a new reason, such as
+// why a sidecar's port did not open.
 bool check_update_can_wait(const model::Check& wanted, const model::Check& present) {
-  if (present.output.empty() && wanted.status != model::CheckStatus::Passing) return false;
+  const bool has_new_reason = present.output.empty() || wanted.type == "alias";
+  if (has_new_reason && wanted.status != model::CheckStatus::Passing) return false;
   model::Check same = present;
   same.output = wanted.output;
   return same_row(wanted, same);

@@ -226,6 +226,22 @@ TEST_CASE("the first output of a failing check is written immediately") {
   }
 }
 
+TEST_CASE("each new reason of a failing alias check is written immediately") {
+  FakeServers servers;
+  LocalState local(node());
+  model::CheckDefinition check;
+  check.check_id = check.name = "alias";
+  check.alias_service = "web";
+  REQUIRE(local.add_check(check, Source::Api).ok());
+  Sync sync(local, Rng(1));
+  settle(sync, servers, kStart, sync.on_replica(kStart, servers.catalog()));
+  for (const char* output : {"the port is not open yet", "the port is in use"}) {
+    REQUIRE(local.report_check("alias", model::CheckStatus::Critical, output).ok());
+    settle(sync, servers, kStart, sync.on_local(kStart, local));
+    EXPECT_EQ(servers.catalog().check(kNode.text(), "alias")->output, output);
+  }
+}
+
 TEST_CASE("a node with many services is registered in bounded pieces") {
   FakeServers servers;
   LocalState local(node());
