@@ -4,6 +4,7 @@
 
 #include "base/schema/message_json.h"
 #include "base/schema/message_tree.h"
+#include "model/service/sidecar.h"
 
 namespace mesh::model {
 namespace {
@@ -122,8 +123,10 @@ void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition, 
     one.datacenter = stored_datacenter(one.datacenter, one.peer);
   const JsonValue& sidecar = member_spelled(member_spelled(service, "Connect"), "SidecarService");
   definition.connect.sidecar->json = object_text(sidecar);
+  // Nomad registers a service again at every sync if an upstream reads back with a type that it did not send.
+  const bool is_nomad_job = !nomad_allocation_of(definition.id).empty();
   definition.connect.sidecar->proxy.json =
-      object_text(canonical_proxy(member_spelled(sidecar, "Proxy"), upstream_type));
+      object_text(canonical_proxy(member_spelled(sidecar, "Proxy"), is_nomad_job ? "" : upstream_type));
 }
 
 void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {

@@ -81,7 +81,8 @@ def nomad(host):
         put("", REGISTER, nomad_service(host)),
         get("a job reads back as Nomad wrote it", "agent/services", {
             NOMAD_ID: {"Address": "", "Port": 8080, "TaggedAddresses": ABSENT},
-            proxy_id: {"Tags": ["v1"], "Proxy": {"Upstreams": [{**UPSTREAM, "LocalBindAddress": ABSENT}]}}}),
+            proxy_id: {"Tags": ["v1"], "Proxy": {"Upstreams": [
+                {**UPSTREAM, "DestinationType": "", "LocalBindAddress": ABSENT}]}}}),
         get("it is critical until its namespace is attached", "agent/checks",
             {f"service:{proxy_id}:1": {"Status": "critical", "Output": Text(".")}}),
         put("an Envoy override is rejected", REGISTER,
