@@ -1,18 +1,29 @@
 #include "agent/xds/xds_service.h"
 
 #include <algorithm>
+#include <ctime>
 #include <map>
 #include <set>
 #include <utility>
 
 #include "agent/doctor/facts.h"
 #include "agent/proxy/service_loader.h"
+#include "agent/xds/cpu_budget.h"
 #include "agent/xds/session.h"
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
 namespace mesh::agent::xds {
+namespace {
+
+Duration thread_cpu_time() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
+}  // namespace
 
 class Stream;
 
@@ -20,12 +31,18 @@ struct Streams {
   XdsMetrics metrics;
   std::set<const Stream*> open{};
   std::map<std::string, std::size_t> bytes{};  // by service
+  std::map<std::string, CpuBudget> cpu{};      // by service; never erased, so that reconnecting gains nothing
 };
 
 class Stream final : public GrpcHandler {
  public:
   Stream(net::Loop& loop, GrpcCall& call, std::shared_ptr<Streams> streams)
-      : loop_(loop), call_(call), streams_(std::move(streams)), service_(call.service()), session_(service_) {
+      : loop_(loop),
+        call_(call),
+        streams_(std::move(streams)),
+        service_(call.service()),
+        session_(service_),
+        cpu_(streams_->cpu[service_]) {
     streams_->open.insert(this);
     streams_->metrics.streams.add(1);
   }
@@ -36,6 +53,31 @@ class Stream final : public GrpcHandler {
   }
 
   void on_message(ByteView message) override {
+    if (cpu_.is_exhausted(loop_.now()))
+      return finish(GrpcStatus::ResourceExhausted,
+                    fmt::format("the xDS requests of {} use too much CPU time; change its targets less often",
+                                service_));
+    const Duration before = thread_cpu_time();
+    apply(message);
+    cpu_.charge(thread_cpu_time() - before, loop_.now());
+    on_update();
+  }
+
+  void on_end() override { finish(GrpcStatus::Ok, {}); }
+
+  void on_update() override {
+    if (finished_) return;
+    if (loop_.now() < cpu_.available_at()) return deadline_timer_.start_at(cpu_.available_at());
+    const Duration before = thread_cpu_time();
+    update();
+    cpu_.charge(thread_cpu_time() - before, loop_.now());
+  }
+
+  [[nodiscard]] const std::string& service() const { return service_; }
+  [[nodiscard]] std::string rejection() const { return session_.rejection(); }
+
+ private:
+  void apply(ByteView message) {
     const auto request = parse_request(message);
     if (!request.ok()) return finish(GrpcStatus::InvalidArgument, request.error().message);
     if (client_.empty()) client_ = request->client;
@@ -44,13 +86,9 @@ class Stream final : public GrpcHandler {
       LOG_WARN("a gRPC client rejected its xDS configuration", {"service", service_}, {"client", client_},
                {"type", request->type_url}, {"error", *request->error});
     }
-    on_update();
   }
 
-  void on_end() override { finish(GrpcStatus::Ok, {}); }
-
-  void on_update() override {
-    if (finished_) return;
+  void update() {
     std::size_t& total = streams_->bytes[service_];
     total -= session_.bytes();
     const bool fits = session_.update(call_.snapshot(), kBytesPerService - std::min(total, kBytesPerService));
@@ -71,10 +109,6 @@ class Stream final : public GrpcHandler {
     }
   }
 
-  [[nodiscard]] const std::string& service() const { return service_; }
-  [[nodiscard]] std::string rejection() const { return session_.rejection(); }
-
- private:
   void finish(GrpcStatus status, std::string_view message) {
     finished_ = true;
     call_.finish(status, message);
@@ -108,6 +142,7 @@ class Stream final : public GrpcHandler {
   std::shared_ptr<Streams> streams_;
   std::string service_;
   Session session_;
+  CpuBudget& cpu_;
   std::string client_;
   std::set<std::string> reported_;
   bool finished_ = false;

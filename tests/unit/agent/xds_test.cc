@@ -1,5 +1,6 @@
 #include <fmt/ranges.h>
 
+#include "agent/xds/cpu_budget.h"
 #include "agent/xds/explain.h"
 #include "agent/xds/session.h"
 #include "base/schema/wire.h"
@@ -292,6 +293,19 @@ TEST_CASE("an xDS session stops building resources at its memory limit") {
   EXPECT(world.session.update(world.snapshot, all));
   EXPECT_FALSE(world.session.update(world.snapshot, all / 2));
   EXPECT_LT(world.session.bytes(), all);
+}
+
+TEST_CASE("the xDS CPU budget allows a burst, then delays updates, then rejects requests") {
+  const MonoTime now = MonoTime{} + hours(1);
+  CpuBudget budget;
+  budget.charge(kCpuBurst, now);
+  EXPECT(budget.available_at() == now);
+  budget.charge(milliseconds(100), now);
+  EXPECT(budget.available_at() == now + seconds(1));
+  EXPECT_FALSE(budget.is_exhausted(now));
+  budget.charge(kCpuDebtMax, now);
+  EXPECT(budget.is_exhausted(now));
+  EXPECT_FALSE(budget.is_exhausted(now + seconds(4)));
 }
 
 TEST_CASE("discovery requests are bounded") {

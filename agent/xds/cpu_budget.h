@@ -1,0 +1,30 @@
+// Limits the share of the agent loop that the xDS streams of one service use. No I/O.
+#pragma once
+
+#include <algorithm>
+
+#include "base/time.h"
+
+namespace mesh::agent::xds {
+
+inline constexpr int kCpuShareDivisor = 10;  // a tenth of the loop
+inline constexpr Duration kCpuBurst = milliseconds(250);
+inline constexpr Duration kCpuDebtMax = seconds(1);
+
+class CpuBudget {
+ public:
+  void charge(Duration used, MonoTime now) {
+    repaid_at_ = std::max(repaid_at_, now) + used * kCpuShareDivisor;
+  }
+  // Updates wait until this time.
+  [[nodiscard]] MonoTime available_at() const { return repaid_at_ - kCpuBurst * kCpuShareDivisor; }
+  // Requests are parsed even while updates wait. If they alone exceed the share, they must be rejected.
+  [[nodiscard]] bool is_exhausted(MonoTime now) const {
+    return repaid_at_ > now + kCpuDebtMax * kCpuShareDivisor;
+  }
+
+ private:
+  MonoTime repaid_at_{};
+};
+
+}  // namespace mesh::agent::xds
