@@ -21,6 +21,10 @@ Status check_library_mode(const LocalState& local, std::string_view service) {
   return {};
 }
 
+bool needs_cgroup(const proxy::ProcessRules& rules) {
+  return std::ranges::any_of(rules.rules(), [](const auto& rule) { return !rule.folder.empty(); });
+}
+
 Result<std::string> library_service_of(const LibraryCaller& caller, const proxy::ProcessRules& rules,
                                        const proxy::CgroupNow& cgroups, const LocalState& local) {
   const proxy::CallerFacts& facts = caller.facts;
@@ -28,15 +32,14 @@ Result<std::string> library_service_of(const LibraryCaller& caller, const proxy:
     return error(Code::Denied, "the caller ({}) has no identity: {}", proxy::describe(facts), why);
   };
   const auto& all = rules.rules();
-  const auto names_cgroup = [](const proxy::ProcessRule& rule) { return !rule.folder.empty(); };
-  if (!facts.uid || (!facts.cgroup && std::any_of(all.begin(), all.end(), names_cgroup)))
+  if (!facts.uid || (!facts.cgroup && needs_cgroup(rules)))
     return denied("the kernel does not report its user and cgroup");
   const proxy::ProcessRules::Match match = rules.match(facts, cgroups);
   if (match.rival != nullptr || match.unsure != nullptr) return denied("it may belong to several services");
   if (match.service == nullptr) return denied("it matches no service's process rule");
   const auto is_match = [&match](const proxy::ProcessRule& rule) { return &rule.service == match.service; };
   const proxy::ProcessRule& matched = *std::find_if(all.begin(), all.end(), is_match);
-  if (caller.isolated && !names_cgroup(matched))
+  if (caller.isolated && matched.folder.empty())
     return denied("a process in another namespace or on the TCP port requires a unit or cgroup rule");
   if (const Status allowed = check_library_mode(local, *match.service); !allowed.ok())
     return denied(allowed.error().message);

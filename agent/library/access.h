@@ -21,6 +21,9 @@ struct LibraryCaller {
 // Fails with Denied unless the service is local and all its instances set library_mode.
 [[nodiscard]] Status check_library_mode(const LocalState& local, std::string_view service);
 
+// False if callers can be identified without their cgroup.
+[[nodiscard]] bool needs_cgroup(const proxy::ProcessRules& rules);
+
 // The caller's service, folded. Errors: Denied, with the reason.
 [[nodiscard]] Result<std::string> library_service_of(const LibraryCaller& caller,
                                                      const proxy::ProcessRules& rules,

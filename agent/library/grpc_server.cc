@@ -210,11 +210,13 @@ class Connection final : private net::Http2SessionObserver {
   [[nodiscard]] Status start_unix(net::WorkQueue& queue, int listener) {
     const auto peer = stream_->peer_credentials();
     MESH_TRY_STATUS(charge(fmt::format("uid {}", peer ? peer->uid : 0)));
-    probe_ = std::make_unique<UnixPeerProbe>(queue, [this](const Result<LibraryCaller>& caller, Bytes early) {
+    cgroup_skipped_ = !needs_cgroup(*context_.snapshot->processes);
+    auto on_caller = [this](const Result<LibraryCaller>& caller, Bytes early) {
       if (closed_) return;
       const Status status = caller.ok() ? serve(*caller, std::move(early)) : Status(caller.error());
       if (!status.ok()) reject(status.error());
-    });
+    };
+    probe_ = std::make_unique<UnixPeerProbe>(queue, !cgroup_skipped_, std::move(on_caller));
     deadline_.start_after(kIdentifyTimeout);
     return probe_->start(*stream_, listener);
   }
@@ -236,6 +238,11 @@ class Connection final : private net::Http2SessionObserver {
   // Applies the current rules, and ends the calls that they no longer allow.
   void identify(const proxy::CgroupNow& cgroups) {
     if (!caller_) return;
+    if (cgroup_skipped_ && needs_cgroup(*context_.snapshot->processes)) {
+      for (Call& call : calls_)
+        call.finish(GrpcStatus::Unavailable, "the process rules have changed; reconnect");
+      return on_closed({});
+    }
     identity_ = library_service_of(*caller_, *context_.snapshot->processes, cgroups, context_.view->local);
     for (Call& call : calls_)
       if (!identity_.ok() || *identity_ != call.service())
@@ -305,6 +312,7 @@ class Connection final : private net::Http2SessionObserver {
   std::optional<LibraryCaller> caller_;
   Result<std::string> identity_ = error(Code::Denied, "the caller is not identified yet");
   bool closed_ = false;
+  bool cgroup_skipped_ = false;          // no rule named a cgroup when the client connected
   std::unique_ptr<net::Stream> stream_;  // until the session takes it
   std::unique_ptr<UnixPeerProbe> probe_;
   net::Timer deadline_;

@@ -129,6 +129,11 @@ Status UnixPeerProbe::on_readable() {
   MESH_TRY(sender, receive());
   if (!sender || !remove_settings_ack(received_)) return {};
   if (sender != caller_.facts.pid) return error(Code::Denied, "another process opened the connection");
+  if (!find_cgroup_) {
+    readable_.reset();
+    on_cgroup(std::nullopt);
+    return {};
+  }
   MESH_TRY(ticket, queue_.reserve(std::to_string(caller_.facts.uid.value_or(0))));
   queue_.submit(
       std::move(ticket), [pid = *sender] { return find_cgroup_of_process(pid); },

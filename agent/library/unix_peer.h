@@ -29,7 +29,9 @@ class UnixPeerProbe {
   // `early` is the client's input without the acknowledgement. The callback must not destroy the probe.
   using Done = UniqueFunction<void(Result<LibraryCaller> caller, Bytes early)>;
 
-  UnixPeerProbe(net::WorkQueue& queue, Done done) : queue_(queue), done_(std::move(done)) {}
+  // Without `find_cgroup`, step 3 is skipped.
+  UnixPeerProbe(net::WorkQueue& queue, bool find_cgroup, Done done)
+      : queue_(queue), find_cgroup_(find_cgroup), done_(std::move(done)) {}
 
   // The stream must not be reading. After an error, the callback never fires. The owner sets the deadline.
   [[nodiscard]] Status start(const net::Stream& stream, int listener);
@@ -41,6 +43,7 @@ class UnixPeerProbe {
   void on_cgroup(std::optional<std::uint64_t> cgroup);
 
   net::WorkQueue& queue_;
+  bool find_cgroup_;
   Done done_;
   LibraryCaller caller_;
   Bytes received_;
