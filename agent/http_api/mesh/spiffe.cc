@@ -1,17 +1,63 @@
 // OIDC discovery for JWT-SVIDs. Both documents are public.
-#include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
 #include "model/identity/jwt_svid.h"
 
 namespace mesh::agent {
+namespace {
+
+constexpr Duration kJwtKeysCacheTime = seconds(1);
+
+// The leader's latest response. The route needs no token, so its requests must not all reach the leader.
+struct CachedJwtKeys {
+  std::string roots;  // that the agent had when it sent the request
+  MonoTime expires{};
+  Result<std::string> key_set = std::string();
+};
+
+// Each API loop has its own thread.
+CachedJwtKeys& cached_jwt_keys() {
+  thread_local CachedJwtKeys cached;
+  return cached;
+}
+
+std::string roots_version(const model::Catalog& catalog) {
+  std::string version = std::to_string(catalog.roots_index());
+  for (const model::CaRoot* root : catalog.roots()) version += ' ' + root->id;
+  return version;
+}
+
+Result<std::string> jwt_key_set_of(const Result<Bytes>& reply) {
+  if (!reply.ok()) return model::jwt_rpc_error(reply.error());
+  MESH_TRY(keys, decode<model::JwtPublicKeys>(*reply));
+  return model::jwt_svid_key_set(keys, "sig");
+}
+
+void reply_jwt_keys(Call& call, const Result<std::string>& key_set) {
+  if (!key_set.ok()) return call.fail(key_set.error());
+  call.reply_json(*key_set);
+}
+
+}  // namespace
 
 void handlers::spiffe_keys(std::unique_ptr<Call> call) {
-  const auto respond = [](std::unique_ptr<Call> done, const Result<Bytes>& reply) {
-    const auto keys = reply.ok() ? decode<model::JwtPublicKeys>(*reply) : reply.error();
-    if (!keys.ok()) return done->fail(model::jwt_rpc_error(keys.error()));
-    done->reply_json(model::jwt_svid_key_set(*keys, "sig"));
+  CachedJwtKeys& cached = cached_jwt_keys();
+  std::string roots = roots_version(call->view().catalog);
+  const MonoTime now = call->parts().loop.now();
+  if (cached.roots == roots && now < cached.expires) return reply_jwt_keys(*call, cached.key_set);
+  FairQuota::Slot slot = admit_query(*call);
+  if (slot == nullptr) return;
+  // Other requests get the old response while this one refreshes it.
+  if (cached.roots == roots) cached.expires = now + kJwtKeysCacheTime;
+  auto respond = [version = std::move(roots), held = std::move(slot)](std::unique_ptr<Call> done,
+                                                                      const Result<Bytes>& reply) {
+    const Result<std::string> key_set = jwt_key_set_of(reply);
+    // Other errors may come from this client's own deadline.
+    if (key_set.ok() || key_set.error().code == Code::Precondition)
+      cached_jwt_keys() = {version, done->parts().loop.now() + kJwtKeysCacheTime, key_set};
+    reply_jwt_keys(*done, key_set);
   };
-  request_from_servers(std::move(call), model::kJwtKeysPath, {}, kReadTime, respond);
+  request_from_servers(std::move(call), model::kJwtKeysPath, {}, kReadTime, std::move(respond));
 }
 
 void handlers::spiffe_discovery(std::unique_ptr<Call> call) {
