@@ -166,7 +166,10 @@ class Runner:
         words = ["wakes" if one else "blocks" for one in woke]
         if due[1] and not woke[1]:
             return [Difference(op, "missed-wake", *words)]
-        if woke[1] and parked[1].receive().index <= before[1].index:
+        # The error after a deletion is a new result, but need not have an index.
+        response = parked[1].receive() if woke[1] else None
+        is_new_error = response and before[1].status != response.status == after[1].status >= 400
+        if response and response.index <= before[1].index and not is_new_error:
             return [Difference(op, "wake", words[0], "returns without a new index")]
         return []
 
