@@ -261,14 +261,23 @@ class NomadConnect(Family):
         return "examples/nomad runs unchanged"
 
     def idle_jobs(self):
-        def registrations():
+        def changes():
+            """Nomad logs a sync only if it registers or deregisters a service or a check."""
             return [line for host in self.site.hosts for line in host.nomad.log_text().splitlines()
-                    if "sync complete" in line and " registered_services=0" not in line]
-        before = registrations()
+                    if "sync complete" in line]
+
+        def own_checks():
+            """The agent adds these to Nomad's services."""
+            return {check["CheckID"]: check["ModifyIndex"]
+                    for check in self.a.http.json("/v1/health/state/passing")
+                    if check["CheckID"].startswith("allocation:")}
+        before, checks = changes(), own_checks()
         expect(before, "Nomad does not log its registrations")
+        has(list(checks), f"allocation:_nomad-task-{self.site.running('web')[0]['ID']}-group-main-web-8080")
         time.sleep(120)
-        same([line for line in registrations() if line not in before], [])
-        return "no registration in two minutes"
+        same([line for line in changes() if line not in before], [])
+        same(own_checks(), checks)
+        return "no registration in two minutes, and Nomad leaves the agent's checks alone"
 
     def stopped_jobs(self):
         for each in self.site.api.json("/v1/jobs"):
