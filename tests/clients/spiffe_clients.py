@@ -7,11 +7,13 @@ import ssl
 from pathlib import Path
 
 from family import FETCHED, SECONDS_MAX, becomes, fetched, find, has, same, serve_page
-from harness import PYTHON, Http, expect
+from harness import PYTHON, Daemon, Http, expect
 from library_host import ISSUER, TCP_PORT, LibraryHost
+from manager import Adopted, become_subreaper
 
 SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "spiffe")
 APPLICATION_PORT, DIRECT_PORT, GO_PORT, VAULT = 9000, 9443, 9444, "127.0.0.1:8200"
+PEER = "127.0.0.2"
 
 
 class SpiffeGrpc(LibraryHost):
@@ -141,6 +143,41 @@ class Spiffe(LibraryHost):
         same((login("web"), login("db")), (200, 400))
         return "through OIDC discovery, and only for the bound subject"
 
+    def start_peer(self):
+        """A second cluster, in which the unit other is the service far. Returns its meshctl."""
+        for folder in ("run", "conf.d"):
+            os.makedirs(self.path("peer", folder))
+        config = {"node": "two", "data_dir": self.path("peer", "data"), "run_dir": self.path("peer", "run"),
+                  "bind": PEER, "client": PEER, "library_mode": {"enabled": True}}
+        place = ["--config", self.write("peer.yaml", config), "--conf-dir", self.path("peer", "conf.d")]
+        self.write("peer/conf.d/services.yaml", {"services": [
+            {"name": "far", "process": {"unit": self.unit("other")}, "library_mode": True}]})
+        meshctl = os.path.join(self.build, "cli", "meshctl")
+        self.run(meshctl, "cluster", "init", "--no-start", "--default", "deny", *place)
+        meshd = os.path.join(self.build, "daemon", "meshd")
+        self.running.append(Daemon([meshd, "server", *place], self.path("peer.log")))
+        socket = "unix:" + self.path("peer", "run", "agent.sock")
+        return lambda *words: self.run(meshctl, *words, "--address", socket)
+
+    def federates_with_a_peer(self):
+        peer_ctl = self.start_peer()
+        roots = Http(f"{PEER}:8500")
+        becomes("the peer's CA", lambda: bool(roots.json("/v1/connect/ca/roots")["Roots"]), True)
+        far = f"spiffe://{roots.json('/v1/connect/ca/roots')['TrustDomain']}/ns/default/dc/dc1/svc/far"
+        endpoint = "SPIFFE_ENDPOINT_SOCKET=unix://" + self.path("peer", "run", "workload.sock")
+        self.start("far", self.inside("other", "env", endpoint, self.app, "serve", f"{PEER}:{GO_PORT}"))
+
+        def get():
+            command = self.inside("web", self.app, "get", f"https://{PEER}:{GO_PORT}/", far)
+            return self.run(*command, status=None).strip()
+        becomes("a rejection before the peering", lambda: "could not get X509 bundle" in get(), True)
+        token = json.loads(peer_ctl("peer", "token", "home", "--json"))["PeeringToken"]
+        self.meshctl("peer", "join", "away", "--token-file", self.write("peering-token", token))
+        becomes("a call across trust domains", get, f"200 {self.spiffe_id('web')}")
+        self.meshctl("peer", "delete", "away", "--yes")
+        becomes("a rejection after the peering", lambda: "could not get X509 bundle" in get(), True)
+        return "each side verifies the other with a federated bundle, only while the clusters are peered"
+
     def updates_open_streams(self):
         last = self.follow("watch", "web", self.app, "watch")
         old_root = self.check_certificate_changes(last, wait_for_renewal=True)
@@ -159,6 +196,24 @@ class Spiffe(LibraryHost):
         becomes("the same certificate", lambda: last().get("serial"), serial)
         return "the client reconnects"
 
+    def survives_a_hot_restart(self):
+        last = self.follow("hot-restart", "web", self.app, "watch")
+        becomes("a certificate", lambda: "serial" in last(), True)
+        become_subreaper()
+        old = self.running[0].process
+        socket = "unix:" + self.path("run", "agent.sock")
+        output = self.run(self.ctl, "restart", "--json", "--address", socket)
+        pid = json.JSONDecoder().raw_decode(output, output.index("{"))[0]["Main"]["PID"]
+        self.running[0].process = Adopted(pid, old.stdout)
+        self.run(*self.inside("web", self.app, "jwt", "after-restart"))
+        same(old.wait(SECONDS_MAX), 0)
+        becomes("a new stream", lambda: "serial" in last(), True)
+        revoked = last()["serial"]
+        self.meshctl("certificates", "revoke", revoked)
+        becomes("a replacement", lambda: last().get("serial", revoked) != revoked, True)
+        return "the old process exits, and the client gets updates from the new one"
+
     def steps(self):
         return [self.identifies_units, self.calls_a_direct_port, self.traefik_calls_go_spiffe,
-                self.vault_accepts_a_token, self.updates_open_streams, self.survives_a_restart]
+                self.vault_accepts_a_token, self.federates_with_a_peer, self.updates_open_streams,
+                self.survives_a_restart, self.survives_a_hot_restart]
