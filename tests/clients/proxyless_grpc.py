@@ -53,7 +53,8 @@ class ProxylessGrpc(Family):
             return self.test.connect([find("node"), script], NODE_PATH=fetched("grpc-node", "node_modules"))
         if client == "grpcio-conda":
             return self.test.connect([fetched("grpc-conda", "bin", "python3"), "-B", PEER, "call"])
-        return self.test.connect(DEBIAN_CLIENT)
+        # While all its calls fail immediately, grpcio 1.51 polls too rarely to finish a TLS handshake.
+        return self.test.connect(DEBIAN_CLIENT, GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS="100")
 
     def run_step(self, name):
         try:
