@@ -8,7 +8,7 @@ from pathlib import Path
 
 from family import FETCHED, SECONDS_MAX, becomes, fetched, find, has, same, serve_page
 from harness import PYTHON, Daemon, Http, expect
-from library_host import ISSUER, TCP_PORT, LibraryHost
+from library_host import ISSUER, TCP_PORT, USER, LibraryHost
 from manager import Adopted, become_subreaper
 
 SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "spiffe")
@@ -51,12 +51,27 @@ class SpiffeGrpc(LibraryHost):
         same(len(self.http.json("/v1/spiffe/keys")["keys"]), 1)
         return "valid only for its audience"
 
+    def reload(self, services):
+        self.write("conf.d/services.yaml", {"services": services})
+        self.running[0].process.send_signal(signal.SIGHUP)
+
+    def follows_new_rules(self):
+        self.reload([{"name": "web", "process": {"user": str(USER)}, "library_mode": True}])
+        becomes("the user rule", lambda: self.call("plain", "FetchX509SVID").get("id"), self.spiffe_id("web"))
+        last = self.follow("rules", "plain", *self.client, f"unix://{self.socket}", "FetchX509SVID+")
+        becomes("a stream", lambda: last().get("id"), self.spiffe_id("web"))
+        self.reload(self.definitions())
+        becomes("the end of the stream", lambda: last().get("error"), "UNAVAILABLE")
+        same(self.call("plain", "FetchX509SVID").get("error"), "PERMISSION_DENIED")
+        return "the first unit rule ends a stream that only a user rule identified"
+
     def updates_streams_and_files(self):
         svid = Path(self.path("files", "web", "svid.pem"))
         first = svid.read_text()
         self.start("files", self.inside("web", self.ctl, "workload", "files", str(svid.parent), "--watch"))
         self.last = self.follow("watch", "web", *self.client, f"unix://{self.socket}", "FetchX509SVID+")
         self.check_certificate_changes(self.last)
+        same(len(self.http.json("/v1/spiffe/keys")["keys"]), 2)
         becomes("new files", lambda: (svid.read_text() != first,
                                       svid.with_name("bundle.pem").read_text().count("BEGIN")), (True, 2))
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(svid)
@@ -64,15 +79,13 @@ class SpiffeGrpc(LibraryHost):
         return "CA rotation and revocation"
 
     def ends_with_the_identity(self):
-        services = [{**each, "library_mode": False} for each in self.definitions()]
-        self.write("conf.d/services.yaml", {"services": services})
-        self.running[0].process.send_signal(signal.SIGHUP)
+        self.reload([{**each, "library_mode": False} for each in self.definitions()])
         becomes("the end of the stream", lambda: self.last().get("error"), "PERMISSION_DENIED")
         becomes("the key file", lambda: os.path.exists(self.path("files", "web", "svid.pem")), False)
         return "a reload without library_mode ends the stream and removes the key file"
 
     def steps(self):
-        return [self.identifies_units, self.rejects_bad_requests, self.issues_tokens,
+        return [self.identifies_units, self.rejects_bad_requests, self.issues_tokens, self.follows_new_rules,
                 self.updates_streams_and_files, self.ends_with_the_identity]
 
 
