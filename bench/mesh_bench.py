@@ -21,7 +21,7 @@ from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
 from neighbour import neighbour  # noqa: E402
 from new_connections import connect  # noqa: E402
-from proxyless_grpc import proxyless  # noqa: E402
+from grpc_latency import proxyless  # noqa: E402
 from peers import Etcd, HaproxyPair  # noqa: E402
 from request_cost import requests  # noqa: E402
 from servers import failover, servers, transfer  # noqa: E402

@@ -17,6 +17,8 @@ def proxyless(build: str) -> None:
         site = Proxyless(network, Programs(build))
         site.mesh()
         site.connect()
+        client = site.client
+        assert client is not None
         plain = f"{site.server.host.address}:{PLAIN_PORT}"
         site.server.host.start([PYTHON, "-B", PEER, "serve", f"backup={plain}"], "plain").read_ready_line()
         paths = {"Direct, without TLS": plain,
@@ -24,11 +26,11 @@ def proxyless(build: str) -> None:
                  "Through both proxies": f"{site.agent.dig('backup.mesh')[0]}:{INSTANCES['backup'][1]}"}
         rounds: dict[str, list[list[float]]] = {name: [] for name in paths}
         for target in paths.values():
-            site.client.reaches("backup", target=target, count=200)
+            client.reaches("backup", target=target, count=200)
         for _ in range(ROUNDS):
             for name, target in paths.items():
-                site.client.send(count=CALLS, target=target, time=True)
-                rounds[name].append(sorted(site.client.reply()))
+                client.send(count=CALLS, target=target, time=True)
+                rounds[name].append(sorted(client.reply()))
 
     def percentile(name: str, part: float) -> float:
         return statistics.median(times[int(part * CALLS)] for times in rounds[name])
