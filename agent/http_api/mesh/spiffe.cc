@@ -12,7 +12,7 @@ constexpr Duration kJwtKeysCacheTime = seconds(1);
 struct CachedJwtKeys {
   std::string roots;  // that the agent had when it sent the request
   MonoTime expires{};
-  Result<std::string> key_set = std::string();
+  Result<std::string> key_set{std::string()};
 };
 
 // Each API loop has its own thread.

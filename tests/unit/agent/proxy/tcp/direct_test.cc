@@ -62,7 +62,7 @@ TEST_CASE("a direct port relays TCP for mesh identities until policy or trust ch
   two.b.rules({}, IntentionAction::Deny);
   two.b.publish();
   EXPECT_EQ(two.b.closed("inbound", "NO_LONGER_ALLOWED"), 1);
-  stream = call(web);
+  stream = secure(two, at, web);  // null if the reset overtakes the end of the handshake
   REQUIRE(two.until([&] { return two.b.closed("inbound", "DENIED_BY_DEFAULT") == 1; }));
   two.b.allow_all();
   two.b.publish();
@@ -74,9 +74,19 @@ TEST_CASE("a direct port relays TCP for mesh identities until policy or trust ch
   EXPECT_EQ(two.b.closed("inbound", "PEER_NO_LONGER_TRUSTED"), 1);
   EXPECT(secure(two, at, nullptr) == nullptr);
   EXPECT(secure(two, at, TestAuthority("another cluster").service("web")) == nullptr);
-  EXPECT_EQ(secure(two, at, web, {"h2", "http/1.1"})->alpn(), "http/1.1");
-  EXPECT_EQ(secure(two, at, web, {"h2"})->alpn(), "h2");
   EXPECT(two.b.conserved());
+}
+
+TEST_CASE("the direct port of a TCP service prefers HTTP/1.1 in ALPN") {
+  TwoHosts two;
+  const net::Endpoint at = open_port(two);
+  const auto negotiated = [&](std::vector<std::string> offered) {
+    const auto stream = secure(two, at, two.a.ids.services.at("web"), std::move(offered));
+    REQUIRE(stream != nullptr);
+    return std::string(stream->alpn());
+  };
+  EXPECT_EQ(negotiated({"h2", "http/1.1"}), "http/1.1");
+  EXPECT_EQ(negotiated({"h2"}), "h2");
 }
 
 TEST_CASE("a TCP health check of a direct port is not a failure") {
