@@ -35,7 +35,7 @@ void Worker::add_direct_binds(std::map<net::Endpoint, Bind>& wanted) {
   std::vector<const ServiceBind*> direct;
   for (const ServiceBind& bind : *snapshot_->binds)
     if (!bind.instance.empty()) direct.push_back(&bind);
-  std::ranges::stable_partition(direct, [this](const ServiceBind* bind) {
+  std::stable_partition(direct.begin(), direct.end(), [this](const ServiceBind* bind) {
     const auto old = binds_.find(bind->at);
     return old != binds_.end() && old->second.what == *bind;
   });

@@ -180,7 +180,8 @@ void Helper::guard_all(std::vector<Outsider>& outsiders, agent::containers::Stat
   for (const Outsider& outsider : outsiders)
     if (outsider.exempt) exempt.insert(outsider.netns);
   // A namespace has one guard. Closing ports takes precedence, and has no exemptions.
-  std::ranges::stable_partition(outsiders, [](const Outsider& one) { return one.open_ports.has_value(); });
+  std::stable_partition(outsiders.begin(), outsiders.end(),
+                        [](const Outsider& one) { return one.open_ports.has_value(); });
   for (const Outsider& outsider : outsiders) {
     auto target = Namespace::open(outsider.netns);
     if (!target.ok() && outsider.open_ports) state.unguarded[outsider.name] = target.error().message;
