@@ -43,7 +43,7 @@ foreach subject : ['raft', 'members', 'locks', 'mesh', 'gossip']
   what = ['--what', subject]
   test('sim_' + subject, sim, args: what + ['--seeds', '5', '--stop-at-failure'], suite: 'sim', timeout: 300)
   test('sim_' + subject + '_is_deterministic', sim, args: what + ['--first', '1000', '--seeds', '2', '--twice'],
-    suite: 'sim', timeout: 300)
+    suite: ['sim', 'full'], timeout: 300)
   test('sim_' + subject + '_more_seeds', sim, args: what + ['--first', '6', '--seeds', '10', '--stop-at-failure'],
     suite: ['sim', 'full'], timeout: 300)
 endforeach
