@@ -1,5 +1,6 @@
 #include "agent/library/access.h"
 #include "agent/library/unix_peer.h"
+#include "base/clock.h"
 #include "base/text/base64.h"
 #include "model/identity/jwt_svid.h"
 #include "model/identity/workload_messages.h"
@@ -94,7 +95,7 @@ TEST_CASE("the published key set verifies a JWT-SVID, and no token of another ke
 }
 
 TEST_CASE("an exported chain and PKCS #8 key load again") {
-  const auto root = net::Signer::make_root({"test", "a.mesh", {WallTime(hours(1)), WallTime(hours(2))}});
+  const auto root = net::Signer::make_root({"test", "a.mesh", {wall_now(), wall_now() + hours(1)}});
   REQUIRE(root.ok());
   const auto identity = net::TlsIdentity::from_pem(root->certificate_pem, root->key_pem);
   REQUIRE(identity.ok());
