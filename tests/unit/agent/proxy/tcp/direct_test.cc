@@ -2,6 +2,7 @@
 #include <fcntl.h>
 
 #include "agent/proxy/handed_connection.h"
+#include "model/telemetry/traffic_history.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::direct_test {
