@@ -152,8 +152,10 @@ def direct_ports_and_library_mode(shop, page):
         "name": "ledger", "port": 7100, "direct_port": 21500, "library_mode": True,
         "process": {"user": "daemon"}}]}))
     agent.ctl("reload")
-    register_probe(shop, ID=f"_nomad-task-{allocation}-group-app-probe-80")
-    page.open("services/probe", "Allocation")
+    job = f"_nomad-task-{allocation}-group-app-job-80"
+    shop.api.put("/v1/agent/service/register",
+                 {"ID": job, "Name": "job", "Check": {"TTL": "1h", "Status": "passing"}})
+    page.open("services/job", "Allocation")
     page.click("2 checks")
     page.see(f"Nomad allocation {allocation}")
     page.click("Close")
@@ -167,7 +169,7 @@ def direct_ports_and_library_mode(shop, page):
         page.open(view, text)
         expect(not page.count(".table a[href*=sidecar-proxy]"), f"{view} lists the sidecar as a service")
     page.open("services/ledger-sidecar-proxy", "This is the sidecar of ledger")
-    shop.api.put(f"/v1/agent/service/deregister/_nomad-task-{allocation}-group-app-probe-80")
+    shop.api.put(f"/v1/agent/service/deregister/{job}")
     agent.remove_service_file("ledger")
     agent.ctl("reload")
 
