@@ -35,11 +35,19 @@ class ApiJobs {
   net::WorkQueue queue_;
 };
 
+// The leader's latest JWT-SVID keys. Their route needs no token, so its requests must not all reach the leader.
+struct CachedJwtKeys {
+  std::string roots;  // that the agent had when it sent the request
+  MonoTime expires{};
+  Result<std::string> key_set{std::string()};
+};
+
 struct MeshParts {
   explicit MeshParts(net::Loop& loop)
       : jobs(loop, bodies), kv(loop, bodies), listings(loop, bodies), services(loop, bodies), relays(loop) {}
 
   UiSessions sessions;
+  CachedJwtKeys jwt_keys;
   ByteQuota bodies{kLargeResponsesBytesMax};  // rendered off the loop and not yet sent
   ApiJobs jobs;
   KvRenderer kv;

@@ -8,19 +8,6 @@ namespace {
 
 constexpr Duration kJwtKeysCacheTime = seconds(1);
 
-// The leader's latest response. The route needs no token, so its requests must not all reach the leader.
-struct CachedJwtKeys {
-  std::string roots;  // that the agent had when it sent the request
-  MonoTime expires{};
-  Result<std::string> key_set{std::string()};
-};
-
-// Each API loop has its own thread.
-CachedJwtKeys& cached_jwt_keys() {
-  thread_local CachedJwtKeys cached;
-  return cached;
-}
-
 std::string roots_version(const model::Catalog& catalog) {
   std::string version = std::to_string(catalog.roots_index());
   for (const model::CaRoot* root : catalog.roots()) version += ' ' + root->id;
@@ -41,7 +28,7 @@ void reply_jwt_keys(Call& call, const Result<std::string>& key_set) {
 }  // namespace
 
 void handlers::spiffe_keys(std::unique_ptr<Call> call) {
-  CachedJwtKeys& cached = cached_jwt_keys();
+  CachedJwtKeys& cached = call->parts().mesh->jwt_keys;
   std::string roots = roots_version(call->view().catalog);
   const MonoTime now = call->parts().loop.now();
   if (cached.roots == roots && now < cached.expires) return reply_jwt_keys(*call, cached.key_set);
@@ -54,7 +41,7 @@ void handlers::spiffe_keys(std::unique_ptr<Call> call) {
     const Result<std::string> key_set = jwt_key_set_of(reply);
     // Other errors may come from this client's own deadline.
     if (key_set.ok() || key_set.error().code == Code::Precondition)
-      cached_jwt_keys() = {version, done->parts().loop.now() + kJwtKeysCacheTime, key_set};
+      done->parts().mesh->jwt_keys = {version, done->parts().loop.now() + kJwtKeysCacheTime, key_set};
     reply_jwt_keys(*done, key_set);
   };
   request_from_servers(std::move(call), model::kJwtKeysPath, {}, kReadTime, std::move(respond));
