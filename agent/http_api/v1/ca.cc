@@ -1,4 +1,6 @@
 // Handlers of the certificate authority: /v1/mesh/ca, and the configuration of Consul's built-in provider.
+#include <fmt/ranges.h>
+
 #include <algorithm>
 
 #include "agent/http_api/call.h"
@@ -7,6 +9,7 @@
 #include "base/schema/message_tree.h"
 #include "base/text/time_text.h"
 #include "model/identity/ca_config.h"
+#include "model/policy/rollout.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::agent {
@@ -128,6 +131,23 @@ Status check_ca_update(const Call& call, const model::CaConfigPutCommand& comman
                model::kCaConfigLevel);
 }
 
+// The root goes first, so that a rejected certificate leaves the settings as they are.
+void adopt_and_store_ca(std::unique_ptr<Call> call, const Bytes& adoption, const CaUpdate& update) {
+  ask_servers<model::CaResponse>(std::move(call), model::kCaPath, adoption, kWriteTime,
+                                 [update](std::unique_ptr<Call> done, model::CaResponse adopted) {
+                                   store_ca_config(std::move(done), update, std::move(adopted));
+                                 });
+}
+
+Error leaf_ttl_needs_upgrade(std::vector<std::string> hosts) {
+  constexpr std::size_t kHostsNamedMax = 10;
+  hosts.resize(std::min(hosts.size(), kHostsNamedMax));
+  return error(Code::Unsupported,
+               "hosts that run an older release cannot enforce LeafCertTTL: {}; upgrade every host that "
+               "'meshctl rollout' lists, or omit LeafCertTTL",
+               fmt::join(hosts, ", "));
+}
+
 void ask(std::unique_ptr<Call> call, model::CaRequest request) {
   request.token = call->caller().token;
   ask_servers<model::CaResponse>(std::move(call), model::kCaPath, encode(request), kWriteTime);
@@ -187,15 +207,19 @@ void handlers::connect_ca_configuration_put(std::unique_ptr<Call> call) {
   if (settings->certificate.empty() || is_active_ca(call->view().catalog, settings->certificate))
     return store_ca_config(std::move(call), update, std::nullopt);
 
-  // The root goes first, so that a rejected certificate leaves the settings as they are.
-  const Bytes request = encode(model::CaRequest{.op = model::CaOp::Adopt,
-                                                .token = call->caller().token,
-                                                .certificate = std::move(settings->certificate),
-                                                .key = std::move(settings->key)});
-  ask_servers<model::CaResponse>(std::move(call), model::kCaPath, request, kWriteTime,
-                                 [update](std::unique_ptr<Call> done, model::CaResponse adopted) {
-                                   store_ca_config(std::move(done), update, std::move(adopted));
-                                 });
+  const Bytes adoption = encode(model::CaRequest{.op = model::CaOp::Adopt,
+                                                 .token = call->caller().token,
+                                                 .certificate = std::move(settings->certificate),
+                                                 .key = std::move(settings->key)});
+  if (!settings->leaf_ttl || !call->view().catalog.settings().ca_config.empty())
+    return adopt_and_store_ca(std::move(call), adoption, update);
+
+  // The servers reject a first LeafCertTTL while a host is outdated, but by then the root would have changed.
+  const auto proceed = [adoption, update](std::unique_ptr<Call> done, model::Rollout rollout) {
+    if (!rollout.outdated.empty()) return done->fail(leaf_ttl_needs_upgrade(std::move(rollout.outdated)));
+    adopt_and_store_ca(std::move(done), adoption, update);
+  };
+  ask_servers<model::Rollout>(std::move(call), model::kRolloutPath, {}, kReadTime, proceed);
 }
 
 }  // namespace mesh::agent
