@@ -13,6 +13,7 @@
 #include "model/names.h"
 #include "model/identity/token.h"
 #include "model/service/consul_proxy.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent {
 
@@ -41,6 +42,14 @@ void drop_legacy_sidecar_targets(const AgentOptions& options, LocalState& local)
   local = local.with_services(changed, local.revision());
 }
 
+// The ID alone proves nothing, because any client can choose one that has the same alias. An allocation's checks
+// use its host ports.
+std::optional<net::IpAddress> container_alias_of(const LocalState& local, const model::CheckDefinition& check) {
+  const LocalService* service = local.services().find(check.service_id);
+  if (service == nullptr || !service->container || !service->in_namespace) return std::nullopt;
+  return net::namespace_alias(service->instance.id);
+}
+
 }  // namespace
 
 Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOptions& options, OnView on_view)
@@ -56,7 +65,8 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
                .on_expired = [this](const model::CheckDefinition& check) { check_expired(check); },
                .scripts = options.scripts,
                .script_socket = options.script_socket,
-               .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); }}),
+               .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); },
+               .namespace_of = [this](const model::CheckDefinition& check) { return container_alias_of(local_, check); }}),
       external_(loop, servers_, rng.fork(), options.node),
       rollout_(loop, servers_),
       metrics_(options.metrics),

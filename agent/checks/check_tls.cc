@@ -1,6 +1,7 @@
 #include "agent/checks/check_tls.h"
 
 #include "agent/proxy_config/client_tls.h"
+#include "net/socket/namespace_sockets.h"
 #include "net/tls/system_roots.h"
 
 namespace mesh::agent {
@@ -28,6 +29,8 @@ Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& ch
 
 Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOptions options) {
   if (!where.ok()) return where.error();
+  if (const auto ip = net::IpAddress::parse(where->host); ip.ok() && net::is_namespace_alias(*ip) && options.own_namespace != *ip)
+    return error(Code::Denied, "{} is reserved for another instance's network namespace; use the application's address", where->host);
   if (options.tls == nullptr) return net::DialTarget{*where, options.deadline};
   MESH_TRY(tls, options.tls->options(options.check, where->host, options.client_certificate));
   tls.alpn = std::move(options.alpn);

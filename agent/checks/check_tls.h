@@ -35,8 +35,10 @@ struct DialOptions {
   CheckTls* tls = nullptr;              // null: without; else it outlives the dial
   std::vector<std::string> alpn{};
   bool client_certificate = false;
+  std::optional<net::IpAddress> own_namespace{};  // as in RunParts
 };
 
+// Denied if `where` is the alias of another network namespace. Host names never resolve to an alias.
 [[nodiscard]] Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOptions options);
 
 }  // namespace mesh::agent

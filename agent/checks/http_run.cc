@@ -40,6 +40,7 @@ HttpRun::HttpRun(const RunParts& parts, OnDone on_done)
       definition_(with_user_as_header(parts.check)),
       deadline_(parts.deadline),
       client_certificate_(parts.client_certificate),
+      own_namespace_(parts.own_namespace),
       on_done_(std::move(on_done)),
       method_(definition_.method.empty() ? "GET" : definition_.method),
       body_(definition_.body) {
@@ -51,7 +52,7 @@ void HttpRun::visit(Result<net::HttpUrl> url) {
   if (redirects_ == 0) own_ = url_;
   output_.clear();
   head_.reset();
-  dial_ = std::make_unique<net::Dial>(loop_, dial_target(url.ok() ? Result<net::HostPort>(net::HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr, {}, client_certificate_ && at_own_host()}),
+  dial_ = std::make_unique<net::Dial>(loop_, dial_target(url.ok() ? Result<net::HostPort>(net::HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr, {}, client_certificate_ && at_own_host(), own_namespace_}),
                                  [this](Result<std::unique_ptr<net::ByteStream>> connected) { send(std::move(connected)); });
 }
 

@@ -45,6 +45,7 @@ class HttpRun final : public CheckRun {
   const model::CheckDefinition definition_;
   const MonoTime deadline_;
   const bool client_certificate_;
+  const std::optional<net::IpAddress> own_namespace_;
   OnDone on_done_;
   std::string method_;
   std::string body_;    // to be sent

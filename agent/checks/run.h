@@ -4,10 +4,12 @@
 // model/service/check.h.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "base/function.h"
 #include "model/service/check.h"
+#include "net/address.h"
 
 namespace mesh::net {
 class Http1Client;
@@ -31,6 +33,7 @@ struct RunParts {
   const model::CheckDefinition& check;
   MonoTime deadline;  // REQUIRES a real time
   bool client_certificate = false;  // whether the check may present check_tls.certificate
+  std::optional<net::IpAddress> own_namespace{};  // the only namespace alias that the check may connect to
 };
 
 // Agent loop. A run reports once, by its deadline, never from inside its constructor. Destroying it cancels; it may not be

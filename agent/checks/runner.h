@@ -67,6 +67,8 @@ class CheckRunner {
     std::string script_socket{};  // of who runs them (delegated_run.h); empty: this process
     // Whether the instance of a check that flaps may be kept out. Null: yes.
     std::function<bool(const model::CheckDefinition&)> may_hold = nullptr;
+    // The alias of the network namespace that a check may enter, if any. Null: none.
+    std::function<std::optional<net::IpAddress>(const model::CheckDefinition&)> namespace_of = nullptr;
   };
 
   CheckRunner(net::Loop& loop, Rng rng, Options options);

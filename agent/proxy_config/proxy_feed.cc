@@ -13,6 +13,7 @@
 #include "model/routing/http_match.h"
 #include "model/service/selectors.h"
 #include "net/host/own_address.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent {
 
@@ -95,6 +96,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   // Without local_service_address, an application that listens only on its registered address works too.
   if (row.address.empty() && !service.instance.address.empty())
     std::ranges::copy(addresses_of(service.instance.address, input.names.get()), std::back_inserter(ips));
+  if (!service.in_namespace) std::erase_if(ips, net::is_namespace_alias);  // it would belong to another instance
   if (ips.empty()) return instance;
   if (service.direct) instance.exposed = exposed_paths_of(*service.direct, ips.front());
   const model::Protocol by_default = model::default_protocol(input.catalog, row.name);

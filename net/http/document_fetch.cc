@@ -6,12 +6,15 @@
 #include "base/ascii.h"
 #include "net/http/redirect.h"
 #include "net/loop/loop.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::net {
 namespace {
 
 Result<DialTarget> document_server(HandshakePool& pool, const DocumentFetchOptions& options) {
   const HttpUrl& url = options.url;
+  if (const auto ip = IpAddress::parse(url.host); ip.ok() && is_namespace_alias(*ip))
+    return error(Code::Denied, "{} is reserved for network namespaces", url.host);
   if (url.tls && options.roots == nullptr)
     return error(Code::Unauthenticated, "no CA certificates to verify {} with; install ca-certificates", url.host);
   return DialTarget{{url.host, url.port}, options.deadline, url.tls ? &pool : nullptr,

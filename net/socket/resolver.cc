@@ -12,6 +12,7 @@
 #include "base/monitor.h"
 #include "base/os/resources.h"
 #include "net/loop/loop.h"
+#include "net/socket/namespace_sockets.h"
 #include "net/socket/sockets.h"
 #include "net/loop/timer.h"
 #include "net/loop/worker_pool.h"
@@ -44,7 +45,8 @@ Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status,
   std::vector<IpAddress> addresses;
   for (; list != nullptr && addresses.size() < kAddressesMax; list = list->ai_next) {
     const Endpoint endpoint = from_socket_name(list->ai_addr, list->ai_addrlen);
-    if (!endpoint.is_unix()) addresses.push_back(endpoint.address().ip);
+    // A DNS record must not lead into a network namespace.
+    if (!endpoint.is_unix() && !is_namespace_alias(endpoint.address().ip)) addresses.push_back(endpoint.address().ip);
   }
   if (addresses.empty()) return error(Code::NotFound, "the host name {} has no address", host);
   return addresses;

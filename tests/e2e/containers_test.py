@@ -6,6 +6,7 @@ The agent is unprivileged, and meshd-netns has only the capabilities of its unit
 """
 
 import contextlib
+import ipaddress
 import json
 import os
 import re
@@ -40,6 +41,16 @@ connection = socket.create_server(("127.0.0.1", 7001)).accept()[0]
 connection.recv(1)
 open(sys.argv[1], "w").close()
 signal.pause()
+"""
+
+REDIRECT = """
+import http.server, sys
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(302)
+        self.send_header("Location", sys.argv[1])
+        self.end_headers()
+http.server.HTTPServer(("127.0.0.1", 7002), Handler).serve_forever()
 """
 
 OUTSIDE_NAME, OUTSIDE_ADDRESS = "api.example.test", "192.0.2.7"
@@ -263,9 +274,9 @@ class Base:
 class Namespaces(Base):
     def steps(self):
         return [self.declare, self.attach, *self.traffic_steps(), self.loopback_burst, self.dns_over_tcp,
-                self.identity_stays_inside, self.agent_cannot_use_upstreams, self.invalid_declarations,
-                self.unattached_container, self.reload_rate, self.queue_shutdown, self.removal,
-                self.boot_before_engine]
+                self.identity_stays_inside, self.agent_cannot_use_upstreams, self.loopback_stays_private,
+                self.invalid_declarations, self.unattached_container, self.reload_rate, self.queue_shutdown,
+                self.removal, self.boot_before_engine]
 
     def helper_command(self):
         return [*super().helper_command(), "--state-dir", self.agent.host.path("netns")]
@@ -331,15 +342,48 @@ class Namespaces(Base):
         out = self.agent.host.run([PYTHON, "-c", probe, self.agent.host.path("run", "netns.sock")], user=4242)
         expect(out[1].strip() == "0", "the helper serves another user")
 
+    def check(self, name):
+        return self.agent.http.json("/v1/agent/checks")[name]
+
+    def alias_of_web(self):
+        return re.search(r"\[100:[0-9a-f:]+\]", self.check("service:web")["Output"])[0]
+
     def agent_cannot_use_upstreams(self):
-        """A check or service that points at web's upstream listener must not reach db as web."""
-        def check(name):
-            return self.agent.http.json("/v1/agent/checks")[name]
-        alias = re.search(r"\[100:[0-9a-f:]+\]", check("service:web")["Output"])[0]
-        self.configure(services=[*self.services, {
-            "name": "job", "check": {"http": f"http://{alias}:5432/", "interval": "1s", "timeout": "1s"}}])
-        eventually("the check has run", lambda: alias in check("service:job")["Output"])
-        expect(check("service:job")["Status"] == "critical", check("service:job"))
+        """Even web's own check must not reach db through web's upstream listener."""
+        alias = self.alias_of_web()
+        self.agent.http.put("/v1/agent/check/register", {
+            "Name": "own", "ServiceID": "web", "HTTP": f"http://{alias}:5432/", "Interval": "1s",
+            "Timeout": "1s"})
+        eventually("the check has run", lambda: alias in self.check("own")["Output"])
+        own = self.check("own")
+        expect(own["Status"] == "critical" and "reserved" not in own["Output"], own)
+        self.agent.http.put("/v1/agent/check/deregister/own")
+
+    def loopback_stays_private(self):
+        """Other instances and their checks cannot use web's alias."""
+        api, alias = self.agent.http, self.alias_of_web()
+        target, reserved = f"{alias}:8080", "reserved for another instance"
+        name = f"{ipaddress.ip_address(alias[1:-1]).packed.hex()}.addr.mesh"
+        self.agent.host.start([PYTHON, "-c", REDIRECT, f"http://{target}/"], "redirect")
+        checks = {"http": ({"HTTP": f"http://user@{target}/"}, reserved),
+                  "tcp": ({"TCP": target}, reserved),
+                  "grpc": ({"GRPC": target}, reserved),
+                  "h2ping": ({"H2PING": target}, reserved),
+                  "container": ({"TCP": target, "ServiceID": "private"}, reserved),
+                  "redirect": ({"HTTP": "http://127.0.0.1:7002/"}, reserved),
+                  "name": ({"TCP": f"{name}:8080"}, "has no address")}
+        for check, (fields, _) in checks.items():
+            api.put("/v1/agent/check/register", {"Name": check, "Interval": "1s", **fields})
+        for check, (_, reason) in checks.items():
+            eventually(f"the check {check} is denied", lambda: reason in self.check(check)["Output"])
+            api.put(f"/v1/agent/check/deregister/{check}")
+        for service, address in (("job1", alias[1:-1]), ("job2", "")):
+            api.put("/v1/agent/service/register", {"Name": service, "Address": address, "Port": 8080})
+        caller = self.server.host.inside([])
+        eventually("the host's port is reachable", lambda: fetch(caller, "job2.mesh:8080"))
+        expect(not fetch(caller, "job1.mesh:8080"), "another service leads to web's loopback")
+        for service in ("job1", "job2"):
+            api.put(f"/v1/agent/service/deregister/{service}")
 
     def invalid_declarations(self):
         forbidden = self.create("forbidden")
