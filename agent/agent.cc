@@ -94,8 +94,10 @@ Status Agent::start(const std::vector<model::ServiceDefinition>& services, const
     local_ = std::move(reassigned.state);
     drop_legacy_sidecar_targets(options_, local_);
   }
-  for (const auto& [id, service] : local_.services())
+  for (const auto& [id, service] : local_.services()) {
     if (service.direct) listener_grace_end_ = loop_.now() + kListenerReportGrace;
+    if (service.draining) drain_deadlines_[id] = loop_.now() + kAllocationDrainMax;
+  }
   if (listener_grace_end_ != MonoTime{}) listener_timer_.start_at(listener_grace_end_);
   started_ = true;
   leave_out_forbidden();
@@ -346,7 +348,8 @@ bool Agent::end_drains() {
   std::erase_if(drain_deadlines_, [this](const auto& entry) {
     const LocalService* service = local_.services().find(entry.first);
     if (service == nullptr || !service->draining) return true;  // registered again
-    if (loop_.now() < entry.second && sidecar_health_.problem(*service, false).empty()) return false;
+    const bool runs = service->direct && sidecar_health_.problem(*service, loop_.now() < listener_grace_end_).empty();
+    if (runs && loop_.now() < entry.second) return false;
     (void)local_.remove_service(entry.first);
     return true;
   });

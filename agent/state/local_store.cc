@@ -1,5 +1,6 @@
 #include "agent/state/local_store.h"
 
+#include "agent/checks/sidecar_health.h"
 #include "agent/state/record_file.h"
 #include "agent/state/reserved_file.h"
 #include "base/clock.h"
@@ -41,6 +42,27 @@ model::ServiceDefinition definition_of(const model::ServiceInstance& instance) {
   return definition;
 }
 
+RecordFileWriter store_writer(const LocalState& local, WallTime saved_at) {
+  RecordFileWriter writer(kStoreKind);
+  LocalStoreHeader header;
+  header.node_id = local.node().id;
+  header.saved_at = saved_at;
+  writer.add(encode(header));
+  return writer;
+}
+
+LocalRecord service_record(const LocalService& service, bool with_sidecar) {
+  LocalRecord record;
+  record.service = service.instance;
+  if (service.sidecar && with_sidecar) record.sidecar = *service.sidecar;
+  record.sidecar_use = static_cast<std::uint32_t>(service.sidecar_use);
+  record.in_allocation = service.in_allocation();
+  record.registered_at = service.registered_at;
+  record.sidecar_target = service.sidecar_target;
+  record.ignored_fields = service.ignored_fields;
+  return record;
+}
+
 // A TTL promises something for its time only; what the agent runs itself is found out anew within an interval.
 bool is_young(const model::CheckDefinition& check, Duration age) {
   return age >= Duration{} && age < (check.ttl != Duration{} ? check.ttl : kStoredStatusAgeMax);
@@ -58,6 +80,8 @@ class Restorer {
       if (record.check && record.from_api) add_check(*record.check);
       if (record.check && is_young(*record.check, age_)) set_status(record);
     }
+    for (const LocalRecord& record : stored_.draining)
+      if (record.service && record.sidecar && record.in_allocation && local_.sidecars_enabled()) resume_drain(record);
     return std::move(refused_);
   }
 
@@ -85,6 +109,16 @@ class Restorer {
     note("service", record.sidecar->id, local_.set_sidecar(record.service->id, *record.sidecar, use));
   }
 
+  // If the service is still registered, only its sidecar was draining.
+  void resume_drain(const LocalRecord& record) {
+    const LocalService* registered = local_.services().find(record.service->id);
+    const bool only_sidecar = registered != nullptr;
+    if (only_sidecar && (registered->sidecar || !registered->in_allocation())) return;
+    add_service(*record.service, record);
+    add_sidecar(record);
+    (void)(only_sidecar ? local_.remove_service(record.sidecar->id) : local_.drain_service(record.service->id));
+  }
+
   // A check that is another one now, or gone, starts anew.
   void set_status(const LocalRecord& record) {
     const LocalCheck* check = local_.checks().find(record.check->check_id);
@@ -109,7 +143,7 @@ class Restorer {
 class LocalStore::Files {
  public:
   explicit Files(const std::string& directory)
-      : directory_(directory), path_(directory + "/local"), reserve_(directory, "reserve", ReservedFile::Kind::Durable) {}
+      : directory_(directory), path_(directory + "/local"), draining_path_(directory + "/draining"), reserve_(directory, "reserve", ReservedFile::Kind::Durable) {}
 
   [[nodiscard]] const std::string& path() const { return path_; }
 
@@ -130,7 +164,17 @@ class LocalStore::Files {
     return bytes;
   }
 
+  std::vector<LocalRecord> read_draining(const model::NodeId& node_id) {
+    const auto bytes = read_file(draining_path_, ByteCount{kLocalStoreBytesMax});
+    has_draining_ = bytes.ok();
+    if (!bytes.ok()) return {};
+    auto stored = parse_local_store(*bytes, node_id);
+    if (!stored.ok() || wall_now() - stored->saved_at > kAllocationDrainMax) return {};
+    return std::move(stored->records);
+  }
+
   Written write(const LocalState& local) {
+    write_draining(local);  // first, so that a crash leaves a service in at least one of the files
     const Bytes bytes = encode_local_store(local, wall_now());
     if (bytes.size() > kLocalStoreBytesMax)
       return {error(Code::Overloaded, "this node's services take {} MiB; the storage limit is {}", bytes.size() >> 20,
@@ -150,6 +194,20 @@ class LocalStore::Files {
   }
 
  private:
+  // A separate file, because an older release would register these services again. A failure only ends their drain
+  // at the next restart.
+  void write_draining(const LocalState& local) {
+    RecordFileWriter writer = store_writer(local, wall_now());
+    bool any = false;
+    for (const auto& [id, service] : local.services()) {
+      if (!service.sidecar_draining) continue;
+      writer.add(encode(service_record(service, true)));
+      any = true;
+    }
+    if (any && write_file_atomic(draining_path_, writer.finish(), {.mode = kStoreFileMode}).ok()) has_draining_ = true;
+    else if (has_draining_) has_draining_ = !remove_tree(draining_path_).ok();
+  }
+
   bool write_reserve(const Bytes& file) {
     RecordFileWriter slot(kStoreReserveKind);
     slot.add(encode(LocalStoreReserve{++generation_, hash_, file}));
@@ -160,6 +218,8 @@ class LocalStore::Files {
 
   std::string directory_;
   std::string path_;
+  std::string draining_path_;
+  bool has_draining_ = false;  // that file may exist
   ReservedFile reserve_;
   std::uint64_t hash_ = 0;  // of the regular file
   std::uint64_t generation_ = 0;
@@ -167,22 +227,10 @@ class LocalStore::Files {
 };
 
 Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
-  RecordFileWriter writer(kStoreKind);
-  LocalStoreHeader header;
-  header.node_id = local.node().id;
-  header.saved_at = saved_at;
-  writer.add(encode(header));
+  RecordFileWriter writer = store_writer(local, saved_at);
   for (const auto& [id, service] : local.services()) {
     if (service.source != Source::Api || service.draining) continue;
-    LocalRecord record;
-    record.service = service.instance;
-    if (service.sidecar && !service.sidecar_draining) record.sidecar = *service.sidecar;
-    record.sidecar_use = static_cast<std::uint32_t>(service.sidecar_use);
-    record.in_allocation = service.in_allocation();
-    record.registered_at = service.registered_at;
-    record.sidecar_target = service.sidecar_target;
-    record.ignored_fields = service.ignored_fields;
-    writer.add(encode(record));
+    writer.add(encode(service_record(service, !service.sidecar_draining)));
   }
   for (const auto& [id, check] : local.checks()) {
     LocalRecord record;
@@ -235,6 +283,7 @@ std::optional<StoredLocal> LocalStore::load(const model::NodeId& node_id) {
   const auto bytes = files_->read();
   if (!bytes.ok() && bytes.error().code == Code::NotFound) return std::nullopt;
   auto stored = bytes.ok() ? parse_local_store(*bytes, node_id) : Result<StoredLocal>(bytes.error());
+  if (stored.ok()) stored->draining = files_->read_draining(node_id);
   if (stored.ok()) return std::move(stored).value();
   LOG_WARN("cannot restore the services from the previous run; register them again", {"file", files_->path()},
            {"why", stored.error()});

@@ -1,6 +1,6 @@
 // The local state on disk: services and checks that were registered through the API, and what all checks last found, so
 // that a restart of the agent loses no registration and takes no healthy service out of DNS.
-// docs/internals/formats/catalog-cache.md ("services/local").
+// docs/internals/formats/catalog-cache.md ("services/local", "services/draining").
 //
 // encode, parse and restore are pure (any thread). LocalStore belongs to the agent loop; bytes are made and written on
 // the disk thread from a copy of the state, one write at a time: changes that come meanwhile share the next one.
@@ -65,6 +65,7 @@ struct LocalStoreReserve {
 struct StoredLocal {
   WallTime saved_at{};
   std::vector<LocalRecord> records;
+  std::vector<LocalRecord> draining{};  // deregistered services and sidecars of allocations
 };
 
 [[nodiscard]] Bytes encode_local_store(const LocalState& local, WallTime saved_at);

@@ -13,6 +13,7 @@ import uuid
 from pathlib import Path
 
 from harness import expect, run, wait_until
+from manager import Adopted, become_subreaper
 from mesh import MeshHost, run_steps
 from unit_privileges import as_unit
 
@@ -70,7 +71,7 @@ class Sidecars:
 
     def steps(self):
         return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
-                self.no_namespace, self.transparent, self.helper_restart, self.cleanup]
+                self.no_namespace, self.transparent, self.helper_restart, self.drain, self.cleanup]
 
     def start(self):
         os.mkdir(self.site)
@@ -202,6 +203,29 @@ class Sidecars:
         eventually("shop calls web", lambda: fetch(self.shop.inside, "web.virtual.consul"))
         expect(not fetch(self.local, f"{self.shop.address}:8080"), "the port opened after the restart")
 
+    def restart_gracefully(self):
+        previous = self.mesh.daemon.process
+        pid = json.loads(self.mesh.ctl("restart", "--json", timeout=120))["Main"]["PID"]
+        self.mesh.daemon.process = Adopted(pid, previous.stdout)
+        expect(previous.wait(60) == 0, "the replaced process failed")
+
+    def restart_after_crash(self):
+        self.mesh.kill()
+        self.mesh.start_daemon("server")
+
+    def drain(self):
+        """Nomad deregisters the sidecar and then the service, and stops the tasks after shutdown_delay."""
+        api = self.group.service_id("api")
+        self.registered.remove(api)
+        for instance, restarts in ((f"{api}-sidecar-proxy", [self.restart_after_crash]),
+                                   (api, [self.restart_gracefully, self.restart_after_crash])):
+            self.mesh.http.put(f"/v1/agent/service/deregister/{instance}")
+            for restart in restarts:
+                restart()
+                eventually("api calls db", lambda: fetch(self.group.inside, "127.0.0.1:5433") == "hello")
+                expect(instance not in self.mesh.http.json("/v1/agent/services"), f"{instance} is listed")
+        eventually("api is not in the catalog", lambda: not self.mesh.http.json("/v1/catalog/service/api"))
+
     def cleanup(self):
         for service_id in self.registered:
             self.mesh.http.put(f"/v1/agent/service/deregister/{service_id}")
@@ -211,10 +235,13 @@ class Sidecars:
         eventually("the namespaces are freed", lambda: "alloc" not in self.host.run(["ip", "link"])[1])
         eventually("the records are removed", lambda: not os.listdir(self.host.path("netns", "nomad")))
         eventually("only db remains", lambda: list(self.mesh.http.json("/v1/agent/services")) == ["db"])
+        stored = self.host.path("data", "services", "draining")
+        eventually("the drains end", lambda: not os.path.exists(stored))
         expect(self.helper.stop(signal.SIGTERM) == 0, self.helper.log_tail())
 
 
 if __name__ == "__main__":
+    become_subreaper()
     try:
         run_steps("sidecar", 1, Sidecars)
     finally:
