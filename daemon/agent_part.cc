@@ -7,6 +7,7 @@
 
 #include "agent/doctor/absent_services.h"
 #include "agent/doctor/cluster.h"
+#include "agent/doctor/findings.h"
 #include "agent/library/access.h"
 #include "agent/proxy/explain.h"
 #include "agent/xds/explain.h"
@@ -20,6 +21,20 @@
 namespace mesh::daemon {
 
 namespace {
+
+// Whether the service may use library mode, and the state of its clients.
+agent::doctor::Findings library_findings(const AgentServices& services, const std::string& service) {
+  agent::DoctorFacts all;
+  services.add_facts(all);
+  agent::DoctorFacts own;
+  for (const model::Finding& finding : all.library_mode)
+    if (model::same_name(finding.where, service)) own.library_mode.push_back(finding);
+  for (const agent::XdsFact& fact : all.xds)
+    if (model::same_name(fact.service, service)) own.xds.push_back(fact);
+  agent::doctor::Findings findings = agent::findings_of(own);
+  for (model::Finding& finding : findings) finding.check = "library";  // in explain, "xds" is about the destination
+  return findings;
+}
 
 // As many in a line as it takes: there may be more than a place may log in a second.
 void warn_of(const model::Config& config) {
@@ -360,7 +375,8 @@ void AgentPart::add_host_causes(const model::ExplainQuestion& question, agent::d
   const auto& allowed = options_.agent.services_allowed;
   for (const model::ServiceDefinition& service : options_.config.services)
     if (!allowed.empty() && !model::service_allowed(allowed, service.name)) facts.forbidden.push_back(model::fold_name(service.name));
-  agent::explain_library_mode(view->local, options_.config.library_mode.enabled.value_or(false), question.source, steps);
+  const agent::doctor::Findings library = library_findings(*services_, question.source);
+  steps.insert(steps.begin(), library.begin(), library.end());
   agent::doctor::explain_absent_services(facts, question, steps);
   if (containers_ != nullptr) containers_->explain(question, steps);
 }

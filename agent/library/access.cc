@@ -68,10 +68,4 @@ std::vector<model::Finding> library_mode_findings(const LocalState& local, bool 
   return findings;
 }
 
-void explain_library_mode(const LocalState& local, bool enabled, std::string_view source,
-                          std::vector<model::Finding>& steps) {
-  for (model::Finding& finding : library_mode_findings(local, enabled))
-    if (model::same_name(finding.where, source)) steps.insert(steps.begin(), std::move(finding));
-}
-
 }  // namespace mesh::agent

@@ -32,8 +32,5 @@ struct LibraryCaller {
 
 // One finding for each service that asks for library mode. `enabled` is the host's setting.
 [[nodiscard]] std::vector<model::Finding> library_mode_findings(const LocalState& local, bool enabled);
-// Appends the finding about `source`, if it has one.
-void explain_library_mode(const LocalState& local, bool enabled, std::string_view source,
-                          std::vector<model::Finding>& steps);
 
 }  // namespace mesh::agent

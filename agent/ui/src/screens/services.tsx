@@ -217,12 +217,10 @@ function ServiceOverhead({ name }: { name: string }) {
   );
 }
 
-/** Library mode is not in the catalog, so this shows what `doctor` reports on one of the service's nodes. */
+/** Library mode is not in the catalog, so this shows what `explain` reports on one of the service's nodes. */
 function LibraryMode({ name, node }: { name: string; node: string }) {
-  const result = useNodeQuery<Diagnosis>("mesh/doctor", node, 30);
-  const findings = result.data?.Findings.filter(
-    (each) => ["library", "xds"].includes(each.Check) && sameName(each.Where, name),
-  );
+  const result = useNodeQuery<Diagnosis>("mesh/explain", node, 30, { source: name, destination: name });
+  const findings = result.data?.Findings.filter((each) => each.Check === "library");
   return (
     <Card title="Workload API and xDS" note={node}>
       <Loaded result={result}>
@@ -274,7 +272,7 @@ export function ServiceScreen({ name }: { name: string }) {
     routing: isGateway ? meshctl("config list") : meshctl("routes show", [name]),
     intentions: meshctl("intentions list"),
     overhead: meshctl("tax", [], { service: name }),
-    library: meshctl("doctor", [], { node }),
+    library: meshctl("explain", [name, name], { node }),
     history: meshctl("history", [], { service: name }),
   };
   return (
