@@ -1,5 +1,6 @@
 // `meshctl nomad setup`, and the table entries of the commands that it installs.
 #include <fmt/ranges.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,6 +23,7 @@ namespace mesh::cli {
 namespace {
 
 constexpr Duration kSetupTimeout = seconds(25);  // as for `meshctl reload`
+constexpr const char* kNetnsUnit = "meshd-netns.service";
 
 struct SetupCheck {
   std::string name;
@@ -108,7 +110,14 @@ bool changes_files_of(const SetupPlan& plan, ClientFile::Reader reader) {
 Status run_systemctl(const std::vector<std::string>& words) {
   MESH_TRY(output, run_program("/usr/bin/systemctl", words));
   if (output.exit_status == 0) return {};
-  return error(Code::Internal, "systemctl {} failed: {}", fmt::join(words, " "), output.err);
+  return error(Code::Internal, "systemctl {} failed: {}; fix this and repeat the command",
+               fmt::join(words, " "), output.err);
+}
+
+// "enabled-runtime" also exits with 0, but does not survive a reboot.
+bool netns_unit_is_enabled() {
+  const auto output = run_program("/usr/bin/systemctl", {"is-enabled", kNetnsUnit});
+  return output.ok() && output->out == "enabled\n";
 }
 
 std::string agent_problem(Invocation& run) {
@@ -120,9 +129,15 @@ std::string agent_problem(Invocation& run) {
   return "sidecars are not enabled; run 'meshctl restart' after the setup";
 }
 
+bool netns_helper_serves(const NomadLayout& layout) {
+  return net::PacketSocket::connect(layout.run_dir + "/nomad.sock").ok();
+}
+
 std::string netns_helper_problem(const NomadLayout& layout) {
-  if (net::PacketSocket::connect(layout.run_dir + "/nomad.sock").ok()) return {};
-  return "it does not serve Nomad; run 'systemctl restart meshd-netns' after the setup";
+  if (!netns_helper_serves(layout))
+    return "it does not serve Nomad; run 'systemctl restart meshd-netns' after the setup";
+  if (layout.unit_dir.empty() || netns_unit_is_enabled()) return {};
+  return "it will not start at boot; run 'systemctl enable meshd-netns'";
 }
 
 std::string cni_plugins_problem(const NomadLayout& layout) {
@@ -154,6 +169,8 @@ std::string nomad_process_problem(const NomadLayout& layout) {
     const auto words = process_strings(process->path() / "cmdline");
     if (words.size() < 2 || fs::path(words[0]).filename() != "nomad" || words[1] != "agent") continue;
     running = true;
+    struct stat owner{};
+    if (stat(process->path().c_str(), &owner) != 0 || owner.st_uid != 0) continue;
     for (const std::string& variable : process_strings(process->path() / "environ")) {
       if (variable.starts_with("PATH=") &&
           find_in_path(variable.substr(5), "consul") == layout.install_dir + "/bin/consul")
@@ -190,13 +207,13 @@ Result<bool> reload_for_sidecars(Invocation& run) {
   return false;
 }
 
-Status confirm_setup(const Invocation& run, const SetupPlan& plan, bool units) {
+Status confirm_setup(const Invocation& run, const SetupPlan& plan, bool units, bool reloads_agent) {
   const bool undo = run.has("undo");
   std::string text;
   for (const std::string& change : planned_changes(plan))
     text += fmt::format("{} {}\n", undo ? "remove" : "write", change);
   if (units && !undo) text += "enable and start meshd-netns.service\n";
-  if (changes_files_of(plan, ClientFile::Reader::Agent)) text += "reload the agent\n";
+  if (reloads_agent) text += "reload the agent\n";
   if (undo) text += "Connect jobs on this host will lose their connections. Drain the node first.\n";
   return confirm(run, text + "Continue?");
 }
@@ -206,8 +223,19 @@ Result<SetupOutcome> apply_setup(Invocation& run, const NomadLayout& layout) {
   const bool units = !layout.unit_dir.empty() && !run.has("no-start");
   MESH_TRY(plan, plan_setup(layout, undo));
   SetupOutcome outcome{.changed = planned_changes(plan)};
-  if (outcome.changed.empty() && (undo || !units || netns_helper_problem(layout).empty())) return outcome;
-  MESH_TRY_STATUS(confirm_setup(run, plan, units));
+  // An earlier run may have failed after it wrote the files, so the daemons' state counts too.
+  const bool changes_agent = changes_files_of(plan, ClientFile::Reader::Agent);
+  const bool agent_is_outdated = changes_agent || (!undo && !agent_problem(run).empty());
+  const bool nomad_is_outdated =
+      changes_files_of(plan, ClientFile::Reader::Nomad) || (!undo && !nomad_process_problem(layout).empty());
+  if (agent_is_outdated) outcome.restart.emplace_back("meshd");
+  if (nomad_is_outdated) outcome.restart.emplace_back("nomad");
+  if (outcome.changed.empty() && (undo || !units || netns_helper_problem(layout).empty())) {
+    // Otherwise Nomad could restart without the drop-in.
+    if (units && nomad_is_outdated) MESH_TRY_STATUS(run_systemctl({"daemon-reload"}));
+    return outcome;
+  }
+  MESH_TRY_STATUS(confirm_setup(run, plan, units, changes_agent));
 
   if (plan.image)
     MESH_TRY_STATUS(undo ? remove_sidecar_image(layout.docker_socket)
@@ -216,19 +244,18 @@ Result<SetupOutcome> apply_setup(Invocation& run, const NomadLayout& layout) {
     MESH_TRY_STATUS(undo ? remove_tree(file.path) : install_client_file(file));
   if (undo) {
     for (const char* folder : {"/bin", "/cni", ""}) (void)rmdir((layout.install_dir + folder).c_str());
+    if (!layout.unit_dir.empty()) (void)rmdir(layout.unit_dir.c_str());
   }
   if (units) MESH_TRY_STATUS(run_systemctl({"daemon-reload"}));
   if (units && !undo) {
-    MESH_TRY_STATUS(run_systemctl({"enable", "meshd-netns.service"}));
+    MESH_TRY_STATUS(run_systemctl({"enable", kNetnsUnit}));
     // A running helper has the old configuration. Its restart interrupts no traffic.
-    if (!netns_helper_problem(layout).empty())
-      MESH_TRY_STATUS(run_systemctl({"restart", "meshd-netns.service"}));
+    if (!netns_helper_serves(layout)) MESH_TRY_STATUS(run_systemctl({"restart", kNetnsUnit}));
   }
-  if (changes_files_of(plan, ClientFile::Reader::Agent)) {
+  if (changes_agent) {
     MESH_TRY(reloaded, reload_for_sidecars(run));
-    if (!reloaded) outcome.restart.emplace_back("meshd");
+    if (reloaded) std::erase(outcome.restart, "meshd");
   }
-  if (changes_files_of(plan, ClientFile::Reader::Nomad)) outcome.restart.emplace_back("nomad");
   return outcome;
 }
 

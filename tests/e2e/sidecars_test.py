@@ -19,6 +19,23 @@ from unit_privileges import as_unit
 
 ALLOCATIONS = []  # their namespaces are removed after a failure too
 
+# Logs the commands that change something. The files next to it hold its state.
+SYSTEMCTL = """#!/bin/sh
+cd {folder}
+[ "$1" = is-enabled ] && exec cat enabled
+echo "$*" >>calls
+[ "$1" = enable ] && echo enabled >enabled
+[ "$1" != restart ] || [ ! -e broken ]
+"""
+# Runs a command in a mount namespace that appears to have systemd. $0 is the folder of SYSTEMCTL.
+WITH_SYSTEMD = """set -e
+mount -t tmpfs none /run
+mkdir -p /run/systemd/system
+mount --bind "$0/units" /etc/systemd/system
+mount --bind "$0/systemctl" /usr/bin/systemctl
+exec "$@"
+"""
+
 
 def eventually(what, probe):
     return wait_until(what, probe, 60, 0.1)
@@ -71,7 +88,8 @@ class Sidecars:
 
     def steps(self):
         return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
-                self.no_namespace, self.transparent, self.helper_restart, self.drain, self.cleanup]
+                self.no_namespace, self.transparent, self.helper_restart, self.drain, self.cleanup,
+                self.setup_with_systemd]
 
     def start(self):
         os.mkdir(self.site)
@@ -238,6 +256,41 @@ class Sidecars:
         stored = self.host.path("data", "services", "draining")
         eventually("the drains end", lambda: not os.path.exists(stored))
         expect(self.helper.stop(signal.SIGTERM) == 0, self.helper.log_tail())
+
+    def nomad_setup(self, *flags):
+        """Returns the report, or else the error message, and the systemctl commands."""
+        folder = Path(self.host.path("setup"))
+        (folder / "calls").write_text("")
+        _, out, message = self.host.run(
+            ["unshare", "--mount", "sh", "-c", WITH_SYSTEMD, str(folder), self.mesh.programs.meshctl, "nomad",
+             "setup", "--json", *flags, "--address", self.mesh.socket, *self.mesh.place,
+             "--nomad-config", f"{folder}/nomad.d", "--install-dir", f"{folder}/lib",
+             "--docker-socket", f"{folder}/no-docker.sock"], 60, False)
+        return json.loads(out) if '"Checks"' in out else out + message, (folder / "calls").read_text()
+
+    def setup_with_systemd(self):
+        """systemctl is simulated. `scripts/nspawn --part nomad` uses the real one."""
+        folder = Path(self.host.path("setup"))
+        for name in ("units", "nomad.d"):
+            (folder / name).mkdir(parents=True)
+        (folder / "systemctl").write_text(SYSTEMCTL.format(folder=folder))
+        (folder / "systemctl").chmod(0o755)
+        (folder / "broken").touch()
+        message, _ = self.nomad_setup("--yes")
+        expect("systemctl restart meshd-netns.service failed" in message, message)
+        (folder / "broken").unlink()
+        enables = "daemon-reload\nenable meshd-netns.service\n"
+        report, calls = self.nomad_setup("--yes")
+        expect(calls == enables + "restart meshd-netns.service\n", calls)
+        expect((report["Changed"], report["RestartRequired"]) == ([], ["nomad"]), report)
+        self.start_helper()
+        (folder / "enabled").write_text("disabled\n")
+        eventually("--check reports the unit", lambda: "start at boot" in str(self.nomad_setup("--check")[0]))
+        expect(self.nomad_setup("--yes")[1] == enables, "the running helper is not just enabled")
+        expect(self.nomad_setup()[1] == "daemon-reload\n", "a repeated setup changes a unit")
+        report, calls = self.nomad_setup("--undo", "--yes")
+        expect(len(report["Changed"]) == 5 and calls == "daemon-reload\n", (report, calls))
+        expect(not os.listdir(folder / "units"), "the drop-in's directory remains")
 
 
 if __name__ == "__main__":
