@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <list>
+
 #include "base/hash.h"
 #include "model/policy/authorize.h"
 #include "server/problems/causes.h"
@@ -22,6 +24,7 @@ using ProblemsByKey = std::map<std::string, model::Problem>;
 
 // The symptoms at one deepest hop, and those that they explain.
 struct SymptomGroup {
+  std::string key;  // groups with the same key are diagnosed together, but clear separately
   Symptom merged;
   std::vector<std::string> sources;
   std::vector<model::AffectedCaller> callers;  // nearest first
@@ -82,6 +85,24 @@ void add_affected_caller(SymptomGroup& group, const Symptom& symptom) {
     group.services.push_back(symptom.source);
 }
 
+std::pair<bool, double> symptom_group_rank(const SymptomGroup& group) {
+  return {group.merged.critical, bad_calls(group.merged.kind, group.merged.recent)};
+}
+
+void merge_symptom_group(SymptomGroup& into, const SymptomGroup& other) {
+  merge_symptom(into.merged, other.merged);
+  into.sources.insert(into.sources.end(), other.sources.begin(), other.sources.end());
+  into.callers.insert(into.callers.end(), other.callers.begin(), other.callers.end());
+  into.services.insert(into.services.end(), other.services.begin(), other.services.end());
+  into.latest = std::max(into.latest, other.latest);
+  into.critical = into.critical || other.critical;
+}
+
+// Empty unless the symptom is a shielded or avoided instance.
+std::string outage_instance(const Symptom& symptom) {
+  return symptom.instance_outage ? common_factor(symptom, model::TrafficDimension::Instance).value : "";
+}
+
 // Most bad calls first.
 std::vector<SymptomGroup> group_symptoms(const std::vector<Symptom>& symptoms) {
   const std::vector<TracedSymptom> traced = trace_symptoms(symptoms);
@@ -94,7 +115,8 @@ std::vector<SymptomGroup> group_symptoms(const std::vector<Symptom>& symptoms) {
                       (!symptom.critical || symptom.latest - symptom.since < kRestartEcho);
     if (symptom.confirmed && !echo && !root.ended) by_hops.emplace(traced[i].hops, i);
   }
-  std::map<std::string, SymptomGroup> groups;
+  // A restart explains only the symptoms that look like it and concern its instance.
+  std::map<std::tuple<std::string, bool, std::string>, SymptomGroup> groups;
   std::map<std::size_t, SymptomGroup*> group_of_root;
   for (const auto& [hops, i] : by_hops) {
     SymptomGroup*& group = group_of_root[traced[i].root];
@@ -102,8 +124,10 @@ std::vector<SymptomGroup> group_symptoms(const std::vector<Symptom>& symptoms) {
       const Symptom& root = symptoms[traced[i].root];
       const std::string reason = main_reason(root);
       const bool per_caller = is_denial_reason(reason) || reason == "UPSTREAM_LIMIT";
-      group = &groups[fmt::format("{} {} {} {}", root.destination, static_cast<int>(root.kind), reason,
-                                  per_caller ? root.source : "")];
+      const std::string key = fmt::format("{} {} {} {}", root.destination, static_cast<int>(root.kind),
+                                          reason, per_caller ? root.source : "");
+      group = &groups[{key, root.restart_like, outage_instance(root)}];
+      group->key = key;
       if (group->callers.empty())
         group->merged = root;
       else
@@ -116,9 +140,7 @@ std::vector<SymptomGroup> group_symptoms(const std::vector<Symptom>& symptoms) {
   std::vector<SymptomGroup> sorted;
   sorted.reserve(groups.size());
   for (auto& [key, group] : groups) sorted.push_back(std::move(group));
-  std::ranges::stable_sort(sorted, std::greater{}, [](const SymptomGroup& group) {
-    return std::pair(group.merged.critical, bad_calls(group.merged.kind, group.merged.recent));
-  });
+  std::ranges::stable_sort(sorted, std::greater{}, symptom_group_rank);
   return sorted;
 }
 
@@ -242,12 +264,34 @@ struct ProblemFinder::State {
     if (symptom.restart_like && checks.recovery_after(symptom.destination, symptom.latest) != nullptr &&
         symptom.latest - symptom.since < kRestartEcho)
       return true;
-    if (!symptom.instance_outage || model::is_peer_key(symptom.destination)) return false;
-    const auto [node, id] = split_instance(common_factor(symptom, model::TrafficDimension::Instance).value);
+    if (model::is_peer_key(symptom.destination)) return false;
+    const auto [node, id] = split_instance(outage_instance(symptom));
     if (id.empty()) return false;
     // A failing check is reported on its own schedule.
     return checks.outage_of(symptom.destination, node) != nullptr ||
            catalog.instance(catalog.node_id_of(node), id) == nullptr;
+  }
+
+  // The groups that have not cleared, one per key. Groups that had to be merged are stored in `merged`.
+  [[nodiscard]] std::vector<const SymptomGroup*> open_groups(const ProblemInput& input,
+                                                             std::list<SymptomGroup>& merged) const {
+    std::map<std::string_view, std::vector<const SymptomGroup*>> by_key;
+    for (const SymptomGroup& group : groups) {
+      if (!is_settled(group.merged, input.catalog) && !is_repaired(group, input))
+        by_key[group.key].push_back(&group);
+    }
+    std::vector<const SymptomGroup*> open;
+    for (auto& [key, parts] : by_key) {
+      if (parts.size() > 1) {
+        SymptomGroup& all = merged.emplace_back(*parts[0]);
+        for (std::size_t i = 1; i < parts.size(); ++i) merge_symptom_group(all, *parts[i]);
+        parts[0] = &all;
+      }
+      open.push_back(parts[0]);
+    }
+    std::ranges::stable_sort(open, std::greater{},
+                             [](const SymptomGroup* group) { return symptom_group_rank(*group); });
+    return open;
   }
 
   // Calls that still fail well after an outage has ended have a new cause, which the outage must not
@@ -342,9 +386,10 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   ProblemsByKey problems;
   std::vector<SilentHost> silent;
   std::vector<std::pair<const Symptom*, model::Problem>> diagnosed;
-  for (const SymptomGroup& group : state.groups) {
+  std::list<SymptomGroup> merged;
+  for (const SymptomGroup* open : state.open_groups(input, merged)) {
+    const SymptomGroup& group = *open;
     const Symptom& symptom = group.merged;
-    if (state.is_settled(symptom, input.catalog) || state.is_repaired(group, input)) continue;
     model::Problem problem =
         diagnose_symptom(state.since_last_outage(symptom),
                          {input, state.checks, state.working, group.sources,
