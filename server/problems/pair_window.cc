@@ -458,6 +458,11 @@ std::vector<Symptom> PairWindow::symptoms() const {
     out.since = outage->since;
     out.latest = outage->latest;
     if (retries || errors_.latest != outage->latest) out.recent = last_outage_;
+    // Attempts that time out make their calls slow, so those calls are not a separate symptom.
+    CallTally slow = slow_.last;
+    slow.add(slow_.previous);
+    if (slow_.active && slow.slow >= 2 * (slow.errors + slow.retried))
+      found.push_back(describe(slow_, SymptomKind::Slow));
   } else if (slow_.active && !errors_.critical) {
     found.push_back(describe(slow_, SymptomKind::Slow));
   } else if (errors_.active) {

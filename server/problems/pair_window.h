@@ -19,7 +19,8 @@ class PairWindow {
   // Call it at the end of every recorded step. Returns false once the pair can be forgotten.
   [[nodiscard]] bool end_step(WallTime start);
 
-  // One confirmed symptom, or up to two unconfirmed ones. The names are left empty.
+  // One confirmed symptom, an instance's outage and slowness, or up to two unconfirmed symptoms.
+  // The names are left empty.
   [[nodiscard]] std::vector<Symptom> symptoms() const;
   // Whether a steady flow of completed calls has nearly stopped.
   [[nodiscard]] bool stalled() const;
