@@ -49,7 +49,7 @@ std::string check_subject(const model::Check& check, std::string_view node) {
 
 void CheckWatch::update(const model::Catalog& catalog, WallTime now) {
   const std::pair indexes{catalog.checks_index(), catalog.instances_index()};
-  bool changed = indexes != indexes_;
+  bool changed = indexes != indexes_ || (truncated_ && failing_.size() < kFailingChecksMax);
   indexes_ = indexes;
   if (changed) scan(catalog, now);
   const auto ended = [&](const auto& entry) {
@@ -98,6 +98,7 @@ void CheckWatch::note_recovery(const Failing& failing, const model::Catalog& cat
 }
 
 void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
+  truncated_ = false;
   for (auto& [key, failing] : failing_) {
     const model::Check* check = catalog.check(key.first, key.second);
     if (failing.recovered || (check != nullptr && check->status != model::CheckStatus::Passing)) continue;
@@ -108,8 +109,11 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
     for (const model::Check* check : catalog.checks_in(status)) {
       const model::Node* node = catalog.node(check->node_id.text());
       const std::pair key{check->node_id.text(), check->check_id};
-      if (node == nullptr || (failing_.size() >= kFailingChecksMax && !failing_.contains(key))) continue;
-      if (repeats_other_failure(catalog, *check)) continue;
+      if (node == nullptr || repeats_other_failure(catalog, *check)) continue;
+      if (failing_.size() >= kFailingChecksMax && !failing_.contains(key)) {
+        truncated_ = true;
+        continue;
+      }
       const auto [at, added] = failing_.try_emplace(key);
       Failing& failing = at->second;
       if (added) failing.since = now;

@@ -28,6 +28,8 @@ class CheckWatch {
   void update(const model::Catalog& catalog, WallTime now);
 
   [[nodiscard]] const std::vector<CheckProblem>& problems() const { return problems_; }
+  // Whether more checks fail than are tracked.
+  [[nodiscard]] bool truncated() const { return truncated_; }
   // The problem that takes the service's instances out of load balancing; only those on `node`, unless it is
   // empty.
   [[nodiscard]] const CheckProblem* outage_of(std::string_view service, std::string_view node) const;
@@ -60,6 +62,7 @@ class CheckWatch {
   std::map<CheckKey, std::vector<WallTime>> falls_;               // when each check recently turned critical
   std::map<std::string, CheckRecovery, std::less<>> recoveries_;  // by service
   std::vector<CheckProblem> problems_;
+  bool truncated_ = false;
 };
 
 }  // namespace mesh::server

@@ -75,6 +75,8 @@ HostReportTable::Contents HostReportTable::read(const State& state, WallTime now
     if (!host.enabled) return;
     if (contents.findings.size() + host.findings.size() <= kProblemFindingsMax)
       contents.findings.insert(contents.findings.end(), host.findings.begin(), host.findings.end());
+    else
+      contents.truncated = true;
     if (host.restarted && now - host.started < kProblemEventPeriod &&
         contents.restarts.size() < kProblemEventsMax)
       contents.restarts.push_back(agent_restart_event(state.catalog(), member, host.started));

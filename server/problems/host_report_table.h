@@ -18,6 +18,7 @@ class HostReportTable {
     std::vector<HostFinding> findings;
     std::vector<model::ProblemEvent> restarts;
     std::vector<std::string> unreported_nodes;  // sorted
+    bool truncated = false;                     // findings beyond kProblemFindingsMax are missing
   };
 
   void add(const model::Member& member, model::HostReport report, WallTime now);

@@ -428,6 +428,8 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   return rank_problems(problems);
 }
 
-bool ProblemFinder::truncated() const { return state_->step_truncated || state_->list_truncated; }
+bool ProblemFinder::truncated() const {
+  return state_->step_truncated || state_->list_truncated || state_->checks.truncated();
+}
 
 }  // namespace mesh::server

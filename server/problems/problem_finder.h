@@ -36,7 +36,7 @@ class ProblemFinder {
   void add_step(model::TrafficStepPtr step);
   // Worst first. Call it after each step and at least every few seconds: it times the failing checks.
   [[nodiscard]] std::vector<model::Problem> evaluate(const ProblemInput& input);
-  // Whether a limit on pairs or problems may have kept problems out of the last evaluation.
+  // Whether a limit on pairs, checks or problems may have kept problems out of the last evaluation.
   [[nodiscard]] bool truncated() const;
 
  private:

@@ -42,7 +42,8 @@ std::string ProblemService::Evaluation::stale_reason(WallTime elected, WallTime 
   if (now - traffic_until > kProblemTrafficAgeMax) return "the leader has no recent traffic data";
   if (after_gap) return "the traffic history has just resumed after a gap";
   if (truncated) return "the traffic history has reached its limit of service pairs";
-  return at_limit ? "the leader has reached its limit of problems or tracked service pairs" : "";
+  return at_limit ? "the leader has reached its limit of problems, findings, failing checks or service pairs"
+                  : "";
 }
 
 struct ProblemService::Evaluator {
@@ -76,10 +77,13 @@ struct ProblemService::Evaluator {
     const bool active = !problems.empty() || !input.hosts.findings.empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Critical).empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Warning).empty();
-    return {std::move(problems), std::move(input.hosts.unreported_nodes),
-            traffic_until,       after_gap,
-            truncated,           active,
-            finder.truncated()};
+    return {std::move(problems),
+            std::move(input.hosts.unreported_nodes),
+            traffic_until,
+            after_gap,
+            truncated,
+            active,
+            finder.truncated() || input.hosts.truncated};
   }
 
   ProblemFinder finder;

@@ -34,7 +34,7 @@ class ProblemService final : public Service {
     bool after_gap = false;  // that step cannot confirm a new problem by itself
     bool truncated = false;  // that step lacks pairs
     bool active = false;     // the result may change with time alone
-    bool at_limit = false;   // the finder dropped pairs or problems
+    bool at_limit = false;   // pairs, checks, findings or problems were dropped
 
     // Empty unless problems may be missing.
     [[nodiscard]] std::string stale_reason(WallTime elected, WallTime now) const;
