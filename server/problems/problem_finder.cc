@@ -5,6 +5,7 @@
 #include <list>
 
 #include "base/hash.h"
+#include "model/names.h"
 #include "model/policy/authorize.h"
 #include "server/problems/causes.h"
 #include "server/problems/pair_window.h"
@@ -159,17 +160,24 @@ bool is_reportable(const HostFinding& found, const ProblemsByKey& problems, Wall
          });
 }
 
-// Empty if the finding concerns the whole host.
+// Empty if the finding concerns the whole host. A host can only implicate the services that it runs.
 std::string service_of_finding(const HostFinding& found, const model::Catalog& catalog) {
   const std::string& where = found.finding.where;
-  if (found.finding.check == "services") {
-    const model::ServiceInstance* instance = catalog.instance(catalog.node_id_of(found.node), where);
+  const std::string node_id(catalog.node_id_of(found.node));
+  const auto service_of = [&](std::string_view id) {
+    const model::ServiceInstance* instance = catalog.instance(node_id, id);
     return instance != nullptr ? instance->name : "";
-  }
-  // For example, "tcp 0.0.0.0:443 (ingress of edge)".
+  };
+  if (found.finding.check == "services") return service_of(where);
+  // For example, "tcp 0.0.0.0:443 (ingress of edge)". A direct port has an instance's ID instead of a name.
   const std::size_t of = where.rfind(" of ");
   if (found.finding.check != "ports" || of == std::string::npos || !where.ends_with(')')) return "";
-  return where.substr(of + 4, where.size() - of - 5);
+  const std::string owner = where.substr(of + 4, where.size() - of - 5);
+  if (std::string_view(where).substr(0, of).ends_with("(direct_port")) return service_of(owner);
+  for (const model::ServiceInstance* instance : catalog.instances_on(node_id)) {
+    if (model::same_name(instance->name, owner)) return instance->name;
+  }
+  return "";
 }
 
 void file_findings(ProblemsByKey& problems, const ProblemInput& input) {
