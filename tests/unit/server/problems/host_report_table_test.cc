@@ -19,16 +19,20 @@ struct Cluster : Applier {
     put.token.id = "token";
     put.token.secret_hash = "hash";
     put.token.services = {"*"};
-    put.token.uses_left = 1;
+    put.token.uses_left = 100;
     put.token.expires_at = kNow;
     REQUIRE_EQ(run(put).code, 0);
+    join(id, "a", agent_level);
+  }
+
+  void join(const model::NodeId& node, const std::string& name, std::uint32_t agent_level) {
     model::AdmitCommand admit{.token_id = "token", .secret_hash = "hash", .command_level = agent_level};
-    admit.member.node_id = id;
-    admit.member.name = "a";
-    admit.leaf = {.serial = "f1", .node_id = id, .not_after = kNow};
+    admit.member.node_id = node;
+    admit.member.name = name;
+    admit.leaf = {.serial = "f1" + name, .node_id = node, .not_after = kNow};
     REQUIRE_EQ(run(admit).code, 0);
-    model::RegisterCommand web = registration("a", "web");
-    web.node.id = id;
+    model::RegisterCommand web = registration(name, "web");
+    web.node.id = node;
     REQUIRE_EQ(run(web).code, 0);
   }
 
@@ -73,6 +77,23 @@ TEST_CASE("a traffic step is not covered if a host connected after it or restart
   cluster.report(kNow + seconds(15), seconds(1));
   EXPECT(!covers(10));
   EXPECT(covers(20));
+}
+
+TEST_CASE("findings beyond the limit mark the contents as truncated") {
+  Cluster cluster(model::kCommandLevel);
+  model::HostReport report{.enabled = true, .uptime = hours(1)};
+  report.findings.resize(model::kHostFindingsMax);
+  for (model::ReportedFinding& reported : report.findings)
+    reported.finding.level = model::FindingLevel::Error;
+  for (std::size_t i = 0; i <= kProblemFindingsMax / model::kHostFindingsMax; ++i) {
+    REQUIRE(!cluster.hosts.read(cluster.state(), kNow).truncated);
+    const model::NodeId node(fmt::format("00000002-0000-4000-8000-{:012}", i));
+    cluster.join(node, fmt::format("b{:03}", i), model::kCommandLevel);
+    cluster.hosts.add(*cluster.state().member(node.text()), report, kNow);
+  }
+  const HostReportTable::Contents contents = cluster.hosts.read(cluster.state(), kNow);
+  EXPECT_EQ(contents.findings.size(), kProblemFindingsMax);
+  EXPECT(contents.truncated);
 }
 
 }  // namespace mesh::server::host_report_table_test

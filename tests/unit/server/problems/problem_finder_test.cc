@@ -1,6 +1,7 @@
 #include "server/problems/problem_finder.h"
 
 #include "model/catalog/health_summary.h"
+#include "server/problems/check_watch.h"
 #include "server/problems/problem_text.h"
 #include "server/problems/standalone_problems.h"
 #include "tests/unit/server/problems/simulated_mesh.h"
@@ -676,6 +677,96 @@ TEST_CASE("problems: the finder reports that it has reached a limit") {
   mesh.findings.clear();
   mesh.step();
   EXPECT_FALSE(mesh.finder.truncated());
+}
+
+TEST_CASE("problems: a restart that one caller sees does not hide another caller's failures") {
+  Mesh mesh;
+  std::string failing_for_jobs = "c";
+  const Fault refused = [&failing_for_jobs](Call& call) {
+    if (call.source != "edge" && call.source != "jobs") return;
+    call.destination = "mail";
+    call.host = "a";
+    if (call.source == "edge") call.retried_host = "b";
+    if (call.source == "jobs" && call.number < 2) call.retried_host = failing_for_jobs;
+  };
+  SUBCASE("another instance fails") {
+    mesh.step(refused);
+    mesh.set_check("b", "mail", CheckStatus::Critical);
+    REQUIRE_EQ(mesh.step(refused).size(), 1U);
+    EXPECT(names(mesh.problems[0], "mail-c"));
+    REQUIRE_EQ(mesh.problems[0].callers.size(), 1U);
+    EXPECT_EQ(mesh.problems[0].callers[0].name, "jobs");
+  }
+  SUBCASE("both callers see the restart") {
+    failing_for_jobs = "b";
+    mesh.step(refused);
+    mesh.set_check("b", "mail", CheckStatus::Critical);
+    EXPECT(mesh.step(refused).empty());
+  }
+  SUBCASE("without a restart, the callers are diagnosed together") {
+    mesh.step(refused);
+    REQUIRE_EQ(mesh.step(refused).size(), 1U);
+    const model::Problem& problem = mesh.problems[0];
+    EXPECT_EQ(problem.callers.size(), 2U);
+    EXPECT_EQ(problem.evidence.at(0), "Of 60 recent calls from edge and jobs to mail, 32 had to be retried.");
+  }
+}
+
+TEST_CASE("problems: an instance's outage hides only the slowness that it causes") {
+  Mesh mesh;
+  bool all_slow = true;
+  const Fault outage = [&all_slow](Call& call) {
+    if (call.destination != "mail") return;
+    if (call.host == "b") call.retried_host = std::exchange(call.host, "a");
+    if (all_slow || !call.retried_host.empty()) call.took = 0.8;
+  };
+  SUBCASE("the other instances are slow") {
+    mesh.step(outage);
+    mesh.set_check("b", "mail", CheckStatus::Critical);
+    REQUIRE_EQ(mesh.step(outage).size(), 1U);
+    EXPECT_EQ(mesh.problems[0].title, "Calls to mail are slow");
+  }
+  SUBCASE("only the retried calls are slow") {
+    all_slow = false;
+    for (int i = 0; i < 4; ++i) mesh.step(outage);
+    REQUIRE_EQ(mesh.problems.size(), 1U);
+    EXPECT(names(mesh.problems[0], "mail-b"));
+    EXPECT_EQ(mesh.problems[0].evidence.size(), 1U);
+  }
+}
+
+TEST_CASE("problems: a failing check beyond the limit is reported as missing until there is room") {
+  Mesh mesh;
+  CheckWatch checks;
+  for (int i = 0; i < 4096; ++i) mesh.set_check("a", std::to_string(i), CheckStatus::Warning);
+  checks.update(mesh.catalog, mesh.now);
+  EXPECT_FALSE(checks.truncated());
+  mesh.set_check("b", "db", CheckStatus::Warning);
+  checks.update(mesh.catalog, mesh.now);
+  EXPECT(checks.truncated());
+  mesh.set_check("a", "0", CheckStatus::Passing);
+  checks.update(mesh.catalog, mesh.now);
+  checks.update(mesh.catalog, mesh.now + seconds(2));
+  EXPECT_FALSE(checks.truncated());
+  EXPECT(checks.outage_of("db", "b") != nullptr);
+}
+
+TEST_CASE("problems: a finding about a port implicates only a service that runs on its host") {
+  Mesh mesh;
+  const auto implicated = [&mesh](const std::string& host, std::string_view key) {
+    mesh.findings.clear();
+    mesh.find(host, "ports");
+    mesh.findings[0].finding.where = fmt::format("tcp 0.0.0.0:443 ({})", key);
+    REQUIRE_EQ(mesh.wait(seconds(1)).size(), 1U);
+    EXPECT_EQ(mesh.problems[0].services.empty(), mesh.problems[0].service.empty());
+    return mesh.problems[0].service;
+  };
+  EXPECT_EQ(implicated("a", "ingress of edge"), "edge");
+  EXPECT_EQ(implicated("a", "upstream of web"), "web");
+  EXPECT_EQ(implicated("a", "direct_port of db-a"), "db");
+  EXPECT_EQ(implicated("a", "direct_port of db-b"), "");
+  EXPECT_EQ(implicated("a", "ingress of billing"), "");
+  EXPECT_EQ(implicated("d", "ingress of edge"), "");
 }
 
 }  // namespace mesh::server::problem_finder_test
