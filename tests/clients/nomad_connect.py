@@ -18,7 +18,8 @@ from mesh import end
 from nomad_site import SETUP_DIR, Site, block, docker_task, job, service, upstream
 
 SIDECAR_IMAGE = "meshd.invalid/sidecar:1"
-TRAEFIK_TAGS = 'tags = ["traefik.enable=true", "traefik.http.routers.api.rule=PathPrefix(`/`)"]'
+TRAEFIK_TAGS = "tags = " + json.dumps(["traefik.enable=true", "traefik.consulcatalog.connect=true",
+                                       "traefik.http.routers.api.rule=PathPrefix(`/`)"])
 READ_CATALOG = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }\n'
 
 
@@ -150,8 +151,8 @@ class NomadConnect(Family):
         self.b.http.put("/v1/agent/service/register", {"Name": "traefik"})
         token = self.site.token("traefik", READ_CATALOG + 'agent_prefix "" { policy = "read" }\n'
                                 'service "traefik" { policy = "write" }')
-        options = ["connectAware=true", "connectByDefault=true", "exposedByDefault=false",
-                   "refreshInterval=1s", f"endpoint.token={token}"]
+        options = ["connectAware=true", "exposedByDefault=false", "refreshInterval=1s",
+                   f"endpoint.token={token}"]
         self.running.append(self.b.spawn(self.b.host.inside(
             [find("traefik"), "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false",
              "--entrypoints.web.address=:8000", *(f"--providers.consulcatalog.{each}" for each in options)]),

@@ -6,11 +6,12 @@
 
 import http.client
 import json
+import re
 import socket
 import ssl
 from pathlib import Path
 
-from harness import expect, wait_until
+from harness import expect, run, wait_until
 from manager import Adopted, become_subreaper
 from mesh import ECHO, MeshHost, run_steps
 
@@ -34,6 +35,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", 8080), Handler).serve_forever()
 """
 OCCUPY = f"import signal, socket; held = socket.create_server(('', {API_PORT})); signal.pause()"
+# Of a server that enables no optional feature. A trailing number is omitted.
+THREADS = {"meshd-server", "api", "proxy", "mesh-tls", "rpc-tls", "cpu", "blocking", "log", "raft",
+           "raft-log", "raft-tables", "rocksdb:low", "rocksdb:high"}
+LISTENERS = {"agent.sock", "main.sock", "8300", "8301", "8303", "8500", "8600"}
 
 
 def echoes(connection):
@@ -49,8 +54,8 @@ class Test:
         self.hosts = self.client, self.agent = [MeshHost(host, programs) for host in network.hosts]
 
     def steps(self):
-        return [self.mesh, self.port_conflict, self.tcp, self.requests, self.restart, self.denial,
-                self.reload]
+        return [self.mesh, self.off_by_default, self.port_conflict, self.tcp, self.requests, self.restart,
+                self.denial, self.reload]
 
     def context(self, with_certificate=True):
         context = ssl.create_default_context(cafile=self.client.host.path("data", "roots.pem"))
@@ -101,6 +106,20 @@ class Test:
         self.client.ctl("intentions", "allow", "web", "api", "--path", "/public/")
         self.client.host.enter()
         return "web may call db, and api under /public/"
+
+    def off_by_default(self):
+        """The client's host has no direct port, sidecars or library mode, even if a job requests them."""
+        host, pid = self.client.host, self.client.daemon.pid
+        self.client.http.put("/v1/agent/service/register",
+                             {"Name": "job", "Port": 81, "Connect": {"SidecarService": {"Port": 21003}}})
+        threads = {re.sub(r"-\d+$", "", name) for name in run(["ps", "-Lo", "comm=", str(pid)])[1].split()}
+        expect(threads <= THREADS, f"additional threads: {threads - THREADS}")
+        rows = [line.split() for line in host.run(["ss", "-Hlnptx"])[1].splitlines() if f"pid={pid}," in line]
+        steered = re.compile(r"(127\.0\.0\.1|\[::1\]):[3-6]\d{4}")  # ephemeral ports for steering
+        listeners = {re.split("[:/]", row[4])[-1] for row in rows if not steered.fullmatch(row[4])}
+        expect(listeners == LISTENERS, f"the listeners are {listeners}")
+        self.client.http.put("/v1/agent/service/deregister/job")
+        return "no additional thread or listener"
 
     def port_conflict(self):
         wait_until("a critical sidecar", lambda: self.sidecar_is("critical", f":{API_PORT}"), 30)

@@ -7,6 +7,7 @@ The bootstrap command and the CNI plugin are the real ones.
 
 import json
 import os
+import re
 import signal
 import subprocess
 import uuid
@@ -88,8 +89,8 @@ class Sidecars:
 
     def steps(self):
         return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
-                self.no_namespace, self.transparent, self.helper_restart, self.drain, self.cleanup,
-                self.setup_with_systemd]
+                self.checks, self.no_namespace, self.transparent, self.helper_restart, self.drain,
+                self.cleanup, self.setup_with_systemd]
 
     def start(self):
         os.mkdir(self.site)
@@ -182,6 +183,23 @@ class Sidecars:
         expect(not call(), "db called web without an intention")
         self.mesh.ctl("intentions", "allow", "db", "web")
         eventually("db calls web", lambda: call() == "hello")
+
+    def checks(self):
+        """An exposed check passes, but no check can use the alias that a failed probe reveals."""
+        self.group.tasks.pop().stop(signal.SIGKILL)
+        probe = self.mesh.ctl("explain", "db", "web", "--probe", "--json", check=False)
+        alias = re.search(r"\[100:[0-9a-f:]+\]", probe)
+        expect(alias, probe)
+        self.group.serve("127.0.0.1:8080", self.site)
+        for name, service_id, address, output in (
+                ("exposed", self.group.service_id("web"), f"{self.group.address}:21500", "200 OK"),
+                ("foreign", self.group.service_id("spy"), f"{alias[0]}:8080", "is reserved"),
+                ("node", "", f"{alias[0]}:8080", "is reserved")):
+            check = {"Name": name, "ServiceID": service_id, "HTTP": f"http://{address}/health"}
+            self.mesh.http.put("/v1/agent/check/register", {**check, "Interval": "1s"})
+            eventually(f"the check {name} reports {output}",
+                       lambda: output in self.mesh.http.json("/v1/agent/checks")[name]["Output"])
+            self.mesh.http.put(f"/v1/agent/check/deregister/{name}")
 
     def no_namespace(self):
         allocation_id = str(uuid.uuid4())
