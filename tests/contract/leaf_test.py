@@ -3,6 +3,7 @@
 
 import datetime
 import re
+from pathlib import Path
 
 from cases import Case, Suite, blocks, ctl, delete, expect, get, on, put, run, soon, story, write
 from loopback_site import Host
@@ -127,7 +128,23 @@ def rotation(server):
     ]
 
 
+def own_root(suite):
+    crt, key = suite.path("own.crt"), suite.path("own.key")
+    openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+            "-keyout", key, "-out", crt, "-subj", "/CN=own", "-days", "400")
+    root = {"RootCert": Path(crt).read_text(), "PrivateKey": Path(key).read_text()}
+    return [
+        story("a rejected lifetime leaves the root",
+              configure("", {**root, "LeafCertTTL": "1m"}, Text("1h"), 400),
+              get("", "connect/ca/roots", {"Roots": [dict]})),
+        story("the first configuration can have a root and a lifetime",
+              configure("", {**root, "LeafCertTTL": "2h"}),
+              get("", "connect/ca/roots", {"Roots": [dict, dict]}), lasts("web", 2)),
+    ]
+
+
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("allow")
     agent = Host(suite, "a", 2).join(server)
     suite.run(agent.holding("@root"), [*ISSUING, *RIGHTS, *elsewhere(server.holding("@root")), *LIFETIME, *rotation(server.socket)])
+    suite.run(Host(suite, "own", 3).be_first("allow").socket, own_root(suite))
