@@ -35,7 +35,7 @@ class ApiJobs {
   net::WorkQueue queue_;
 };
 
-// The leader's latest JWT-SVID keys. Their route needs no token, so its requests must not all reach the leader.
+// The leader's latest JWT-SVID keys. Their route is public, so its requests must not all reach the leader.
 struct CachedJwtKeys {
   std::string roots;  // that the agent had when it sent the request
   MonoTime expires{};
