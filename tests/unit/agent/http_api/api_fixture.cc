@@ -1,6 +1,7 @@
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 #include "base/schema/wire.h"
+#include "model/policy/rollout.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::agent {
@@ -169,6 +170,13 @@ void ApiFixture::open_like_dev() {
   publish();
 }
 
+void ApiFixture::set_command_level(std::uint32_t level) {
+  model::Cluster cluster = *catalog.cluster();
+  cluster.level = level;
+  change({model::kTableCluster, {}, encode(cluster)});
+  publish();
+}
+
 void ApiFixture::set_default(model::IntentionAction action) {
   model::Cluster cluster;
   cluster.id = "c1a00000-0000-4000-8000-000000000001";
@@ -323,6 +331,9 @@ void ApiFixture::serve_all() {
   serve<model::CaRequest>(model::kCaPath, [this](const model::CaRequest& request) {
     ca.push_back(request);
     return Result<Bytes>(encode(roots));
+  });
+  rpc_.handle({model::kRolloutPath}, [this](const net::RpcRequest&, net::RpcReply reply) {
+    reply.finish(encode(model::Rollout{.outdated = outdated_hosts}));
   });
   serve<model::TransferRequest>(model::kTransferPath, [this](const model::TransferRequest& request) {
     transfer = request;

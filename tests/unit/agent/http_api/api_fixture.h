@@ -67,6 +67,7 @@ class ApiFixture {
   // With these rules of its own; its accessor is its secret.
   void put_token(std::string_view secret, std::string_view rules);
   void put_removal(std::string_view node_id);
+  void set_command_level(std::uint32_t level);
   void remove_service(std::string_view node_id, const std::string& id);
   void publish();
   // What no intention decides; allow at first.
@@ -87,6 +88,7 @@ class ApiFixture {
   std::vector<model::KeyringRequest> keyring;
   std::vector<model::CaRequest> ca;
   model::CaResponse roots;
+  std::vector<std::string> outdated_hosts;
   MembersPtr members;
   std::vector<gossip::UserEvent> user_events;  // fired ones are added
   std::vector<model::KvReadRequest> kv_reads;

@@ -61,6 +61,33 @@ TEST_CASE("checks are registered, reported and removed") {
   EXPECT_EQ(at.get("/v1/agent/checks").body, "{}");
 }
 
+TEST_CASE("a CA configuration whose LeafCertTTL is rejected does not replace the root") {
+  ApiFixture at;
+  at.open_like_dev();
+  const auto configure = [&at](std::string_view ttl) {
+    const std::string config = fmt::format(R"("RootCert":"c","PrivateKey":"k","LeafCertTTL":"{}")", ttl);
+    return line(at.put("/v1/connect/ca/configuration", R"({"Provider":"consul","Config":{)" + config + "}}"));
+  };
+  at.set_command_level(3);
+  EXPECT(configure("2h").starts_with("501 LeafCertTTL needs command level 4"));
+  at.set_command_level(4);
+  EXPECT(configure("1m").starts_with("400 Config.LeafCertTTL"));
+  at.outdated_hosts = {"host-b"};
+  const std::string rejected = configure("2h");
+  EXPECT(rejected.starts_with("501 hosts that run an older release cannot enforce LeafCertTTL: host-b;"));
+  EXPECT(at.ca.empty());
+  EXPECT(at.commands.empty());
+
+  at.outdated_hosts.clear();
+  const model::Catalog servers = at.catalog;
+  at.set_command_level(4);  // the API's view reaches the index that the write will get
+  at.catalog = servers;
+  EXPECT(configure("2h").starts_with("200 "));
+  EXPECT_EQ(at.ca.size(), 1U);
+  REQUIRE_EQ(at.commands.size(), 1U);
+  EXPECT(at.commands[0].ca_config_put()->leaf_ttl == hours(2));
+}
+
 TEST_CASE("catalog/register becomes one command") {
   ApiFixture at;
   at.next_result.applied = true;
