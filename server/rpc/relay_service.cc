@@ -121,7 +121,8 @@ void RelayService::send_to_peers(const model::RelayRequest& message, MonoTime de
 
 void RelayService::fail_unreachable(std::uint64_t id) {
   finish(id, error(Code::Unavailable,
-                   "cannot reach node {}: its agent is down, or it or its server needs an upgrade",
+                   "cannot reach node {}: its agent is down or has lost its server, or one of them needs an "
+                   "upgrade; run the command on that host",
                    pending_.at(id).node));
 }
 

@@ -12,6 +12,7 @@ class Incident(NamedTuple):
     commands: tuple = ()  # the beginnings of meshctl commands that must be printed, and are therefore run
     seconds: int = 30  # within which the cause should be named
     clears: int = 240  # seconds within which the list must be empty after the repair
+    cut_off: str = ""  # the letter of a host that may lose its server, so that commands must run there
 
 
 def splits(**weights):

@@ -73,15 +73,17 @@ class Investigation:
         if self.verbose:
             print(self.mesh.shell("meshctl problems", 30)[1], flush=True)
 
-    def run_commands(self, problems, required):
+    def run_commands(self, problems, incident):
         """Changes run last, because they end the incident."""
         commands = {action["Command"] for problem in problems for action in problem["Actions"]
                     if "Command" in action}
-        for beginning in required:
+        for beginning in incident.commands:
             expect(any(command.startswith(f"meshctl {beginning}") for command in commands),
                    f"`meshctl {beginning}` is not among {commands}")
         for command in sorted(commands, key=lambda text: bool(re.search(" (undo|allow) ", text))):
             status, output = self.mesh.shell(command, 3 if " tap " in command else 60)
+            if incident.cut_off and "run the command on that host" in output:
+                status, output = self.mesh.shell(command, 60, incident.cut_off)
             if self.verbose:
                 print(f"$ {command}\n{output}", flush=True)
             expect(status in COMMAND_STATUSES and not re.search(r"(?m)^meshctl: ", output),
@@ -96,7 +98,7 @@ class Investigation:
             expect(problems[0]["Actions"], f"no action for {summary(problems)}")
             listing = self.mesh.shell("meshctl problems", 30)[1]
             expect(problems[0].get("Service", "") in listing, f"meshctl shows something else: {listing}")
-            self.run_commands(problems[:len(incident.causes)], incident.commands)
+            self.run_commands(problems[:len(incident.causes)], incident)
         finally:
             self.mesh.repair()
             self.await_calm(incident.clears)

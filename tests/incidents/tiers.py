@@ -153,12 +153,13 @@ class Tiers:
     def statuses(self):
         return {row["Name"]: row["Status"] for row in self.api.json("/v1/mesh/summary")["Services"]}
 
-    def shell(self, command, seconds):
-        """Runs a command as an operator on the server would. Returns its status and output."""
+    def shell(self, command, seconds, letter="a"):
+        """Runs a command as an operator on that host would. Returns its status and output."""
+        member = self.on[letter]
         path = os.path.dirname(self.programs.meshctl) + os.pathsep + os.environ["PATH"]
-        environment = ["env", f"PATH={path}", f"MESHD_HTTP_ADDR={self.server.socket}"]
+        environment = ["env", f"PATH={path}", f"MESHD_HTTP_ADDR={member.socket}"]
         words = [*environment, "timeout", str(seconds), "sh", "-c", command]
-        status, out, errors = self.server.host.run(words, seconds + 30, check=False)
+        status, out, errors = member.host.run(words, seconds + 30, check=False)
         return status, out + errors
 
     def write_faults(self):

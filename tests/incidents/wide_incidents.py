@@ -104,7 +104,7 @@ WIDE_INCIDENTS = [
              [["redis", "respond"]], "redis catalog web"),
     Incident("heavy packet loss slows a host",
              lambda mesh: mesh.firewall("d", "input", "iifname eth0 numgen random mod 5 < 3 drop"),
-             [["host-d"]], "", seconds=60),
+             [["host-d"]], "", seconds=60, cut_off="d"),
     Incident("responses break off after the headers", lambda mesh: mesh.misbehave("payments", truncate=True),
              [["payments", "begins its responses"]], "payments orders web"),
     Incident("5% of the calls fail", lambda mesh: mesh.misbehave("ledger", status=INTERNAL, share=0.05),
