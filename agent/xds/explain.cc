@@ -16,6 +16,12 @@ model::Finding xds_warning(std::string where, std::string what, std::string_view
   return {model::FindingLevel::Warning, "xds", std::move(where), std::move(what), std::string(fix)};
 }
 
+std::string fix_for(const Note& note) {
+  if (!note.fails_calls) return {};
+  if (!note.remedy.empty()) return note.remedy;
+  return fmt::format("change this in the config entries ('meshctl config list'), or {}", kUseProxy);
+}
+
 std::set<std::string> instances_without_direct_port(const proxy::ProxySnapshot& snapshot,
                                                     const Resource& routes) {
   std::set<std::string> instances;
@@ -41,10 +47,7 @@ std::vector<model::Finding> explain(const proxy::ProxySnapshot& snapshot, const 
   const Resource routes = Translation(snapshot, caller, &notes).routes(destination);
   std::vector<model::Finding> findings;
   findings.reserve(notes.size());
-  for (Note& note : notes)
-    findings.push_back(
-        xds_warning(std::move(note.where), std::move(note.what),
-                    note.fails_calls ? "until this changes, proxyless calls fail with UNAVAILABLE" : ""));
+  for (const Note& note : notes) findings.push_back(xds_warning(note.where, note.what, fix_for(note)));
   const std::set<std::string> unreachable = instances_without_direct_port(snapshot, routes);
   std::size_t listed = 0;
   for (const std::string& instance : unreachable) {

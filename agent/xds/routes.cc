@@ -232,7 +232,8 @@ std::string Translation::cluster_for(const Targets& targets, const std::string& 
     if (!target.datacenter.empty()) {
       note(first, name, "is in a peered cluster, which only the proxy can reach");
     } else if (!model::is_mesh_name(target.service) || !may_call(target.service)) {
-      note(first, name, fmt::format("is hidden from {}, which may not call it", caller_));
+      note(first, name, fmt::format("is hidden from {}, which may not call it", caller_),
+           fmt::format("add an intention that allows {} to call it, or route to another service", caller_));
     } else if (names.size() == kTargetsMax) {
       note(false, where, fmt::format("only the first {} failover targets are used", kTargetsMax));
     } else {

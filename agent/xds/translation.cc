@@ -193,9 +193,9 @@ std::shared_ptr<const proxy::ServiceEndpoints> Translation::read(const model::Ro
   return out_.inputs[key] = find_endpoints(snapshot_, key);
 }
 
-void Translation::note(bool fails_calls, const std::string& where, std::string what) {
+void Translation::note(bool fails_calls, const std::string& where, std::string what, std::string remedy) {
   if (notes_ == nullptr) return;
-  Note next{fails_calls, where, std::move(what)};
+  Note next{fails_calls, where, std::move(what), std::move(remedy)};
   if (std::ranges::find(*notes_, next) == notes_->end()) notes_->push_back(std::move(next));
 }
 

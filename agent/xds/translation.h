@@ -49,6 +49,7 @@ struct Note {
   bool fails_calls = false;
   std::string where;
   std::string what;
+  std::string remedy;  // empty: change the setting, or use the proxy
 
   friend bool operator==(const Note&, const Note&) = default;
 };
@@ -79,7 +80,7 @@ class Translation {
   [[nodiscard]] std::shared_ptr<const proxy::ServiceEndpoints> read(const model::RouteTarget& target);
   [[nodiscard]] std::vector<const proxy::MeshEndpoint*> reachable(const model::RouteTarget& target,
                                                                   std::set<net::Address>& taken);
-  void note(bool fails_calls, const std::string& where, std::string what);
+  void note(bool fails_calls, const std::string& where, std::string what, std::string remedy = {});
 
   // routes.cc
   [[nodiscard]] std::vector<Rule> rules_of(const std::string& service);

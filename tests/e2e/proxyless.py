@@ -203,7 +203,11 @@ class Proxyless:
         text = self.agent.ctl("explain", "web", "api", check=False)
         words = " ".join(text.split())
         expect("cannot express DirectResponse" in words and "RequestMirror is not applied" in words, text)
+        expect("or call the service through the proxy" in words, text)
         expect("open streams of proxyless gRPC clients" in words, text)
+        self.route(("Other", {"Service": "secret"}))
+        eventually("explain suggests an intention", lambda: "add an intention that allows web to call it"
+                   in self.agent.ctl("explain", "web", "api", check=False))
         self.delete("router")
         report = json.loads(self.agent.ctl("doctor", "--json", check=False))
         findings = [one for one in report["Findings"] if one["Check"] == "xds"]
