@@ -9,6 +9,8 @@
 #include <cerrno>
 #include <memory>
 
+#include "agent/identity/host_binding.h"
+#include "agent/identity/node_files.h"
 #include "daemon/process/process.h"
 #include "model/config/host_markers.h"
 #include "model/names.h"
@@ -26,6 +28,17 @@ bool is_on_loopback_interface(const net::IpAddress& ip) {
   return !all.ok() || std::ranges::any_of(*all, [&ip](const auto& own) { return own.ip == ip && own.on_loopback_interface; });
 }
 
+// The address that the node joined or last started with. Empty if the host no longer has it.
+std::string last_own_address(const model::Config& config) {
+  if (!config.advertise.empty()) return {};  // the stored address is the advertised one
+  const agent::NodeFiles files(config.data_dir);
+  const auto record = files.read_record();
+  const auto binding = record.ok() ? agent::read_binding(files, record->node_id) : std::nullopt;
+  if (!binding) return {};
+  const auto ip = net::IpAddress::parse(binding->last_address);
+  return ip.ok() && net::is_assigned(*ip) ? ip->to_string() : std::string();
+}
+
 }  // namespace
 
 bool binds_advertised_address(const model::Config& config) {
@@ -40,10 +53,10 @@ Status complete(model::Config& config) {
   if (binds_advertised_address(config)) config.bind = config.advertise;
   if (config.bind.empty()) {
     const auto own = net::own_address();
-    if (!own.ok())
+    config.bind = own.ok() ? own->to_string() : last_own_address(config);
+    if (config.bind.empty())
       return error(Code::Precondition, "cannot determine this host's address ({}); set bind in meshd.yaml, or --bind",
                    own.error().message);
-    config.bind = own->to_string();
   }
   if (config.advertise.empty()) config.advertise = config.bind;
   return {};

@@ -14,8 +14,8 @@ namespace mesh::daemon {
 // Whether bind is unset and advertise is an address of this host, which then becomes the default for bind.
 [[nodiscard]] bool binds_advertised_address(const model::Config& config);
 
-// Fills in node, bind and advertise. Errors: Precondition, with the key to set, if the host has no usable name or no
-// default route.
+// Fills in node, bind and advertise. Errors: Precondition, with the key to set, if the host has no usable name, or
+// neither a default route nor its last address.
 [[nodiscard]] Status complete(model::Config& config);
 
 // ADDRESS:PORT that other hosts dial for server RPC.
