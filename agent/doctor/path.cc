@@ -9,6 +9,7 @@
 #include "agent/proxy/explain.h"
 #include "agent/proxy/explain_instance.h"
 #include "agent/proxy/probe/application_check.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent::doctor {
 namespace {
@@ -176,7 +177,19 @@ Finding payload_finding(const ProbeResult& result, std::string_view interface) {
                mtu_fix(interface));
 }
 
-Finding application_finding(const ProbeResult& result, const proxy::ApplicationReport& report) {
+// Replaces a namespace's alias with the address that the application knows. Returns whether there was one.
+bool resolve_namespace_alias(proxy::ApplicationReport& report) {
+  const auto alias = net::Address::parse(report.address);
+  if (!alias.ok() || !net::is_namespace_alias(alias->ip)) return false;
+  const std::string loopback = fmt::format("127.0.0.1:{} in its allocation or container", alias->port);
+  if (const std::size_t at = report.text.find(report.address); at != std::string::npos)
+    report.text.replace(at, report.address.size(), loopback);
+  report.address = loopback;
+  return true;
+}
+
+Finding application_finding(const ProbeResult& result, proxy::ApplicationReport report) {
+  const bool in_namespace = resolve_namespace_alias(report);
   Place place{"application", probed_instance(result)};
   const std::string& node = result.target.node;
   const ReasonCode reason = model::reason_code_of(report.reason);
@@ -191,11 +204,10 @@ Finding application_finding(const ProbeResult& result, const proxy::ApplicationR
     case ReasonCode::Connected:
       return ok(std::move(place), "accepts connections at " + report.address);
     case ReasonCode::ConnectRefused:
-      return fault(
-          std::move(place), "the application does not accept connections: " + cause,
-          fmt::format("start the application at {} on {}, or correct address and port in its service "
-                      "definition",
-                      report.address, node));
+      return fault(std::move(place), "the application does not accept connections: " + cause,
+                   fmt::format("start the application at {} on {}, or correct {}", report.address, node,
+                               in_namespace ? "the port in its job, labels or service definition"
+                                            : "address and port in its service definition"));
     case ReasonCode::ConnectTimeout:
       return fault(
           std::move(place), "the application did not accept the connection in time: " + cause,
