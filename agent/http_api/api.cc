@@ -195,6 +195,9 @@ void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>&
   if (!known.ok()) {
     if (known.error().code == Code::Denied) LOG_INFO("request refused", {"from", request.target.bearer.from.to_string()}, {"why", "its token is unknown"},
                                                      {"hint", rejected_token_hint(*view_, request.caller.token)});
+    if (known.error().code == Code::Denied && request.route->path == "/v1/agent/service/register")
+      mesh_.nomad_rejections.record(request.http.body, NomadRejections::Cause::Token,
+                                    rejected_token_hint(*view_, request.caller.token), parts_.loop.now());
     audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
     net::HttpResponse response = error_response(known.error());
     if (known.error().message == model::acl_not_found().message)

@@ -7,7 +7,6 @@ The bootstrap command and the CNI plugin are the real ones.
 
 import json
 import os
-import re
 import signal
 import subprocess
 import uuid
@@ -89,8 +88,8 @@ class Sidecars:
 
     def steps(self):
         return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
-                self.checks, self.no_namespace, self.transparent, self.helper_restart, self.drain,
-                self.cleanup, self.setup_with_systemd]
+                self.wrong_port, self.checks, self.rejections, self.no_namespace, self.transparent,
+                self.helper_restart, self.drain, self.cleanup, self.setup_with_systemd]
 
     def start(self):
         os.mkdir(self.site)
@@ -184,22 +183,51 @@ class Sidecars:
         self.mesh.ctl("intentions", "allow", "db", "web")
         eventually("db calls web", lambda: call() == "hello")
 
-    def checks(self):
-        """An exposed check passes, but no check can use the alias that a failed probe reveals."""
+    def wrong_port(self):
         self.group.tasks.pop().stop(signal.SIGKILL)
         probe = self.mesh.ctl("explain", "db", "web", "--probe", "--json", check=False)
-        alias = re.search(r"\[100:[0-9a-f:]+\]", probe)
-        expect(alias, probe)
+        expect("start the application at 127.0.0.1:8080 in its allocation" in probe, probe)
+        expect("[100:" not in probe + self.mesh.ctl("doctor", "--json", check=False), probe)
         self.group.serve("127.0.0.1:8080", self.site)
+
+    def checks(self):
+        """An exposed check passes, but no check can use a namespace's alias."""
         for name, service_id, address, output in (
                 ("exposed", self.group.service_id("web"), f"{self.group.address}:21500", "200 OK"),
-                ("foreign", self.group.service_id("spy"), f"{alias[0]}:8080", "is reserved"),
-                ("node", "", f"{alias[0]}:8080", "is reserved")):
+                ("foreign", self.group.service_id("spy"), "[100::1]:8080", "is reserved"),
+                ("node", "", "[100::1]:8080", "is reserved")):
             check = {"Name": name, "ServiceID": service_id, "HTTP": f"http://{address}/health"}
             self.mesh.http.put("/v1/agent/check/register", {**check, "Interval": "1s"})
             eventually(f"the check {name} reports {output}",
                        lambda: output in self.mesh.http.json("/v1/agent/checks")[name]["Output"])
             self.mesh.http.put(f"/v1/agent/check/deregister/{name}")
+
+    def nomad_findings(self):
+        findings = json.loads(self.mesh.ctl("doctor", "--json", check=False))["Findings"]
+        return [(one["Level"], one["Where"], f"{one['What']}; {one['Fix']}")
+                for one in findings if one["Check"] == "nomad"]
+
+    def rejections(self):
+        """Doctor reports the last rejection of a service until its registration succeeds."""
+        service_id = self.group.service_id("late")
+        upstream = {"DestinationName": "db", "LocalBindSocketPath": "/tmp/db.sock"}
+        body = {"ID": service_id, "Name": "late", "Port": 8080,
+                "Connect": {"SidecarService": {"Port": 21005, "Proxy": {"Upstreams": [upstream]}}}}
+        path = "/v1/agent/service/register"
+        curl = ["curl", "-s", "--noproxy", "*", "-X", "PUT", "-d", json.dumps(body), f"127.0.0.1:8500{path}"]
+        for send, reason, remedy in (
+                (lambda: self.host.run(curl), "service:write", "set token in the consul block"),
+                (lambda: self.host.run([*curl, "-H", f"X-Consul-Token: {uuid.uuid4()}"]), "mistyped",
+                 "set token in the consul block"),
+                (lambda: self.mesh.http.call("PUT", path, body), "set local_bind_port", "in the job"),
+                (lambda: self.mesh.http.call("PUT", path, {**body, "Port": []}), "Port", "in the job")):
+            send()
+            findings = self.nomad_findings()
+            expect([finding[:2] for finding in findings] == [("warning", service_id)], findings)
+            expect(reason in findings[0][2] and remedy in findings[0][2], findings)
+        self.register(service_id, "late", 21005)
+        self.mesh.http.call("PUT", path, {"ID": "other", "Port": []})
+        expect(not self.nomad_findings(), self.nomad_findings())
 
     def no_namespace(self):
         allocation_id = str(uuid.uuid4())
@@ -311,10 +339,32 @@ class Sidecars:
         expect(not os.listdir(folder / "units"), "the drop-in's directory remains")
 
 
+class NoDefaultRoute:
+    """A host whose only source of an address is the --bind of `cluster init`."""
+
+    def __init__(self, network, programs):
+        self.mesh = MeshHost(network.hosts[0], programs)
+        self.hosts, self.host = [self.mesh], self.mesh.host
+
+    def steps(self):
+        return [self.starts_at_its_last_address]
+
+    def starts_at_its_last_address(self):
+        config = Path(self.mesh.config)
+        config.write_text(config.read_text().replace(f"bind: {self.host.address}\n", ""))
+        self.host.run(["ip", "route", "del", "default"])
+        self.host.run([self.mesh.programs.meshctl, "cluster", "init", "--no-start", *self.mesh.place,
+                       "--bind", self.host.address])
+        self.mesh.start_steer()
+        self.mesh.start_daemon("server")
+        leader = eventually("a leader", lambda: self.mesh.ctl_json("cluster", "status")["Leader"])
+        expect(leader == f"{self.host.address}:8300", leader)
+
+
 if __name__ == "__main__":
     become_subreaper()
     try:
-        run_steps("sidecar", 1, Sidecars)
+        run_steps("sidecar", 1, Sidecars, NoDefaultRoute)
     finally:
         for each in ALLOCATIONS:
             each.remove()

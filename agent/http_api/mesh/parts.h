@@ -6,6 +6,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/kv_renderer.h"
 #include "agent/http_api/mesh/ui_sessions.h"
+#include "agent/http_api/nomad_rejections.h"
 #include "agent/http_api/render_queue.h"
 #include "model/acl/viewer.h"
 #include "net/loop/work_queue.h"
@@ -48,6 +49,7 @@ struct MeshParts {
 
   UiSessions sessions;
   CachedJwtKeys jwt_keys;
+  NomadRejections nomad_rejections;
   ByteQuota bodies{kLargeResponsesBytesMax};  // rendered off the loop and not yet sent
   ApiJobs jobs;
   KvRenderer kv;

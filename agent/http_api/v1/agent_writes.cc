@@ -4,9 +4,11 @@
 #include "agent/http_api/ignored_fields.h"
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
 #include "base/telemetry/log.h"
 #include "model/service/consul_proxy.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {
@@ -62,6 +64,20 @@ std::vector<model::CheckDefinition> sidecar_checks_to_authorize(const model::Ser
   return checks;
 }
 
+// For a registration that has been denied.
+void record_denial(Call& call, std::string_view service_id) {
+  ApiParts& parts = call.parts();
+  parts.mesh->nomad_rejections.record_id(service_id, NomadRejections::Cause::Token, call.rights().refusal(),
+                                         parts.loop.now());
+}
+
+void reject_registration(Call& call, const Error& why) {
+  ApiParts& parts = call.parts();
+  parts.mesh->nomad_rejections.record(call.body(), NomadRejections::Cause::Other, why.message,
+                                      parts.loop.now());
+  call.fail(why);
+}
+
 void report(std::unique_ptr<Call> call, model::CheckStatus status) {
   if (!may_change_check(*call, call->argument(0))) return;
   AgentControl::CheckReport report{.check_id = call->argument(0),
@@ -89,35 +105,37 @@ void maintain(std::unique_ptr<Call> call, std::string service_id) {
 
 void handlers::agent_service_register(std::unique_ptr<Call> call) {
   auto definition = call->body_as<model::ServiceDefinition>();
-  if (!definition.ok()) return call->fail(definition.error());
-  if (!call->permits(to_write(model::AclResource::Service, definition->name))) return;
-  if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind))) return;
+  if (!definition.ok()) return reject_registration(*call, definition.error());
+  const std::string id = definition->id;
+  if (!call->permits(to_write(model::AclResource::Service, definition->name))) return record_denial(*call, id);
+  if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind)))
+    return record_denial(*call, id);
   model::retain_proxy_json(call->json_body().value(), *definition, model::Owner::Agent);
   if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
-  if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
+  if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return record_denial(*call, id);
   const bool served = call->view().local.serves_sidecar(*definition);
   const auto sidecar = served || call->rights().is_migrated() ? model::sidecar_of(*definition) : std::nullopt;
-  if (sidecar && !call->permits(to_write(model::AclResource::Service, sidecar->name))) return;
-  if (served && !may_change(*call, sidecar->id)) return;
+  if (sidecar && !call->permits(to_write(model::AclResource::Service, sidecar->name))) return record_denial(*call, id);
+  if (served && !may_change(*call, sidecar->id)) return record_denial(*call, id);
   auto checks = model::checks_of(*definition);
   if (served) std::ranges::move(sidecar_checks_to_authorize(*definition), std::back_inserter(checks));
   if (auto topics = missing_alias_topics(*call, checks); !topics.empty())
     return with_topics(std::move(call), std::move(topics), &agent_service_register);
   for (const model::CheckDefinition& check : checks)
-    if (!may_add_check(*call, check)) return;
+    if (!may_add_check(*call, check)) return record_denial(*call, id);
   const std::string_view warning = served ? model::sidecar_warning(*definition) : model::connect_warning(*definition);
   // Nomad does not show the response to the job's author.
   const bool logs_failure = call->view().local.sidecars_enabled() && !model::nomad_allocation_of(definition->id).empty();
-  const std::string nomad_id = logs_failure ? definition->id : std::string();
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
   registration.ignored_fields = unknown_fields<model::ServiceDefinition>(call->json_body().value(), served ? &is_sidecar_field : nullptr);
   if (!registration.ignored_fields.empty())
     LOG_WARN("ignored unknown fields of a service", {"service", registration.definition.name}, {"fields", registration.ignored_fields});
   AgentControl& control = call->parts().control;
-  control.register_service(std::move(registration), [call = std::move(call), warning, nomad_id](const Status& registered) {
-    if (!registered.ok() && !nomad_id.empty()) LOG_WARN("rejected a service of a Nomad job", {"service", nomad_id}, {"why", registered.error()});
-    if (!registered.ok()) return call->fail(registered.error());
+  control.register_service(std::move(registration), [call = std::move(call), warning, id, logs_failure](const Status& registered) {
+    if (!registered.ok() && logs_failure) LOG_WARN("rejected a service of a Nomad job", {"service", id}, {"why", registered.error()});
+    if (!registered.ok()) return reject_registration(*call, registered.error());
+    call->parts().mesh->nomad_rejections.forget(id);
     net::HttpResponse response;
     if (!warning.empty()) response.headers.add("X-Mesh-Warning", std::string(warning));
     call->reply(std::move(response));

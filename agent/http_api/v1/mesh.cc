@@ -96,7 +96,13 @@ void handlers::mesh_cluster(std::unique_ptr<Call> call) {
 void handlers::mesh_doctor(std::unique_ptr<Call> call) {
   auto& examine = call->parts().host.examine;
   if (!examine) return call->fail(error(Code::Unsupported, "host diagnostics are not available on this agent"));
-  examine(answer_with_message(std::move(call)));
+  examine([call = std::move(call)](Result<model::Diagnosis> diagnosis) {
+    if (!diagnosis.ok()) return call->fail(diagnosis.error());
+    const ApiParts& parts = call->parts();
+    for (model::Finding& finding : parts.mesh->nomad_rejections.findings(parts.loop.now()))
+      diagnosis->findings.push_back(std::move(finding));
+    call->reply_message(*diagnosis);
+  });
 }
 
 void handlers::mesh_ready(std::unique_ptr<Call> call) {
