@@ -6,7 +6,7 @@ The secondary does not replicate tokens. Both have a host of the same name, so t
 import pathlib
 
 from access_matrix import AccessMatrix, create_rules, create_token, create_tokens, grant_anonymous
-from access_probes import KEYS, NODE_ADDRESSES, Probe, for_both, get, rule
+from access_probes import KEYS, NODE_ADDRESSES, Probe, for_both, get, read_all, rule
 from harness import expect
 from migration_site import MASTER, MigrationSite, acl_settings, eventually
 
@@ -48,6 +48,8 @@ class Datacenters:
         version = self.primary.start_consul_server()
         self.tokens = create_tokens(self.primary.old, HOST)
         create_rules(self.primary.old)
+        self.token_without_acl = create_token(self.primary.old, "without-acl",
+                                              read_all("service") + 'operator = "read"')
         grant_anonymous(self.primary.old, "discovery")
         self.primary.old.api("PUT", "config", {"Kind": "service-resolver", "Name": "db",
                                                "Failover": {"*": {"Datacenters": ["dc1", "dc2"]}}})
@@ -102,7 +104,8 @@ class Datacenters:
 
     def stalled_replication(self):
         """The secondary lists a new global token, but never receives the policy that limits it."""
-        self.secondary.old.api("PUT", "agent/token/replication", {"Token": self.tokens["empty"]})
+        # Consul's secondary deletes the intentions and entries that its replication token cannot read.
+        self.secondary.old.api("PUT", "agent/token/replication", {"Token": self.token_without_acl})
         for name in ("flush", "late"):  # the first change ends the replicator's pending query
             create_token(self.primary.old, name, rule("key_prefix", "pub-dir/", "deny"))
             eventually("replication fails", lambda: not self.secondary.old.api(
