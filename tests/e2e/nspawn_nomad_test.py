@@ -82,7 +82,8 @@ def allocation(fleet):
 def undo(fleet):
     host = fleet.server
     expect(len(setup(host, "--undo", "--yes")["Changed"]) == 5, "not every file was removed")
-    expect(not host.unit("nomad.service")["DropInPaths"], "systemd still has the drop-in")
+    drop_ins = host.run(["systemctl", "show", "--property=DropInPaths", "nomad.service"])[1]
+    expect(drop_ins.strip() == "DropInPaths=", f"systemd still has a drop-in: {drop_ins}")
     return "systemd no longer has the drop-in"
 
 
