@@ -18,6 +18,8 @@ MIB_PER_ALLOCATION_MAX = 1
 MESH_PROCESSES = ("meshd", "meshd-server", "meshd-netns", "meshd-idle")
 # Nomad and Docker run these for every task, whichever image its sidecar has.
 RUNTIME_PROCESSES = ("nomad", "dockerd", "containerd-shim")
+# Nomad reserves 300 MB for each allocation by default, and needs more than 100 MB for the logs.
+SMALL_DISK = "ephemeral_disk { size = 101 }"
 
 
 def memory_mib() -> dict[str, float]:
@@ -41,7 +43,7 @@ def measure(build: str, count: int) -> None:
         before = memory_mib()
         names = [f"app{number}" for number in range(count)]
         for number, name in enumerate(names):
-            site.submit(job(name, service(name, upstream(names[number - 1], 9080))))
+            site.submit(job(name, service(name, upstream(names[number - 1], 9080)), group=SMALL_DISK))
         for name in names:
             site.wait_for_deployment(name, 900)
         for name in names:
