@@ -632,7 +632,8 @@ TEST_CASE("http2: between sites, unanswered heartbeats mark a session as backlog
     peer.feed(frame(0, 0, 1, Bytes(1000, 'x')));
   }
   EXPECT(peer.server.session->is_backlogged());
-  peer.feed(frame(6, 1, 0, '\1' + Bytes(7, '\0')));
+  const Bytes ack = frame(6, 1, 0, '\1' + Bytes(7, '\0'));
+  peer.feed(ack + ack);  // this input may cause another heartbeat
   EXPECT_FALSE(peer.server.session->is_backlogged());
 }
 
