@@ -161,9 +161,9 @@ class Federation:
             eventually("the exports arrive", lambda: site.imported() == set(EXPORTED))
             eventually("db has a mesh address", lambda: site.app.dig(f"db.{site.other}.mesh"))
             expect(site.app.dig(f"db.{site.other}.mesh") != site.app.dig("db.mesh"), "addresses collide")
-            expect(not site.app.dig(f"secret.{site.other}.mesh"), "an unexported service resolves")
+            expect(site.app.lacks_address(f"secret.{site.other}.mesh"), "an unexported service resolves")
             expect(not site.app.http.json("/v1/health/service/secret", peer=site.other), "secret is listed")
-        expect(not self.west.app.dig("db.service.east.mesh"), "DNS gave an overlapping address")
+        expect(self.west.app.lacks_address("db.service.east.mesh"), "DNS gave an overlapping address")
         eventually("DNS returns the host's WAN address",
                    lambda: self.east.app.dig("db.service.west.mesh") == [WEST_WAN])
 
@@ -373,7 +373,7 @@ class Federation:
         closed = timed("closed", lambda: not any(connection.works() for connection in connections))
         eventually("the peering is gone", lambda: not self.east.server.http.json("/v1/peerings"))
         eventually("west notices", lambda: peering_state(self.west.server, "east") != "ACTIVE")
-        eventually("the names are gone", lambda: not self.east.app.dig("db.west.mesh"))
+        eventually("the names are gone", lambda: self.east.app.lacks_address("db.west.mesh"))
         for host in self.east.hosts:
             eventually("the gateway port closes", lambda: ":8304" not in host.host.run(["ss", "-Htln"])[1])
         expect(all(process.wait(60) == 0 for process in self.replaced), "a replaced process failed")

@@ -267,7 +267,7 @@ class Test(CapturingMesh):
     def deregistration(self):
         configure(self.backend, self.members[2].definition())
         self.backend.ctl("reload")
-        eventually("the name is gone", lambda: not self.client.dig(self.members[1].name))
+        eventually("the name is gone", lambda: self.client.lacks_address(self.members[1].name))
         eventually("its address has no route", lambda: self.call(self.addresses["one"], 7000) == ["reset"])
         self.expect_own_responses(self.members[2], [self.addresses["two:b"]])
 

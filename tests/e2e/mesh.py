@@ -187,10 +187,14 @@ class MeshHost:
             return False
 
     def dig(self, name, kind="A", server=None):
-        """dig +short through the host's own resolver file."""
+        """dig +short through the host's own resolver file. Empty if the name server does not respond."""
         at = [f"@{server}"] if server else []
         _, out, _ = self.host.run(["dig", *at, "+tries=1", "+time=2", "+short", name, kind], check=False)
-        return [line for line in out.split("\n") if line]
+        return [line for line in out.split("\n") if line and not line.startswith(";")]
+
+    def lacks_address(self, name):
+        """Whether the name server responds, and without an address."""
+        return self.host.run(["dig", "+tries=1", "+time=2", "+short", name], check=False)[:2] == (0, "")
 
     def curl(self, url, *options, check=True, user=None):
         """An answer of 400 and more is a failure too, whose text is there as any other's."""

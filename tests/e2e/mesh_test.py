@@ -193,7 +193,7 @@ class TwoHosts:
 
     def check_fails(self):
         self.b.host.programs[-1].stop()
-        wait_until("web left DNS", lambda: not self.a.dig("web.service.mesh"), 10)
+        wait_until("web left DNS", lambda: self.a.lacks_address("web.service.mesh"), 10)
         status, _, _ = self.a.curl("http://web.mesh/", check=False)
         expect(status != 0, "web.mesh still answers")
         self.b.host.start(["python3", "-m", "http.server", "8080", "--bind", "0.0.0.0", "--directory", self.b.host.path("page")], "web2")

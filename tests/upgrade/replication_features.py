@@ -43,5 +43,5 @@ class ReplicationFeatures:
             expect(not mismatch, host.daemon.complaints())
         self.server.http.put("/v1/catalog/deregister", {"Node": "distant"})
         for host in (self.released, self.upgraded):
-            eventually(f"{host.name} drops the instance", lambda: not host.dig("unused.service.mesh"))
+            eventually(f"{host.name} drops the instance", lambda: host.lacks_address("unused.service.mesh"))
         return "the released agent holds every service, and the upgraded one loads them on demand"
