@@ -26,6 +26,7 @@ class Invocation {
   [[nodiscard]] std::vector<std::string> flags(std::string_view name) const;
   // REQUIRES the command's table has it and it is not optional, or argument_count() > i.
   [[nodiscard]] const std::string& argument(std::size_t i) const;
+  void set_argument(std::size_t i, std::string value) { parsed_.arguments.at(i) = std::move(value); }
   [[nodiscard]] std::size_t argument_count() const { return parsed_.arguments.size(); }
   [[nodiscard]] bool json() const { return has("json"); }
   // The value of --timeout, or `otherwise`. Error Invalid.

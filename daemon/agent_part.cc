@@ -152,7 +152,9 @@ void AgentPart::open_containers() {
   const model::Config& config = options_.config;
   if (options_.membership) {
     containers_ = std::make_unique<ContainerPart>(loop_, *agent_, api_, config, [this] {
-      if (services_ != nullptr) services_->builder().publish();
+      if (services_ == nullptr) return;
+      services_->steering()->set_container_capture(containers_->captures());
+      services_->builder().publish();
     });
     return;
   }
@@ -169,7 +171,10 @@ Status AgentPart::open_services(AgentServices::Options options, net::HandshakePo
   auto opened = std::make_unique<AgentServices>(loop_, options.node.record);
   MESH_TRY_STATUS(opened->open(std::move(options), pool, metrics_, *channel_, rng_.fork()));
   services_ = std::move(opened);
-  if (containers_ != nullptr) services_->builder().add(*containers_);
+  if (containers_ != nullptr) {
+    services_->builder().add(*containers_);
+    services_->steering()->set_container_capture(containers_->captures());
+  }
   services_->update(agent_->view());
   UniqueFunction<agent::DoctorFacts()> read_facts;
   if (allows_remote_diagnostics(options_.config)) read_facts = [this] { return facts(); };
@@ -227,7 +232,7 @@ void AgentPart::suspect(std::string_view node_id) {
 std::string_view AgentPart::pending_startup() const {
   if (!agent_->view()->replica_ready) return "the catalog";
   if (services_ == nullptr) return {};
-  if (!services_->steering()->helper_runs()) return "meshd-steer";
+  if (services_->steering()->uses_helper() && !services_->steering()->helper_runs()) return "meshd-steer";
   return services_->snapshot() == nullptr ? "the proxy configuration" : "";
 }
 

@@ -64,6 +64,7 @@ class AgentServices {
   [[nodiscard]] agent::SnapshotBuilder& builder() { return builder_; }
   [[nodiscard]] const proxy::ProxySnapshotPtr& snapshot() const { return builder_.snapshot(); }
   [[nodiscard]] agent::CertificateKeeper& keeper() const { return *keeper_; }
+  [[nodiscard]] SteeringService* steering() { return steering_; }
   [[nodiscard]] const SteeringService* steering() const { return steering_; }  // null in `meshd dev`
 
  private:

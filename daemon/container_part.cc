@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/balancing/frontends.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
@@ -30,7 +31,8 @@ ContainerPart::ContainerPart(net::Loop& loop, agent::Agent& agent, ApiLoop& api,
       api_(api),
       socket_path_(agent::containers::helper_socket_path(config.run_dir)),
       on_listeners_(std::move(on_listeners)),
-      sidecars_enabled_(config.sidecars_enabled) {
+      sidecars_enabled_(config.sidecars_enabled),
+      containers_only_(config.containers_only) {
   reload(config);
   const MonoTime deadline = mono_now() + kContainerStateWaitMax;
   while (helper_ != nullptr) {
@@ -45,7 +47,7 @@ void ContainerPart::reload(const model::Config& config) {
   declared_.clear();
   for (const model::ServiceDefinition& service : config.services)
     if (!service.netns.empty()) declared_.push_back(agent::containers::declared_container(service));
-  enabled_ = !declared_.empty() || !config.container_engines.empty() || sidecars_enabled_;
+  enabled_ = !declared_.empty() || !config.container_engines.empty() || sidecars_enabled_ || containers_only_;
   api_.set_containers_enabled(enabled_);
   has_engines_ = !config.container_engines.empty();
   if (helper_ == nullptr && !enabled_ && !in_use_.empty()) expiry_timer_.start_after(kNetnsHelperAbsenceMax);
@@ -89,6 +91,7 @@ void ContainerPart::disconnect(const Error& reason) {
   helper_failure_ = reason.message;
   helper_.reset();
   received_.clear();
+  frontends_id_ = 0;
   reported_.engines.clear();
   reconnect_timer_.start_after(milliseconds(250));
 }
@@ -112,12 +115,23 @@ Result<bool> ContainerPart::on_packet(net::Packet packet) {
   MESH_TRY(next, decode_memory_file<agent::containers::State>(packet.attachment.get()));
   // A restarted helper that has not read the requests yet. Its state would close the sidecars' listeners.
   if (next.awaits_sidecars && requests_) return false;
+  MESH_TRY_STATUS(read_frontends(next.frontends));
   helper_failure_.clear();
   helper_absent_ = false;
   expiry_timer_.stop();
   apply(std::move(next));
   received_ = in_use_;
   return true;
+}
+
+Status ContainerPart::read_frontends(std::uint64_t id) {
+  if (id == 0) frontends_.reset();
+  if (std::exchange(frontends_id_, id) == id || id == 0) return {};
+  const auto file = received_.find(id);
+  if (file == received_.end()) return error(Code::Corrupt, "the state refers to a table that was not sent");
+  MESH_TRY(table, decode_memory_file<proxy::FrontendTable>(file->second->get()));
+  frontends_ = std::make_shared<const proxy::FrontendTable>(std::move(table));
+  return {};
 }
 
 void ContainerPart::apply(agent::containers::State next) {
@@ -175,7 +189,7 @@ void ContainerPart::use_sockets(const Descriptors& available) {
   listeners_ = std::make_shared<const std::vector<proxy::ServiceBind>>(std::move(binds));
   if (!requests_) return;
   agent::ListenerStates states;
-  for (const Container& sidecar : sidecars()) states[sidecar.service.id] = sidecar_failure(sidecar);
+  for (const Container& sidecar : sidecars()) states[sidecar.service.id] = attachment_failure(sidecar);
   agent_.report_listeners(agent::ListenerPlace::Allocation, std::move(states));
 }
 
@@ -236,7 +250,14 @@ std::vector<Container> ContainerPart::sidecars() const {
 
 // A host can enable sidecars without running Nomad.
 bool ContainerPart::needs_helper() const {
-  return !declared_.empty() || has_engines_ || (requests_ && !requests_->sidecars.empty());
+  return !declared_.empty() || has_engines_ || containers_only_ ||
+         (requests_ && !requests_->sidecars.empty());
+}
+
+bool ContainerPart::captures() const {
+  const auto has_capture = [](const Container& container) { return container.firewall.capture; };
+  return std::ranges::any_of(reported_.containers, has_capture) ||
+         std::ranges::any_of(reported_.sidecars, has_capture);
 }
 
 agent::containers::State ContainerPart::state() const {
@@ -271,7 +292,7 @@ agent::doctor::Findings ContainerPart::findings() const {
                                        "run 'systemctl enable --now meshd-netns'"));
   agent::doctor::append(out, agent::containers::container_findings(state()));
   // A Nomad client has an engine, but does not need container_engines.
-  if (!has_engines_ && !sidecars_enabled_)
+  if (!has_engines_ && !sidecars_enabled_ && !containers_only_)
     agent::doctor::append(out, agent::containers::unknown_engine_findings());
   agent::doctor::append(out, agent::containers::unguarded_address_findings(agent_.view()->local));
   return out;

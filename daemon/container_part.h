@@ -32,8 +32,11 @@ class ContainerPart final : public agent::SnapshotSource {
   void update(const agent::AgentView& view) override;
   void contribute(agent::ProxyFeedInput&, proxy::SourcedParts& parts) const override {
     if (listeners_ != nullptr) parts.containers = listeners_;
+    parts.frontends = frontends_;
   }
 
+  // Whether a container captures registered addresses.
+  [[nodiscard]] bool captures() const;
   // Includes the agent's own rejections, and declared namespaces that the helper has not reported.
   [[nodiscard]] agent::containers::State state() const;
   [[nodiscard]] agent::doctor::Findings findings() const;
@@ -47,6 +50,7 @@ class ContainerPart final : public agent::SnapshotSource {
   void on_readable();
   // Returns whether the packet completed a state.
   Result<bool> on_packet(net::Packet packet);
+  Status read_frontends(std::uint64_t id);
   void apply(agent::containers::State next);
   void on_helper_absent();
   void send_requests();
@@ -69,6 +73,7 @@ class ContainerPart final : public agent::SnapshotSource {
   bool has_engines_ = false;
   bool helper_absent_ = false;  // for longer than kNetnsHelperAbsenceMax
   const bool sidecars_enabled_;
+  const bool containers_only_;
   agent::LocalState::Services services_;  // from which the requests were built
   std::optional<agent::containers::SidecarRequests>
       requests_;  // empty until the agent has restored its services
@@ -80,6 +85,8 @@ class ContainerPart final : public agent::SnapshotSource {
   agent::containers::State reported_;
   agent::containers::Rejections rejections_;
   std::shared_ptr<const std::vector<proxy::ServiceBind>> listeners_;
+  std::shared_ptr<const proxy::FrontendTable> frontends_;
+  std::uint64_t frontends_id_ = 0;  // on the current connection
   net::Timer reconnect_timer_{loop_, [this] { connect(); }};
   net::Timer expiry_timer_{loop_, [this] { on_helper_absent(); }};
 };

@@ -164,9 +164,11 @@ agent::DoctorFacts facts_from(const DoctorSources& from, MonoTime now) {
   if (steering == nullptr) return facts;
   add_exposures(from, facts);
   facts.pool = from.pool;
-  facts.steering = steering_fact(*steering);
-  add_egress(*steering, facts);
-  facts.dns = dns_fact(from);
+  if (steering->uses_helper()) {
+    facts.steering = steering_fact(*steering);
+    add_egress(*steering, facts);
+    facts.dns = dns_fact(from);
+  }
   facts.data_dir.emplace().path = from.config.data_dir;
   if (from.server) facts.data_dir->bytes_wanted = 2 * from.view.kv_bytes;  // a state that replaces another stands beside it
   if (from.server && from.config.snapshots.interval > Duration{}) facts.snapshots = snapshots_fact(from.config);

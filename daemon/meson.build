@@ -6,6 +6,7 @@ commit_lib = static_library('commit', include_directories: root, implicit_includ
     command: ['sh', '-c', 'git describe --always --dirty --abbrev=12 "--exclude=*"']))
 
 subdir('steer')
+subdir('kubernetes')
 subdir('netns')
 steering_lib = static_library('steering', 'steer/client/egress_log.cc', 'steer/client/steer_client.cc', 'steer/client/steering.cc',
   cpp_pch: pch, dependencies: [base, net, steer_protocol], kwargs: cold)

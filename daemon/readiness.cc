@@ -15,7 +15,7 @@ Status check_data_plane_ready(const AgentServices& mesh, Duration uptime) {
   for (const agent::CertificateFact& certificate : mesh.keeper().certificates())
     if (!certificate.not_after || *certificate.not_after <= wall_now()) return waiting_for("a certificate");
   const SteeringService* steering = mesh.steering();
-  if (steering == nullptr) return {};
+  if (steering == nullptr || !steering->uses_helper()) return {};
   if (!decide_steering(steering->state()).settled || (!steering->helper_runs() && uptime < kSteeringWait))
     return waiting_for("meshd-steer");
   return {};

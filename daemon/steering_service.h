@@ -31,17 +31,28 @@ class SteeringService final : public agent::SnapshotSource {
 
   // Call this before the listeners close, so that a restarted helper does not get their reused descriptors.
   void withdraw_listeners() {
-    client_.hand_over({.listeners = {}, .dns_udp = dns_.udp, .dns_tcp = dns_.tcp});
+    if (uses_helper_) client_.hand_over({.listeners = {}, .dns_udp = dns_.udp, .dns_tcp = dns_.tcp});
   }
   // For a hot restart: the sockets live on in the next process, so the helper's state stays as it is.
   void forget_sockets() { client_.forget(); }
 
+  // Whether a container captures registered addresses, which meshd-netns then reads from the same file.
+  void set_container_capture(bool captures);
+
+  // False with containers_only.
+  [[nodiscard]] bool uses_helper() const { return uses_helper_; }
   [[nodiscard]] const SteerState& state() const { return client_.state(); }
   [[nodiscard]] bool helper_runs() const { return state().link == SteerState::Link::Answered; }
   // Empty until the helper has reported.
   [[nodiscard]] const steer::EgressReport& egress() const { return egress_.last(); }
 
  private:
+  void update_rules();
+
+  agent::SnapshotBuilder& builder_;
+  const bool uses_helper_;
+  bool helper_has_rules_ = false;
+  bool containers_capture_ = false;
   dns::Server::SteeredSockets dns_;
   EgressLog egress_;
   SteerClient client_;

@@ -80,9 +80,9 @@ Result<Confirmation> parse_confirmation(std::string_view json) {
     if (!path.empty() && !path.starts_with('/'))
       return error(Code::Invalid, "{:?} is not an absolute path", path);
   const auto& ports = confirmation.open_ports;
-  if (ports.size() > kAllocationOpenPortsMax || !std::all_of(ports.begin(), ports.end(), is_tcp_port))
+  if (ports.size() > kOpenPortsMax || !std::all_of(ports.begin(), ports.end(), is_tcp_port))
     return error(Code::Invalid, "exclude_inbound_ports must be at most {} ports from 1 to 65535",
-                 kAllocationOpenPortsMax);
+                 kOpenPortsMax);
   return confirmation;
 }
 
@@ -117,6 +117,7 @@ Container SidecarAdmission::admit(const SidecarRequest& request, const Allocatio
   container.service.netns = allocation->netns;
   container.service.port = request.local_port;
   container.service.upstreams = request.upstreams;
+  container.firewall.capture = request.capture;
   return container;
 }
 
@@ -133,6 +134,8 @@ Status SidecarAdmission::check(const SidecarRequest& request, const Allocation* 
   if (request.transparent && !allocation->transparent)
     return error(Code::Precondition,
                  "transparent_proxy needs meshd's consul-cni plugin, which has not run for it");
+  if (request.capture && !request.transparent)
+    return error(Code::Precondition, "the meta key mesh-capture requires transparent_proxy");
   if (request.transparent && has_transparent_)
     return error(Code::Conflict, "only one sidecar of an allocation can use transparent_proxy");
   MESH_TRY(wanted, sidecar_listeners(request));

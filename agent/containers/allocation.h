@@ -11,7 +11,6 @@
 namespace mesh::agent::containers {
 
 inline constexpr std::size_t kAllocationSidecarsMax = 64;
-inline constexpr std::size_t kAllocationOpenPortsMax = 255;
 
 // Sent as JSON by the bootstrap command, which sets ProxyID, or by the CNI plugin, which sets Netns.
 #define MESH_CONFIRMATION_FIELDS(F)                                                \

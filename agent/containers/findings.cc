@@ -1,5 +1,6 @@
 #include "agent/containers/findings.h"
 
+#include <fmt/ranges.h>
 #include <net/if.h>
 
 #include <algorithm>
@@ -14,12 +15,13 @@ constexpr std::string_view kGuide = "see /usr/share/doc/meshd/docs/containers.md
 
 model::Finding sidecar_finding(const Container& container) {
   const doctor::Place place{"containers", container.name};
-  if (const std::string& failure = sidecar_failure(container); !failure.empty())
+  if (const std::string& failure = attachment_failure(container); !failure.empty())
     return doctor::fault(place, "is not attached: " + failure, "see /usr/share/doc/meshd/docs/nomad.md");
   std::string text =
       fmt::format("calls as {}; is called on port {}", container.service.name, container.sidecar->bind_port);
   if (container.sidecar->transparent)
     text += "; is transparent, so other inbound ports are closed unless excluded";
+  if (container.firewall.capture) text += "; captures registered addresses";
   return doctor::ok(place, std::move(text));
 }
 
@@ -27,18 +29,29 @@ model::Finding container_finding(const Container& container) {
   if (container.sidecar) return sidecar_finding(container);
   const doctor::Place place{"containers", container.name};
   const model::ServiceDefinition& service = container.service;
+  const Firewall& firewall = container.firewall;
+  const std::string guide(firewall.scheduled ? "see /usr/share/doc/meshd/docs/kubernetes.md" : kGuide);
   if (!container.failure.empty())
-    return doctor::fault(place, "is not in the mesh: " + container.failure, std::string(kGuide));
+    return doctor::fault(place, "is not in the mesh: " + container.failure, guide);
+  if (!container.firewall_failure.empty())
+    return doctor::fault(place, "has no capture and no closed ports: " + container.firewall_failure,
+                         "install nftables, and check that the kernel has nf_tables");
   if (!container.steering_failure.empty())
     return doctor::warning(place, "cannot call mesh addresses: " + container.steering_failure,
                            "use upstream listeners, which do not need BPF");
   std::string text = "calls as " + service.name;
   if (service.netns.empty()) text += ", on the host's network";
-  if (const auto ip = net::IpAddress::parse(service.address); ip.ok())
+  if (firewall.closed) {
+    text += "; accepts connections only through the mesh";
+    if (!firewall.open_ports.empty())
+      text += fmt::format(", except on port {}", fmt::join(firewall.open_ports, ", "));
+  } else if (const auto ip = net::IpAddress::parse(service.address); ip.ok()) {
     text +=
         net::is_namespace_alias(*ip)
             ? "; is called on its own loopback"
             : fmt::format("; is called at {}, where direct connections bypass intentions", service.address);
+  }
+  if (firewall.capture) text += "; captures registered addresses";
   if (container.other_resolver) text += "; was started without --dns 127.128.0.53";
   return doctor::ok(place, std::move(text));
 }
@@ -59,7 +72,7 @@ std::string unattached_address(const LocalState& local, const std::string& name)
 }  // namespace
 
 doctor::Findings container_findings(const State& state) {
-  doctor::Findings out;
+  doctor::Findings out = state.findings;
   if (!state.config_failure.empty())
     out.push_back(doctor::fault({"containers", "meshd-netns"}, state.config_failure,
                                 "see 'journalctl -u meshd-netns', then run 'meshctl reload'"));
@@ -121,7 +134,7 @@ void explain_containers(const State& state, const LocalState& local, const std::
     const bool works = finding.level == model::FindingLevel::Ok;
     source_in_container |= is_source;
     source_steered |= is_source && works;
-    if (is_source && !works) {
+    if (is_source && (!works || container.firewall.scheduled)) {
       added.push_back(std::move(finding));
     } else if (is_source && container.other_resolver && container.service.upstreams.empty()) {
       added.push_back(doctor::warning({"containers", container.name},

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "agent/checks/target.h"
+#include "agent/containers/firewall.h"
 #include "base/text/time_text.h"
 #include "model/names.h"
 #include "net/mesh_range.h"
@@ -17,29 +18,20 @@ constexpr std::size_t kShortIdLength = 12;
 constexpr std::size_t kContainerLabelBytesMax = 4096;
 constexpr auto kKnownLabels = std::to_array<std::string_view>(
     {kServiceLabel, "mesh.port", "mesh.protocol", "mesh.tags", "mesh.upstreams", "mesh.check",
-     "mesh.check.interval", "mesh.network", "mesh.loopback", kGuardLabel});
-
-// Trims spaces and omits empty items.
-std::vector<std::string> split_items(std::string_view text, char separator) {
-  std::vector<std::string> items;
-  while (!text.empty()) {
-    const std::string_view item = text.substr(0, text.find(separator));
-    text.remove_prefix(std::min(text.size(), item.size() + 1));
-    if (const auto first = item.find_first_not_of(' '); first != std::string_view::npos)
-      items.emplace_back(item.substr(first, item.find_last_not_of(' ') + 1 - first));
-  }
-  return items;
-}
+     "mesh.check.interval", "mesh.network", "mesh.loopback", "mesh.exposure", "mesh.open-ports",
+     "mesh.capture", kGuardLabel});
 
 class LabelReader {
  public:
-  LabelReader(const JsonValue& details, model::ServiceDefinition& service)
-      : details_(details), service_(service) {}
+  LabelReader(const JsonValue& details, Container& container)
+      : details_(details), container_(container), service_(container.service) {}
 
   Status read(const JsonValue& image, std::string_view cgroups) {
-    MESH_TRY_STATUS(read_name(image));
-    MESH_TRY_STATUS(read_listeners());
     const bool host_network = text_at(details_, {"HostConfig", "NetworkMode"}) == "host";
+    if (!host_network) service_.netns = text_at(details_, {"NetworkSettings", "SandboxKey"});
+    const Status listeners = read_listeners();  // first, so that an invalid container's ports are closed too
+    MESH_TRY_STATUS(read_name(image));
+    MESH_TRY_STATUS(listeners);
     MESH_TRY_STATUS(host_network ? read_cgroup(cgroups) : read_network());
     MESH_TRY_STATUS(read_check());
     MESH_TRY_STATUS(read_tags(image));
@@ -49,6 +41,7 @@ class LabelReader {
   }
 
   Status read_listeners() {
+    MESH_TRY_STATUS(read_firewall());
     MESH_TRY_STATUS(check_labels());
     MESH_TRY_STATUS(read_port());
     return read_upstreams();
@@ -87,16 +80,33 @@ class LabelReader {
   [[nodiscard]] Status check_labels() const {
     for (const auto& [key, value] : json_at(details_, {"Config", "Labels"}).members()) {
       if (!key.starts_with("mesh.")) continue;
-      if (key == "mesh.exposure")
-        return error(Code::Unsupported,
-                     "label mesh.exposure cannot be enforced for a container; bind the application to "
-                     "127.0.0.1 and set mesh.loopback=true instead");
       if (std::find(kKnownLabels.begin(), kKnownLabels.end(), key) == kKnownLabels.end())
         return error(Code::Invalid, "unknown label {:?}; the labels are {}",
                      key.substr(0, model::kDnsLabelMax), fmt::join(kKnownLabels, ", "));
       if (const auto problem = model::text_fault(label(key), kContainerLabelBytesMax); !problem.empty())
         return error(Code::Invalid, "label {} {}", key, problem);
     }
+    return {};
+  }
+
+  [[nodiscard]] Result<bool> switch_label(std::string_view key) const {
+    const std::string value = model::fold_name(label(key));
+    if (value.empty() || value == "true" || value == "false") return value == "true";
+    return invalid(key, "true or false");
+  }
+
+  Status read_firewall() {
+    Firewall& firewall = container_.firewall;
+    const std::string exposure = model::fold_name(label("mesh.exposure"));
+    firewall.closed = !exposure.empty() && exposure != "open";
+    if (firewall.closed && exposure != "mesh") return invalid("mesh.exposure", "mesh or open");
+    auto ports = parse_open_ports(label("mesh.open-ports"));
+    if (!ports.ok()) return invalid("mesh.open-ports", ports.error().message);
+    firewall.open_ports = std::move(*ports);
+    if (!firewall.closed && !firewall.open_ports.empty())
+      return error(Code::Invalid, "label mesh.open-ports requires mesh.exposure=mesh");
+    MESH_TRY(capture, switch_label("mesh.capture"));
+    firewall.capture = capture;
     return {};
   }
 
@@ -107,12 +117,10 @@ class LabelReader {
       service_.port = *port;
     }
     if (label("mesh.protocol").empty()) return {};
-    using model::Protocol;
-    for (const Protocol protocol : {Protocol::Tcp, Protocol::Http, Protocol::Http2, Protocol::Grpc}) {
-      service_.protocol = protocol;
-      if (model::same_name(enum_text(protocol), label("mesh.protocol"))) return {};
-    }
-    return invalid("mesh.protocol", "tcp, http, http2 or grpc");
+    const auto protocol = parse_protocol(label("mesh.protocol"));
+    if (!protocol) return invalid("mesh.protocol", "tcp, http, http2 or grpc");
+    service_.protocol = *protocol;
+    return {};
   }
 
   Status read_upstreams() {
@@ -129,6 +137,9 @@ class LabelReader {
 
   // Requiring the container's ID in the path rules out a shared cgroup and a reused PID.
   Status read_cgroup(std::string_view cgroups) {
+    if (container_.firewall.is_needed())
+      return error(Code::Unsupported,
+                   "mesh.exposure and mesh.capture cannot apply on the host's network; use a bridge");
     constexpr std::string_view kUnified = "0::/";
     for (const std::string& line : split_items(cgroups, '\n')) {
       const auto id = line.find(text_at(details_, {"Id"}), kUnified.size());
@@ -140,15 +151,12 @@ class LabelReader {
   }
 
   Status read_network() {
-    service_.netns = text_at(details_, {"NetworkSettings", "SandboxKey"});
     if (service_.netns.empty())
       return error(Code::Unsupported,
                    "the engine reports no network namespace for it; connect it to a bridge, or label the "
                    "container whose network it shares");
-    const std::string loopback = model::fold_name(label("mesh.loopback"));
-    if (!loopback.empty() && loopback != "true" && loopback != "false")
-      return invalid("mesh.loopback", "true or false");
-    if (loopback == "true" || service_.port == 0) return {};
+    MESH_TRY(loopback, switch_label("mesh.loopback"));
+    if (loopback || service_.port == 0) return {};
     const std::string wanted = label("mesh.network");
     for (const auto& [name, network] : json_at(details_, {"NetworkSettings", "Networks"}).members())
       for (const std::string_view family : {"IPAddress", "GlobalIPv6Address"})
@@ -156,7 +164,11 @@ class LabelReader {
           service_.address = text_at(network, {family});
     if (service_.address.empty() && !wanted.empty())
       return invalid("mesh.network", "a network in which the container has an address");
-    return {};
+    if (!container_.firewall.closed) return {};
+    // The agent then connects from inside the namespace.
+    container_.dial_address = std::exchange(service_.address, {});
+    if (container_.dial_address.find(':') == std::string::npos) return {};
+    return error(Code::Unsupported, "mesh.exposure=mesh needs an IPv4 address, or mesh.loopback=true");
   }
 
   Status read_check() {
@@ -184,6 +196,7 @@ class LabelReader {
   }
 
   const JsonValue& details_;
+  Container& container_;
   model::ServiceDefinition& service_;
 };
 
@@ -241,13 +254,31 @@ std::string text_at(const JsonValue& root, std::initializer_list<std::string_vie
   return std::string(json_at(root, path).string().value_or(""));
 }
 
+std::vector<std::string> split_items(std::string_view text, char separator) {
+  std::vector<std::string> items;
+  while (!text.empty()) {
+    const std::string_view item = text.substr(0, text.find(separator));
+    text.remove_prefix(std::min(text.size(), item.size() + 1));
+    if (const auto first = item.find_first_not_of(' '); first != std::string_view::npos)
+      items.emplace_back(item.substr(first, item.find_last_not_of(' ') + 1 - first));
+  }
+  return items;
+}
+
+std::optional<model::Protocol> parse_protocol(std::string_view text) {
+  using model::Protocol;
+  for (const Protocol protocol : {Protocol::Tcp, Protocol::Http, Protocol::Http2, Protocol::Grpc})
+    if (model::same_name(enum_text(protocol), text)) return protocol;
+  return std::nullopt;
+}
+
 Container labelled_container(const JsonValue& details, const JsonValue& image, std::string_view cgroups) {
   std::string name = text_at(details, {"Name"});
   if (name.starts_with('/')) name.erase(0, 1);
   Container container;
   container.name = "container " + name;
   container.service.meta["container"] = name;
-  const Status valid = LabelReader(details, container.service).read(image, cgroups);
+  const Status valid = LabelReader(details, container).read(image, cgroups);
   if (!valid.ok()) container.failure = valid.error().message;
   const JsonList resolvers = json_at(details, {"HostConfig", "Dns"}).items();
   container.other_resolver = resolvers.empty() || resolvers[0].string() != net::kMeshDnsAddress.to_string();
@@ -263,11 +294,11 @@ bool is_nomad_task(const JsonValue& details) {
          std::ranges::any_of(json_at(details, {"Config", "Env"}).items(), names_allocation);
 }
 
-model::ServiceDefinition announced_service(const JsonValue& labels) {
+Container announced_container(const JsonValue& labels) {
   const JsonValue details(JsonMembers{{"Config", JsonValue(JsonMembers{{"Labels", labels}})}});
-  model::ServiceDefinition service;
-  (void)LabelReader(details, service).read_listeners();  // the inspection reports any error
-  return service;
+  Container container;
+  (void)LabelReader(details, container).read_listeners();  // the inspection reports any error
+  return container;
 }
 
 JsonValue image_summary(const JsonValue& image) {
@@ -277,17 +308,22 @@ JsonValue image_summary(const JsonValue& image) {
   return JsonValue(JsonMembers{{"Config", JsonValue(JsonMembers{{"Labels", JsonValue(std::move(labels))}})}});
 }
 
-// A TTL check that never expires: the agent does not run it, and the helper redefines it at each change.
 std::optional<model::CheckDefinition> engine_check(const JsonValue& details) {
   const bool paused = json_at(details, {"State", "Paused"}).boolean().value_or(false);
   std::string health = text_at(details, {"State", "Health", "Status"});
   if (health.empty()) health = text_at(details, {"State", "Healthcheck", "Status"});  // before Podman 4.3
   if (!paused && health != "starting" && health != "healthy" && health != "unhealthy") return std::nullopt;
+  return reported_check(
+      "Container health", !paused && health == "healthy",
+      paused ? "the container is paused" : "the container's HEALTHCHECK reports: " + health);
+}
+
+model::CheckDefinition reported_check(std::string name, bool healthy, std::string reason) {
   model::CheckDefinition check;
-  check.name = "Container health";
+  check.name = std::move(name);
   check.ttl = hours(24 * 365 * 20);
-  check.status = !paused && health == "healthy" ? model::CheckStatus::Passing : model::CheckStatus::Critical;
-  check.notes = paused ? "the container is paused" : "the container's HEALTHCHECK reports: " + health;
+  check.status = healthy ? model::CheckStatus::Passing : model::CheckStatus::Critical;
+  check.notes = std::move(reason);
   return check;
 }
 

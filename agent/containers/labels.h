@@ -17,6 +17,11 @@ inline constexpr std::string_view kGuardLabel = "mesh.guard";
 // Empty unless that value is a string.
 [[nodiscard]] std::string text_at(const JsonValue& root, std::initializer_list<std::string_view> path);
 
+// Trims spaces and omits empty items.
+[[nodiscard]] std::vector<std::string> split_items(std::string_view text, char separator);
+// Accepts tcp, http, http2 and grpc, in any case.
+[[nodiscard]] std::optional<model::Protocol> parse_protocol(std::string_view text);
+
 // `details` and `image` are the responses to GET /containers/ID/json and /images/ID/json. `cgroups` is the
 // content of /proc/PID/cgroup. An invalid container has `failure` set.
 [[nodiscard]] Container labelled_container(const JsonValue& details, const JsonValue& image,
@@ -25,15 +30,17 @@ inline constexpr std::string_view kGuardLabel = "mesh.guard";
 // Whether Nomad started the container. A job's author chooses its labels, but cannot remove these marks.
 [[nodiscard]] bool is_nomad_task(const JsonValue& details);
 
-// What the labels alone determine, before the container starts: the port and the upstreams.
-[[nodiscard]] model::ServiceDefinition announced_service(const JsonValue& labels);
+// What the labels alone determine, before the container starts: the port, the upstreams and the firewall.
+[[nodiscard]] Container announced_container(const JsonValue& labels);
 
 // The part of an image's description that labelled_container() reads.
 [[nodiscard]] JsonValue image_summary(const JsonValue& image);
 
 // A check with the engine's verdict, if the container is paused or has a HEALTHCHECK.
 [[nodiscard]] std::optional<model::CheckDefinition> engine_check(const JsonValue& details);
-// Adds that check to a labelled container's service. Its own check keeps its ID.
+// A check that the agent does not run. Its status is `healthy` until the helper redefines it.
+[[nodiscard]] model::CheckDefinition reported_check(std::string name, bool healthy, std::string reason);
+// Adds such a check to a labelled container's service. Its own check keeps its ID.
 void add_engine_check(model::ServiceDefinition& service, model::CheckDefinition check);
 
 // The addresses of Podman's resolvers on the container's networks. `networks` is the response to

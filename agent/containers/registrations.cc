@@ -21,6 +21,8 @@ SidecarRequest sidecar_request_of(const LocalService& service) {
   request.bind_address = service.direct->bind_address;
   request.bind_port = service.direct->bind_port;
   request.transparent = service.direct->transparent;
+  const auto capture = service.instance.meta.find("mesh-capture");
+  request.capture = capture != service.instance.meta.end() && capture->second == "true";
   request.upstreams = service.instance.upstreams;
   for (const model::ExposedPath& path : service.direct->exposed)
     if (std::ranges::count(request.exposed_ports, path.listener_port) == 0)

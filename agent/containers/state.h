@@ -5,10 +5,12 @@
 
 #include "base/schema/message.h"
 #include "model/service/service.h"
+#include "model/telemetry/finding.h"
 
 namespace mesh::agent::containers {
 
 inline constexpr std::size_t kContainersMax = 1024;
+inline constexpr std::size_t kOpenPortsMax = 255;
 inline constexpr std::size_t kSidecarRequestsMax = 8192;
 inline constexpr std::size_t kSidecarRequestBytesMax = std::size_t{4} << 20;  // all requests together
 // The ID of the check that mirrors the engine's view of a container is this, followed by the instance ID.
@@ -39,7 +41,8 @@ struct Sockets {
   F(6, std::uint16_t, bind_port, "BindPort", "the direct port")                                          \
   F(7, ListOf<std::uint32_t>, exposed_ports, "ExposedPorts", "")                                         \
   F(8, ListOf<model::Upstream>, upstreams, "Upstreams", "")                                              \
-  F(9, bool, transparent, "Transparent", "it needs mesh addresses and DNS")
+  F(9, bool, transparent, "Transparent", "it needs mesh addresses and DNS")                              \
+  F(10, bool, capture, "Capture", "see Firewall")
 struct SidecarRequest {
   MESH_MESSAGE(SidecarRequest, MESH_SIDECAR_REQUEST_FIELDS)
 };
@@ -50,16 +53,31 @@ struct SidecarRequests {
   MESH_MESSAGE(SidecarRequests, MESH_SIDECAR_REQUESTS_FIELDS)
 };
 
-#define MESH_CONTAINER_FIELDS(F)                                                             \
-  F(1, std::string, name, "Name", "container NAME, or namespace PATH")                       \
-  F(2, model::ServiceDefinition, service, "Service", "netns is empty with host networking")  \
-  F(3, std::string, failure, "Failure", "why it is not in the mesh")                         \
-  F(4, std::string, steering_failure, "SteeringFailure", "why it cannot use mesh addresses") \
-  F(5, bool, other_resolver, "OtherResolver", "it was started without --dns 127.128.0.53")   \
-  F(6, Sockets, sockets, "Sockets", "")                                                      \
-  F(7, ListOf<std::string>, network_resolvers, "NetworkResolvers", "resolve its siblings")   \
-  F(8, bool, host_resolvers, "HostResolvers", "it may use the host's name servers")          \
-  F(9, std::optional<SidecarRequest>, sidecar, "Sidecar", "set in State.Sidecars")
+// The nftables rules in a workload's namespace. They outlive the daemons.
+#define MESH_CONTAINER_FIREWALL_FIELDS(F)                                                      \
+  F(1, bool, closed, "Closed", "TCP connections from outside the namespace are refused")       \
+  F(2, ListOf<std::uint32_t>, open_ports, "OpenPorts", "except to these")                      \
+  F(3, ListOf<std::uint32_t>, probe_ports, "ProbePorts", "and from root on the host to these") \
+  F(4, bool, capture, "Capture", "connections to registered addresses enter the mesh")         \
+  F(5, bool, scheduled, "Scheduled", "so do those to frontends, and queries to the scheduler's DNS")
+struct Firewall {
+  MESH_MESSAGE(Firewall, MESH_CONTAINER_FIREWALL_FIELDS)
+  [[nodiscard]] bool is_needed() const { return closed || capture || scheduled; }
+};
+
+#define MESH_CONTAINER_FIELDS(F)                                                               \
+  F(1, std::string, name, "Name", "container NAME, or namespace PATH")                         \
+  F(2, model::ServiceDefinition, service, "Service", "netns is empty with host networking")    \
+  F(3, std::string, failure, "Failure", "why it is not in the mesh")                           \
+  F(4, std::string, steering_failure, "SteeringFailure", "why it cannot use mesh addresses")   \
+  F(5, bool, other_resolver, "OtherResolver", "it was started without --dns 127.128.0.53")     \
+  F(6, Sockets, sockets, "Sockets", "")                                                        \
+  F(7, ListOf<std::string>, network_resolvers, "NetworkResolvers", "resolve its siblings")     \
+  F(8, bool, host_resolvers, "HostResolvers", "it may use the host's name servers")            \
+  F(9, std::optional<SidecarRequest>, sidecar, "Sidecar", "set in State.Sidecars")             \
+  F(10, Firewall, firewall, "Firewall", "")                                                    \
+  F(11, std::string, firewall_failure, "FirewallFailure", "why those rules are not in effect") \
+  F(12, std::string, dial_address, "DialAddress", "of its alias, inside; empty means 127.0.0.1")
 struct Container {
   MESH_MESSAGE(Container, MESH_CONTAINER_FIELDS)
 };
@@ -71,7 +89,9 @@ struct Container {
   F(4, ListOf<std::uint64_t>, guards, "Guards", "BPF links of containers outside the mesh")    \
   F(5, MapOf<std::string>, unguarded, "Unguarded", "the error by name, for those without one") \
   F(6, ListOf<Container>, sidecars, "Sidecars", "one for each request")                        \
-  F(7, bool, awaits_sidecars, "AwaitsSidecars", "no agent has sent its requests yet")
+  F(7, bool, awaits_sidecars, "AwaitsSidecars", "no agent has sent its requests yet")          \
+  F(8, std::uint64_t, frontends, "Frontends", "a memory file with the FrontendTable")          \
+  F(9, ListOf<model::Finding>, findings, "Findings", "about a scheduler, for the doctor")
 struct State {
   MESH_MESSAGE(State, MESH_CONTAINER_STATE_FIELDS)
 };
@@ -90,9 +110,10 @@ struct PacketHeader {
   return run_dir + "/nomad.sock";
 }
 
-// Empty if all of the sidecar's listeners work.
-[[nodiscard]] inline const std::string& sidecar_failure(const Container& sidecar) {
-  return sidecar.failure.empty() ? sidecar.steering_failure : sidecar.failure;
+// Empty if all of its listeners and rules work.
+[[nodiscard]] inline const std::string& attachment_failure(const Container& container) {
+  if (!container.failure.empty()) return container.failure;
+  return container.steering_failure.empty() ? container.firewall_failure : container.steering_failure;
 }
 
 // A sidecar before it is admitted.

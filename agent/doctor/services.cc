@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "agent/containers/state.h"
 #include "agent/proxy/explain.h"
 
 namespace mesh::agent::doctor {
@@ -96,6 +97,9 @@ Findings health_findings(const LocalState& local) {
       out.push_back(warning(place, "in maintenance mode, so it receives no traffic",
                             fmt::format("end maintenance with PUT /v1/agent/{}?enable=false",
                                         service.empty() ? "maintenance" : "service/maintenance/" + service)));
+    else if (id.starts_with(containers::kEngineCheckPrefix))
+      out.push_back(
+          warning(place, "receives no traffic: " + check.row.notes, "see the workload's status and log"));
     else if (check.row.type == "alias" && local.sidecar_parent(service) != nullptr)
       out.push_back(warning(place, "the sidecar is critical: " + check.row.output,
                             "fix that cause; clients of the direct port avoid the instance until then"));

@@ -252,6 +252,7 @@ Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptio
   model::JoinRequest request = request_for(node.record, std::move(csr));
   request.token_id = ticket.token_id;
   request.secret = ticket.secret;
+  request.bearer = options.jwt;
   if (ticket.kind == model::JoinKind::Server) request.server_address = options.rpc_address;
   return obtain(files, std::move(node), std::move(request),
                 {options.server_time_max, options.time_max, options.on_retry, options.discover}, ways, options.keep);

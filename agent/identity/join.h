@@ -45,6 +45,7 @@ struct JoinOptions {
   std::function<void(const std::string& why, Duration pause)> on_retry = nullptr;
   // Called at the start of each round. Its results are tried before the addresses in the token.
   std::function<DiscoveredServers(Duration timeout)> discover = nullptr;
+  std::string jwt = {};  // for a token that names an auth method
 };
 
 struct JoinedNode {

@@ -120,6 +120,7 @@ class Connection : private Rounds::Visited {
   CallerName source_;        // proven name; empty: not known yet
   ServiceName destination_;  // service called; empty: not known yet
   model::InstanceHash pinned_ = model::kAnyInstance;  // outbound: the instance that the client addressed
+  net::Address frontend_;                             // outbound: the frontend that selected it; port 0 if none
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
   InboundSlot inbound_slot_;

@@ -15,7 +15,7 @@ agent_proxy_lib = static_library('agent_proxy',
   'http/filters/api_key.cc', 'http/filters/consumer_limits.cc', 'usage/api_meter.cc', 'usage/quota_ledger.cc',
   'limits/client_key.cc', 'limits/client_rates.cc', 'http/client_address.cc', 'limits/ingress_client.cc',
   'tcp/proxy_header.cc', 'tcp/proxy_header_reader.cc', 'http/filters/client_rate.cc',
-  'balancing/instance_route.cc', 'explain_instance.cc', 'external_host.cc',
+  'balancing/frontends.cc', 'balancing/instance_route.cc', 'explain_instance.cc', 'external_host.cc',
   'direct_listeners.cc', 'tcp/direct.cc', 'http/exposed_paths.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', cpp_args: profile_args, dependencies: [base, model, net, federation])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net, federation])

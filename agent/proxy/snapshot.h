@@ -230,6 +230,7 @@ struct NodeNames {
   std::map<std::string, model::RowTable<model::Node>> imported{};  // by peer alias
 };
 
+struct FrontendTable;  // balancing/frontends.h
 struct Logins;  // login/logins.h
 class TokenRequests;  // login/token_client.h
 struct TokenProviders;  // tokens.h
@@ -248,6 +249,7 @@ struct RevokedCertificates {
 struct SourcedParts {
   std::shared_ptr<const RegisteredTable> registered;
   std::shared_ptr<const std::vector<ServiceBind>> containers = std::make_shared<std::vector<ServiceBind>>();
+  std::shared_ptr<const FrontendTable> frontends;  // may be null
   std::shared_ptr<const ContractTable> contracts;  // may be null
   std::shared_ptr<const ProcessRules> processes;
   std::shared_ptr<const TokenProviders> tokens;

@@ -99,20 +99,10 @@ Result<std::uint64_t> uses_of(const Invocation& run) {
 }
 
 std::string join_token_body(const Invocation& run, std::uint64_t uses) {
-  JsonMembers body{{"Kind", JsonValue(std::string(run.has("server") ? "server" : "agent"))}};
-  if (run.has("services")) {
-    JsonList services;
-    const std::string patterns = run.flag("services");
-    for (std::size_t from = 0; from <= patterns.size();) {
-      const auto comma = std::min(patterns.find(',', from), patterns.size());
-      services.emplace_back(patterns.substr(from, comma - from));
-      from = comma + 1;
-    }
-    body.emplace_back("Services", std::move(services));
-  }
+  JsonMembers body = join_token_options(run);
+  body.emplace_back("Kind", std::string(run.has("server") ? "server" : "agent"));
   if (run.has("ephemeral")) body.emplace_back("Ephemeral", true);
   if (uses != 0) body.emplace_back("Uses", uses);
-  if (run.has("server-address")) body.emplace_back("ServerAddresses", json_list(run.flags("server-address")));
   if (run.has("life")) body.emplace_back("Life", run.flag("life"));
   if (run.has("description")) body.emplace_back("Description", run.flag("description"));
   return json_text(JsonValue(std::move(body)));
@@ -152,6 +142,22 @@ Status token_join(Invocation& run) {
 }
 
 }  // namespace
+
+JsonMembers join_token_options(const Invocation& run) {
+  JsonMembers body;
+  if (run.has("services")) {
+    JsonList services;
+    const std::string patterns = run.flag("services");
+    for (std::size_t from = 0; from <= patterns.size();) {
+      const auto comma = std::min(patterns.find(',', from), patterns.size());
+      services.emplace_back(patterns.substr(from, comma - from));
+      from = comma + 1;
+    }
+    body.emplace_back("Services", std::move(services));
+  }
+  if (run.has("server-address")) body.emplace_back("ServerAddresses", json_list(run.flags("server-address")));
+  return body;
+}
 
 // Without a leader nobody knows.
 std::string heard_cell(const JsonValue& server) {

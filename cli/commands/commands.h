@@ -72,6 +72,9 @@ class Client;
 [[nodiscard]] std::vector<Command> keyring_commands();
 [[nodiscard]] std::vector<Command> dns_commands();
 [[nodiscard]] std::vector<Command> nomad_commands();
+[[nodiscard]] std::vector<Command> kubernetes_commands();
+// The members of a request for a join token that --services and --server-address set.
+[[nodiscard]] JsonMembers join_token_options(const Invocation& run);
 [[nodiscard]] std::vector<Command> doctor_commands();
 [[nodiscard]] Command debug_command();
 [[nodiscard]] std::vector<Command> validate_commands();

@@ -339,8 +339,25 @@ void suggest_route_targets(Invocation& run, Client& client, model::Diagnosis& di
 }
 
 // Scripts ask by the exit status, as of 'intentions check'.
+// Replaces pod/NAMESPACE/NAME in the first two arguments with the pod's service.
+Status resolve_pod_arguments(Invocation& run) {
+  constexpr std::string_view kPrefix = "pod/";
+  for (const std::size_t at : {0, 1}) {
+    if (!run.argument(at).starts_with(kPrefix)) continue;
+    const std::string pod = run.argument(at).substr(kPrefix.size());
+    const std::string filter = "ServiceMeta.pod == " + json_text(JsonValue(pod));
+    MESH_TRY(services, run.get_json("/v1/catalog/services?filter=" + url_escape(filter)));
+    if (services.members().empty())
+      return error(Code::NotFound, "the mesh has no pod {}; write it as pod/NAMESPACE/NAME, or run 'meshctl doctor --node' for its node", pod);
+    if (services.members().size() > 1) return error(Code::Conflict, "several services have a pod {}; name the service instead", pod);
+    run.set_argument(at, services.members().front().first);
+  }
+  return {};
+}
+
 Status explain(Invocation& run) {
   MESH_TRY(client, run.client());
+  MESH_TRY_STATUS(resolve_pod_arguments(run));
   std::string query = fmt::format("source={}&destination={}", url_escape(run.argument(0)), url_escape(run.argument(1)));
   if (run.argument_count() == 3) return error(Code::Invalid, "specify both a method and a path, such as GET /; got only '{}'", run.argument(2));
   if (run.argument_count() == 4) query += fmt::format("&method={}&path={}", url_escape(run.argument(2)), url_escape(run.argument(3)));
@@ -391,8 +408,8 @@ std::vector<Command> doctor_commands() {
                       "decision, using the same data and code as this host's proxy. Warns about unknown\n"
                       "names, and about calls that failed in the last minute.\n\n"
                       "Exit status: 4 if policy denies the call, 1 if another step fails.",
-           .arguments = {{.name = "SOURCE", .help = "source service, node/NAME or peer/PEER/SERVICE"},
-                         {.name = "DESTINATION", .help = "destination service, peer/PEER/SERVICE, or GATEWAY:PORT with the gateway as SOURCE"},
+           .arguments = {{.name = "SOURCE", .help = "source service, node/NAME, pod/NAMESPACE/NAME or peer/PEER/SERVICE"},
+                         {.name = "DESTINATION", .help = "destination service, pod/NAMESPACE/NAME, peer/PEER/SERVICE, or GATEWAY:PORT with the gateway as SOURCE"},
                          {.name = "METHOD", .help = "HTTP method, such as GET", .optional = true},
                          {.name = "PATH", .help = "request path and optional query; required with METHOD", .optional = true}},
            .flags = {{.name = "header", .value = "NAME:VALUE", .help = "request header; repeatable (also -H)", .repeated = true, .letter = "H"},

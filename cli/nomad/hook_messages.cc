@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "base/text/integer.h"
+#include "cli/cni/protocol.h"
 #include "cli/invocation.h"
 #include "net/mesh_range.h"
 
@@ -12,33 +13,11 @@ namespace {
 
 constexpr std::size_t kCniOpenPortsMax = 255;
 
-const std::vector<std::string>& cni_versions() {
-  static const std::vector<std::string> kVersions = {"0.3.0", "0.3.1", "0.4.0", "1.0.0"};
-  return kVersions;
-}
-
-JsonValue requested_cni_version(const JsonValue& network_config) {
-  const std::string version = string_at(network_config, "cniVersion");
-  return JsonValue(version.empty() ? cni_versions().back() : version);
-}
-
 Result<JsonValue> iptables_config(std::string_view cni_args) {
-  constexpr std::string_view kKey = "CONSUL_IPTABLES_CONFIG=";
-  while (!cni_args.empty()) {
-    const std::string_view pair = cni_args.substr(0, cni_args.find(';'));
-    if (pair.starts_with(kKey)) return parse_json(pair.substr(kKey.size())).context("in CNI_ARGS");
-    cni_args.remove_prefix(std::min(pair.size() + 1, cni_args.size()));
-  }
+  if (const auto text = cni_argument(cni_args, "CONSUL_IPTABLES_CONFIG"))
+    return parse_json(*text).context("in CNI_ARGS");
   return error(Code::Invalid,
                "CNI_ARGS has no CONSUL_IPTABLES_CONFIG; this plugin serves only Nomad's transparent_proxy");
-}
-
-JsonValue with_member(const JsonValue& object, std::string_view name, JsonValue value) {
-  JsonMembers members;
-  for (const auto& member : object.members())
-    if (member.first != name) members.push_back(member);
-  members.emplace_back(name, std::move(value));
-  return JsonValue(std::move(members));
 }
 
 }  // namespace
@@ -109,27 +88,10 @@ Result<JsonList> cni_open_ports(std::string_view cni_args) {
 }
 
 Result<JsonValue> cni_add_result(const JsonValue& network_config) {
-  const JsonValue& previous = json_at(network_config, "prevResult");
-  if (!previous.is_object())
-    return error(Code::Invalid, "the configuration has no prevResult; chain consul-cni after another plugin");
+  MESH_TRY(previous, cni_previous_result(network_config));
   JsonValue dns =
       with_member(json_at(previous, "dns"), "nameservers", json_list({net::kMeshDnsAddress.to_string()}));
-  return with_member(with_member(previous, "dns", std::move(dns)), "cniVersion",
-                     requested_cni_version(network_config));
-}
-
-JsonValue cni_version_result(const JsonValue& network_config) {
-  return JsonValue(JsonMembers{{"cniVersion", requested_cni_version(network_config)},
-                               {"supportedVersions", json_list(cni_versions())}});
-}
-
-JsonValue cni_error_result(const JsonValue& network_config, const Error& failure) {
-  constexpr std::int64_t kInvalidConfiguration = 7;
-  constexpr std::int64_t kTryAgainLater = 11;
-  const std::int64_t code = failure.code == Code::Invalid ? kInvalidConfiguration : kTryAgainLater;
-  return JsonValue(JsonMembers{{"cniVersion", requested_cni_version(network_config)},
-                               {"code", JsonValue(code)},
-                               {"msg", JsonValue(failure.message)}});
+  return with_member(previous, "dns", std::move(dns));
 }
 
 }  // namespace mesh::cli

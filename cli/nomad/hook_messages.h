@@ -29,10 +29,4 @@ struct BootstrapArguments {
 // The result of ADD: the previous plugin's result, with the mesh's name server. Error Invalid.
 [[nodiscard]] Result<JsonValue> cni_add_result(const JsonValue& network_config);
 
-// The result of VERSION.
-[[nodiscard]] JsonValue cni_version_result(const JsonValue& network_config);
-
-// The specification's error object.
-[[nodiscard]] JsonValue cni_error_result(const JsonValue& network_config, const Error& failure);
-
 }  // namespace mesh::cli

@@ -3,10 +3,9 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstdlib>
 
 #include "base/clock.h"
-#include "base/os/file.h"
+#include "cli/cni/protocol.h"
 #include "cli/invocation.h"
 #include "cli/nomad/hook_messages.h"
 #include "cli/nomad/sidecar_image.h"
@@ -18,12 +17,6 @@ namespace {
 
 constexpr Duration kHookTimeout = seconds(20);
 constexpr Duration kHookPause = milliseconds(100);
-constexpr ByteCount kCniConfigBytesMax{1 << 20};
-
-std::string hook_variable(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
 
 std::string hook_socket(const Invocation& run, std::string_view name) {
   return fmt::format("{}/{}", run.flag("run-dir", "/run/meshd"), name);
@@ -46,23 +39,11 @@ Status retry_hook(const Invocation& run, UniqueFunction<Status()> attempt) {
   }
 }
 
-Status send_to_netns_helper(const std::string& path, const JsonValue& request) {
-  auto socket = net::PacketSocket::connect(path);
-  if (!socket.ok())
-    return error(socket.error().code, "cannot reach meshd-netns: {}; run 'meshctl nomad setup --check'",
-                 socket.error().message);
-  MESH_TRY_STATUS((*socket)->send(json_text(request)));
-  MESH_TRY(packet, (*socket)->wait(kHookTimeout).context("while waiting for meshd-netns"));
-  MESH_TRY(reply, parse_json(packet.bytes).context("in the reply of meshd-netns"));
-  const std::string status = string_at(reply, "Status");
-  if (status == "ok") return {};
-  return error(status == "pending" ? Code::Unavailable : Code::Precondition, "meshd-netns: {}",
-               string_at(reply, "Message"));
-}
-
 Status ask_netns_helper(const Invocation& run, JsonMembers members) {
   const JsonValue request(std::move(members));
-  return retry_hook(run, [&] { return send_to_netns_helper(hook_socket(run, "nomad.sock"), request); });
+  return retry_hook(run, [&] {
+    return send_helper_request(hook_socket(run, "nomad.sock"), request, "run 'meshctl nomad setup --check'");
+  });
 }
 
 // Nomad registers the service concurrently.
@@ -99,21 +80,14 @@ Status check_task_token(const Invocation& run, const std::string& token, const s
                service, leaf.error().message);
 }
 
-Result<std::string> run_cni_command(const Invocation& run, const std::string& command, JsonValue& config) {
-  MESH_TRY(input, read_input_file("/dev/stdin", kCniConfigBytesMax));
-  MESH_TRY(parsed, parse_json(input.empty() ? "{}" : input).context("in the network configuration"));
-  config = std::move(parsed);
-  if (command == "VERSION") return json_text(cni_version_result(config));
-  // meshd-netns holds the rules for as long as the namespace exists.
-  if (command == "DEL" || command == "CHECK") return std::string();
-  if (command != "ADD") return error(Code::Invalid, "CNI_COMMAND '{}' is not supported", command);
+Result<JsonValue> add_allocation(const Invocation& run, const JsonValue& config) {
   MESH_TRY(result, cni_add_result(config));
-  MESH_TRY(ports, cni_open_ports(hook_variable("CNI_ARGS")));
+  MESH_TRY(ports, cni_open_ports(environment_value("CNI_ARGS")));
   // A job can add CNI_ARGS, so the allocation ID is not read from there.
-  MESH_TRY_STATUS(ask_netns_helper(run, {{"Allocation", JsonValue(hook_variable("CNI_CONTAINERID"))},
-                                         {"Netns", JsonValue(hook_variable("CNI_NETNS"))},
+  MESH_TRY_STATUS(ask_netns_helper(run, {{"Allocation", JsonValue(environment_value("CNI_CONTAINERID"))},
+                                         {"Netns", JsonValue(environment_value("CNI_NETNS"))},
                                          {"OpenPorts", JsonValue(std::move(ports))}}));
-  return json_text(result);
+  return result;
 }
 
 }  // namespace
@@ -122,14 +96,15 @@ Status run_nomad_bootstrap(Invocation& run) {
   std::vector<std::string> words(run.argument_count());
   for (std::size_t i = 0; i < words.size(); ++i) words[i] = run.argument(i);
   MESH_TRY(arguments, parse_bootstrap_arguments(words));
-  const std::string allocation = hook_variable("NOMAD_ALLOC_ID");
-  const std::string group = hook_variable("NOMAD_GROUP_NAME");
+  const std::string allocation = environment_value("NOMAD_ALLOC_ID");
+  const std::string group = environment_value("NOMAD_GROUP_NAME");
   if (allocation.empty() || group.empty())
     return error(Code::Invalid,
                  "NOMAD_ALLOC_ID or NOMAD_GROUP_NAME is not set; only Nomad runs this command");
 
   MESH_TRY(service, registered_service_of(run, arguments.proxy_id));
-  const std::string token = arguments.token.empty() ? hook_variable("CONSUL_HTTP_TOKEN") : arguments.token;
+  const std::string token =
+      arguments.token.empty() ? environment_value("CONSUL_HTTP_TOKEN") : arguments.token;
   if (!token.empty() && is_ambiguous_proxy_id(arguments.proxy_id, allocation, group))
     MESH_TRY_STATUS(check_task_token(run, token, service));
   const std::string docker = run.flag("docker-socket", kDockerSocket);
@@ -149,16 +124,16 @@ Status run_nomad_bootstrap(Invocation& run) {
 }
 
 Status run_nomad_cni(Invocation& run) {
-  const std::string command = hook_variable("CNI_COMMAND");
+  const std::string command = environment_value("CNI_COMMAND");
   if (command.empty()) {
     // Nomad takes the first word that is a version number, and requires 1.4.2.
     run.print("CNI consul-cni plugin 1.4.2 (provided by meshd)\n");
     return {};
   }
-  JsonValue config;
-  const auto output = run_cni_command(run, command, config);
-  run.print(output.ok() ? *output : json_text(cni_error_result(config, output.error())));
-  if (!output.ok()) run.set_exit(Exit::Error);
+  const CniOutput output =
+      run_cni_command(command, [&](const JsonValue& config) { return add_allocation(run, config); });
+  run.print(output.text);
+  if (output.failed) run.set_exit(Exit::Error);
   return {};
 }
 

@@ -8,7 +8,7 @@ namespace mesh::daemon {
 namespace {
 
 JoinWish join_wish(const cli::Parsed& parsed) {
-  JoinWish wish{flag_of(parsed, "token-file"), flag_of(parsed, "timeout"), {}};
+  JoinWish wish{flag_of(parsed, "token-file"), flag_of(parsed, "timeout"), {}, flag_of(parsed, "jwt-file")};
   if (const auto names = parsed.flags.find("server-address"); names != parsed.flags.end()) wish.server_names = names->second;
   return wish;
 }

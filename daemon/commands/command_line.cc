@@ -99,6 +99,7 @@ std::vector<cli::Command> commands() {
       {.path = "join",
        .summary = "Join this host to a mesh; see 'meshctl join'",
        .flags = daemon_flags({{.name = "token-file", .value = "FILE", .help = "file containing the join token, or - for standard input"},
+                              {.name = "jwt-file", .value = "FILE", .help = "file containing this host's JWT, if the join token names an auth method"},
                               {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true},
                               {.name = "timeout", .value = "TIME", .help = "how long to retry unreachable servers (default: 30s)"}}),
        .examples = {{"meshd join --token-file -", "requests a certificate from a server named in the token"}}},

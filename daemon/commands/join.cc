@@ -25,6 +25,7 @@ namespace mesh::daemon {
 namespace {
 
 constexpr ByteCount kTokenFileBytesMax{model::kJoinTicketTextMax + 1024};
+constexpr ByteCount kJwtFileBytesMax{12 * 1024};  // a join request holds 16 KiB
 constexpr Duration kRemovalQueryTime = seconds(3);  // for all servers together
 constexpr Duration kRemovalQueryServerTime = seconds(1);
 
@@ -193,6 +194,10 @@ Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder ope
   MESH_TRY(options, join_options(config, ticket, open_folder));
   MESH_TRY_STATUS(set_patience(wish.timeout, options));
   set_discovery(config, ticket, options);
+  if (!wish.jwt_file.empty()) {
+    MESH_TRY(jwt, read_input_file(wish.jwt_file, kJwtFileBytesMax));
+    options.jwt = jwt.substr(0, jwt.find_first_of("\r\n"));
+  }
   MESH_TRY(joined, agent::join_cluster(ticket, options));
   if (const std::string warning = agent::clock_warning(joined.clock_ahead); !warning.empty())
     std::fprintf(stderr, "meshd: %s\n", warning.c_str());

@@ -41,6 +41,7 @@ struct JoinWish {
   std::string token_file;
   std::string timeout;  // as --timeout has it; empty: the default
   std::vector<std::string> server_names;  // in addition to those in the token
+  std::string jwt_file{};
 };
 [[nodiscard]] Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder open_folder);
 

@@ -55,6 +55,13 @@ Result<Namespace> Namespace::open(const std::string& path) {
   return Namespace{std::move(file), status.st_ino};
 }
 
+bool Namespace::is_gone(const std::string& path) {
+  const auto opened = Namespace::open(path);
+  if (opened.ok()) return false;
+  struct stat status{};
+  return opened.error().code == Code::Invalid || (::stat(path.c_str(), &status) != 0 && errno == ENOENT);
+}
+
 Status Attachment::Context::run_in(const Namespace& target, const std::function<void()>& action) const {
   if (setns(target.fd.get(), CLONE_NEWNET) != 0) return io_error("entering the namespace", errno);
   action();
@@ -191,6 +198,18 @@ Status Attachment::open_queue() {
   return {};
 }
 
+Result<UniqueFd> Attachment::create_queued_socket() const {
+  MESH_TRY(socket, create_socket(AF_INET, SOCK_STREAM));
+  if (!set_option(socket, IP_TTL, kQueuedSocketTtl, IPPROTO_IP)) return io_error("setting the TTL", errno);
+  if (requested_.dial_address.empty()) return socket;
+  MESH_TRY(ip, net::IpAddress::parse(requested_.dial_address));
+  const net::SocketName name = net::to_socket_name(net::Address{ip, 0});
+  if (!set_option(socket, IP_BIND_ADDRESS_NO_PORT, 1, IPPROTO_IP) ||
+      ::bind(socket.get(), name.get(), name.size) != 0)
+    return io_error("binding to the workload's address", errno);
+  return socket;
+}
+
 void Attachment::refill_queue() {
   char request = 0;
   for (int i = 0; i < kQueuedSocketsMax; ++i) {
@@ -204,9 +223,7 @@ void Attachment::refill_queue() {
   int queued = 0;  // one byte per socket
   if (ioctl(descriptors_.at(attached_.sockets.queue).get(), FIONREAD, &queued) != 0) return;
   for (; queued < kQueuedSocketsMax; ++queued) {
-    auto socket = create_socket(AF_INET, SOCK_STREAM);
-    if (socket.ok() && !set_option(*socket, IP_TTL, kQueuedSocketTtl, IPPROTO_IP))
-      socket = io_error("setting the TTL", errno);
+    const auto socket = create_queued_socket();
     const Status sent =
         socket.ok() ? send_frame(queue_.get(), "s", std::array{socket->get()}) : Status(socket.error());
     if (sent.ok()) continue;

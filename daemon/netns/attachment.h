@@ -24,6 +24,8 @@ struct Namespace {
 
   // Fails unless the path is a network namespace.
   [[nodiscard]] static Result<Namespace> open(const std::string& path);
+  // False if that is unknown, as when descriptors or memory run out.
+  [[nodiscard]] static bool is_gone(const std::string& path);
 };
 
 class Attachment {
@@ -54,6 +56,7 @@ class Attachment {
   using ListenerKey = std::tuple<net::Address, int, Reach>;  // with the socket type
 
   [[nodiscard]] Result<UniqueFd> create_socket(int family, int type) const;
+  [[nodiscard]] Result<UniqueFd> create_queued_socket() const;
   Status listen(const net::Address& address, int type, std::uint64_t& id, Reach reach = Reach::Loopback);
   Status open_listeners();
   Status open_sidecar_ports(const agent::containers::SidecarRequest& sidecar);

@@ -89,14 +89,14 @@ void Engine::on_event(std::string_view line) {
 void Engine::announce(const std::string& id, const JsonValue& labels) {
   if (!is_container_id(id) || labels.find(agent::containers::kServiceLabel) == nullptr) return;
   const auto [entry, added] = announced_.try_emplace(id);
-  if (added) entry->second.service = agent::containers::announced_service(labels);
+  if (added) entry->second.container = agent::containers::announced_container(labels);
   entry->second.scan = scans_;
 }
 
-const model::ServiceDefinition* Engine::find_announced(std::string_view text) const {
+const agent::containers::Container* Engine::find_announced(std::string_view text) const {
   for (; text.size() >= kContainerIdLength; text.remove_prefix(1))
     if (const auto found = announced_.find(text.substr(0, kContainerIdLength)); found != announced_.end())
-      return &found->second.service;
+      return &found->second.container;
   return nullptr;
 }
 

@@ -24,11 +24,11 @@ class Engine final : public Runtime {
   [[nodiscard]] bool complete() const override { return settled_ || images_.known_empty(); }
   void collect(Inventory& inventory) override;
   // The labelled container, running or not, whose ID is in this text. Null if there is none.
-  [[nodiscard]] const model::ServiceDefinition* find_announced(std::string_view text) const;
+  [[nodiscard]] const agent::containers::Container* find_announced(std::string_view text) const;
 
  private:
   struct Announced {
-    model::ServiceDefinition service;
+    agent::containers::Container container;
     std::uint64_t scan = 0;  // the last one that had begun when the engine mentioned it
   };
 

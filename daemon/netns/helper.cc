@@ -4,10 +4,11 @@
 
 #include <algorithm>
 
+#include "agent/capture/registered.h"
 #include "agent/containers/labels.h"
-#include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "cli/config_files.h"
+#include "daemon/process/memory_file.h"
 #include "daemon/steer/bpf/namespace_steering.h"
 
 namespace mesh::netns {
@@ -15,10 +16,11 @@ namespace mesh::netns {
 using agent::containers::Container;
 
 Helper::Helper(net::Loop& loop, Namespace host, model::ConfigSources sources, uid_t user,
-               std::string state_dir)
+               std::string state_dir, Runtime* scheduler)
     : context_{loop, std::move(host)},
       sources_(std::move(sources)),
       state_dir_(std::move(state_dir)),
+      scheduler_(scheduler),
       publisher_(
           loop, user, [this] { reload(); }, [this](auto requests) { on_requests(std::move(requests)); }) {}
 
@@ -47,6 +49,7 @@ void Helper::reload() {
 void Helper::configure(const model::Config& config) {
   config_failure_.clear();
   declared_.configure(config.services);
+  firewalls_.set_registered_path(fmt::format("{}/{}", config.run_dir, agent::kRegisteredFile));
   const std::set<std::string> paths(config.container_engines.begin(), config.container_engines.end());
   std::erase_if(engines_, [&](const auto& entry) { return !paths.contains(entry.first); });
   for (const std::string& path : paths)
@@ -85,11 +88,11 @@ void Helper::apply_requests() {
 }
 
 void Helper::watch_starts() {
-  starts_ = std::make_unique<StartWatcher>(context_, [this](std::string_view cgroups) {
-    const model::ServiceDefinition* service = nullptr;
+  starts_ = std::make_unique<StartWatcher>(context_, firewalls_, [this](std::string_view cgroups) {
+    const Container* container = nullptr;
     for (const auto& [path, engine] : engines_)
-      if (service == nullptr) service = engine.find_announced(cgroups);
-    return service;
+      if (container == nullptr) container = engine.find_announced(cgroups);
+    return container;
   });
   if (const Status opened = starts_->open(); !opened.ok())
     LOG_WARN("containers will be attached only after they have started", {"error", opened.error()});
@@ -99,6 +102,7 @@ std::vector<Runtime*> Helper::runtimes() {
   std::vector<Runtime*> all{&declared_};
   for (auto& [path, engine] : engines_) all.push_back(&engine);
   if (nomad_ != nullptr) all.push_back(nomad_.get());
+  if (scheduler_ != nullptr) all.push_back(scheduler_);
   return all;
 }
 
@@ -113,16 +117,51 @@ void Helper::reconcile() {
   state.config_failure = config_failure_;
   attach_all(inventory);
   guard_all(inventory.outsiders, state);
+  apply_firewalls(inventory);
   for (Runtime* runtime : all) runtime->on_attached(state);
   std::map<std::uint64_t, int> descriptors;
   for (const auto& [key, attachment] : attachments_)
     for (const auto& [id, descriptor] : attachment->descriptors()) descriptors[id] = descriptor.get();
   for (const auto& [inode, guard] : guards_)
     if (guard.link.ok()) descriptors[guard.id] = guard.link->get();
+  if (frontends_file_) descriptors[state.frontends = frontends_id_] = frontends_file_.get();
   publisher_.publish(state, std::move(descriptors));
   log_changes(state);
   // No event reports that a namespace was created or deleted.
   if (inventory.poll || !inventory.workloads.empty()) poll_timer_.start_after(seconds(1));
+}
+
+void Helper::stop_dns_redirect() {
+  redirect_dns_until_ = {};
+  reconcile();
+}
+
+void Helper::apply_firewalls(Inventory& inventory) {
+  if (inventory.frontends != frontends_) set_frontends(inventory.frontends);
+  if (has_agent() && redirect_dns_until_ != MonoTime{})
+    redirect_dns_until_ = mono_now() + kDnsRedirectPatience;
+  firewalls_.set_dns_redirect(mono_now() < redirect_dns_until_);
+  std::vector<Container*> containers;
+  for (auto* list : {&inventory.state.containers, &inventory.state.sidecars})
+    for (Container& container : *list)
+      if (!container.service.netns.empty()) containers.push_back(&container);
+  firewalls_.apply(containers);
+  for (const std::string& path : inventory.released) firewalls_.remove(path);
+}
+
+void Helper::set_frontends(std::shared_ptr<const proxy::FrontendTable> frontends) {
+  auto file = daemon::write_memory_file(encode(*frontends));
+  if (!file.ok()) {
+    LOG_WARN("cannot pass the frontends to the agent; retrying", {"error", file.error()});
+    return;
+  }
+  frontends_ = std::move(frontends);
+  frontends_file_ = std::move(*file);
+  frontends_id_ = ++context_.last_id;
+  std::vector<net::Address> addresses;
+  for (const auto& [text, frontend] : frontends_->by_address)
+    if (const auto address = net::Address::parse(text); address.ok()) addresses.push_back(*address);
+  firewalls_.set_frontends(std::move(addresses));
 }
 
 // In order of precedence for a shared namespace: declarations, the oldest container, then sidecars.
@@ -140,7 +179,8 @@ void Helper::attach_all(Inventory& inventory) {
       const auto done = attach(container, previous);
       if (!done.ok()) container.failure = done.error().message;
       // DNS must not become a way out of an internal network.
-      container.host_resolvers = workload->always_resolves || (done.ok() && (*done)->has_default_route());
+      container.host_resolvers = workload->always_resolves ||
+                                 (done.ok() && !container.firewall.scheduled && (*done)->has_default_route());
     }
     if (!container.failure.empty())
       inventory.outsiders.push_back(workload->outsider);
@@ -160,8 +200,9 @@ Result<const Attachment*> Helper::attach(Container& container, Attachments& prev
     return error(Code::Overloaded, "this host has reached the limit of {} namespaces", attachments_.size());
   std::unique_ptr<Attachment> attachment = std::move(previous[key]);
   if (attachment == nullptr || attachment->broken() || !attachment->matches(container)) {
-    // A sidecar keeps its unchanged listeners when Nomad updates the registration.
-    std::unique_ptr<Attachment> early = container.sidecar ? std::move(attachment) : take_early(key.first);
+    // A workload keeps its unchanged listeners when its scheduler updates it.
+    const bool is_update = container.sidecar || container.firewall.scheduled;
+    std::unique_ptr<Attachment> early = is_update ? std::move(attachment) : take_early(key.first);
     attachment = std::make_unique<Attachment>(context_, std::move(target), container);
     MESH_TRY_STATUS(attachment->open(std::move(early)));
   }
@@ -220,7 +261,7 @@ std::unique_ptr<Attachment> Helper::take_early(ino_t inode) {
 void Helper::log_changes(const agent::containers::State& state) {
   const auto previous = std::exchange(logged_, {});
   const auto log_change = [&](const Container& container) {
-    const std::string& failure = container.failure.empty() ? container.steering_failure : container.failure;
+    const std::string& failure = attachment_failure(container);
     if (previous.contains(*logged_.emplace(container.name, failure).first)) return;
     if (failure.empty())
       LOG_INFO("attached to the mesh", {"what", container.name}, {"service", container.service.name});

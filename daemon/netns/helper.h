@@ -6,8 +6,10 @@
 #include <memory>
 #include <set>
 
+#include "base/clock.h"
 #include "daemon/netns/attachment.h"
 #include "daemon/netns/engine.h"
+#include "daemon/netns/firewalls.h"
 #include "daemon/netns/nomad.h"
 #include "daemon/netns/publisher.h"
 #include "daemon/netns/start_watcher.h"
@@ -16,14 +18,24 @@
 namespace mesh::netns {
 
 inline constexpr Duration kSidecarRequestIntervalMin = milliseconds(50);
+// After this time without an agent, workloads of a scheduler query its name servers directly.
+inline constexpr Duration kDnsRedirectPatience = seconds(3);
 
 class Helper {
  public:
-  Helper(net::Loop& loop, Namespace host, model::ConfigSources sources, uid_t user, std::string state_dir);
+  // `scheduler` may be null, and outlives this object.
+  Helper(net::Loop& loop, Namespace host, model::ConfigSources sources, uid_t user, std::string state_dir,
+         Runtime* scheduler = nullptr);
 
   [[nodiscard]] Status start();
   // After an error, the previous configuration stays in effect.
   void reload();
+  // Call when a runtime has changed.
+  void reconcile();
+  // Call before exiting if no agent is going to serve the workloads' DNS queries.
+  void stop_dns_redirect();
+  void remove_host_rules() { firewalls_.remove_host_rules(); }
+  [[nodiscard]] bool has_agent() const { return publisher_.has_clients(); }
 
  private:
   // By namespace and, for sidecars, which can share one, by instance ID.
@@ -45,7 +57,8 @@ class Helper {
   void on_requests(agent::containers::SidecarRequests requests);
   [[nodiscard]] std::vector<Runtime*> runtimes();
   void apply_requests();
-  void reconcile();
+  void apply_firewalls(Inventory& inventory);
+  void set_frontends(std::shared_ptr<const proxy::FrontendTable> frontends);
   void attach_all(Inventory& inventory);
   Result<const Attachment*> attach(agent::containers::Container& container, Attachments& previous);
   // Any attachment of the namespace, or null.
@@ -62,7 +75,13 @@ class Helper {
   std::map<std::string, Engine> engines_;
   std::optional<agent::containers::SidecarRequests> requests_;
   std::unique_ptr<Nomad> nomad_;  // null unless sidecars are enabled
+  Runtime* scheduler_;
   Attachments attachments_;
+  Firewalls firewalls_{context_};
+  std::shared_ptr<const proxy::FrontendTable> frontends_;
+  UniqueFd frontends_file_;
+  std::uint64_t frontends_id_ = 0;
+  MonoTime redirect_dns_until_ = mono_now() + kDnsRedirectPatience;
   Guards guards_;
   std::unique_ptr<StartWatcher> starts_;                  // null without engines
   std::set<std::pair<std::string, std::string>> logged_;  // names and failures

@@ -6,9 +6,12 @@
 
 #include "agent/callers/host_view.h"
 #include "base/version.h"
+#include "cli/cni/protocol.h"
 #include "cli/command.h"
 #include "cli/help.h"
 #include "cli/program.h"
+#include "daemon/kubernetes/cni_plugin.h"
+#include "daemon/kubernetes/daemon_set.h"
 #include "daemon/netns/helper.h"
 #include "daemon/process/notify.h"
 #include "net/loop/loop.h"
@@ -19,7 +22,22 @@ namespace {
 
 constexpr const char* kStateDir = "/var/lib/meshd-netns";
 
+std::vector<cli::Flag> with_agent_flags(std::vector<cli::Flag> flags) {
+  flags.insert(
+      flags.begin(),
+      {{.name = "config",
+        .value = "FILE",
+        .help = "the agent's configuration file (default: /etc/meshd/meshd.yaml)"},
+       {.name = "conf-dir",
+        .value = "DIR",
+        .help = "the agent's drop-in directory (default: /etc/meshd/conf.d)"},
+       {.name = "user", .value = "USER", .help = "name or ID of the agent's user (default: meshd)"}});
+  return flags;
+}
+
 const cli::Program& program() {
+  cli::Command daemon_set = kubernetes::daemon_set_command();
+  daemon_set.flags = with_agent_flags(std::move(daemon_set.flags));
   const cli::Flag state_dir{
       .name = "state-dir",
       .value = "DIR",
@@ -36,16 +54,9 @@ const cli::Program& program() {
                        "If sidecars are enabled, it also attaches the allocations that Nomad confirms.\n"
                        "Rereads the configuration when the agent starts or reloads, and on SIGHUP.\n"
                        "Requires root with CAP_SYS_ADMIN, CAP_NET_ADMIN and CAP_NET_BIND_SERVICE.",
-            .flags =
-                {{.name = "config",
-                  .value = "FILE",
-                  .help = "the agent's configuration file (default: /etc/meshd/meshd.yaml)"},
-                 {.name = "conf-dir",
-                  .value = "DIR",
-                  .help = "the agent's drop-in directory (default: /etc/meshd/conf.d)"},
-                 {.name = "user", .value = "USER", .help = "name or ID of the agent's user (default: meshd)"},
-                 state_dir},
+            .flags = with_agent_flags({state_dir}),
             .examples = {{"meshd-netns serve", "the command that meshd-netns.service runs"}}},
+           daemon_set,
            {.path = "admit",
             .summary = "Trust the labels of a container whose image is gone",
             .details = "An image must not set mesh.service or mesh.tags. If the image was removed before\n"
@@ -72,9 +83,10 @@ Status serve(const cli::Parsed& parsed) {
   sources.file = flag_of(parsed, "config", access(kMainFile, F_OK) == 0 ? kMainFile : "");
   sources.directory = flag_of(parsed, "conf-dir", "/etc/meshd/conf.d");
   MESH_TRY(user, agent::find_user(flag_of(parsed, "user", "meshd")));
+  if (parsed.command->path == "kubernetes")
+    return kubernetes::run_daemon_set(parsed, std::move(sources), user);
   MESH_TRY(host, Namespace::open("/proc/self/ns/net"));
 
-  (void)std::signal(SIGPIPE, SIG_IGN);
   net::Loop loop("netns");
   Helper helper(loop, std::move(host), std::move(sources), user, flag_of(parsed, "state-dir", kStateDir));
   const net::SignalWatcher terminate(loop, SIGTERM, [&] { loop.stop(); });
@@ -92,7 +104,7 @@ Status run(const std::vector<std::string>& arguments) {
     (void)std::fputs(text->c_str(), stdout);
     return {};
   }
-  if (parsed.command->path == "serve") return serve(parsed);
+  if (parsed.command->path != "admit") return serve(parsed);
   return ImageRecords::admit(flag_of(parsed, "state-dir", kStateDir), parsed.arguments.at(0));
 }
 
@@ -100,6 +112,9 @@ Status run(const std::vector<std::string>& arguments) {
 }  // namespace mesh::netns
 
 int main(int argc, char** argv) {
+  (void)std::signal(SIGPIPE, SIG_IGN);
+  if (const std::string command = mesh::cli::environment_value("CNI_COMMAND"); !command.empty())
+    return mesh::kubernetes::run_cni_plugin(command);
   const mesh::Status status = mesh::netns::run({argv + 1, argv + argc});
   if (status.ok()) return 0;
   (void)std::fputs(mesh::cli::failure_line("meshd-netns", status.error()).c_str(), stderr);

@@ -1,6 +1,5 @@
 #include "daemon/netns/nomad.h"
 
-#include <sys/socket.h>
 #include <sys/stat.h>
 
 #include <filesystem>
@@ -20,18 +19,9 @@ namespace {
 
 constexpr const char* kDockerSocket = "/var/run/docker.sock";
 constexpr ByteCount kAllocationRecordBytesMax{std::size_t{1} << 20};
-constexpr std::size_t kReplyMessageBytesMax = 600;  // fits a packet even if every byte is escaped
 
 std::string allocation_name(const std::string& id) {
   return std::string(agent::containers::kAllocationNamePrefix) + id;
-}
-
-// A lack of descriptors or memory must not count as the end of an allocation.
-bool namespace_is_gone(const std::string& path) {
-  const auto opened = Namespace::open(path);
-  if (opened.ok()) return false;
-  struct stat status{};
-  return opened.error().code == Code::Invalid || (::stat(path.c_str(), &status) != 0 && errno == ENOENT);
 }
 
 Error no_namespace(const std::string& allocation) {
@@ -49,16 +39,6 @@ Result<std::string> sandbox_of(const std::string& allocation, const Result<JsonV
   return path;
 }
 
-std::string confirmation_reply(const Status& status) {
-  std::string verdict = "ok";
-  std::string message;
-  if (!status.ok()) {
-    verdict = status.error().code == Code::Unavailable ? "pending" : "failed";
-    message = status.error().message.substr(0, kReplyMessageBytesMax);
-  }
-  return json_text(JsonValue(JsonMembers{{"Status", JsonValue(verdict)}, {"Message", JsonValue(message)}}));
-}
-
 }  // namespace
 
 Nomad::Nomad(const Attachment::Context& context, const std::string& state_dir,
@@ -72,11 +52,7 @@ Nomad::Nomad(const Attachment::Context& context, const std::string& state_dir,
 Status Nomad::open(const std::string& socket_path) {
   MESH_TRY_STATUS(make_dirs(folder_, 0700));
   load();
-  MESH_TRY(socket, net::listen_for_packets(socket_path));
-  listener_ = std::move(socket);
-  MESH_TRY(watch, net::Readable::watch(context_.loop, listener_.get(), [this] { accept(); }));
-  connections_ = std::move(watch);
-  return {};
+  return socket_.listen(socket_path);
 }
 
 void Nomad::load() {
@@ -97,7 +73,7 @@ void Nomad::load() {
 
 void Nomad::collect(Inventory& inventory) {
   std::erase_if(allocations_, [this](const auto& entry) {
-    if (!namespace_is_gone(entry.second.netns)) return false;
+    if (!Namespace::is_gone(entry.second.netns)) return false;
     (void)remove_tree(folder_ + "/" + entry.first);
     return true;
   });
@@ -124,29 +100,12 @@ void Nomad::collect(Inventory& inventory) {
 void Nomad::on_attached(const agent::containers::State& state) {
   outcomes_.clear();
   for (const agent::containers::Container& sidecar : state.sidecars)
-    outcomes_[sidecar.service.id] = sidecar_failure(sidecar);
+    outcomes_[sidecar.service.id] = attachment_failure(sidecar);
   for (const auto& [id, allocation] : allocations_) {
     const auto unguarded = state.unguarded.find(allocation_name(id));
     outcomes_[id] =
         unguarded == state.unguarded.end() ? "" : "cannot close inbound ports: " + unguarded->second;
   }
-}
-
-void Nomad::accept() {
-  UniqueFd fd(accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
-  ucred peer{};
-  socklen_t size = sizeof peer;
-  if (!fd || getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0 || peer.uid != 0) return;
-  if (clients_.size() >= kNomadClientsMax) clients_.pop_front();
-  const auto client = clients_.emplace(clients_.end(), std::move(fd));
-  if (!client->watch(context_.loop, [this, client] { on_readable(client); }).ok()) clients_.erase(client);
-}
-
-void Nomad::on_readable(std::list<net::PacketSocket>::iterator client) {
-  const auto packet = client->receive();
-  if (packet.ok() && !packet->has_value()) return;
-  if (packet.ok()) (void)client->send(confirmation_reply(confirm((*packet)->bytes)));
-  clients_.erase(client);
 }
 
 Status Nomad::confirm(std::string_view json) {
@@ -178,9 +137,9 @@ Status Nomad::confirm(std::string_view json) {
 Result<std::string> Nomad::find_namespace(const Confirmation& confirmation) {
   if (!confirmation.netns.empty()) return confirmation.netns;
   const auto known = allocations_.find(confirmation.allocation);
-  if (known != allocations_.end() && !namespace_is_gone(known->second.netns)) return known->second.netns;
+  if (known != allocations_.end() && !Namespace::is_gone(known->second.netns)) return known->second.netns;
   std::string path = "/var/run/netns/" + confirmation.allocation;
-  if (!namespace_is_gone(path)) return path;
+  if (!Namespace::is_gone(path)) return path;
   return find_sandbox(confirmation);
 }
 
@@ -199,7 +158,7 @@ Result<std::string> Nomad::find_sandbox(const Confirmation& confirmation) {
   struct stat status{};
   if (::stat(engine.c_str(), &status) != 0) return no_namespace(id);
   if (status.st_uid != 0) return error(Code::Denied, "root does not own {}", engine);
-  if (!lookups_.contains(id) && lookups_.size() < kNomadClientsMax) {
+  if (!lookups_.contains(id) && lookups_.size() < kRequestClientsMax) {
     Lookup& lookup = lookups_.try_emplace(id, context_.loop, engine).first->second;
     lookup.client.get(fmt::format("/containers/nomad_init_{}/json", id), [&lookup, id](const auto& response) {
       lookup.sandbox = sandbox_of(id, response.document);

@@ -3,7 +3,6 @@
 // matches a confirmation. Nothing is read from a directory that a job can write. Loop thread.
 #pragma once
 
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,12 +11,10 @@
 #include "agent/containers/allocation.h"
 #include "daemon/netns/attachment.h"
 #include "daemon/netns/engine_client.h"
+#include "daemon/netns/request_socket.h"
 #include "daemon/netns/runtime.h"
-#include "net/socket/packet_socket.h"
 
 namespace mesh::netns {
-
-inline constexpr std::size_t kNomadClientsMax = 64;
 
 class Nomad final : public Runtime {
  public:
@@ -41,8 +38,6 @@ class Nomad final : public Runtime {
   };
 
   void load();
-  void accept();
-  void on_readable(std::list<net::PacketSocket>::iterator client);
   // These return Unavailable if the client should repeat the request.
   Status confirm(std::string_view json);
   Result<std::string> find_namespace(const agent::containers::Confirmation& confirmation);
@@ -57,9 +52,7 @@ class Nomad final : public Runtime {
   std::map<std::string, agent::containers::Allocation, std::less<>> allocations_;
   std::map<std::string, Lookup> lookups_;        // by allocation ID
   std::map<std::string, std::string> outcomes_;  // by instance or allocation ID: the failure, or empty
-  UniqueFd listener_;
-  std::unique_ptr<net::Readable> connections_;
-  std::list<net::PacketSocket> clients_;
+  RequestSocket socket_{context_.loop, [this](std::string_view json) { return confirm(json); }};
 };
 
 }  // namespace mesh::netns

@@ -26,6 +26,7 @@ class Publisher {
             UniqueFunction<void(agent::containers::SidecarRequests)> on_requests);
 
   [[nodiscard]] Status listen(const std::string& path);
+  [[nodiscard]] bool has_clients() const { return !clients_.empty(); }
   // The descriptors must stay open until the next call.
   void publish(const agent::containers::State& state, std::map<std::uint64_t, int> descriptors);
 

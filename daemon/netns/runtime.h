@@ -1,14 +1,16 @@
 // A source of workloads: the configuration, a container engine or a scheduler. A runtime establishes which
 // namespace may act as which service, from facts that the agent cannot forge. The helper does the rest.
-// To add one, implement Runtime, and construct it in Helper::configure(). Loop thread.
+// To add one, implement Runtime, and construct it in Helper::configure() or pass it to Helper. Loop thread.
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "agent/containers/state.h"
+#include "agent/proxy/balancing/frontends.h"
 #include "base/text/json.h"
 #include "base/time.h"
 
@@ -38,8 +40,10 @@ struct Workload {
 struct Inventory {
   std::vector<Workload> workloads;
   std::vector<Outsider> outsiders;
-  agent::containers::State state;  // a runtime sets only its own status
-  bool poll = false;               // collect again in a second, even without workloads
+  agent::containers::State state;                         // a runtime sets only its own status
+  std::shared_ptr<const proxy::FrontendTable> frontends;  // the same pointer while it is unchanged
+  std::vector<std::string> released;  // namespaces that have left the mesh, and may still have rules
+  bool poll = false;                  // collect again in a second, even without workloads
 };
 
 class Runtime {

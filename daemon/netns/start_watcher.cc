@@ -113,14 +113,13 @@ void StartWatcher::try_attach(const std::string& path, Start& start,
   for (const auto& [proc_inode, pid] : processes) {
     if (proc_inode != start.proc_inode) continue;
     const auto cgroups = read_file(fmt::format("/proc/{}/cgroup", pid), kProcFileBytesMax);
-    const model::ServiceDefinition* service = cgroups.ok() ? identify_(*cgroups) : nullptr;
-    if (service == nullptr) continue;
+    const agent::containers::Container* container = cgroups.ok() ? identify_(*cgroups) : nullptr;
+    if (container == nullptr) continue;
     auto target = Namespace::open(path);
     if (!target.ok() || target->inode != start.target.inode) return;
-    agent::containers::Container container;
-    container.service = *service;
-    auto attachment = std::make_unique<Attachment>(context_, std::move(*target), std::move(container));
+    auto attachment = std::make_unique<Attachment>(context_, std::move(*target), *container);
     if (attachment->open_early().ok()) start.attachment = std::move(attachment);
+    firewalls_.apply_early(start.target, *container);
     return;
   }
 }

@@ -12,6 +12,7 @@
 #include <string>
 
 #include "daemon/netns/attachment.h"
+#include "daemon/netns/firewalls.h"
 #include "net/loop/timer.h"
 
 namespace mesh::netns {
@@ -20,11 +21,11 @@ inline constexpr Duration kContainerStartTimeMax = seconds(15);
 
 class StartWatcher {
  public:
-  // Returns the service of the labelled container that /proc/PID/cgroup names, or null.
-  using Identify = UniqueFunction<const model::ServiceDefinition*(std::string_view cgroups)>;
+  // Returns the labelled container that /proc/PID/cgroup names, or null.
+  using Identify = UniqueFunction<const agent::containers::Container*(std::string_view cgroups)>;
 
-  StartWatcher(Attachment::Context& context, Identify identify)
-      : context_(context), identify_(std::move(identify)) {}
+  StartWatcher(Attachment::Context& context, Firewalls& firewalls, Identify identify)
+      : context_(context), firewalls_(firewalls), identify_(std::move(identify)) {}
   [[nodiscard]] Status open();
 
   // The engine has reported this namespace. Returns its early listeners, if any.
@@ -44,6 +45,7 @@ class StartWatcher {
   void try_attach(const std::string& path, Start& start, const std::multimap<ino_t, pid_t>& processes);
 
   Attachment::Context& context_;
+  Firewalls& firewalls_;
   Identify identify_;
   UniqueFd mounts_;
   UniqueFd epoll_;

@@ -104,6 +104,7 @@ std::vector<std::string> DrainPolicy::take_used_services() {
 void DrainPolicy::contribute(agent::ProxyFeedInput& input, proxy::SourcedParts& parts) const {
   input.identities = identities_;
   parts.containers = last_.snapshot->containers;
+  parts.frontends = last_.snapshot->frontends;
 }
 
 // The feed cannot rebuild local instances and listeners here, because most of their sources have stopped.

@@ -44,7 +44,8 @@ Handover::Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net:
 
 Handover::~Handover() { report_failure("the daemon stopped during the replacement; check its log"); }
 
-void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFunction<void()> done) {
+void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFd started,
+                       UniqueFunction<void()> done) {
   LOG_INFO("starting a graceful replacement");
   info_.data_dir = config.data_dir;
   info_.run_dir = config.run_dir;
@@ -53,20 +54,26 @@ void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFunc
   for (const UniqueFd& socket : net::bound_sockets())
     if (const net::Endpoint local = net::local_endpoint(socket.get()); !local.is_unix())
       info_.ports.push_back(local.address().port);
-  launch(process_.loop(), Successor::Binary::Installed,
-         [this, next = std::move(done)](const Result<model::RestartMessage>& response) mutable {
-           prepared_ = response.ok();
-           if (!prepared_)
-             report_failure("the new process cannot start, so the old one keeps serving: " +
-                            response.error().message);
-           next();
-         });
+  auto on_prepared = [this, next = std::move(done)](const Result<model::RestartMessage>& response) mutable {
+    prepared_ = response.ok();
+    if (!prepared_)
+      report_failure("the new process cannot start, so the old one keeps serving: " +
+                     response.error().message);
+    next();
+  };
+  if (!started) return launch(process_.loop(), Successor::Binary::Installed, std::move(on_prepared));
+  successor_ = std::make_unique<Successor>(0, std::move(started), UniqueFd());
+  request_prepare(process_.loop(), std::move(on_prepared));
 }
 
 void Handover::launch(net::Loop& loop, Successor::Binary binary, Successor::OnResponse on_prepared) {
   auto launched = Successor::launch(binary, process_.notifier().environment());
   if (!launched.ok()) return on_prepared(launched.error());
   successor_ = std::move(*launched);
+  request_prepare(loop, std::move(on_prepared));
+}
+
+void Handover::request_prepare(net::Loop& loop, Successor::OnResponse on_prepared) {
   successor_->request(loop, model::RestartKind::Prepare, write_memory_file(encode(info_)),
                       [this, next = std::move(on_prepared)](Result<model::RestartMessage> response) mutable {
                         successor_reads_policy_log_ = response.ok() && response->reads_policy_log;
@@ -171,8 +178,8 @@ void Handover::commit(const model::RestartMessage& serving) {
   if (const Status passed = process_.notifier().pass_main_pid(pid); !passed.ok())
     LOG_ERROR("the service manager did not confirm the new main process", {"why", passed.error()});
   successor_->commit();
+  if (reload_requested_ && successor_->was_launched()) kill(pid, SIGHUP);
   successor_.reset();
-  if (reload_requested_) kill(pid, SIGHUP);
   watchdog_.stop();
   standby_dns_.reset();
   sockets_.clear();

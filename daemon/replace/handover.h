@@ -29,7 +29,8 @@ class Handover {
 
   // Launches the successor and calls `done`, possibly before returning. If prepared(), the caller must then
   // stop the agent loop. Otherwise `done` may destroy this object.
-  void prepare(const model::Config& config, bool has_catalog, UniqueFunction<void()> done);
+  // If `started` is valid, it leads to a successor that runs already, possibly in another PID namespace.
+  void prepare(const model::Config& config, bool has_catalog, UniqueFd started, UniqueFunction<void()> done);
   [[nodiscard]] bool prepared() const { return prepared_; }
 
   // The parts of the process that outlive the agent.
@@ -47,6 +48,7 @@ class Handover {
 
  private:
   void launch(net::Loop& loop, Successor::Binary binary, Successor::OnResponse on_prepared);
+  void request_prepare(net::Loop& loop, Successor::OnResponse on_prepared);
   void load();
   [[nodiscard]] Status check_policy_cached() const;
   [[nodiscard]] std::vector<UniqueFd> socket_copies() const;

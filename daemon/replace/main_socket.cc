@@ -75,7 +75,7 @@ Status MainSocket::handle(Client& client, RestartPacket packet) {
         return client.socket->send(encode(model::restart_message(
             model::RestartKind::Failed, "another replacement is in progress; retry when it has finished")));
       client.socket->unwatch();
-      options_.on_restart(std::move(client.socket));
+      options_.on_restart(std::move(client.socket), std::move(packet.attachment));
       return {};
     case model::RestartKind::Poll:
       return answer_poll(client, packet.message);

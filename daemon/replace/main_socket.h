@@ -23,8 +23,8 @@ class MainSocket {
     proxy::Proxy& proxy;  // must outlive the socket
     std::size_t draining_max;
     UniqueFunction<PolicyState()> policy;
-    // Takes the client, which waits for Done or Failed.
-    UniqueFunction<void(std::unique_ptr<net::PacketSocket>)> on_restart;
+    // Takes the client, which waits for Done or Failed, and the socket of a successor that it has started.
+    UniqueFunction<void(std::unique_ptr<net::PacketSocket>, UniqueFd)> on_restart;
   };
   MainSocket(UniqueFd listener, Options options)
       : listener_(std::move(listener)), options_(std::move(options)) {}

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <functional>
 
 #include "base/os/resources.h"
 #include "daemon/agent_services.h"
@@ -73,13 +74,11 @@ Status Replacement::report_when_serving() {
 Status Replacement::listen() {
   MESH_TRY(listener, net::listen_for_packets(main_socket_path(config_.run_dir)));
   main_socket_ = std::make_unique<MainSocket>(
-      std::move(listener), MainSocket::Options{.proxy = *mesh_->data_plane().proxy,
-                                               .draining_max = config_.restart_max_draining,
-                                               .policy = [this] { return policy(); },
-                                               .on_restart =
-                                                   [this](std::unique_ptr<net::PacketSocket> client) {
-                                                     on_restart(std::move(client));
-                                                   }});
+      std::move(listener),
+      MainSocket::Options{.proxy = *mesh_->data_plane().proxy,
+                          .draining_max = config_.restart_max_draining,
+                          .policy = [this] { return policy(); },
+                          .on_restart = std::bind_front(&Replacement::on_restart, this)});
   return main_socket_->serve_on(process_.loop());
 }
 
@@ -110,15 +109,17 @@ Status Replacement::check_replaceable() const {
   return {};
 }
 
-void Replacement::on_restart(std::unique_ptr<net::PacketSocket> client) {
-  const Status allowed = check_replaceable();
+void Replacement::on_restart(std::unique_ptr<net::PacketSocket> client, UniqueFd successor) {
+  const Status allowed = successor && process_.notifier().has_manager()
+                             ? error(Code::Precondition, "systemd runs this daemon; stop its unit first")
+                             : check_replaceable();
   auto loop = allowed.ok() ? net::Loop::create("drain") : allowed.error();
   if (!loop.ok()) {
     (void)client->send(encode(model::restart_message(model::RestartKind::Failed, loop.error().message)));
     return;
   }
   handover_ = std::make_unique<Handover>(process_, std::move(*loop), pool_, std::move(client));
-  handover_->prepare(config_, mesh_->snapshot() != nullptr, [this] { on_prepared(); });
+  handover_->prepare(config_, mesh_->snapshot() != nullptr, std::move(successor), [this] { on_prepared(); });
 }
 
 void Replacement::on_prepared() {

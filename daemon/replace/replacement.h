@@ -51,7 +51,7 @@ class Replacement {
   [[nodiscard]] Status listen();
   [[nodiscard]] Status report_when_serving();
   [[nodiscard]] Status check_replaceable() const;
-  void on_restart(std::unique_ptr<net::PacketSocket> client);
+  void on_restart(std::unique_ptr<net::PacketSocket> client, UniqueFd successor);
   void on_prepared();
   [[nodiscard]] PolicyState policy() const;
 

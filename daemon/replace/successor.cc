@@ -130,6 +130,7 @@ void Successor::respond(Result<model::RestartMessage> response) {
 }
 
 Error Successor::exit_reason() {
+  if (!was_launched()) return error(Code::Precondition, "it exited; see its log");
   constexpr std::string_view kErrorPrefix = "\nmeshd: ";
   const int status = end_monitor(kKillSuccessor);
   const auto output = read_memory_file(output_.get());

@@ -28,6 +28,7 @@ class Successor {
   // Runs this process's command line again. `variables` (NAME=VALUE) are added to the environment.
   [[nodiscard]] static Result<std::unique_ptr<Successor>> launch(Binary binary,
                                                                  std::vector<std::string> variables);
+  // Without a monitor and an output, it stands for a process that another one has started.
   Successor(pid_t monitor, UniqueFd socket, UniqueFd output);
   // Kills the process and waits for it, unless it was disowned.
   ~Successor();
@@ -38,6 +39,7 @@ class Successor {
   // error holds what the process printed before it exited, or reports a timeout.
   void request(net::Loop& loop, model::RestartKind kind, const Result<UniqueFd>& attachment,
                OnResponse on_response);
+  [[nodiscard]] bool was_launched() const { return static_cast<bool>(output_); }
   void disown();
   // Tells the process that it is the main process now.
   void commit();

@@ -24,7 +24,7 @@ steer_protocol = declare_dependency(link_with: steer_protocol_lib, include_direc
 steer_lib = static_library('steer', 'backend.cc', 'bpf/bpf_object.cc', 'capture.cc', 'capture_list.cc', 'bpf/capture_programs.cc', 'capture_verbs.cc', 'capture_watch.cc',
   'checks.cc', 'bpf/egress_guard.cc', 'egress_watch.cc', 'bpf/exposure_guard.cc', 'network_key.cc',
   'bpf/namespace_steering.cc', 'loopback_address.cc', 'nft/netlink.cc', 'nft/nft_egress.cc', 'nft/nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
-  'nft/nft_capture.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc', steer_built_in,
+  'nft/nft_capture.cc', 'nft/nft_table.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc', steer_built_in,
   cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, cli, net, libbpf, steer_protocol], kwargs: cold)
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 

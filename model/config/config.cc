@@ -581,6 +581,7 @@ Config effective_config(const ConfigFile& file) {
   config.library_mode = effective_library_mode(file.library_mode);
   if (file.ports) config.ports = effective_ports(*file.ports);
   take(config.sidecars_enabled, file.sidecars.enabled);
+  take(config.containers_only, file.containers_only);
   take(config.peering_gateway, file.peering.gateway);
   config.peering_advertise = file.peering.advertise;
   if (file.server) take(config.lease_reads, file.server->lease_reads);

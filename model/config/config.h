@@ -262,6 +262,7 @@ struct ConfigTokenPersistence {
   F(130, ConfigAcme, acme, "ACME", "automatic HTTPS; servers only") \
   F(135, ConfigUi, ui, "UI", "the web UI") \
   F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable) \
+  F(141, std::optional<bool>, containers_only, "ContainersOnly", "all workloads come from meshd-netns; meshd-steer is not used") \
   F(145, ConfigTokenPersistence, token_persistence, "TokenPersistence", "of tokens that are set through the API") \
   F(147, ConfigSidecars, sidecars, "Sidecars", "Consul Connect sidecars without Envoy") \
   F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
@@ -357,6 +358,7 @@ struct Config {
   Duration restart_drain_timeout = minutes(15);
   std::uint32_t restart_max_draining = 32;
   bool sidecars_enabled = false;
+  bool containers_only = false;
   bool peering_gateway = false;
   std::vector<std::string> peering_advertise{};
   std::string advertise_wan{};  // empty: advertise

@@ -20,6 +20,7 @@ MESH_ENUM(JoinKind, std::uint8_t, MESH_JOIN_KIND_VALUES)
   F(7, std::string, description, "Description", "for people", kOmitEmpty)                                    \
   F(8, WallTime, created_at, "CreatedAt", "time of the leader", kOutput)                                     \
   F(82, bool, ephemeral, "Ephemeral", "its hosts are removed minutes after they go down", kOmitEmpty)        \
+  F(83, std::string, auth_method, "AuthMethod", "a host must also present a JWT that it binds to the node name", kOmitEmpty) \
   MESH_ROW_FIELDS(F)
 struct JoinToken {
   MESH_MESSAGE(JoinToken, MESH_JOIN_TOKEN_FIELDS)

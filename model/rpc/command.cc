@@ -1,5 +1,6 @@
 #include "model/rpc/command.h"
 
+#include "model/rpc/protocol.h"
 #include "model/acl/oidc_login.h"
 #include "model/policy/rule_source.h"
 #include "model/rpc/entry_level.h"
@@ -104,6 +105,7 @@ std::uint32_t content_level(const Command& command) {
   if (const auto* body = command.query_put()) return has_peer_fields(body->query) ? 3 : 1;
   if (const auto* body = command.config_delete()) return feature_of(body->kind).level;
   if (const auto* body = command.leaf_issued()) return body->on_demand ? 3 : 1;
+  if (const auto* body = command.join_token_put(); body != nullptr && !body->token.auth_method.empty()) return kBoundJoinTokenLevel;
   if (const auto* body = command.join_token_put()) return body->token.ephemeral ? kReapLevel : 1;
   if (const auto* body = command.init()) return body->level;
   if (const auto* body = command.peering_put()) return body->settings && !body->settings->capture_networks.empty() ? kCaptureNetworksLevel : 1;

@@ -248,7 +248,8 @@ inline constexpr std::uint32_t kJoinVersion = 1;
   F(8, JoinKind, kind, "Kind", "what the host wants to be; the token must be for it")             \
   F(9, Bytes, csr, "CSR", "PKCS#10, DER, signed by the node's key", kBytes)                       \
   F(10, std::string, server_address, "ServerAddress", "of a future server: ADDRESS:PORT of its RPC")  \
-  F(11, std::uint32_t, command_level, "CommandLevel", "that the host's release applies; 0: 1")
+  F(11, std::uint32_t, command_level, "CommandLevel", "that the host's release applies; 0: 1") \
+  F(12, std::string, bearer, "BearerToken", "a JWT, if the join token names an auth method", kBytes | kHidden)
 struct JoinRequest {
   MESH_MESSAGE(JoinRequest, MESH_JOIN_REQUEST_FIELDS)
 };
@@ -303,6 +304,10 @@ inline constexpr std::uint32_t kJoinTokenUsesMax = 10'000;
 inline constexpr Duration kJoinTokenLifeDefault = hours(24);
 inline constexpr Duration kJoinTokenLifeMax = hours(365 * 24);
 inline constexpr std::size_t kJoinTokenServicesMax = 64;
+// A token that is bound to an auth method admits no host without a JWT, so it can serve a scheduler for years.
+inline constexpr std::uint32_t kBoundJoinTokenUsesMax = 100'000'000;
+inline constexpr Duration kBoundJoinTokenLifeMax = hours(3650 * 24);
+inline constexpr std::uint32_t kBoundJoinTokenLevel = 4;
 #define MESH_JOIN_TOKEN_CREATE_REQUEST_FIELDS(F)                                                  \
   F(1, std::string, token, "Token", "see ApplyRequest", kHidden)                                  \
   F(2, JoinKind, kind, "Kind", "")                                                                \
@@ -310,7 +315,8 @@ inline constexpr std::size_t kJoinTokenServicesMax = 64;
   F(4, std::uint32_t, uses, "Uses", "how many hosts may join; 0: one")                            \
   F(5, Duration, life, "Life", "0: a day")                                                        \
   F(6, std::string, description, "Description", "for people")                                     \
-  F(7, bool, ephemeral, "Ephemeral", "see JoinToken")
+  F(7, bool, ephemeral, "Ephemeral", "see JoinToken") \
+  F(8, std::string, auth_method, "AuthMethod", "see JoinToken")
 struct JoinTokenCreateRequest {
   MESH_MESSAGE(JoinTokenCreateRequest, MESH_JOIN_TOKEN_CREATE_REQUEST_FIELDS)
 };

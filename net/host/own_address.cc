@@ -13,7 +13,6 @@
 #include "net/socket/sockets.h"
 
 namespace mesh::net {
-namespace {
 
 // Connecting a datagram socket makes the kernel choose a route and a source address, without a packet.
 Result<IpAddress> source_towards(const IpAddress& ip) {
@@ -23,8 +22,6 @@ Result<IpAddress> source_towards(const IpAddress& ip) {
     return error(Code::NotFound, "there is no route to {}", ip.to_string());
   return local_endpoint(probe.get()).address().ip;
 }
-
-}  // namespace
 
 Result<IpAddress> own_address() {
   // Set aside for documentation (RFC 5737, RFC 3849): reached by the default route alone.

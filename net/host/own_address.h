@@ -9,6 +9,9 @@
 
 namespace mesh::net {
 
+// The source address of this host's packets to `ip`. NotFound: there is no route.
+[[nodiscard]] Result<IpAddress> source_towards(const IpAddress& ip);
+
 // The source address of the default route, IPv4 before IPv6. NotFound: there is no default route.
 [[nodiscard]] Result<IpAddress> own_address();
 

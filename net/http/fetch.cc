@@ -24,10 +24,11 @@ Result<DialTarget> fetch_target(HandshakePool& pool, const FetchOptions& options
 }  // namespace
 
 HttpFetch::HttpFetch(Loop& loop, HandshakePool& pool, const FetchOptions& options, HttpRequest request,
-                     OnDone on_done)
+                     OnDone on_done, OnBody on_body)
     : request_(std::move(request)),
       bytes_max_(options.bytes_max),
       on_done_(std::move(on_done)),
+      on_body_(std::move(on_body)),
       deadline_(loop, [this] { finish(error(Code::Timeout, "timed out")); }) {
   request_.target = options.url.target;
   request_.headers.set("host", options.url.host_header());
@@ -51,9 +52,14 @@ void HttpFetch::send_request(std::unique_ptr<ByteStream> stream) {
 }
 
 void HttpFetch::on_data(ByteView data) {
-  if (response_.body.size() + data.size() > bytes_max_)
+  if (!on_done_) return;
+  if (on_body_ && response_.status == 200) {
+    if (const Status taken = on_body_(data); !taken.ok()) return finish(taken.error());
+  } else if (response_.body.size() + data.size() > bytes_max_) {
     return finish(error(Code::Overloaded, "the answer is over {} bytes", bytes_max_));
-  response_.body.append(data);
+  } else {
+    response_.body.append(data);
+  }
   stream_->consume(data.size());
 }
 

@@ -28,9 +28,12 @@ class HttpFetch final : HttpStreamObserver, HttpClientObserver {
  public:
   using OnDone = UniqueFunction<void(Result<HttpResponse>)>;
 
+  // Receives the body of a response with status 200 in pieces. An error ends the request.
+  using OnBody = UniqueFunction<Status(ByteView)>;
+
   // Sets the request's target, Host, User-Agent and Content-Length. `pool` outlives this.
-  HttpFetch(Loop& loop, HandshakePool& pool, const FetchOptions& options, HttpRequest request,
-            OnDone on_done);
+  HttpFetch(Loop& loop, HandshakePool& pool, const FetchOptions& options, HttpRequest request, OnDone on_done,
+            OnBody on_body = {});
   HttpFetch(const HttpFetch&) = delete;
   HttpFetch& operator=(const HttpFetch&) = delete;
 
@@ -47,6 +50,7 @@ class HttpFetch final : HttpStreamObserver, HttpClientObserver {
   HttpResponse response_;
   const std::size_t bytes_max_;
   OnDone on_done_;
+  OnBody on_body_;
   Timer deadline_;
   std::optional<Dial> dial_;
   std::unique_ptr<HttpClientSession> session_;

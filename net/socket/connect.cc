@@ -68,8 +68,8 @@ int StreamConnect::Operation::connect_in_namespace() {
   auto socket = take_namespace_socket(to.address().ip);
   if (socket.ok()) {
     if (const int code = uv_tcp_open(&block->uv.tcp, socket->get()); code != 0) return code;
-    (void)socket->release();
-    return connect_to({IpAddress::loopback(), to.address().port});
+    const IpAddress bound = local_endpoint(socket->release()).address().ip;
+    return connect_to({bound.is_any() ? IpAddress::loopback() : bound, to.address().port});
   }
   if (socket.error().code == Code::NotFound) return UV_ENETUNREACH;
   if (retry == nullptr)

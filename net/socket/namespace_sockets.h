@@ -1,6 +1,7 @@
-// Connections to 127.0.0.1 in other network namespaces, without the privilege to enter them.
+// Connections inside other network namespaces, without the privilege to enter them.
 //
 // A privileged process keeps a queue filled with unconnected TCP sockets that it created in the namespace.
+// A socket connects to the address to which it is bound, or else to 127.0.0.1.
 // Each namespace has an alias in the IPv6 discard prefix (RFC 6666), and StreamConnect takes a socket from
 // the queue when it connects to an alias. The table of queues is process-wide; any thread.
 #pragma once

@@ -102,7 +102,22 @@ void IdentityService::join(const Request<model::JoinRequest>& request, net::RpcR
   wanted.secret_hash = net::sha256(message.secret);
   wanted.server_address = message.server_address;
   wanted.command_level = message.command_level;
+  if (const model::JoinToken* token = state().join_token(message.token_id); token != nullptr && !token->auth_method.empty())
+    return join_with_jwt(std::move(wanted), token->auth_method, message, std::move(reply));
   issue(std::move(wanted), message.csr, std::move(reply));
+}
+
+void IdentityService::join_with_jwt(Wanted wanted, const std::string& method, const model::JoinRequest& request, net::RpcReply reply) {
+  if (request.bearer.empty())
+    return answer(std::move(reply), true, error(Code::Precondition, "this join token also requires a JWT of the auth method {}", method));
+  auto admit = [this, method, subject = std::move(wanted), csr = request.csr, to = std::move(reply)](const Result<VerifiedJwt>& jwt) mutable {
+    const Status bound = jwt.ok() ? check_bound_node(state().catalog(), *jwt, subject.node_name) : Status(jwt.error());
+    if (bound.ok()) return issue(std::move(subject), std::move(csr), std::move(to));
+    LOG_WARN("join denied: the JWT was not accepted", {"node", subject.node_name}, {"method", method}, {"why", bound.error()});
+    const bool temporary = bound.error().code == Code::Overloaded || bound.error().code == Code::Unavailable;
+    answer(std::move(to), true, temporary ? bound.error() : error(Code::Precondition, "the auth method {} did not accept the JWT: {}", method, bound.error().message));
+  };
+  verifier_.verify(method, request.bearer, std::move(admit));
 }
 
 Status IdentityService::check_join(const model::JoinRequest& request) const {
@@ -225,9 +240,13 @@ void IdentityService::join_token_create(const Request<model::JoinTokenCreateRequ
   const auto make = [&]() -> Result<Made> {
     const model::JoinTokenCreateRequest& message = request.message;
     MESH_TRY_STATUS(check_serving());
-    if (message.life < Duration::zero() || message.life > model::kJoinTokenLifeMax) {
-      return error(Code::Invalid, "a join token's lifetime must be at most {} days", model::kJoinTokenLifeMax / hours(24));
+    const bool bound = !message.auth_method.empty();
+    const Duration life_max = bound ? model::kBoundJoinTokenLifeMax : model::kJoinTokenLifeMax;
+    if (message.life < Duration::zero() || message.life > life_max) {
+      return error(Code::Invalid, "a join token's lifetime must be at most {} days", life_max / hours(24));
     }
+    if (bound && state().catalog().acl_named(model::AclKind::AuthMethod, message.auth_method) == nullptr)
+      return error(Code::Invalid, "there is no auth method {:?}", message.auth_method);
     MESH_TRY(ticket, new_ticket(message.kind));
     model::JoinTokenPutCommand put;
     put.token.id = ticket.token_id;
@@ -238,6 +257,7 @@ void IdentityService::join_token_create(const Request<model::JoinTokenCreateRequ
     put.token.expires_at = parts_.clock.now() + (message.life == Duration::zero() ? model::kJoinTokenLifeDefault : message.life);
     put.token.description = message.description;
     put.token.ephemeral = message.ephemeral;
+    put.token.auth_method = message.auth_method;
     MESH_TRY_STATUS(check_level(state(), model::make_command(put)));
     MESH_TRY_STATUS(validate(model::make_command(put)));
     return Made{std::move(ticket), std::move(put)};

@@ -21,6 +21,7 @@
 #include "base/telemetry/metrics.h"
 #include "model/identity/join_ticket.h"
 #include "model/rpc/protocol.h"
+#include "server/auth/jwt_verifier.h"
 #include "server/auth/late_refusals.h"
 #include "server/rpc/service_parts.h"
 
@@ -55,6 +56,7 @@ class IdentityService final : public Service {
   [[nodiscard]] bool may_know(const model::JoinRequest& request) const;
   [[nodiscard]] Result<model::JoinTicket> new_ticket(model::JoinKind kind) const;
 
+  void join_with_jwt(Wanted wanted, const std::string& method, const model::JoinRequest& request, net::RpcReply reply);
   void issue(Wanted wanted, Bytes csr, net::RpcReply reply);
   void remove(Issue& issue);
   void answer(net::RpcReply reply, bool join, Result<Bytes> result);
@@ -65,6 +67,7 @@ class IdentityService final : public Service {
   Gauge under_way_;
   LateRefusals refusals_;
   std::list<std::unique_ptr<Issue>> issuing_;
+  JwtVerifier verifier_{parts_};
 };
 
 }  // namespace mesh::server

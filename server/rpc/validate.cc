@@ -215,9 +215,11 @@ Status check_patterns(const std::vector<std::string>& patterns) {
 Status validate_body(const model::JoinTokenPutCommand& body) {
   if (!Uuid::parse(body.token.id).ok()) return error(Code::Invalid, "the token ID is not a valid UUID");
   MESH_TRY_STATUS(check_hash("the secret hash", body.token.secret_hash));
-  if (body.token.uses_left > model::kJoinTokenUsesMax) {
-    return error(Code::Invalid, "a join token can have at most {} uses", model::kJoinTokenUsesMax);
+  const bool bound = !body.token.auth_method.empty();
+  if (const auto uses_max = bound ? model::kBoundJoinTokenUsesMax : model::kJoinTokenUsesMax; body.token.uses_left > uses_max) {
+    return error(Code::Invalid, "a join token can have at most {} uses", uses_max);
   }
+  if (bound && body.token.kind == model::JoinKind::Server) return error(Code::Invalid, "a server token cannot name an auth method");
   MESH_TRY_STATUS(check_text("the description", body.token.description, kDescriptionBytesMax));
   if (body.token.ephemeral && body.token.kind == model::JoinKind::Server)
     return error(Code::Invalid, "a server token cannot be ephemeral; set autopilot.remove_dead_servers_after instead");

@@ -94,7 +94,8 @@ struct GrantBody {
   F(4, Duration, life, "Life", "default 24h")                                                           \
   F(5, std::string, description, "Description", "for people")                                           \
   F(6, bool, ephemeral, "Ephemeral", "remove the hosts permanently minutes after they go down")        \
-  F(7, ListOf<std::string>, server_names, "ServerAddresses", "additional server addresses: NAME[:PORT]")
+  F(7, ListOf<std::string>, server_names, "ServerAddresses", "additional server addresses: NAME[:PORT]") \
+  F(8, std::string, auth_method, "AuthMethod", "hosts must also present a JWT that it binds to their name")
 struct JoinTokenBody {
   MESH_MESSAGE(JoinTokenBody, MESH_JOIN_TOKEN_BODY_FIELDS)
 };

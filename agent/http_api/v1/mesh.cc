@@ -168,6 +168,7 @@ void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
   request.uses = body->uses;
   request.life = body->life;
   request.ephemeral = body->ephemeral;
+  request.auth_method = std::move(body->auth_method);
   request.description = std::move(body->description);
   const auto respond = [names = body->server_names](std::unique_ptr<Call> done, model::JoinTokenCreateResponse made) {
     JoinTokenAnswer out;

@@ -1,5 +1,6 @@
 #include "agent/proxy/http/http_calls.h"
 
+#include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/tcp/ingress.h"
 #include "agent/proxy/tcp/proxy_header.h"
@@ -108,7 +109,22 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
   if (from_.direction == Direction::Outbound)
     if (auto last = prepare_outbound(from_, head)) return stream->answer(std::move(*last), true);
   if (!head.upgrade.empty() && (names_http(head.upgrade) || from_.is_exposed())) head.upgrade.clear();
+  if (from_.frontend.port != 0) follow_frontend();
   add(std::move(stream), std::move(head), ends).start();
+}
+
+// Without the proxy, the client's connection would end with its backend, and the next one would get another.
+void HttpCalls::follow_frontend() {
+  const ProxySnapshotPtr& snapshot = worker_.snapshot();
+  if (frontend_checked_.lock() == snapshot) return;
+  frontend_checked_ = snapshot;
+  const Frontend* frontend = find_frontend(*snapshot, from_.frontend);
+  const BackendWish wish{.seed = from_.pinned, .service = from_.destination.text(), .current = from_.pinned};
+  const auto choice = frontend == nullptr ? std::nullopt : choose_backend(*snapshot, *frontend, wish);
+  if (!choice) return shut_down(kNever);  // a new connection may reach another service, or bypass the mesh
+  if (choice->instance == model::kAnyInstance) return;
+  from_.pinned = choice->instance;
+  from_.port = choice->backend->port;
 }
 
 std::optional<EndReport> HttpCalls::report_usage() const {

@@ -101,6 +101,7 @@ class HttpCalls final : net::HttpServerObserver {
   void on_closed(const Status& why) override;
   [[nodiscard]] std::vector<HttpCall*> running() const;
   void go_away();
+  void follow_frontend();
 
   // For HttpCall.
   void sent(std::size_t bytes);
@@ -115,7 +116,8 @@ class HttpCalls final : net::HttpServerObserver {
   void log(const HttpCall& call, const EndReport& report, Duration took) const;
 
   WorkerContext& worker_;
-  const HttpOrigin from_;
+  HttpOrigin from_;  // only follow_frontend() changes it
+  std::weak_ptr<const ProxySnapshot> frontend_checked_;
   const std::string client_text_ = from_.address.to_string();
   const bool at_gateway_;  // the destination is a gateway's listener
   OnEnd on_end_;

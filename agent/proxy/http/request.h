@@ -28,6 +28,7 @@ struct HttpOrigin {
   model::InstanceHash pinned{};                     // outbound: set if the client addressed one instance
   std::shared_ptr<const DirectTarget> direct{};     // inbound: set if the listener selects the instance
   std::shared_ptr<IngressClient> ingress_client{};  // as `outsider`, but null in `explain`
+  net::Address frontend{};                          // outbound: selects `pinned`; port 0 if none
 
   // Only agents get the protocol extensions and headers of docs/internals/formats/http.md.
   [[nodiscard]] bool is_agent() const { return direction == Direction::Inbound && direct == nullptr; }

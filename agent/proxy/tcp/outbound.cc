@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/tcp/caller_header.h"
@@ -57,7 +58,7 @@ void OutboundConnection::call(const std::string& client) {
     auto done = [this, client](std::optional<EndReport> failure) {
       loading_.reset();
       snapshot_ = worker_.snapshot();
-      if (failure) return instance_address_ ? refuse(std::move(*failure)) : call_unloaded(client, std::move(*failure));
+      if (failure) return instance_address_ || frontend_.port != 0 ? refuse(std::move(*failure)) : call_unloaded(client, std::move(*failure));
       call(client);
     };
     loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_.text()}, std::move(done));
@@ -86,7 +87,27 @@ void OutboundConnection::call(const std::string& client) {
   next_attempt();
 }
 
+std::optional<EndReport> OutboundConnection::pin_backend() {
+  const Frontend* frontend = find_frontend(*snapshot_, frontend_);
+  if (frontend == nullptr) return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", frontend_.to_string()), {}};
+  const auto choice = choose_backend(*snapshot_, *frontend, {.seed = backend_seed(*frontend), .service = destination_.text()});
+  if (!choice) return EndReport{ReasonCode::NoHealthyInstance, fmt::format("{} has no ready backend", frontend->name), {}};
+  port_ = choice->backend->port;
+  if (frontend->routed) {
+    frontend_ = {};
+    return std::nullopt;
+  }
+  pinned_ = choice->instance;
+  if (pinned_ != model::kAnyInstance) return std::nullopt;
+  return EndReport{ReasonCode::NoHealthyInstance, fmt::format("{} leads to {}, which the agent on {} has not registered", frontend->name, choice->backend->instance, choice->backend->node), {}};
+}
+
+std::uint64_t OutboundConnection::backend_seed(const Frontend& frontend) {
+  return frontend.sticky ? xxh3_64(bind_->container) : worker_.rng().next();
+}
+
 std::optional<EndReport> OutboundConnection::pin_instance() {
+  if (frontend_.port != 0) return pin_backend();
   if (!instance_address_) return std::nullopt;
   auto route = find_instance_route(*snapshot_, destination_, *instance_address_);
   if (!route) return EndReport{ReasonCode::NoRoute, fmt::format("no instance of {} in the mesh has the address that was dialed", destination_), {}};
@@ -220,7 +241,7 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
   Admission::Identity identity = worker_.admission().identify_process(caller_, destination_, bind_.get());
   source_ = std::move(identity.source);
   if (identity.rejection) return std::move(identity.rejection);
-  if (instance_address_) return std::nullopt;
+  if (instance_address_ || frontend_.port != 0) return std::nullopt;
   if (route == nullptr)
     return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", dialled.to_string()), {}, dialled.to_string()};
   port_ = route->port;
@@ -236,8 +257,15 @@ const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) {
   if (const Route* route = bind_ && bind_->any_port ? find_main_route(*snapshot_, mesh.ip) : nullptr) return route;
   if (const auto before = net::original_destination(client_->descriptor())) {
     dialled = *before;
+    if (const Frontend* frontend = bind_ ? find_frontend(*snapshot_, *before) : nullptr) {
+      const auto choice = choose_backend(*snapshot_, *frontend, {.seed = backend_seed(*frontend)});
+      destination_ = ServiceName::local(choice ? choice->backend->service : frontend->service);
+      frontend_ = *before;
+      return nullptr;
+    }
     mesh = redirected_address(*snapshot_, *before);
     if (const Route* route = find_route(*snapshot_, mesh); route != nullptr) return route;
+    if (const Route* route = bind_ && bind_->any_port ? find_main_route(*snapshot_, mesh.ip) : nullptr) return route;
   }
   if (const ServiceName* service = find_block_service(*snapshot_, mesh.ip)) {
     destination_ = *service;

@@ -23,6 +23,8 @@
 
 namespace mesh::proxy {
 
+struct Frontend;
+
 inline constexpr std::size_t kEarlyBytesMax = 16 * 1024;  // of the program, sent before the status and kept until then
 
 class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
@@ -56,12 +58,14 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void await_service(const std::string& service, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
   void await_certificate();
   [[nodiscard]] std::optional<EndReport> pin_instance();
+  [[nodiscard]] std::optional<EndReport> pin_backend();
+  [[nodiscard]] std::uint64_t backend_seed(const Frontend& frontend);
   void greeted(IngressGreeting::Outcome outcome);
   void call_unloaded(const std::string& client, EndReport failure);
   void call(const std::string& client);
   std::optional<EndReport> find_way(const net::Stream& client);
   // dialled: the stream's own address; becomes what it was before a redirect. For the address of an instance, this
-  // sets destination_ and instance_address_ instead of returning a route.
+  // sets destination_ and instance_address_ instead of returning a route. For a frontend, it sets frontend_.
   const Route* find_mesh_route(net::Endpoint& dialled);
   void next_attempt();
   void tally_attempt();

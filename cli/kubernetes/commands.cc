@@ -1,0 +1,159 @@
+// `kubernetes trust` and `kubernetes manifest`.
+#include "cli/commands/commands.h"
+#include "base/os/file.h"
+#include "base/text/time_text.h"
+#include "cli/invocation.h"
+#include "cli/kubernetes/manifest.h"
+#include "model/names.h"
+#include "model/rpc/protocol.h"
+
+namespace mesh::cli {
+namespace {
+
+constexpr ByteCount kKubernetesInputBytesMax{1 << 20};
+
+Result<std::string> read_kubernetes_input(const std::string& path) {
+  return read_input_file(path == "-" ? "/dev/stdin" : path, kKubernetesInputBytesMax);
+}
+
+Result<JsonValue> cluster_login_config(const Invocation& run) {
+  const std::string issuer = run.flag("issuer");
+  if (issuer.empty())
+    return error(Code::Invalid,
+                 "--issuer is required; 'kubectl get --raw /.well-known/openid-configuration' shows it");
+  if (run.has("public-key") && (run.has("jwks-url") || run.has("ca-file")))
+    return error(Code::Invalid, "--public-key cannot be combined with --jwks-url or --ca-file");
+  const JsonMembers claims{{"sub", JsonValue(std::string("subject"))},
+                           {"/kubernetes.io/node/name", JsonValue(std::string("node"))}};
+  JsonMembers config{{"BoundIssuer", JsonValue(issuer)},
+                     {"BoundAudiences", json_list({std::string(kKubernetesAudience)})},
+                     {"ClaimMappings", JsonValue(claims)}};
+  std::vector<std::string> keys;
+  for (const std::string& path : run.flags("public-key")) {
+    MESH_TRY(key, read_kubernetes_input(path));
+    keys.push_back(std::move(key));
+  }
+  if (!keys.empty())
+    config.emplace_back("JWTValidationPubKeys", json_list(keys));
+  else
+    config.emplace_back(run.has("jwks-url") ? "JWKSURL" : "OIDCDiscoveryURL", run.flag("jwks-url", issuer));
+  if (run.has("ca-file")) {
+    MESH_TRY(roots, read_kubernetes_input(run.flag("ca-file")));
+    config.emplace_back(run.has("jwks-url") ? "JWKSCACert" : "OIDCDiscoveryCACert", std::move(roots));
+  }
+  return JsonValue(std::move(config));
+}
+
+// The rule gives the DaemonSet's pod on each node the name of that node.
+Status put_cluster_method(Invocation& run, const std::string& method, JsonValue config) {
+  const JsonValue object(JsonMembers{{"Name", JsonValue(method)},
+                                     {"Type", JsonValue(std::string("jwt"))},
+                                     {"Description", JsonValue(std::string("Nodes of a Kubernetes cluster"))},
+                                     {"MaxTokenTTL", JsonValue(std::string("10m"))},
+                                     {"Config", std::move(config)}});
+  MESH_TRY_STATUS(run.call(net::HttpMethod::Put, "/v1/acl/auth-method", json_text(object)));
+  const std::string selector = fmt::format(R"(value.subject == "system:serviceaccount:{}:{}")",
+                                           kKubernetesNamespace, kKubernetesAccount);
+  MESH_TRY(rules, run.get_json("/v1/acl/binding-rules?authmethod=" + method));
+  for (const JsonValue& rule : rules.items())
+    if (string_at(rule, "Selector") == selector && string_at(rule, "BindType") == "node") return {};
+  const JsonValue rule(JsonMembers{{"AuthMethod", JsonValue(method)},
+                                   {"Selector", JsonValue(selector)},
+                                   {"BindType", JsonValue(std::string("node"))},
+                                   {"BindName", JsonValue(std::string("${value.node}"))}});
+  MESH_TRY_STATUS(run.call(net::HttpMethod::Put, "/v1/acl/binding-rule", json_text(rule)));
+  return {};
+}
+
+Status trust_kubernetes(Invocation& run) {
+  if (!model::is_dns_label(run.argument(0)))
+    return error(Code::Invalid, "{:?} is not a valid cluster name; use letters, digits and hyphens",
+                 run.argument(0));
+  MESH_TRY_STATUS(reject_empty_flag(run, "services"));
+  MESH_TRY(config, cluster_login_config(run));
+  const std::string method = "kubernetes-" + run.argument(0);
+  MESH_TRY_STATUS(put_cluster_method(run, method, std::move(config)));
+  // A release that ignores AuthMethod rejects this lifetime, so it creates no token that works alone.
+  JsonMembers body = join_token_options(run);
+  body.emplace_back("AuthMethod", method);
+  body.emplace_back("Ephemeral", true);
+  body.emplace_back("Uses", std::uint64_t{model::kBoundJoinTokenUsesMax});
+  body.emplace_back("Life", format_duration(model::kBoundJoinTokenLifeMax));
+  body.emplace_back("Description", "Kubernetes cluster " + run.argument(0));
+  MESH_TRY(
+      made,
+      run.call_json(net::HttpMethod::Post, "/v1/mesh/join-tokens", json_text(JsonValue(std::move(body))))
+          .context("while creating the join token, which needs this release on the agent and the servers"));
+  run.show(made, cell(made, "Text") + "\n");
+  return {};
+}
+
+Status print_kubernetes_manifest(Invocation& run) {
+  if (!run.has("image") || !run.has("token-file"))
+    return error(Code::Invalid, "--image and --token-file are required");
+  MESH_TRY(token, read_kubernetes_input(run.flag("token-file")));
+  MESH_TRY(text, kubernetes_manifest({.image = run.flag("image"),
+                                      .join_token = std::move(token),
+                                      .services = run.flags("service"),
+                                      .cni_config_dir = run.flag("cni-conf-dir", kCniConfigDir),
+                                      .cni_program_dir = run.flag("cni-bin-dir", kCniProgramDir)}));
+  run.show(JsonValue(JsonMembers{{"Manifest", JsonValue(text)}}), text);
+  return {};
+}
+
+}  // namespace
+
+std::vector<Command> kubernetes_commands() {
+  return {
+      {.path = "kubernetes trust",
+       .summary = "Let the nodes of a Kubernetes cluster join the mesh",
+       .details = "Creates or updates the auth method kubernetes-NAME, and prints a join token for\n"
+                  "'kubernetes manifest'. The token admits a node only with its service account token.\n"
+                  "By default, the servers fetch the cluster's keys from the issuer. Requires the same\n"
+                  "permissions as 'token join'. See docs/kubernetes.md.",
+       .arguments = {{.name = "NAME", .help = "a name for the cluster"}},
+       .flags = {{.name = "issuer", .value = "URL", .help = "the cluster's service account issuer; required"},
+                 {.name = "jwks-url", .value = "URL", .help = "fetch the keys from here instead"},
+                 {.name = "ca-file",
+                  .value = "FILE",
+                  .help = "CA of the issuer or the JWKS URL (default: the system's)"},
+                 {.name = "public-key",
+                  .value = "FILE",
+                  .help = "use this PEM key and fetch none; repeatable",
+                  .repeated = true},
+                 {.name = "services",
+                  .value = "PATTERNS",
+                  .help = "services the nodes may register, such as shop--* (default: all)"},
+                 {.name = "server-address",
+                  .value = "HOST[:PORT]",
+                  .help = "additional DNS name or address of the servers; repeatable",
+                  .repeated = true}},
+       .examples = {{"meshctl kubernetes trust prod --issuer https://oidc.example.com",
+                     "for a public issuer"}},
+       .run = trust_kubernetes},
+      {.path = "kubernetes manifest",
+       .summary = "Print the DaemonSet that runs the agent on Kubernetes nodes",
+       .details = "Needs no agent. Apply the output with kubectl; deleting it uninstalls the agents.",
+       .flags = {{.name = "image",
+                  .value = "IMAGE",
+                  .help = "the release's image in your registry; required"},
+                 {.name = "token-file",
+                  .value = "FILE",
+                  .help = "the output of 'kubernetes trust', or - for standard input; required"},
+                 {.name = "service",
+                  .value = "NS/ACCOUNT=NAME",
+                  .help = "service name for a service account (default: NS--ACCOUNT); repeatable",
+                  .repeated = true},
+                 {.name = "cni-conf-dir",
+                  .value = "DIR",
+                  .help = "the nodes' CNI configuration (default: /etc/cni/net.d)"},
+                 {.name = "cni-bin-dir",
+                  .value = "DIR",
+                  .help = "the nodes' CNI plugins (default: /opt/cni/bin)"}},
+       .examples =
+           {{"meshctl kubernetes manifest --image registry.example.com/meshd:1 --token-file join-token",
+             "print YAML for 'kubectl apply'"}},
+       .run = print_kubernetes_manifest}};
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,201 @@
+#include "cli/kubernetes/manifest.h"
+
+#include "base/text/base64.h"
+#include "base/text/json.h"
+#include "cli/invocation.h"
+#include "cli/kubernetes/identities.h"
+#include "model/identity/join_ticket.h"
+
+namespace mesh::cli {
+namespace {
+
+// The namespace comes first, because its deletion tells the agents to uninstall themselves.
+constexpr std::string_view kManifestAccess = R"(apiVersion: v1
+kind: Namespace
+metadata:
+  name: {namespace}
+  labels:
+    pod-security.kubernetes.io/enforce: privileged
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: join-token
+  namespace: {namespace}
+data:
+  join-token: {token}
+{accounts}---
+# The CNI plugin uses this token while no agent runs.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: meshd-cni
+  namespace: {namespace}
+  annotations:
+    kubernetes.io/service-account.name: meshd-cni
+type: kubernetes.io/service-account-token
+)";
+
+constexpr std::string_view kManifestAccount = R"(---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {name}
+  namespace: {namespace}
+automountServiceAccountToken: false
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {name}
+rules:
+  - apiGroups: [""]
+    resources: [{resources}]
+    verbs: [{verbs}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {name}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {name}
+subjects:
+  - kind: ServiceAccount
+    name: {name}
+    namespace: {namespace}
+)";
+
+constexpr std::string_view kManifestDaemonSet = R"(---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: meshd
+  namespace: {namespace}
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: meshd
+  # The new pod takes over the old pod's sockets and connections.
+  updateStrategy:
+    rollingUpdate:
+      maxSurge: 10%
+      maxUnavailable: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: meshd
+    spec:
+      serviceAccountName: {account}
+      enableServiceLinks: false
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      priorityClassName: system-node-critical
+      terminationGracePeriodSeconds: 300
+      nodeSelector:
+        kubernetes.io/os: linux
+      tolerations:
+        - operator: Exists
+      containers:
+        - name: meshd
+          image: {image}
+          args: {arguments}
+          env:
+            - name: MESHD_NODE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: MESHD_BIND
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.hostIP
+          readinessProbe:
+            exec:
+              command: [meshctl, wait, "--address=unix:/run/meshd-ready/agent.sock", --timeout=2s]
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          securityContext:
+            readOnlyRootFilesystem: true
+            appArmorProfile:
+              type: Unconfined
+            seLinuxOptions:
+              type: spc_t
+            capabilities:
+              drop: [ALL]
+              add: [CHOWN, DAC_OVERRIDE, KILL, NET_ADMIN, NET_BIND_SERVICE, SETGID, SETUID, SYS_ADMIN]
+          volumeMounts:
+            - {{name: state, mountPath: /var/lib/meshd-kubernetes}}
+            - {{name: run, mountPath: /run/meshd}}
+            - {{name: ready, mountPath: /run/meshd-ready}}
+            - {{name: netns, mountPath: /run/netns, mountPropagation: HostToContainer, readOnly: true}}
+            - {{name: cni-config, mountPath: {config_dir}}}
+            - {{name: cni-programs, mountPath: {program_dir}}}
+            - {{name: cni-cache, mountPath: /var/lib/cni, readOnly: true}}
+            - {{name: config, mountPath: /etc/meshd/conf.d, readOnly: true}}
+            - {{name: secrets, mountPath: /run/secrets/meshd, readOnly: true}}
+)";
+
+constexpr std::string_view kManifestVolumes = R"(      volumes:
+        - {{name: state, hostPath: {{path: /var/lib/meshd-kubernetes, type: DirectoryOrCreate}}}}
+        - {{name: run, hostPath: {{path: /run/meshd-kubernetes, type: DirectoryOrCreate}}}}
+        - {{name: ready, emptyDir: {{}}}}
+        - {{name: netns, hostPath: {{path: /run/netns, type: DirectoryOrCreate}}}}
+        - {{name: cni-config, hostPath: {{path: {config_dir}, type: DirectoryOrCreate}}}}
+        - {{name: cni-programs, hostPath: {{path: {program_dir}, type: DirectoryOrCreate}}}}
+        - {{name: cni-cache, hostPath: {{path: /var/lib/cni, type: DirectoryOrCreate}}}}
+        - {{name: config, configMap: {{name: meshd, optional: true}}}}
+        - name: secrets
+          projected:
+            defaultMode: 0400
+            sources:
+              - serviceAccountToken: {{path: api-token}}
+              - serviceAccountToken: {{path: node-jwt, audience: {audience}, expirationSeconds: 600}}
+              - configMap: {{name: kube-root-ca.crt, items: [{{key: ca.crt, path: ca.crt}}]}}
+              - secret: {{name: join-token}}
+              - secret: {{name: meshd-cni, items: [{{key: token, path: cni-token}}]}}
+)";
+
+std::string yaml_string(const std::string& text) { return json_text(JsonValue(text)); }
+
+std::string manifest_account(std::string_view name, std::string_view resources, std::string_view verbs) {
+  return fmt::format(kManifestAccount, fmt::arg("name", name), fmt::arg("namespace", kKubernetesNamespace),
+                     fmt::arg("resources", resources), fmt::arg("verbs", verbs));
+}
+
+}  // namespace
+
+Result<std::string> kubernetes_manifest(const ManifestOptions& options) {
+  MESH_TRY(ticket, model::JoinTicket::parse(options.join_token));
+  if (ticket.kind != model::JoinKind::Agent)
+    return error(Code::Invalid, "this is a server's join token; create one with 'meshctl kubernetes trust'");
+  MESH_TRY_STATUS(PodIdentities::parse(options.services));
+  if (options.image.empty() || options.image.find_first_of(" \t\r\n") != std::string::npos)
+    return error(Code::Invalid, "--image: expected a name such as registry.example.com/meshd:1, got {:?}",
+                 options.image);
+  for (const std::string& path : {options.cni_config_dir, options.cni_program_dir})
+    if (!path.starts_with('/') || path.find_first_of(" \t\r\n") != std::string::npos)
+      return error(Code::Invalid, "{:?} is not an absolute path without spaces", path);
+  std::vector<std::string> arguments{"kubernetes", "--cni-conf-dir=" + options.cni_config_dir,
+                                     "--cni-bin-dir=" + options.cni_program_dir};
+  for (const std::string& mapping : options.services) arguments.push_back("--service=" + mapping);
+  const std::string config_dir = yaml_string(options.cni_config_dir);
+  const std::string program_dir = yaml_string(options.cni_program_dir);
+  const std::string accounts =
+      manifest_account(kKubernetesAccount, "namespaces, pods, services", "list, watch") +
+      manifest_account("meshd-cni", "namespaces", "get");
+  return fmt::format(kManifestAccess, fmt::arg("namespace", kKubernetesNamespace),
+                     fmt::arg("token", base64_encode(ticket.text())), fmt::arg("accounts", accounts)) +
+         fmt::format(kManifestDaemonSet, fmt::arg("namespace", kKubernetesNamespace),
+                     fmt::arg("account", kKubernetesAccount), fmt::arg("image", yaml_string(options.image)),
+                     fmt::arg("arguments", json_text(json_list(arguments))),
+                     fmt::arg("config_dir", config_dir), fmt::arg("program_dir", program_dir)) +
+         fmt::format(kManifestVolumes, fmt::arg("config_dir", config_dir),
+                     fmt::arg("program_dir", program_dir), fmt::arg("audience", kKubernetesAudience));
+}
+
+}  // namespace mesh::cli

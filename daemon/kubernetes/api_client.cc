@@ -1,0 +1,48 @@
+#include "daemon/kubernetes/api_client.h"
+
+#include "agent/containers/labels.h"
+#include "base/os/file.h"
+#include "daemon/kubernetes/reflector.h"
+#include "net/loop/loop.h"
+#include "net/tls/identity.h"
+
+namespace mesh::kubernetes {
+
+MESH_MESSAGE_TABLE(ApiAccess, MESH_API_ACCESS_FIELDS)
+
+Result<ApiAccess> read_api_access(const std::string& url, const std::string& secrets_dir,
+                                  std::string_view token_name) {
+  constexpr ByteCount kSecretBytesMax{1 << 20};
+  MESH_TRY(roots, read_file(secrets_dir + "/ca.crt", kSecretBytesMax));
+  MESH_TRY(token, read_file(fmt::format("{}/{}", secrets_dir, token_name), kSecretBytesMax));
+  return ApiAccess{url, std::move(roots), token.substr(0, token.find_first_of("\r\n"))};
+}
+
+Error api_error(const net::HttpResponse& response) {
+  const auto status = parse_json(response.body);
+  const std::string message = status.ok() ? agent::containers::text_at(*status, {"message"}) : "";
+  return error(response.status == 410 ? Code::Conflict : Code::Unavailable, "status {}: {:?}",
+               response.status, message.substr(0, 300));
+}
+
+Result<std::unique_ptr<net::HttpFetch>> ApiClient::get(const ApiAccess& access, std::string target,
+                                                       Duration timeout, net::HttpFetch::OnDone on_done,
+                                                       net::HttpFetch::OnBody on_body) {
+  MESH_TRY(url, net::HttpUrl::parse(access.url, net::HttpUrl::Schemes::HttpAndHttps));
+  url.target = std::move(target);
+  if (roots_ == nullptr || access.roots != roots_text_) {
+    MESH_TRY(
+        roots,
+        net::TrustBundle::from_pem({access.roots}, net::TlsWorld::Outside).context("in the cluster's CA"));
+    roots_ = std::move(roots);
+    roots_text_ = access.roots;
+  }
+  net::HttpRequest request;
+  request.headers.add("accept", "application/json");
+  request.headers.add("authorization", "Bearer " + access.token);
+  const net::FetchOptions options{std::move(url), roots_, loop_.now() + timeout, kListPageBytesMax};
+  return std::make_unique<net::HttpFetch>(loop_, pool_, options, std::move(request), std::move(on_done),
+                                          std::move(on_body));
+}
+
+}  // namespace mesh::kubernetes

@@ -1,0 +1,43 @@
+// GET requests to the Kubernetes API server. Loop thread.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/schema/message.h"
+#include "net/http/fetch.h"
+
+namespace mesh::kubernetes {
+
+#define MESH_API_ACCESS_FIELDS(F)                    \
+  F(1, std::string, url, "URL", "https://HOST:PORT") \
+  F(2, std::string, roots, "Roots", "PEM")           \
+  F(3, std::string, token, "Token", "")
+struct ApiAccess {
+  MESH_MESSAGE(ApiAccess, MESH_API_ACCESS_FIELDS)
+};
+
+// Reads ca.crt and the token from a directory of secrets, in which the kubelet replaces them.
+[[nodiscard]] Result<ApiAccess> read_api_access(const std::string& url, const std::string& secrets_dir,
+                                                std::string_view token_name);
+
+// Describes a response whose status is not 200.
+[[nodiscard]] Error api_error(const net::HttpResponse& response);
+
+class ApiClient {
+ public:
+  explicit ApiClient(net::Loop& loop) : loop_(loop) {}
+
+  // The result must not outlive this object.
+  [[nodiscard]] Result<std::unique_ptr<net::HttpFetch>> get(const ApiAccess& access, std::string target,
+                                                            Duration timeout, net::HttpFetch::OnDone on_done,
+                                                            net::HttpFetch::OnBody on_body = {});
+
+ private:
+  net::Loop& loop_;
+  net::HandshakePool pool_{{.threads = 1}};
+  std::string roots_text_;
+  std::shared_ptr<const net::TrustBundle> roots_;
+};
+
+}  // namespace mesh::kubernetes

@@ -1,0 +1,101 @@
+#include "daemon/kubernetes/cluster_watch.h"
+
+#include <malloc.h>
+
+#include <algorithm>
+
+#include "base/telemetry/log.h"
+#include "daemon/process/seed.h"
+#include "net/loop/loop.h"
+
+namespace mesh::kubernetes {
+
+ClusterWatch::Source::Source(ClusterWatch& watch, Kind kind)
+    : reflector(kind, watch.mirror_), timer(watch.loop_, [this, &watch] { watch.send(*this); }) {}
+
+ClusterWatch::ClusterWatch(net::Loop& loop, std::string url, std::string secrets_dir, Mirror& mirror,
+                           UniqueFunction<void()> on_event)
+    : loop_(loop),
+      url_(std::move(url)),
+      secrets_dir_(std::move(secrets_dir)),
+      mirror_(mirror),
+      rng_(daemon::random_rng()),
+      event_timer_(loop, std::move(on_event)),
+      sources_{{{*this, Kind::Namespaces}, {*this, Kind::Pods}, {*this, Kind::Services}}} {
+  sources_.front().timer.start_after({});
+}
+
+bool ClusterWatch::is_synced() const { return std::ranges::all_of(sources_, &Source::synced); }
+
+std::string ClusterWatch::failure() const {
+  for (const Source& source : sources_)
+    if (!source.failure.empty()) return source.failure;
+  return {};
+}
+
+// The other kinds are filtered by namespace, so they wait for that list.
+void ClusterWatch::relist_objects() {
+  if (!sources_.front().synced) return;
+  for (Source& source : std::span(sources_).subspan(1)) {
+    source.request.reset();
+    source.reflector.relist();
+    source.timer.start_after({});
+  }
+}
+
+void ClusterWatch::send(Source& source) {
+  const bool is_list = source.reflector.is_listing();
+  net::HttpFetch::OnBody on_body;
+  if (!is_list)
+    on_body = [this, &source](ByteView data) {
+      Status status = source.reflector.on_watch_data(data);
+      if (status.ok()) on_working(source);
+      return status;
+    };
+  const auto access = read_api_access(url_, secrets_dir_, "api-token");
+  if (!access.ok()) return on_failure(source, access.error());
+  // Only a response shows that a failure is over, and an idle watch sends nothing for a while.
+  const bool probes = !is_list && !source.failure.empty();
+  auto request = client_.get(
+      *access, source.reflector.begin_request(probes ? seconds(1) : kWatchTime),
+      kApiRequestTimeMax + (is_list || probes ? Duration{} : kWatchTime),
+      [this, &source, is_list](const Result<net::HttpResponse>& response) {
+        on_response(source, response, is_list);
+      },
+      std::move(on_body));
+  if (!request.ok()) return on_failure(source, request.error());
+  source.request = std::move(*request);
+  source.sent_at = loop_.now();
+}
+
+void ClusterWatch::on_response(Source& source, const Result<net::HttpResponse>& response, bool was_list) {
+  Status status = response.ok() ? Status() : Status(response.error());
+  if (status.ok() && response->status != 200) status = api_error(*response);
+  if (status.ok() && was_list) status = source.reflector.on_page(response->body);
+  if (!status.ok() && status.error().code == Code::Conflict) {  // the version has expired, which is routine
+    source.reflector.relist();
+    return source.timer.start_after(source.retry.next_jittered(rng_));
+  }
+  if (!status.ok()) return on_failure(source, status.error());
+  source.timer.start_at(was_list ? loop_.now() : source.sent_at + seconds(1));
+  on_working(source);
+  if (!was_list) source.retry.reset();
+  if (!was_list || source.reflector.is_listing()) return;
+  if (!std::exchange(source.synced, true) && &source == &sources_.front()) relist_objects();
+  malloc_trim(0);
+}
+
+void ClusterWatch::on_working(Source& source) {
+  if (!std::exchange(source.failure, {}).empty() && failure().empty())
+    LOG_INFO("the API server responds again");
+  event_timer_.start_after({});
+}
+
+void ClusterWatch::on_failure(Source& source, const Error& reason) {
+  if (failure().empty()) LOG_WARN("cannot watch the cluster; retrying", {"error", reason});
+  source.failure = reason.message;
+  source.timer.start_after(source.retry.next_jittered(rng_));
+  event_timer_.start_after({});
+}
+
+}  // namespace mesh::kubernetes

@@ -1,0 +1,170 @@
+#include "daemon/kubernetes/node.h"
+
+#include "agent/doctor/finding.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "base/telemetry/log.h"
+#include "cli/cni/protocol.h"
+#include "cli/kubernetes/manifest.h"
+
+namespace mesh::kubernetes {
+namespace {
+
+constexpr std::size_t kClusterCacheBytesMax = std::size_t{1} << 29;
+constexpr int kUpdateRestFactor = 9;  // so that updates take at most a tenth of the time
+
+std::string cluster_cache_path(const std::string& state_dir) { return state_dir + "/cluster"; }
+
+}  // namespace
+
+bool is_node_served(const std::string& state_dir) {
+  return net::PacketSocket::connect(node_socket_path(state_dir)).ok();
+}
+
+Node::Node(net::Loop& loop, const Options& options, UniqueFunction<void(Event)> on_event,
+           UniqueFunction<void(const Error&)> on_failure)
+    : loop_(loop), options_(options), on_event_(std::move(on_event)), on_failure_(std::move(on_failure)) {
+  mirror_.own_namespace = cli::kKubernetesNamespace;
+  watch_.emplace(loop, options.api_url, options.secrets_dir, mirror_, [this] { on_watch_event(); });
+}
+
+void Node::on_watch_event() {
+  if (!watch_) return;
+  if (mirror_.uninstalling && helper_) return uninstall();
+  if (std::exchange(mirror_.namespaces_changed, false)) {
+    watch_->relist_objects();
+    if (helper_) {
+      store_cluster();
+      maintain();
+    }
+  }
+  if (mirror_.changed || !helper_) update_timer_.start_at(next_update_);
+}
+
+void Node::update() {
+  if (!helper_) {
+    if (const Status active = knows_cluster() ? activate() : Status(); !active.ok())
+      on_failure_(active.error());
+    return;
+  }
+  const MonoTime began = mono_now();
+  if (std::exchange(mirror_.changed, false)) {
+    pods_->replan();
+    if (cache_timer_.deadline() == kNever) cache_timer_.start_after(kClusterCacheInterval);
+  }
+  helper_->reconcile();
+  next_update_ = mono_now() + kUpdateRestFactor * (mono_now() - began);
+}
+
+// Starting without the cluster's objects would deregister every pod.
+bool Node::knows_cluster() {
+  if (watch_->is_synced()) return true;
+  // A running pod serves better than a stored copy, and this one may be misconfigured.
+  if (watch_->failure().empty() || is_node_served(options_.cni.state)) return false;
+  const auto bytes = read_file(cluster_cache_path(options_.cni.state), ByteCount{kClusterCacheBytesMax});
+  const DecodeLimits limits{.size_max = kClusterCacheBytesMax, .memory_max = 4 * kClusterCacheBytesMax};
+  auto cached = bytes.ok() ? decode<Cluster>(*bytes, limits) : bytes.error();
+  if (!cached.ok()) return false;
+  LOG_WARN("using the stored copy of the cluster until the API server responds");
+  mirror_.cluster = std::move(*cached);
+  watch_.emplace(loop_, options_.api_url, options_.secrets_dir, mirror_, [this] { on_watch_event(); });
+  return true;
+}
+
+Status Node::activate() {
+  const std::string socket_path = node_socket_path(options_.cni.state);
+  MESH_TRY_STATUS(install_plugin(options_.cni).context("while installing the CNI plugin"));
+  if (is_node_served(options_.cni.state)) {
+    MESH_TRY(request, parse_json(to_json(NodeRequest{.retire = true})));
+    MESH_TRY_STATUS(cli::send_helper_request(socket_path, request, "it has just exited"));
+  }
+  MESH_TRY_STATUS(socket_.listen(socket_path));
+  MESH_TRY(host, netns::Namespace::open("/proc/self/ns/net"));
+  pods_.emplace(options_.pods, mirror_.cluster);
+  helper_.emplace(loop_, std::move(host), options_.config, options_.user, options_.cni.state, &*pods_);
+  MESH_TRY_STATUS(helper_->start());
+  store_cluster();
+  maintain();
+  on_event_(Event::Active);
+  if (mirror_.uninstalling) uninstall();
+  return {};
+}
+
+void Node::maintain() {
+  maintenance_timer_.start_after(seconds(1));
+  auto access = read_api_access(options_.api_url, options_.secrets_dir, "cni-token");
+  // Without its token, the plugin uses the stored list.
+  PluginState state{.api = access.ok() ? std::move(*access) : ApiAccess(),
+                    .config_path = options_.cni.chained_config_path()};
+  for (const auto& [name, uid] : mirror_.cluster.namespaces) state.namespaces.push_back(name);
+  const Status installed = update_plugin_config(options_.cni, state);
+  const std::string failure = installed.ok() ? "" : installed.error().message;
+  if (std::exchange(install_failure_, failure) != failure && !installed.ok())
+    LOG_WARN("cannot configure the CNI plugin; retrying", {"error", installed.error()});
+  using namespace agent::doctor;
+  const Place plugin{"containers", std::string(kPluginName)};
+  const Place api{"containers", "Kubernetes API"};
+  const std::string outage = watch_->failure();
+  pods_->set_findings(
+      {installed.ok() ? ok(plugin, "is installed")
+                      : fault(plugin, "is not configured, so new pods may start unprotected: " + failure,
+                              "see /usr/share/doc/meshd/docs/reference/kubernetes.md"),
+       outage.empty() ? ok(api, fmt::format("responds; namespaces in the mesh: {}", state.namespaces.size()))
+                      : fault(api, "cannot be watched, so pods keep their last known health: " + outage,
+                              "check the API server and the DaemonSet's permissions")});
+}
+
+void Node::store_cluster() {
+  cache_timer_.stop();
+  const Status stored =
+      write_file_atomic(cluster_cache_path(options_.cni.state), encode(mirror_.cluster), {.mode = 0600});
+  if (!stored.ok()) LOG_WARN("cannot store the copy of the cluster", {"error", stored.error()});
+}
+
+void Node::uninstall() {
+  LOG_INFO("the namespace is being deleted; removing the mesh from this node",
+           {"namespace", mirror_.own_namespace});
+  watch_.reset();
+  maintenance_timer_.stop();
+  cache_timer_.stop();
+  if (const Status removed = remove_plugin_config(options_.cni); !removed.ok())
+    LOG_ERROR("cannot remove the CNI plugin's configuration", {"error", removed.error()});
+  mirror_.cluster = {};
+  pods_->replan();
+  helper_->reconcile();
+  helper_->remove_host_rules();
+  on_event_(Event::Uninstalled);
+}
+
+void Node::stop() {
+  if (!helper_ || !watch_) return;
+  store_cluster();
+  helper_->stop_dns_redirect();
+}
+
+Status Node::on_request(std::string_view json) {
+  MESH_TRY(document, parse_json(json));
+  MESH_TRY(request, from_json<NodeRequest>(document));
+  if (!helper_) return error(Code::Unavailable, "the DaemonSet's pod is being replaced");
+  if (request.attach) return attach(*request.attach);
+  if (!request.retire) return error(Code::Invalid, "the request is empty");
+  LOG_INFO("the DaemonSet's next pod is taking over");
+  watch_.reset();
+  helper_.reset();
+  for (net::Timer* timer : {&update_timer_, &maintenance_timer_, &cache_timer_}) timer->stop();
+  on_event_(Event::Retired);
+  return {};
+}
+
+Status Node::attach(const Sandbox& sandbox) {
+  if (!watch_) return {};  // uninstalled
+  if (mirror_.changed) update();
+  const auto in_mesh = pods_->add(sandbox);
+  if (!in_mesh.ok() || !*in_mesh) return in_mesh.ok() ? Status() : Status(in_mesh.error());
+  if (!helper_->has_agent())
+    return error(Code::Unavailable, "the agent is not running; see the log of the DaemonSet's pod");
+  helper_->reconcile();
+  return pods_->outcome(sandbox.pod);
+}
+
+}  // namespace mesh::kubernetes

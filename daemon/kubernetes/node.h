@@ -1,0 +1,73 @@
+// What `meshd-netns kubernetes` does while it is in charge of a node: it follows the cluster, serves the CNI
+// plugin and attaches pods. Loop thread.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "daemon/kubernetes/cluster_watch.h"
+#include "daemon/kubernetes/cni_install.h"
+#include "daemon/kubernetes/pods.h"
+#include "daemon/netns/helper.h"
+#include "daemon/netns/request_socket.h"
+
+namespace mesh::kubernetes {
+
+inline constexpr Duration kClusterCacheInterval = seconds(10);
+
+// Whether some pod of the DaemonSet is in charge.
+[[nodiscard]] bool is_node_served(const std::string& state_dir);
+
+class Node {
+ public:
+  struct Options {
+    std::string api_url;
+    std::string secrets_dir;
+    CniDirs cni;
+    Pods::Options pods;
+    model::ConfigSources config;
+    uid_t user = 0;
+  };
+  enum class Event : std::uint8_t {
+    Active,       // the agent can start
+    Retired,      // the DaemonSet's next pod has taken over; destroy this object, but not in the callback
+    Uninstalled,  // the plugin and all rules are gone
+  };
+
+  // Takes over from a previous pod as soon as it knows the cluster. `options` outlives this object. After
+  // `on_failure`, the process must exit.
+  Node(net::Loop& loop, const Options& options, UniqueFunction<void(Event)> on_event,
+       UniqueFunction<void(const Error&)> on_failure);
+
+  // Call after the agent has exited, if no other one follows.
+  void stop();
+
+ private:
+  void on_watch_event();
+  void update();
+  [[nodiscard]] bool knows_cluster();
+  [[nodiscard]] Status activate();
+  void maintain();
+  void store_cluster();
+  void uninstall();
+  [[nodiscard]] Status on_request(std::string_view json);
+  [[nodiscard]] Status attach(const Sandbox& sandbox);
+
+  net::Loop& loop_;
+  const Options& options_;
+  UniqueFunction<void(Event)> on_event_;
+  UniqueFunction<void(const Error&)> on_failure_;
+  Mirror mirror_;
+  std::string install_failure_;
+  std::optional<ClusterWatch> watch_;  // empty once it has retired or uninstalled
+  std::optional<Pods> pods_;
+  std::optional<netns::Helper> helper_;  // set while it is active
+  netns::RequestSocket socket_{loop_, [this](std::string_view json) { return on_request(json); }};
+  MonoTime next_update_{};
+  net::Timer update_timer_{loop_, [this] { update(); }};
+  net::Timer maintenance_timer_{loop_, [this] { maintain(); }};
+  net::Timer cache_timer_{loop_, [this] { store_cluster(); }};
+};
+
+}  // namespace mesh::kubernetes

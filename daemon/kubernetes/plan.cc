@@ -1,0 +1,224 @@
+#include "daemon/kubernetes/plan.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
+#include "agent/containers/firewall.h"
+#include "agent/containers/labels.h"
+#include "net/address.h"
+
+namespace mesh::kubernetes {
+namespace {
+
+using agent::containers::Container;
+
+struct PlannedPod {
+  const std::string& key;
+  const Pod& pod;
+  std::set<std::uint16_t> target_ports{};  // of the Services that select it
+  Container container{};
+
+  [[nodiscard]] bool is_meshed() const { return !pod.opted_out && !pod.host_network; }
+  [[nodiscard]] bool protects(std::uint16_t port) const {
+    return is_meshed() && std::ranges::count(container.firewall.open_ports, port) == 0;
+  }
+  // Empty if the mesh cannot reach the port.
+  [[nodiscard]] std::optional<proxy::Backend> backend(std::uint16_t port) const {
+    const model::ServiceDefinition& service = container.service;
+    for (const model::ServicePort& own : service.ports)
+      if (own.port == port && container.failure.empty())
+        return proxy::Backend{service.name, service.id, pod.node, own.name};
+    return std::nullopt;
+  }
+};
+
+// 0 if the pod has no port of that name.
+std::uint16_t target_port(const Pod& pod, const PodPort& target) {
+  for (const PodPort& port : pod.ports)
+    if (!target.name.empty() && port.name == target.name) return port.number;
+  return target.number;
+}
+
+Error invalid_annotation(const MapOf<std::string>::value_type& setting, std::string_view expected) {
+  return error(Code::Invalid, "annotation {}: expected {}, got {}", setting.first, expected,
+               JsonValue(setting.second).describe());
+}
+
+// "http" applies to all ports, and "8080=http" to one.
+bool set_protocols(const std::string& text, std::vector<model::ServicePort>& ports) {
+  for (const std::string& item : agent::containers::split_items(text, ',')) {
+    const std::size_t equals = item.find('=');
+    const auto protocol = agent::containers::parse_protocol(item.substr(equals + 1));
+    const auto number = net::parse_port(equals == std::string::npos ? "0" : item.substr(0, equals));
+    if (!protocol || !number.ok()) return false;
+    for (model::ServicePort& port : ports)
+      if (*number == 0 || port.port == *number) port.protocol = *protocol;
+  }
+  return true;
+}
+
+Status apply_annotation(const MapOf<std::string>::value_type& setting, Container& container) {
+  const auto& [key, value] = setting;
+  if (key == "mesh.open-ports") {
+    auto ports = agent::containers::parse_open_ports(value);
+    if (!ports.ok()) return invalid_annotation(setting, ports.error().message);
+    container.firewall.open_ports = std::move(*ports);
+  } else if (key == "mesh.protocol") {
+    if (!set_protocols(value, container.service.ports))
+      return invalid_annotation(setting, "tcp, http, http2 or grpc, or a list such as 80=http,9090=grpc");
+  } else if (key == "mesh.capture" || key == kEnabledKey) {
+    if (value != "true" && value != "false") return invalid_annotation(setting, "true or false");
+    if (key != kEnabledKey) container.firewall.capture = value == "true";
+  } else if (key.find('/') == std::string::npos) {  // a key with a prefix belongs to another project
+    return error(Code::Invalid,
+                 "unknown annotation {:?}; use mesh.enabled, mesh.protocol, mesh.open-ports or mesh.capture",
+                 key);
+  }
+  return {};
+}
+
+// Unrelated applications can share a default identity, so its ports are named by number. A mapped one may
+// also run on VMs, where the first port is "main".
+void add_ports(const PlannedPod& planned, model::ServiceDefinition& service) {
+  const bool mapped = service.name.find(cli::kIdentitySeparator) == std::string::npos;
+  const auto add = [&](std::uint16_t number) {
+    if (std::ranges::count(service.ports, number, &model::ServicePort::port) != 0) return;
+    const bool is_main = mapped && service.ports.empty();
+    service.ports.push_back(
+        {.name = is_main ? std::string(model::kMainPort) : std::to_string(number), .port = number});
+  };
+  for (const PodPort& port : planned.pod.ports) add(port.number);
+  for (const std::uint16_t number : planned.target_ports) add(number);
+}
+
+Status define_workload(PlannedPod& planned, const cli::PodIdentities& identities) {
+  const Pod& pod = planned.pod;
+  Container& container = planned.container;
+  container.name = "pod " + planned.key;
+  container.firewall = {.closed = true, .probe_ports = pod.probe_ports, .scheduled = true};
+  model::ServiceDefinition& service = container.service;
+  service.id = name_of(planned.key) + "." + namespace_of(planned.key);
+  service.meta["pod"] = planned.key;
+  const auto name = identities.service_of(namespace_of(planned.key), pod.account);
+  if (name.ok()) service.name = *name;
+  add_ports(planned, service);
+  Status annotated;
+  for (const auto& setting : pod.settings)
+    if (Status applied = apply_annotation(setting, container); !applied.ok()) annotated = std::move(applied);
+  if (pod.host_network)
+    return error(Code::Unsupported,
+                 "it uses the host's network; give it the annotation mesh.enabled: \"false\"");
+  if (!name.ok()) return name.error();
+  MESH_TRY_STATUS(annotated);
+  const auto faults = model::service_definition_faults(service);
+  return faults.empty() ? Status() : error(Code::Invalid, "{}", fmt::join(faults, "; "));
+}
+
+model::CheckDefinition readiness_check(const Pod& pod) {
+  return agent::containers::reported_check("Pod readiness", pod.ready && !pod.deleting,
+                                           pod.deleting ? "the pod is being deleted"
+                                           : pod.ready  ? "the pod is ready"
+                                                        : "the pod is not ready");
+}
+
+// The pods that each Service selects.
+std::map<std::string, std::vector<PlannedPod*>> select_pods(const Cluster& cluster,
+                                                            std::vector<PlannedPod>& pods) {
+  using Label = std::tuple<std::string, std::string_view, std::string_view>;  // with the namespace
+  std::map<Label, std::vector<PlannedPod*>> by_label;
+  for (PlannedPod& planned : pods)
+    for (const auto& [key, value] : planned.pod.labels)
+      by_label[{namespace_of(planned.key), key, value}].push_back(&planned);
+  std::map<std::string, std::vector<PlannedPod*>> selections;
+  for (const auto& [key, service] : cluster.services) {
+    const std::vector<PlannedPod*>* fewest = nullptr;
+    for (const auto& [label, value] : service.selector) {
+      const auto& having = by_label[{namespace_of(key), label, value}];
+      if (fewest == nullptr || having.size() < fewest->size()) fewest = &having;
+    }
+    if (fewest == nullptr) continue;
+    for (PlannedPod* planned : *fewest) {
+      const MapOf<std::string>& labels = planned->pod.labels;
+      if (!std::includes(labels.begin(), labels.end(), service.selector.begin(), service.selector.end()))
+        continue;
+      selections[key].push_back(planned);
+      for (const ServicePort& port : service.ports)
+        if (port.target.number != 0) planned->target_ports.insert(port.target.number);
+    }
+  }
+  return selections;
+}
+
+// Selects backends as kube-proxy does. Empty if kube-proxy should keep the port, because no pod is protected
+// or only unprotected ones are ready.
+std::optional<proxy::Frontend> service_frontend(const Service& service, const ServicePort& port,
+                                                const std::vector<PlannedPod*>& selected,
+                                                const std::string& node) {
+  proxy::Frontend frontend{.sticky = service.sticky, .routed = service.routed};
+  std::vector<proxy::Backend> terminating;
+  bool has_protected = false;
+  bool has_unprotected = false;
+  for (const PlannedPod* planned : selected) {
+    const Pod& pod = planned->pod;
+    const std::uint16_t target = target_port(pod, port.target);
+    if (target == 0) continue;
+    // A routed call needs a backend only for its service and port.
+    const bool serves = service.routed || ((pod.ready || service.includes_unready) && !pod.ip.empty() &&
+                                           (!service.node_local || pod.node == node));
+    has_protected |= planned->protects(target);
+    has_unprotected |= !planned->protects(target) && serves && !pod.deleting;
+    const auto backend = planned->protects(target) ? planned->backend(target) : std::nullopt;
+    if (backend) frontend.service = backend->service;
+    if (backend && serves) (pod.deleting ? terminating : frontend.backends).push_back(*backend);
+  }
+  if (!has_protected || (frontend.backends.empty() && has_unprotected)) return std::nullopt;
+  if (frontend.backends.empty()) frontend.backends = std::move(terminating);
+  return frontend.service.empty() ? std::nullopt : std::optional(std::move(frontend));
+}
+
+// For headless Services, and applications that advertise their own address.
+void add_pod_frontends(const PlannedPod& planned, proxy::FrontendTable& table) {
+  for (const model::ServicePort& port : planned.container.service.ports) {
+    const auto backend = planned.backend(port.port);
+    if (!backend || planned.pod.ip.empty() || !planned.protects(port.port)) continue;
+    const std::string address = fmt::format("{}:{}", planned.pod.ip, port.port);
+    // The address of a pod that is being deleted may belong to another one already.
+    if (!planned.pod.deleting || !table.by_address.contains(address))
+      table.by_address[address] = {
+          .name = planned.container.name, .service = backend->service, .backends = {*backend}};
+  }
+}
+
+}  // namespace
+
+Plan make_plan(const Cluster& cluster, const cli::PodIdentities& identities, const std::string& node) {
+  std::vector<PlannedPod> pods;
+  pods.reserve(cluster.pods.size());
+  for (const auto& [key, pod] : cluster.pods) pods.push_back({key, pod});
+  const auto selections = select_pods(cluster, pods);
+  Plan plan;
+  for (PlannedPod& planned : pods) {
+    const Pod& pod = planned.pod;
+    if (pod.opted_out) continue;
+    if (const Status defined = define_workload(planned, identities); !defined.ok())
+      planned.container.failure = defined.error().message;
+    add_pod_frontends(planned, plan.frontends);
+    if (pod.node == node)
+      plan.pods[planned.key] = {pod.uid, planned.container, readiness_check(pod),
+                                !pod.ip.empty() && !pod.deleting};
+  }
+  for (const auto& [key, selected] : selections) {
+    const Service& service = cluster.services.at(key);
+    for (const ServicePort& port : service.ports) {
+      auto frontend = service.ip.empty() ? std::nullopt : service_frontend(service, port, selected, node);
+      if (!frontend) continue;
+      frontend->name = "Service " + key;
+      plan.frontends.by_address[fmt::format("{}:{}", service.ip, port.number)] = std::move(*frontend);
+    }
+  }
+  return plan;
+}
+
+}  // namespace mesh::kubernetes

@@ -1,0 +1,127 @@
+#include "daemon/kubernetes/pods.h"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "base/clock.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
+#include "daemon/netns/attachment.h"
+
+namespace mesh::kubernetes {
+namespace {
+
+constexpr ByteCount kSandboxFileBytesMax{std::size_t{4} << 20};
+constexpr Duration kSandboxSearchInterval = seconds(5);
+
+}  // namespace
+
+Pods::Pods(const Options& options, const Cluster& cluster) : options_(options), cluster_(cluster) {
+  // If the file is lost, find_running_pods() recovers.
+  const auto bytes = read_file(options.state_dir + "/sandboxes", kSandboxFileBytesMax);
+  if (auto stored = bytes.ok() ? decode<Sandboxes>(*bytes) : bytes.error(); stored.ok())
+    sandboxes_ = std::move(*stored);
+  replan();
+}
+
+void Pods::replan() {
+  Plan plan = make_plan(cluster_, options_.identities, options_.node);
+  for (const auto& [key, pod] : plan.pods)
+    if (pod.runs && !pods_.contains(key)) next_search_ = {};
+  pods_ = std::move(plan.pods);
+  if (frontends_ == nullptr || *frontends_ != plan.frontends)
+    frontends_ = std::make_shared<const proxy::FrontendTable>(std::move(plan.frontends));
+}
+
+Result<bool> Pods::add(const Sandbox& sandbox) {
+  const auto known = cluster_.pods.find(sandbox.pod);
+  // The API server knows a static pod under another UID.
+  if (known != cluster_.pods.end() && known->second.opted_out &&
+      (known->second.uid == sandbox.uid || known->second.account.empty()))
+    return false;
+  const auto pod = pods_.find(sandbox.pod);
+  if (pod == pods_.end() || pod->second.uid != sandbox.uid)
+    return error(Code::Unavailable, "the API server has not reported pod {} on this node", sandbox.pod);
+  if (!pod->second.container.failure.empty())
+    return error(Code::Invalid, "{}", pod->second.container.failure);
+  MESH_TRY_STATUS(netns::Namespace::open(sandbox.netns));
+  if (std::exchange(sandboxes_.by_uid[sandbox.uid], sandbox) != sandbox) MESH_TRY_STATUS(store());
+  return true;
+}
+
+Status Pods::outcome(const std::string& pod) const {
+  const auto found = failures_.find("pod " + pod);
+  if (found == failures_.end()) return error(Code::Unavailable, "pod {} is not attached yet", pod);
+  return found->second.empty() ? Status() : error(Code::Precondition, "{}", found->second);
+}
+
+// A pod that is merely unknown keeps its rules: its containers can outlive a forced deletion.
+bool Pods::has_left_mesh(const Sandbox& sandbox) const {
+  const auto pod = cluster_.pods.find(sandbox.pod);
+  return !cluster_.namespaces.contains(namespace_of(sandbox.pod)) ||
+         (pod != cluster_.pods.end() && pod->second.uid == sandbox.uid && pod->second.opted_out);
+}
+
+void Pods::collect(netns::Inventory& inventory) {
+  const std::size_t removed = std::erase_if(sandboxes_.by_uid, [&](const auto& entry) {
+    const bool left = has_left_mesh(entry.second);
+    if (left) inventory.released.push_back(entry.second.netns);
+    return left || netns::Namespace::is_gone(entry.second.netns);
+  });
+  if (removed != 0) (void)store();  // a stale entry is removed again
+  find_running_pods();
+  for (const auto& [key, pod] : pods_) {
+    const auto sandbox = sandboxes_.by_uid.find(pod.uid);
+    if (sandbox == sandboxes_.by_uid.end() && !pod.runs) continue;
+    netns::Workload workload{.created = WallTime::max(), .container = pod.container, .health = pod.health};
+    agent::containers::Container& container = workload.container;
+    if (sandbox == sandboxes_.by_uid.end()) {
+      if (container.failure.empty())
+        container.failure = "its network namespace was not found; restart the pod";
+    } else if (sandbox->second.ip.empty()) {
+      container.failure = "it has no IPv4 address";
+    } else {
+      container.service.netns = sandbox->second.netns;
+      container.dial_address = sandbox->second.ip;
+      container.service.meta["pod-ip"] = sandbox->second.ip;
+      container.network_resolvers = options_.resolvers;
+    }
+    inventory.workloads.push_back(std::move(workload));
+  }
+  inventory.frontends = frontends_;
+  inventory.state.findings = findings_;
+  inventory.poll = true;
+}
+
+void Pods::on_attached(const agent::containers::State& state) {
+  failures_.clear();
+  for (const agent::containers::Container& container : state.containers)
+    failures_[container.name] = attachment_failure(container);
+}
+
+// For pods that started before the plugin was installed, or before their namespace opted in.
+void Pods::find_running_pods() {
+  const auto is_missing = [this](const auto& entry) {
+    return entry.second.runs && !sandboxes_.by_uid.contains(entry.second.uid);
+  };
+  if (mono_now() < next_search_ || std::none_of(pods_.begin(), pods_.end(), is_missing)) return;
+  next_search_ = mono_now() + kSandboxSearchInterval;
+  bool found = false;
+  std::error_code failure;
+  for (std::filesystem::directory_iterator file(options_.cni_cache_dir + "/results", failure), end;
+       !failure && file != end; file.increment(failure)) {
+    const auto text = read_file(file->path(), kSandboxFileBytesMax);
+    const auto sandbox = text.ok() ? cached_sandbox(*text) : std::nullopt;
+    const auto pod = sandbox ? pods_.find(sandbox->pod) : pods_.end();
+    if (pod != pods_.end() && pod->second.uid == sandbox->uid && netns::Namespace::open(sandbox->netns).ok())
+      found |= sandboxes_.by_uid.emplace(sandbox->uid, *sandbox).second;
+  }
+  if (const Status stored = found ? store() : Status(); !stored.ok())
+    LOG_WARN("cannot record the pods' network namespaces", {"error", stored.error()});
+}
+
+Status Pods::store() const {
+  return write_file_atomic(options_.state_dir + "/sandboxes", encode(sandboxes_), {.mode = 0600});
+}
+
+}  // namespace mesh::kubernetes

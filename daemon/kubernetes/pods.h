@@ -1,0 +1,55 @@
+// The runtime for a node's pods. The API server supplies a pod's identity, and the container runtime its
+// network namespace, so the pod can forge neither. Loop thread.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+
+#include "daemon/kubernetes/cni_messages.h"
+#include "daemon/kubernetes/plan.h"
+#include "daemon/netns/runtime.h"
+
+namespace mesh::kubernetes {
+
+class Pods final : public netns::Runtime {
+ public:
+  struct Options {
+    std::string node;
+    cli::PodIdentities identities;
+    std::string state_dir;
+    std::string cni_cache_dir;
+    std::vector<std::string> resolvers;  // the cluster's
+  };
+
+  // Loads the stored sandboxes. Both arguments outlive this object.
+  Pods(const Options& options, const Cluster& cluster);
+
+  // Call after the cluster has changed.
+  void replan();
+  void set_findings(std::vector<model::Finding> findings) { findings_ = std::move(findings); }
+  // Records the sandbox for the next collect(). Returns false if the pod has opted out. Error Unavailable if
+  // the watch has not delivered the pod yet.
+  [[nodiscard]] Result<bool> add(const Sandbox& sandbox);
+  // The result of the last attempt to attach the pod.
+  [[nodiscard]] Status outcome(const std::string& pod) const;
+
+  void collect(netns::Inventory& inventory) override;
+  void on_attached(const agent::containers::State& state) override;
+
+ private:
+  [[nodiscard]] bool has_left_mesh(const Sandbox& sandbox) const;
+  void find_running_pods();
+  [[nodiscard]] Status store() const;
+
+  const Options& options_;
+  const Cluster& cluster_;
+  std::map<std::string, LocalPod> pods_;
+  std::shared_ptr<const proxy::FrontendTable> frontends_;
+  Sandboxes sandboxes_;
+  std::vector<model::Finding> findings_;
+  std::map<std::string, std::string> failures_;  // by container name; empty if it is attached
+  MonoTime next_search_{};
+};
+
+}  // namespace mesh::kubernetes

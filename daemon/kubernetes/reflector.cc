@@ -1,0 +1,147 @@
+#include "daemon/kubernetes/reflector.h"
+
+#include "agent/containers/labels.h"
+#include "net/url.h"
+
+namespace mesh::kubernetes {
+
+using agent::containers::json_at;
+using agent::containers::text_at;
+
+namespace {
+
+std::string_view collection_of(Kind kind) {
+  switch (kind) {
+    case Kind::Namespaces:
+      return "/api/v1/namespaces?";
+    // A pod that has finished leaves the watch as if it had been deleted.
+    case Kind::Pods:
+      return "/api/v1/pods?fieldSelector=status.phase!%3DSucceeded,status.phase!%3DFailed&";
+    case Kind::Services:
+      break;
+  }
+  return "/api/v1/services?";
+}
+
+// Returns whether the map has changed.
+template <class Object>
+Result<bool> assign_object(MapOf<Object>& objects, const std::string& key, Object object) {
+  const auto known = objects.find(key);
+  if (known != objects.end() && known->second == object) return false;
+  if (known == objects.end() && objects.size() >= kClusterObjectsMax)
+    return error(Code::Overloaded, "the mesh's namespaces have more than {} such objects",
+                 kClusterObjectsMax);
+  objects[key] = std::move(object);
+  return true;
+}
+
+}  // namespace
+
+std::string Reflector::begin_request(Duration watch_time) {
+  partial_line_.clear();
+  const auto escaped = [](const std::string& text) { return net::percent_encode(text, net::Slash::Escape); };
+  if (is_listing())
+    return fmt::format("{}limit={}{}", collection_of(kind_), kListPageObjects,
+                       next_page_.empty() ? "" : "&continue=" + escaped(next_page_));
+  return fmt::format("{}watch=1&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}",
+                     collection_of(kind_), watch_time / seconds(1), escaped(version_));
+}
+
+void Reflector::relist() {
+  version_.clear();
+  next_page_.clear();
+  listed_.clear();
+}
+
+Status Reflector::on_page(std::string_view body) {
+  Status status = read_page(body);
+  if (!status.ok()) relist();
+  return status;
+}
+
+Status Reflector::read_page(std::string_view body) {
+  MESH_TRY(page, parse_json(body, {.size_max = kListPageBytesMax}));
+  const std::string version = text_at(page, {"metadata", "resourceVersion"});
+  if (version.empty() || page.find("items") == nullptr)
+    return error(Code::Corrupt, "the response is not a list");
+  for (const JsonValue& object : json_at(page, {"items"}).items()) MESH_TRY_STATUS(put(object));
+  next_page_ = text_at(page, {"metadata", "continue"});
+  if (!next_page_.empty()) return {};
+  erase_unlisted();
+  version_ = version;
+  return {};
+}
+
+Status Reflector::on_watch_data(std::string_view data) {
+  while (!data.empty()) {
+    const std::size_t end = data.find('\n');
+    partial_line_ += data.substr(0, end);
+    if (end == std::string_view::npos && partial_line_.size() <= kWatchEventBytesMax) break;
+    if (Status status = on_event(std::exchange(partial_line_, {})); !status.ok()) {
+      relist();
+      return status;
+    }
+    data.remove_prefix(end + 1);
+  }
+  return {};
+}
+
+Status Reflector::on_event(std::string_view line) {
+  MESH_TRY(event, parse_json(line, {.size_max = kWatchEventBytesMax}));
+  const std::string type = text_at(event, {"type"});
+  const JsonValue& object = json_at(event, {"object"});
+  if (type == "ERROR")
+    return error(json_at(object, {"code"}).integer() == 410 ? Code::Conflict : Code::Unavailable,
+                 "the watch ended: {:?}", text_at(object, {"message"}));
+  const std::string version = text_at(object, {"metadata", "resourceVersion"});
+  if (version.empty()) return error(Code::Corrupt, "an event has no resourceVersion");
+  if (type == "ADDED" || type == "MODIFIED") MESH_TRY_STATUS(put(object));
+  if (type == "DELETED") erase(key_of(object));
+  version_ = version;
+  return {};
+}
+
+Status Reflector::put(const JsonValue& object) {
+  Cluster& cluster = mirror_.cluster;
+  const std::string key = key_of(object);
+  if (kind_ == Kind::Namespaces && key == mirror_.own_namespace && is_deleting(object))
+    mirror_.uninstalling = true;
+  if (kind_ == Kind::Namespaces ? !has_opted_in(object) : !cluster.namespaces.contains(namespace_of(key))) {
+    erase(key);
+    return {};
+  }
+  MESH_TRY(changed, kind_ == Kind::Pods ? assign_object(cluster.pods, key, pod_of(object))
+                    : kind_ == Kind::Services
+                        ? assign_object(cluster.services, key, service_of(object))
+                        : assign_object(cluster.namespaces, key, text_at(object, {"metadata", "uid"})));
+  if (is_listing()) listed_.insert(key);
+  mirror_.changed |= changed;
+  mirror_.namespaces_changed |= changed && kind_ == Kind::Namespaces;
+  return {};
+}
+
+void Reflector::erase(const std::string& key) {
+  Cluster& cluster = mirror_.cluster;
+  if (kind_ == Kind::Pods) mirror_.changed |= cluster.pods.erase(key) != 0;
+  if (kind_ == Kind::Services) mirror_.changed |= cluster.services.erase(key) != 0;
+  if (kind_ != Kind::Namespaces || cluster.namespaces.erase(key) == 0) return;
+  const auto is_inside = [&key](const auto& entry) { return namespace_of(entry.first) == key; };
+  std::erase_if(cluster.pods, is_inside);
+  std::erase_if(cluster.services, is_inside);
+  mirror_.changed = mirror_.namespaces_changed = true;
+}
+
+void Reflector::erase_unlisted() {
+  std::vector<std::string> gone;
+  const auto collect = [&](const auto& objects) {
+    for (const auto& entry : objects)
+      if (!listed_.contains(entry.first)) gone.push_back(entry.first);
+  };
+  if (kind_ == Kind::Namespaces) collect(mirror_.cluster.namespaces);
+  if (kind_ == Kind::Pods) collect(mirror_.cluster.pods);
+  if (kind_ == Kind::Services) collect(mirror_.cluster.services);
+  for (const std::string& key : gone) erase(key);
+  listed_.clear();
+}
+
+}  // namespace mesh::kubernetes

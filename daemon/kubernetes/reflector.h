@@ -1,0 +1,61 @@
+// Kubernetes's list and watch protocol for one kind of object. No I/O; any thread.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "base/result.h"
+#include "base/time.h"
+#include "daemon/kubernetes/objects.h"
+
+namespace mesh::kubernetes {
+
+inline constexpr std::size_t kListPageObjects = 200;
+inline constexpr std::size_t kListPageBytesMax = std::size_t{128} << 20;
+inline constexpr std::size_t kWatchEventBytesMax = std::size_t{8} << 20;
+inline constexpr std::size_t kClusterObjectsMax = 200'000;  // of each kind, in namespaces that have opted in
+
+enum class Kind : std::uint8_t { Namespaces, Pods, Services };
+
+// The target of the three reflectors.
+struct Mirror {
+  Cluster cluster;
+  std::string own_namespace;
+  // The reflectors set these, and the owner resets them.
+  bool changed = false;
+  bool namespaces_changed = false;
+  bool uninstalling = false;  // own_namespace is being deleted
+};
+
+class Reflector {
+ public:
+  // `mirror` outlives this object. Its objects stay until a complete list or an event removes them.
+  Reflector(Kind kind, Mirror& mirror) : kind_(kind), mirror_(mirror) {}
+
+  [[nodiscard]] bool is_listing() const { return version_.empty(); }
+  // Returns the path and query of the next request: a page of the list, or a watch that lasts so long.
+  [[nodiscard]] std::string begin_request(Duration watch_time);
+  // After an error from these two, the next request starts a new list. Conflict: the version has expired.
+  [[nodiscard]] Status on_page(std::string_view body);
+  [[nodiscard]] Status on_watch_data(std::string_view data);
+  // For status 410, and when the objects of another namespace are needed.
+  void relist();
+
+ private:
+  [[nodiscard]] Status read_page(std::string_view body);
+  [[nodiscard]] Status on_event(std::string_view line);
+  [[nodiscard]] Status put(const JsonValue& object);
+  void erase(const std::string& key);
+  void erase_unlisted();
+
+  Kind kind_;
+  Mirror& mirror_;
+  std::string version_;  // from which to watch; empty during a list
+  std::string next_page_;
+  std::set<std::string> listed_;
+  std::string partial_line_;
+};
+
+}  // namespace mesh::kubernetes

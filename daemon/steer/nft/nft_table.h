@@ -1,0 +1,47 @@
+// An nftables table whose chains rarely change, and whose sets of addresses change often. nft(8) installs the
+// chains. The sets are updated by netlink, which is fast enough for many namespaces. Blocks; one thread.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/os/fd.h"
+#include "base/result.h"
+#include "net/address.h"
+
+namespace mesh::steer {
+
+using AddressSet = std::shared_ptr<const std::vector<net::Address>>;  // IPv4, sorted and unique; never null
+using AddressSets = std::map<std::string_view, AddressSet>;           // by name, which is a constant
+
+[[nodiscard]] AddressSet make_address_set(std::vector<net::Address> addresses);
+
+// The table is in the network namespace of the thread that calls it, and outlives this object.
+class NftTable {
+ public:
+  // Of the family inet.
+  explicit NftTable(std::string name) : name_(std::move(name)) {}
+
+  // Whether apply() has nothing to do, unless another program has changed the table.
+  [[nodiscard]] bool is_current(const std::string& chains, const AddressSets& sets) const {
+    return chains == chains_ && sets == sets_;
+  }
+  // Changes the table in one transaction. The same chains must come with the same set names.
+  [[nodiscard]] Status apply(const std::string& chains, const AddressSets& sets);
+
+ private:
+  [[nodiscard]] bool has_set(const std::string& name) const;
+  [[nodiscard]] bool update_sets(const AddressSets& sets) const;
+  [[nodiscard]] Status install(const std::string& marker, const std::string& chains,
+                               const AddressSets& sets) const;
+
+  std::string name_;
+  UniqueFd socket_;  // closing it after a change can wait for the kernel's cleanup
+  std::string chains_;
+  AddressSets sets_;
+};
+
+}  // namespace mesh::steer
