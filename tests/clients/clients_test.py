@@ -65,6 +65,7 @@ FAMILIES = {
     "nomad": "nomad_job.Nomad",
     "nomad-identity": "nomad_identity.NomadIdentity",
     "nomad-connect": "nomad_connect.NomadConnect",
+    "kubernetes": "kubernetes_pods.KubernetesPods",
     "opentofu": "opentofu_provider.OpentofuProvider",
     "opentofu-backend": "opentofu_backend.OpentofuBackend",
     "webdav": "apache_applications.Webdav",

@@ -82,8 +82,8 @@ if [ $# = 0 ]; then
 else
   mount -t tmpfs none /sys/fs/cgroup
   for name; do
-    mkdir /sys/fs/cgroup/$name
-    mount -t cgroup -o $name none /sys/fs/cgroup/$name
+    mkdir /sys/fs/cgroup/${name#name=}
+    mount -t cgroup -o $name none /sys/fs/cgroup/${name#name=}
   done
 fi
 echo ready
@@ -152,8 +152,8 @@ def child_of(pid):
 def make_cgroups(name):
     """Returns new cgroups below this process's own, by version 1 hierarchy; "" is version 2."""
     own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
-    legacy = {kind: Path(f"/sys/fs/cgroup/{kind}{path}", name)
-              for kind, path in own.items() if kind and "=" not in kind}
+    legacy = {kind: Path(f"/sys/fs/cgroup/{kind.removeprefix('name=')}{path}", name)
+              for kind, path in own.items() if kind}
     for kind, path in legacy.items():
         path.mkdir()
         for setting in ("cpuset.cpus", "cpuset.mems") if kind == "cpuset" else ():
@@ -168,7 +168,7 @@ def remove_cgroups(paths):
     def removed():
         run(["find", *map(str, paths), "-type", "d", "-delete"], check=False)
         return not any(path.exists() for path in paths)
-    wait_until("Nomad's cgroups are empty", removed, 60, 0.2)
+    wait_until("the cgroups are empty", removed, 60, 0.2)
 
 
 class NomadHost(MeshHost):
