@@ -27,6 +27,7 @@ from table import print_table  # noqa: E402
 AGENT_MIB_MAX = 40
 AGENT_CPU_MAX = 0.02
 USED_SERVICES = 20
+SETTLE_SECONDS = 12  # the agent returns the memory of a burst within 10 s
 STEADY_SECONDS = 30
 TIMEOUT_SECONDS = 180
 POLL_SECONDS = 0.25
@@ -149,6 +150,7 @@ def run_scenarios(site: Site) -> None:
         site.command("join")
         site.wait_for_quiet()
         wait_until("all members on the agent", lambda: site.agent_sees(members))
+        time.sleep(SETTLE_SECONDS)
     with site.phase("Steady"):
         site.command("exchange")  # a real member has one every 150 s
         time.sleep(STEADY_SECONDS)

@@ -12,7 +12,10 @@ namespace mesh::daemon {
 bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   most_ = std::max(most_, open);
   const bool have_ended = most_ >= kBurstConnections && open < most_ / 2;
-  const bool is_time = ++looks_ >= kSmallLooks && bytes < kSmallBytes;
+  const bool grows = bytes > last_bytes_ && bytes - last_bytes_ >= kSmallGrowthBytes;
+  const bool has_grown = std::exchange(grew_, grows) && !grows;
+  last_bytes_ = bytes;
+  const bool is_time = (++looks_ >= kSmallLooks || has_grown) && bytes < kSmallBytes;
   if (!have_ended && !is_time) return false;
   looks_ = 0;
   most_ = open;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 
 #include "agent/service.h"
 #include "base/function.h"
@@ -19,7 +20,8 @@ namespace mesh::daemon {
 
 inline constexpr Duration kBurstLook = seconds(5);
 inline constexpr std::size_t kBurstConnections = 256;  // some 2 MB
-inline constexpr std::size_t kSmallBytes = std::size_t{32} << 20;
+inline constexpr std::size_t kSmallBytes = std::size_t{64} << 20;
+inline constexpr std::size_t kSmallGrowthBytes = std::size_t{1} << 20;
 inline constexpr std::size_t kSmallLooks = 12;
 
 // Whether a burst is over, told by how many connections are open and how much memory is taken, now and then.
@@ -27,11 +29,14 @@ class BurstEnd {
  public:
   // True: less than half are left of the most since it was true last, and those were kBurstConnections or more. Or that was kSmallLooks
   // ago, and the process has less than kSmallBytes: there a burst that no look has seen matters, and giving back is quick.
+  // Such a process also gives back as soon as it has stopped growing, if it grew by kSmallGrowthBytes.
   [[nodiscard]] bool is_over(std::size_t open, std::size_t bytes);
 
  private:
   std::size_t most_ = 0;
   std::size_t looks_ = 0;
+  std::size_t last_bytes_ = SIZE_MAX;
+  bool grew_ = false;
 };
 
 class BurstMemory final : public agent::AgentService {

@@ -22,4 +22,11 @@ TEST_CASE("a small process gives memory back once a minute, a large one after bu
   for (std::size_t look = 1; look <= 3 * kSmallLooks; ++look) EXPECT_FALSE(end.is_over(64, kSmallBytes));
 }
 
+TEST_CASE("a small process gives memory back once it has stopped growing") {
+  BurstEnd end;
+  for (const std::size_t steps : {10, 12, 14}) EXPECT_FALSE(end.is_over(0, steps * kSmallGrowthBytes));
+  EXPECT(end.is_over(0, 14 * kSmallGrowthBytes + 1));
+  EXPECT_FALSE(end.is_over(0, 11 * kSmallGrowthBytes));
+}
+
 }  // namespace mesh::daemon::burst_memory_test
