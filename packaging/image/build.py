@@ -47,7 +47,8 @@ def package_records(debian: Path, used: Iterable[Path]) -> dict[str, bytes]:
     return records
 
 
-def image_files(tree: Path, debian: Path, arch: str, more_libraries: list[Path]) -> dict[str, bytes | Link | None]:
+def image_files(tree: Path, debian: Path, arch: str,
+                more_libraries: list[Path]) -> dict[str, bytes | Link | None]:
     triplet = TRIPLETS[arch]
     search_path = [tree / LIBRARY_DIR, *debian.glob(f"*/lib/{triplet}"), *debian.glob(f"*/usr/lib/{triplet}"),
                    *more_libraries]
@@ -61,18 +62,13 @@ def image_files(tree: Path, debian: Path, arch: str, more_libraries: list[Path])
         **{f"{LIBRARY_DIR}/{name}": path.read_bytes() for name, path in ours.items()},
         **{f"usr/lib/{name}": path.read_bytes() for name, path in others.items()},
         **{str(path.relative_to(tree)): path.read_bytes() for path in notices},
-        **package_records(debian, [nft, *ours.values(), *others.values()]),
-        "usr/sbin/nft": nft.read_bytes(),
-        str(loader): Link(f"/{LIBRARY_DIR}/{loader.name}"),
-        f"lib/{triplet}": Link(f"/{LIBRARY_DIR}"),
-        "etc/os-release": b'ID=debian\nVERSION_ID="12"\nNAME="Debian GNU/Linux"\n',
-        "etc/passwd": f"root:x:0:0::/:/nonexistent\nmeshd:x:{AGENT_UID}:{AGENT_UID}::/:/nonexistent\n".encode(),
-        "etc/group": f"root:x:0:\nmeshd:x:{AGENT_UID}:\n".encode(),
-        "etc/meshd/meshd.yaml": Path(__file__).with_name("meshd.yaml").read_bytes(),
-        "etc/meshd/conf.d": None,
-        "run": None,
-        "var/run": Link("/run"),
-    }
+        **package_records(debian, [nft, *ours.values(), *others.values()]), "usr/sbin/nft": nft.read_bytes(),
+        str(loader): Link(f"/{LIBRARY_DIR}/{loader.name}"), f"lib/{triplet}": Link(f"/{LIBRARY_DIR}"),
+        "etc/os-release": b'ID=debian\nVERSION_ID="12"\nNAME="Debian GNU/Linux"\n', "etc/passwd":
+        f"root:x:0:0::/:/nonexistent\nmeshd:x:{AGENT_UID}:{AGENT_UID}::/:/nonexistent\n".encode(),
+        "etc/group": f"root:x:0:\nmeshd:x:{AGENT_UID}:\n".encode(), "etc/meshd/meshd.yaml":
+        Path(__file__).with_name("meshd.yaml").read_bytes(), "etc/meshd/conf.d": None, "run": None, "var/run":
+        Link("/run"), }
 
 
 def main() -> None:

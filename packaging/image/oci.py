@@ -21,7 +21,8 @@ Files = Mapping[str, bytes | Link | None]
 
 
 def archive(files: Files) -> bytes:
-    entries = {str(parent): None for name in files for parent in PurePosixPath(name).parents[:-1]} | dict(files)
+    entries = {str(parent): None for name in files
+               for parent in PurePosixPath(name).parents[:-1]} | dict(files)
     output = io.BytesIO()
     with tarfile.open(fileobj=output, mode="w") as tar:
         for name, content in sorted(entries.items()):
@@ -54,12 +55,18 @@ def write_image(path: Path, name: str, arch: str, files: Files, config: Mapping[
     settings = add("config.v1+json", encode(
         {**platform, "config": config, "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]}}))
     layer_path, settings_path = blobs
-    manifest = add("manifest.v1+json", encode(
-        {"schemaVersion": 2, "mediaType": f"{MEDIA_TYPE}.manifest.v1+json", "config": settings, "layers": [layer]}))
+    manifest = add(
+        "manifest.v1+json",
+        encode({
+            "schemaVersion": 2, "mediaType": f"{MEDIA_TYPE}.manifest.v1+json", "config": settings, "layers":
+            [layer]}))
     names = {"io.containerd.image.name": name, "org.opencontainers.image.ref.name": name}
-    path.write_bytes(archive({
-        **blobs,
-        "oci-layout": encode({"imageLayoutVersion": "1.0.0"}),
-        "index.json": encode({"schemaVersion": 2, "manifests": [{**manifest, "platform": platform, "annotations": names}]}),
-        # Docker's own format, for its versions before 25.
-        "manifest.json": encode([{"Config": settings_path, "RepoTags": [name], "Layers": [layer_path]}])}))
+    path.write_bytes(
+        archive({
+            **blobs, "oci-layout":
+            encode({"imageLayoutVersion": "1.0.0"}), "index.json":
+            encode({
+                "schemaVersion": 2, "manifests": [{**manifest, "platform": platform, "annotations": names}]}),
+            # Docker's own format, for its versions before 25.
+            "manifest.json":
+            encode([{"Config": settings_path, "RepoTags": [name], "Layers": [layer_path]}])}))

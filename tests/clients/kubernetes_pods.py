@@ -80,10 +80,11 @@ class KubernetesPods(Family):
             self.vm.ctl("intentions", "allow", *pair)
         site.add_namespace("shop", ["web", "client"])
         web = {**web_server("web"), "lifecycle": {"preStop": {"sleep": {"seconds": 3}}}}
-        site.apply(deployment("shop/web", web, 2, {"mesh.protocol": "http"}, account="web"), service("shop/web"),
-                   deployment("shop/cart", web_server("cart"), node=self.c), service("shop/cart"),
-                   deployment("shop/mail", web_server("mail"), node=self.c), service("shop/mail"),
-                   service("shop/headless", "cart", clusterIP="None"), service("shop/public", "web", type="NodePort"),
+        site.apply(deployment("shop/web", web, 2, {"mesh.protocol": "http"}, account="web"),
+                   service("shop/web"), deployment("shop/cart", web_server("cart"), node=self.c),
+                   service("shop/cart"), deployment("shop/mail", web_server("mail"), node=self.c),
+                   service("shop/mail"), service("shop/headless", "cart", clusterIP="None"),
+                   service("shop/public", "web", type="NodePort"),
                    pod("shop/client", IDLE, account="client", node=self.b))
         for name in ("web", "cart", "mail"):
             site.await_rollout(f"shop/deployment/{name}")
@@ -96,10 +97,11 @@ class KubernetesPods(Family):
             return end([self.site.server])
 
     def steps(self):
-        steps = [self.joining, self.pod_and_vm, self.first_connection, self.example, self.cluster_ip,
-                 self.cluster_names, self.closed_ports, self.stolen_identity, self.invalid_pod, self.running_pods,
-                 self.diagnostics, self.rolling_update, self.api_server_outage, self.daemon_set_upgrade,
-                 self.agent_crash, self.agent_down, self.churn, self.uninstall]
+        steps = [
+            self.joining, self.pod_and_vm, self.first_connection, self.example, self.cluster_ip,
+            self.cluster_names, self.closed_ports, self.stolen_identity, self.invalid_pod, self.running_pods,
+            self.diagnostics, self.rolling_update, self.api_server_outage, self.daemon_set_upgrade,
+            self.agent_crash, self.agent_down, self.churn, self.uninstall]
         chosen = os.environ.get("KUBERNETES_STEPS")
         return [step for step in steps if not chosen or step.__name__ in chosen.split(",")]
 
@@ -116,7 +118,9 @@ class KubernetesPods(Family):
 
     def pods_of(self, app):
         pods = self.site.get("pods", "shop/", f"--selector=app={app}")["items"]
-        return [f"shop/{each['metadata']['name']}" for each in pods if "deletionTimestamp" not in each["metadata"]]
+        return [
+            f"shop/{each['metadata']['name']}" for each in pods
+            if "deletionTimestamp" not in each["metadata"]]
 
     def wget(self, key, address):
         """Uses the pod's own resolver configuration."""
@@ -125,17 +129,17 @@ class KubernetesPods(Family):
                                  f"http://{address}/", check=False).strip()
 
     def instances(self, name, **query):
-        return sorted(row["Service"]["ID"] for row in self.vm.http.json(f"/v1/health/service/{name}", **query))
+        return sorted(row["Service"]["ID"]
+                      for row in self.vm.http.json(f"/v1/health/service/{name}", **query))
 
     def mesh_address(self, name):
         return self.vm.dig(f"{name}.mesh")[0]
 
     def start_load(self, inside, address, *options):
         result = self.site.folder / f"load-{time.monotonic_ns()}.json"
-        # nsenter forks to enter the node's processes, and forwards no signal.
-        inside = [word for word in inside if word != "--pid"]
-        load = Daemon([*inside, PYTHON, "-B", LOAD, "http", f"http://{address}/", "--result", str(result), "--threads=2",
-                       "--rate=20", *options], f"{result}.log")
+        load = Daemon([
+            *inside, PYTHON, "-B", LOAD, "http", f"http://{address}/", "--result",
+            str(result), "--threads=2", "--rate=20", *options], f"{result}.log")
         self.site.callback(load.stop, signal.SIGKILL)
         load.read_ready_line()
         return load, result
@@ -152,13 +156,18 @@ class KubernetesPods(Family):
 
     def joining(self):
         same(self.vm.members(), {host.name: 1 for host in self.site.network.hosts})
-        join = [self.site.programs.meshd, "join", "--token-file", f"{self.site.folder}/join-token", "--node=intruder",
-                "--data-dir", self.vm.host.path("intruder")]
+        join = [
+            self.site.programs.meshd, "join", "--token-file", f"{self.site.folder}/join-token",
+            "--node=intruder", "--data-dir",
+            self.vm.host.path("intruder")]
         has(self.vm.host.run(join, check=False)[2], "also requires a JWT")
         agent = self.site.get("pods", "meshd/")["items"][0]["metadata"]["name"]
         jwt = self.site.folder / "jwt"
-        for words, reason in ((["-n", "meshd", "meshd", "--bound-object-kind=Pod", f"--bound-object-name={agent}"], "node name intruder"),
-                              (["-n", "shop", "client", "--bound-object-kind=Pod", "--bound-object-name=client"], "no binding rule")):
+        for words, reason in (
+            (["-n", "meshd", "meshd", "--bound-object-kind=Pod",
+              f"--bound-object-name={agent}"], "node name intruder"),
+            (["-n", "shop", "client", "--bound-object-kind=Pod",
+              "--bound-object-name=client"], "no binding rule")):
             jwt.write_text(self.site.kubectl("create", "token", "--audience=meshd", *words))
             has(self.vm.host.run([*join, "--jwt-file", str(jwt)], check=False)[2], reason)
         return "the join token admits no host alone, with another node's JWT, or with another pod's"
@@ -178,15 +187,21 @@ class KubernetesPods(Family):
             self.site.apply(pod(f"shop/first{number}", container("true"), account=f"first{number}", node=node,
                                 initContainers=[call], restartPolicy="Never"))
         for number in range(4):
-            becomes("the pod's result", lambda: self.site.get("pod", f"shop/first{number}")["status"]["phase"], "Succeeded")
+            becomes("the pod's result",
+                    lambda: self.site.get("pod", f"shop/first{number}")["status"]["phase"], "Succeeded")
             becomes("a finished pod is deregistered", lambda: self.instances(f"shop--first{number}"), [])
 
     def example(self):
         programs, data = Path(max(glob.glob("/usr/lib/postgresql/*/bin"))), self.vm.host.path("postgres")
         run(["install", "-d", "-o", "postgres", data])
-        self.vm.host.run([f"{programs}/initdb", "--auth=trust", "--no-sync", data], timeout=120, user="postgres")
-        self.vm.host.start([f"{programs}/postgres", "-D", data, "-k", data], "postgres", user="postgres", stop_signal=signal.SIGINT)
-        becomes("PostgreSQL", lambda: self.vm.host.run([f"{programs}/createuser", "-h", data, "reports"], user="postgres")[0], 0)
+        self.vm.host.run([f"{programs}/initdb", "--auth=trust", "--no-sync", data], timeout=120,
+                         user="postgres")
+        self.vm.host.start([f"{programs}/postgres", "-D", data, "-k", data], "postgres", user="postgres",
+                           stop_signal=signal.SIGINT)
+        becomes(
+            "PostgreSQL",
+            lambda: self.vm.host.run([f"{programs}/createuser", "-h", data, "reports"], user="postgres")[0],
+            0)
         self.vm.add_service_file("postgres", (EXAMPLE / "postgres.yaml").read_text())
         self.vm.ctl("reload")
         becomes("the database is healthy", lambda: self.instances("postgres", passing=1), ["postgres"])
@@ -204,7 +219,8 @@ class KubernetesPods(Family):
         self.vm.ctl("intentions", "allow", "shop--client", "shop--default")
         serves(self.client, cart, "cart")
         # The two Deployments share an identity.
-        for address, text in [(cart, "cart"), (mail, "mail"), (self.pod_address(self.pods_of("mail")[0]), "mail")] * 5:
+        for address, text in [(cart, "cart"), (mail, "mail"),
+                              (self.pod_address(self.pods_of("mail")[0]), "mail")] * 5:
             same(fetch(self.client, address).split()[0], text)
         has(self.wget("shop/client", "headless:8080"), "cart ")
         self.vm.ctl("intentions", "deny", "shop--client", "shop--default")
@@ -226,9 +242,12 @@ class KubernetesPods(Family):
         services = [self.cluster_address("shop/web"), self.cluster_address("shop/cart")]
         pods = [self.pod_address("shop/near"), self.pod_address("shop/far")]
         attempts = [(self.outsider, address) for address in pods + services]
-        attempts += [(self.on_vm, address) for address in pods + [f"{node.host.address}:{node_port}" for node in self.site.nodes] * 4]
+        attempts += [
+            (self.on_vm, address)
+            for address in pods + [f"{node.host.address}:{node_port}" for node in self.site.nodes] * 4]
         for node, own in zip(self.site.nodes, pods):
-            attempts += [(node.host.inside([], "nobody"), own), *((node.host.inside([]), address) for address in services * 2)]
+            attempts += [(node.host.inside([], "nobody"), own),
+                         *((node.host.inside([]), address) for address in services * 2)]
         same([address for inside, address in attempts if not refused(inside, address)], [])
         for inside in (self.outsider, self.on_vm, self.client):
             serves(inside, self.pod_address("shop/open"), "hello")
@@ -240,13 +259,16 @@ class KubernetesPods(Family):
         site = self.site
         site.add_namespace("thief", ["client", "web", "shop--client"])
         claims = {"mesh.service": "web", "app": "web", "mesh.enabled": "true"}
-        pods = {"thief/client": "client", "thief/web": "web", "thief/shop--client": "shop--client", "plain/web": "web"}
+        pods = {
+            "thief/client": "client", "thief/web": "web", "thief/shop--client": "shop--client", "plain/web":
+            "web"}
         site.apply(*(pod(key, metadata={"labels": claims}, account=account) for key, account in pods.items()),
                    pod("thief/annotated", metadata={"annotations": {"mesh.service": "shop--client"}}))
         for key in pods:
             site.await_pods(*key.split("/"))
             same(fetch(site.inside(key), f"{self.mesh_address('db')}:8081"), None)
-        becomes("the annotation is rejected", lambda: "unknown annotation" in self.events("thief/annotated"), True)
+        becomes("the annotation is rejected", lambda: "unknown annotation" in self.events("thief/annotated"),
+                True)
         same(self.instances("web"), sorted(f"{key[5:]}.shop" for key in self.pods_of("web")))
         same(self.instances("shop--client"), ["client.shop"])
         same(self.instances("thief--web"), ["web.thief"])
@@ -255,7 +277,8 @@ class KubernetesPods(Family):
     def invalid_pod(self):
         self.site.apply(pod("shop/typo", metadata={"annotations": {"mesh.protocol": "htp"}}),
                         pod("shop/outside", metadata={"annotations": {"mesh.enabled": "false"}}))
-        becomes("the pod's event", lambda: "annotation mesh.protocol: expected" in self.events("shop/typo"), True)
+        becomes("the pod's event", lambda: "annotation mesh.protocol: expected" in self.events("shop/typo"),
+                True)
         self.site.kubectl("-n", "shop", "annotate", "--overwrite", "pod/typo", "mesh.protocol=http")
         self.site.await_pods("shop", "typo", "outside")
         serves(self.outsider, self.pod_address("shop/outside"), "hello")
@@ -279,7 +302,8 @@ class KubernetesPods(Family):
         findings = self.vm.ctl("doctor", "--node", self.b.name, "--json", check=False, timeout=120)
         has(findings, "pod shop/client", "calls as shop--client; accepts connections only through the mesh")
         web = self.pods_of("web")[0]
-        has(self.vm.ctl("explain", "pod/shop/client", f"pod/{web}", "--node", self.b.name), "pod shop/client", "allowed by intention")
+        has(self.vm.ctl("explain", "pod/shop/client", f"pod/{web}", "--node", self.b.name), "pod shop/client",
+            "allowed by intention")
         never_ready = {**IDLE, "readinessProbe": {"tcpSocket": {"port": 1}}, "ports": [{"containerPort": 1}]}
         self.site.apply(pod("shop/stuck", never_ready))
         becomes("the problem", lambda: "stuck.shop" in self.vm.ctl("problems", "--json", check=False), True)
@@ -287,21 +311,25 @@ class KubernetesPods(Family):
 
     def web_loads(self):
         address = self.cluster_address("shop/web")
-        return [self.start_load(self.client, address), self.start_load(self.client, address, "--per-connection=1"),
-                self.start_load(self.on_vm, "web.mesh:8080")]
+        return [
+            self.start_load(self.client, address),
+            self.start_load(self.client, address, "--per-connection=1"),
+            self.start_load(self.on_vm, "web.mesh:8080")]
 
     def rolling_update(self):
         before, loads = self.pods_of("web"), self.web_loads()
         self.site.kubectl("-n", "shop", "rollout", "restart", "deployment/web")
         self.site.await_rollout("shop/deployment/web")
-        self.site.kubectl("-n", "shop", "wait", "--for=delete", "--timeout=120s", *(f"pod/{key[5:]}" for key in before))
+        self.site.kubectl("-n", "shop", "wait", "--for=delete", "--timeout=120s",
+                          *(f"pod/{key[5:]}" for key in before))
         return f"none of {self.finish_loads(loads)} requests failed"
 
     def reports_outage(self, node):
         return "cannot be watched" in self.vm.ctl("doctor", "--node", node.name, check=False, timeout=120)
 
     def api_server_outage(self):
-        before, address, loads = self.instances("web", passing=1), self.cluster_address("shop/web"), self.web_loads()
+        before, address, loads = self.instances(
+            "web", passing=1), self.cluster_address("shop/web"), self.web_loads()
         self.site.api_server.stop(signal.SIGKILL)
         becomes("the doctor reports it", lambda: self.reports_outage(self.b), True)
         count = self.finish_loads(loads)
@@ -317,8 +345,11 @@ class KubernetesPods(Family):
 
     def daemon_set_upgrade(self):
         old = {node: node.pids("meshd") for node in self.site.nodes}
-        loads = self.web_loads() + [self.start_load(self.client, f"{self.mesh_address('db')}:8081", "--per-connection=1")]
-        stream = Daemon([*self.client, "busybox", "nc", self.mesh_address("echo"), "7000"], self.vm.host.path("stream.log"), stdin=subprocess.PIPE)
+        loads = self.web_loads() + [
+            self.start_load(self.client, f"{self.mesh_address('db')}:8081", "--per-connection=1")]
+        stream = Daemon([*self.client, "busybox", "nc",
+                         self.mesh_address("echo"), "7000"], self.vm.host.path("stream.log"),
+                        stdin=subprocess.PIPE)
         self.site.callback(stream.stop, signal.SIGKILL)
 
         def echo():
@@ -331,7 +362,9 @@ class KubernetesPods(Family):
         self.site.await_rollout("meshd/daemonset/meshd")
         becomes("the old pods exit", lambda: len(self.site.get("pods", "meshd/")["items"]), 2)
         for node, pids in old.items():
-            expect(len(node.pids("meshd")) == 1 and node.pids("meshd") != pids, f"{node.name} runs {node.pids('meshd')}")
+            expect(
+                len(node.pids("meshd")) == 1 and node.pids("meshd") != pids,
+                f"{node.name} runs {node.pids('meshd')}")
         echo()
         return f"none of {self.finish_loads(loads)} requests failed, and a TCP connection stayed open"
 
@@ -343,18 +376,23 @@ class KubernetesPods(Family):
 
     def agent_down(self):
         site, address = self.site, self.pod_address(self.pods_of("cart")[0])
-        site.kubectl("-n", "meshd", "patch", "daemonset/meshd", "-p", '{"spec":{"template":{"spec":{"nodeSelector":{"no":"node"}}}}}')
+        site.kubectl("-n", "meshd", "patch", "daemonset/meshd", "-p",
+                     '{"spec":{"template":{"spec":{"nodeSelector":{"no":"node"}}}}}')
         becomes("the agents stop", lambda: site.get("pods", "meshd/")["items"], [])
         site.add_namespace("late")
-        site.apply(pod("shop/waiting", node=self.b), pod("late/waiting", node=self.b), pod("plain/free", node=self.b))
+        site.apply(pod("shop/waiting", node=self.b), pod("late/waiting", node=self.b),
+                   pod("plain/free", node=self.b))
         site.await_pods("plain", "free")
         for key in ("shop/waiting", "late/waiting"):
             becomes(f"{key} waits", lambda: "cannot reach meshd-netns" in self.events(key), True)
             same(site.get("pod", key)["status"]["phase"], "Pending")
         expect(refused(self.outsider, address), "a protected pod is open while its agent is down")
         has(self.wget("shop/client", self.pod_address("plain/free")), "hello")
-        same(run([*self.client, "dig", "+short", "@10.96.0.10", "web.shop.svc.cluster.local"])[1].strip(), self.cluster_address("shop/web"))
-        site.kubectl("-n", "meshd", "patch", "daemonset/meshd", "-p", '{"spec":{"template":{"spec":{"nodeSelector":{"no":null}}}}}')
+        same(
+            run([*self.client, "dig", "+short", "@10.96.0.10", "web.shop.svc.cluster.local"])[1].strip(),
+            self.cluster_address("shop/web"))
+        site.kubectl("-n", "meshd", "patch", "daemonset/meshd", "-p",
+                     '{"spec":{"template":{"spec":{"nodeSelector":{"no":null}}}}}')
         for key in ("shop/waiting", "late/waiting"):
             site.await_pods(*key.split("/"))
             expect(refused(self.outsider, self.pod_address(key)), f"{key} is open")
@@ -363,11 +401,16 @@ class KubernetesPods(Family):
 
     def resources(self):
         """Of the second node: descriptors of namespaces and their sockets, instances, and certificates."""
-        own = "".join(Path(f"/proc/{self.c.pids('meshd')[0]}/net/{kind}").read_text() for kind in ("tcp", "tcp6", "udp", "udp6")).split()
-        descriptors = [sum(os.readlink(path)[8:-1] not in own for path in glob.glob(f"/proc/{pid}/fd/*") if os.path.lexists(path))
-                       for pid in self.c.pids("meshd") + self.c.pids("meshd-netns")]
+        own = "".join(
+            Path(f"/proc/{self.c.pids('meshd')[0]}/net/{kind}").read_text()
+            for kind in ("tcp", "tcp6", "udp", "udp6")).split()
+        descriptors = [
+            sum(
+                os.readlink(path)[8:-1] not in own for path in glob.glob(f"/proc/{pid}/fd/*")
+                if os.path.lexists(path)) for pid in self.c.pids("meshd") + self.c.pids("meshd-netns")]
         findings = self.vm.ctl("doctor", "--node", self.c.name, "--json", check=False, timeout=120)
-        return descriptors, sorted(self.vm.http.json(f"/v1/catalog/node/{self.c.name}")["Services"]), "churn--" in findings
+        return descriptors, sorted(
+            self.vm.http.json(f"/v1/catalog/node/{self.c.name}")["Services"]), "churn--" in findings
 
     def churn(self):
         batch = 20
@@ -376,9 +419,10 @@ class KubernetesPods(Family):
         self.vm.ctl("intentions", "allow", "*", "db")
         call = container("wget -qO- http://db.mesh:8081/")
         for first in range(0, CHURN_PODS, batch):
-            self.site.apply(*(pod(f"churn/job{first + number}", call, account=f"job{number}", node=self.c, restartPolicy="Never")
-                              for number in range(batch)))
-            self.site.kubectl("-n", "churn", "wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=300s", "pod", "--all")
+            self.site.apply(*(pod(f"churn/job{first + number}", call, account=f"job{number}", node=self.c,
+                                  restartPolicy="Never") for number in range(batch)))
+            self.site.kubectl("-n", "churn", "wait", "--for=jsonpath={.status.phase}=Succeeded",
+                              "--timeout=300s", "pod", "--all")
             self.site.kubectl("-n", "churn", "delete", "pod", "--all", "--wait=false")
             becomes("the pods are deleted", lambda: self.site.get("pods", "churn/")["items"], [])
         becomes("the node's resources", self.resources, before)
@@ -386,7 +430,7 @@ class KubernetesPods(Family):
 
     def uninstall(self):
         site = self.site
-        site.kubectl("delete", "-f", "-", stdin=self.manifest)
+        site.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=self.manifest)
         site.apply(*(pod(f"shop/after-{node.name}", node=node) for node in site.nodes))
         for node in site.nodes:
             site.await_pods("shop", f"after-{node.name}")

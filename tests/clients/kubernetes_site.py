@@ -67,7 +67,8 @@ def web_server(text):
     """A container that serves this text and its pod's name on port 8080, which its probes use too."""
     probe = {"httpGet": {"port": "http"}, "periodSeconds": 1, "timeoutSeconds": 10, "failureThreshold": 10}
     return container(f"trap exit TERM; echo {text} $HOSTNAME >/index.html; httpd -p 8080; sleep 86400 & wait",
-                     ports=[{"name": "http", "containerPort": 8080}], readinessProbe=probe, livenessProbe=probe)
+                     ports=[{"name": "http", "containerPort":
+                             8080}], readinessProbe=probe, livenessProbe=probe)
 
 
 def resource(kind, key, metadata=None, **fields):
@@ -89,9 +90,10 @@ def pod(key, app=None, metadata=None, **spec):
 
 def deployment(key, app, replicas=1, annotations=None, **spec):
     labels = {"app": key.split("/")[1]}
-    return resource("Deployment", key, spec={
-        "replicas": replicas, "selector": {"matchLabels": labels},
-        "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod_spec(app, **spec)}})
+    return resource(
+        "Deployment", key, spec={
+            "replicas": replicas, "selector": {"matchLabels": labels}, "template":
+            {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod_spec(app, **spec)}})
 
 
 def service(key, app=None, **spec):
@@ -105,8 +107,9 @@ class Node:
         self.subnet = f"10.244.{number}.0/24"
         self.folder = Path(host.path("node"))
         # The first node has a bridge and masquerades like kubenet; the others route to each pod.
-        self.plugin = {"type": "bridge", "isGateway": True, "hairpinMode": True} if number == 1 else {"type": "ptp"}
-        self.enter = None
+        self.plugin = {"type": "bridge", "isGateway": True, "hairpinMode": True} if number == 1 else {
+            "type": "ptp"}
+        self.enter = self.root = None
 
     def path(self, inside):
         return self.folder / inside.lstrip("/")
@@ -130,29 +133,33 @@ class Node:
         addresses = {"type": "host-local", "subnet": self.subnet, "routes": [{"dst": "0.0.0.0/0"}]}
         self.write("etc/cni/net.d/10-pods.conflist",
                    {"cniVersion": "1.0.0", "name": "pods", "plugins": [{**self.plugin, "ipam": addresses}]})
-        self.write("etc/kubelet.json", {
-            "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
-            "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
-            "authorization": {"mode": "AlwaysAllow"}, "cgroupDriver": "cgroupfs", "cgroupsPerQOS": False,
-            "enforceNodeAllocatable": [], "failSwapOn": False, "oomScoreAdj": 0, "imageGCHighThresholdPercent": 100,
-            "evictionHard": {"memory.available": "1Mi"}, "makeIPTablesUtilChains": False,
-            "clusterDNS": [CLUSTER_DNS], "clusterDomain": "cluster.local",
-            "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock"})
+        self.write(
+            "etc/kubelet.json", {
+                "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
+                "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}
+                                   }, "authorization": {"mode": "AlwaysAllow"}, "cgroupDriver": "cgroupfs",
+                "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "failSwapOn": False, "oomScoreAdj": 0,
+                "imageGCHighThresholdPercent": 100, "evictionHard": {"memory.available": "1Mi"},
+                "makeIPTablesUtilChains": False, "clusterDNS": [CLUSTER_DNS], "clusterDomain":
+                "cluster.local", "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock"})
 
     def start_runtime(self):
         cgroups = make_cgroups(f"{self.host.namespace}-kubelet")
         self.site.callback(remove_cgroups, cgroups.values())
         joins = [word for path in cgroups.values() for word in in_cgroup(str(path))]
-        holder = Daemon([*joins, "nsenter", f"--net=/run/netns/{self.host.namespace}", "unshare", "--mount", "--pid",
-                         "--cgroup", "--uts", "--fork", "--kill-child", "--mount-proc", "sh", "-c",
-                         NODE_FILES + SANDBOX, str(self.folder), *filter(None, cgroups)], self.host.path("node.log"))
+        holder = Daemon([
+            *joins, "nsenter", f"--net=/run/netns/{self.host.namespace}", "unshare", "--mount", "--pid",
+            "--cgroup", "--uts", "--fork", "--kill-child", "--mount-proc", "sh", "-c", NODE_FILES + SANDBOX,
+            str(self.folder), *filter(None, cgroups)], self.host.path("node.log"))
         self.site.callback(holder.stop, signal.SIGKILL)
         holder.read_ready_line()
         if "" in cgroups:
             joins = in_cgroup(str(cgroups[""] / "daemon"))
+        self.root = f"/proc/{child_of(holder.pid)}/root"
         docker = os.path.join(ROOT, "build", "docker", "bookworm", "usr")
-        self.enter = [*joins, "nsenter", f"--target={child_of(holder.pid)}", "--net", "--mount", "--pid", "--cgroup",
-                      "--uts", "env", "-i", f"PATH=/usr/sbin:/usr/bin:{docker}/sbin:{docker}/bin"]
+        self.enter = [
+            *joins, "nsenter", f"--target={child_of(holder.pid)}", "--net", "--mount", "--pid", "--cgroup",
+            "--uts", "env", "-i", f"PATH=/usr/sbin:/usr/bin:{docker}/sbin:{docker}/bin"]
         self.site.spawn([*self.enter, "containerd"], self.host.path("containerd.log"))
         becomes("containerd", lambda: run([*self.enter, "ctr", "version"], 60, check=False)[0], 0)
 
@@ -163,8 +170,10 @@ class Node:
         common = [f"--kubeconfig={self.site.kubeconfig}", f"--hostname-override={self.name}"]
         self.site.spawn([*self.enter, program("kubelet"), *common, "--config=/etc/kubelet.json",
                          f"--node-ip={self.host.address}"], self.host.path("kubelet.log"))
-        self.site.spawn([*self.enter, program("kube-proxy"), *common, "--proxy-mode=nftables", "--oom-score-adj=0",
-                         "--conntrack-max-per-core=0", f"--masquerade-all={self.plugin['type'] == 'bridge'}"],
+        self.site.spawn([
+            *self.enter,
+            program("kube-proxy"), *common, "--proxy-mode=nftables", "--oom-score-adj=0",
+            "--conntrack-max-per-core=0", f"--masquerade-all={self.plugin['type'] == 'bridge'}"],
                         self.host.path("kube-proxy.log"))
 
     def pids(self, name):
@@ -173,7 +182,8 @@ class Node:
         found = []
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):
-                if (process / "comm").read_text() == f"{name}\n" and (process / "ns/net").stat().st_ino == network:
+                if (process / "comm").read_text() == f"{name}\n" and (process /
+                                                                      "ns/net").stat().st_ino == network:
                     found.append(int(process.name))
         return sorted(found)
 
@@ -181,14 +191,15 @@ class Node:
 class Site(contextlib.ExitStack):
     """Moves the calling thread into the first host's network."""
 
-    def __init__(self, build, nodes):
+    def __init__(self, build, nodes, spare_hosts=0):
         super().__init__()
         self.build = build
-        self.network = self.enter_context(Network("k8s", 1 + nodes))
+        self.network = self.enter_context(Network("k8s", 1 + nodes + spare_hosts))
         self.folder = Path(self.network.folder)
         self.programs = Programs(build)
         self.server = MeshHost(self.network.hosts[0], self.programs)
-        self.nodes = [Node(self, host, number) for number, host in enumerate(self.network.hosts) if number]
+        self.nodes = [
+            Node(self, host, number) for number, host in enumerate(self.network.hosts[1:1 + nodes], 1)]
         self.url = f"https://{self.server.host.address}:6443"
         self.kubeconfig = self.folder / "kubeconfig"
         self.ca_file = self.folder / "certificates" / "apiserver.crt"
@@ -211,7 +222,8 @@ class Site(contextlib.ExitStack):
             f"--advertise-address={self.server.host.address}", "--service-cluster-ip-range=10.96.0.0/16",
             f"--service-account-issuer={self.url}", f"--service-account-key-file={key}",
             f"--service-account-signing-key-file={key}", "--kubelet-preferred-address-types=InternalIP")
-        wait_until("the API server", lambda: self.kubectl("get", "--raw=/readyz", check=False) == "ok", 180, 1)
+        wait_until("the API server", lambda: self.kubectl("get", "--raw=/readyz", check=False) == "ok", 180,
+                   1)
 
     def start_control_plane(self):
         token = os.urandom(16).hex()
@@ -226,21 +238,27 @@ class Site(contextlib.ExitStack):
         self.start_api_server()
         common = [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
         self.start("kube-scheduler", *common)
-        self.start("kube-controller-manager", *common, f"--root-ca-file={self.ca_file}", "--node-monitor-grace-period=1h",
+        self.start("kube-controller-manager", *common, f"--root-ca-file={self.ca_file}",
+                   "--node-monitor-grace-period=1h",
                    f"--service-account-private-key-file={self.folder}/accounts.key",
                    f"--flex-volume-plugin-dir={self.folder}/volumes")
         (self.folder / "Corefile").write_text(COREFILE.format(kubeconfig=self.kubeconfig))
         self.start("coredns", "-conf", self.folder / "Corefile")
         ports = [{"name": name.lower(), "protocol": name} for name in ("UDP", "TCP")]
         self.apply(
-            resource("Service", "kube-system/kube-dns", spec={"clusterIP": CLUSTER_DNS, "ports": [{**port, "port": 53} for port in ports]}),
-            resource("EndpointSlice", "kube-system/kube-dns", {"labels": {"kubernetes.io/service-name": "kube-dns"}},
-                     addressType="IPv4", endpoints=[{"addresses": [self.server.host.address]}],
-                     ports=[{**port, "port": 5353} for port in ports]))
+            resource("Service", "kube-system/kube-dns",
+                     spec={"clusterIP": CLUSTER_DNS, "ports": [{**port, "port": 53} for port in ports]}),
+            resource("EndpointSlice", "kube-system/kube-dns",
+                     {"labels": {"kubernetes.io/service-name": "kube-dns"}}, addressType="IPv4",
+                     endpoints=[{"addresses": [self.server.host.address]}], ports=[{**port, "port": 5353}
+                                                                                   for port in ports]))
 
     def start_nodes(self):
-        applets = {f"bin/{name}": Link("busybox") for name in ("sh", "httpd", "wget", "nc", "sleep", "echo", "cat", "timeout")}
-        write_image(self.folder / "busybox.tar", BUSYBOX, ARCH, {**applets, "bin/busybox": Path(shutil.which("busybox")).read_bytes()},
+        applets = {
+            f"bin/{name}": Link("busybox")
+            for name in ("sh", "httpd", "wget", "nc", "sleep", "echo", "cat", "timeout")}
+        write_image(self.folder / "busybox.tar", BUSYBOX, ARCH,
+                    {**applets, "bin/busybox": Path(shutil.which("busybox")).read_bytes()},
                     {"Entrypoint": ["sleep", "86400"], "Env": ["PATH=/bin"]})
         for node in self.nodes:
             for host in self.network.hosts:
@@ -261,22 +279,30 @@ class Site(contextlib.ExitStack):
     def import_program(self, name, path):
         """Gives the nodes an image with one program of this machine."""
         libraries = needed_libraries([path], [LIBRARIES])
-        loaders = {f"{folder}/{file}": Link(f"/usr/lib/{file}") for file in libraries if file.startswith("ld-") for folder in ("lib", "lib64")}
+        loaders = {
+            f"{folder}/{file}": Link(f"/usr/lib/{file}") for file in libraries if file.startswith("ld-")
+            for folder in ("lib", "lib64")}
         files = {f"usr/lib/{file}": source.read_bytes() for file, source in libraries.items()}
-        write_image(self.folder / "program.tar", name, ARCH, {**files, **loaders, f"bin/{path.name}": path.read_bytes()}, {"Env": ["PATH=/bin"]})
+        write_image(self.folder / "program.tar", name, ARCH,
+                    {**files, **loaders, f"bin/{path.name}": path.read_bytes()}, {"Env": ["PATH=/bin"]})
         for node in self.nodes:
             node.import_image(self.folder / "program.tar")
 
     def import_mesh_image(self, tag):
-        """Returns its name. MESH_IMAGE_FILE names an image from packaging/release to use instead of the build."""
+        """Returns its name. MESH_IMAGE_FILE can name an image of packaging/release to use instead."""
         path = os.environ.get("MESH_IMAGE_FILE")
         if not path:
             tree, path = self.folder / "tree", self.folder / "meshd.tar"
-            for folder, source in (("bin", self.programs.meshctl), ("sbin", self.programs.meshd), ("sbin", self.programs.netns)):
+            for folder, source in (("bin", self.programs.meshctl), ("sbin", self.programs.meshd),
+                                   ("sbin", self.programs.netns)):
                 (tree / "usr" / folder).mkdir(parents=True, exist_ok=True)
-                run(["strip", "--strip-debug", "-o", str(tree / "usr" / folder / Path(source).name), source], timeout=120)
-            run([PYTHON, "-B", f"{ROOT}/packaging/image/build.py", str(tree), fetched("image"), ARCH, tag, str(path),
-                 f"--libraries={LIBRARIES}"], timeout=300)
+                run(["strip", "--strip-debug", "-o",
+                     str(tree / "usr" / folder / Path(source).name), source], timeout=120)
+            run([
+                PYTHON, "-B", f"{ROOT}/packaging/image/build.py",
+                str(tree),
+                fetched("image"), ARCH, tag,
+                str(path), f"--libraries={LIBRARIES}"], timeout=300)
         for node in self.nodes:
             node.import_image(path)
         return json.loads(run(["tar", "-xOf", str(path), "manifest.json"], timeout=60)[1])[0]["RepoTags"][0]
@@ -286,7 +312,9 @@ class Site(contextlib.ExitStack):
         self.kubectl("create", "clusterrolebinding", "issuer-discovery", "--group=system:unauthenticated",
                      "--clusterrole=system:service-account-issuer-discovery")
         token = self.folder / "join-token"
-        token.write_text(self.server.ctl("kubernetes", "trust", "test", "--issuer", self.url, "--ca-file", str(self.ca_file)))
+        token.write_text(
+            self.server.ctl("kubernetes", "trust", "test", "--issuer", self.url, "--ca-file",
+                            str(self.ca_file)))
         manifest = self.server.ctl("kubernetes", "manifest", "--image", self.import_mesh_image("test"),
                                    "--token-file", str(token), "--service", "shop/web=web")
         self.kubectl("apply", "-f", "-", stdin=manifest)
@@ -294,14 +322,17 @@ class Site(contextlib.ExitStack):
         return manifest
 
     def kubectl(self, *words, check=True, stdin=""):
-        done = subprocess.run([program("kubectl"), f"--kubeconfig={self.kubeconfig}", f"--cache-dir={self.folder}/cache", *words],
-                              input=stdin, capture_output=True, text=True, timeout=900, env={}, check=False)
+        done = subprocess.run([
+            program("kubectl"), f"--kubeconfig={self.kubeconfig}", f"--cache-dir={self.folder}/cache", *words
+        ], input=stdin, capture_output=True, text=True, timeout=900, env={}, check=False)
         if check and done.returncode != 0:
-            raise Failed(f"kubectl {' '.join(words)} exited with {done.returncode}: {done.stderr}{done.stdout}")
+            raise Failed(
+                f"kubectl {' '.join(words)} exited with {done.returncode}: {done.stderr}{done.stdout}")
         return done.stdout
 
     def apply(self, *objects):
-        self.kubectl("apply", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        self.kubectl("apply", "-f", "-",
+                     stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
     def add_namespace(self, name, accounts=(), enabled=True):
         self.apply(resource("Namespace", name, {"labels": {"mesh.enabled": "true"} if enabled else {}}),
@@ -311,7 +342,9 @@ class Site(contextlib.ExitStack):
     def get(self, kind, key="", *flags):
         """`key` is NAMESPACE/NAME, or NAMESPACE/ for a list."""
         namespace, _, name = key.rpartition("/")
-        return json.loads(self.kubectl("get", kind, *filter(None, [name]), "-n", namespace or "default", "-o", "json", *flags))
+        return json.loads(
+            self.kubectl("get", kind, *filter(None, [name]), "-n", namespace or "default", "-o", "json",
+                         *flags))
 
     def await_rollout(self, key):
         namespace, name = key.split("/", 1)
@@ -327,5 +360,6 @@ class Site(contextlib.ExitStack):
         for path in node.path("var/lib/cni/results").glob("pods-*"):
             text = path.read_text()
             if found["metadata"]["uid"] in text:
-                return [*node.enter, "nsenter", f"--net={json.loads(text)['result']['interfaces'][-1]['sandbox']}"]
+                name = Path(json.loads(text)["result"]["interfaces"][-1]["sandbox"]).name
+                return ["nsenter", f"--net={node.root}/run/netns/{name}"]
         raise Failed(f"{key} has no network")
