@@ -35,6 +35,16 @@ std::pair<BackendRank, model::InstanceHash> rank_backend(const ProxySnapshot& sn
   return {BackendRank::Missing, model::kAnyInstance};
 }
 
+// Empty if the wish has no current instance, or the catalog lacks it.
+std::string_view current_instance_id(const ProxySnapshot& snapshot, const BackendWish& wish) {
+  if (wish.current == model::kAnyInstance) return {};
+  if (const auto service = find_endpoints(snapshot, std::string(wish.service)))
+    for (const auto& [port, endpoints] : service->ports)
+      for (const MeshEndpoint& endpoint : endpoints)
+        if (hash_of(endpoint) == wish.current) return endpoint.instance_id;
+  return {};
+}
+
 }  // namespace
 
 const Frontend* find_frontend(const ProxySnapshot& snapshot, const net::Address& dialed) {
@@ -43,15 +53,21 @@ const Frontend* find_frontend(const ProxySnapshot& snapshot, const net::Address&
   return found == snapshot.frontends->by_address.end() ? nullptr : &found->second;
 }
 
-// Rendezvous hashing, so that a change of other backends moves no client.
+std::uint64_t backend_seed(const Frontend& frontend, const net::IpAddress& client, Rng& rng) {
+  return frontend.sticky ? xxh3_64(client.to_string()) : rng.next();
+}
+
+// Rendezvous hashing, so that a change of other backends moves no client. Ranking a backend scans the
+// service's instances, so it is skipped unless the backend can win.
 std::optional<BackendChoice> choose_backend(const ProxySnapshot& snapshot, const Frontend& frontend,
                                             const BackendWish& wish) {
-  const BackendRank top = wish.current == model::kAnyInstance ? BackendRank::Healthy : BackendRank::Current;
+  const std::string_view current_id = current_instance_id(snapshot, wish);
   std::optional<BackendChoice> chosen;
   std::pair<BackendRank, std::uint64_t> best{};
   for (const Backend& backend : frontend.backends) {
     if (!wish.service.empty() && backend.service != wish.service) continue;
     const std::uint64_t weight = xxh3_64(backend.instance, wish.seed);
+    const BackendRank top = backend.instance == current_id ? BackendRank::Current : BackendRank::Healthy;
     if (chosen && std::pair(top, weight) <= best) continue;
     const auto [rank, instance] = rank_backend(snapshot, backend, wish.current);
     if (chosen && std::pair(rank, weight) <= best) continue;

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/rng.h"
 #include "base/schema/message.h"
 #include "model/service/instance_name.h"
 #include "net/address.h"
@@ -44,12 +45,15 @@ struct FrontendTable {
 struct BackendWish {
   std::uint64_t seed = 0;                             // the same seed selects the same backend
   std::string_view service{};                         // empty: any
-  model::InstanceHash current = model::kAnyInstance;  // is kept while it is a healthy backend
+  model::InstanceHash current = model::kAnyInstance;  // of `service`; is kept while it is a healthy backend
 };
 struct BackendChoice {
   const Backend* backend = nullptr;
   model::InstanceHash instance = model::kAnyInstance;  // unset if the snapshot lacks it
 };
+
+// For BackendWish: the same for all connections of a client if the frontend is sticky, and otherwise random.
+[[nodiscard]] std::uint64_t backend_seed(const Frontend& frontend, const net::IpAddress& client, Rng& rng);
 
 // Prefers backends that the catalog lists as healthy, because it can lag behind the scheduler. Empty if the
 // frontend has no backend of the service.

@@ -118,10 +118,13 @@ void HttpCalls::follow_frontend() {
   const ProxySnapshotPtr& snapshot = worker_.snapshot();
   if (frontend_checked_.lock() == snapshot) return;
   frontend_checked_ = snapshot;
-  const Frontend* frontend = find_frontend(*snapshot, from_.frontend);
-  const BackendWish wish{.seed = from_.pinned, .service = from_.destination.text(), .current = from_.pinned};
-  const auto choice = frontend == nullptr ? std::nullopt : choose_backend(*snapshot, *frontend, wish);
-  if (!choice) return shut_down(kNever);  // a new connection may reach another service, or bypass the mesh
+  std::optional<BackendChoice> choice;
+  if (const Frontend* frontend = find_frontend(*snapshot, from_.frontend)) {
+    const std::uint64_t seed = backend_seed(*frontend, from_.address.address().ip, worker_.rng());
+    choice = choose_backend(*snapshot, *frontend, {seed, from_.destination.text(), from_.pinned});
+  }
+  // A new connection may reach another service, or bypass the mesh. Open streams continue, as without the proxy.
+  if (!choice) return session_->shut_down(kNever);
   if (choice->instance == model::kAnyInstance) return;
   from_.pinned = choice->instance;
   from_.port = choice->backend->port;

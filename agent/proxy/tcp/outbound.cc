@@ -90,7 +90,8 @@ void OutboundConnection::call(const std::string& client) {
 std::optional<EndReport> OutboundConnection::pin_backend() {
   const Frontend* frontend = find_frontend(*snapshot_, frontend_);
   if (frontend == nullptr) return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", frontend_.to_string()), {}};
-  const auto choice = choose_backend(*snapshot_, *frontend, {.seed = backend_seed(*frontend), .service = destination_.text()});
+  const std::uint64_t seed = backend_seed(*frontend, client_->remote().address().ip, worker_.rng());
+  const auto choice = choose_backend(*snapshot_, *frontend, {.seed = seed, .service = destination_.text()});
   if (!choice) return EndReport{ReasonCode::NoHealthyInstance, fmt::format("{} has no ready backend", frontend->name), {}};
   port_ = choice->backend->port;
   if (frontend->routed) {
@@ -100,10 +101,6 @@ std::optional<EndReport> OutboundConnection::pin_backend() {
   pinned_ = choice->instance;
   if (pinned_ != model::kAnyInstance) return std::nullopt;
   return EndReport{ReasonCode::NoHealthyInstance, fmt::format("{} leads to {}, which the agent on {} has not registered", frontend->name, choice->backend->instance, choice->backend->node), {}};
-}
-
-std::uint64_t OutboundConnection::backend_seed(const Frontend& frontend) {
-  return frontend.sticky ? xxh3_64(bind_->container) : worker_.rng().next();
 }
 
 std::optional<EndReport> OutboundConnection::pin_instance() {
@@ -258,7 +255,8 @@ const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) {
   if (const auto before = net::original_destination(client_->descriptor())) {
     dialled = *before;
     if (const Frontend* frontend = bind_ ? find_frontend(*snapshot_, *before) : nullptr) {
-      const auto choice = choose_backend(*snapshot_, *frontend, {.seed = backend_seed(*frontend)});
+      const std::uint64_t seed = backend_seed(*frontend, client_->remote().address().ip, worker_.rng());
+      const auto choice = choose_backend(*snapshot_, *frontend, {.seed = seed});
       destination_ = ServiceName::local(choice ? choice->backend->service : frontend->service);
       frontend_ = *before;
       return nullptr;

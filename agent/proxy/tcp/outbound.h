@@ -23,8 +23,6 @@
 
 namespace mesh::proxy {
 
-struct Frontend;
-
 inline constexpr std::size_t kEarlyBytesMax = 16 * 1024;  // of the program, sent before the status and kept until then
 
 class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
@@ -59,7 +57,6 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void await_certificate();
   [[nodiscard]] std::optional<EndReport> pin_instance();
   [[nodiscard]] std::optional<EndReport> pin_backend();
-  [[nodiscard]] std::uint64_t backend_seed(const Frontend& frontend);
   void greeted(IngressGreeting::Outcome outcome);
   void call_unloaded(const std::string& client, EndReport failure);
   void call(const std::string& client);
