@@ -1,9 +1,9 @@
 #include "model/rpc/command.h"
 
-#include "model/rpc/protocol.h"
 #include "model/acl/oidc_login.h"
 #include "model/policy/rule_source.h"
 #include "model/rpc/entry_level.h"
+#include "model/rpc/protocol.h"
 
 #include <algorithm>
 #include <utility>
@@ -86,6 +86,18 @@ bool uses_oidc(const Command& command) {
   });
 }
 
+// An older leader would admit hosts with the token alone.
+bool has_bound_join_token(const Command& command) {
+  if (const auto* body = command.join_token_put()) return !body->token.auth_method.empty();
+  if (!command.restore()) return false;
+  const auto changes = decode<ChangeSet>(command.restore()->rows);
+  return changes.ok() && std::ranges::any_of(changes->rows, [](const RowChange& row) {
+    if (row.table_id != kTableJoinTokens || !row.value) return false;
+    const auto token = decode<JoinToken>(*row.value);
+    return token.ok() && !token->auth_method.empty();
+  });
+}
+
 // The level that the values in the body need, regardless of its kind.
 std::uint32_t content_level(const Command& command) {
   if (const auto* body = command.kv()) {
@@ -93,6 +105,7 @@ std::uint32_t content_level(const Command& command) {
     return body->op == KvOp::Lock || body->op == KvOp::Unlock ? 2 : 1;
   }
   if (has_sealed_secret(command)) return kTokenSecretsLevel;
+  if (has_bound_join_token(command)) return kBoundJoinTokenLevel;
   if (const auto* body = command.registration()) return registration_level(*body);
   if (const auto* body = command.deregistration()) return body->withdraw ? 2 : 1;
   if (const auto* body = command.intention_upsert()) return intention_level(*body);
@@ -105,7 +118,6 @@ std::uint32_t content_level(const Command& command) {
   if (const auto* body = command.query_put()) return has_peer_fields(body->query) ? 3 : 1;
   if (const auto* body = command.config_delete()) return feature_of(body->kind).level;
   if (const auto* body = command.leaf_issued()) return body->on_demand ? 3 : 1;
-  if (const auto* body = command.join_token_put(); body != nullptr && !body->token.auth_method.empty()) return kBoundJoinTokenLevel;
   if (const auto* body = command.join_token_put()) return body->token.ephemeral ? kReapLevel : 1;
   if (const auto* body = command.init()) return body->level;
   if (const auto* body = command.peering_put()) return body->settings && !body->settings->capture_networks.empty() ? kCaptureNetworksLevel : 1;

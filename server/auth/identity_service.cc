@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
+#include "model/acl/oidc_login.h"
 #include "base/uuid.h"
 #include "model/identity/join_ticket.h"
 #include "model/names.h"
@@ -245,8 +246,9 @@ void IdentityService::join_token_create(const Request<model::JoinTokenCreateRequ
     if (message.life < Duration::zero() || message.life > life_max) {
       return error(Code::Invalid, "a join token's lifetime must be at most {} days", life_max / hours(24));
     }
-    if (bound && state().catalog().acl_named(model::AclKind::AuthMethod, message.auth_method) == nullptr)
-      return error(Code::Invalid, "there is no auth method {:?}", message.auth_method);
+    const model::AclObjectPtr method = bound ? state().catalog().acl_named(model::AclKind::AuthMethod, message.auth_method) : nullptr;
+    if (bound && (method == nullptr || model::is_oidc_method(*method)))
+      return error(Code::Invalid, "there is no auth method {:?} of type jwt", message.auth_method);
     MESH_TRY(ticket, new_ticket(message.kind));
     model::JoinTokenPutCommand put;
     put.token.id = ticket.token_id;

@@ -121,6 +121,7 @@ test('unit_protobuf', unit_protobuf)
 unit_server = executable('unit_server',
   'server/auth/provider_secrets_test.cc',
   'server/auth/oidc_service_test.cc',
+  'server/auth/bound_join_test.cc',
   'server/acme/client_test.cc',
   'server/auth/gateway_key_service_test.cc', 'server/auth/token_secret_service_test.cc', 'server/fsm/token_secrets_test.cc',
   'server/rpc/authorize_test.cc', 'server/fsm/config_entries_test.cc', 'server/ca/ca_key_test.cc', 'server/ca/ca_service_test.cc', 'server/traffic/canary_duty_test.cc', 'server/traffic/canary_plan_test.cc', 'server/bootstrap/create_cluster_test.cc', 'server/auth/identity_service_test.cc',

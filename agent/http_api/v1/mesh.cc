@@ -170,7 +170,10 @@ void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
   request.ephemeral = body->ephemeral;
   request.auth_method = std::move(body->auth_method);
   request.description = std::move(body->description);
-  const auto respond = [names = body->server_names](std::unique_ptr<Call> done, model::JoinTokenCreateResponse made) {
+  const auto respond = [names = body->server_names, method = request.auth_method](std::unique_ptr<Call> done, model::JoinTokenCreateResponse made) {
+    // A released leader skips the field. Its token would work without a JWT, so the secret is discarded.
+    if (made.token.auth_method != method)
+      return done->fail(error(Code::Unsupported, "the servers do not support AuthMethod in a join token; upgrade them first"));
     JoinTokenAnswer out;
     out.text = std::move(made.text);
     if (!names.empty()) {  // added here, so that it works with servers of any release
