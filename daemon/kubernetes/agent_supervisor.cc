@@ -4,6 +4,7 @@
 #include <grp.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -35,6 +36,11 @@ constexpr int kExitCannotStart = 127;
   _exit(kExitCannotStart);
 }
 
+bool belongs_to_root(const std::string& path) {
+  struct stat status{};
+  return lstat(path.c_str(), &status) == 0 && status.st_uid == 0;
+}
+
 }  // namespace
 
 AgentSupervisor::AgentSupervisor(net::Loop& loop, Options options, UniqueFunction<void()> on_idle)
@@ -47,7 +53,9 @@ AgentSupervisor::AgentSupervisor(net::Loop& loop, Options options, UniqueFunctio
 
 void AgentSupervisor::resume() {
   enabled_ = true;
-  if (is_idle()) start_timer_.start_after({});
+  if (is_idle()) return start_timer_.start_after({});
+  // The agent is draining for a successor that has gone. The node must not wait minutes for another one.
+  if (step_ == Step::Agent && !connect_to_agent().ok()) kill(-group_, SIGKILL);
 }
 
 void AgentSupervisor::pause() {
@@ -74,20 +82,27 @@ AgentSupervisor::Step AgentSupervisor::next_step() const {
 void AgentSupervisor::start() {
   step_ = next_step();
   started_at_ = loop_.now();
-  const Status started = step_ == Step::Agent ? start_agent()
-                         : step_ == Step::Reset
-                             ? spawn({"reset"}, 0)
-                             : spawn({"join", "--token-file", options_.secrets_dir + "/join-token",
-                                      "--jwt-file", options_.secrets_dir + "/node-jwt"},
-                                     0);
+  const Status started = start_step();
   if (started.ok()) return;
   LOG_ERROR("cannot start the agent; retrying", {"error", started.error()});
   start_timer_.start_after(retry_.next());
 }
 
+Status AgentSupervisor::start_step() {
+  if (step_ == Step::Agent) return start_agent();
+  // As root, this would write through a link that the agent has put in place of its lock file.
+  if (step_ == Step::Reset) return spawn({"reset"}, belongs_to_root(options_.data_dir) ? 0 : options_.user);
+  return spawn({"join", "--token-file", options_.secrets_dir + "/join-token", "--jwt-file",
+                options_.secrets_dir + "/node-jwt"},
+               0);
+}
+
+Result<std::unique_ptr<net::PacketSocket>> AgentSupervisor::connect_to_agent() const {
+  return net::PacketSocket::connect(fmt::format("{}/{}", options_.run_dir, model::kMainSocketName));
+}
+
 Status AgentSupervisor::start_agent() {
-  auto predecessor =
-      net::PacketSocket::connect(fmt::format("{}/{}", options_.run_dir, model::kMainSocketName));
+  auto predecessor = connect_to_agent();
   if (!predecessor.ok()) {
     MESH_TRY_STATUS(spawn({"agent"}, options_.user));
     report_ready();

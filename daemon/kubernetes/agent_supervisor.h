@@ -33,7 +33,7 @@ class AgentSupervisor {
   // `on_idle` runs whenever the last child has exited.
   AgentSupervisor(net::Loop& loop, Options options, UniqueFunction<void()> on_idle);
 
-  // Starts an agent unless a child is running, and again whenever all have exited.
+  // Starts an agent unless one of the children serves, and again whenever all have exited.
   void resume();
   // Leaves the children running, and starts no others.
   void pause();
@@ -46,6 +46,8 @@ class AgentSupervisor {
 
   void start();
   [[nodiscard]] Step next_step() const;
+  [[nodiscard]] Status start_step();
+  [[nodiscard]] Result<std::unique_ptr<net::PacketSocket>> connect_to_agent() const;
   [[nodiscard]] Status start_agent();
   [[nodiscard]] Status spawn(std::vector<std::string> arguments, uid_t user, int predecessor = -1);
   void on_replacement_result();

@@ -56,6 +56,7 @@ class DaemonSetPod {
     if (event == Node::Event::Uninstalled) uninstalled_ = true;
     if (event != Node::Event::Retired) return;
     agent_.pause();
+    options_.yields = true;
     loop_.destroy_later(std::move(node_));
     if (!terminating_) standby_timer_.start_after(kSuccessorCheckInterval);
   }
@@ -79,7 +80,7 @@ class DaemonSetPod {
   }
 
   net::Loop& loop_;
-  const Node::Options options_;
+  Node::Options options_;
   const std::string data_dir_;
   AgentSupervisor agent_;
   std::unique_ptr<Node> node_;  // null while a successor is in charge

@@ -72,6 +72,10 @@ bool Node::knows_cluster() {
 }
 
 Status Node::activate() {
+  if (options_.yields && is_node_served(options_.cni.state)) {
+    retire();
+    return {};
+  }
   const std::string socket_path = node_socket_path(options_.cni.state);
   MESH_TRY_STATUS(install_plugin(options_.cni).context("while installing the CNI plugin"));
   if (is_node_served(options_.cni.state)) {
@@ -90,6 +94,14 @@ Status Node::activate() {
   return {};
 }
 
+void Node::retire() {
+  LOG_INFO("the DaemonSet's next pod is taking over");
+  watch_.reset();
+  helper_.reset();
+  for (net::Timer* timer : {&update_timer_, &maintenance_timer_, &cache_timer_}) timer->stop();
+  on_event_(Event::Retired);
+}
+
 void Node::maintain() {
   maintenance_timer_.start_after(seconds(1));
   auto access = read_api_access(options_.api_url, options_.secrets_dir, "cni-token");
@@ -104,7 +116,8 @@ void Node::maintain() {
   using namespace agent::doctor;
   const Place plugin{"containers", std::string(kPluginName)};
   const Place api{"containers", "Kubernetes API"};
-  const std::string outage = watch_->failure();
+  std::string outage = watch_->failure();
+  if (outage.empty() && !watch_->is_synced()) outage = "it has not been listed yet";
   pods_->set_findings(
       {installed.ok() ? ok(plugin, "is installed")
                       : fault(plugin, "is not configured, so new pods may start unprotected: " + failure,
@@ -148,11 +161,7 @@ Status Node::on_request(std::string_view json) {
   if (!helper_) return error(Code::Unavailable, "the DaemonSet's pod is being replaced");
   if (request.attach) return attach(*request.attach);
   if (!request.retire) return error(Code::Invalid, "the request is empty");
-  LOG_INFO("the DaemonSet's next pod is taking over");
-  watch_.reset();
-  helper_.reset();
-  for (net::Timer* timer : {&update_timer_, &maintenance_timer_, &cache_timer_}) timer->stop();
-  on_event_(Event::Retired);
+  retire();
   return {};
 }
 

@@ -28,6 +28,7 @@ class Node {
     Pods::Options pods;
     model::ConfigSources config;
     uid_t user = 0;
+    bool yields = false;  // it has retired before, so any other pod takes precedence
   };
   enum class Event : std::uint8_t {
     Active,       // the agent can start
@@ -48,6 +49,7 @@ class Node {
   void update();
   [[nodiscard]] bool knows_cluster();
   [[nodiscard]] Status activate();
+  void retire();
   void maintain();
   void store_cluster();
   void uninstall();
