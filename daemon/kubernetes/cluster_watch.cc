@@ -33,12 +33,12 @@ std::string ClusterWatch::failure() const {
   return {};
 }
 
-// The other kinds are filtered by namespace, so they wait for that list.
 void ClusterWatch::relist_objects() {
-  if (!sources_.front().synced) return;
   for (Source& source : std::span(sources_).subspan(1)) {
+    const bool is_watching = !source.reflector.is_listing();
+    source.reflector.refilter();
+    if (!is_watching) continue;
     source.request.reset();
-    source.reflector.relist();
     source.timer.start_after({});
   }
 }
@@ -81,7 +81,9 @@ void ClusterWatch::on_response(Source& source, const Result<net::HttpResponse>& 
   on_working(source);
   if (!was_list) source.retry.reset();
   if (!was_list || source.reflector.is_listing()) return;
-  if (!std::exchange(source.synced, true) && &source == &sources_.front()) relist_objects();
+  // The other kinds are filtered by namespace, so they wait for that list.
+  if (!std::exchange(source.synced, true) && &source == &sources_.front())
+    for (Source& other : std::span(sources_).subspan(1)) other.timer.start_after({});
   malloc_trim(0);
 }
 

@@ -51,6 +51,12 @@ void Reflector::relist() {
   version_.clear();
   next_page_.clear();
   listed_.clear();
+  repeats_list_ = false;
+}
+
+void Reflector::refilter() {
+  if (next_page_.empty()) return relist();
+  repeats_list_ = true;
 }
 
 Status Reflector::on_page(std::string_view body) {
@@ -60,7 +66,7 @@ Status Reflector::on_page(std::string_view body) {
 }
 
 Status Reflector::read_page(std::string_view body) {
-  MESH_TRY(page, parse_json(body, {.size_max = kListPageBytesMax}));
+  MESH_TRY(page, parse_json(body, {.size_max = kListPageBytesMax, .depth_max = kObjectDepthMax}));
   const std::string version = text_at(page, {"metadata", "resourceVersion"});
   if (version.empty() || page.find("items") == nullptr)
     return error(Code::Corrupt, "the response is not a list");
@@ -68,7 +74,7 @@ Status Reflector::read_page(std::string_view body) {
   next_page_ = text_at(page, {"metadata", "continue"});
   if (!next_page_.empty()) return {};
   erase_unlisted();
-  version_ = version;
+  if (!std::exchange(repeats_list_, false)) version_ = version;
   return {};
 }
 
@@ -87,7 +93,7 @@ Status Reflector::on_watch_data(std::string_view data) {
 }
 
 Status Reflector::on_event(std::string_view line) {
-  MESH_TRY(event, parse_json(line, {.size_max = kWatchEventBytesMax}));
+  MESH_TRY(event, parse_json(line, {.size_max = kWatchEventBytesMax, .depth_max = kObjectDepthMax}));
   const std::string type = text_at(event, {"type"});
   const JsonValue& object = json_at(event, {"object"});
   if (type == "ERROR")

@@ -15,6 +15,8 @@ namespace mesh::kubernetes {
 inline constexpr std::size_t kListPageObjects = 200;
 inline constexpr std::size_t kListPageBytesMax = std::size_t{128} << 20;
 inline constexpr std::size_t kWatchEventBytesMax = std::size_t{8} << 20;
+// The API server accepts 10,000 levels, and the author of any pod can nest its managedFields.
+inline constexpr int kObjectDepthMax = 10'010;
 inline constexpr std::size_t kClusterObjectsMax = 200'000;  // of each kind, in namespaces that have opted in
 
 enum class Kind : std::uint8_t { Namespaces, Pods, Services };
@@ -40,8 +42,11 @@ class Reflector {
   // After an error from these two, the next request starts a new list. Conflict: the version has expired.
   [[nodiscard]] Status on_page(std::string_view body);
   [[nodiscard]] Status on_watch_data(std::string_view data);
-  // For status 410, and when the objects of another namespace are needed.
+  // For status 410.
   void relist();
+  // For the objects of another namespace. A list that has begun continues and is then repeated, so that
+  // frequent changes cannot keep it from its last page.
+  void refilter();
 
  private:
   [[nodiscard]] Status read_page(std::string_view body);
@@ -54,6 +59,7 @@ class Reflector {
   Mirror& mirror_;
   std::string version_;  // from which to watch; empty during a list
   std::string next_page_;
+  bool repeats_list_ = false;
   std::set<std::string> listed_;
   std::string partial_line_;
 };
