@@ -17,6 +17,17 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: privileged
 ---
+# GKE admits critical pods only in a namespace with such a quota.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: critical-pods
+  namespace: {namespace}
+spec:
+  scopeSelector:
+    matchExpressions:
+      - {{scopeName: PriorityClass, operator: In, values: [system-node-critical]}}
+---
 apiVersion: v1
 kind: Secret
 metadata:

@@ -15,6 +15,11 @@ MESH_MESSAGE_TABLE(PluginState, MESH_PLUGIN_STATE_FIELDS)
 
 // The network keeps its name, by which other plugins find their allocations.
 Result<std::string> chained_config(std::string_view primary, const std::string& state_dir) {
+  // Multus wraps the first configuration in the directory. Copying the result would make it call itself.
+  if (primary.find(kChainedConfigName) != std::string_view::npos ||
+      primary.find(fmt::format("\"{}\"", kPluginName)) != std::string_view::npos)
+    return error(Code::Invalid, "it is derived from {}; configure its plugin to ignore that file",
+                 kChainedConfigName);
   MESH_TRY(config, parse_json(primary));
   const bool is_list = config.find("plugins") != nullptr;
   JsonList plugins = is_list ? json_at(config, {"plugins"}).items() : JsonList{config};

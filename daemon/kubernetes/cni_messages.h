@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "base/text/json.h"
 #include "daemon/kubernetes/api_client.h"
 
 namespace mesh::kubernetes {

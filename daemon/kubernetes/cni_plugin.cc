@@ -56,17 +56,24 @@ Result<JsonValue> add_pod(const JsonValue& config) {
     return std::string(cli::cni_argument(arguments, key).value_or(""));
   };
   const std::string ns = argument("K8S_POD_NAMESPACE");
-  if (ns.empty() ||
-      text_at(config, {"runtimeConfig", "io.kubernetes.cri.pod-annotations", kEnabledKey}) == "false")
-    return result;
+  const auto annotation = [&](std::string_view key) {
+    return text_at(config, {"runtimeConfig", "io.kubernetes.cri.pod-annotations", key});
+  };
+  const std::string source = annotation("kubernetes.io/config.source");  // the kubelet sets it
+  const bool is_static = source == "file" || source == "http";
+  if (ns.empty() || is_static || annotation(kEnabledKey) == "false") return result;
   const std::string state_dir = text_at(config, {"stateDir"});
   if (!state_dir.starts_with('/')) return error(Code::Invalid, "the plugin's configuration has no stateDir");
   const auto bytes = read_file(plugin_state_path(state_dir), kPluginStateBytesMax);
-  if (!bytes.ok()) return bytes.error();
-  MESH_TRY(state, decode<PluginState>(*bytes));
+  const auto state = bytes.ok() ? decode<PluginState>(*bytes) : bytes.error();
+  if (!state.ok())
+    return error(Code::Unavailable,
+                 "{}; start this node's pod of the DaemonSet meshd, or, if meshd was uninstalled, delete {} "
+                 "from the CNI configuration",
+                 state.error().message, kChainedConfigName);
   MESH_TRY(loop, net::Loop::create("cni"));
-  if (!namespace_has_opted_in(*loop, state, ns)) return result;
-  MESH_TRY_STATUS(await_attachment(*loop, state_dir, state,
+  if (!namespace_has_opted_in(*loop, *state, ns)) return result;
+  MESH_TRY_STATUS(await_attachment(*loop, state_dir, *state,
                                    {ns + "/" + argument("K8S_POD_NAME"), argument("K8S_POD_UID"),
                                     cli::environment_value("CNI_NETNS"), ipv4_of_result(result)}));
   return result;

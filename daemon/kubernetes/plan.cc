@@ -90,7 +90,9 @@ void add_ports(const PlannedPod& planned, model::ServiceDefinition& service) {
         {.name = is_main ? std::string(model::kMainPort) : std::to_string(number), .port = number});
   };
   for (const PodPort& port : planned.pod.ports) add(port.number);
-  for (const std::uint16_t number : planned.target_ports) add(number);
+  // A new Service must not make a running pod invalid.
+  for (const std::uint16_t number : planned.target_ports)
+    if (service.ports.size() < model::kServicePortsMax) add(number);
 }
 
 Status define_workload(PlannedPod& planned, const cli::PodIdentities& identities) {
