@@ -23,6 +23,31 @@ std::string_view collection_of(Kind kind) {
   return "/api/v1/services?";
 }
 
+// Empties the lists and objects that lie deeper than any field that the mesh reads.
+std::string without_deep_values(std::string_view text) {
+  constexpr int kKeptDepth = 32;
+  std::string kept;
+  int depth = 0;
+  bool quoted = false;
+  bool escaped = false;
+  for (const char c : text) {
+    if (!quoted && (c == '}' || c == ']')) --depth;
+    if (depth <= kKeptDepth) kept += c;
+    if (!quoted && (c == '{' || c == '[')) ++depth;
+    if (c == '"' && !escaped) quoted = !quoted;
+    escaped = quoted && !escaped && c == '\\';
+  }
+  return kept;
+}
+
+// The API server accepts deeper nesting than the parser, as in managedFields. One such object must not stop
+// the watch.
+Result<JsonValue> parse_objects(std::string_view text, std::size_t size_max) {
+  auto parsed = parse_json(text, {.size_max = size_max});
+  if (parsed.ok() || text.size() > size_max) return parsed;
+  return parse_json(without_deep_values(text), {.size_max = size_max});
+}
+
 // Returns whether the map has changed.
 template <class Object>
 Result<bool> assign_object(MapOf<Object>& objects, const std::string& key, Object object) {
@@ -66,7 +91,7 @@ Status Reflector::on_page(std::string_view body) {
 }
 
 Status Reflector::read_page(std::string_view body) {
-  MESH_TRY(page, parse_json(body, {.size_max = kListPageBytesMax, .depth_max = kObjectDepthMax}));
+  MESH_TRY(page, parse_objects(body, kListPageBytesMax));
   const std::string version = text_at(page, {"metadata", "resourceVersion"});
   if (version.empty() || page.find("items") == nullptr)
     return error(Code::Corrupt, "the response is not a list");
@@ -93,7 +118,7 @@ Status Reflector::on_watch_data(std::string_view data) {
 }
 
 Status Reflector::on_event(std::string_view line) {
-  MESH_TRY(event, parse_json(line, {.size_max = kWatchEventBytesMax, .depth_max = kObjectDepthMax}));
+  MESH_TRY(event, parse_objects(line, kWatchEventBytesMax));
   const std::string type = text_at(event, {"type"});
   const JsonValue& object = json_at(event, {"object"});
   if (type == "ERROR")

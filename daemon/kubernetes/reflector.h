@@ -15,8 +15,6 @@ namespace mesh::kubernetes {
 inline constexpr std::size_t kListPageObjects = 200;
 inline constexpr std::size_t kListPageBytesMax = std::size_t{128} << 20;
 inline constexpr std::size_t kWatchEventBytesMax = std::size_t{8} << 20;
-// The API server accepts 10,000 levels, and the author of any pod can nest its managedFields.
-inline constexpr int kObjectDepthMax = 10'010;
 inline constexpr std::size_t kClusterObjectsMax = 200'000;  // of each kind, in namespaces that have opted in
 
 enum class Kind : std::uint8_t { Namespaces, Pods, Services };
