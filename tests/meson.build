@@ -102,6 +102,7 @@ e2e_tests = {
   'ipv6': {'needs': needs_bpf + ['[http]']},
   'ipv6_loopback': {},
   'join': {},
+  'kubernetes': {'needs': needs_bpf + ['[test]', '[clients]'], 'priority': 1},
   'many_services': {'args': [build_root, '600'], 'full': true},
   'many_services_4096': {'script': 'many_services', 'args': [build_root, '4096'], 'full': true, 'timeout': 1200, 'priority': 1},
   'members': {},

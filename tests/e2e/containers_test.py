@@ -467,7 +467,8 @@ class Namespaces(Base):
 class Labelled(Base):
     def engine_steps(self):
         return [self.first_call, self.engine_health, self.sibling_names, self.internal_network,
-                self.unlabelled_call, self.loopback_only, self.invalid_labels, self.container_restart]
+                self.unlabelled_call, self.loopback_only, self.closed_ports, self.capture,
+                self.invalid_labels, self.container_restart]
 
     def start_helper(self):
         self.helper = self.spawn([*self.engine.enter, *self.helper_command()], log="netns")
@@ -571,6 +572,34 @@ class Labelled(Base):
         eventually("another host calls it", lambda: fetch(self.remote, "job.mesh"))
         expect(not fetch(self.web, self.engine.address("job")), "it is reachable on the bridge")
         self.reports("explain job db", "warning", "resolves mesh names only if")
+
+    def closed_ports(self):
+        labels = {"service": "job-closed", "port": 80, "check": "/", "check.interval": "1s",
+                  "exposure": "mesh", "open-ports": 81}
+        self.engine.start("closed", labels, "httpd -f -p 80")
+        closed, address = self.engine.inside("closed"), self.engine.address("closed")
+        self.spawn([*closed, "busybox", "httpd", "-f", "-p", "81"])
+        eventually("its check passes", lambda: self.instances("job-closed", passing=1))
+        eventually("another host calls it", lambda: fetch(self.remote, "job-closed.mesh"))
+        for name, inside in (("the host", self.local), ("another container", self.private)):
+            eventually(f"{name} reaches the open port", lambda: fetch(inside, f"{address}:81"))
+            expect(not fetch(inside, address), f"{name} reached it on the bridge")
+            expect(fetch(inside, f"{self.engine.address('web')}:8080"), f"{name} cannot reach web directly")
+        expect(fetch(closed, address), "it cannot call itself")
+        expect(not fetch(self.private, "job-closed.mesh"), "private called it without an intention")
+        self.reports("doctor", "ok", "accepts connections only through the mesh, except on port 81")
+        self.engine("rm", "--force", "closed")
+
+    def capture(self):
+        db = self.server.host.address
+        self.engine.start("captured", {"service": "job-captured", "capture": "true"})
+        captured = self.engine.inside("captured")
+        self.reports("doctor", "ok", "captures registered addresses")
+        eventually("its call is denied", lambda: not fetch(captured, db))
+        expect(fetch(self.private, db), "a container without the label is captured")
+        self.server.ctl("intentions", "allow", "job-captured", "db")
+        eventually("its call is allowed", lambda: fetch(captured, db))
+        self.engine("rm", "--force", "captured")
 
     def invalid_labels(self):
         self.engine.import_image("localhost/labelled", "mesh.service=web")

@@ -89,7 +89,7 @@ class Sidecars:
     def steps(self):
         return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
                 self.wrong_port, self.checks, self.rejections, self.no_namespace, self.transparent,
-                self.helper_restart, self.drain, self.cleanup, self.setup_with_systemd]
+                self.capture, self.helper_restart, self.drain, self.cleanup, self.setup_with_systemd]
 
     def start(self):
         os.mkdir(self.site)
@@ -114,16 +114,17 @@ class Sidecars:
                                        *self.mesh.place, "--user", "root", "--state-dir",
                                        self.host.path("netns")], "netns")
 
-    def register(self, service_id, name, port, upstream=None, **proxy):
+    def register(self, service_id, name, port, upstream=None, meta=None, **proxy):
         proxy["Config"] = {"bind_address": "0.0.0.0", "bind_port": port}
         if upstream:
             proxy["Upstreams"] = [{"DestinationName": "db", "LocalBindPort": upstream}]
         sidecar = {"Address": self.host.address, "Port": port, "Proxy": proxy,
                    "Checks": [{"Name": "Connect Sidecar Aliasing", "AliasService": service_id}]}
         self.mesh.http.put("/v1/agent/service/register",
-                           {"ID": service_id, "Name": name, "Port": 8080,
+                           {"ID": service_id, "Name": name, "Port": 8080, "Meta": meta or {},
                             "Connect": {"SidecarService": sidecar}})
-        self.registered.append(service_id)
+        if service_id not in self.registered:
+            self.registered.append(service_id)
 
     def bootstrap(self, allocation_id, service_id, check=True):
         return self.host.run(["env", f"NOMAD_ALLOC_ID={allocation_id}", "NOMAD_GROUP_NAME=app",
@@ -253,6 +254,24 @@ class Sidecars:
         self.bootstrap(self.shop.id, self.shop.service_id("shop"))
         eventually("shop calls web on any port", lambda: fetch(self.shop.inside, "web.virtual.consul"))
         expect(not fetch(self.shop.inside, "db.virtual.consul"), "shop called db")
+
+    def capture(self):
+        """Nomad updates a service's meta without restarting the allocation."""
+        def set_meta(meta):
+            self.register(self.shop.service_id("shop"), "shop", 21004, meta=meta, Mode="transparent")
+
+        def calls_db():
+            return fetch(self.shop.inside, self.host.address) == "hello"
+        run([*self.shop.inside, "ip", "route", "add", "default", "via", "10.88.2.1"])
+        expect(calls_db(), "shop cannot reach db directly")
+        set_meta({"mesh-capture": "true"})
+        eventually("the call is denied", lambda: not calls_db())
+        self.mesh.ctl("intentions", "allow", "shop", "db")
+        eventually("the call is allowed", calls_db)
+        self.mesh.ctl("intentions", "deny", "shop", "db")
+        eventually("the call is denied again", lambda: not calls_db())
+        set_meta({})
+        eventually("the call bypasses the mesh again", calls_db)
 
     def helper_restart(self):
         def listeners():

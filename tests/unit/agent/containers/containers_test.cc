@@ -35,10 +35,11 @@ TEST_CASE("container labels select the network and the check") {
 
 TEST_CASE("an invalid container label is named in the error") {
   const std::map<std::string, std::string> cases = {
-      {"mesh.service", "node/a"},  {"mesh.port", "65536"},   {"mesh.protocol", "udp"},
-      {"mesh.prot", "80"},         {"mesh.upstreams", "db"}, {"mesh.network", "none"},
-      {"mesh.loopback", "yes"},    {"mesh.tags", "a\\nb"},   {"mesh.check", "http://127.0.0.1/"},
-      {"mesh.check.interval", "5"}};
+      {"mesh.service", "node/a"},   {"mesh.port", "65536"},    {"mesh.protocol", "udp"},
+      {"mesh.prot", "80"},          {"mesh.upstreams", "db"},  {"mesh.network", "none"},
+      {"mesh.loopback", "yes"},     {"mesh.tags", "a\\nb"},    {"mesh.check", "http://127.0.0.1/"},
+      {"mesh.check.interval", "5"}, {"mesh.exposure", "none"}, {"mesh.open-ports", "80"},
+      {"mesh.capture", "1"}};
   for (const auto& label : cases) {
     CAPTURE(label.first);
     const Container container = labelled(fmt::format(R"("{}":"{}")", label.first, label.second));
@@ -86,8 +87,34 @@ TEST_CASE("a paused, starting or unhealthy container is critical") {
   EXPECT_EQ(status(R"({"Health":{"Status":""},"Paused":false})"), "no check");
 }
 
-TEST_CASE("a container that requests an exposure is rejected") {
-  EXPECT(labelled(R"("mesh.exposure":"mesh")").failure.starts_with("label mesh.exposure cannot be enforced"));
+TEST_CASE("a container with closed ports is dialled from inside its namespace") {
+  EXPECT_FALSE(labelled(R"("mesh.exposure":"open","mesh.capture":"false")").firewall.is_needed());
+  const Container container = labelled(R"("mesh.exposure":"mesh","mesh.open-ports":"81, 82")");
+  REQUIRE_EQ(container.failure, "");
+  EXPECT(container.firewall == Firewall{.closed = true, .open_ports = {81, 82}});
+  EXPECT_EQ(container.dial_address, "10.0.0.2");
+  EXPECT_EQ(container.service.address, "");
+  EXPECT(labelled(R"("mesh.capture":"true")").firewall == Firewall{.capture = true});
+}
+
+TEST_CASE("a container that requests closed ports gets them even if it is invalid") {
+  for (const std::string label :
+       {R"("mesh.exposure":"msh")", R"("mesh.open-ports":"80,x")", R"("mesh.port":"x")",
+        R"("mesh.service":"a/b")", R"("mesh.network":"front")"}) {
+    CAPTURE(label);
+    const Container container = labelled(R"("mesh.exposure":"mesh",)" + label);
+    EXPECT_NE(container.failure, "");
+    EXPECT(container.firewall == Firewall{.closed = true});
+    EXPECT_EQ(container.service.netns, "/run/netns/a");
+  }
+}
+
+TEST_CASE("a container on the host's network cannot have closed ports or capture") {
+  for (const char* label : {R"("mesh.exposure":"mesh")", R"("mesh.capture":"true")"}) {
+    const Container container = labelled(label, "host", "0::/docker-0123456789abcdef.scope\n");
+    EXPECT_NE(container.failure.find("cannot apply on the host's network"), std::string::npos);
+    EXPECT_EQ(container.service.netns, "");
+  }
 }
 
 TEST_CASE("a container on the host's network needs a dedicated cgroup") {
@@ -182,11 +209,12 @@ TEST_CASE("only confirmed sidecars with separate listeners are admitted") {
   const SidecarRequest api = sidecar("api", 21001, "127.0.0.2:5432");
   EXPECT_EQ(admission.admit(web, nullptr).service.netns, "");
   EXPECT_EQ(admission.admit(web, &allocation).service.netns, "/run/netns/a");
-  std::vector<SidecarRequest> rejected(4, api);
+  std::vector<SidecarRequest> rejected(5, api);
   rejected[0].service = "db";
   rejected[1].transparent = true;
   rejected[2].exposed_ports = {5432};
   rejected[3].local_address = "10.0.0.1";
+  rejected[4].capture = true;
   for (const char* bind : {"127.0.0.1:5432", "127.0.0.1:21000", "0.0.0.0:1", "/run/db"})
     rejected.push_back(sidecar("api", 21001, bind));
   rejected.push_back(sidecar("api", 80, ""));
