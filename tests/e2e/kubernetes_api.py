@@ -10,6 +10,7 @@ import copy
 import http.server
 import json
 import socket
+import socketserver
 import ssl
 import subprocess
 import threading
@@ -119,7 +120,7 @@ class Listener(http.server.ThreadingHTTPServer):
 
     def server_bind(self):
         """The base class would look up the address's name."""
-        http.server.socketserver.TCPServer.server_bind(self)
+        socketserver.TCPServer.server_bind(self)
 
     def get_request(self):
         connection, client = self.socket.accept()
@@ -173,7 +174,8 @@ class ApiServer:
         now = int(time.time())
         claims = {"iss": self.url, "aud": ["meshd"], "sub": "system:serviceaccount:meshd:meshd", "iat": now,
                   "nbf": now, "exp": now + 600, "kubernetes.io": {"node": {"name": node}}}
-        text = ".".join(base64url(json.dumps(part).encode()) for part in ({"alg": "RS256", "kid": "one"}, claims))
+        header = {"alg": "RS256", "kid": "one"}
+        text = ".".join(base64url(json.dumps(part).encode()) for part in (header, claims))
         signed = subprocess.run(["openssl", "dgst", "-sha256", "-sign", self.key], input=text.encode(),
                                 capture_output=True, timeout=30, check=True)
         return f"{text}.{base64url(signed.stdout)}"
@@ -200,7 +202,7 @@ class ApiServer:
         with self.changed:
             if not token:
                 self.lists.append(kind)
-                self.snapshots.append((self.version, [value for _, value in sorted(self.objects[kind].items())]))
+                self.snapshots.append((self.version, list(self.objects[kind].values())))
             number, start = map(int, token.split("+")) if token else (len(self.snapshots) - 1, 0)
         (version, items), end = self.snapshots[number], start + PAGE_OBJECTS
         more = {"continue": f"{number}+{end}"} if end < len(items) else {}

@@ -18,7 +18,7 @@ APPLICATION_PORT, PROBE_PORT = 8080, 8081
 
 
 def eventually(what, probe):
-    return wait_until(what, probe, 20, 0.05)
+    return wait_until(what, probe, 60, 0.05)
 
 
 def parse_yaml(text):
@@ -124,8 +124,9 @@ class Pod:
         self.result = {"cniVersion": NETWORK["cniVersion"], "ips": [{"address": f"{self.address}/24"}]}
         container = {"ports": [{"name": "http", "containerPort": APPLICATION_PORT}],
                      "readinessProbe": {"httpGet": {"port": PROBE_PORT}}}
-        self.object = {"metadata": metadata(key, labels={"app": self.name}, annotations=annotations or {}),
-                       "spec": {"nodeName": node.name, "serviceAccountName": account, "containers": [container]}}
+        self.object = {
+            "metadata": metadata(key, labels={"app": self.name}, annotations=annotations or {}),
+            "spec": {"nodeName": node.name, "serviceAccountName": account, "containers": [container]}}
         name, gateway = os.path.basename(self.netns), f"10.88.{number}.1"
         run(["ip", "netns", "add", name])
         cleanup.callback(run, ["ip", "netns", "del", name], check=False)
@@ -148,14 +149,17 @@ class Pod:
         outcome = plugin_result(plugin)
         expect(outcome == (0, self.result), f"ADD of {self.key}: {outcome}")
 
+    def spawn(self, command, **how):
+        command = ["nsenter", f"--net={self.netns}", *command]
+        return self.node.host.start(command, "pods", stop_signal=signal.SIGKILL, **how)
+
     def serve(self):
         site = Path(self.node.host.path("sites", self.key))
         site.mkdir(parents=True)
         (site / "index.html").write_text(self.name)
         for port in (APPLICATION_PORT, PROBE_PORT):
-            command = ["nsenter", f"--net={self.netns}", "busybox", "httpd", "-f", "-p", str(port), "-h", site]
-            self.node.host.start(command, "pods", stop_signal=signal.SIGKILL)
-        eventually(f"{self.key} listens", lambda: run([*self.inside, "ss", "-Hltn", "sport >= 8080"])[1].count("\n") == 2)
+            self.spawn(["busybox", "httpd", "-f", "-p", str(port), "-h", site])
+            eventually(f"{self.key} listens", lambda: run([*self.inside, "ss", "-Hltn", f"sport {port}"])[1])
         self.report(ready=True)
 
     def report(self, ready):

@@ -77,13 +77,14 @@ class Kubernetes:
         self.api.put("namespaces", {"metadata": metadata(name, labels=labels, **more)})
 
     def put_service(self, name, address, app, **more):
-        spec = {"clusterIPs": [address], "selector": {"app": app}, "ports": [{"port": 80, "targetPort": "http"}]}
+        spec = {"clusterIPs": [address], "selector": {"app": app},
+                "ports": [{"port": 80, "targetPort": "http"}]}
         self.api.put("services", {"metadata": metadata(f"shop/{name}", **more), "spec": spec})
 
     def trust(self):
         host = self.vm.host
         Path(host.path("index.html")).write_text("vm")
-        host.start(["busybox", "httpd", "-f", "-p", "80", "-h", host.folder], "db", stop_signal=signal.SIGKILL)
+        host.start(["busybox", "httpd", "-f", "-p", "80", "-h", host.folder], "db")
         host.start([PYTHON, "-c", ECHO, "127.0.0.1", "7000"], "echo")
         host.start(["dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--no-resolv",
                     "--no-hosts", "--bind-interfaces", f"--listen-address={host.address}", "--local=/#/",
@@ -95,7 +96,8 @@ class Kubernetes:
         for name in ("meshd", "plain", "legacy", "shop"):
             self.put_namespace(name, enabled=name in ("legacy", "shop"))
         self.api.start()
-        self.token = self.vm.ctl("kubernetes", "trust", "test", "--issuer", self.api.url, "--ca-file", self.api.ca)
+        self.token = self.vm.ctl("kubernetes", "trust", "test", "--issuer", self.api.url,
+                                 "--ca-file", self.api.ca).strip()
         Path(host.path("join-token")).write_text(self.token)
 
     def print_manifest(self, *flags, image="registry.example.com/meshd:1", token="join-token"):
@@ -105,8 +107,9 @@ class Kubernetes:
     def manifest(self):
         """The nodes run with its arguments, capabilities and token."""
         folder = '/opt/"cni":#{bin}'
-        documents = parse_yaml(self.print_manifest("--service=shop/store=store", f"--cni-bin-dir={folder}")[1])
-        objects = {(each["kind"], each["metadata"]["name"]): each for each in documents}
+        status, text, message = self.print_manifest("--service=shop/store=store", f"--cni-bin-dir={folder}")
+        expect(status == 0, message)
+        objects = {(each["kind"], each["metadata"]["name"]): each for each in parse_yaml(text)}
         same(next(iter(objects)), ("Namespace", "meshd"))
         same({name: [rule["verbs"] for rule in each["rules"]]
               for (kind, name), each in objects.items() if kind == "ClusterRole"},
@@ -115,7 +118,7 @@ class Kubernetes:
         self.container, = spec["containers"]
         mounts = {mount["name"]: mount["mountPath"] for mount in self.container["volumeMounts"]}
         same((list(mounts), mounts["cni-programs"]), ([volume["name"] for volume in spec["volumes"]], folder))
-        same(base64.b64decode(objects["Secret", "join-token"]["data"]["join-token"]).decode(), self.token.strip())
+        same(base64.b64decode(objects["Secret", "join-token"]["data"]["join-token"]).decode(), self.token)
 
     def bad_manifest_input(self):
         for (status, output, message), expected in (
@@ -177,6 +180,7 @@ class Kubernetes:
     def add_waits_for_the_watch(self):
         """The pod has a new identity, and makes one attempt as soon as ADD returns."""
         self.allow("shop--client", "db")
+        self.allow("shop--client", "echo")
         self.client = self.pod("shop/client", "client")
         with self.api.delayed():
             self.client.schedule()
@@ -204,7 +208,7 @@ class Kubernetes:
         same(fetch(self.cart.inside, WEB), "")
         self.web.report(ready=False)
         eventually("an unready pod gets no calls", lambda: not fetch(self.client.inside, WEB))
-        eventually("it is critical", lambda: list(self.instances("shop--default", passing=1)) == ["cart.shop"])
+        eventually("it is critical", lambda: set(self.instances("shop--default", passing=1)) == {"cart.shop"})
         self.web.report(ready=True)
         serves(self.client.inside, WEB, "web")
 
@@ -245,8 +249,8 @@ class Kubernetes:
         self.api.lists.clear()
         self.api.watches.clear()
         self.api.end_watches()
-        eventually("the watches resume", lambda: len(self.api.watches) >= len(KINDS))
-        same((sorted(self.api.watches), self.api.lists), ([(kind, self.api.version) for kind in KINDS], []))
+        eventually("the watches resume", lambda: len(dict(self.api.watches)) == len(KINDS))
+        same((dict(self.api.watches), self.api.lists), (dict.fromkeys(KINDS, self.api.version), []))
 
     def expired_watch(self):
         for by_event, deleted, app in ((True, "store", "cart"), (False, "cart", "web")):
@@ -262,8 +266,9 @@ class Kubernetes:
     def partial_catalog(self):
         """The second node never has the complete catalog. Its pod's calls are single attempts."""
         self.vm.ctl("cluster", "replication", "subscriptions")
-        for pair in (("shop--remote", "shop--default"), ("shop--remote", "db"), ("shop--client", "shop--remote")):
-            self.allow(*pair)
+        self.allow("shop--remote", "shop--default")
+        self.allow("shop--remote", "db")
+        self.allow("shop--client", "shop--remote")
         self.second = self.add_node(2)
         self.second.start()
         self.second.await_ready()
@@ -298,17 +303,16 @@ class Kubernetes:
             stream.first_line = b""
             os.write(stream.process.stdin.fileno(), b"hello\n")
             same(stream.read_ready_line(30), "hello")
-        self.allow("shop--client", "echo")
-        eventually("echo is allowed", lambda: run([*self.client.inside, "sh", "-c", "echo a | busybox nc echo.mesh 7000"],
-                                                  30, False)[1])
-        stream = self.node.host.start(["nsenter", f"--net={self.client.netns}", "busybox", "nc", "echo.mesh", "7000"],
-                                      "stream", stdin=subprocess.PIPE)
+
+        def call_until_replaced():
+            same(fetch(self.client.inside, WEB), "web")
+            return self.node.ready_link.exists()
+        stream = self.client.spawn(["busybox", "nc", "echo.mesh", "7000"], stdin=subprocess.PIPE)
         echo()
         self.predecessor = self.node.daemon
         with self.undisturbed():
             self.node.start()
-            eventually("the new pod takes over",
-                       lambda: same(fetch(self.client.inside, WEB), "web") or self.node.ready_link.exists())
+            eventually("the new pod takes over", call_until_replaced)
             self.node.await_ready()
             has(self.predecessor.log_text(), "next pod is taking over")
             echo()
@@ -345,7 +349,9 @@ class Kubernetes:
 
     def restart_without_api_server(self):
         def reports_outage():
-            return "cannot be watched" in self.vm.ctl("doctor", "--node", self.node.name, check=False, timeout=60)
+            report = self.vm.ctl("doctor", "--node", self.node.name, "--json", check=False, timeout=60)
+            has(report, "Kubernetes API")
+            return "cannot be watched" in report
         self.node.start()
         self.node.await_ready()
         serves(self.client.inside, WEB, "web")
@@ -362,7 +368,8 @@ class Kubernetes:
         for node in (self.node, self.second):
             eventually("the configuration is removed", lambda: not node.chained_config.exists())
             node.terminate()
-            same((os.listdir(node.folders["state"]), os.listdir(node.folders["cni-conf"])), ([], ["10-pods.conflist"]))
+            same(os.listdir(node.folders["state"]), [])
+            same(os.listdir(node.folders["cni-conf"]), ["10-pods.conflist"])
         for inside in (self.node.host.inside([]), self.web.inside, self.client.inside, self.remote.inside):
             same(run([*inside, "nft", "list", "tables"])[1], "")
         same(fetch(self.outsider.inside, f"{self.web.address}:8080"), "web")

@@ -37,7 +37,7 @@ static void check_plan(const kubernetes::Cluster& cluster) {
     const model::ServiceDefinition& service = pod.container.service;
     CHECK(model::service_definition_faults(service).empty());
     CHECK(service.name.starts_with(kubernetes::namespace_of(key) + "--") ||
-          (service.name == "web" && key.starts_with("shop/")));
+          (service.name == "web" && kubernetes::namespace_of(key) == "shop"));
   }
   for (const auto& [address, frontend] : plan.frontends.by_address) {
     CHECK(net::Address::parse(address).ok() && !frontend.service.empty());

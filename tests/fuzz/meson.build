@@ -25,7 +25,7 @@ fuzz_targets = {
   'json': [model],
   'json_schema': [model],
   'jwt': [agent_proxy, nettle, dependency('hogweed')],
-  'kubernetes': [kubernetes],
+  'kubernetes': [kubernetes_core],
   'log_record': [storage, sim_disk],
   'login_cookies': [agent_proxy],
   'nomad_hooks': [cli],

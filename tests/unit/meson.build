@@ -228,7 +228,7 @@ unit_kubernetes = executable('unit_kubernetes',
   'daemon/kubernetes/cni_messages_test.cc',
   'daemon/kubernetes/plan_test.cc',
   'daemon/kubernetes/reflector_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [kubernetes, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [kubernetes_core, unit_test_dep])
 test('unit_kubernetes', unit_kubernetes)
 
 unit_federation = executable('unit_federation', 'federation/link_rules_test.cc', 'federation/mesh_gateway_test.cc',

@@ -50,6 +50,9 @@ After=db.service
 Type=oneshot
 ExecStart=sh -c 'xargs get </etc/legacy >/run/legacy'
 {INSTALL}""",
+    "usr/bin/engine": Path(__file__).with_name("engine").read_text(),
+    "etc/systemd/system/engine.socket": "[Socket]\nListenStream=/run/engine.sock\nAccept=yes\n",
+    "etc/systemd/system/engine@.service": "[Service]\nExecStart=-/usr/bin/engine\nStandardInput=socket\n",
 }
 
 
@@ -64,8 +67,8 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
-                self.egress, self.other_namespaces, self.declared_namespace, self.crash,
-                self.daemons_stopped,
+                self.egress, self.other_namespaces, self.declared_namespace, self.container_rules,
+                self.crash, self.daemons_stopped,
                 self.reboot, self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf,
                 self.removal]
 
@@ -148,6 +151,27 @@ class Test:
         wait_until("it is detached", lambda: self.run(f"{box} get 127.128.0.1") == "blocked", 60, 2)
         self.run("systemctl stop meshd-netns")
         return "denied, allowed, called on its loopback, detached"
+
+    def container_rules(self):
+        """Pods get most of the same nftables rules."""
+        sealed, file = "nsenter -n/run/netns/sealed", "/etc/meshd/conf.d/engine.yaml"
+        for words in ("netns add sealed", "link add sealed up type veth peer name eth0 netns sealed",
+                      "address add 10.88.0.1/24 dev sealed"):
+            self.run(f"/usr/bin/ip {words}")
+        for words in ("link set lo up", "link set eth0 up", "address add 10.88.0.2/24 dev eth0",
+                      "route add default via 10.88.0.1"):
+            self.run(f"{sealed} /usr/bin/ip {words}")
+        self.run(f"{sealed} httpd -p 80 -h /srv && {sealed} httpd -p 81 -h /srv")
+        self.run(f"echo 'container_engines: [/run/engine.sock]' >{file}")
+        self.run("systemctl start engine.socket meshd-netns && meshctl reload")
+        wait_until("its call is captured", lambda: self.run(f"{sealed} get {DB}") == "denied", 90, 2)
+        self.run("meshctl intentions allow sealed db && meshctl intentions allow shop sealed")
+        both = f"{sealed} get {DB}; {SHOP} get sealed.mesh"
+        for command in ("true", "systemctl restart meshd-netns"):
+            self.run(command)
+            wait_until("it calls and is called", lambda: self.run(both).split() == ["hello"] * 2, 90, 2)
+        self.run(f"systemctl stop meshd-netns engine.socket && rm {file} && meshctl reload")
+        return same(self.run("get 10.88.0.2 10.88.0.2:81"), "blocked hello")
 
     def crash(self):
         """The call is made while no daemon runs, so it must wait in a socket that systemd holds."""

@@ -1,5 +1,6 @@
-#include "daemon/kubernetes/cni_messages.h"
+#include "base/text/json.h"
 
+#include "daemon/kubernetes/cni_messages.h"
 #include "tests/test.h"
 
 namespace mesh::kubernetes::cni_messages_test {
