@@ -17,7 +17,7 @@ fi \
 Name: meshd
 Version: %{mesh_version}
 Release: %{mesh_revision}
-Summary: Service mesh for hosts without Kubernetes (agent)
+Summary: Service mesh for VMs and bare metal (agent)
 License: Apache-2.0
 AutoReqProv: no
 Requires: meshctl = %{version}-%{release}
@@ -29,7 +29,7 @@ One agent per host provides service discovery, health checks and identities, and
 proxies traffic between hosts over mutual TLS. Run 'meshctl join' to start it.
 
 %package server
-Summary: Service mesh for hosts without Kubernetes (server)
+Summary: Service mesh for VMs and bare metal (server)
 AutoReqProv: no
 Requires: meshd = %{version}-%{release}
 
@@ -38,7 +38,7 @@ Servers replicate the service catalog, health status and authorization policy
 with Raft. Run 'meshctl cluster init' to create a mesh.
 
 %package -n meshctl
-Summary: Service mesh for hosts without Kubernetes (command-line client)
+Summary: Service mesh for VMs and bare metal (command-line client)
 AutoReqProv: no
 Requires: libc.so.6(GLIBC_2.34)(64bit), libgcc_s.so.1()(64bit)
 
