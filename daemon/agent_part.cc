@@ -178,7 +178,9 @@ Status AgentPart::open_services(AgentServices::Options options, net::HandshakePo
   services_->update(agent_->view());
   UniqueFunction<agent::DoctorFacts()> read_facts;
   if (allows_remote_diagnostics(options_.config)) read_facts = [this] { return facts(); };
-  host_reports_ = std::make_unique<agent::HostReports>(loop_, *channel_, std::move(read_facts));
+  host_reports_ = std::make_unique<agent::HostReports>(loop_, *channel_, std::move(read_facts), [this] {
+    return containers_ == nullptr ? agent::doctor::Findings() : containers_->findings();
+  });
   host_reports_->on_view(*agent_->view());
   return {};
 }

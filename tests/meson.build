@@ -8,12 +8,6 @@ if meson.is_cross_build()
   together += ['optimization=0']  # these tests run once, so compiling them is what takes time
 endif
 
-# The unity object of the whole library needs symbols that only meshd-netns has.
-kubernetes_core_lib = static_library('kubernetes_core', '../daemon/kubernetes/api_client.cc', '../daemon/kubernetes/cni_messages.cc',
-  '../daemon/kubernetes/objects.cc', '../daemon/kubernetes/plan.cc', '../daemon/kubernetes/reflector.cc',
-  cpp_pch: pch, dependencies: [agent, cli], kwargs: cold)
-kubernetes_core = declare_dependency(link_with: kubernetes_core_lib, dependencies: [agent, cli])
-
 subdir('sim')
 subdir('fuzz')
 subdir('lint')

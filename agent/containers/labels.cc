@@ -30,6 +30,7 @@ class LabelReader {
     const bool host_network = text_at(details_, {"HostConfig", "NetworkMode"}) == "host";
     if (!host_network) service_.netns = text_at(details_, {"NetworkSettings", "SandboxKey"});
     const Status listeners = read_listeners();  // first, so that an invalid container's ports are closed too
+    MESH_TRY_STATUS(check_open_ports(image));
     MESH_TRY_STATUS(read_name(image));
     MESH_TRY_STATUS(listeners);
     MESH_TRY_STATUS(host_network ? read_cgroup(cgroups) : read_network());
@@ -75,6 +76,14 @@ class LabelReader {
                    "its image sets mesh.tags; give the container a different value, which may be empty");
     service_.tags = split_items(tags, ',');
     return {};
+  }
+
+  Status check_open_ports(const JsonValue& image) {
+    const std::string ports = label("mesh.open-ports");
+    if (ports.empty() || ports != text_at(image, {"Config", "Labels", "mesh.open-ports"})) return {};
+    container_.firewall.open_ports.clear();
+    return error(Code::Denied,
+                 "its image sets mesh.open-ports; give the container a different value, which may be empty");
   }
 
   [[nodiscard]] Status check_labels() const {
@@ -303,7 +312,8 @@ Container announced_container(const JsonValue& labels) {
 
 JsonValue image_summary(const JsonValue& image) {
   JsonMembers labels;
-  for (const std::string_view key : {kServiceLabel, std::string_view("mesh.tags")})
+  for (const std::string_view key :
+       {kServiceLabel, std::string_view("mesh.tags"), std::string_view("mesh.open-ports")})
     labels.emplace_back(key, JsonValue(text_at(image, {"Config", "Labels", key})));
   return JsonValue(JsonMembers{{"Config", JsonValue(JsonMembers{{"Labels", JsonValue(std::move(labels))}})}});
 }

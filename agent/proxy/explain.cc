@@ -294,6 +294,7 @@ class Explanation {
     const std::size_t name_end = destination_.find_first_of(".:");
     const bool dialled = name_end != std::string::npos && find_endpoints(snapshot_, destination_) == nullptr;
     add(FindingLevel::Error, "address", destination_, fmt::format("has no mesh address ({})", reason),
+        model::is_ip(destination_.substr(0, destination_.find(':'))) ? std::string("name the service instead of its address") :
         dialled ? fmt::format("use the service name, without a domain or port: {}", dialed_service(name_end)) : "register the service, or check its name with 'meshctl services list'");
     return !dialled;
   }

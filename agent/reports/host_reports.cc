@@ -75,10 +75,12 @@ bool HostFaults::has_unconfirmed() const {
   return std::ranges::any_of(faults_, [](const auto& fault) { return !fault.second.confirmed; });
 }
 
-HostReports::HostReports(net::Loop& loop, net::RpcChannel& servers, UniqueFunction<DoctorFacts()> facts)
+HostReports::HostReports(net::Loop& loop, net::RpcChannel& servers, UniqueFunction<DoctorFacts()> facts,
+                         UniqueFunction<std::vector<model::Finding>()> container_findings)
     : loop_(loop),
       servers_(servers),
       facts_(std::move(facts)),
+      container_findings_(std::move(container_findings)),
       started_(loop.now()),
       check_timer_(loop, [this] { check(); }),
       send_timer_(loop, [this] { send(); }),
@@ -104,6 +106,7 @@ void HostReports::check() {
     return run_local_checks(std::move(facts), server);
   };
   queue_.run(std::move(job), [this](std::vector<model::Finding> findings) {
+    if (container_findings_) doctor::append(findings, container_findings_());
     if (faults_.update(std::move(findings), loop_.now())) send();
     check_timer_.start_after(faults_.has_unconfirmed() ? kHostFaultConfirmation : kHostCheckInterval);
   });

@@ -39,7 +39,8 @@ class HostFaults {
 class HostReports {
  public:
   // `facts` is null if remote diagnostics are off.
-  HostReports(net::Loop& loop, net::RpcChannel& servers, UniqueFunction<DoctorFacts()> facts);
+  HostReports(net::Loop& loop, net::RpcChannel& servers, UniqueFunction<DoctorFacts()> facts,
+              UniqueFunction<std::vector<model::Finding>()> container_findings = {});
 
   void on_view(const AgentView& view);
 
@@ -50,6 +51,7 @@ class HostReports {
   net::Loop& loop_;
   net::RpcChannel& servers_;
   UniqueFunction<DoctorFacts()> facts_;
+  UniqueFunction<std::vector<model::Finding>()> container_findings_;
   MonoTime started_;
   HostFaults faults_;
   std::uint64_t term_ = 0;  // zero while no leader is known

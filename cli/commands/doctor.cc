@@ -343,12 +343,14 @@ void suggest_route_targets(Invocation& run, Client& client, model::Diagnosis& di
 Status resolve_pod_arguments(Invocation& run) {
   constexpr std::string_view kPrefix = "pod/";
   for (const std::size_t at : {0, 1}) {
+    if (run.argument(at).find(".svc.cluster.local") != std::string::npos)
+      return error(Code::Invalid, "{} is a Kubernetes Service; name one of its pods as pod/NAMESPACE/NAME", run.argument(at));
     if (!run.argument(at).starts_with(kPrefix)) continue;
     const std::string pod = run.argument(at).substr(kPrefix.size());
     const std::string filter = "ServiceMeta.pod == " + json_text(JsonValue(pod));
     MESH_TRY(services, run.get_json("/v1/catalog/services?filter=" + url_escape(filter)));
     if (services.members().empty())
-      return error(Code::NotFound, "the mesh has no pod {}; write it as pod/NAMESPACE/NAME, or run 'meshctl doctor --node' for its node", pod);
+      return error(Code::NotFound, "the mesh has no pod {}; if that is its NAMESPACE/NAME, 'meshctl doctor --node NODE' shows why", pod);
     if (services.members().size() > 1) return error(Code::Conflict, "several services have a pod {}; name the service instead", pod);
     run.set_argument(at, services.members().front().first);
   }

@@ -4,6 +4,7 @@
 #include "base/text/time_text.h"
 #include "cli/invocation.h"
 #include "cli/kubernetes/manifest.h"
+#include "cli/output.h"
 #include "model/names.h"
 #include "model/rpc/protocol.h"
 
@@ -31,6 +32,9 @@ Result<JsonValue> cluster_login_config(const Invocation& run) {
   std::vector<std::string> keys;
   for (const std::string& path : run.flags("public-key")) {
     MESH_TRY(key, read_kubernetes_input(path));
+    if (key.find("PUBLIC KEY-----") == std::string::npos || key.find("PRIVATE KEY") != std::string::npos)
+      return error(Code::Invalid, "--public-key: {} must contain only a public key in PEM, such as sa.pub",
+                   path);
     keys.push_back(std::move(key));
   }
   if (!keys.empty())
@@ -60,7 +64,7 @@ Status put_cluster_method(Invocation& run, const std::string& method, JsonValue 
   const JsonValue rule(JsonMembers{{"AuthMethod", JsonValue(method)},
                                    {"Selector", JsonValue(selector)},
                                    {"BindType", JsonValue(std::string("node"))},
-                                   {"BindName", JsonValue(std::string("${value.node}"))}});
+                                   {"BindName", JsonValue(std::string("${value.node}.join"))}});
   MESH_TRY_STATUS(run.call(net::HttpMethod::Put, "/v1/acl/binding-rule", json_text(rule)));
   return {};
 }
@@ -73,6 +77,7 @@ Status trust_kubernetes(Invocation& run) {
   MESH_TRY(config, cluster_login_config(run));
   const std::string method = "kubernetes-" + run.argument(0);
   MESH_TRY_STATUS(put_cluster_method(run, method, std::move(config)));
+  MESH_TRY(earlier, run.get_json("/v1/mesh/join-tokens"));
   // A release that ignores AuthMethod rejects this lifetime, so it creates no token that works alone.
   JsonMembers body = join_token_options(run);
   body.emplace_back("AuthMethod", method);
@@ -85,6 +90,12 @@ Status trust_kubernetes(Invocation& run) {
       run.call_json(net::HttpMethod::Post, "/v1/mesh/join-tokens", json_text(JsonValue(std::move(body))))
           .context("while creating the join token, which needs this release on the agent and the servers"));
   run.show(made, cell(made, "Text") + "\n");
+  for (const JsonValue& token : json_at(earlier, "Tokens").items())
+    if (string_at(token, "AuthMethod") == method)
+      print_warnings(
+          {fmt::format("an earlier token for the services {} still admits nodes; after applying the new "
+                       "manifest, run 'meshctl token revoke {}'",
+                       joined(json_at(token, "Services"), ","), string_at(token, "ID"))});
   return {};
 }
 

@@ -23,6 +23,7 @@ namespace {
 
 constexpr int kExitRemoved = 4;
 constexpr int kExitCannotStart = 127;
+constexpr Duration kPredecessorCheckInterval = milliseconds(200);
 
 // Runs after a fork of a threaded process, so it must not allocate or lock.
 [[noreturn]] void exec_child(char* const* arguments, char* const* environment, uid_t user, int predecessor) {
@@ -53,6 +54,7 @@ AgentSupervisor::AgentSupervisor(net::Loop& loop, Options options, UniqueFunctio
 
 void AgentSupervisor::resume() {
   enabled_ = true;
+  retry_at_ = {};
   if (is_idle()) return start_timer_.start_after({});
   // The agent is draining for a successor that has gone. The node must not wait minutes for another one.
   if (step_ == Step::Agent && !connect_to_agent().ok()) kill(-group_, SIGKILL);
@@ -76,10 +78,17 @@ AgentSupervisor::Step AgentSupervisor::next_step() const {
   if (record.ok() && (was_removed_ || (ticket.ok() && ticket->cluster_id != record->cluster_id)))
     return Step::Reset;
   const auto state = files.state();
-  return state.ok() && *state != agent::JoinState::Joined ? Step::Join : Step::Agent;
+  // Repeating the join completes one that was interrupted before it gave the directory to the agent.
+  const bool unfinished =
+      step_ == Step::Agent && exit_status_ != 0 && options_.user != 0 && belongs_to_root(options_.data_dir);
+  return unfinished || (state.ok() && *state != agent::JoinState::Joined) ? Step::Join : Step::Agent;
 }
 
 void AgentSupervisor::start() {
+  // A failed replacement is repeated slowly, but the node must not wait once the old agent has exited.
+  if (loop_.now() < retry_at_ && connect_to_agent().ok())
+    return start_timer_.start_after(kPredecessorCheckInterval);
+  retry_at_ = {};
   step_ = next_step();
   started_at_ = loop_.now();
   const Status started = start_step();
@@ -144,6 +153,8 @@ void AgentSupervisor::on_replacement_result() {
   // If the old agent has died instead of responding, the new one either serves or exits.
   if (!result.ok() || result->kind != model::RestartKind::Failed) return report_ready();
   LOG_ERROR("cannot replace the running agent", {"why", result->reason});
+  retry_at_ = loop_.now() + replacement_retry_.next();
+  retry_.reset();
   if (!is_idle()) kill(-group_, SIGKILL);
 }
 

@@ -64,6 +64,8 @@ class AgentSupervisor {
   int exit_status_ = 0;  // of the last one
   MonoTime started_at_{};
   Backoff retry_{milliseconds(100), kAgentRestartMax};
+  Backoff replacement_retry_{seconds(1), kAgentRestartMax};
+  MonoTime retry_at_{};  // of a replacement
   std::unique_ptr<net::PacketSocket> replacement_;
   net::Timer start_timer_{loop_, [this] { start(); }};
   net::SignalWatcher child_signal_;

@@ -20,22 +20,24 @@ namespace mesh::kubernetes {
 namespace {
 
 constexpr Duration kSuccessorCheckInterval = seconds(1);
+constexpr Duration kSuccessorWait = seconds(10);
 
 class DaemonSetPod {
  public:
   DaemonSetPod(net::Loop& loop, Node::Options options, AgentSupervisor::Options agent)
       : loop_(loop),
         options_(std::move(options)),
-        data_dir_(agent.data_dir),
         agent_(loop, std::move(agent), [this] { exit_if_done(); }) {
     take_charge();
   }
 
-  // A replaced agent keeps draining until the kubelet kills it.
+  // If this pod was deleted, its replacement is about to start and can take over. A replaced agent keeps
+  // draining until the kubelet kills it.
   void terminate() {
-    terminating_ = true;
+    const bool waits = !std::exchange(terminating_, true) && !uninstalled_;
     standby_timer_.stop();
-    if (node_ != nullptr) agent_.terminate();
+    agent_.pause();
+    if (node_ != nullptr) stop_timer_.start_after(waits ? kSuccessorWait : Duration{});
     exit_if_done();
   }
 
@@ -56,6 +58,7 @@ class DaemonSetPod {
     if (event == Node::Event::Uninstalled) uninstalled_ = true;
     if (event != Node::Event::Retired) return;
     agent_.pause();
+    stop_timer_.stop();
     options_.yields = true;
     loop_.destroy_later(std::move(node_));
     if (!terminating_) standby_timer_.start_after(kSuccessorCheckInterval);
@@ -74,19 +77,19 @@ class DaemonSetPod {
     if (uninstalled_) {
       for (const char* name : {"/plugin", "/cluster", "/sandboxes", "/node.sock"})
         (void)remove_tree(options_.cni.state + name);
-      (void)remove_tree(data_dir_);
+      (void)remove_tree(options_.data_dir);
     }
     loop_.stop();
   }
 
   net::Loop& loop_;
   Node::Options options_;
-  const std::string data_dir_;
   AgentSupervisor agent_;
   std::unique_ptr<Node> node_;  // null while a successor is in charge
   Status result_;
   bool terminating_ = false;
   bool uninstalled_ = false;
+  net::Timer stop_timer_{loop_, [this] { agent_.terminate(); }};
   net::Timer standby_timer_{loop_, [this] { check_successor(); }};
 };
 
@@ -177,6 +180,7 @@ Status run_daemon_set(const cli::Parsed& parsed, model::ConfigSources sources, u
   (void)remove_tree(agent.ready_link);  // from before a restart of the container
   options.config = std::move(sources);
   options.user = user;
+  options.data_dir = config.data_dir;
 
   (void)daemon::allow_descriptors();
   net::Loop loop("netns");

@@ -1,6 +1,7 @@
 #include "daemon/kubernetes/node.h"
 
 #include "agent/doctor/finding.h"
+#include "agent/identity/node_files.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
 #include "base/telemetry/log.h"
@@ -168,11 +169,14 @@ Status Node::on_request(std::string_view json) {
 Status Node::attach(const Sandbox& sandbox) {
   if (!watch_) return {};  // uninstalled
   if (mirror_.changed) update();
-  const auto in_mesh = pods_->add(sandbox);
+  // The agent and the servers enforce the patterns. Here they give the pod an event that explains it.
+  const auto record = agent::NodeFiles(options_.data_dir).read_record();
+  const auto in_mesh = pods_->add(sandbox, record.ok() ? record->services : std::vector<std::string>());
   if (!in_mesh.ok() || !*in_mesh) return in_mesh.ok() ? Status() : Status(in_mesh.error());
   if (!helper_->has_agent())
     return error(Code::Unavailable, "the agent is not running; see the log of the DaemonSet's pod");
   helper_->reconcile();
+  cache_timer_.start_at(std::min(cache_timer_.deadline(), loop_.now() + seconds(1)));
   return pods_->outcome(sandbox.pod);
 }
 

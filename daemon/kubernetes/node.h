@@ -28,7 +28,8 @@ class Node {
     Pods::Options pods;
     model::ConfigSources config;
     uid_t user = 0;
-    bool yields = false;  // it has retired before, so any other pod takes precedence
+    std::string data_dir{};  // the agent's
+    bool yields = false;     // it has retired before, so any other pod takes precedence
   };
   enum class Event : std::uint8_t {
     Active,       // the agent can start

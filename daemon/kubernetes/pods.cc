@@ -1,5 +1,7 @@
 #include "daemon/kubernetes/pods.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <filesystem>
 
@@ -7,6 +9,7 @@
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "daemon/netns/attachment.h"
+#include "model/identity/token.h"
 
 namespace mesh::kubernetes {
 namespace {
@@ -33,7 +36,7 @@ void Pods::replan() {
     frontends_ = std::make_shared<const proxy::FrontendTable>(std::move(plan.frontends));
 }
 
-Result<bool> Pods::add(const Sandbox& sandbox) {
+Result<bool> Pods::add(const Sandbox& sandbox, const std::vector<std::string>& allowed_services) {
   const auto known = cluster_.pods.find(sandbox.pod);
   // The API server knows a static pod under another UID.
   if (known != cluster_.pods.end() && known->second.opted_out &&
@@ -44,6 +47,12 @@ Result<bool> Pods::add(const Sandbox& sandbox) {
     return error(Code::Unavailable, "the API server has not reported pod {} on this node", sandbox.pod);
   if (!pod->second.container.failure.empty())
     return error(Code::Invalid, "{}", pod->second.container.failure);
+  const std::string& service = pod->second.container.service.name;
+  if (!allowed_services.empty() && !model::service_allowed(allowed_services, service))
+    return error(Code::Denied,
+                 "the node's join token allows only the services {}, not {}; see 'meshctl kubernetes trust "
+                 "--services'",
+                 fmt::join(allowed_services, ","), service);
   MESH_TRY_STATUS(netns::Namespace::open(sandbox.netns));
   if (std::exchange(sandboxes_.by_uid[sandbox.uid], sandbox) != sandbox) MESH_TRY_STATUS(store());
   return true;

@@ -30,7 +30,7 @@ class Pods final : public netns::Runtime {
   void set_findings(std::vector<model::Finding> findings) { findings_ = std::move(findings); }
   // Records the sandbox for the next collect(). Returns false if the pod has opted out. Error Unavailable if
   // the watch has not delivered the pod yet.
-  [[nodiscard]] Result<bool> add(const Sandbox& sandbox);
+  [[nodiscard]] Result<bool> add(const Sandbox& sandbox, const std::vector<std::string>& allowed_services);
   // The result of the last attempt to attach the pod.
   [[nodiscard]] Status outcome(const std::string& pod) const;
 

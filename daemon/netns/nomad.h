@@ -13,6 +13,7 @@
 #include "daemon/netns/engine_client.h"
 #include "daemon/netns/request_socket.h"
 #include "daemon/netns/runtime.h"
+#include "net/loop/loop.h"
 
 namespace mesh::netns {
 

@@ -116,7 +116,7 @@ void IdentityService::join_with_jwt(Wanted wanted, const std::string& method, co
     if (bound.ok()) return issue(std::move(subject), std::move(csr), std::move(to));
     LOG_WARN("join denied: the JWT was not accepted", {"node", subject.node_name}, {"method", method}, {"why", bound.error()});
     const bool temporary = bound.error().code == Code::Overloaded || bound.error().code == Code::Unavailable;
-    answer(std::move(to), true, temporary ? bound.error() : error(Code::Precondition, "the auth method {} did not accept the JWT: {}", method, bound.error().message));
+    answer(std::move(to), true, temporary ? bound.error() : error(Code::Precondition, "the auth method {0} did not accept the JWT: {1}; compare its claims with GET /v1/acl/auth-method/{0}", method, bound.error().message));
   };
   verifier_.verify(method, request.bearer, std::move(admit));
 }

@@ -46,9 +46,10 @@ Status check_bound_node(const model::Catalog& catalog, const VerifiedJwt& jwt, s
   if (catalog.acl_object(model::AclKind::AuthMethod, jwt.method->id) != jwt.method)
     return error(Code::Unavailable, "the auth method changed during the join; retry");
   MESH_TRY(token, model::bound_token(catalog, *jwt.method, jwt.claims));
+  const std::string wanted = fmt::format("{}.join", node);
   for (const auto& identity : token.nodes)
-    if (model::same_name(identity.name, node)) return {};
-  return error(Code::Denied, "no binding rule gives the JWT the node name {}", node);
+    if (model::same_name(identity.name, wanted)) return {};
+  return error(Code::Denied, "no binding rule gives the JWT the node name {}", wanted);
 }
 
 }  // namespace mesh::server

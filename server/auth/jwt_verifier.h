@@ -40,7 +40,8 @@ class JwtVerifier {
   std::size_t counted_ = 0;
 };
 
-// Denied unless a binding rule of type node gives the JWT this name.
+// Denied unless a binding rule of type node gives the JWT the name NODE.join. With the node's own name, the
+// JWT could also log in with the rights of any host that has it.
 [[nodiscard]] Status check_bound_node(const model::Catalog& catalog, const VerifiedJwt& jwt,
                                       std::string_view node);
 

@@ -63,7 +63,7 @@ class KubernetesPods(Family):
         self.c.write(CHAINED_CONFIG, PLACEHOLDER)
         site.apply(pod("plain/early", node=self.c))
         becomes("a pod on the new node waits", lambda: "meshd-cni" in self.events("plain/early"), True)
-        self.manifest = site.install_mesh()
+        self.manifest = site.install_mesh("web,shop--*,legacy--*,thief--*,late--*,churn--*")
         self.deploy()
         return site.get("nodes")["items"][0]["status"]["nodeInfo"]["kubeletVersion"]
 
@@ -101,7 +101,7 @@ class KubernetesPods(Family):
             self.joining, self.pod_and_vm, self.first_connection, self.example, self.cluster_ip,
             self.cluster_names, self.closed_ports, self.stolen_identity, self.invalid_pod, self.running_pods,
             self.diagnostics, self.rolling_update, self.api_server_outage, self.daemon_set_upgrade,
-            self.agent_crash, self.agent_down, self.churn, self.uninstall]
+            self.deleted_agent_pods, self.agent_crash, self.agent_down, self.churn, self.uninstall]
         chosen = os.environ.get("KUBERNETES_STEPS")
         return [step for step in steps if not chosen or step.__name__ in chosen.split(",")]
 
@@ -283,6 +283,10 @@ class KubernetesPods(Family):
         self.site.await_pods("shop", "typo", "outside")
         serves(self.outsider, self.pod_address("shop/outside"), "hello")
         self.site.kubectl("-n", "shop", "delete", "pod", "typo", "outside")
+        self.site.add_namespace("forbidden")
+        self.site.apply(pod("forbidden/web"))
+        becomes("the pod's event", lambda: "join token allows only" in self.events("forbidden/web"), True)
+        self.site.kubectl("delete", "namespace", "forbidden", "--wait=false")
 
     def running_pods(self):
         """This pod started before the DaemonSet."""
@@ -328,10 +332,11 @@ class KubernetesPods(Family):
         return "cannot be watched" in self.vm.ctl("doctor", "--node", node.name, check=False, timeout=120)
 
     def api_server_outage(self):
-        before, address, loads = self.instances(
-            "web", passing=1), self.cluster_address("shop/web"), self.web_loads()
+        before, address = self.instances("web", passing=1), self.cluster_address("shop/web")
+        loads = self.web_loads()
         self.site.api_server.stop(signal.SIGKILL)
         becomes("the doctor reports it", lambda: self.reports_outage(self.b), True)
+        becomes("the problem", lambda: "Kubernetes API" in self.vm.ctl("problems", check=False), True)
         count = self.finish_loads(loads)
         first, = self.b.pids("meshd-netns")
         os.kill(first, signal.SIGKILL)
@@ -344,6 +349,17 @@ class KubernetesPods(Family):
         return f"none of {count} requests failed, and an agent restarted meanwhile"
 
     def daemon_set_upgrade(self):
+        """With the reference's example of a ConfigMap."""
+        setting = """metrics.yaml=addresses: {http: '127.0.0.1 {{ GetInterfaceIP "eth0" }}'}"""
+        self.site.kubectl("-n", "meshd", "create", "configmap", "meshd", "--from-literal", setting)
+        result = self.replace_agents("rollout", "restart", "daemonset/meshd")
+        has(fetch(self.on_vm, f"{self.b.host.address}:8500/v1/agent/metrics?format=prometheus"), "meshd_")
+        return result
+
+    def deleted_agent_pods(self):
+        return self.replace_agents("delete", "pod", "--all")
+
+    def replace_agents(self, *command):
         old = {node: node.pids("meshd") for node in self.site.nodes}
         loads = self.web_loads() + [
             self.start_load(self.client, f"{self.mesh_address('db')}:8081", "--per-connection=1")]
@@ -358,7 +374,7 @@ class KubernetesPods(Family):
             stream.process.stdin.flush()
             same(stream.read_ready_line(), "hello")
         echo()
-        self.site.kubectl("-n", "meshd", "rollout", "restart", "daemonset/meshd")
+        self.site.kubectl("-n", "meshd", *command)
         self.site.await_rollout("meshd/daemonset/meshd")
         becomes("the old pods exit", lambda: len(self.site.get("pods", "meshd/")["items"]), 2)
         for node, pids in old.items():
@@ -430,7 +446,8 @@ class KubernetesPods(Family):
 
     def uninstall(self):
         site = self.site
-        site.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=self.manifest)
+        site.kubectl("delete", "--ignore-not-found", "--wait=false", "-f", "-", stdin=self.manifest)
+        becomes("the agents stop", lambda: site.get("pods", "meshd/")["items"], [])
         site.apply(*(pod(f"shop/after-{node.name}", node=node) for node in site.nodes))
         for node in site.nodes:
             site.await_pods("shop", f"after-{node.name}")

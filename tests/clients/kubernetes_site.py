@@ -307,14 +307,14 @@ class Site(contextlib.ExitStack):
             node.import_image(path)
         return json.loads(run(["tar", "-xOf", str(path), "manifest.json"], timeout=60)[1])[0]["RepoTags"][0]
 
-    def install_mesh(self):
+    def install_mesh(self, services="*"):
         """Follows the guide, and returns the manifest."""
         self.kubectl("create", "clusterrolebinding", "issuer-discovery", "--group=system:unauthenticated",
                      "--clusterrole=system:service-account-issuer-discovery")
         token = self.folder / "join-token"
         token.write_text(
             self.server.ctl("kubernetes", "trust", "test", "--issuer", self.url, "--ca-file",
-                            str(self.ca_file)))
+                            str(self.ca_file), "--services", services))
         manifest = self.server.ctl("kubernetes", "manifest", "--image", self.import_mesh_image("test"),
                                    "--token-file", str(token), "--service", "shop/web=web")
         self.kubectl("apply", "-f", "-", stdin=manifest)

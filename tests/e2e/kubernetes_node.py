@@ -91,8 +91,10 @@ class Node(MeshHost):
             raise Failed(f"{failure}; its log ends:\n{self.daemon.log_tail()}") from None
 
     def terminate(self):
-        """unshare forwards no signal."""
-        os.kill(int(run(["pgrep", "--parent", str(self.daemon.pid)])[1]), signal.SIGTERM)
+        """unshare forwards no signal. The second one ends the wait for a successor."""
+        pid = int(run(["pgrep", "--parent", str(self.daemon.pid)])[1])
+        for number in (signal.SIGTERM, signal.SIGINT):
+            os.kill(pid, number)
         expect(self.daemon.process.wait(60) == 0, f"it failed: {self.daemon.log_tail()}")
 
     def start_plugin(self, command, variables=(), **config):

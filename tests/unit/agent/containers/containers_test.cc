@@ -66,6 +66,15 @@ TEST_CASE("a container that Nomad started is recognized by its label or environm
   EXPECT_FALSE(is_task(R"({"Labels":{"mesh.service":"web"},"Env":["NOMAD_ADDR=x"]})"));
 }
 
+TEST_CASE("an image cannot open a container's ports") {
+  const auto image = image_summary(*parse_json(R"({"Config":{"Labels":{"mesh.open-ports":"80"}}})"));
+  const Container container =
+      labelled(R"("mesh.exposure":"mesh","mesh.open-ports":"80")", "bridge", "", image);
+  EXPECT(container.failure.starts_with("its image sets mesh.open-ports"));
+  EXPECT(container.firewall.closed);
+  EXPECT(container.firewall.open_ports.empty());
+}
+
 TEST_CASE("an image's summary gives the same verdict as the image") {
   for (const char* labels : {R"({"mesh.service":"web"})", R"({"mesh.tags":"a"})", R"({"a":"b"})", "null"}) {
     const auto image = *parse_json(fmt::format(R"({{"Config":{{"Labels":{}}}}})", labels));

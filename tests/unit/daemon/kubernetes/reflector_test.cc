@@ -139,4 +139,28 @@ TEST_CASE("only the deletion of the DaemonSet's namespace uninstalls") {
   EXPECT(test.mirror.uninstalling);
 }
 
+TEST_CASE("a deeply nested object does not stop a list") {
+  Listed test;
+  std::string deep;
+  for (int level = 0; level < 5000; ++level) deep += R"({"f":)";
+  deep += "{}" + std::string(5000, '}');
+  test.pods.relist();
+  REQUIRE(test.pods
+              .on_page(page({R"({"metadata":{"namespace":"shop","name":"c","managedFields":)" + deep + "}}"}))
+              .ok());
+  EXPECT_EQ(test.names(), "c");
+}
+
+TEST_CASE("a list finishes and then repeats if the namespaces change between its pages") {
+  Listed test;
+  test.pods.relist();
+  REQUIRE(test.pods.on_page(page({object("a")}, "next")).ok());
+  test.pods.refilter();
+  EXPECT(test.pods.begin_request({}).ends_with("continue=next"));
+  REQUIRE(test.pods.on_page(page({})).ok());
+  EXPECT(test.pods.is_listing());
+  REQUIRE(test.pods.on_page(page({object("a")})).ok());
+  EXPECT_FALSE(test.pods.is_listing());
+}
+
 }  // namespace mesh::kubernetes::reflector_test

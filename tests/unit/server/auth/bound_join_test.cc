@@ -21,7 +21,7 @@ void trust_issuer(JoinRig& rig) {
       base64_encode(net::es256_public_key(Bytes(32, kIssuerKey)).value()));
   const model::AuthMethod method{.type = "jwt",
                                  .config = {.public_keys = {pem}, .values = {{"node", "node"}}}};
-  const model::BindingRule rule{.type = model::BindType::Node, .name = "${value.node}"};
+  const model::BindingRule rule{.type = model::BindType::Node, .name = "${value.node}.join"};
   for (const model::AclObject& object :
        {model::AclObject{.kind = model::AclKind::AuthMethod, .name = "nodes", .method = method},
         model::AclObject{.kind = model::AclKind::BindingRule, .auth_method = "nodes", .binding = rule}})
