@@ -57,18 +57,24 @@ def image_files(tree: Path, debian: Path, arch: str,
     others = {name: path for name, path in needed_libraries([nft], search_path).items() if name not in ours}
     loader = Path(re.findall(r"interpreter: /(.*)\]", readelf(nft, "--program-headers"))[0])
     notices = [path for path in tree.glob("usr/share/doc/meshctl/*") if path.is_file()]
+    users = f"root:x:0:0::/:/nonexistent\nmeshd:x:{AGENT_UID}:{AGENT_UID}::/:/nonexistent\n"
     return {
         **{name: (tree / name).read_bytes() for name in PROGRAMS},
         **{f"{LIBRARY_DIR}/{name}": path.read_bytes() for name, path in ours.items()},
         **{f"usr/lib/{name}": path.read_bytes() for name, path in others.items()},
         **{str(path.relative_to(tree)): path.read_bytes() for path in notices},
-        **package_records(debian, [nft, *ours.values(), *others.values()]), "usr/sbin/nft": nft.read_bytes(),
-        str(loader): Link(f"/{LIBRARY_DIR}/{loader.name}"), f"lib/{triplet}": Link(f"/{LIBRARY_DIR}"),
-        "etc/os-release": b'ID=debian\nVERSION_ID="12"\nNAME="Debian GNU/Linux"\n', "etc/passwd":
-        f"root:x:0:0::/:/nonexistent\nmeshd:x:{AGENT_UID}:{AGENT_UID}::/:/nonexistent\n".encode(),
-        "etc/group": f"root:x:0:\nmeshd:x:{AGENT_UID}:\n".encode(), "etc/meshd/meshd.yaml":
-        Path(__file__).with_name("meshd.yaml").read_bytes(), "etc/meshd/conf.d": None, "run": None, "var/run":
-        Link("/run"), }
+        **package_records(debian, [nft, *ours.values(), *others.values()]),
+        "usr/sbin/nft": nft.read_bytes(),
+        str(loader): Link(f"/{LIBRARY_DIR}/{loader.name}"),
+        f"lib/{triplet}": Link(f"/{LIBRARY_DIR}"),
+        "etc/os-release": b'ID=debian\nVERSION_ID="12"\nNAME="Debian GNU/Linux"\n',
+        "etc/passwd": users.encode(),
+        "etc/group": f"root:x:0:\nmeshd:x:{AGENT_UID}:\n".encode(),
+        "etc/meshd/meshd.yaml": Path(__file__).with_name("meshd.yaml").read_bytes(),
+        "etc/meshd/conf.d": None,
+        "run": None,
+        "var/run": Link("/run"),
+    }
 
 
 def main() -> None:
@@ -82,10 +88,10 @@ def main() -> None:
                         help="another library directory, for a build that is not portable")
     options = parser.parse_args()
     labels = {"title": "meshd", "version": options.version, "licenses": "Apache-2.0"}
-    write_image(options.out, f"localhost/meshd:{options.version}", options.arch,
-                image_files(options.tree, options.debian, options.arch, options.libraries),
-                {"Entrypoint": ["/usr/sbin/meshd-netns"], "Env": ["PATH=/usr/sbin:/usr/bin"],
-                 "Labels": {f"org.opencontainers.image.{key}": value for key, value in labels.items()}})
+    config = {"Entrypoint": ["/usr/sbin/meshd-netns"], "Env": ["PATH=/usr/sbin:/usr/bin"],
+              "Labels": {f"org.opencontainers.image.{key}": value for key, value in labels.items()}}
+    files = image_files(options.tree, options.debian, options.arch, options.libraries)
+    write_image(options.out, f"localhost/meshd:{options.version}", options.arch, files, config)
 
 
 if __name__ == "__main__":

@@ -50,23 +50,17 @@ def write_image(path: Path, name: str, arch: str, files: Files, config: Mapping[
     def encode(value: object) -> bytes:
         return json.dumps(value).encode()
 
-    platform = {"architecture": arch, "os": "linux"}
+    platform: dict[str, object] = {"architecture": arch, "os": "linux"}
     layer = add("layer.v1.tar", archive(files))
-    settings = add("config.v1+json", encode(
-        {**platform, "config": config, "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]}}))
+    rootfs = {"type": "layers", "diff_ids": [layer["digest"]]}
+    settings = add("config.v1+json", encode(dict(platform, config=config, rootfs=rootfs)))
     layer_path, settings_path = blobs
-    manifest = add(
-        "manifest.v1+json",
-        encode({
-            "schemaVersion": 2, "mediaType": f"{MEDIA_TYPE}.manifest.v1+json", "config": settings, "layers":
-            [layer]}))
+    parts = {"schemaVersion": 2, "mediaType": f"{MEDIA_TYPE}.manifest.v1+json", "config": settings,
+             "layers": [layer]}
     names = {"io.containerd.image.name": name, "org.opencontainers.image.ref.name": name}
-    path.write_bytes(
-        archive({
-            **blobs, "oci-layout":
-            encode({"imageLayoutVersion": "1.0.0"}), "index.json":
-            encode({
-                "schemaVersion": 2, "manifests": [{**manifest, "platform": platform, "annotations": names}]}),
-            # Docker's own format, for its versions before 25.
-            "manifest.json":
-            encode([{"Config": settings_path, "RepoTags": [name], "Layers": [layer_path]}])}))
+    manifest = dict(add("manifest.v1+json", encode(parts)), platform=platform, annotations=names)
+    blobs["oci-layout"] = encode({"imageLayoutVersion": "1.0.0"})
+    blobs["index.json"] = encode({"schemaVersion": 2, "manifests": [manifest]})
+    # Docker's own format, for its versions before 25.
+    blobs["manifest.json"] = encode([{"Config": settings_path, "RepoTags": [name], "Layers": [layer_path]}])
+    path.write_bytes(archive(blobs))

@@ -163,11 +163,9 @@ class KubernetesPods(Family):
         has(self.vm.host.run(join, check=False)[2], "also requires a JWT")
         agent = self.site.get("pods", "meshd/")["items"][0]["metadata"]["name"]
         jwt = self.site.folder / "jwt"
-        for words, reason in (
-            (["-n", "meshd", "meshd", "--bound-object-kind=Pod",
-              f"--bound-object-name={agent}"], "node name intruder"),
-            (["-n", "shop", "client", "--bound-object-kind=Pod",
-              "--bound-object-name=client"], "no binding rule")):
+        for namespace, account, name, reason in (("meshd", "meshd", agent, "node name intruder"),
+                                                 ("shop", "client", "client", "no binding rule")):
+            words = ["-n", namespace, account, "--bound-object-kind=Pod", f"--bound-object-name={name}"]
             jwt.write_text(self.site.kubectl("create", "token", "--audience=meshd", *words))
             has(self.vm.host.run([*join, "--jwt-file", str(jwt)], check=False)[2], reason)
         return "the join token admits no host alone, with another node's JWT, or with another pod's"
@@ -198,10 +196,8 @@ class KubernetesPods(Family):
                          user="postgres")
         self.vm.host.start([f"{programs}/postgres", "-D", data, "-k", data], "postgres", user="postgres",
                            stop_signal=signal.SIGINT)
-        becomes(
-            "PostgreSQL",
-            lambda: self.vm.host.run([f"{programs}/createuser", "-h", data, "reports"], user="postgres")[0],
-            0)
+        create_user = [f"{programs}/createuser", "-h", data, "reports"]
+        becomes("PostgreSQL", lambda: self.vm.host.run(create_user, user="postgres")[0], 0)
         self.vm.add_service_file("postgres", (EXAMPLE / "postgres.yaml").read_text())
         self.vm.ctl("reload")
         becomes("the database is healthy", lambda: self.instances("postgres", passing=1), ["postgres"])
@@ -259,9 +255,8 @@ class KubernetesPods(Family):
         site = self.site
         site.add_namespace("thief", ["client", "web", "shop--client"])
         claims = {"mesh.service": "web", "app": "web", "mesh.enabled": "true"}
-        pods = {
-            "thief/client": "client", "thief/web": "web", "thief/shop--client": "shop--client", "plain/web":
-            "web"}
+        pods = {key: key.split("/")[1]
+                for key in ("thief/client", "thief/web", "thief/shop--client", "plain/web")}
         site.apply(*(pod(key, metadata={"labels": claims}, account=account) for key, account in pods.items()),
                    pod("thief/annotated", metadata={"annotations": {"mesh.service": "shop--client"}}))
         for key in pods:
@@ -417,16 +412,15 @@ class KubernetesPods(Family):
 
     def resources(self):
         """Of the second node: descriptors of namespaces and their sockets, instances, and certificates."""
-        own = "".join(
-            Path(f"/proc/{self.c.pids('meshd')[0]}/net/{kind}").read_text()
-            for kind in ("tcp", "tcp6", "udp", "udp6")).split()
-        descriptors = [
-            sum(
-                os.readlink(path)[8:-1] not in own for path in glob.glob(f"/proc/{pid}/fd/*")
-                if os.path.lexists(path)) for pid in self.c.pids("meshd") + self.c.pids("meshd-netns")]
+        agent, helper = self.c.pids("meshd") + self.c.pids("meshd-netns")
+        tables = [Path(f"/proc/{agent}/net/{kind}").read_text() for kind in ("tcp", "tcp6", "udp", "udp6")]
+        on_host = "".join(tables).split()
+        links = [run(["find", f"/proc/{pid}/fd", "-type", "l", "-printf", "%l\n"], check=False)[1].split()
+                 for pid in (agent, helper)]
+        descriptors = [sum(link[8:-1] not in on_host for link in each) for each in links]
+        instances = sorted(self.vm.http.json(f"/v1/catalog/node/{self.c.name}")["Services"])
         findings = self.vm.ctl("doctor", "--node", self.c.name, "--json", check=False, timeout=120)
-        return descriptors, sorted(
-            self.vm.http.json(f"/v1/catalog/node/{self.c.name}")["Services"]), "churn--" in findings
+        return descriptors, instances, "churn--" in findings
 
     def churn(self):
         batch = 20

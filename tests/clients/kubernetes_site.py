@@ -47,6 +47,16 @@ sandbox_image = "{BUSYBOX}"
 restrict_oom_score_adj = true
 disable_apparmor = true
 """
+KUBELET = {
+    "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
+    "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
+    "authorization": {"mode": "AlwaysAllow"},
+    "cgroupDriver": "cgroupfs", "cgroupsPerQOS": False, "enforceNodeAllocatable": [],
+    "failSwapOn": False, "oomScoreAdj": 0, "makeIPTablesUtilChains": False,
+    "imageGCHighThresholdPercent": 100, "evictionHard": {"memory.available": "1Mi"},
+    "clusterDNS": [CLUSTER_DNS], "clusterDomain": "cluster.local",
+    "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
+}
 COREFILE = """.:5353 {{
   kubernetes cluster.local {{
     kubeconfig {kubeconfig}
@@ -67,8 +77,8 @@ def web_server(text):
     """A container that serves this text and its pod's name on port 8080, which its probes use too."""
     probe = {"httpGet": {"port": "http"}, "periodSeconds": 1, "timeoutSeconds": 10, "failureThreshold": 10}
     return container(f"trap exit TERM; echo {text} $HOSTNAME >/index.html; httpd -p 8080; sleep 86400 & wait",
-                     ports=[{"name": "http", "containerPort":
-                             8080}], readinessProbe=probe, livenessProbe=probe)
+                     ports=[{"name": "http", "containerPort": 8080}],
+                     readinessProbe=probe, livenessProbe=probe)
 
 
 def resource(kind, key, metadata=None, **fields):
@@ -90,10 +100,9 @@ def pod(key, app=None, metadata=None, **spec):
 
 def deployment(key, app, replicas=1, annotations=None, **spec):
     labels = {"app": key.split("/")[1]}
-    return resource(
-        "Deployment", key, spec={
-            "replicas": replicas, "selector": {"matchLabels": labels}, "template":
-            {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod_spec(app, **spec)}})
+    template = {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod_spec(app, **spec)}
+    return resource("Deployment", key,
+                    spec={"replicas": replicas, "selector": {"matchLabels": labels}, "template": template})
 
 
 def service(key, app=None, **spec):
@@ -133,15 +142,7 @@ class Node:
         addresses = {"type": "host-local", "subnet": self.subnet, "routes": [{"dst": "0.0.0.0/0"}]}
         self.write("etc/cni/net.d/10-pods.conflist",
                    {"cniVersion": "1.0.0", "name": "pods", "plugins": [{**self.plugin, "ipam": addresses}]})
-        self.write(
-            "etc/kubelet.json", {
-                "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
-                "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}
-                                   }, "authorization": {"mode": "AlwaysAllow"}, "cgroupDriver": "cgroupfs",
-                "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "failSwapOn": False, "oomScoreAdj": 0,
-                "imageGCHighThresholdPercent": 100, "evictionHard": {"memory.available": "1Mi"},
-                "makeIPTablesUtilChains": False, "clusterDNS": [CLUSTER_DNS], "clusterDomain":
-                "cluster.local", "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock"})
+        self.write("etc/kubelet.json", KUBELET)
 
     def start_runtime(self):
         cgroups = make_cgroups(f"{self.host.namespace}-kubelet")
@@ -322,12 +323,11 @@ class Site(contextlib.ExitStack):
         return manifest
 
     def kubectl(self, *words, check=True, stdin=""):
-        done = subprocess.run([
-            program("kubectl"), f"--kubeconfig={self.kubeconfig}", f"--cache-dir={self.folder}/cache", *words
-        ], input=stdin, capture_output=True, text=True, timeout=900, env={}, check=False)
+        options = [f"--kubeconfig={self.kubeconfig}", f"--cache-dir={self.folder}/cache"]
+        done = subprocess.run([program("kubectl"), *options, *words], input=stdin, capture_output=True,
+                              text=True, timeout=900, env={}, check=False)
         if check and done.returncode != 0:
-            raise Failed(
-                f"kubectl {' '.join(words)} exited with {done.returncode}: {done.stderr}{done.stdout}")
+            raise Failed(f"kubectl {' '.join(words)} exited with {done.returncode}: {done.stderr}")
         return done.stdout
 
     def apply(self, *objects):

@@ -32,12 +32,29 @@ def unpacked_rpms(cpu):
         yield Path(tree)
 
 
+def check_image(path, arch, packages):
+    """Its programs are those of the packages, and run with nothing but the image's libraries."""
+    with tempfile.TemporaryDirectory() as folder:
+        run(["tar", "-xf", path, "-C", folder], timeout=60)
+        manifest, = json.loads(Path(folder, "manifest.json").read_text())
+        expect(json.loads(Path(folder, manifest["Config"]).read_text())["architecture"] == arch, manifest)
+        tree = Path(folder, "tree")
+        tree.mkdir()
+        run(["tar", "-xf", f"{folder}/{manifest['Layers'][0]}", "-C", str(tree)], timeout=60)
+        for name in ("usr/bin/meshctl", "usr/sbin/meshd", "usr/sbin/meshd-netns"):
+            run(["cmp", str(tree / name), str(packages / name)], timeout=60)
+        for command in (["/usr/sbin/meshd-netns", "version"], ["/usr/sbin/nft", "--version"]):
+            if arch == "amd64":
+                run(["chroot", str(tree), *command], timeout=60)
+
+
 def contents(arch, cpu):
     run(["env", f"--chdir={DIST}", "sha256sum", "--check", "SHA256SUMS"], timeout=60)
     expect(len(released(f"_{arch}.deb")) == len(released(f".{cpu}.rpm")) == 3, f"incomplete: {RELEASED}")
     with unpacked_rpms(cpu) as rpms, tempfile.TemporaryDirectory() as tar:
         run(["tar", "-xf", *released(f"{arch}.tar.gz"), "-C", tar, "--strip-components=1"], timeout=60)
         run(["diff", "-r", "--exclude=services.yaml", str(rpms), tar], timeout=60)
+        check_image(*released(f"{arch}.oci.tar"), arch, rpms)
         docs = rpms / "usr/share/doc/meshctl"
         components = json.loads((docs / "sbom.cdx.json").read_text())["components"]
         expect({"mbedtls", "nettle", "rocksdb", "preact"} <= {c["name"] for c in components}, components)
