@@ -44,10 +44,10 @@ std::vector<Command> all_commands() {
 }
 
 std::vector<Topic> help_topics() {
-  return {{"Cluster", {"cluster", "members", "nodes", "token", "backup", "snapshot", "migrate", "kubernetes"}},
+  return {{"Cluster", {"cluster", "members", "nodes", "token", "backup", "snapshot", "migrate"}},
           {"Federation", {"peer"}},
           {"This host", {"join", "leave", "wait", "dns", "nomad", "validate", "reload", "restart", "identity"}},
-          {"Services", {"services", "health", "maint", "adopt", "capture"}},
+          {"Services", {"services", "health", "maint", "adopt", "capture", "kubernetes"}},
           {"Routing", {"apply", "config", "routes", "api", "canary", "rollout"}},
           {"Access control", {"intentions", "egress", "acl", "login", "logout"}},
           {"Encryption", {"ca", "certificates", "https", "keyring", "workload"}},

@@ -54,7 +54,7 @@ TEST_CASE("the CNI plugin keeps the sidecar's port and the excluded ports open")
 TEST_CASE("the CNI plugin returns the previous result with the mesh's name server") {
   const auto config = parse_json(R"({"cniVersion":"0.4.0","prevResult":{"ips":[],"dns":{"domain":"a"}}})");
   EXPECT_EQ(json_text(cni_add_result(config.value()).value()),
-            R"({"ips":[],"dns":{"domain":"a","nameservers":["127.128.0.53"]},"cniVersion":"0.4.0"})");
+            R"({"ips":[],"cniVersion":"0.4.0","dns":{"domain":"a","nameservers":["127.128.0.53"]}})");
   EXPECT_FALSE(cni_add_result(JsonValue()).ok());
 }
 
