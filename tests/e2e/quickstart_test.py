@@ -132,9 +132,9 @@ def main():
         os.chmod(folder, 0o755)
         Programs(sys.argv[1]).installed(f"{folder}/bin")
         shutil.copytree(ROOT / "examples", f"{folder}/examples")
-        # `scripts/clients nomad-connect` runs the Nomad example, and public_api_test.py the public API.
+        # scripts/clients runs the Kubernetes and Nomad examples, and public_api_test.py the public API.
         examples = [page for page in ROOT.glob("examples/*/README.md")
-                    if page.parent.name not in ("nomad", "public-api")]
+                    if page.parent.name not in ("kubernetes", "nomad", "public-api")]
         for page in [QUICKSTART, *sorted(examples)]:
             steps.step(str(page.relative_to(ROOT)), lambda: run_page(folder, page))
         for test in (printed_hints_work, listeners_identify_callers, root_leaves_the_host_alone,
