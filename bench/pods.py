@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The cost of Kubernetes pods: the memory of 50, the delay of a start, and CPU per request."""
 
+import operator
 import os
 import re
 import socket
@@ -92,6 +93,7 @@ def cpu_ratio(site: Any, build: str, seconds: float) -> float:
     """A pod calls a ClusterIP on another node, and a host calls a mesh name on another host."""
     caller = MeshHost(site.network.hosts[-1], site.programs)
     caller.enter(site.server)
+    site.server.ctl("intentions", "allow", f"node/{caller.name}", "vm")
     app = {**IDLE, "ports": [{"containerPort": 8080}, {"containerPort": 8081}]}
     labels = {"labels": {"app": "web"}, "annotations": {"mesh.protocol": "8080=http"}}
     site.apply(pod("shop/web", app, labels, node=site.nodes[1]), pod("shop/client", IDLE, node=site.nodes[0]),
@@ -104,23 +106,29 @@ def cpu_ratio(site: Any, build: str, seconds: float) -> float:
     agents = [
         SimpleNamespace(pid=node.pids(name)[0]) for node in site.nodes for name in ("meshd", "meshd-netns")]
     cluster_ip = site.get("service", "shop/web")["spec"]["clusterIP"]
-    address = wait_until("the VM's service", lambda: caller.dig("vm.mesh"), 60)[0]
+    wait_until("the VM's service", lambda: not caller.curl("vm.mesh:8080", check=False)[0], 60)
+    address = caller.dig("vm.mesh")[0]
     wait_until(
         "the pod's service",
         lambda: not run([*inside, "curl", "-sf", "--noproxy", "*", f"{cluster_ip}:8080"], check=False)[0], 60)
     rows = [Row(name, Paths(Case("Pods", cluster_ip, port, agents, client),
                             [Case("Hosts", address, port, [caller.daemon, site.server.daemon], caller.host)]),
                 http1(build, get("/"), 16, 0.3), CPU) for name, port in (("HTTP/1.1", 8080), ("TCP", 8081))]
-    results = measure(rows, seconds)
+    report(rows, measure(rows, seconds / 2), "Hosts")
+    # kube-proxy makes a node track all its connections, including those between agents.
+    rules = site.folder / "kube-proxy.nft"
+    rules.write_text(site.nodes[0].host.run(["nft", "list", "table", "ip", "kube-proxy"])[1])
+    for host in (caller.host, site.server.host):
+        host.run(["nft", "--file", str(rules)])
+    print("\nWith kube-proxy's rules on the hosts too:")
+    results = measure(rows, seconds / 2)
     report(rows, results, "Hosts")
-    return max(
-        statistics.median(pods / hosts for pods, hosts in zip(row.values(results, row.paths.mesh),
-                                                              row.values(results, row.paths.peers[0])))
-        for row in rows)
+    costs = [[row.values(results, case) for case in row.proxied()] for row in rows]
+    return float(max(statistics.median(map(operator.truediv, pods, hosts)) for pods, hosts in costs))
 
 
 def main() -> None:
-    options = arguments(__doc__, 30)
+    options = arguments(__doc__, 50)
     with Site(os.path.abspath(options.build), 2, spare_hosts=1) as site:
         site.server.add_service_file(
             "vm", "services: [{name: vm, ports: [{port: 8080, protocol: http}, {name: tcp, port: 8081}]}]")

@@ -6,9 +6,11 @@ KUBERNETES_STEPS=cluster_ip,churn runs only those steps.
 import glob
 import json
 import os
+import re
 import signal
 import subprocess
 import time
+from collections import Counter
 from pathlib import Path
 
 from family import ROOT, Family, becomes, has, same
@@ -411,13 +413,15 @@ class KubernetesPods(Family):
         serves(self.client, self.cluster_address("shop/web"), "web")
 
     def resources(self):
-        """Of the second node: descriptors of namespaces and their sockets, instances, and certificates."""
+        """Of the second node: descriptors except the host's connections, instances, and certificates."""
         agent, helper = self.c.pids("meshd") + self.c.pids("meshd-netns")
         tables = [Path(f"/proc/{agent}/net/{kind}").read_text() for kind in ("tcp", "tcp6", "udp", "udp6")]
-        on_host = "".join(tables).split()
+        # libuv opens /dev/null once in each thread, for its first connection.
+        ignored = ["/dev/null", *(f"socket:[{word}]" for word in "".join(tables).split())]
         links = [run(["find", f"/proc/{pid}/fd", "-type", "l", "-printf", "%l\n"], check=False)[1].split()
                  for pid in (agent, helper)]
-        descriptors = [sum(link[8:-1] not in on_host for link in each) for each in links]
+        descriptors = [Counter(re.sub(r"\d+", "", link) for link in each if link not in ignored)
+                       for each in links]
         instances = sorted(self.vm.http.json(f"/v1/catalog/node/{self.c.name}")["Services"])
         findings = self.vm.ctl("doctor", "--node", self.c.name, "--json", check=False, timeout=120)
         return descriptors, instances, "churn--" in findings
