@@ -5,10 +5,21 @@
 
 namespace mesh::net {
 
+namespace {
+
+// A timer that is postponed normally stays armed, fires early and is armed again. For the short timers of an idle
+// process, that wake-up costs more than arming at once. The minimum keeps a busy timer from being armed on every call.
+constexpr Duration kRearmPostponementMin = milliseconds(100);
+constexpr Duration kRearmDelayMax = seconds(5);
+
+}  // namespace
+
 void Timer::start_at(MonoTime deadline) {
   deadline_ = deadline;
-  // Armed for an earlier time already: fired() finds that it is early and arms again.
-  if (deadline_ < armed_for_) arm();
+  if (deadline_ < armed_for_) return arm();
+  if (deadline_ == kNever) return;
+  if (deadline_ < armed_for_ + kRearmPostponementMin || deadline_ > armed_for_ + kRearmDelayMax) return;
+  if (deadline_ <= loop_.now() + kRearmDelayMax) arm();
 }
 
 void Timer::start_after(Duration delay) {

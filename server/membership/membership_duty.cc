@@ -10,6 +10,10 @@ namespace mesh::server {
 
 namespace {
 
+// The only server of a cluster looks less often once it has led for a while.
+constexpr Duration kRestAfter = seconds(2);
+constexpr Duration kRestingLookEvery = milliseconds(500);
+
 std::string_view verb_of(raft::MembershipChange::Kind kind) {
   using enum raft::MembershipChange::Kind;
   switch (kind) {
@@ -77,8 +81,10 @@ void MembershipDuty::take_out(raft::ServerId server, MonoTime deadline, UniqueFu
 void MembershipDuty::look() {
   answer_removals();
   if (!parts_.host.is_leader()) return;
-  timer_.start_after(kLookEvery);
   const MembershipView now = view();
+  // With followers, heartbeats wake this thread as often anyway.
+  const bool rests = now.servers.size() == 1 && now.followers.empty() && now.now - led_since_ >= kRestAfter;
+  timer_.start_after(rests ? kRestingLookEvery : kLookEvery);
   voters_.set(static_cast<double>(now.configuration.voters.size()));
   learners_.set(static_cast<double>(now.configuration.learners.size()));
   raise_level(now);

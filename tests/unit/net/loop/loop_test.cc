@@ -161,6 +161,22 @@ TEST_CASE("a timer pushed back fires at the later time only") {
   EXPECT_EQ(fired, 1);
 }
 
+TEST_CASE("postponed short timers do not wake the loop at their former times") {
+  Loop loop("test");
+  constexpr int kTimers = 20;
+  int fired = 0;
+  const MonoTime begin = loop.now();
+  std::vector<std::unique_ptr<Timer>> timers;
+  for (int i = 0; i < kTimers; ++i) {
+    timers.push_back(std::make_unique<Timer>(loop, [&] { ++fired; }));
+    timers.back()->start_at(begin + milliseconds(5 * i));
+    timers.back()->start_at(begin + milliseconds(200));
+  }
+  const std::uint64_t first_turn = loop.turn();
+  REQUIRE(wait_for(loop, [&] { return fired == kTimers; }));
+  EXPECT_LT(loop.turn() - first_turn, std::uint64_t{kTimers / 2});
+}
+
 TEST_CASE("a timer may destroy itself and may start again in its callback") {
   Loop loop("test");
   auto name = std::make_shared<int>(0);
