@@ -20,7 +20,29 @@ from kubernetes_node import NETWORK, Node, Pod, eventually, install, parse_yaml,
 from mesh import ECHO, MeshHost, run_steps
 
 WEB, STORE, REMOTE = "10.96.0.20", "10.96.0.21", "10.96.0.22"  # ClusterIPs
+NEW, LATE = "10.96.0.23", "10.96.0.24"
 CLUSTER_NAME = "web.shop.svc.cluster.local"
+FRONTEND_WAIT = 3  # seconds
+# Connects as soon as the address is redirected, and prints the response's body and the time that it took.
+FIRST_CALL = """
+import json, socket, sys, time
+print("calling")
+deadline = time.monotonic() + 60
+while (began := time.monotonic()) < deadline:
+    with socket.socket() as client:
+        client.settimeout(30)
+        if client.connect_ex((sys.argv[1], 80)) != 0:
+            time.sleep(0.001)
+            continue
+        print("connected")
+        try:
+            client.sendall(b"GET / HTTP/1.0\\r\\nHost: pod\\r\\n\\r\\n")
+            body = client.makefile().read().rpartition("\\n")[2]
+        except ConnectionError:
+            body = None
+        print(json.dumps([body, time.monotonic() - began]))
+        break
+"""
 
 
 def curl(inside, address):
@@ -57,9 +79,9 @@ class Kubernetes:
     def steps(self):
         return [self.trust, self.manifest, self.bad_manifest_input, self.joining, self.running_pod,
                 self.cni_commands, self.add_waits_for_the_watch, self.cluster_ip, self.closed_ports,
-                self.capture, self.routing, self.bookmarks, self.expired_watch, self.partial_catalog,
-                self.removed_node, self.takeover, self.retaking, self.plugin_without_daemon,
-                self.restart_without_api_server, self.uninstall]
+                self.capture, self.routing, self.new_destinations, self.bookmarks, self.expired_watch,
+                self.partial_catalog, self.removed_node, self.takeover, self.retaking,
+                self.plugin_without_daemon, self.restart_without_api_server, self.uninstall]
 
     def allow(self, source, destination):
         self.vm.http.put(f"/v1/connect/intentions/exact?source={source}&destination={destination}",
@@ -243,6 +265,30 @@ class Kubernetes:
         eventually("the Service has no backend", lambda: not fetch(self.client.inside, STORE))
         self.put_service("store", STORE, "store", annotations={"mesh.routing": "true"})
         serves(self.client.inside, STORE, "vm")
+
+    def new_destinations(self):
+        """A call that the pod's rules redirect succeeds, unless the mesh needs longer than the wait."""
+        def start_call(address):
+            return self.client.spawn([PYTHON, "-u", "-c", FIRST_CALL, address]).process
+
+        def expect_response(call, text):
+            body, seconds = json.loads(call.stdout.readline())
+            expect(body == text or seconds >= FRONTEND_WAIT, f"got {body!r} after {seconds} s")
+
+        call = start_call(NEW)
+        same(call.stdout.readline(), b"calling\n")
+        self.put_service("new", NEW, "web")
+        same(call.stdout.readline(), b"connected\n")
+        expect_response(call, "web")
+
+        late = self.pod("shop/late")
+        late.serve()
+        self.put_service("late", LATE, "late")
+        call = start_call(LATE)
+        same([call.stdout.readline() for _ in range(2)], [b"calling\n", b"connected\n"])
+        late.expect_added(late.start_plugin())
+        expect_response(call, "late")
+        serves(self.client.inside, LATE, "late")
 
     def bookmarks(self):
         """Only bookmarks can tell the other two watches about the version of the last change."""

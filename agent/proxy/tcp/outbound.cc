@@ -6,6 +6,7 @@
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/tcp/caller_header.h"
+#include "agent/proxy/tcp/frontend_wait.h"
 #include "agent/proxy/tcp/proxy_header.h"
 #include "agent/proxy/worker_context.h"
 #include "base/hash.h"
@@ -48,8 +49,26 @@ void OutboundConnection::start() {
   const net::Stream& client = *accepted_;
   client_ = std::move(accepted_);
   client_->set_observer(this);
-  if (auto why_not = find_way(client)) return refuse(std::move(*why_not));
-  call(source_.is_local_node() && caller_.uid ? fmt::format(" uid {}", *caller_.uid) : std::string());
+  route(client);
+}
+
+// client: the stream that client_ owns.
+void OutboundConnection::route(const net::Stream& client) {
+  auto why_not = find_way(client);
+  if (!why_not) return call(source_.is_local_node() && caller_.uid ? fmt::format(" uid {}", *caller_.uid) : std::string());
+  const bool may_be_frontend = why_not->reason == ReasonCode::NoRoute && bind_ && snapshot_->frontends != nullptr;
+  if (!may_be_frontend) return refuse(std::move(*why_not));
+  await_frontend(std::move(*why_not), [this, &client] { route(client); });
+}
+
+// Calls `retry` with a newer snapshot, or reports the failure if the wait is over.
+void OutboundConnection::await_frontend(EndReport failure, UniqueFunction<void()> retry) {
+  if (frontend_wait_ == nullptr) frontend_wait_ = std::make_unique<FrontendWait>(worker_, source_.budget_name());
+  const bool waits = frontend_wait_->retry_later([this, next = std::move(retry)]() mutable {
+    snapshot_ = worker_.snapshot();
+    next();
+  });
+  if (!waits) refuse(std::move(failure));
 }
 
 // client: see admit().
@@ -64,7 +83,12 @@ void OutboundConnection::call(const std::string& client) {
     loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_.text()}, std::move(done));
     return;
   }
-  if (auto why_not = pin_instance()) return refuse(std::move(*why_not));
+  if (auto why_not = pin_instance()) {
+    const bool has_unlisted_backend = frontend_.port != 0 && !port_.empty();
+    if (!has_unlisted_backend) return refuse(std::move(*why_not));
+    return await_frontend(std::move(*why_not), [this, client] { call(client); });
+  }
+  frontend_wait_.reset();
   const bool is_upstream = bind_ && bind_->ingress == nullptr && !bind_->to.service.empty();
   if (is_upstream && declared_protocol_ == model::Protocol::Tcp) declared_protocol_ = protocol_without_instances(*snapshot_, bind_->to);
   Status place = admit(destination_, client);
@@ -439,6 +463,7 @@ void OutboundConnection::no_longer_pending() {
 void OutboundConnection::release() {
   no_longer_pending();
   loading_.reset();
+  frontend_wait_.reset();
   proxy_header_.reset();
   if (accepted_) accepted_->reset();
   greeting_.reset();

@@ -25,6 +25,8 @@ namespace mesh::proxy {
 
 inline constexpr std::size_t kEarlyBytesMax = 16 * 1024;  // of the program, sent before the status and kept until then
 
+class FrontendWait;
+
 class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
  public:
   // bind: the listener was made for it; null: a mesh address.
@@ -48,6 +50,8 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
     std::unique_ptr<RemoteDial> dial;
   };
 
+  void route(const net::Stream& client);
+  void await_frontend(EndReport failure, UniqueFunction<void()> retry);
   void let_in();
   [[nodiscard]] bool count_client(bool is_proxy);
   void on_proxy_header(std::optional<EndReport> failure);
@@ -101,6 +105,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   std::optional<net::Address> instance_address_;  // the mesh address, if it belongs to one instance
   model::Protocol declared_protocol_ = model::Protocol::Tcp;  // of the route
   std::unique_ptr<ServiceWait> loading_;
+  std::unique_ptr<FrontendWait> frontend_wait_;
   std::unique_ptr<Tries> tries_;  // null: none is made here, as for HTTP, or bytes flow
   Bytes early_;
   bool client_ended_ = false;
