@@ -30,10 +30,11 @@ print("calling")
 deadline = time.monotonic() + 60
 while (began := time.monotonic()) < deadline:
     with socket.socket() as client:
-        client.settimeout(30)
+        client.settimeout(0.005)
         if client.connect_ex((sys.argv[1], 80)) != 0:
             time.sleep(0.001)
             continue
+        client.settimeout(30)
         print("connected")
         try:
             client.sendall(b"GET / HTTP/1.0\\r\\nHost: pod\\r\\n\\r\\n")
@@ -271,15 +272,16 @@ class Kubernetes:
         def start_call(address):
             return self.client.spawn([PYTHON, "-u", "-c", FIRST_CALL, address]).process
 
-        def expect_response(call, text):
+        def is_served(call, text):
             body, seconds = json.loads(call.stdout.readline())
             expect(body == text or seconds >= FRONTEND_WAIT, f"got {body!r} after {seconds} s")
+            return body == text
 
         call = start_call(NEW)
         same(call.stdout.readline(), b"calling\n")
         self.put_service("new", NEW, "web")
         same(call.stdout.readline(), b"connected\n")
-        expect_response(call, "web")
+        served = [is_served(call, "web")]
 
         late = self.pod("shop/late")
         late.serve()
@@ -287,7 +289,8 @@ class Kubernetes:
         call = start_call(LATE)
         same([call.stdout.readline() for _ in range(2)], [b"calling\n", b"connected\n"])
         late.expect_added(late.start_plugin())
-        expect_response(call, "late")
+        served.append(is_served(call, "late"))
+        expect(any(served), "both calls failed after the wait")
         serves(self.client.inside, LATE, "late")
 
     def bookmarks(self):

@@ -26,6 +26,12 @@ ServiceBind without_socket(ServiceBind bind) {
   return bind;
 }
 
+// Whether the client dialed an IPv4 address outside the mesh's range.
+bool was_captured(const net::Stream& client) {
+  const auto dialed = net::original_destination(client.descriptor());
+  return dialed && dialed->ip.is_v4() && !dialed->ip.is_loopback();
+}
+
 // Whether the bytes begin with a method and a request target. The HTTP/2 preface does too.
 bool starts_http_request(ByteView bytes) {
   const std::size_t method_end = bytes.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ-");
@@ -56,7 +62,7 @@ void OutboundConnection::start() {
 void OutboundConnection::route(const net::Stream& client) {
   auto why_not = find_way(client);
   if (!why_not) return call(source_.is_local_node() && caller_.uid ? fmt::format(" uid {}", *caller_.uid) : std::string());
-  const bool may_be_frontend = why_not->reason == ReasonCode::NoRoute && bind_ && snapshot_->frontends != nullptr;
+  const bool may_be_frontend = why_not->reason == ReasonCode::NoRoute && bind_ && snapshot_->frontends != nullptr && was_captured(client);
   if (!may_be_frontend) return refuse(std::move(*why_not));
   await_frontend(std::move(*why_not), [this, &client] { route(client); });
 }
