@@ -1,7 +1,8 @@
 // A one-shot timer on a loop. Loop thread only. Millisecond resolution, never early. Destroying or stopping it
 // cancels; it may be started again, also from its own callback, and may be destroyed there.
 //
-// Cost: stopping, and pushing a deadline further back (an idle timeout renewed by each request), only store the time.
+// Cost: stopping, and pushing a long deadline further back (an idle timeout renewed by each request), only store the
+// time. A deadline that is a few seconds away is armed again, at most once per 100 ms of postponement.
 #pragma once
 
 #include <memory>

@@ -2,8 +2,9 @@
 // (server/membership/membership_plan.h decides) and the command level with their releases (server/state/levels.h), and the first half of a
 // server's end, for whoever asks for it: Raft lets it go.
 //
-// Thread: the raft loop. It looks every kLookEvery while this server leads. Each step is logged; meshd_raft_membership_changes_total
-// counts them, meshd_raft_voters and meshd_raft_learners show the configuration of a leader.
+// Thread: the raft loop. It looks every kLookEvery while this server leads, or less often if it is the only server.
+// Each step is logged; meshd_raft_membership_changes_total counts them.
+// meshd_raft_voters and meshd_raft_learners show the configuration of a leader.
 #pragma once
 
 #include <list>
