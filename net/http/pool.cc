@@ -76,12 +76,14 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
     }
     void on_free() override { pool.freed(*this); }
     void on_closed(const Status&) override { pool.closed(*this); }
+    [[nodiscard]] bool awaits_limit() const { return cautious && !session->knows_upgrades(); }
 
     Core& pool;
     std::unique_ptr<HttpClientSession> session;
     Sessions::iterator place;
     MonoTime idle_since;
     bool closing = false;
+    bool cautious = pool.options.await_stream_limit;
     bool aged = false;  // used only if no other connection is free
     MonoTime renew_at = idle_since + pool.options.age_max;
   };
@@ -90,7 +92,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
       : loop(on_loop), options(with), connect(std::move(how)), timer(loop, [this] { drop_idle(); }), wait_timer(loop, [this] { waited_too_long(); }) {}
 
   [[nodiscard]] Kept* free_one(bool for_upgrade = false) const;
-  [[nodiscard]] bool upgrade_waits() const;
+  [[nodiscard]] bool waits_for_settings() const;
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   void forget_abandoned();
@@ -129,6 +131,7 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) con
   for (const auto& one : sessions) {
     if (options.version == HttpPoolOptions::Version::Http1 && one->session->streams() != 0 && !one->closing) break;  // the rest are busy too
     if (one->closing || !one->session->free() || one->session->streams() >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
+    if (one->awaits_limit() && one->session->streams() != 0) continue;
     if (one->aged) {
       if (aged == nullptr || one->renew_at > aged->renew_at) aged = one.get();
       continue;
@@ -140,9 +143,13 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) con
   return with_bulk != nullptr ? with_bulk : aged;
 }
 
-// For the server to say whether it takes any: another connection would have to wait for that, too.
-bool HttpClientPool::Core::upgrade_waits() const {
-  return !waiting.empty() && !waiting.front()->head.upgrade.empty() && std::any_of(sessions.begin(), sessions.end(), [](const auto& one) { return !one->closing && !one->session->knows_upgrades(); });
+// The next request needs the server's settings, for which another connection would have to wait too.
+bool HttpClientPool::Core::waits_for_settings() const {
+  if (waiting.empty()) return false;
+  const bool upgrade = !waiting.front()->head.upgrade.empty();
+  return std::any_of(sessions.begin(), sessions.end(), [upgrade](const auto& one) {
+    return !one->closing && (upgrade ? !one->session->knows_upgrades() : one->awaits_limit());
+  });
 }
 
 std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
@@ -190,7 +197,7 @@ void HttpClientPool::Core::forget_abandoned() {
 
 void HttpClientPool::Core::connect_more() {
   forget_abandoned();
-  if (upgrade_waits()) return;
+  if (waits_for_settings()) return;
   const std::size_t wanted = options.version == HttpPoolOptions::Version::Http2 ? std::min<std::size_t>(waiting.size(), 1) : waiting.size();
   while (connecting.size() < wanted && connecting.size() + sessions.size() < options.connections_max) connect_one();
 }
@@ -230,6 +237,12 @@ void HttpClientPool::Core::fail_waiting(const Error& why) {
 
 void HttpClientPool::Core::waited_too_long() {
   const auto keep = shared_from_this();
+  if (waits_for_settings() && waiting.front()->until <= loop.now()) {
+    // The server is slow to accept. A direct client would keep waiting for it.
+    for (const auto& one : sessions) one->cautious = false;
+    serve_waiting();
+    connect_more();
+  }
   while (!waiting.empty() && waiting.front()->until <= loop.now()) {
     const auto one = std::move(waiting.front());
     waiting.pop_front();
@@ -269,7 +282,7 @@ void HttpClientPool::Core::freed(Kept& one) {
 
 void HttpClientPool::Core::closed(Kept& one) {
   const auto keep = shared_from_this();
-  const bool unheard = !one.closing && !one.session->knows_upgrades() && upgrade_waits();
+  const bool unheard = !one.closing && !one.session->knows_upgrades() && waits_for_settings();
   if (!one.aged) spill_at = loop.now() + kSpillPause;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);

@@ -29,6 +29,9 @@ struct HttpPoolOptions {
   // HTTP/2: a request on an older connection opens a replacement in the background. The old connection serves
   // until that is ready, finishes its streams and closes when idle. Zero: no limit.
   Duration age_max{};
+  // HTTP/2: a new connection takes one request until the server has announced its limit of streams, or until others
+  // have waited for wait_time_max. Servers refuse streams above their limit, and lighttpd stops reading altogether.
+  bool await_stream_limit = false;
 };
 
 class HttpClientPool {

@@ -38,6 +38,7 @@ class Application(Family):
     name = None  # of the service
     package = None
     port = 8080
+    protocol = "http"
     routed_prefix = None  # matched by the router and allowed by the permissions
     permissions = []
     over_loopback = True  # the agent connects to 127.0.0.1, rather than to the host's address
@@ -67,7 +68,7 @@ class Application(Family):
         self.hosts = [mesh.MeshHost(host, mesh.Programs(self.build)) for host in self.network.hosts]
         self.caller, self.callee = self.hosts
         self.caller.be_first()
-        service = {"name": self.name, "port": self.port, "protocol": "http"}
+        service = {"name": self.name, "port": self.port, "protocol": self.protocol}
         if not self.over_loopback:
             service["address"] = self.callee.host.address
         self.write(os.path.join(self.callee.conf_dir, "application.yaml"), {"services": [service]})

@@ -77,6 +77,7 @@ FAMILIES = {
     "cups": "server_applications.Cups",
     "tomcat": "server_applications.Tomcat",
     "icecast": "server_applications.Icecast",
+    "lighttpd": "server_applications.Lighttpd",
 }
 # The shell is the first process there: it reaps orphans, and its end ends all others.
 APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]

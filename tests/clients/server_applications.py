@@ -1,4 +1,4 @@
-"""Applications with their own HTTP server: RabbitMQ, a container registry, CUPS, Tomcat and Icecast."""
+"""Applications with their own HTTP server: RabbitMQ, a container registry, CUPS, Tomcat, Icecast and lighttpd."""
 
 import json
 import re
@@ -79,6 +79,10 @@ ICECAST = """
   </paths>
   <logging><errorlog>-</errorlog></logging>
 </icecast>
+"""
+LIGHTTPD = """
+server.port = {port}
+server.document-root = "{data}"
 """
 
 
@@ -251,3 +255,24 @@ class Icecast(Application):
         self.curl(*self.admin(f"killsource?mount={self.mount}"))
         same([client.process.wait(SECONDS_MAX) for client in (source, listener)], [0, 0])
         return "a broadcast that is acknowledged before its upload reaches a listener intact"
+
+
+class Lighttpd(Application):
+    """Allows only 8 streams on an HTTP/2 connection."""
+    name, package, protocol, routed_prefix = "lighttpd", "lighttpd", "http2", "/files/"
+
+    def serve(self):
+        (self.data / "files").mkdir()
+        (self.data / "files/large").write_bytes(noise(2_000_000))
+        settings = LIGHTTPD.format(port=self.port, data=self.data)
+        return [find("lighttpd"), "-D", "-f", self.write(self.data / "lighttpd.conf", settings)]
+
+    def scenario(self):
+        url = f"{self.url}/files/large"
+        report = self.run(*self.on_caller("h2load", "--requests=60", "--max-concurrent-streams=60",
+                                          "--connection-inactivity-timeout=20", url))
+        has(report, "60 succeeded")
+        has(report, "(120000000) data")
+        self.curl("--fail", "--output", "large", url)
+        self.intact(self.work / "large", noise(2_000_000))
+        return "60 simultaneous downloads on a new connection"

@@ -53,6 +53,7 @@ net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_
   if (protocol_of(instance, port) != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
   options.http2.idle_time_max = kAgentIdleTimeMax;
   options.http2.keepalive_interval = kNoPings;
+  options.await_stream_limit = true;
   return options;
 }
 

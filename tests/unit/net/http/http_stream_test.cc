@@ -657,6 +657,51 @@ TEST_CASE("more requests than one connection by HTTP/2 takes get another one") {
   EXPECT_EQ(pooled.dials, 2);
 }
 
+struct NewConnection {
+  explicit NewConnection(Duration wait_time_max)
+      : pool(loop,
+             {.version = HttpPoolOptions::Version::Http2, .wait_time_max = wait_time_max, .await_stream_limit = true},
+             [this](HttpClientPool::OnConnected done) {
+               dial = std::move(done);
+               return std::shared_ptr<void>();
+             }) {
+    for (HttpRecord& one : requests) one.stream = pool.request(http_request("GET", "/"), true, one);
+    std::exchange(dial, nullptr)(std::unique_ptr<ByteStream>(std::move(pair.a)));
+    settle(loop);
+  }
+  [[nodiscard]] int sent() const {
+    return static_cast<int>(std::ranges::count_if(requests, [](const auto& one) { return !one.stream->waits(); }));
+  }
+  Loop loop{"test"};
+  StreamPair pair{loop};
+  HttpClientPool::OnConnected dial;
+  HttpClientPool pool;
+  std::array<HttpRecord, 20> requests;
+};
+
+TEST_CASE("a burst on a new connection stays within the server's limit of streams") {
+  NewConnection fresh(hours(1));
+  EXPECT_EQ(fresh.sent(), 1);
+  EXPECT_FALSE(static_cast<bool>(fresh.dial));
+  const Bytes at_most_8_streams("\0\3\0\0\0\10", 6);
+  fresh.pair.b->write(http2_frames::frame(http2_frames::kSettings, 0, 0, at_most_8_streams));
+  REQUIRE(wait_for(fresh.loop, [&] { return static_cast<bool>(fresh.dial); }));
+  EXPECT_EQ(fresh.sent(), 8);
+}
+
+TEST_CASE("a server that is slow to send its settings still gets every request") {
+  NewConnection fresh(milliseconds(50));
+  REQUIRE(wait_for(fresh.loop, [&] { return fresh.sent() == 20; }));
+  for (const HttpRecord& one : fresh.requests) EXPECT(!one.reset);
+}
+
+TEST_CASE("requests that waited for a connection that closes before its settings may go elsewhere") {
+  NewConnection fresh(hours(1));
+  fresh.pair.b.reset();
+  REQUIRE(wait_for(fresh.loop, [&] { return fresh.requests.back().reset.has_value(); }));
+  EXPECT(fresh.requests.back().reset->again == HttpReset::Again::Elsewhere);
+}
+
 TEST_CASE("requests get out of the way of bulk, on four connections at most, and none waits for that") {
   Pooled pooled(HttpPoolOptions::Version::Http2);
   pooled.server.handle = [](HttpRecord&) {};
