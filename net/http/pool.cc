@@ -237,10 +237,12 @@ void HttpClientPool::Core::fail_waiting(const Error& why) {
 
 void HttpClientPool::Core::waited_too_long() {
   const auto keep = shared_from_this();
-  if (waits_for_settings() && waiting.front()->until <= loop.now()) {
+  const bool overdue = !waiting.empty() && waiting.front()->until <= loop.now();
+  if (overdue && std::ranges::any_of(sessions, [](const auto& one) { return one->awaits_limit(); })) {
     // The server is slow to accept. A direct client would keep waiting for it.
     for (const auto& one : sessions) one->cautious = false;
     serve_waiting();
+    for (const auto& one : waiting) one->until = loop.now() + options.wait_time_max;
     connect_more();
   }
   while (!waiting.empty() && waiting.front()->until <= loop.now()) {
@@ -282,7 +284,9 @@ void HttpClientPool::Core::freed(Kept& one) {
 
 void HttpClientPool::Core::closed(Kept& one) {
   const auto keep = shared_from_this();
-  const bool unheard = !one.closing && !one.session->knows_upgrades() && waits_for_settings();
+  // Other requests try the next connection. An upgrade is never sent on such a one, so it would dial without end.
+  const bool unheard =
+      !one.closing && !one.session->knows_upgrades() && !waiting.empty() && !waiting.front()->head.upgrade.empty();
   if (!one.aged) spill_at = loop.now() + kSpillPause;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);

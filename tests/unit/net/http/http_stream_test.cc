@@ -676,7 +676,7 @@ struct NewConnection {
   StreamPair pair{loop};
   HttpClientPool::OnConnected dial;
   HttpClientPool pool;
-  std::array<HttpRecord, 20> requests;
+  std::array<HttpRecord, 150> requests;
 };
 
 TEST_CASE("a burst on a new connection stays within the server's limit of streams") {
@@ -690,16 +690,21 @@ TEST_CASE("a burst on a new connection stays within the server's limit of stream
 }
 
 TEST_CASE("a server that is slow to send its settings still gets every request") {
-  NewConnection fresh(milliseconds(50));
-  REQUIRE(wait_for(fresh.loop, [&] { return fresh.sent() == 20; }));
+  NewConnection fresh(milliseconds(300));
+  REQUIRE(wait_for(fresh.loop, [&] { return fresh.sent() == 100; }));
+  StreamPair second(fresh.loop);
+  REQUIRE(static_cast<bool>(fresh.dial));
+  std::exchange(fresh.dial, nullptr)(std::unique_ptr<ByteStream>(std::move(second.a)));
+  REQUIRE(wait_for(fresh.loop, [&] { return fresh.sent() == 150; }));
   for (const HttpRecord& one : fresh.requests) EXPECT(!one.reset);
 }
 
-TEST_CASE("requests that waited for a connection that closes before its settings may go elsewhere") {
+TEST_CASE("requests that waited for a connection that closes before its settings get another") {
   NewConnection fresh(hours(1));
   fresh.pair.b.reset();
-  REQUIRE(wait_for(fresh.loop, [&] { return fresh.requests.back().reset.has_value(); }));
-  EXPECT(fresh.requests.back().reset->again == HttpReset::Again::Elsewhere);
+  REQUIRE(wait_for(fresh.loop, [&] { return static_cast<bool>(fresh.dial); }));
+  EXPECT(fresh.requests.front().reset.has_value());
+  EXPECT(!fresh.requests[1].reset);
 }
 
 TEST_CASE("requests get out of the way of bulk, on four connections at most, and none waits for that") {
