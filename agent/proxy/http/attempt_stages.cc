@@ -3,6 +3,7 @@
 
 #include "agent/proxy/external_host.h"
 #include "agent/proxy/http/client_address.h"
+#include "agent/proxy/http/continue_stream.h"
 #include "agent/proxy/http/exposed_paths.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
@@ -240,10 +241,17 @@ Step forward_to_application(StageContext& context) {
   const bool logs_in = carries_connection_login(head.headers);
   BoundLogin* login = context.connection.login();
   if (login == nullptr && logs_in) login = &context.call.single_use_login();
-  if (login != nullptr)
-    if (const auto* dedicated = login->application(pools, instance, port, greeting, logs_in))
-      return open_dedicated(context, *login, *dedicated, std::move(head));
-  return open_upstream(context, application_pool(context, port, greeting), std::move(head));
+  const bool needs_continue = !context.call.ends() && head.headers.has_token("expect", "100-continue") &&
+                              protocol_of(instance, port) != model::Protocol::Http;
+  const auto* dedicated =
+      login == nullptr ? nullptr : login->application(pools, instance, port, greeting, logs_in);
+  const Step step = dedicated != nullptr
+                        ? open_dedicated(context, *login, *dedicated, std::move(head))
+                        : open_upstream(context, application_pool(context, port, greeting), std::move(head));
+  if (needs_continue && step == Step::Continue)
+    context.upstream = std::make_unique<ContinueStream>(context.worker.loop(), std::move(context.upstream),
+                                                        context.call.observer());
+  return step;
 }
 
 Step forward_to_agent(StageContext& context) {

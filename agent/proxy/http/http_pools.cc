@@ -50,8 +50,10 @@ HttpPools::AgentCall call_of(const HttpPools::AgentKey& key) {
 
 net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_view port) {
   net::HttpPoolOptions options;
-  if (protocol_of(instance, port) != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
-  options.http2.idle_time_max = kAgentIdleTimeMax;
+  const model::Protocol protocol = protocol_of(instance, port);
+  if (protocol != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
+  // Web servers close idle HTTP/2 connections as early as HTTP/1.1 ones, and a request can cross that.
+  options.http2.idle_time_max = protocol == model::Protocol::Grpc ? kAgentIdleTimeMax : options.idle_time_max;
   options.http2.keepalive_interval = kNoPings;
   options.await_stream_limit = true;
   return options;

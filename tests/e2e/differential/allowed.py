@@ -65,6 +65,13 @@ def versions(case, direct, meshed):
             message.headers.append(("cookie", cookie))
 
 
+def expectation(case, direct, meshed):
+    """The proxy sends 100 Continue for an HTTP/2 application that is slow to respond."""
+    expects = any(exchange.request.values("expect") for exchange in case.exchanges)
+    if case.application_version == "2" and expects and not direct.interim:
+        meshed.interim = [head for head in meshed.interim if head.status != 100]
+
+
 def ingress(case, direct, meshed):
     if case.entrance == "ingress" and direct.method:
         direct.headers = [field for field in direct.headers if not FORWARDING.fullmatch(field[0].lower())]
@@ -83,4 +90,5 @@ def configuration(case, direct, meshed):
         meshed.drop("x-meshd-timeout")
 
 
-ALLOWANCES = [connection_headers, framing, host, required_headers, versions, ingress, configuration]
+ALLOWANCES = [connection_headers, framing, host, required_headers, versions, expectation, ingress,
+              configuration]

@@ -510,4 +510,34 @@ TEST_CASE("the longest head that a client may send passes between hosts; a host 
   EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 0);
 }
 
+TEST_CASE("a client gets one 100 Continue from an HTTP/2 application that sends it late or never") {
+  for (const bool sends_late : {false, true}) {
+    CAPTURE(sends_late);
+    Site site;
+    run_http(site.two.b, "db-1", site.program.where(), "db", model::Protocol::Http2);
+    site.two.b.publish();
+    net::HttpRecord one;
+    one.stream = site.caller->request(
+        net::http_request("PUT", "/", {{"expect", "100-continue"}, {"content-length", "4"}}), false, one);
+    REQUIRE(site.two.until([&] { return one.informational.status == 100 && !site.server.requests.empty(); }));
+    one.informational.status = 0;
+    if (sends_late)
+      site.server.requests[0]->stream->answer({.status = 100, .headers = {}, .body = {}}, false);
+    one.stream->send("body");
+    one.stream->end({});
+    REQUIRE(site.two.until([&] { return one.over(); }));
+    EXPECT_EQ(one.body, "PUT / body");
+    EXPECT_EQ(one.informational.status, 0);
+  }
+}
+
+TEST_CASE("the agent closes an idle HTTP/2 connection to a web server, which would otherwise do so first") {
+  Site site;
+  run_http(site.two.b, "db-1", site.program.where(), "db", model::Protocol::Http2);
+  site.two.b.publish();
+  EXPECT_EQ(site.get("/"), "200 GET / ");
+  REQUIRE(site.two.until([&] { return site.server.closed.has_value(); }));
+  EXPECT_EQ(site.get("/again"), "200 GET /again ");
+}
+
 }  // namespace mesh::proxy::http_test
