@@ -17,6 +17,7 @@ using agent::containers::text_at;
 
 constexpr Duration kScanInterval = seconds(5);  // covers lost events
 constexpr Duration kResubscribeInterval = minutes(5);
+constexpr Duration kRecentEventsAge = seconds(2);
 constexpr std::size_t kEventBytesMax = std::size_t{1} << 20;
 constexpr std::string_view kEventFilter =
     R"({"event":["create","start","restart","die","died","rename","connect","disconnect",)"
@@ -64,19 +65,40 @@ void Engine::subscribe() {
   scan();
 }
 
+void Engine::read_recent_events() {
+  read_again_ = recent_events_ != nullptr;
+  if (read_again_ || events_ == nullptr || !requests_.is_podman()) return;
+  net::HttpRequest request;
+  request.target = fmt::format("/events?stream=false&since={}&filters={}",
+                               to_millis((wall_now() - kRecentEventsAge).time_since_epoch()) / 1000,
+                               escaped(R"({"event":["create"]})"));
+  recent_events_ = client_.send(
+      std::move(request),
+      {.to = net::UnixPath{socket_path_}, .deadline = loop_.now() + kRecentEventsAge, .keep_alive = false},
+      [this](const Result<net::HttpResponse>& response) {
+        if (response.ok()) on_event_lines(response->body);
+        recent_events_.reset();
+        if (read_again_) read_recent_events();
+      });
+}
+
 // The engines' event formats differ, but all contain the container's ID. Inspection provides the rest.
 void Engine::on_events(ByteView data) {
   event_tail_.append(data);
   std::erase_if(current_, [&](const std::string& id) { return event_tail_.find(id) != std::string::npos; });
   unlabelled_.forget_mentioned(event_tail_);
-  std::string_view rest = event_tail_;
-  for (auto end = rest.find('\n'); end != rest.npos; end = rest.find('\n')) {
-    on_event(rest.substr(0, end));
-    rest.remove_prefix(end + 1);
-  }
+  const std::string_view rest = on_event_lines(event_tail_);
   event_tail_.erase(0,
                     event_tail_.size() - (rest.size() > kEventBytesMax ? kContainerIdLength : rest.size()));
   scan();
+}
+
+std::string_view Engine::on_event_lines(std::string_view text) {
+  for (auto end = text.find('\n'); end != text.npos; end = text.find('\n')) {
+    on_event(text.substr(0, end));
+    text.remove_prefix(end + 1);
+  }
+  return text;
 }
 
 // Podman delays even the list of containers while one starts, so only the event has its labels in time.

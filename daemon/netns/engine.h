@@ -25,6 +25,9 @@ class Engine final : public Runtime {
   void collect(Inventory& inventory) override;
   // The labelled container, running or not, whose ID is in this text. Null if there is none.
   [[nodiscard]] const agent::containers::Container* find_announced(std::string_view text) const;
+  // Call when a container begins to start. Podman polls its event file, so the subscription may report the
+  // container only after its application runs. A new request reads the file immediately.
+  void read_recent_events();
 
  private:
   struct Announced {
@@ -34,6 +37,7 @@ class Engine final : public Runtime {
 
   void subscribe();
   void on_events(ByteView data);
+  std::string_view on_event_lines(std::string_view text);  // returns the incomplete last line
   void on_event(std::string_view line);
   void announce(const std::string& id, const JsonValue& labels);
   void scan();
@@ -55,6 +59,7 @@ class Engine final : public Runtime {
   EngineClient requests_{loop_, socket_path_};  // busy during a scan
   net::Http1Client client_{loop_};
   std::unique_ptr<net::Http1Call> events_;
+  std::unique_ptr<net::Http1Call> recent_events_;
   std::string event_tail_;                      // an incomplete line
   std::map<std::string, Workload> containers_;  // by ID, like the following
   std::map<std::string, Announced, std::less<>> announced_;
@@ -66,6 +71,7 @@ class Engine final : public Runtime {
   Workload inspected_;
   std::uint64_t scans_ = 0;
   bool scan_again_ = false;
+  bool read_again_ = false;
   bool settled_ = false;  // the first scan has completed or failed
   std::string failure_;
   net::Timer subscribe_timer_{loop_, [this] { subscribe(); }};

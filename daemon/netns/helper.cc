@@ -88,7 +88,10 @@ void Helper::apply_requests() {
 }
 
 void Helper::watch_starts() {
-  starts_ = std::make_unique<StartWatcher>(context_, firewalls_, [this](std::string_view cgroups) {
+  const auto on_start = [this] {
+    for (auto& [path, engine] : engines_) engine.read_recent_events();
+  };
+  starts_ = std::make_unique<StartWatcher>(context_, firewalls_, on_start, [this](std::string_view cgroups) {
     const Container* container = nullptr;
     for (const auto& [path, engine] : engines_)
       if (container == nullptr) container = engine.find_announced(cgroups);

@@ -93,6 +93,7 @@ void StartWatcher::begin(const std::string& path) {
     return;
   const ino_t inode = target->inode;
   starts_.emplace(inode, Start{std::move(*target), proc_inode, context_.loop.now() + kContainerStartTimeMax});
+  on_start_();
 }
 
 void StartWatcher::poll() {

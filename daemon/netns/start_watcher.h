@@ -24,8 +24,13 @@ class StartWatcher {
   // Returns the labelled container that /proc/PID/cgroup names, or null.
   using Identify = UniqueFunction<const agent::containers::Container*(std::string_view cgroups)>;
 
-  StartWatcher(Attachment::Context& context, Firewalls& firewalls, Identify identify)
-      : context_(context), firewalls_(firewalls), identify_(std::move(identify)) {}
+  // on_start: an engine has mounted a new namespace.
+  StartWatcher(Attachment::Context& context, Firewalls& firewalls, UniqueFunction<void()> on_start,
+               Identify identify)
+      : context_(context),
+        firewalls_(firewalls),
+        on_start_(std::move(on_start)),
+        identify_(std::move(identify)) {}
   [[nodiscard]] Status open();
 
   // The engine has reported this namespace. Returns its early listeners, if any.
@@ -46,6 +51,7 @@ class StartWatcher {
 
   Attachment::Context& context_;
   Firewalls& firewalls_;
+  UniqueFunction<void()> on_start_;
   Identify identify_;
   UniqueFd mounts_;
   UniqueFd epoll_;

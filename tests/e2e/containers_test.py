@@ -644,7 +644,7 @@ class OnPodman(Labelled):
 
     def steps(self):
         return [self.start_engine, self.start_containers, *self.traffic_steps(), *self.engine_steps(),
-                self.host_network, self.engine_outage, self.helper_stopped, self.unknown_engine]
+                self.late_events, self.host_network, self.engine_outage, self.helper_stopped, self.unknown_engine]
 
     def make_engine(self):
         return Podman(self.agent.host)
@@ -652,6 +652,13 @@ class OnPodman(Labelled):
     def sealed_options(self):
         self.engine("network", "create", "--internal", "--disable-dns", "sealed")
         return ["--network=sealed", "--dns=127.128.0.53"]
+
+    def late_events(self):
+        """Podman reports events from its file up to 250 ms late, which is about as long as a start takes."""
+        for _ in range(12):
+            body = self.engine.run({"service": "job0"}, "wget -Y off -qO- http://db.mesh/",
+                                   ["--rm", "--dns=127.128.0.53"])
+            expect(body == "hello", f"the first call returned {body!r}")
 
     def host_network(self):
         self.engine.start("host", {"service": "job-host", "port": 81}, "httpd -f -p 81",
