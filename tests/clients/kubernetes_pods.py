@@ -102,7 +102,7 @@ class KubernetesPods(Family):
         steps = [
             self.joining, self.pod_and_vm, self.first_connection, self.example, self.cluster_ip,
             self.cluster_names, self.closed_ports, self.stolen_identity, self.invalid_pod, self.running_pods,
-            self.diagnostics, self.rolling_update, self.api_server_outage, self.daemon_set_upgrade,
+            self.diagnostics, self.rolling_update, self.daemon_set_upgrade, self.api_server_outage,
             self.deleted_agent_pods, self.agent_crash, self.agent_down, self.churn, self.uninstall]
         chosen = os.environ.get("KUBERNETES_STEPS")
         return [step for step in steps if not chosen or step.__name__ in chosen.split(",")]
@@ -346,7 +346,7 @@ class KubernetesPods(Family):
         return f"none of {count} requests failed, and an agent restarted meanwhile"
 
     def daemon_set_upgrade(self):
-        """With the reference's example of a ConfigMap."""
+        """With the reference's ConfigMap. After an API server outage, kubelet would mount a stale one."""
         setting = """metrics.yaml=addresses: {http: '127.0.0.1 {{ GetInterfaceIP "eth0" }}'}"""
         self.site.kubectl("-n", "meshd", "create", "configmap", "meshd", "--from-literal", setting)
         result = self.replace_agents("rollout", "restart", "daemonset/meshd")
