@@ -1,4 +1,4 @@
-"""Applications with their own HTTP server: RabbitMQ, a container registry, CUPS, Tomcat, Icecast and lighttpd."""
+"""Applications with their own HTTP server: RabbitMQ, a registry, CUPS, Tomcat, Icecast and lighttpd."""
 
 import json
 import re

@@ -644,7 +644,8 @@ class OnPodman(Labelled):
 
     def steps(self):
         return [self.start_engine, self.start_containers, *self.traffic_steps(), *self.engine_steps(),
-                self.late_events, self.host_network, self.engine_outage, self.helper_stopped, self.unknown_engine]
+                self.late_events, self.host_network, self.engine_outage, self.helper_stopped,
+                self.unknown_engine]
 
     def make_engine(self):
         return Podman(self.agent.host)

@@ -625,6 +625,7 @@ def long_and_hidden_keys(shop, page):
     page.open(f"kv?prefix=deep/&key={key}", "found")
     expect(page.run("return document.documentElement.scrollWidth <= innerWidth"), "the key widens the page")
     page.open("kv?prefix=privé/", "lacks permission 'key:read' on \"privé/\"")
+    page.open("kv", "deep/")  # the next token would get 404 for that folder, after the console is checked
     sign_out(page)
     page.sign_in(shop.token)
     page.check_console(403, 404)
