@@ -78,6 +78,7 @@ FAMILIES = {
     "tomcat": "server_applications.Tomcat",
     "icecast": "server_applications.Icecast",
     "lighttpd": "server_applications.Lighttpd",
+    "hypercorn": "server_applications.Hypercorn",
 }
 # The shell is the first process there: it reaps orphans, and its end ends all others.
 APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]

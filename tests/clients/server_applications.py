@@ -1,4 +1,4 @@
-"""Applications with their own HTTP server: RabbitMQ, a registry, CUPS, Tomcat, Icecast and lighttpd."""
+"""Applications with their own HTTP server: RabbitMQ, a registry, CUPS, Tomcat, Icecast and web servers."""
 
 import json
 import re
@@ -7,6 +7,7 @@ import tarfile
 
 from application import Application, allow, noise
 from family import SECONDS_MAX, becomes, find, has, same
+from harness import PYTHON
 
 RABBITMQ = """
 listeners.tcp = none
@@ -83,6 +84,17 @@ ICECAST = """
 LIGHTTPD = """
 server.port = {port}
 server.document-root = "{data}"
+"""
+ASGI_ECHO = """
+async def app(scope, receive, send):
+    if scope["type"] != "http":
+        return
+    body, more = b"", True
+    while more:
+        message = await receive()
+        body, more = body + message.get("body", b""), message.get("more_body")
+    await send({"type": "http.response.start", "status": 200, "headers": []})
+    await send({"type": "http.response.body", "body": body})
 """
 
 
@@ -276,3 +288,22 @@ class Lighttpd(Application):
         self.curl("--fail", "--output", "large", url)
         self.intact(self.work / "large", noise(2_000_000))
         return "60 simultaneous downloads on a new connection"
+
+
+class Hypercorn(Application):
+    """Sends 100 Continue only over HTTP/1.1, while the agent connects to it with HTTP/2."""
+    name, package, protocol, routed_prefix = "hypercorn", "python3-hypercorn", "http2", "/echo/"
+
+    def serve(self):
+        self.write(self.data / "echo.py", ASGI_ECHO)
+        return ["env", f"--chdir={self.data}", PYTHON, "-m", "hypercorn", "--bind", f"0.0.0.0:{self.port}",
+                "echo:app"]
+
+    def scenario(self):
+        content = noise(3_000_000)
+        (self.work / "upload").write_bytes(content)
+        # Without 100 Continue, curl reaches its time limit before it starts the upload.
+        self.curl("--fail", "--http1.1", "--header", "Expect: 100-continue", "--expect100-timeout", "60",
+                  "--max-time", "30", "--data-binary", "@upload", "--output", "echo", f"{self.url}/echo/")
+        self.intact(self.work / "echo", content)
+        return "an upload of 3 MB that waits for 100 Continue"
