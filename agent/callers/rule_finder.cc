@@ -71,12 +71,19 @@ struct RuleFinder::Round {
     if (!tree) tree = host.cgroups();
     return *tree;
   }
+  // Several rules, and several services, can depend on one address.
+  const Result<net::SocketFacts>& listener_at(const net::Address& where) {
+    const auto known = listeners.find(where);
+    if (known != listeners.end()) return known->second;
+    return listeners.emplace(where, host.listener_at(where)).first->second;
+  }
   void note(const ServiceProcess& service, bool to_fix, std::string text) {
     notes.emplace(service.id, CallerNote{service.service, std::move(text), to_fix});
   }
 
   HostView& host;
   std::optional<net::CgroupTree> tree;
+  std::map<net::Address, Result<net::SocketFacts>> listeners;
   std::map<std::string, std::set<std::string>> services_of_unit;
   std::map<uid_t, std::set<std::string>> services_of_user;
   std::vector<proxy::ProcessRule> rules;
@@ -157,8 +164,10 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
 void RuleFinder::find_ipv6_by_rule(Round& round, const ServiceProcess& service, const proxy::ProcessRule& rule) {
   for (const std::uint16_t port : service.ipv6_ports) {
     bool& accepted = loopback_[service.id].accepted[port];
-    if (round.host.listener_at({net::IpAddress::loopback(), port}).ok()) accepted = false;
-    else if (const auto socket = round.host.listener_at({net::ipv6_loopback(), port}); socket.ok()) accepted = matches(rule, *socket);
+    if (round.listener_at({net::IpAddress::loopback(), port}).ok())
+      accepted = false;
+    else if (const auto socket = round.listener_at({net::ipv6_loopback(), port}); socket.ok())
+      accepted = matches(rule, *socket);
     if (accepted) round.on_ipv6_loopback.emplace(service.id, port);
   }
 }
@@ -168,8 +177,8 @@ void RuleFinder::find_ipv6_by_history(Round& round, const ServiceProcess& servic
   LoopbackHistory& history = loopback_[service.id];
   std::map<std::uint16_t, Result<net::SocketFacts>> without_ipv4;
   for (const std::uint16_t port : service.ipv6_ports) {
-    auto ipv6 = round.host.listener_at({net::ipv6_loopback(), port});
-    if (const auto ipv4 = round.host.listener_at({net::IpAddress::loopback(), port}); ipv4.ok()) {
+    auto ipv6 = round.listener_at({net::ipv6_loopback(), port});
+    if (const auto ipv4 = round.listener_at({net::IpAddress::loopback(), port}); ipv4.ok()) {
       history.ipv4 = listener_of(round, *ipv4);
       history.accepted[port] = false;
       if (ipv6.ok()) history.bystanders[port] = ipv6->inode;
@@ -199,7 +208,7 @@ void RuleFinder::look_at_listener(Round& round, const ServiceProcess& service) {
   for (const std::uint16_t port : service.ipv6_ports)
     if (round.on_ipv6_loopback.contains({service.id, port})) addresses.push_back({net::ipv6_loopback(), port});
   for (const net::Address& where : addresses) {
-    const auto found = round.host.listener_at(where);
+    const auto found = round.listener_at(where);
     if (!found.ok()) continue;
     listeners_.insert_or_assign(service.id, listener_of(round, *found));
     break;

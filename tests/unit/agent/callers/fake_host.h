@@ -16,6 +16,7 @@ struct FakeHost {
   std::map<std::uint16_t, net::SocketFacts> listeners;  // by port
   TempDir cgroup_root = TempDir::make().value();
   int cgroup_reads = 0;
+  int listener_reads = 0;
 
   // Makes the folder; its id.
   std::uint64_t cgroup(const std::string& path) {
@@ -35,6 +36,7 @@ class FakeHostView final : public HostView {
   }
   Result<gid_t> gid_of(const std::string& group) override { return error(Code::NotFound, "this host has no group {}", group); }
   Result<net::SocketFacts> listener_at(const net::Address& where) override {
+    ++host_->listener_reads;
     if (const auto found = host_->listeners.find(where.port); found != host_->listeners.end()) return found->second;
     return error(Code::NotFound, "nobody listens");
   }

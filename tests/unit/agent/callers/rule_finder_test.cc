@@ -211,6 +211,21 @@ TEST_CASE("two services of one unit are told apart by their users, if they have 
   EXPECT_EQ(world.who({.uid = 3, .cgroup = unit}), "node");
 }
 
+TEST_CASE("a scan looks up each address once, and the next scan looks it up again") {
+  World world;
+  world.add("web", 80);
+  world.add("web", 80);
+  for (ServiceProcess& service : world.services) service.ipv6_ports = {80};
+  world.host->listeners = {{80, {.uid = 1}}};
+  world.look();
+  EXPECT_EQ(world.host->listener_reads, 2);  // 127.0.0.1 and ::1
+  EXPECT_EQ(world.who({.uid = 1}), "web");
+  world.host->listeners = {{80, {.uid = 2}}};
+  world.look();
+  EXPECT_EQ(world.who({.uid = 1}), "node");
+  EXPECT_EQ(world.who({.uid = 2}), "web");
+}
+
 TEST_CASE("the kernel's view knows the users of this host and the socket that listens") {
   auto view = KernelHostView::open();
   REQUIRE(view.ok());
