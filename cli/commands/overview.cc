@@ -1,4 +1,6 @@
 // Mesh-wide views: the health summary, the web UI's link, and the --node flag of the diagnostic commands.
+#include <unistd.h>
+
 #include "base/schema/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
@@ -60,8 +62,8 @@ Status print_ui_link(Invocation& run) {
   if (!code.empty()) url += "#code=" + code;
   run.show(JsonValue(JsonMembers{{"URL", JsonValue(url)}}), printable(url) + "\n");
   if (code.empty())
-    fmt::print(stderr,
-               "this link is anonymous; to sign in, run 'meshctl login', run as root or use --secret-file\n");
+    fmt::print(stderr, "this link is anonymous; to sign in, run 'meshctl login'{} or use --secret-file\n",
+               geteuid() == 0 ? "" : ", run as root");
   return {};
 }
 
