@@ -31,9 +31,11 @@ struct UdpSocket::Block {
   UdpSocket* owner;
   std::unique_ptr<char[]> buffer;
   bool in_batch = false;
+  std::size_t batch_size = 0;
   std::size_t held_count = 0;
   std::array<std::pair<Address, Bytes>, kBatchMax> held{};
 
+  uv_buf_t next_buffer();
   void receive(ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags);
 };
 
@@ -61,7 +63,7 @@ Result<std::unique_ptr<UdpSocket>> UdpSocket::adopt(Loop& loop, UniqueFd fd, con
   const int code = uv_udp_recv_start(
       &block->handle,
       [](uv_handle_t* handle, size_t, uv_buf_t* buffer) {
-        *buffer = uv_buf_init(static_cast<Block*>(handle->data)->buffer.get(), kBatchMax * kDatagramSlotBytes);
+        *buffer = static_cast<Block*>(handle->data)->next_buffer();
       },
       [](uv_udp_t* handle, ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags) {
         static_cast<Block*>(handle->data)->receive(count, data, from, flags);
@@ -85,10 +87,18 @@ Status UdpSocket::connect(const Address& peer, UniqueFunction<void(Error)> on_er
   return {};
 }
 
+// libuv reads until EAGAIN, which follows nearly every lone datagram. An empty buffer skips that call, and
+// epoll reports any datagram that has arrived meanwhile.
+uv_buf_t UdpSocket::Block::next_buffer() {
+  if (std::exchange(batch_size, 0) == 1) return uv_buf_init(nullptr, 0);
+  return uv_buf_init(buffer.get(), kBatchMax * kDatagramSlotBytes);
+}
+
 // Called for each datagram of a batch, and without an address when there is no more.
 void UdpSocket::Block::receive(ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags) {
-  if (owner == nullptr) return;
+  if (owner == nullptr || data->base == nullptr) return;
   in_batch = (flags & UV_UDP_MMSG_CHUNK) != 0;
+  if (in_batch) ++batch_size;
   if (count < 0 && owner->on_error_) return std::exchange(owner->on_error_, {})(socket_error("receive UDP", static_cast<int>(-count)));
   if (from == nullptr || count < 0) return owner->send_held();
   if ((flags & UV_UDP_PARTIAL) != 0) {

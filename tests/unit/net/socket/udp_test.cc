@@ -46,6 +46,21 @@ TEST_CASE("answers to a batch arrive in order, short and long ones, and more tha
   for (int n = 0; n < 60; ++n) EXPECT_EQ(got[static_cast<std::size_t>(n)], answer(n));
 }
 
+TEST_CASE("a datagram that arrives while a lone one is handled is delivered, and is no error") {
+  Loop loop("test");
+  const Address any{IpAddress::loopback(), 0};
+  const auto client = UdpSocket::bind(loop, any, {}, [](const Address&, ByteView) {}).value();
+  int received = 0, errors = 0;
+  std::unique_ptr<UdpSocket> server;
+  server = UdpSocket::bind(loop, any, {}, [&](const Address&, ByteView) {
+             if (++received < 40) EXPECT(client->send(server->local(), "next"));
+           }).value();
+  REQUIRE(server->connect(client->local(), [&errors](const Error&) { ++errors; }).ok());
+  EXPECT(client->send(server->local(), "first"));
+  REQUIRE(wait_for(loop, [&] { return received == 40; }));
+  EXPECT_EQ(errors, 0);
+}
+
 TEST_CASE("a datagram that is too large is dropped and counted") {
   Loop loop("test");
   MetricRegistry metrics;
