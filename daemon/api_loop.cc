@@ -1,5 +1,7 @@
 #include "daemon/api_loop.h"
 
+#include <sys/stat.h>
+
 #include <optional>
 
 #include "agent/callers/host_view.h"
@@ -18,6 +20,14 @@ namespace {
 constexpr Duration kAnswersMax = seconds(1);
 constexpr std::size_t kGzipBytesMin = 1400;  // less fits one packet
 constexpr Duration kFollowEvery = seconds(2);
+
+// Uses the change time, which `cp -p` does not preserve.
+std::optional<FileVersion> version_of(const char* path) {
+  struct stat file{};
+  if (::stat(path, &file) != 0) return std::nullopt;
+  return FileVersion{file.st_ino, static_cast<std::uint64_t>(file.st_size), file.st_ctim.tv_sec,
+                     file.st_ctim.tv_nsec};
+}
 constexpr std::size_t kHttpTargetBytesMax = 4 * model::kKvKeyMax;  // a percent-encoded key and parameters
 constexpr std::size_t kHttpConnectionsMax = 20'000;  // a blocking query holds one
 
@@ -240,7 +250,11 @@ void ApiLoop::commit_dns(DnsConfig config) {
   (void)dns_->configure(dns_settings_, forwarder_);  // prepare_dns() has checked the recursors
   follow_again_.reset();
   if (!forwarder_.only_this_host) return;
-  follow_again_ = std::make_unique<net::Timer>(loop(), [this] { follow_resolv_conf(); });
+  follow_again_ = std::make_unique<net::Timer>(loop(), [this] {
+    if (resolv_conf_version_ && resolv_conf_version_ == version_of(net::kResolvConf))
+      return follow_again_->start_after(kFollowEvery);
+    follow_resolv_conf();
+  });
   follow_resolv_conf();
 }
 
@@ -248,7 +262,9 @@ void ApiLoop::commit_dns(DnsConfig config) {
 // at any time: by 'meshctl dns', by DHCP. Nobody has decided to offer these servers to others, so they are for this host alone.
 void ApiLoop::follow_resolv_conf() {
   follow_again_->start_after(kFollowEvery);
+  resolv_conf_version_ = version_of(net::kResolvConf);
   const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax);
+  if (!text.ok()) resolv_conf_version_.reset();
   auto recursors = text.ok() ? net::recursors_of(*text) : std::vector<net::Address>();
   std::vector<net::Address> host_resolvers;
   if (containers_enabled_ && recursors.empty()) host_resolvers = net::host_resolvers_of(text.ok() ? *text : "");

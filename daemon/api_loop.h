@@ -16,14 +16,15 @@
 #include "agent/dns/server_lookups.h"
 #include "agent/http_api/api.h"
 #include "agent/rpc/server_client.h"
+#include "base/os/open_file.h"
 #include "base/telemetry/metrics.h"
 #include "daemon/https_files.h"
 #include "daemon/process/line_log.h"
 #include "daemon/process/loop_thread.h"
 #include "model/config/config.h"
 #include "net/http/server.h"
-#include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
+#include "net/rpc/rpc.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {
@@ -116,6 +117,7 @@ class ApiLoop {
   dns::Settings dns_settings_;
   dns::ForwarderOptions forwarder_;  // its recursors are the configured ones, or those of the host's resolv.conf
   std::unique_ptr<net::Timer> follow_again_;
+  std::optional<FileVersion> resolv_conf_version_;  // when it was last read
   bool containers_enabled_ = false;
   std::atomic<bool> dns_denied_ = false;
 };
