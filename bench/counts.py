@@ -7,6 +7,7 @@ import time
 
 from harness import Daemon, run
 
+KERNEL_EVENTS = {"System calls": "raw_syscalls:sys_enter", "Context switches": "context-switches"}
 MALLOC = "meshd_bench:malloc"
 
 

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
-"""Instructions per proxied HTTP request, compared with another build: instructions.py BUILD BASELINE_BUILD.
+"""Instructions per HTTP request and per idle second, in two builds: instructions.py BUILD BASELINE_BUILD.
 
-Callgrind counts them in both agents' proxy threads, so the machine's load does not matter.
+Callgrind counts them in both agents, so the machine's load does not matter.
 """
 
 import glob
 import os
 import re
 import sys
+import time
 from typing import Any
 
 from harness import expect, wait_until
@@ -17,6 +18,7 @@ from peers import Nginx
 from table import print_table
 
 REQUESTS = 2000
+SETTLING_SECONDS, IDLE_SECONDS = 15, 60
 SERVICES = """services:
   - {name: plain, port: 8080, protocol: http}
   - {name: ruled, port: 8080, protocol: http}
@@ -40,15 +42,24 @@ def start_counted(host: Any, server: Any) -> None:
                                         "--callgrind-out-file=" + host.host.path("counts")])
 
 
-def busiest_thread(host: Any) -> int:
-    """Its instructions since the previous call."""
+def thread_counts(host: Any) -> list[int]:
+    """The instructions of each thread since the previous call."""
     host.host.run(["callgrind_control", "--dump", str(host.daemon.pid)], timeout=120)
     counts = []
     for path in glob.glob(host.host.path("counts.*")):
         with open(path) as dump:
-            counts += re.findall(r"^(?:summary|totals): (\d+)", dump.read(), re.MULTILINE)
+            counts += re.findall(r"^(?:summary|totals): (\d+)", dump.read(), re.MULTILINE)[:1]
         os.remove(path)
-    return max(map(int, counts))
+    return list(map(int, counts))
+
+
+def count_idle(agents: tuple[Any, Any]) -> float:
+    time.sleep(SETTLING_SECONDS)
+    for agent in agents:
+        thread_counts(agent)
+    start = time.monotonic()
+    time.sleep(IDLE_SECONDS)
+    return sum(sum(thread_counts(agent)) for agent in agents) / (time.monotonic() - start)
 
 
 def count(build: str) -> dict[str, float]:
@@ -70,19 +81,19 @@ def count(build: str) -> dict[str, float]:
             out = source.host.run(["h2load", f"--requests={requests}", *options, url], timeout=600)[1]
             expect(f"{requests} 2xx" in out, out)
 
-        result = {}
+        result = {"One idle second, all threads": count_idle(agents)}
         for name, workload in WORKLOADS.items():
             send(200, *workload)  # opens the pooled connections
             for agent in agents:
-                busiest_thread(agent)
+                thread_counts(agent)
             send(REQUESTS, *workload)
-            result[name] = sum(map(busiest_thread, agents)) / REQUESTS
+            result[name] = sum(max(thread_counts(agent)) for agent in agents) / REQUESTS
         return result
 
 
 def main(build: str, baseline_build: str) -> None:
     current, baseline = count(build), count(baseline_build)
-    print_table(f"Instructions per request in both agents, over {REQUESTS} sequential requests",
+    print_table(f"Instructions in both agents: idle, and in the proxy threads per request of {REQUESTS}",
                 ["Workload", "This build", "Baseline", "Ratio"],
                 [[name, f"{ours:,.0f}", f"{baseline[name]:,.0f}", f"{ours / baseline[name]:.3f}"]
                  for name, ours in current.items()])

@@ -11,13 +11,14 @@ from by_request import sites, through
 from cases import Case, get
 from comparison import (ADDED_P50, CPU, CPU_PER_GB, P99, Paths, Row, arguments, figure, http1, http2, measure,
                         report, rows_of, with_quartiles)
+from counts import KERNEL_EVENTS
 from hosts import Network
 from large_catalog import cpu_seconds
 from table import print_table
 
 BASELINE = "Baseline"
 HANDSHAKE_ROUNDS = 7
-SETTLING_SECONDS, IDLE_SECONDS = 5, 20
+SETTLING_SECONDS, IDLE_SECONDS = 15, 60
 
 
 def proxy_rows(build: str, new: Any, old: Any) -> list[Row]:
@@ -29,7 +30,8 @@ def proxy_rows(build: str, new: Any, old: Any) -> list[Row]:
     for name, paths in (("TCP", tcp), ("HTTP/1.1", http)):
         rows += rows_of(f"{name}, 64 connections", paths, http1(build, small, 64, 0.25), CPU, P99)
         rows += rows_of(f"{name}, 1 connection", paths, http1(build, small, 1, 0.25), ADDED_P50, P99)
-        rows += rows_of(f"{name}, 200 requests/s", paths, http1(build, small, 1, 0.5, "--rate", 200),
+        # With 100 requests or fewer, p99 would be the first request on the connection.
+        rows += rows_of(f"{name}, 200 requests/s", paths, http1(build, small, 1, 2.5, "--rate", 200),
                         ADDED_P50, P99, CPU)
     return [*rows, Row("HTTP/2, 64 streams", multiplexed, http2("/small", 6000), CPU),
             Row("TCP, new connections", tcp, http1(build, small, 8, 0.25, "--close"), CPU),
@@ -47,13 +49,25 @@ def api_rows(build: str, new: Any, old: Any) -> list[Row]:
             Row("API, new connections", api, http1(build, health, 8, 0.25, "--close"), CPU)]
 
 
+def count_kernel_events(hosts: list[Any]) -> dict[Any, dict[str, float]]:
+    """Omits the events that this machine does not count."""
+    names = {event: f"{name.lower()}/s" for name, event in KERNEL_EVENTS.items()}
+    command = ["perf", "stat", "-x,", "-e", ",".join(names), "--timeout", str(1000 * IDLE_SECONDS), "-p"]
+    counters = {host: subprocess.Popen([*command, str(host.daemon.pid)], stderr=subprocess.PIPE, text=True)
+                for host in hosts}
+    return {host: {names[event]: int(count) / IDLE_SECONDS
+                   for count, event in re.findall(r"^(\d+),,([^,]+),", perf.communicate()[1], re.MULTILINE)}
+            for host, perf in counters.items()}
+
+
 def compare_idle(title: str, new: Any, old: Any) -> None:
     time.sleep(SETTLING_SECONDS)
+    events = count_kernel_events([*new, *old])  # first, because counting adds CPU time
     before = {host: cpu_seconds(host.daemon) for host in (*new, *old)}
     time.sleep(IDLE_SECONDS)
     costs = {host: {"CPU (ms/s)": 1000 * (cpu_seconds(host.daemon) - cpu) / IDLE_SECONDS,
                     "RSS (MiB)": host.daemon.memory_mib(),
-                    "anonymous memory (MiB)": host.daemon.memory_mib("RssAnon")}
+                    "anonymous memory (MiB)": host.daemon.memory_mib("RssAnon"), **events[host]}
              for host, cpu in before.items()}
     print_table(f"{title}, over {IDLE_SECONDS} s", ["Cost", "meshd", BASELINE, "Ratio"],
                 [[f"{role}: {name}", f"{cost:.2f}", f"{costs[other][name]:.2f}",
@@ -88,6 +102,6 @@ def compare_meshes(build: str, baseline_build: str, seconds: float) -> None:
 
 
 if __name__ == "__main__":
-    options = arguments(__doc__, 120, "baseline")
+    options = arguments(__doc__, 240, "baseline")
     compare_meshes(options.build, options.baseline, options.seconds)
     compare_handshakes(options.build, options.baseline)

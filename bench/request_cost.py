@@ -6,7 +6,7 @@ from typing import Any
 from by_request import grpc_options, sites, through
 from cases import Case, get
 from comparison import CPU, Load, Paths, Row, arguments, http1, http2, measure, report
-from counts import MALLOC, count_per_request, malloc_probe
+from counts import KERNEL_EVENTS, MALLOC, count_per_request, malloc_probe
 from harness import expect
 from hosts import Network
 from peer_proxies import Hop, http1_peers, tcp_peers
@@ -14,7 +14,6 @@ from table import print_table
 
 # For both agents. Background work adds a fraction; an allocation in the request path adds 1.
 ALLOCATIONS_MAX = 0.9
-KERNEL_EVENTS = {"System calls": "raw_syscalls:sys_enter", "Context switches": "context-switches"}
 
 
 def count(event: str, case: Case, load: Load) -> str:
