@@ -116,6 +116,20 @@ class LegacyHost:
         wait_until("web.mesh is back", lambda: self.find("web.mesh"), seconds=10)
         return f"the agent asks the site's server for shop.example; without the agent the host does; asked {self.asked('shop.example')} times, for web.mesh {self.asked('web.mesh')}"
 
+    def edited_in_place(self):
+        """As by `cp -p`: the inode, size and modification time stay the same."""
+        before, line = os.stat(self.resolv_conf), f"nameserver {self.a.host.address}"
+        disabled = "#" + line[1:]
+        for old, new, forwards in ((line, disabled, False), (disabled, line, True)):
+            with open(self.resolv_conf, "r+") as file:
+                text = file.read()
+                file.seek(0)
+                file.write(text.replace(old, new))
+            os.utime(self.resolv_conf, ns=(before.st_atime_ns, before.st_mtime_ns))
+            wait_until("the agent follows the edit",
+                       lambda: (self.b.dig("shop.example", server="127.128.0.53") == [SHOP]) == forwards, 10)
+        return "the agent stops and resumes forwarding"
+
     def others(self):
         """Other hosts may ask this agent for the mesh's names; the servers of the host's own file are not for them."""
         asked = self.asked("shop.example")
@@ -161,8 +175,8 @@ class LegacyHost:
         return "'meshctl leave' takes it back, too"
 
     def steps(self):
-        return [self.before, self.asks, self.in_vain, self.enable, self.other_names, self.others, self.disable,
-                self.alt_domains, self.leave]
+        return [self.before, self.asks, self.in_vain, self.enable, self.other_names, self.edited_in_place,
+                self.others, self.disable, self.alt_domains, self.leave]
 
 
 run_steps("dns", 2, LegacyHost)
