@@ -19,9 +19,10 @@ std::string key_of(Direction direction, std::string_view source, std::string_vie
 }
 
 template <class Handles, class Make>
-const Handles& remembered(std::unordered_map<std::string, Handles>& known, std::string key, Make make) {
+const Handles& remembered(std::unordered_map<std::string, Handles>& known, const std::string& key,
+                          Make make) {
   if (known.size() >= kPairHandlesMax) known.clear();
-  const auto [at, fresh] = known.try_emplace(std::move(key));
+  const auto [at, fresh] = known.try_emplace(key);
   if (fresh) at->second = make();
   return at->second;
 }
@@ -202,8 +203,7 @@ void WorkerMetrics::tcp_call(Direction direction, const std::string& source, con
 
 void WorkerMetrics::gateway_request(const std::string& gateway, const std::string& backend, const GatewayRequestEnd& end) {
   backend_key_.assign(gateway).append(1, '\0').append(backend).append(1, static_cast<char>(end.result));
-  const auto found = backends_.find(backend_key_);
-  const BackendHandles& handles = found != backends_.end() ? found->second : remembered(backends_, backend_key_, [&] {
+  const BackendHandles& handles = remembered(backends_, backend_key_, [&] {
     return BackendHandles{metrics_.gateway_requests.with({gateway, backend, enum_text(end.result)}),
                           metrics_.gateway_seconds.with({gateway, backend}),
                           {metrics_.gateway_sent_bytes.with({gateway, backend}), metrics_.gateway_received_bytes.with({gateway, backend})}};
