@@ -65,15 +65,17 @@ Status Pods::outcome(const std::string& pod) const {
 }
 
 // A pod that is merely unknown keeps its rules: its containers can outlive a forced deletion.
-bool Pods::has_left_mesh(const Sandbox& sandbox) const {
-  const auto pod = cluster_.pods.find(sandbox.pod);
-  return !cluster_.namespaces.contains(namespace_of(sandbox.pod)) ||
-         (pod != cluster_.pods.end() && pod->second.uid == sandbox.uid && pod->second.opted_out);
+bool Pods::has_left_mesh(const std::string& key, const std::string& uid) const {
+  const auto pod = cluster_.pods.find(key);
+  return !cluster_.namespaces.contains(namespace_of(key)) ||
+         (pod != cluster_.pods.end() && pod->second.uid == uid && pod->second.opted_out);
 }
 
 void Pods::collect(netns::Inventory& inventory) {
+  // A poll can come between a change in the cluster and the next replan().
+  std::erase_if(pods_, [this](const auto& entry) { return has_left_mesh(entry.first, entry.second.uid); });
   const std::size_t removed = std::erase_if(sandboxes_.by_uid, [&](const auto& entry) {
-    const bool left = has_left_mesh(entry.second);
+    const bool left = has_left_mesh(entry.second.pod, entry.second.uid);
     if (left) inventory.released.push_back(entry.second.netns);
     return left || netns::Namespace::is_gone(entry.second.netns);
   });

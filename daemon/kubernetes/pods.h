@@ -38,7 +38,7 @@ class Pods final : public netns::Runtime {
   void on_attached(const agent::containers::State& state) override;
 
  private:
-  [[nodiscard]] bool has_left_mesh(const Sandbox& sandbox) const;
+  [[nodiscard]] bool has_left_mesh(const std::string& key, const std::string& uid) const;
   void find_running_pods();
   [[nodiscard]] Status store() const;
 

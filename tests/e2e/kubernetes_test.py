@@ -183,6 +183,9 @@ class Kubernetes:
         self.put_namespace("legacy", enabled=False)
         serves(self.on_vm, f"{pod.address}:8080", "old")
         eventually("it is deregistered", lambda: not self.instances("legacy--default"))
+        report = self.vm.ctl("doctor", "--node", self.node.name, "--json", check=False, timeout=60)
+        has(report, "Kubernetes API")
+        expect("namespace was not found" not in report, report)
 
     def cni_commands(self):
         chained = json.loads(self.node.chained_config.read_text())
