@@ -11,9 +11,10 @@
 #include "base/text/json.h"
 #include "base/text/time_text.h"
 #include "cli/fence.h"
-#include "daemon/host_config.h"
 #include "daemon/commands/membership.h"
+#include "daemon/host_config.h"
 #include "daemon/process/process.h"
+#include "daemon/replace/protocol.h"
 #include "model/config/join_source.h"
 #include "model/identity/join_ticket.h"
 #include "model/identity/spiffe.h"
@@ -228,6 +229,9 @@ Status remove_identity(const model::Config& config, OpenServerFolder open_folder
     MESH_TRY_STATUS(agent::NodeFiles(config.data_dir).remove_all());
     MESH_TRY_STATUS(remove_tree(cli::fence_path(config.data_dir)));
     MESH_TRY_STATUS(remove_tree(cli::unclaimed_path(config.data_dir)));
+    // A daemon that answers here has another data directory. A log that stays is never replayed.
+    if (!config.run_dir.empty() && !net::PacketSocket::connect(main_socket_path(config.run_dir)).ok())
+      (void)remove_tree(config.run_dir + "/policy");
   }
   return remove_tree(config.data_dir + "/agent.lock");
 }

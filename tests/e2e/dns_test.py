@@ -168,7 +168,10 @@ class LegacyHost:
     def leave(self):
         self.b.ctl("dns", "enable", "--yes")
         self.b.daemon.stop()
+        policy_log = self.b.host.path("run", "policy")
+        expect(os.path.exists(policy_log), "the agent wrote no policy log")
         self.b.ctl("leave", "--force", "--no-start", *self.b.place)
+        expect(not os.path.exists(policy_log), "'meshctl leave' keeps the policy log")
         expect(trace_of(self.b.host.own_etc) == self.trace, "'meshctl leave' leaves the resolver wired")
         status, out, _ = self.b.host.run([self.b.programs.meshctl, "dns", "status", "--address", self.b.socket], check=False)
         expect(status == 5 and "enabled    no" in out, f"'dns status' without an agent gave {status}: {out}")
