@@ -20,7 +20,7 @@ namespace mesh::kubernetes {
 namespace {
 
 constexpr Duration kSuccessorCheckInterval = seconds(1);
-constexpr Duration kSuccessorWait = seconds(10);
+constexpr Duration kSuccessorWait = seconds(30);
 
 class DaemonSetPod {
  public:

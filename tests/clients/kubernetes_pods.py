@@ -102,8 +102,8 @@ class KubernetesPods(Family):
         steps = [
             self.joining, self.pod_and_vm, self.first_connection, self.example, self.cluster_ip,
             self.cluster_names, self.closed_ports, self.stolen_identity, self.invalid_pod, self.running_pods,
-            self.diagnostics, self.rolling_update, self.daemon_set_upgrade, self.api_server_outage,
-            self.deleted_agent_pods, self.agent_crash, self.agent_down, self.churn, self.uninstall]
+            self.diagnostics, self.rolling_update, self.daemon_set_upgrade, self.deleted_agent_pods,
+            self.api_server_outage, self.agent_crash, self.agent_down, self.churn, self.uninstall]
         chosen = os.environ.get("KUBERNETES_STEPS")
         return [step for step in steps if not chosen or step.__name__ in chosen.split(",")]
 
@@ -354,9 +354,10 @@ class KubernetesPods(Family):
         return result
 
     def deleted_agent_pods(self):
-        return self.replace_agents("delete", "pod", "--all")
+        """The replacements start late, as in a busy cluster."""
+        return self.replace_agents("delete", "pod", "--all", "--wait=false", scheduler_pause=12)
 
-    def replace_agents(self, *command):
+    def replace_agents(self, *command, scheduler_pause=0):
         old = {node: node.pids("meshd") for node in self.site.nodes}
         loads = self.web_loads() + [
             self.start_load(self.client, f"{self.mesh_address('db')}:8081", "--per-connection=1")]
@@ -371,7 +372,12 @@ class KubernetesPods(Family):
             stream.process.stdin.flush()
             same(stream.read_ready_line(), "hello")
         echo()
-        self.site.kubectl("-n", "meshd", *command)
+        os.kill(self.site.scheduler.pid, signal.SIGSTOP)
+        try:
+            self.site.kubectl("-n", "meshd", *command)
+            time.sleep(scheduler_pause)
+        finally:
+            os.kill(self.site.scheduler.pid, signal.SIGCONT)
         self.site.await_rollout("meshd/daemonset/meshd")
         becomes("the old pods exit", lambda: len(self.site.get("pods", "meshd/")["items"]), 2)
         for node, pids in old.items():

@@ -238,7 +238,7 @@ class Site(contextlib.ExitStack):
         self.start("etcd", f"--data-dir={self.folder}/etcd", "--unsafe-no-fsync")
         self.start_api_server()
         common = [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
-        self.start("kube-scheduler", *common)
+        self.scheduler = self.start("kube-scheduler", *common)
         self.start("kube-controller-manager", *common, f"--root-ca-file={self.ca_file}",
                    "--node-monitor-grace-period=1h",
                    f"--service-account-private-key-file={self.folder}/accounts.key",
