@@ -243,7 +243,7 @@ class QuotaSimulation {
   void deliver() {
     if (network_.empty()) return;
     const auto at = network_.begin() + static_cast<std::ptrdiff_t>(rng_.below(network_.size()));
-    const Packet packet = *at;
+    const Packet packet = *at;  // NOLINT(performance-unnecessary-copy-initialization): erased below
     if (rng_.below(8) != 0) network_.erase(at);
     if (rng_.below(8) == 0) return;
     const model::QuotaTotals totals = cluster_.receive(packet.node, packet.report);
