@@ -272,6 +272,11 @@ class Icecast(Application):
 class Lighttpd(Application):
     """Allows only 8 streams on an HTTP/2 connection."""
     name, package, protocol, routed_prefix = "lighttpd", "lighttpd", "http2", "/files/"
+    streams = 8  # h2load opens them before it learns the limit, and more can stall a direct connection
+
+    def through_the_mesh(self):
+        self.streams = 60
+        return super().through_the_mesh()
 
     def serve(self):
         (self.data / "files").mkdir()
@@ -281,13 +286,15 @@ class Lighttpd(Application):
 
     def scenario(self):
         url = f"{self.url}/files/large"
-        report = self.run(*self.on_caller("h2load", "--requests=60", "--max-concurrent-streams=60",
-                                          "--connection-inactivity-timeout=20", url))
+        # With h2load's default window of 1 GiB, lighttpd 1.4.69 sometimes stalls on a direct connection.
+        options = ["--requests=60", f"--max-concurrent-streams={self.streams}", "--window-bits=18",
+                   "--connection-inactivity-timeout=20"]
+        report = self.run(*self.on_caller("h2load", *options, url))
         has(report, "60 succeeded")
         has(report, "(120000000) data")
         self.curl("--fail", "--output", "large", url)
         self.intact(self.work / "large", noise(2_000_000))
-        return "60 simultaneous downloads on a new connection"
+        return "60 downloads on a new connection"
 
 
 class Hypercorn(Application):
