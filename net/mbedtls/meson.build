@@ -1,7 +1,7 @@
 # Defines the dependency `mbedtls`, for net_crypto_lib and its tests only. See README.md.
 mbedtls_source = get_option('mbedtls')
 if mbedtls_source == ''
-  mbedtls_source = run_command('sh', '-c', 'printf %s "${MBEDTLS_SOURCE:-newest}"', check: true).stdout()
+  mbedtls_source = run_command('sh', '-c', 'printf %s "${MBEDTLS_SOURCE:-pinned}"', check: true).stdout()
 endif
 
 if mbedtls_source == 'system'
@@ -13,7 +13,8 @@ if mbedtls_source == 'system'
   subdir_done()
 endif
 
-if mbedtls_source in ['newest', 'debian13']
+if mbedtls_source in ['pinned', 'newest', 'debian13']
+  import('fs').read('pin.json')  # a new pin reconfigures the build
   mbedtls_step = run_command('python3', '-B', files('download.py'), mbedtls_source, check: false)
   if mbedtls_step.returncode() != 0
     error(mbedtls_step.stderr())
@@ -22,7 +23,7 @@ if mbedtls_source in ['newest', 'debian13']
   endif
   mbedtls_source = mbedtls_step.stdout().strip()
 elif not mbedtls_source.startswith('/')
-  error('mbedtls must be newest, debian13, system or the absolute path of a tarball, not ' + mbedtls_source)
+  error('mbedtls must be pinned, newest, debian13, system or the absolute path of a tarball, not ' + mbedtls_source)
 endif
 
 # A change to the script reconfigures the build. The output is an option, or meson would also watch that folder.

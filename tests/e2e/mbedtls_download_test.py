@@ -1,6 +1,10 @@
 #!/usr/bin/env python3
 """The mbedTLS version that net/mbedtls selects or rejects. apt's results are scripted."""
+import functools
+import hashlib
+import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -18,7 +22,8 @@ esac
 
 
 class Cache:
-    def __init__(self, parent):
+    def __init__(self, parent, scripts=SCRIPTS):
+        self.scripts = scripts
         self.folder = Path(tempfile.mkdtemp(dir=parent))
         for name in ("apt-get", "apt-cache"):
             (self.folder / name).write_text(APT)
@@ -42,11 +47,11 @@ class Cache:
             "OFFERED": offered,
             "UPDATE_STATUS": "100" if skipped else "0",
         }
-        command = [sys.executable, "-B", SCRIPTS / "download.py", *arguments]
+        command = [sys.executable, "-B", self.scripts / "download.py", *arguments]
         result = subprocess.run(command, env=environment, capture_output=True, text=True)
         folder = Path(result.stdout.strip())
         expect((folder.name if result.returncode == 0 else None) == selected, result)
-        expect(not selected or folder.is_dir(), result)
+        expect(not selected or folder.exists(), result)
         expect(message in result.stderr if message else not result.stderr, result)
 
 
@@ -81,6 +86,19 @@ def rejects_an_old_package(folder):
     cache.expect("3.6.6-1 3.6.7-1", "3.6.7-1")
 
 
+def checks_the_pin_for_updates(folder):
+    scripts = Path(shutil.copytree(SCRIPTS, f"{folder}/net/mbedtls"))
+    pin = {"version": "3.6.8", "size": 0, "sha256": hashlib.sha256().hexdigest(), "urls": ["data:,"],
+           "reviewed_debian_versions": ["3.6.8-3"]}
+    (scripts / "pin.json").write_text(json.dumps(pin))
+    check = functools.partial(Cache(folder, scripts).expect, arguments=["--refresh"])
+    check("3.6.7-1 3.6.8-3", "mbedtls-3.6.8.tar.bz2")
+    check("3.6.7-1 4.1.1-1", "mbedtls-3.6.8.tar.bz2", "no longer updates")
+    check("3.6.8-3", None, "skipped a suite", skipped=True)
+    for update in ("3.6.10-1", "3.6.8-4", "3.6.8-0+deb13u2"):
+        check(f"3.6.8-3 {update}", None, f"Debian has mbedTLS {update},")
+
+
 def rejects_an_old_tarball(folder):
     header = Path(folder, "mbedtls/include/mbedtls/build_info.h")
     header.parent.mkdir(parents=True)
@@ -96,7 +114,7 @@ def main():
     steps = Steps()
     with tempfile.TemporaryDirectory() as folder:
         for step in (selects_the_newest_version, warns_about_a_skipped_suite, never_downgrades,
-                     rejects_an_old_package, rejects_an_old_tarball):
+                     rejects_an_old_package, checks_the_pin_for_updates, rejects_an_old_tarball):
             steps.step(step.__name__.replace("_", " "), lambda: step(folder))
     steps.finish()
 
