@@ -1,0 +1,71 @@
+# Runs commands in a minimal Debian tree, for packaging/release and scripts/fresh. Source it after scripts/lib.sh.
+# shellcheck shell=bash
+
+# create_tree FOLDER SUITE: a tree with only git and ca-certificates.
+create_tree() {
+  local tree=$1 arch
+  packages tree
+  command -v debootstrap >/dev/null || die "debootstrap is missing; install it and Debian's archive keyring"
+  arch=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+  say "creating a Debian tree ($2) in $tree"
+  debootstrap --force-check-gpg --arch="$arch" --variant=minbase --include=git,ca-certificates "$2" "$tree" \
+    ${MESHD_DEBIAN_MIRROR:+"$MESHD_DEBIAN_MIRROR"} >"$tree.log" 2>&1 || {
+    tail -n 20 "$tree.log" >&2
+    die "debootstrap failed; see $tree.log"
+  }
+  rm "$tree.log" && chmod 755 "$tree" || exit 1
+}
+
+# The tree uses the host's network, so it needs the same resolver, CAs and apt proxy.
+copy_network_settings() {
+  local bundle
+  [ ! -e /etc/resolv.conf ] || cp --remove-destination /etc/resolv.conf "$1/etc/" || return
+  [ ! -e /etc/hosts ] || cp --remove-destination /etc/hosts "$1/etc/" || return
+  for bundle in /etc/ssl/certs/ca-certificates.crt /etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem; do
+    [ ! -f $bundle ] || cp $bundle "$1/etc/ssl/certs/ca-certificates.crt" || return
+  done
+  command -v apt-config >/dev/null || return 0
+  apt-config dump Acquire::http Acquire::https Acquire::Check-Valid-Until >"$1/etc/apt/apt.conf.d/90host"
+}
+
+# The first process of in_tree's namespaces. When it exits, all other processes and the mounts go with it.
+enter_tree() {
+  local tree=$1 name environment=(HOME=/root LANG=C.UTF-8 PATH=/usr/sbin:/usr/bin:/sbin:/bin
+    NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt)
+  shift
+  set -e
+  for name in http_proxy https_proxy no_proxy MESHD_DEBIAN_MIRROR; do
+    [ -z "${!name-}" ] || environment+=("$name=${!name}")
+  done
+  mount --bind "$tree" "$tree"
+  mount -t proc proc "$tree/proc"
+  mount --rbind /sys "$tree/sys"
+  mount --rbind /dev "$tree/dev"
+  mount -t tmpfs -o mode=755 tmpfs "$tree/run"
+  mount -t tmpfs tmpfs "$tree/tmp"
+  while [ "$1" = --share ]; do
+    mkdir -p "$tree${2%/*}"
+    if [ -d "$2" ]; then mkdir -p "$tree$2"; elif [ ! -e "$tree$2" ]; then touch "$tree$2"; fi
+    mount --bind "$2" "$tree$2"
+    shift 2
+  done
+  # Container runtimes need / to be the root of the mount namespace, which a chroot is not.
+  cd "$tree"
+  mkdir -p .host
+  pivot_root . .host
+  /bin/umount --lazy /.host
+  exec /usr/bin/env -i "${environment[@]}" sh -c '"$@"; exit $?' sh "$@"
+}
+
+# in_tree FOLDER [--share PATH]... COMMAND...: runs the command as root, with a clean environment and separate PID
+# and mount namespaces. A shared file or folder has the same absolute path inside.
+in_tree() {
+  local status
+  copy_network_settings "$1" || return
+  unshare --mount --pid --fork --kill-child bash -c "$(declare -f enter_tree); enter_tree \"\$@\"" bash "$@" </dev/null &
+  trap 'kill -KILL $!; wait $!; exit 1' INT TERM HUP
+  wait $!
+  status=$?
+  trap 'exit 1' INT TERM HUP
+  return $status
+}
