@@ -4,7 +4,7 @@
 # so restrict the token:
 #   meshctl token join --services web --uses 20 --life 1h
 package_update: true
-packages: [ca-certificates, curl]
+packages: [ca-certificates]
 
 write_files:
   - path: /run/meshd-join-token
@@ -21,10 +21,18 @@ runcmd:
     set -e
     staging=$(mktemp -d)
     trap 'rm -rf "$staging" /run/meshd-join-token' EXIT
+    if [ -e /etc/debian_version ]; then
+      suffix="_PACKAGE_VERSION_$(dpkg --print-architecture).deb"
+      add() { DEBIAN_FRONTEND=noninteractive apt-get install --yes -o DPkg::Lock::Timeout=120 "$@"; }
+    else
+      suffix="-PACKAGE_VERSION.$(uname -m).rpm"
+      add() { dnf install --assumeyes "$@"; }
+    fi
+    # Not in `packages`, because curl conflicts with the curl-minimal of some images.
+    command -v curl >/dev/null || add curl
     for package in meshctl meshd; do
-      curl -fsSL --retry 5 -o "$staging/$package.deb" \
-        "PACKAGE_URL/${package}_PACKAGE_VERSION_$(dpkg --print-architecture).deb"
+      curl -fsSL --retry 5 -o "$staging/$package$suffix" "PACKAGE_URL/$package$suffix"
     done
-    DEBIAN_FRONTEND=noninteractive apt-get install --yes -o DPkg::Lock::Timeout=120 "$staging"/*.deb
+    add "$staging"/*
     meshctl join --token-file /run/meshd-join-token --timeout 5m
     meshctl dns enable --yes

@@ -1,6 +1,6 @@
-# Folder on the control node with one version of the .deb files. If empty, the hosts' APT sources are used.
+# Folder on the control node with one version of the .deb or .rpm files. If empty, the hosts' repositories are used.
 meshd_package_dir: ""
-# Version to install from APT, such as 0.1.0-1. If empty, the newest.
+# Version to install from a repository, such as 0.1.0-1. If empty, the newest.
 meshd_version: ""
 
 # Contents of /etc/meshd/meshd.yaml. The role leaves /etc/meshd/conf.d alone.

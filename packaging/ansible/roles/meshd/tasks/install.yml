@@ -3,18 +3,20 @@
     name: "{{ meshd_packages | product(['=' ~ meshd_version if meshd_version else '']) | map('join') | list }}"
     state: "{{ 'present' if meshd_version else 'latest' }}"
     update_cache: true
-  when: not meshd_package_dir
+  when: not meshd_package_dir and meshd_format == 'deb'
+
+- name: Install from a dnf repository
+  ansible.builtin.dnf:
+    name: "{{ meshd_packages | product(['-' ~ meshd_version if meshd_version else '']) | map('join') | list }}"
+    state: "{{ 'present' if meshd_version else 'latest' }}"
+    update_cache: true
+  when: not meshd_package_dir and meshd_format == 'rpm'
 
 - name: Install from package files
   when: meshd_package_dir | length > 0 and not ansible_check_mode
   vars:
-    meshd_file_suffix: "_*_{{ meshd_architecture.stdout }}.deb"
+    meshd_file_suffix: "{{ meshd_formats[meshd_format].suffix }}"
   block:
-    - name: Read the host's architecture
-      ansible.builtin.command: dpkg --print-architecture
-      register: meshd_architecture
-      changed_when: false
-
     - name: Require one file per package
       ansible.builtin.assert:
         that: query('fileglob', meshd_package_dir ~ '/' ~ item ~ meshd_file_suffix) | length == 1
@@ -31,7 +33,7 @@
     - name: Copy the packages
       ansible.builtin.copy:
         src: "{{ lookup('fileglob', meshd_package_dir ~ '/' ~ item ~ meshd_file_suffix) }}"
-        dest: "{{ meshd_staging.path }}/{{ item }}.deb"
+        dest: "{{ meshd_staging.path }}/{{ item }}.{{ meshd_format }}"
         mode: "0644"
       loop: "{{ meshd_packages }}"
       changed_when: false
@@ -39,11 +41,11 @@
     # The packages depend on each other's exact version, so they need a single transaction.
     - name: Install the package files
       ansible.builtin.shell:
-        cmd: apt-get update && apt-get install --yes --no-remove -o DPkg::Lock::Timeout=120 ./*.deb
+        cmd: "{{ meshd_formats[meshd_format].install }}"
         chdir: "{{ meshd_staging.path }}"
       environment: {DEBIAN_FRONTEND: noninteractive, LC_ALL: C}
-      register: meshd_apt
-      changed_when: "'Setting up' in meshd_apt.stdout"
+      register: meshd_install
+      changed_when: meshd_formats[meshd_format].changed in meshd_install.stdout
       ignore_errors: true
 
     - name: Remove the staging folder
@@ -55,5 +57,5 @@
     # Not an `always` section, which some Ansible versions do not combine correctly with any_errors_fatal.
     - name: Stop if the installation failed
       ansible.builtin.fail:
-        msg: "{{ meshd_apt.stderr | default(meshd_apt.msg) }}"
-      when: meshd_apt is failed
+        msg: "{{ meshd_install.stderr | default(meshd_install.msg) }}"
+      when: meshd_install is failed

@@ -1,6 +1,9 @@
+- name: Detect the package manager
+  ansible.builtin.import_tasks: platform.yml
+
 - name: Look for the packages
   ansible.builtin.command:
-    argv: "{{ ['dpkg-query', '--show', '--showformat=${db:Status-Status} '] + meshd_packages }}"
+    argv: "{{ meshd_formats[meshd_format].query + meshd_packages }}"
   register: meshd_installed
   changed_when: false
   failed_when: false

@@ -1,3 +1,6 @@
+- name: Detect the package manager
+  ansible.builtin.import_tasks: platform.yml
+
 - name: Check health before the upgrade
   ansible.builtin.import_tasks: check_host.yml
   when: meshd_precheck | bool
