@@ -2,7 +2,8 @@
 """Runs the one-host quickstart, the examples and the hints of `meshd dev` as printed.
 
 Each step has its own network, processes and /run. Root is needed only to create those namespaces.
-nspawn_quickstart_test.py runs the two-host quickstart. Argument: the build folder.
+nspawn_quickstart_test.py runs the two-host quickstart.
+Argument: the tar archive of a release, or a build folder, whose programs are packed in the same layout.
 """
 
 import json
@@ -11,23 +12,27 @@ import pathlib
 import shlex
 import shutil
 import sys
+import tarfile
 import tempfile
 
-from harness import Steps, as_user, expect
+from harness import Steps, as_user, expect, run
 from mesh import Programs
 from transcript import QUICKSTART, ROOT, Command, Shell, read_commands
 
+RELEASE = "meshd-0-1-linux-any"
+EXAMPLES = "usr/share/doc/meshd/examples"
 ISOLATE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "sh", "-ec",
            'ip link set lo up; mount -t tmpfs none /run; mount -t tmpfs none /var/lib; "$@"; exit', "sh"]
 
 
 class Session(Shell):
-    def __init__(self, folder, user="nobody"):
+    def __init__(self, folder, user="nobody", installed=True):
+        path = f"{folder}/usr/bin:{folder}/usr/sbin:" if installed else ""
         self.home = pathlib.Path(tempfile.mkdtemp(dir=folder))
         shutil.chown(self.home, user)
         sanitizers = [f"{name}={value}" for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")]
         super().__init__([*ISOLATE, *as_user(user), "env", "-i", f"--chdir={self.home}", *sanitizers,
-                          f"TMPDIR={self.home}", f"PATH={folder}/bin:/usr/bin:/bin", "bash"])
+                          f"TMPDIR={self.home}", f"PATH={path}/usr/bin:/bin", "bash"])
 
     def check(self, text, output=""):
         return Command("", text, output).check(self.execute)
@@ -52,8 +57,10 @@ class Session(Shell):
 def run_page(folder, page):
     commands = [command for command in read_commands(page) if not command.host]
     expect(any(command.output for command in commands), "the page shows no output")
-    with Session(folder) as shell:
-        if page != QUICKSTART:
+    with Session(folder, installed=page != QUICKSTART) as shell:
+        if page == QUICKSTART:
+            shell.check(f"mkdir 'my downloads' && cd 'my downloads' && ln -s {folder}/{RELEASE}.tar.gz")
+        else:
             shell.check(f"cd ../examples/{page.parent.name}")
         for command in commands:
             command.check(shell.execute)
@@ -126,12 +133,33 @@ def bad_service_files_are_rejected(folder):
         shell.check("meshd dev --services services.yaml # exit status 2", "...services.yaml:1...prot...")
 
 
+def pack(build, archive):
+    """The programs' paths come from packaging/debian, as in a release."""
+    lists = ROOT.glob("packaging/debian/*.install")
+    paths = {os.path.basename(path): path for file in lists for path in file.read_text().split()
+             if "bin/" in path}
+    programs = Programs(build)
+    with tarfile.open(archive, "w:gz", compresslevel=0, dereference=True) as tar:
+        for program in (programs.meshctl, programs.meshd, programs.server, programs.steer):
+            tar.add(program, f"{RELEASE}/{paths[os.path.basename(program)]}")
+        tar.add(ROOT / "examples", f"{RELEASE}/{EXAMPLES}")
+
+
+def install(source, folder):
+    archive = f"{folder}/{RELEASE}.tar.gz"
+    if os.path.isdir(source):
+        pack(source, archive)
+    else:
+        shutil.copyfile(source, archive)
+    run(["tar", "-xf", archive, "-C", folder, "--strip-components=1"], timeout=120)
+    os.symlink(EXAMPLES, f"{folder}/examples")
+
+
 def main():
     steps = Steps()
     with tempfile.TemporaryDirectory(prefix="quickstart-") as folder:
         os.chmod(folder, 0o755)
-        Programs(sys.argv[1]).installed(f"{folder}/bin")
-        shutil.copytree(ROOT / "examples", f"{folder}/examples")
+        install(sys.argv[1], folder)
         # scripts/clients runs the Kubernetes and Nomad examples, and public_api_test.py the public API.
         examples = [page for page in ROOT.glob("examples/*/README.md")
                     if page.parent.name not in ("kubernetes", "nomad", "public-api")]

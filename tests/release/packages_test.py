@@ -122,9 +122,15 @@ def arm64():
         return "allowed, then denied"
 
 
+def quickstart():
+    test = str(ROOT / "tests/e2e/quickstart_test.py")
+    return run([sys.executable, "-B", test, *released("amd64.tar.gz")], timeout=600)[1].splitlines()[-1]
+
+
 steps = Steps()
 steps.step("amd64 packages", lambda: contents("amd64", "x86_64"))
 steps.step("arm64 packages", lambda: contents("arm64", "aarch64"))
+steps.step("the quickstart from the tar archive", quickstart)
 steps.step("a request on glibc 2.34", oldest_glibc)
 steps.step("a request on arm64", arm64)
 steps.finish()
