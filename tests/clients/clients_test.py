@@ -124,6 +124,8 @@ def run_apart(build, name):
                 counts = int(found[1]), int(found[2])
             else:
                 print(line, end="", flush=True)
+    if child.returncode != 0:
+        counts = counts[0], max(counts[1], 1)
     print(f"== {name}: {'failed' if counts[1] else 'passed'} in {time.monotonic() - started:.0f} s", flush=True)
     return counts
 

@@ -10,7 +10,9 @@ import signal
 import subprocess
 import threading
 
+from deadlines import dig_timeout, scaled
 from harness import Daemon, Failed, Http, as_user, expect, wait_until
+from processes import run_process
 
 ROOT = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
 FETCHED = os.path.join(ROOT, "build", "clients")  # what scripts/clients brings that apt cannot install
@@ -62,9 +64,9 @@ def becomes(what, probe, wanted):
         return came == wanted
 
     try:
-        wait_until(what, holds, SECONDS_MAX, pause=0.1)
+        wait_until(what, holds, SECONDS_MAX)
     except Failed:
-        raise Failed(f"{what}: {wanted!r} was expected within {SECONDS_MAX} s, the last was {came!r}") from None
+        raise Failed(f"{what}: {wanted!r} was expected within {scaled(SECONDS_MAX):g} s, the last was {came!r}") from None
 
 
 def serve_page(text, address, port):
@@ -148,8 +150,8 @@ class Family:
 
     def run(self, *command, status=0):
         """Returns all that the program printed. status: how it must end; None: anyhow."""
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=2 * SECONDS_MAX, env=self.env, cwd=self.folder, check=False)
+        done = run_process(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                           timeout=2 * SECONDS_MAX, env=self.env, cwd=self.folder)
         expect(status in (None, done.returncode), f"{' '.join(command)} ended with {done.returncode}, not {status}: {done.stdout[-3000:]}")
         return done.stdout
 
@@ -200,7 +202,7 @@ class Family:
         return [row["Service"] for row in self.api("GET", f"/v1/health/service/{service}?passing{query}")]
 
     def dig(self, name, kind="A", *options, port=8600):
-        return self.run(find("dig"), "@127.0.0.1", "-p", str(port), "+tries=1", "+time=10", *options, name, kind, status=None)
+        return self.run(find("dig"), "@127.0.0.1", "-p", str(port), "+tries=1", dig_timeout(10), *options, name, kind, status=None)
 
     def records(self, name, kind="A", port=8600):
         return sorted(self.dig(name, kind, "+short", port=port).splitlines())

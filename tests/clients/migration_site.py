@@ -11,28 +11,13 @@ import socket
 import struct
 
 from family import fetched
-from harness import Daemon, Failed, Http, expect, run, wait_until
+from harness import Daemon, Failed, Http, expect, run, waiter
 
 MASTER = "management-token-that-is-not-a-uuid"
 ANONYMOUS = "00000000-0000-0000-0000-000000000002"
 A, PTR = 1, 12
 
-
-def eventually(what, probe):
-    """Retries after errors too, and reports the last one."""
-    last = None
-
-    def attempt():
-        nonlocal last
-        try:
-            return probe()
-        except (OSError, Failed) as failure:
-            last = failure
-            return False
-    try:
-        return wait_until(what, attempt, 120, pause=0.2)
-    except Failed as timeout:
-        raise Failed(f"{timeout}; last error: {last}") from None
+eventually = waiter(120, tolerate=(Failed, OSError))
 
 
 def acl_settings(tokens=None, **settings):

@@ -5,12 +5,12 @@ import hashlib
 import json
 import os
 import socket
-import subprocess
 import threading
 
 from cases import MESHD, PATIENCE_SECONDS, Case, Suite, delete, does, get, on, put, soon, story, wait_until
 from loopback_site import Host
 from patterns import Has, Not, Text
+from processes import Process
 
 UNKNOWN = "11111111-2222-3333-4444-555555555555"
 
@@ -57,7 +57,7 @@ def serve_checks(suite, path):
     def accept():
         while True:
             with listener.accept()[0] as connection:
-                process = subprocess.Popen([MESHD, "check"], stdin=connection, env={**os.environ, "RUN_BY": "the unit"})
+                process = Process([MESHD, "check"], suite.log_path(), stdin=connection, env={**os.environ, "RUN_BY": "the unit"})
             threading.Thread(target=process.wait, daemon=True).start()
     threading.Thread(target=accept, daemon=True).start()
 

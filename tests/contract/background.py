@@ -8,6 +8,7 @@ import signal
 import subprocess
 
 from cases import MESHCTL, Case, soon
+from processes import Process
 
 PRINT_SECONDS = 20
 
@@ -22,8 +23,8 @@ class Background:
     def starts(self):
         def start(agent):
             with self.out.open("w") as out, self.err.open("w") as err:
-                self.process = subprocess.Popen([MESHCTL, *shlex.split(self.words)], stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True,
-                                                env={**os.environ, "MESHD_HTTP_ADDR": agent.http.address})
+                self.process = Process([MESHCTL, *shlex.split(self.words)], stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True,
+                                       env={**os.environ, "MESHD_HTTP_ADDR": agent.http.address})
             self.suite.callback(end_group, self.process)
         return Case(f"meshctl {self.words}", start)
 
@@ -54,5 +55,6 @@ class Background:
 
 def end_group(process):
     if process.poll() is None:
+        process.allow_exit(-signal.SIGKILL)
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()

@@ -7,12 +7,14 @@ import json
 import os
 import re
 import shlex
+import signal
 import sys
 import tempfile
 import urllib.parse
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 import harness  # noqa: E402
+from deadlines import dig_timeout, scaled  # noqa: E402
 from harness import DevDaemon, Failed, Steps, expect, run, wait_until  # noqa: E402, F401
 from patterns import ANY, brief, fault, fill  # noqa: E402
 
@@ -134,18 +136,7 @@ def does(name, action, *arguments):
 def soon(case, seconds=PATIENCE_SECONDS):
     """Asked until it holds."""
     def again(agent):
-        last = []
-
-        def attempt():
-            try:
-                return [case(agent)]
-            except (Failed, ConnectionError, FileNotFoundError) as failure:
-                last[:] = [failure]
-                return None
-        try:
-            return wait_until("it", attempt, seconds, 0.02)[0]
-        except Failed:
-            raise Failed(f"still after {seconds} s: {last[0]}") from None
+        return wait_until("it", lambda: [case(agent)], seconds, tolerate=(Failed, ConnectionError, FileNotFoundError))[0]
     return Case(name_of(case), again)
 
 
@@ -155,7 +146,7 @@ def blocks(name, path, meanwhile, want=ANY, status=200, by="index", **how):
         with contextlib.closing(agent.send("GET", path, **how)) as first:
             seen = first.getresponse().getheader("X-Consul-Index" if by == "index" else "X-Consul-ContentHash")
         expect(seen, f"{path} tells no {by}")
-        waiting = agent.send("GET", f"{path}{'&' if '?' in path else '?'}{by}={seen}&wait=1m0s", **how)
+        waiting = agent.send("GET", f"{path}{'&' if '?' in path else '?'}{by}={seen}&wait={scaled(1):.0f}m0s", **how)
         story("", get("", "status/leader"), get("", "catalog/nodes?consistent"), *meanwhile)(agent)
         return agent.judge(waiting, want, status)
     return Case(name, watch)
@@ -165,7 +156,7 @@ def dig(name, question, want=ANY, status="NOERROR", **more):
     """want: the data of the answer's records. more: of ttls, owners, types, flags, authority, additional (whole records)."""
     def resolve(agent):
         host, port = agent.dns.rsplit(":", 1)
-        out = run(["dig", f"@{host}", "-p", port, "+tries=1", f"+time={PATIENCE_SECONDS}", *fill(question, agent.kept).split()], 30)[1]
+        out = run(["dig", f"@{host}", "-p", port, "+tries=1", dig_timeout(PATIENCE_SECONDS), *fill(question, agent.kept).split()], 30)[1]
         answer = [record.split(" ", 4) for record in section(out, "ANSWER")]
         got = {"status": re.search(r"status: (\w+)", out)[1], "flags": re.search(r"flags: ([^;]*);", out)[1].split(),
                "data": [record[4] for record in answer], "ttls": [int(record[1]) for record in answer],
@@ -223,11 +214,12 @@ class Suite(contextlib.ExitStack):
         return self.path(f"meshd-{self.started}.log")
 
     def own(self, daemon):
-        """It has to end in order, unless whoever kills it sets another `due_status`."""
+        """Stops it before the suite's folder is deleted."""
         def end():
-            expect(daemon.stop() == daemon.due_status, f"exit status {daemon.process.returncode}; its log ends:\n{daemon.log_tail()}")
-            return f"exit status {daemon.due_status}"
-        daemon.due_status = 0
+            was_running = daemon.process.poll() is None
+            status = daemon.stop()
+            expect(status == 0 or (status == -signal.SIGKILL and not was_running), f"exit status {status}")
+            return f"exit status {status}"
         self.callback(self.steps.step, "the daemon ends in order", end)
         return daemon
 

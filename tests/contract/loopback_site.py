@@ -54,7 +54,6 @@ class Host:
         self.daemon.stop(signal.SIGTERM, 30)
 
     def kill(self):
-        self.daemon.due_status = -signal.SIGKILL
         self.daemon.stop(signal.SIGKILL)
 
     def holding(self, token):

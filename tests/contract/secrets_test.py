@@ -8,7 +8,6 @@
 
 import json
 import pathlib
-import subprocess
 import sys
 import tarfile
 import time
@@ -19,6 +18,7 @@ from consul_snapshot import QUERY, TOKEN, snapshot
 from issuer import Key
 from loopback_site import Host
 from patterns import ABSENT, UUID, All, Has, Keep, Not, Text
+from processes import run_process
 from two_clusters import TwoClusters
 
 HIDDEN = "<hidden>"
@@ -216,8 +216,8 @@ def leaks(suite, pair, host):
 
 
 def erase_unconfirmed(server):
-    done = subprocess.run([MESHCTL, "acl", "secrets", "hashed", "--address", server.socket.http.address],
-                          input="n\n", capture_output=True, text=True, timeout=30, check=False)
+    done = run_process([MESHCTL, "acl", "secrets", "hashed", "--address", server.socket.http.address],
+                       input="n\n", capture_output=True, text=True, timeout=30)
     expect(done.returncode != 0 and "nothing was changed" in done.stderr, done.stderr)
 
 

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from deadlines import Fixed
 from harness import expect, wait_until
 from lifecycle import LifecycleHost
 from mesh import ECHO, run_steps
@@ -79,7 +80,8 @@ class AddressChanges:
         # Sooner than the periodic save: the next step kills this agent, which knows no other valid address.
         saved = Path(self.fixed.host.path("data"), "cache", "peers")
         wait_until("the other agent", lambda: self.fixed.sees(self.server.name, "10.77.0.61"), 40, 0.1)
-        wait_until("a saved address", lambda: saved.exists() and b"10.77.0.61:" in saved.read_bytes(), 15)
+        wait_until("a saved address", lambda: saved.exists() and b"10.77.0.61:" in saved.read_bytes(),
+                   Fixed(15))
         return "the agents find it and remember it"
 
     def fixed_bind_is_reported(self):

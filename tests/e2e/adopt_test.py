@@ -11,8 +11,7 @@ import signal
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import expect, run  # noqa: E402
-from harness import wait_until as wait_for_seconds  # noqa: E402
+from harness import expect, run, waiter  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 
 PATIENCE = 30.0
@@ -60,9 +59,7 @@ http.server.ThreadingHTTPServer(("0.0.0.0", int(sys.argv[1])), Page).serve_forev
 WITH_GROUPS = ["bash", "-c", 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"', "--"]
 IN_GROUP = ["bash", "-c", 'mkdir -p "$1" && echo 0 > "$1/cgroup.procs" && shift && exec "$@"', "--"]
 
-
-def wait_until(what, probe):
-    return wait_for_seconds(what, probe, PATIENCE, pause=0.1)
+wait_until = waiter(PATIENCE)
 
 
 class Units:

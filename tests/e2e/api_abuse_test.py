@@ -27,6 +27,7 @@ import tempfile
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from deadlines import Fixed  # noqa: E402
 from harness import DevDaemon, Failed, Steps, expect, wait_until  # noqa: E402
 from mesh import Programs  # noqa: E402
 
@@ -304,7 +305,7 @@ class Abuse:
         expect(len(silent(kept)) == len(kept), "idle connections were closed before their time")
         expect(any(f"uid {user}" in self.dev.log_text() for user in USERS), "the log names no offender")
         if self.full:
-            wait_until("idle connections are closed", lambda: not silent(kept), IDLE_SECONDS + PATIENCE, pause=1)
+            wait_until("idle connections are closed", lambda: not silent(kept), Fixed(IDLE_SECONDS + PATIENCE), pause=1)
         return f"of {self.sizes.idle:,} four users keep {shares}, the rest got 429"
 
     def slow_headers(self):

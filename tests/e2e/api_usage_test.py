@@ -10,7 +10,6 @@ gateways under concurrent load while three servers change their leader and go do
 import collections
 import concurrent.futures
 import json
-import os
 import signal
 import sys
 import threading
@@ -18,6 +17,7 @@ import time
 from pathlib import Path
 
 from harness import expect, wait_until
+from manager import Adopted, become_subreaper
 from mesh import MeshHost, Servers, run_steps
 
 APPLICATION = """
@@ -387,16 +387,18 @@ class ThreeGateways(Gateways, Servers):
                 self.agent.ctl("restart", timeout=180)
             finally:
                 replaced.set()
-        successor = self.agent.ctl_json("restart", "--status")["Main"]["PID"]
+        pid = self.agent.ctl_json("restart", "--status")["Main"]["PID"]
+        successor = Adopted(pid, self.agent.daemon.process.stdout)
         try:
             served = calling.result()["200"]
             expect(calling.result() == {"200": served}, calling.result())
             self.await_count("upgrade", served)
         finally:
-            os.kill(successor, signal.SIGTERM)
+            successor.stop()
         return f"{served} requests"
 
 
+become_subreaper()
 if sys.argv[2:] == ["cluster"]:
     run_steps("quotas", 6, ThreeGateways)
 else:

@@ -14,16 +14,13 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from control_groups import Slice, cgroup_root  # noqa: E402
-from harness import Failed, expect, run  # noqa: E402
-from harness import wait_until as wait_for_seconds  # noqa: E402
+from harness import Failed, expect, run, waiter  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
 
 WEB, STRANGER, SHARED = 4001, 4002, 4003
 STUCK_SECONDS = 60
 
-
-def wait_until(what, probe):
-    return wait_for_seconds(what, probe, 30, pause=0.05)
+wait_until = waiter(30)
 
 
 # Calls so many times, each time by a new connection; says how many were answered, and what became of the others. A kernel whose

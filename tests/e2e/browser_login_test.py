@@ -10,9 +10,7 @@ Needs root. `scripts/clients oidc` runs the same site with Chromium.
 import collections
 import http.client
 import json
-import os
 import re
-import signal
 import socket
 import sys
 import time
@@ -22,6 +20,7 @@ from pathlib import Path
 
 from harness import expect, wait_until
 from login_site import BALANCER, SECRET, SHORT_SECONDS, SITE, LoginSite, with_parameter
+from manager import Adopted, become_subreaper
 from mesh import run_steps
 
 
@@ -232,8 +231,10 @@ class BrowserLogin(LoginSite):
         expires = time.time() + SHORT_SECONDS
         with self.connect(self.server.host.address, self.agent.host.address).sock as stream:
             stream.sendall(f"GET /short HTTP/1.1\r\nCookie: {self.cookies('drain')}\r\n".encode())
+            become_subreaper()
             self.agent.ctl_json("restart")
-            successor = self.agent.ctl_json("restart", "--status")["Main"]["PID"]
+            pid = self.agent.ctl_json("restart", "--status")["Main"]["PID"]
+            successor = Adopted(pid, self.agent.daemon.process.stdout)
             try:
                 wait_until("the ID token expires", lambda: time.time() > expires, 2 * SHORT_SECONDS, 0.1)
                 stream.sendall(b"Host: shop.test:8443\r\n\r\n")
@@ -242,7 +243,7 @@ class BrowserLogin(LoginSite):
                     expect(response.status == 200 and response.headers["set-cookie"], response.read())
                 self.seen("/app/", jar="alice", via=self.agent)
             finally:
-                os.kill(successor, signal.SIGTERM)
+                successor.stop()
         expect(self.agent.daemon.process.wait(60) == 0, self.agent.daemon.log_tail())  # it has drained
 
 

@@ -174,7 +174,7 @@ class Test:
         expect_led(self.host, self.neighbour, FOUR)
         # The agent's own group is never captured, though it lies in one that is.
         self.host.register([f"agent {path}/neighbour.service", *REGISTERED])
-        wait_until(lambda: "other" in self.host.call(self.neighbour, FOUR, 5432), "the agent's group is left alone")
+        wait_until("the agent's group is left alone", lambda: "other" in self.host.call(self.neighbour, FOUR, 5432))
         expect_led(self.host, self.legacy, FOUR)
         self.host.register(REGISTERED)
         self.host.capture("off", path)
@@ -189,20 +189,20 @@ class Test:
             lines = [line for line in text if not line.startswith("except")]
         with open(self.host.list, "w") as out:  # as an administrator may
             out.writelines(lines)
-        wait_until(lambda: self.host.captured()["Addresses"] == 2, "an edited list is in force")
+        wait_until("an edited list is in force", lambda: self.host.captured()["Addresses"] == 2)
         expect_led(self.host, self.neighbour, SIX)
         self.host.capture("off", "neighbour")
 
     def new_addresses(self):
         self.host.register([f"{ELSEWHERE}:5432 {MESH}:80"])
-        wait_until(lambda: self.host.captured()["Addresses"] == 1, "new addresses are in force")
+        wait_until("new addresses are in force", lambda: self.host.captured()["Addresses"] == 1)
         expect_led(self.host, self.legacy, ELSEWHERE)
         expect_direct(self.host, self.legacy, FOUR)
         with open(f"{self.host.run_dir}/registered", "w") as out:
             out.write("10.1.1.1:80 8.8.8.8:80\n")  # out of the mesh: refused as a whole
         expect_led(self.host, self.legacy, ELSEWHERE)
         self.host.register(REGISTERED)
-        wait_until(lambda: self.host.captured()["Addresses"] == 2, "the right addresses are in force")
+        wait_until("the right addresses are in force", lambda: self.host.captured()["Addresses"] == 2)
 
     def the_agent_is_gone(self):
         self.agent.stop()
@@ -291,7 +291,7 @@ class Test:
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "the control group may leave")
         expect_direct(self.host, self.neighbour, ELSEWHERE, uid=4242)  # the deepest group decides, before the user
         self.host.register([f"agent {path}/legacy.service", *REGISTERED])
-        wait_until(lambda: "other" in self.host.call(self.legacy, ELSEWHERE, 5432), "the agent may leave")
+        wait_until("the agent may leave", lambda: "other" in self.host.call(self.legacy, ELSEWHERE, 5432))
         self.host.register(REGISTERED)
         for target in ("user:4242", path, "neighbour"):
             self.host.egress("open", target)
@@ -320,7 +320,7 @@ class Test:
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "the policy went with the capture")
         expect_direct(self.host, self.legacy, FOUR)
         self.host.egress("open", "legacy")
-        wait_until(lambda: not pinned.left(), "programs and maps are freed")
+        wait_until("programs and maps are freed", lambda: not pinned.left())
         expect(not os.path.exists(f"{self.host.bpf}/capture") and not os.path.exists(self.host.list), "a pin or the list is left")
         expect_direct(self.host, self.legacy, FOUR)
         expect_steered(self.host)

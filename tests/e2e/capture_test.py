@@ -14,8 +14,7 @@ import tempfile
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from control_groups import Slice  # noqa: E402
-from harness import expect, run  # noqa: E402
-from harness import wait_until as wait_for_seconds  # noqa: E402
+from harness import expect, run, waiter  # noqa: E402
 from manager import Manager  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 from steer_test import Pinned  # noqa: E402
@@ -32,8 +31,7 @@ def unit(name):
     return f"{name}{os.getpid()}.service"
 
 
-def wait_until(what, probe):
-    return wait_for_seconds(what, probe, 30, pause=0.05)
+wait_until = waiter(30)
 
 
 # Says its name and who called: the agent if the call came through the mesh.

@@ -6,6 +6,7 @@ import select
 import subprocess
 import time
 
+from deadlines import scaled
 from harness import Failed, expect
 
 PATIENCE = 60.0  # seconds; what is waited for takes parts of one, on a busy machine longer
@@ -24,7 +25,7 @@ class Dialogue:
 
     def hear(self, part):
         """The next line with this text in it."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + scaled(PATIENCE)
         while True:
             line, newline, rest = self.unread.partition(b"\n")
             if newline:

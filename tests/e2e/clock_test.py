@@ -16,8 +16,9 @@ import time
 from datetime import datetime
 from pathlib import Path
 
+from deadlines import Fixed
 from echo_clients import rejected
-from harness import Failed, expect, run, wait_until
+from harness import Failed, expect, run, waiter
 from mesh import MeshHost, Servers, run_steps
 from sites import await_active, peer
 
@@ -26,14 +27,7 @@ DAY = 24 * HOUR
 PATIENCE = 45  # below the minute that an agent normally leaves between two renewals
 OPERATOR = {}  # request headers with the first cluster's management token
 
-
-def eventually(what, probe):
-    def attempt():
-        try:
-            return probe()
-        except (Failed, OSError):
-            return False
-    return wait_until(what, attempt, PATIENCE, pause=0.2)
+eventually = waiter(Fixed(PATIENCE), tolerate=(Failed, OSError))
 
 
 def seconds_from_now(text):

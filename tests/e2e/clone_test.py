@@ -43,6 +43,7 @@ class Clones:
             expect(status == 4 and all(part in text for part in parts), f"exit status {status}: {text}")
 
     def loses_to(self, loser, winner):
+        loser.daemon.allow_exit(4)
         expect(loser.daemon.process.wait(40) == 4, loser.daemon.log_tail())
         wait_until("the winner", lambda: self.server.sees(self.agent.name, winner.host.address), 40, 0.1)
         winner.wait()

@@ -16,6 +16,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from deadlines import dig_timeout  # noqa: E402
 from harness import expect, wait_until  # noqa: E402
 from mesh import MeshHost, Servers, run_steps  # noqa: E402
 
@@ -93,7 +94,7 @@ class ThreeServers(Servers):
 
     @staticmethod
     def srv(host):
-        _, out, _ = host.host.run(["dig", "@127.0.0.1", "-p", "8600", "+tries=1", "+time=2", "+short", "web.service.mesh", "SRV"],
+        _, out, _ = host.host.run(["dig", "@127.0.0.1", "-p", "8600", "+tries=1", dig_timeout(2), "+short", "web.service.mesh", "SRV"],
                                   check=False)
         return out.strip()
 
@@ -130,7 +131,7 @@ class ThreeServers(Servers):
         self.put("last", "acknowledged before")
         leader.daemon.stop(signal.SIGKILL)
         began = time.monotonic()
-        wait_until("writes resume", lambda: self.put("gap", "after")[0] == 200, GAP_SECONDS_MAX)
+        wait_until("writes resume", lambda: self.put("gap", "after")[0] == 200, GAP_SECONDS_MAX, pause=0.01)
         gap = time.monotonic() - began
         expect(self.get("last")[1] == "acknowledged before", "an acknowledged write is lost")
         successor = self.leader()
@@ -210,6 +211,7 @@ class ThreeServers(Servers):
         status, _, body = leader.http.call("PUT", "/v1/agent/leave")
         expect(status == 200, f"leave gave {status}: {body.decode()}")
         self.voters(1, other)
+        leader.daemon.allow_exit(4)
         leader.daemon.stop(seconds=40)
         leader.host.run([leader.programs.meshd, "leave", *leader.place])
         left = os.listdir(leader.host.path("data"))

@@ -6,14 +6,13 @@ import os
 import tempfile
 
 from control_groups import Slice
-from harness import expect, run, wait_until
+from harness import expect, run, waiter
 from mesh import MeshHost
 
 SECONDS_MAX = 90  # of any wait
 
 
-def eventually(what, probe):
-    return wait_until(what, probe, SECONDS_MAX, pause=0.1)
+eventually = waiter(SECONDS_MAX)
 
 
 def instance_name(service, host, instance=None):

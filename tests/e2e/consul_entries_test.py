@@ -39,7 +39,7 @@ SERVICES = """services:
 def eventually(text, probe):
     seen = []
     try:
-        wait_until(text, lambda: seen.append(probe()) or text in seen[-1], 30, 0.05)
+        wait_until(text, lambda: seen.append(probe()) or text in seen[-1], 30)
     finally:
         expect(seen and text in seen[-1], f"expected {text!r}, got {seen[-1:]}")
     return seen[-1]

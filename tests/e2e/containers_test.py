@@ -21,7 +21,7 @@ import time
 from pathlib import Path
 
 from container_engine import Docker, Podman, in_cgroup, make_cgroup
-from harness import PYTHON, Daemon, Steps, as_user, expect, run, wait_until
+from harness import PYTHON, Daemon, Steps, as_user, expect, run, wait_until, waiter
 from hosts import Network
 from manager import Adopted, Manager, become_subreaper
 from mesh import ECHO, MeshHost, Programs, end
@@ -71,8 +71,7 @@ exec /usr/lib/systemd/systemd-resolved
 """
 
 
-def eventually(what, probe):
-    return wait_until(what, probe, 60, 0.1)
+eventually = waiter(60)
 
 
 def fetch(inside, address):

@@ -92,6 +92,7 @@ class Crashes:
         eventually("a call", lambda: connects(self.agent, "echo", PORT))
         address = self.agent.dig("echo.mesh")[0]
         eventually("the stored sockets", lambda: self.manager.kept)
+        self.agent.daemon.allow_exit(-signal.SIGABRT)
         status = self.agent.daemon.stop(signal.SIGABRT, 30)
         expect(status == -signal.SIGABRT, f"the daemon exited with {status}")
         echo = ["python3", "-c", CLIENT]
@@ -129,6 +130,7 @@ class Crashes:
         tasks = Path(f"/proc/{pid}/task")
         worker = eventually("a worker", lambda: next(
             (name.parent.name for name in tasks.glob("*/comm") if name.read_text() == "proxy-0\n"), None))
+        self.agent.daemon.allow_exit(-signal.SIGSEGV)
         expect(ctypes.CDLL(None).tgkill(pid, int(worker), int(signal.SIGSEGV)) == 0, "tgkill failed")
         self.agent.daemon.process.wait(60)
         report = self.bundled_reports()

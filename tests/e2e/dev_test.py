@@ -14,6 +14,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import Daemon, DevDaemon, Failed, Steps, expect, run, wait_until  # noqa: E402
+from processes import Process, run_process  # noqa: E402
 
 meshd, meshctl = sys.argv[1:3]
 
@@ -126,7 +127,7 @@ def sessions_and_locks(dev):
 def a_program_runs_under_a_lock(dev):
     def lock(key, *words):
         command = [meshctl, "lock", key, "--address", dev.http_address, *words]
-        return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        return Process(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     first = lock("jobs/a", "--", "sh", "-c", "echo in; exit 7")
     out, err = first.communicate(timeout=10)
     expect((first.returncode, out) == (7, "in\n"), f"it ended with {first.returncode}: {out!r} {err!r}")
@@ -150,9 +151,9 @@ def a_program_runs_under_a_lock(dev):
         leaving.communicate(timeout=20)
         expect(leaving.returncode == status, f"'{words}' gave {leaving.returncode}")
     for key, before, words, said in (("jobs/g", "(sleep 1; echo spared) &", "kill -KILL $PPID", "spared\n"), ("jobs/h", "trap '' HUP;", "kill -HUP $$; echo on", "on\n")):
-        out = subprocess.run(["sh", "-c", f"{before} exec {meshctl} lock {key} --address {dev.http_address} -- sh -c '{words}'"], capture_output=True, text=True, timeout=20).stdout
+        out = run_process(["sh", "-c", f"{before} exec {meshctl} lock {key} --address {dev.http_address} -- sh -c '{words}'"], capture_output=True, text=True, timeout=20).stdout
         expect(out == said, f"'{words}' behind '{before}' gave {out!r}")
-    expect(subprocess.run(["sh", "-c", f"{meshctl} lock jobs/i --address {dev.http_address} -- echo <&- >&- 2>&-"], timeout=20).returncode == 0, "it needs its input and output")
+    expect(run_process(["sh", "-c", f"{meshctl} lock jobs/i --address {dev.http_address} -- echo <&- >&- 2>&-"], timeout=20).returncode == 0, "it needs its input and output")
     expect(ctl(dev, "sessions", "list").count("\n") == 1, "sessions are left")
     kept = lock("jobs/e", "--", "sh", "-c", "echo in; exec sleep 100")
     expect(kept.stdout.readline() == "in\n", "a program did not run")
@@ -315,8 +316,8 @@ def meshctl_tells_missing_servers_by_its_exit_status(_):
 
 def second_daemon_is_told_who_has_the_port(dev):
     port = dev.http_address.rsplit(":", 1)[1]
-    done = subprocess.run([meshd, "dev", "--http-port", port, "--dns-port", "0"], capture_output=True, text=True,
-                          timeout=10, check=False)
+    done = run_process([meshd, "dev", "--http-port", port, "--dns-port", "0"], capture_output=True, text=True,
+                       timeout=10)
     expect(done.returncode != 0, "a second daemon on the same port started")
     expect(port in done.stderr and str(dev.pid) in done.stderr, f"the message does not say by whom: {done.stderr!r}")
     return done.stderr.strip().split("\n")[-1][:120]
@@ -324,8 +325,8 @@ def second_daemon_is_told_who_has_the_port(dev):
 
 def dev_listens_on_loopback_only(_):
     for flags, variables in ((["--client", "0.0.0.0"], {}), ([], {"MESHD_CLIENT": "192.0.2.1"})):
-        done = subprocess.run([meshd, "dev", "--http-port", "0", "--dns-port", "0", *flags], capture_output=True,
-                              text=True, timeout=10, check=False, env={**os.environ, **variables})
+        done = run_process([meshd, "dev", "--http-port", "0", "--dns-port", "0", *flags], capture_output=True,
+                           text=True, timeout=10, env={**os.environ, **variables})
         expect(done.returncode == 2, f"{flags} {variables} ended with {done.returncode}, not 2")
         expect("not a loopback address" in done.stderr, f"the message does not say why: {done.stderr!r}")
     return "other addresses are refused, by flag and by environment"

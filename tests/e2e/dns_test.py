@@ -12,6 +12,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import expect, wait_until  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
+from processes import run_process  # noqa: E402
 
 SITE_DNS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "site_dns.py")
 SHOP = "192.0.2.7"
@@ -70,11 +71,11 @@ class LegacyHost:
 
     def asks(self):
         command = [self.b.programs.meshctl, "dns", "enable", "--address", self.b.socket]
-        done = subprocess.run(self.b.host.inside(command), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=30, check=False)
+        done = run_process(self.b.host.inside(command), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=30)
         expect(done.returncode == 2 and "--yes" in done.stderr, f"without a terminal: {done.returncode}: {done.stderr}")
         ours, its = pty.openpty()
         os.write(ours, b"n\n")
-        done = subprocess.run(self.b.host.inside(command), stdin=its, capture_output=True, text=True, timeout=30, check=False)
+        done = run_process(self.b.host.inside(command), stdin=its, capture_output=True, text=True, timeout=30)
         os.close(ours)
         os.close(its)
         expect(done.returncode == 1 and "nothing was changed" in done.stderr, f"after a no: {done.returncode}: {done.stderr}")
@@ -159,7 +160,7 @@ class LegacyHost:
         with open(self.resolv_conf, "w") as file:
             file.write("nameserver 127.0.0.53\n")
         command = self.b.host.inside([self.b.programs.meshctl, "dns", "enable", "--address", self.b.socket])
-        text = subprocess.run(command, input="n\n", capture_output=True, text=True, timeout=30, check=False).stderr
+        text = run_process(command, input="n\n", capture_output=True, text=True, timeout=30).stderr
         with open(self.resolv_conf, "w") as file:
             file.write(original)
         self.trace = trace_of(self.b.host.own_etc)

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from harness import expect, wait_until
+from harness import expect, waiter
 
 CLIENT = """
 import socket, sys
@@ -16,8 +16,7 @@ while True:
 """
 
 
-def eventually(what, probe):
-    return wait_until(what, probe, 60, pause=0.1)
+eventually = waiter(60)
 
 
 def connects(host, service, port, user=None):

@@ -10,17 +10,14 @@ import os
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import expect  # noqa: E402
-from harness import wait_until as wait_for_seconds  # noqa: E402
+from harness import expect, waiter  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 
 MODE = ["--mode", "nftables"] if sys.argv[2:] == ["nftables"] else []
 SIX = {"a": "fd77::11", "b": "fd77::12"}
 PORT, OTHER = 5432, 5433  # of db, and of a program that is no service
 
-
-def wait_until(what, probe):
-    return wait_for_seconds(what, probe, 30, pause=0.05)
+wait_until = waiter(30)
 
 
 LISTEN = """

@@ -9,6 +9,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from deadlines import curl_timeout  # noqa: E402
 from harness import expect, wait_until  # noqa: E402
 from manager import Manager  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
@@ -95,7 +96,7 @@ class Entries:
 
     def ask(self, url, *options, at=None):
         """What a client from outside gets, or why it gets nothing."""
-        _, out, err = self.c.run(["curl", "-sS", "-m", "5", "--connect-to", f"::{(at or self.a).host.address}:", *options, url], check=False)
+        _, out, err = self.c.run(["curl", "-sS", curl_timeout(5), "--connect-to", f"::{(at or self.a).host.address}:", *options, url], check=False)
         return out or err
 
     def by_mesh_ca(self, url, *options):

@@ -12,14 +12,11 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import expect  # noqa: E402
-from harness import wait_until as wait_for_seconds  # noqa: E402
+from harness import expect, waiter  # noqa: E402
 from manager import Manager  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 
-
-def wait_until(what, probe):
-    return wait_for_seconds(what, probe, 30, pause=0.05)
+wait_until = waiter(30)
 
 
 # Echoes with a name in front; with certificate and key by TLS.

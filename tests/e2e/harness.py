@@ -3,6 +3,7 @@
 Everything started here is stopped by pid; every wait is bounded and says what it waited for.
 """
 
+import functools
 import http.client
 import json
 import os
@@ -16,7 +17,11 @@ import sys
 import time
 import urllib.parse
 
+from deadlines import dig_timeout, scaled, scaled_wait
+from processes import Process, audit, run_process
+
 READY_SECONDS_MAX = 10.0
+PAUSE_MIN, PAUSE_MAX = 0.01, 0.25  # seconds between the probes of a wait
 PYTHON = "/usr/bin/python3"  # Debian's, which has Debian's modules
 NODE_MODULES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "node", "node_modules")
 
@@ -32,7 +37,7 @@ def expect(condition, text):
 
 def run(command, timeout=10.0, check=True, env=None):
     """Runs a program to its end; returns (exit status, stdout, stderr) as text."""
-    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout, env=env, check=False)
+    done = run_process(command, capture_output=True, text=True, timeout=timeout, env=env)
     if check and done.returncode != 0:
         raise Failed(f"{' '.join(command)} ended with {done.returncode}: {done.stderr.strip() or done.stdout.strip()}")
     return done.returncode, done.stdout, done.stderr
@@ -51,16 +56,31 @@ def as_user(user):
     return ["env", "--chdir=/", "setpriv", f"--reuid={user}", f"--regid={pwd.getpwnam(user).pw_gid}", "--init-groups"] if user else []
 
 
-def wait_until(what, probe, seconds=5.0, pause=0.01):
-    """Calls probe until it returns something true; Failed after the given time."""
+def wait_until(what, probe, seconds=5.0, pause=None, tolerate=()):
+    """Returns the first true result of probe(), or raises Failed after the scaled deadline.
+
+    The interval between probes grows. A caller that measures time, or whose probe generates load, fixes it with `pause`.
+    The exception types in `tolerate` count as a false result.
+    """
+    seconds = scaled_wait(seconds)
     end = time.monotonic() + seconds
+    backoff, last_error = PAUSE_MIN, ""
     while True:
-        value = probe()
-        if value:
-            return value
-        if time.monotonic() > end:
-            raise Failed(f"{what} did not happen within {seconds:g} s")
-        time.sleep(pause)
+        try:
+            if value := probe():
+                return value
+        except tolerate as error:
+            last_error = f"; last error: {error}"
+        left = end - time.monotonic()
+        if left < 0:
+            raise Failed(f"{what} did not happen within {seconds:g} s{last_error}")
+        time.sleep(min(backoff, left) if pause is None else pause)
+        backoff = min(2 * backoff, PAUSE_MAX)
+
+
+def waiter(seconds, tolerate=()):
+    """wait_until with another default deadline."""
+    return functools.partial(wait_until, seconds=seconds, tolerate=tolerate)
 
 
 class UnixConnection(http.client.HTTPConnection):
@@ -83,6 +103,7 @@ class Http:
         self.address = address
 
     def connection(self, timeout):
+        timeout = scaled(timeout)
         if self.address.startswith("unix:"):
             return UnixConnection(self.address[len("unix:"):], timeout)
         host, port = self.address.rsplit(":", 1)
@@ -119,18 +140,21 @@ class Daemon:
 
     def __init__(self, command, log_path, env=None, pass_fds=(), stdin=None):
         self.log_path = log_path
-        self.log = open(log_path, "ab")  # a restarted program goes on in it
         self.started = time.monotonic()
-        self.process = subprocess.Popen(command, stdin=stdin, stdout=subprocess.PIPE, stderr=self.log, env=env, pass_fds=pass_fds,
-                                        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL))  # else nohup's stays
+        self.process = Process(command, log_path, env, stdin=stdin, stdout=subprocess.PIPE, pass_fds=pass_fds)
         self.first_line = b""
 
     @property
     def pid(self):
         return self.process.pid
 
+    def allow_exit(self, *statuses):
+        """Declares exit statuses of the current process that the test provokes. A negative one is a signal."""
+        self.process.allow_exit(*statuses)
+
     def read_ready_line(self, seconds=READY_SECONDS_MAX):
         """The line a daemon prints on stdout when it serves clients."""
+        seconds = scaled(seconds)
         end = time.monotonic() + seconds
         while b"\n" not in self.first_line:
             left = end - time.monotonic()
@@ -156,15 +180,8 @@ class Daemon:
 
     def stop(self, how=signal.SIGINT, seconds=10.0):
         """Signals the process and waits; returns its exit status."""
-        if self.process.poll() is None:
-            self.process.send_signal(how)
-            try:
-                self.process.wait(seconds)
-            except subprocess.TimeoutExpired:
-                self.process.kill()
-                self.process.wait()
-                raise Failed(f"the daemon did not end within {seconds:g} s of {how.name}; its log ends:\n{self.log_tail()}")
-        self.log.close()
+        if not self.process.stop(how, seconds):
+            raise Failed(f"the daemon did not end within {scaled(seconds):g} s of {how.name}; its log ends:\n{self.log_tail()}")
         self.process.stdout.close()
         return self.process.returncode
 
@@ -195,13 +212,13 @@ class DevDaemon(Daemon):
     def dig(self, name, kind="A", *options):
         """The lines of `dig +short`."""
         host, port = self.dns_address.rsplit(":", 1)
-        _, out, _ = run(["dig", f"@{host}", "-p", port, "+tries=1", "+time=2", "+short", *options, name, kind])
+        _, out, _ = run(["dig", f"@{host}", "-p", port, "+tries=1", dig_timeout(2), "+short", *options, name, kind])
         return out.split("\n")[:-1]
 
     def dig_status(self, name, kind="A"):
         """The response code that dig shows, e.g. NOERROR or NXDOMAIN."""
         host, port = self.dns_address.rsplit(":", 1)
-        _, out, _ = run(["dig", f"@{host}", "-p", port, "+tries=1", "+time=2", name, kind])
+        _, out, _ = run(["dig", f"@{host}", "-p", port, "+tries=1", dig_timeout(2), name, kind])
         return re.search(r"status: (\w+)", out).group(1)
 
 
@@ -215,6 +232,7 @@ class Steps:
         self.show = show
         self.passed = 0
         self.failed = 0
+        self.skipped = 0
         self.daemons = []
 
     def step(self, name, function):
@@ -232,6 +250,10 @@ class Steps:
                     print(f"      log of {daemon.log_path}:\n{lines}", flush=True)
             return False
 
+    def summary(self):
+        return f"{self.passed} passed, {self.failed} failed" + (f", {self.skipped} skipped" if self.skipped else "")
+
     def finish(self):
-        print(f"{self.passed} passed, {self.failed} failed", flush=True)
+        self.failed += len(audit())
+        print(self.summary(), flush=True)
         sys.exit(1 if self.failed or not self.passed else 0)

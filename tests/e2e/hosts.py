@@ -19,7 +19,8 @@ import subprocess
 import sys
 import tempfile
 
-from harness import Daemon, Failed, as_user, expect, run
+from harness import PYTHON, Daemon, Failed, as_user, expect, run
+from processes import STOP_SECONDS, stop_daemons
 
 LOAD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "load.py")
 NETNS_ETC = "/etc/netns"  # `ip netns exec NAME` puts the files below NETNS_ETC/NAME over those of /etc
@@ -55,6 +56,8 @@ class Host:
 
     def inside(self, command, user=None):
         """The command as it runs in this host, by default as root. ip execs it: its pid is the program's."""
+        if command[:1] == ["python3"]:  # PATH may have a slow shim, which other users cannot run
+            command = [PYTHON, *command[1:]]
         own_etc = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc && exec "$@"', self.own_etc] if self.own_etc else []
         return ["ip", "netns", "exec", self.namespace, *own_etc, *as_user(user), *command]
 
@@ -78,15 +81,17 @@ class Host:
         for program in reversed(self.programs):
             try:
                 if program.process.poll() is None:
-                    program.stop(program.stop_signal)
+                    program.stop(program.stop_signal, STOP_SECONDS if program.process.is_daemon else 10)
             except Failed as failure:
                 failures.append(failure)
+        outputs = {program.process.stdout for program in self.programs}  # successors inherit them
+        stop_daemons(lambda process: process.stdout in outputs)
         self.programs = []
         if failures:
             raise failures[0]
 
     def kill_remaining(self):
-        """Kills what the host's programs left behind, such as the successor of a hot restart."""
+        """Kills what the host's programs left behind."""
         for pid in map(int, run(["ip", "netns", "pids", self.namespace], check=False)[1].split()):
             if pid != os.getpid():
                 with contextlib.suppress(ProcessLookupError):

@@ -274,7 +274,7 @@ envoy_extensions:
         expect(" 301 " in told.splitlines()[0] and "location: /new/a?b=c" in told.lower(), told)
         expect(self.ask("chaos").startswith("FAULT_INJECTED: route 3 of api"), self.ask("chaos"))
         expect("FAULT_INJECTED" in self.a.ctl("explain", f"node/{self.a.name}", "api", "GET", "/chaos", check=False), "explain says nothing of the fault")
-        wait_until("too many searches are refused", lambda: any("RATE_LIMITED" in self.ask("search") for _ in range(10)), 10)
+        wait_until("too many searches are refused", lambda: any("RATE_LIMITED" in self.ask("search") for _ in range(10)), 10, pause=0.01)
         for kind in ("service-router", "service-defaults"):
             self.a.ctl("config", "delete", kind, "api")
         wait_until("everything is answered again", lambda: all(" GET /" in self.ask(path) for path in ("search", "search", "search", "search", "chaos")), 20)

@@ -7,9 +7,10 @@ import signal
 import subprocess
 from pathlib import Path
 
-from harness import PYTHON, Failed, expect, run, wait_until
+from harness import PYTHON, Failed, expect, run, waiter
 from kubernetes_api import PLUGIN_TOKEN, PORT, WATCH_TOKEN, metadata
 from mesh import MeshHost
+from processes import Process
 
 NETWORK = {"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "ptp"}]}
 YAML_TO_JSON = "import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(sys.argv[1]))))"
@@ -17,8 +18,7 @@ IMAGE_USERS = "root:x:0:0::/:/nonexistent\nmeshd:x:65532:65532::/:/nonexistent\n
 APPLICATION_PORT, PROBE_PORT = 8080, 8081
 
 
-def eventually(what, probe):
-    return wait_until(what, probe, 60, 0.05)
+eventually = waiter(60)
 
 
 def parse_yaml(text):
@@ -102,8 +102,8 @@ class Node(MeshHost):
         network = json.loads(self.chained_config.read_text())
         plugin = network.pop("plugins")[-1]
         program = self.folders["cni-bin"] / plugin["type"]
-        process = subprocess.Popen(self.host.inside(["env", f"CNI_COMMAND={command}", *variables, program]),
-                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        process = Process(self.host.inside(["env", f"CNI_COMMAND={command}", *variables, program]),
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         with process.stdin:
             json.dump({**network, **plugin, **config}, process.stdin)
         return process

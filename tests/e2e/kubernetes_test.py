@@ -164,6 +164,7 @@ class Kubernetes:
         self.node.start()
         eventually("another node's JWT is rejected",
                    lambda: "did not accept the JWT" in self.node.daemon.log_text())
+        self.node.daemon.process.allow_report(r"starting it again.*status=1\b")
         has(self.node.daemon.log_text(), f"node name {self.node.name}")
         self.node.give_jwt(self.node.name)
         self.node.await_ready()
@@ -334,6 +335,7 @@ class Kubernetes:
             return {node["Node"]: node["ID"] for node in self.vm.http.json("/v1/catalog/nodes")}.get(name)
         name = self.second.name
         before = node_id()
+        self.second.daemon.process.allow_report(r"starting it again.*status=4\b")
         self.vm.ctl("cluster", "remove", name)
         eventually("it joins again", lambda: node_id() not in (None, before))
         serves(self.client.inside, REMOTE, "remote")

@@ -10,6 +10,7 @@ import sys
 import urllib.parse
 from pathlib import Path
 
+from deadlines import curl_timeout
 from harness import expect, wait_until
 from mesh import MeshHost
 from oidc_provider import USERS, Provider, UserAgent, client, issue_certificate
@@ -123,7 +124,7 @@ class LoginSite:
         if page:
             options += ("-H", "Accept: text/html")
         _, out, _ = self.server.host.run(
-            ["curl", "-si", "-m", "20", "--noproxy", "*", "--cacert", self.ca, "--resolve",
+            ["curl", "-si", curl_timeout(20), "--noproxy", "*", "--cacert", self.ca, "--resolve",
              f"shop.test:8443:{(via or self.server).host.address}", *options,
              urllib.parse.urljoin(SITE, url)], check=False)
         head, _, body = out.partition("\n\n")

@@ -6,25 +6,16 @@ import fcntl
 import os
 import signal
 import socket
-import subprocess
 import threading
 
 from harness import expect, wait_until
+from processes import Adopted  # noqa: F401 (used together with become_subreaper)
 
 PR_SET_CHILD_SUBREAPER = 36
 
 
 def become_subreaper():
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-
-
-class Adopted(subprocess.Popen):
-    """A successor. It is a child of this test, which is a subreaper as systemd is."""
-
-    def __init__(self, pid, stdout):
-        super().__init__(["true"])
-        self.wait()
-        self.pid, self.stdout, self.returncode = pid, stdout, None
 
 
 class Manager:

@@ -11,6 +11,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from deadlines import dig_timeout, scaled  # noqa: E402
 from harness import expect, wait_until  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 from metrics_page import check_page  # noqa: E402
@@ -32,7 +33,7 @@ class Member(MeshHost):
         return {c["CheckID"]: c["Status"] for c in self.get(f"/v1/health/node/{node.name}?stale") or []}.get("serfHealth")
 
     def resolves(self, service):
-        return self.host.run(["dig", "@127.0.0.1", "-p", "8600", "+tries=1", "+time=2", "+short",
+        return self.host.run(["dig", "@127.0.0.1", "-p", "8600", "+tries=1", dig_timeout(2), "+short",
                               f"{service}.service.mesh"], check=False)[1].strip() != ""
 
     def start_quickly(self, verb):
@@ -69,7 +70,7 @@ class ThreeHosts:
             for what, probe in events:
                 if what not in seen and probe():
                     seen[what] = time.monotonic() - begin
-            expect(time.monotonic() - begin < 12, f"after 12 s only {seen}")
+            expect(time.monotonic() - begin < scaled(12), f"after {scaled(12):g} s only {seen}")
             time.sleep(0.02)
         return ", ".join(f"{what} after {seconds:.2f} s" for what, seconds in sorted(seen.items(), key=lambda s: s[1]))
 
@@ -100,9 +101,9 @@ class ThreeHosts:
         expect(locks(self.c) and not locks(self.b), "the lock is not exclusive")
         self.c.kill()
         begin = time.monotonic()
-        wait_until("the end of the killed host's session", lambda: self.b.get(f"/v1/session/info/{by[self.c]}") == [], 12)
+        wait_until("the end of the killed host's session", lambda: self.b.get(f"/v1/session/info/{by[self.c]}") == [], 12, pause=0.01)
         ended = time.monotonic()
-        wait_until("the other host has the lock", lambda: locks(self.b), 10)
+        wait_until("the other host has the lock", lambda: locks(self.b), 10, pause=0.01)
         free = time.monotonic() - ended
         expect(free > 1.8, f"the lock was free {free:.2f} s after the session's end, before its delay")
         self.c.start_quickly("agent")

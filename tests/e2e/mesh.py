@@ -12,6 +12,7 @@ import socket
 import sys
 import threading
 
+from deadlines import curl_timeout, dig_timeout, scaled
 from harness import Failed, Http, Steps, expect, wait_until
 from hosts import Network
 from unit_privileges import AS_UNIT
@@ -139,7 +140,7 @@ class MeshHost:
         """through: a command that execs the daemon; how: of Host.start."""
         self.verb = verb
         self.daemon = self.host.start([*through, self.programs.meshd, verb, *self.place], f"meshd-{verb}", user=self.user, env=self.environment, **how)
-        wait_until(f"{self.name} serves its socket", self.answers, 30)
+        wait_until(f"{self.name} serves its socket", self.answers, 30, pause=0.01)  # benchmarks time the start
         if self.is_new_cluster and os.environ.get("E2E_SUBSCRIPTIONS"):
             self.use_subscriptions()
         self.is_new_cluster = False
@@ -189,16 +190,16 @@ class MeshHost:
     def dig(self, name, kind="A", server=None):
         """dig +short through the host's own resolver file. Empty if the name server does not respond."""
         at = [f"@{server}"] if server else []
-        _, out, _ = self.host.run(["dig", *at, "+tries=1", "+time=2", "+short", name, kind], check=False)
+        _, out, _ = self.host.run(["dig", *at, "+tries=1", dig_timeout(2), "+short", name, kind], check=False)
         return [line for line in out.split("\n") if line and not line.startswith(";")]
 
     def lacks_address(self, name):
         """Whether the name server responds, and without an address."""
-        return self.host.run(["dig", "+tries=1", "+time=2", "+short", name], check=False)[:2] == (0, "")
+        return self.host.run(["dig", "+tries=1", dig_timeout(2), "+short", name], check=False)[:2] == (0, "")
 
     def curl(self, url, *options, check=True, user=None):
         """An answer of 400 and more is a failure too, whose text is there as any other's."""
-        return self.host.run(["curl", "-sS", "--fail-with-body", "-m", "5", *options, url], check=check, user=user)
+        return self.host.run(["curl", "-sS", "--fail-with-body", curl_timeout(5), *options, url], check=check, user=user)
 
 
 class Servers:
@@ -218,7 +219,7 @@ class Servers:
             except Failed:
                 return False
             return sorted(roles.values()) == sorted(["leader"] + ["voter"] * (count - 1)) and roles
-        return wait_until(f"{count} servers that vote", found, 30, pause=0.1)
+        return wait_until(f"{count} servers that vote", found, 30)
 
     def leader(self):
         name = wait_until("a leader", lambda: next((name for name, role in self.roles().items() if role == "leader"), None), 10)
@@ -236,7 +237,7 @@ class Capture:
         self.ended = threading.Event()
         self.thread = threading.Thread(target=self.listen, args=(there,), daemon=True)
         self.thread.start()
-        self.ready.wait(5)
+        self.ready.wait(scaled(5))
 
     def listen(self, namespace):
         import ctypes
@@ -258,7 +259,7 @@ class Capture:
 
     def stop(self):
         self.ended.set()
-        self.thread.join(5)
+        self.thread.join(scaled(5))
         return bytes(self.data)
 
 

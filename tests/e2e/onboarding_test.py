@@ -12,15 +12,12 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import expect  # noqa: E402
-from harness import wait_until as wait_for_seconds  # noqa: E402
+from harness import expect, waiter  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
 
 WEB = 4001
 
-
-def wait_until(what, probe):
-    return wait_for_seconds(what, probe, 30, pause=0.05)
+wait_until = waiter(30)
 
 
 DB = "services: [{{name: db, port: 5432, exposure: {}}}]\n"

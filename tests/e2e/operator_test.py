@@ -20,6 +20,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from deadlines import dig_timeout  # noqa: E402
 from harness import Failed, Http, expect, wait_until  # noqa: E402
 from mesh import MeshHost, Servers, run_steps  # noqa: E402
 
@@ -74,7 +75,7 @@ class Operator(Servers):
     def web(self, at=None):
         """Where the agent's own resolver finds the service."""
         _, out, _ = (at or self.agent).host.run(
-            ["dig", "@127.0.0.1", "-p", "8600", "+tries=1", "+time=2", "+short", "web.service.mesh"], check=False)
+            ["dig", "@127.0.0.1", "-p", "8600", "+tries=1", dig_timeout(2), "+short", "web.service.mesh"], check=False)
         return out.strip()
 
     def all_find_web(self):
@@ -214,6 +215,7 @@ class Operator(Servers):
         expect(self.admin(*words)[1] == out, "repeated it says something else")
         status, _, err = self.admin("cluster", "replace", "mistyped", self.spare.name, check=False)
         expect(status == 3 and "mistyped is not a current" in err, f"a server that never was: {status} {err}")
+        old.daemon.allow_exit(4)
         wait_until("the old one ends by itself", lambda: old.daemon.process.poll() is not None, 30)
         expect(old.daemon.process.returncode == 4, f"it ended with {old.daemon.process.returncode}")
         self.servers = self.servers[1:] + [self.spare]
@@ -262,6 +264,7 @@ class Operator(Servers):
             host.start_daemon("server")
         except Failed:
             pass  # it may end before it serves
+        host.daemon.allow_exit(4)
         wait_until("it ends by itself", lambda: host.daemon.process.poll() is not None, 40)
         log = host.daemon.log_text()
         expect(host.daemon.process.returncode == 4 and "goes on without it" in log, f"{host.daemon.process.returncode}: {log[-1500:]}")

@@ -13,8 +13,10 @@ import sys
 import time
 from pathlib import Path
 
+from deadlines import Fixed
 from echo_clients import eventually
 from harness import Failed, expect, wait_until
+from manager import Adopted, become_subreaper
 from mesh import MeshHost, Programs, run_steps
 from sites import peering_state
 
@@ -197,7 +199,7 @@ class PeerLinks:
         eventually("east is FAILING", lambda: peering_state(self.caller, "east") == "FAILING")
         failing = time.monotonic() - started
         # Both are timeouts of west's server, so load delays them alike. A released peer's last ping is late.
-        limit = 5 if self.older else 3
+        limit = Fixed(5 if self.older else 3)
         wait_until("DNS leaves the failing peer",
                    lambda: self.caller.dig("api.query.mesh") == [self.north.host.address], limit, pause=0.1)
         skipped = time.monotonic() - started
@@ -261,7 +263,8 @@ class PeerLinks:
         token = Path(self.west.host.path("peering-token"))
         token.write_text(self.north.ctl("peer", "token", "west"))  # also starts its gateway
         for host in (self.west, self.gateway):  # otherwise a link's error is updated only once a minute
-            host.ctl("restart", timeout=60)
+            pid = json.loads(host.ctl("restart", "--json", timeout=60))["Main"]["PID"]
+            host.daemon.process = Adopted(pid, host.daemon.process.stdout)
         advice = "meshctl peer delete north"
         finding = await_problem(self.caller, ["doctor"], "peering north", "rebuilt", advice)
         self.west.ctl(*advice.split()[1:], "--yes", timeout=60)
@@ -272,4 +275,5 @@ class PeerLinks:
 
 
 if __name__ == "__main__":
+    become_subreaper()
     run_steps("lnk", 6, PeerLinks)

@@ -11,16 +11,13 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import expect  # noqa: E402
-from harness import wait_until as wait_for_seconds  # noqa: E402
+from harness import expect, waiter  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
 
 WEB, STRANGER, LEGACY = 4001, 4002, 4003
 PATIENCE = 30.0  # seconds; what is waited for takes parts of one, on a busy machine longer
 
-
-def wait_until(what, probe):
-    return wait_for_seconds(what, probe, PATIENCE, pause=0.05)
+wait_until = waiter(PATIENCE)
 
 
 # Asks once; with a third argument it then waits for the end of the connection.
@@ -233,6 +230,7 @@ class Policy:
 
     def removed(self):
         """What the agent of a removed node ends with."""
+        self.b.daemon.allow_exit(4)
         status = self.b.daemon.process.wait(PATIENCE)
         lines = [line for line in self.b.daemon.log_text().split("\n") if line.startswith("meshd: ")]
         expect(status == 4 and len(lines) == 1 and "was removed from the mesh" in lines[0] and "leave --force" in lines[0],
@@ -259,6 +257,7 @@ class Policy:
         self.b.join(self.a.ctl("token", "join").strip())
         self.b.start_daemon("agent")
         wait_until("db is back in DNS", lambda: self.a.dig("db.mesh"))
+        self.b.daemon.allow_exit(4)
         status, _, body = self.b.http.call("PUT", "/v1/agent/leave")
         expect(status == 200, f"leave gave {status}: {body.decode()}")
         self.b.daemon.stop(signal.SIGKILL)

@@ -277,6 +277,7 @@ class Restarts:
 
     def removed_node(self):
         self.drain_streams(self.server)
+        self.agent.daemon.allow_exit(4)
         self.agent.http.put("/v1/agent/leave")
         self.streams.expect_cut()
         self.expect_drained()

@@ -8,13 +8,13 @@ The bootstrap command and the CNI plugin are the real ones.
 import json
 import os
 import signal
-import subprocess
 import uuid
 from pathlib import Path
 
-from harness import expect, run, wait_until
+from harness import expect, run, waiter
 from manager import Adopted, become_subreaper
 from mesh import MeshHost, run_steps
+from processes import run_process
 from unit_privileges import as_unit
 
 ALLOCATIONS = []  # their namespaces are removed after a failure too
@@ -37,8 +37,7 @@ exec "$@"
 """
 
 
-def eventually(what, probe):
-    return wait_until(what, probe, 60, 0.1)
+eventually = waiter(60)
 
 
 def fetch(inside, url, *options):
@@ -244,8 +243,8 @@ class Sidecars:
         rules = json.dumps({"ProxyInboundPort": 21004, "ExcludeInboundPorts": ["8081"]})
         plugin = ["env", "CNI_COMMAND=ADD", f"CNI_CONTAINERID={self.shop.id}", f"CNI_NETNS={self.shop.path}",
                   f"CNI_ARGS=CONSUL_IPTABLES_CONFIG={rules}", self.mesh.programs.meshctl, "nomad", "cni"]
-        done = subprocess.run([*self.local, *plugin, *self.run_dir], capture_output=True, text=True,
-                              input='{"cniVersion":"0.4.0","prevResult":{}}', timeout=60, check=False)
+        done = run_process([*self.local, *plugin, *self.run_dir], capture_output=True, text=True,
+                           input='{"cniVersion":"0.4.0","prevResult":{}}', timeout=60)
         expect(done.returncode == 0, done.stdout + done.stderr)
         expect(not fetch(self.local, application), "the application's port is open")
         expect(fetch(self.local, f"{self.shop.address}:8081"), "the excluded port is closed")

@@ -12,6 +12,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from deadlines import scaled  # noqa: E402
 from harness import expect, wait_until  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 from programs import Apache, Nginx  # noqa: E402
@@ -106,7 +107,7 @@ class Smuggling:
         out = self.a.host.run([sys.executable, CLIENT, *(f"{name}.mesh" for name in self.logs)], timeout=120)[1]
         back = {name: [{"version": int(version), **one} for version, rows in json.loads(line).items() for one in rows] for name, line in zip(self.logs, out.splitlines())}
         time.sleep(SLOW_LOG_SECONDS)
-        end = time.monotonic() + SLOW_LOG_SECONDS_MAX
+        end = time.monotonic() + scaled(SLOW_LOG_SECONDS_MAX)
         while (found := [fault for name in self.logs for fault in self.faults(name, back[name])]) and time.monotonic() < end:
             time.sleep(SLOW_LOG_SECONDS)
         expect(not found, f"{len(found)} rows:\n" + "\n".join(found))

@@ -20,6 +20,7 @@ from harness import Http, as_user, expect, run, wait_until  # noqa: E402
 from loopback_site import Host  # noqa: E402
 from oidc_provider import USERS, Provider, client  # noqa: E402
 from patterns import ABSENT, Has, Not, Text  # noqa: E402
+from processes import Process  # noqa: E402
 
 SECRET = "s3cret: with+odd/characters%"
 CALLBACK = "http://localhost:8550/oidc/callback"
@@ -91,7 +92,7 @@ class Sso:
     @contextlib.contextmanager
     def login(self, *flags, **env):
         """Yields the URL that `meshctl login` prints, and a function that returns its status and output."""
-        with subprocess.Popen(
+        with Process(
             [MESHCTL, "login", "--timeout", "30s", *flags],
             env={**self.env, **env},
             stdout=subprocess.PIPE,

@@ -10,7 +10,6 @@ import json
 import os
 import platform
 import re
-import select
 import signal
 import socket
 import struct
@@ -20,7 +19,8 @@ import tempfile
 import threading
 import time
 
-from harness import Failed, Steps, run
+import processes
+from harness import Failed, Steps, expect, run, waiter
 from unit_privileges import AS_UNIT
 
 AGENT_UID = 65534
@@ -28,17 +28,7 @@ WAIT_SECONDS_MAX = 15
 MESH_NET_FILE = "/proc/self/ns/net"
 CLONE_NEWNET = 0x40000000
 
-
-def expect(condition, what):
-    if not condition:
-        raise Failed(what)
-
-
-def wait_until(condition, what):
-    end = time.monotonic() + WAIT_SECONDS_MAX
-    while not condition():
-        expect(time.monotonic() < end, f"not within {WAIT_SECONDS_MAX} s: {what}")
-        select.select([], [], [], 0.02)
+wait_until = waiter(WAIT_SECONDS_MAX)
 
 
 class Process:
@@ -46,9 +36,8 @@ class Process:
 
     def __init__(self, words, log_path, uid=None):
         self.log_path = log_path
-        self.log = open(log_path, "ab")
         user = {} if uid is None else {"user": uid, "group": uid, "extra_groups": []}
-        self.process = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=self.log, **user)
+        self.process = processes.Process(words, log_path, stdout=subprocess.PIPE, **user)
         self.lines = []
         self.reader = threading.Thread(target=self._read, daemon=True)
         self.reader.start()
@@ -58,24 +47,20 @@ class Process:
             self.lines.append(line.decode().rstrip("\n"))
 
     def wait_line(self, pattern, since=0):
-        wait_until(lambda: any(re.search(pattern, line) for line in self.lines[since:]) or self.process.poll() is not None,
-                   f"a line like {pattern!r}; there are {self.lines[since:]}")
+        wait_until(f"a line like {pattern!r}; there are {self.lines[since:]}",
+                   lambda: any(re.search(pattern, line) for line in self.lines[since:]) or self.process.poll() is not None)
         found = [line for line in self.lines[since:] if re.search(pattern, line)]
         expect(found, f"it ended with status {self.process.poll()}; {self.log_tail()}")
         return found[-1]
 
     def log_tail(self, lines=20):
-        self.log.flush()
         with open(self.log_path, errors="replace") as log:
             return "".join(log.readlines()[-lines:])
 
     def stop(self, how=signal.SIGTERM):
-        if self.process.poll() is None:
-            self.process.send_signal(how)
-        self.process.wait(WAIT_SECONDS_MAX)
+        expect(self.process.stop(how, WAIT_SECONDS_MAX), f"the process did not exit after {how.name}")
         self.reader.join()
         self.process.stdout.close()
-        self.log.close()
         return self.process.returncode
 
 
@@ -93,8 +78,8 @@ class Host:
 
     def close(self):
         for process in self.processes:
-            with contextlib.suppress(OSError):
-                process.stop(signal.SIGKILL)
+            with contextlib.suppress(OSError, Failed):
+                process.stop(signal.SIGTERM if process.process.is_daemon else signal.SIGKILL)
         subprocess.run(["ip", "netns", "del", self.netns], check=False)
 
     def start(self, words, name, uid=None):
@@ -350,7 +335,7 @@ def step_remove(host, helper, agent):
     pinned = Pinned(host.bpf)
     expect(len(pinned.all) == 6, f"one program and five maps are pinned, not {pinned.all}")
     host.steer("remove")
-    wait_until(lambda: not pinned.left(), "programs and maps are freed")
+    wait_until("programs and maps are freed", lambda: not pinned.left())
     expect(not os.path.exists(host.bpf), f"{host.bpf} is left")
     expect(host.status()["Mode"] == "none", "status after remove")
     expect(not os.path.exists(host.socket), "the socket is left")

@@ -10,7 +10,6 @@ import re
 import select
 import signal
 import struct
-import subprocess
 import sys
 import tempfile
 import termios
@@ -18,7 +17,9 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from deadlines import scaled  # noqa: E402
 from harness import DevDaemon, Steps, expect, run, wait_until  # noqa: E402
+from processes import Process  # noqa: E402
 
 meshd, meshctl = (os.path.abspath(path) for path in sys.argv[1:3])
 
@@ -65,11 +66,11 @@ class Terminal:
         """Returns what the command prints on a terminal. Sends SIGINT when interrupt_if(output) is true."""
         ours, its = pty.openpty()
         fcntl.ioctl(its, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
-        process = subprocess.Popen([meshctl, *words], stdin=its, stdout=its, stderr=its,
-                                   env={**self.env, **env},
-                                   preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+        process = Process([meshctl, *words], stdin=its, stdout=its, stderr=its,
+                          env={**self.env, **env},
+                          preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
         os.close(its)
-        output, deadline = b"", time.monotonic() + 20
+        output, deadline = b"", time.monotonic() + scaled(20)
         with contextlib.suppress(OSError):  # EIO: the command has exited
             while select.select([ours], [], [], max(0, deadline - time.monotonic()))[0]:
                 output += os.read(ours, 65536)

@@ -13,7 +13,9 @@ import select
 import subprocess
 import time
 
+from deadlines import scaled
 from harness import expect
+from processes import Process
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 QUICKSTART = ROOT / "docs/quickstart.md"
@@ -36,7 +38,7 @@ class Command:
 
     def check(self, execute):
         """execute(text) returns the exit status and the output. Returns the output."""
-        deadline = time.monotonic() + TIMEOUT
+        deadline = time.monotonic() + scaled(TIMEOUT)
         while True:
             status, output = execute(self.text)
             if self.matches(status, output):
@@ -64,8 +66,8 @@ class Shell:
     """One Bash session, so variables, jobs and the directory persist between commands."""
 
     def __init__(self, command):
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, bufsize=0)
+        self.process = Process(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                               stderr=subprocess.STDOUT, bufsize=0)
 
     def __enter__(self):
         return self
@@ -76,11 +78,12 @@ class Shell:
 
     def execute(self, text):
         self.process.stdin.write(f"{text}\nprintf '\\0%d\\0' $?\n".encode())
-        output, deadline = b"", time.monotonic() + TIMEOUT
+        output, deadline = b"", time.monotonic() + scaled(TIMEOUT)
         while output.count(b"\0") < 2:
             ready, _, _ = select.select([self.process.stdout], [], [], max(deadline - time.monotonic(), 0))
             chunk = os.read(self.process.stdout.fileno(), 65536) if ready else b""
             expect(chunk, f"`{text}` did not finish; it printed {output!r}")
             output += chunk
         printed, status, _ = output.decode().split("\0", 2)
+        self.process.scan(printed)
         return int(status), printed

@@ -22,6 +22,7 @@ import time
 here = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(os.path.dirname(here), "torture"), here]  # both have a clients.py
 from clients import History  # noqa: E402
+from deadlines import scaled  # noqa: E402
 from harness import Failed, expect, run, wait_until  # noqa: E402
 from mesh import MeshHost, Servers, run_steps  # noqa: E402
 
@@ -207,7 +208,7 @@ class WatchersAndLocks(Servers):
     def all_go_on(self):
         """Each watcher is woken twice more, and each contender has the lock once more."""
         due = {**{writer: writer.turns + 2 for writer in self.writers}, **{contender: contender.turns + 1 for contender in self.contenders}}
-        end = time.monotonic() + 2 * PATIENCE
+        end = time.monotonic() + scaled(2 * PATIENCE)
         while behind := [actor.name for actor, turns in due.items() if actor.turns < turns]:
             self.expect_no_failure()
             expect(time.monotonic() < end, f"these do not go on: {', '.join(behind)}")

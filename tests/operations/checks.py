@@ -7,6 +7,7 @@ import re
 import time
 
 import traffic
+from deadlines import scaled
 from model import Finding, Outcome, verdicts
 from world import SERVICES, Unavailable
 
@@ -212,7 +213,7 @@ def await_recovery(world, patience):
             break
         except (NotRecovered, Unavailable) as problem:
             waited = time.monotonic() - started
-            if waited > patience:
+            if waited > scaled(patience):
                 area = getattr(problem, "area", "API")
                 raise Finding(f"no recovery ({area})", f"after {waited:.0f} s, {problem}") from None
             if world.had_wrong_clock:

@@ -12,6 +12,7 @@ import json
 import os
 import resource
 import shutil
+import signal
 import sys
 import tempfile
 import time
@@ -27,6 +28,7 @@ from harness import expect, run  # noqa: E402
 from hosts import NETNS_ETC  # noqa: E402
 from mesh import Programs  # noqa: E402
 from model import Finding, Outcome  # noqa: E402
+from processes import audit  # noqa: E402
 from world import SETUP_SECONDS, Unavailable, World  # noqa: E402
 
 # Leak detection needs free descriptors, and the clock shim is loaded before the sanitizer's runtime.
@@ -92,6 +94,8 @@ def play(world, plan, result, thorough):
     else:
         checks.await_recovery(world, world.patience)
     world.supervise()
+    if problems := audit():
+        raise Finding("abort (audit)", problems[0])
 
 
 def keep_evidence(world, folder):
@@ -99,6 +103,8 @@ def keep_evidence(world, folder):
         shutil.copy(node.log_path, folder / f"{node.name}.log")
         _, report = node.request("GET", "/v1/mesh/doctor", timeout=5)
         (folder / f"{node.name}.doctor.json").write_bytes(report)
+    for node in world.nodes:
+        node.send_signal(signal.SIGKILL)  # the run has failed, and a daemon in trouble is slow to stop
 
 
 def main():

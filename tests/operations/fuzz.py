@@ -19,10 +19,11 @@ from pathlib import Path
 
 import episode  # registers the actions
 import plans
+from deadlines import scaled
 
 # The kernel ends every process, mount and network of a run when its first process ends, or this one does.
 ISOLATED = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--net", "--mount-proc", "--kill-child"]
-EPISODE_SECONDS_MAX = 3600
+EPISODE_SECONDS_MAX = scaled(3600)
 HARNESS_ERROR = "error in the fuzzer or its setup"
 
 

@@ -15,12 +15,14 @@ import time
 from http.client import HTTPException
 from pathlib import Path
 
+from deadlines import Fixed
 from harness import Failed, run, wait_until
 from hosts import Network
 from manager import Manager
 from mesh import MeshHost
 from model import Finding, Ledger, Outcome, Timeline, verdicts
 from plans import SITES
+from processes import run_process
 from sites import Wan, peer
 
 WEB_USER = 4001
@@ -101,6 +103,7 @@ class Node(MeshHost):
         with self.manager.passing() as (through, kept):
             self.daemon = self.host.start([*through, self.programs.meshd, self.verb, *self.place],
                                           f"meshd-{self.verb}", env=self.environment, pass_fds=kept)
+        self.daemon.allow_exit(-signal.SIGKILL, -signal.SIGTERM)  # send_signal() goes by PID
         self.known_pids.add(self.daemon.pid)
         self.restart_due = False
         self.next_start = time.monotonic() + 1
@@ -111,7 +114,7 @@ class Node(MeshHost):
             self.site.world.supervise()
             return not self.usable or self.request("GET", "/v1/agent/self", timeout=1)[0] == 200
         with contextlib.suppress(Failed):
-            wait_until("the API", responds, seconds, 0.1)
+            wait_until("the API", responds, Fixed(seconds), 0.1)
 
     def erase(self):
         """The host loses its disk, and with it all its troubles."""
@@ -137,8 +140,9 @@ class Node(MeshHost):
 
     def request(self, method, path, body=None, timeout=None):
         """Returns the status and body. The status is 0 if there was no response."""
+        timeout = Fixed(timeout or self.site.timeout)  # it is expected to expire during trouble
         try:
-            status, _, content = self.http.call(method, path, body, timeout=timeout or self.site.timeout)
+            status, _, content = self.http.call(method, path, body, timeout=timeout)
             return status, content
         except (OSError, HTTPException) as error:
             return 0, repr(error).encode()
@@ -164,8 +168,8 @@ class Node(MeshHost):
         command = [self.programs.meshctl, *map(str, words), "--address", self.socket,
                    "--timeout", f"{timeout}s"]
         try:
-            done = subprocess.run(self.host.inside(command), env={**os.environ, **self.clock}, text=True,
-                                  capture_output=True, stdin=subprocess.DEVNULL, timeout=3 * timeout + 30)
+            done = run_process(self.host.inside(command), env={**os.environ, **self.clock}, text=True,
+                               capture_output=True, stdin=subprocess.DEVNULL, timeout=3 * timeout + 30)
         except subprocess.TimeoutExpired:
             self.site.world.last_error = "meshctl did not exit"
             return Outcome.UNKNOWN, ""

@@ -95,13 +95,13 @@ def one_full(cluster, http, victim):
     def noticed():
         put_big(http)
         return metric(cluster, victim, "meshd_raft_disk_full") == 1.0
-    wait_until(f"{victim.name} notices that its disk is full", noticed, REFUSED_SECONDS_MAX)
+    wait_until(f"{victim.name} notices that its disk is full", noticed, REFUSED_SECONDS_MAX, pause=0.01)
     wait_until("another server leads", lambda: cluster.leader() is not victim, 5)
     expect(cluster.stale(victim, "torture/counter") is not None, f"{victim.name} serves no reads")
     wait_until("a write goes on elsewhere", lambda: put_big(http)[0], 5)
     make_room([victim])
     began = time.monotonic()
-    wait_until(f"{victim.name} has space again", lambda: metric(cluster, victim, "meshd_raft_disk_full") == 0.0, 5)
+    wait_until(f"{victim.name} has space again", lambda: metric(cluster, victim, "meshd_raft_disk_full") == 0.0, 5, pause=0.01)
     return f"writes went on elsewhere, its reads, too; fit again {time.monotonic() - began:.2f} s after there was space"
 
 
@@ -112,7 +112,7 @@ def all_full(cluster, http, victims, timed):
         nonlocal text
         done, text = put_big(http)
         return not done and "space" in text
-    wait_until("writes are refused", refused, REFUSED_SECONDS_MAX)
+    wait_until("writes are refused", refused, REFUSED_SECONDS_MAX, pause=0.01)
     began = time.monotonic()
     put_big(http)
     took = time.monotonic() - began
@@ -121,7 +121,7 @@ def all_full(cluster, http, victims, timed):
     expect(status in (200, 404), f"a consistent read on full disks gave {status}")
     make_room(victims)
     began = time.monotonic()
-    wait_until("writes are back", lambda: put_big(http)[0], 10)
+    wait_until("writes are back", lambda: put_big(http)[0], 10, pause=0.01)
     back = time.monotonic() - began
     expect(not timed or back < BACK_SECONDS_MAX, f"writes were back {back:.2f} s after there was space")
     return f"refused in {took * 1000:.0f} ms ({text[:60]}), reads went on; writes back after {back:.2f} s"
@@ -153,7 +153,8 @@ def bad_sync(torture, rng):
     log_before = len(victim.daemon.log_text())
     with open(switch_of(victim), "w"):
         began = time.monotonic()
-    wait_until(f"{victim.name} ends", lambda: victim.daemon.process.poll() is not None, 10)
+    victim.daemon.allow_exit(1)
+    wait_until(f"{victim.name} ends", lambda: victim.daemon.process.poll() is not None, 10, pause=0.01)
     left = time.monotonic() - began
     os.remove(switch_of(victim))
     said = victim.daemon.log_text()[log_before:]
@@ -297,6 +298,7 @@ def one_flip(torture, rng):
 
     def caught_up():
         if victim.daemon.process.poll() is not None:
+            victim.daemon.allow_exit(1)
             time.sleep(RESTART_SECONDS)
             cluster.restart(victim)
             said.append(victim.daemon)

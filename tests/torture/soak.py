@@ -25,6 +25,7 @@ sys.path[:0] = [here, os.path.join(os.path.dirname(here), "e2e")]
 from harness import Failed, expect, run, wait_until  # noqa: E402
 from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
+from processes import audit  # noqa: E402
 
 SERVERS = 3
 ALIVE = 1               # Status of a member
@@ -172,7 +173,7 @@ class Soak:
             began = time.monotonic()
             victim.kill()
             for member in unaware:
-                wait_until(f"{member.name} knows that {victim.name} has failed", lambda m=member, v=victim: v.name in m.declared_failed(), KNOWN_SECONDS_MAX)
+                wait_until(f"{member.name} knows that {victim.name} has failed", lambda m=member, v=victim: v.name in m.declared_failed(), KNOWN_SECONDS_MAX, pause=0.01)
             took.append(time.monotonic() - began)
             expect(took[-1] < KNOWN_SECONDS_MAX, f"all knew of {victim.name} only after {took[-1]:.1f} s")
             victim.launch()
@@ -278,6 +279,7 @@ def main():
         except (Failed, OSError, subprocess.TimeoutExpired, ValueError) as failure:
             failed = 1
             print(f"FAIL  {failure}", flush=True)
+    failed += len(audit())
     print(f"{options.minutes:g} minutes, {failed} failed", flush=True)
     sys.exit(failed)
 

@@ -18,9 +18,11 @@ import time
 
 here = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [here, os.path.join(os.path.dirname(here), "e2e")]
+from deadlines import scaled  # noqa: E402
 from harness import Failed, expect, wait_until  # noqa: E402
 from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
+from processes import audit  # noqa: E402
 import disks  # noqa: E402
 import failover  # noqa: E402
 import histories  # noqa: E402
@@ -150,7 +152,7 @@ class Torture:
         return f"{done}; {len(book.acknowledged)} writes acknowledged, {unknown} not; longest wait {waited:.1f} s; {agreed}"
 
     def agree(self, book):
-        end = time.monotonic() + AGREE_SECONDS_MAX
+        end = time.monotonic() + scaled(AGREE_SECONDS_MAX)
         while True:
             lacking = {server.name: self.lacks(server, book) for server in self.cluster.servers}
             states = [(s.get("AppliedIndex"), s.get("StateHash")) for s in map(self.cluster.own_status, self.cluster.servers)]
@@ -237,6 +239,7 @@ def run(options):
         if torture.counts:
             counts = ", ".join(f"{number} {what}" for what, number in sorted(torture.counts.items()))
             print(f"{counts}; the longest repair took {torture.longest:.1f} s", flush=True)
+    failed += len(audit())
     print(f"{rounds} rounds, {failed} failed", flush=True)
     return 1 if failed or rounds == 0 else 0
 

@@ -36,6 +36,7 @@ def join_failed(lab):
 @case("membership")
 def host_removed(lab):
     lab.a.ctl("cluster", "remove", lab.b.name)
+    lab.b.daemon.allow_exit(4)
     lab.b.daemon.process.wait(PATIENCE)
     fix = lab.doctor(lab.b, "agent", "was removed from the mesh")
     lab.run_fix(lab.b, fix, "meshctl leave")
@@ -52,6 +53,7 @@ def join_token_forbids_the_service(lab):
     token = lab.run_fix(lab.a, fix, "meshctl token join")
     # Without systemd, `leave` cannot stop the agent. It says so, and prints the command that completes it.
     _, _, rest = lab.meshctl(host, "leave", "--no-start", *host.place)
+    host.daemon.allow_exit(4)
     host.daemon.stop(signal.SIGTERM, PATIENCE)
     lab.run_fix(host, rest, "meshctl leave")
     join_as_advised(lab, host, fix, token)
@@ -76,7 +78,9 @@ def clone_of_a_joined_host(lab):
     clone = lab.spare[1]
     shutil.copytree(lab.b.host.path("data"), clone.host.path("data"), dirs_exist_ok=True,
                     ignore=shutil.ignore_patterns("*.tmp"))
-    clone.host.start([lab.programs.meshd, "agent", *clone.place], "clone").process.wait(PATIENCE)
+    fenced = clone.host.start([lab.programs.meshd, "agent", *clone.place], "clone")
+    fenced.allow_exit(4)
+    fenced.process.wait(PATIENCE)
     lab.run_fix(clone, lab.doctor(clone, "clone", f"fenced.*{lab.b.host.address}"), "meshctl identity reset")
     join_as_advised(lab, clone, lab.doctor(clone, "agent", "has not joined"))
 
