@@ -26,8 +26,10 @@ class ConsulHosts:
 
     def steps(self):
         since_0_2 = [] if release_of(self.old) == "0.1.0" else [self.released_peer, self.roll_back]
+        # A host that joined with 0.3.0 or later imports Consul's tokens automatically.
+        before_0_3 = [self.upgrade_gains_no_token] if release_of(self.old) in ("0.1.0", "0.2.0") else []
         return [self.dotted_host_joins, self.released_members_know_it, self.intentions_match_the_whole_name,
-                *since_0_2, self.upgrade_gains_no_token]
+                *since_0_2, *before_0_3]
 
     def dotted_host_joins(self):
         self.token = self.server.be_first()["ManagementToken"]

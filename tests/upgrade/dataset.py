@@ -1,6 +1,6 @@
 """Fills a mesh with every kind of data that release 0.1 stores, reads it back, and compares two readings.
 
-dataset_0_2.py adds the data of the next release.
+dataset_0_2.py and dataset_0_3.py add the data of later releases.
 """
 
 import base64
@@ -11,6 +11,8 @@ from pathlib import Path
 from echo_clients import eventually
 from harness import expect, run
 
+COMMAND_HEADER = Path(__file__).resolve().parents[2] / "model" / "rpc" / "command.h"
+CURRENT_LEVEL = int(re.search(r"kCommandLevel = (\d+);", COMMAND_HEADER.read_text())[1])
 POLICY = Path(__file__).with_name("policy.yaml")
 INACTIVE_RULES = Path(__file__).with_name("policy-0.1.yaml")
 CONFIG_KINDS = ("proxy-defaults", "service-defaults", "service-resolver", "service-splitter",
@@ -94,6 +96,8 @@ def read(server, paths):
     expect(all(data.values()), f"no data at {[path for path in data if not data[path]]}")
     for path in VOLATILE_FIELDS.keys() & data.keys():
         data[path] = [{key: row[key] for key in row.keys() - VOLATILE_FIELDS[path]} for row in data[path]]
+    if "/v1/connect/ca/configuration" in data:  # this index is not stored, and a restart raises it
+        del data["/v1/connect/ca/configuration"]["ModifyIndex"]
     if "/v1/connect/intentions" in data:  # the order of releases 0.1 and 0.2
         data["/v1/connect/intentions"].sort(key=lambda rule: rule["ID"])
     data["gossip keys"] = sorted(server.http.json("/v1/operator/keyring")[0]["Keys"])

@@ -73,6 +73,13 @@ class EntryFeatures:
                 expect(status == 501 and self.mesh.agent.name in error, f"{kind}: {status} {error}")
         return "a released agent applies a long header value; variables and edge rules are rejected"
 
+    def expect_level_4_entries(self, host):
+        with self.service_defaults(stores_dialed_directly=True):
+            response = self.set_header(f"{host.name} {VARIABLE}", host)
+            expect(response[0] == 200, response)
+            for caller in (self.server, self.mesh.agent):
+                self.await_header(caller, f"{host.name} 127.")
+
     def new_entries_work(self):
         with self.service_defaults(stores_dialed_directly=True):
             response = self.set_header(VARIABLE)

@@ -16,16 +16,18 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e"))
 import dataset  # noqa: E402
 import dataset_0_2  # noqa: E402
+import dataset_0_3  # noqa: E402
 from echo_clients import connects, eventually  # noqa: E402
 from harness import expect, run  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
+from shifted_clock import clock_variables  # noqa: E402
 from sites import await_active, peering_state  # noqa: E402
 
 YEAR = 365 * 24 * 3600
 
 
 class ReleasedData:
-    """Subclasses supply `release`, its command `level`, the `dataset` module, `join_secret` and steps()."""
+    """Subclasses supply `release`, the `dataset` module, `join_secret` and steps()."""
 
     def __init__(self, network, programs):
         print(f"== release {self.release}", flush=True)
@@ -37,8 +39,6 @@ class ReleasedData:
         self.server, self.agent, self.newcomer, self.west, self.spare = self.hosts
         self.unpack("server", self.server)
         self.unpack("agent", self.agent)
-        self.clock = os.path.join(network.folder, "late_clock.so")
-        run(["gcc", "-shared", "-fPIC", "-o", self.clock, str(HERE.parent / "e2e" / "late_clock.c")], 60)
         self.set_clock(self.expected["time"] + 60)
 
     def unpack(self, name, host):
@@ -46,9 +46,7 @@ class ReleasedData:
 
     def set_clock(self, now):
         """Applies to daemons that start later, and to meshctl through a wrapper script."""
-        sanitizer = f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0".lstrip(":")
-        variables = {"LD_PRELOAD": self.clock, "MESH_CLOCK_AHEAD": str(now - int(time.time())),
-                     "ASAN_OPTIONS": sanitizer}
+        variables = clock_variables(self.server.host.folder, now - int(time.time()))
         for host in self.hosts:
             host.environment = {**os.environ, **variables}
         command = shlex.join(["env", *(f"{name}={value}" for name, value in variables.items()), self.meshctl])
@@ -74,8 +72,8 @@ class ReleasedData:
     def server_data(self):
         self.server.start_steer()
         self.server.start_daemon("server")
-        eventually("a new command level",
-                   lambda: self.server.ctl_json("cluster", "status")["CommandLevel"] > self.level)
+        eventually("this version's command level",
+                   lambda: self.server.ctl_json("cluster", "status")["CommandLevel"] == dataset.CURRENT_LEVEL)
         self.agent.host.start(["python3", "-c", ECHO, "127.0.0.1", "9000"], "registered")
         self.agent.http.put("/v1/agent/check/pass/service:registered")
         self.expect_traffic()
@@ -108,7 +106,7 @@ class ReleasedData:
 
 
 class Release01(ReleasedData):
-    release, level, dataset, join_secret = "0.1.0", 2, dataset, "join_token"
+    release, dataset, join_secret = "0.1.0", dataset, "join_token"
 
     def steps(self):
         return [self.agent_files, self.server_data, self.inactive_rule, self.snapshot, self.join_token,
@@ -135,7 +133,7 @@ class Release01(ReleasedData):
 
 
 class Release02(ReleasedData):
-    release, level, dataset, join_secret = "0.2.0", 3, dataset_0_2, "ephemeral_token"
+    release, dataset, join_secret = "0.2.0", dataset_0_2, "ephemeral_token"
 
     def __init__(self, network, programs):
         super().__init__(network, programs)
@@ -153,7 +151,7 @@ class Release02(ReleasedData):
 
     def expect_peering(self):
         await_active(self.server, self.west)
-        dataset_0_2.expect_in_effect(self.server, self.agent, self.secrets)
+        self.dataset.expect_in_effect(self.server, self.agent, self.secrets)
         eventually("west calls east", lambda: connects(self.west, "registered.east", 9000))
 
     def peering(self):
@@ -189,10 +187,64 @@ class Release02(ReleasedData):
         self.server.start_daemon("server")
         self.agent.http.put("/v1/agent/check/pass/service:registered")
         self.expect_traffic()
-        return "the agent follows a restored server; " + self.expect_unchanged(dataset_0_2.RESTORED_PATHS)
+        return "the agent follows a restored server; " + self.expect_unchanged(self.dataset.RESTORED_PATHS)
 
 
-RELEASES = {test.release: test for test in (Release01, Release02)}
+class Release03(Release02):
+    release, dataset = "0.3.0", dataset_0_3
+
+    def __init__(self, network, programs):
+        super().__init__(network, programs)
+        self.agent.add_service_file("settings", dataset_0_3.AGENT_SETTINGS)
+        self.agent.add_service_file("public", dataset_0_3.GATEWAY)
+        dataset_0_3.start_applications(self.agent, self.west, self.secrets)
+
+    def steps(self):
+        return [self.agent_files, self.journal_and_gateway_key, self.policy_log_and_public_gateway,
+                self.server_data, self.histories, self.peering, self.peering_token, self.snapshot,
+                self.bound_join_token, self.backup, self.restored_secrets, self.a_year_later]
+
+    def policy_log_and_public_gateway(self):
+        path = "/v1/connect/intentions/check?source=only-in-the-policy-log&destination=registered&stale"
+        expect(self.agent.http.json(path)["Allowed"], "the rule in the policy log is lost")
+        dataset_0_3.expect_gateway(self.agent, self.secrets)
+        return "with no server, the agent has the logged rule, the ACME certificate and the cookie key"
+
+    def histories(self):
+        dataset_0_3.expect_histories(self.server, self.expected["histories"])
+        return "traffic in steps of each length, and the history of peers"
+
+    def snapshot(self):
+        self.server.ctl("kv", "delete", dataset_0_3.LONG_KEY)
+        for entry in (("http-route", "pets"), ("http-route", "waiting"), ("openapi", "pets")):
+            self.server.ctl("config", "delete", *entry)
+        for storage in ("hashed", "readable"):  # erases the stored secrets
+            self.server.http.put("/v1/mesh/acl/secrets", {"Secrets": storage})
+        return super().snapshot()
+
+    def bound_join_token(self):
+        host = self.newcomer
+        host.add_service_file("name", "node: bound")
+        token, jwt = (Path(host.host.path(name)) for name in ("bound_join_token", "host_jwt"))
+        for file in (token, jwt):
+            file.write_text(self.secrets[file.name])
+        join = host.host.inside([host.programs.meshd, "join", "--token-file", str(token), *host.place])
+        status, _, error = run(join, 60, check=False, env=host.environment)
+        expect(status != 0 and "JWT" in error, f"without a JWT, the join exited with {status}: {error}")
+        run([*join, "--jwt-file", str(jwt)], 60, env=host.environment)
+        return "a host joins with the release's token, but only with a JWT"
+
+    def restored_secrets(self):
+        dataset_0_3.expect_logins_and_quota(self.server, self.agent, self.secrets)
+        return "the backup has the client secrets and the quota count"
+
+    def a_year_later(self):
+        tokens = self.expected["data"]["/v1/acl/tokens"]
+        tokens[:] = [token for token in tokens if "ExpirationTime" not in token]  # from single sign-on
+        return super().a_year_later()
+
+
+RELEASES = {test.release: test for test in (Release01, Release02, Release03)}
 selected = sys.argv[2:] or sorted(folder.name for folder in (HERE / "fixtures").iterdir())
 if unknown := set(selected) - RELEASES.keys():
     sys.exit(f"no test for {', '.join(unknown)}; the releases are {', '.join(RELEASES)}")

@@ -105,6 +105,6 @@ class FleetFeatures:
         return "doctor does not blame a healthy released agent, and the support bundle lists it"
 
     def reaping(self):
-        wait_until("the ephemeral host is reaped", lambda: not self.address_of(self.ephemeral), 180, 0.5)
+        wait_until("the ephemeral host is reaped", lambda: not self.address_of(self.ephemeral), 180)
         eventually("it is no longer a member", lambda: self.ephemeral.name not in self.mesh.outdated())
         return "a vanished released host leaves the catalog and no longer blocks new rules"

@@ -38,6 +38,12 @@ class KeyFeatures:
         expect(self.mesh.agent.name in error, error)
         return "they are rejected with the names of the released hosts"
 
+    def expect_long_keys(self, host):
+        self.expect_response(host, ("PUT", PATH, host.name.encode()), 200, "true")
+        for reader in (self.server, self.mesh.agent):
+            self.expect_response(reader, ("GET", PATH + "?raw&consistent"), 200, host.name)
+        self.expect_response(host, ("DELETE", PATH), 200, "true")
+
     def long_keys_work(self):
         self.expect_response(self.mesh.agent, ("PUT", PATH, b"value"), 200, "true")
         self.expect_response(self.server, ("GET", PATH + "?raw"), 200, "value")

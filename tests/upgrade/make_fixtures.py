@@ -5,6 +5,7 @@
 """
 
 import json
+import os
 import signal
 import sys
 import tarfile
@@ -15,9 +16,12 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e"))
 import dataset  # noqa: E402
 import dataset_0_2  # noqa: E402
+import dataset_0_3  # noqa: E402
+import identity_provider  # noqa: E402
 from echo_clients import eventually  # noqa: E402
 from harness import expect  # noqa: E402
 from mesh import MeshHost, Programs, run_steps  # noqa: E402
+from shifted_clock import clock_variables  # noqa: E402
 
 PASSPHRASE = "fixture passphrase"
 
@@ -34,6 +38,7 @@ class Fixtures:
         self.hosts = [MeshHost(host, programs) for host in network.hosts]
         self.server, self.agent, self.removed, self.west = self.hosts
         self.archived = {"server": self.server, "agent": self.agent}
+        self.expected = {}
         self.output = HERE / "fixtures" / dataset.release_of(programs)
 
     def steps(self):
@@ -59,9 +64,10 @@ class Fixtures:
         expected = {"secrets": self.secrets, "agent_services": self.agent.http.json("/v1/agent/services"),
                     "mesh_address": eventually("a mesh address", lambda: self.agent.dig("registered.mesh"))}
         self.stop()
-        self.server.start_daemon("server")
+        self.restart_server()
         self.server.ctl("kv", "put", "data/only-in-the-log", "replayed")
         self.server.ctl("intentions", "allow", "node/*", "replayed")
+        expected |= self.expected
         expected |= {"data": dataset.read(self.server, self.paths), "time": int(time.time())}
         self.save_state()
         self.server.kill()
@@ -70,6 +76,9 @@ class Fixtures:
                 archive.add(host.host.path("data"), "data", filter=without_logs)
         (self.output / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
         return str(self.output)
+
+    def restart_server(self):
+        self.server.start_daemon("server")
 
     def save_state(self):
         self.server.ctl("snapshot", "save", str(self.output / "state.snapshot"))
@@ -88,11 +97,11 @@ class Fixtures01(Fixtures):
 
 
 class Fixtures02(Fixtures):
-    paths = dataset_0_2.ALL_PATHS
+    dataset, paths = dataset_0_2, dataset_0_2.ALL_PATHS
 
     def fill_data(self):
         self.archived["peer"] = self.west
-        return dataset_0_2.fill(self.server, self.agent, self.west) | {"passphrase": PASSPHRASE}
+        return self.dataset.fill(self.server, self.agent, self.west) | {"passphrase": PASSPHRASE}
 
     def is_cached(self, file, text):
         path = Path(self.agent.host.path("data", "cache", file))
@@ -100,16 +109,19 @@ class Fixtures02(Fixtures):
 
     def stop(self):
         """The agent is killed, because a clean stop would merge its journal into the base file."""
-        dataset_0_2.expect_in_effect(self.server, self.agent, self.secrets)
+        self.dataset.expect_in_effect(self.server, self.agent, self.secrets)
         self.server.http.put("/v1/catalog/register", {
             "Node": "external", "SkipNodeUpdate": True,
             "Service": {"Service": "journaled", "Port": 80, "Address": "10.77.0.202"}})
         eventually("the agent subscribes", lambda: self.agent.dig("journaled.service.mesh"))
         eventually("the journal has the instance", lambda: self.is_cached("catalog.journal", "10.77.0.202"))
-        self.server.daemon.stop(signal.SIGTERM, 40)
-        self.agent.kill()
+        self.stop_cluster()
         self.west.daemon.stop(signal.SIGTERM, 40)
         expect(not self.is_cached("catalog", "10.77.0.202"), "the base file has the instance too")
+
+    def stop_cluster(self):
+        self.server.daemon.stop(signal.SIGTERM, 40)
+        self.agent.kill()
 
     def save_state(self):
         super().save_state()
@@ -119,10 +131,68 @@ class Fixtures02(Fixtures):
         self.server.host.run([self.server.programs.meshctl, *words, *self.server.place], timeout=120)
 
 
+class Fixtures03(Fixtures02):
+    dataset, paths = dataset_0_3, dataset_0_3.ALL_PATHS
+
+    def __init__(self, network, programs):
+        super().__init__(network, programs)
+        self.agent.add_service_file("settings", dataset_0_3.AGENT_SETTINGS)
+        self.services = Path(self.agent.host.path("data", "services"))
+
+    def steps(self):
+        return [self.fill, self.histories, self.service_files, self.save]
+
+    def fill_data(self):
+        secrets = super().fill_data()
+        secrets["host_jwt"] = identity_provider.sign(self.west.host.path("provider.pem"), sub="bound")
+        return secrets
+
+    def histories(self):
+        print("      waiting up to 10 minutes for the traffic history", flush=True)
+        self.expected["histories"] = dataset_0_3.read_histories([self.server], [10, 60, 600])
+        return "traffic in steps of each length, and the history of peers"
+
+    def service_files(self):
+        register = "/v1/agent/service/register"
+        self.agent.http.put(register, {
+            "ID": "_nomad-task-00000000-0000-4000-8000-000000000001-group-app-job", "Name": "job",
+            "Port": 9003, "Connect": {"SidecarService": {"Port": 25000}}})
+        (self.services / "local.tmp").mkdir()  # services/local can no longer be replaced
+        self.agent.http.put(register, {"Name": "reserved", "Port": 9004})
+        eventually("the service", lambda: self.server.http.json("/v1/catalog/service/reserved"))
+        expect(b"reserved" not in (self.services / "local").read_bytes(), "services/local has the service")
+        return "a Nomad service, and a registration that only services/reserve has"
+
+    def stop_cluster(self):
+        """The journal has just been written, so its next record is 5 s away."""
+        self.server.ctl("intentions", "allow", "only-in-the-policy-log", "registered")
+        eventually("the policy log has the rule", lambda: self.is_cached("policy", "only-in-the-policy-log"))
+        self.agent.kill()
+        self.server.daemon.stop(signal.SIGTERM, 40)
+        (self.services / "local.tmp").rmdir()
+        for file in ("catalog", "catalog.journal"):
+            expect(not self.is_cached(file, "only-in-the-policy-log"), f"{file} has the rule too")
+
+    def restart_server(self):
+        """Leaves commands of level 4 in the Raft log, including a provisional and a final time reset."""
+        server = self.server
+        server.environment = {**os.environ, **clock_variables(server.host.folder, 120)}
+        server.start_daemon("server")
+        server.ctl("intentions", "allow", "from-the-future", "replayed")
+        server.kill()
+        server.environment = None
+        server.start_daemon("server")
+        server.http.put(f"/v1/kv/{dataset_0_3.LONG_KEY}2", b"replayed")
+        dataset_0_3.post(server, "/v1/operator/reset-time", None)
+        server.http.put("/v1/acl/token", {"Description": "replayed"})
+        server.http.put("/v1/connect/ca/configuration",
+                        {"Provider": "consul", "Config": {"LeafCertTTL": "120h", "CSRMaxPerSecond": 8}})
+
+
 def writer_for(build):
     programs = Programs(build)
     release = dataset.release_of(programs)
-    writers = {"0.1.0": Fixtures01, "0.2.0": Fixtures02}
+    writers = {"0.1.0": Fixtures01, "0.2.0": Fixtures02, "0.3.0": Fixtures03}
     if release not in writers:
         sys.exit(f"{build} has version {release}; use a build of {' or '.join(writers)}")
     return lambda network, _: writers[release](network, programs)

@@ -87,7 +87,7 @@ class MixedMesh(Servers):
         def stays_leader():
             slow = {row["Name"] for row in self.cluster()["Servers"] if row.get("Trouble") == "slow disk"}
             return leader.name not in slow or len(slow) == len(self.servers)
-        wait_until(f"{leader.name}'s disk is fast enough to lead", stays_leader, 300, pause=0.5)
+        wait_until(f"{leader.name}'s disk is fast enough to lead", stays_leader, 300)
         if self.leader() is not leader:
             self.server.ctl("cluster", "transfer", leader.name)
         eventually(f"{leader.name} leads", lambda: self.leader() is leader)

@@ -20,6 +20,11 @@ class SecretFeatures:
     def secret_of(self, host, token):
         return self.call(host, "GET", f"/v1/acl/token/{token['AccessorID']}")["SecretID"]
 
+    def expect_readable_secrets(self, host):
+        token = self.call(host, "PUT", "/v1/acl/token", {})
+        expect(self.secret_of(host, token) == token["SecretID"], f"{host.name} cannot read the secret")
+        self.call(host, "DELETE", f"/v1/acl/token/{token['AccessorID']}")
+
     def readable_secrets_need_level_4(self):
         return self.call(self.mesh.server, "PUT", SETTING, {"Secrets": "readable"}, status=501)
 
