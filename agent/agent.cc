@@ -50,6 +50,15 @@ std::optional<net::IpAddress> container_alias_of(const LocalState& local, const 
   return net::namespace_alias(service->instance.id);
 }
 
+Status check_socket_paths(const AgentOptions& options, const model::ServiceDefinition& definition) {
+  if (definition.upstreams.empty() && !definition.connect.sidecar) return {};
+  if (!model::service_definition_faults(definition).empty()) return {};  // add_service() reports them
+  for (const model::Upstream& upstream : model::instance_of(definition, options.node.id).upstreams)
+    if (upstream.bind.starts_with('/'))
+      MESH_TRY_STATUS(options.reserved_paths.check(upstream.bind).context("bind of upstream {}", upstream.name));
+  return {};
+}
+
 }  // namespace
 
 Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOptions& options, OnView on_view)
@@ -163,6 +172,7 @@ void Agent::restore() {
 void Agent::register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done) {
   if (Status allowed = check_allowed(registration.definition.name, registration.definition.proxy); !allowed.ok()) return done(std::move(allowed));
   if (Status allowed = check_sidecar_allowed(registration.definition); !allowed.ok()) return done(std::move(allowed));
+  if (Status allowed = check_socket_paths(options_, registration.definition); !allowed.ok()) return done(std::move(allowed));
   std::vector<model::CheckDefinition> checks = model::checks_of(registration.definition);
   if (local_.serves_sidecar(registration.definition))
     std::ranges::move(model::sidecar_checks_of(registration.definition, {}), std::back_inserter(checks));

@@ -32,6 +32,7 @@
 #include "agent/reports/rollout_reports.h"
 #include "agent/rpc/server_client.h"
 #include "agent/view.h"
+#include "base/os/reserved_paths.h"
 #include "base/rng.h"
 #include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
@@ -61,6 +62,7 @@ struct AgentOptions {
   std::string run_dir{};  // for the policy log; may be empty
   CatalogPredecessor predecessor{};
   SidecarSettings sidecars{};
+  ReservedPaths reserved_paths{};  // where API clients may not bind sockets
 };
 
 class Agent {

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/host_config.h"
+#include "daemon/own_paths.h"
 #include "daemon/readiness.h"
 #include "model/identity/token.h"
 #include "net/loop/loop_call.h"
@@ -85,6 +86,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_.agent.metrics = &metrics_;
   options_.agent.scripts = options_.config.script_checks;
   options_.agent.script_socket = options_.config.script_socket;
+  options_.agent.reserved_paths = own_paths(options_.config);
   builtin_meta_ = options_.agent.node.meta;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   add_segment_meta(options_.agent.node.meta);

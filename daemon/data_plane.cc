@@ -8,6 +8,7 @@
 #include "agent/proxy/explain_instance.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "daemon/own_paths.h"
 #include "daemon/process/descriptors.h"
 #include "daemon/process/memory_limit.h"
 #include "daemon/process/seed.h"
@@ -53,6 +54,7 @@ Status DataPlane::open(const model::Config& config, net::HandshakePool& pool, Me
   options.limits.connections_max = connections_within(allow_descriptors());
   options.limits.client_bytes_max = client_bytes_within(usable_memory());
   options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(config.ports.mesh));
+  options.reserved_paths = own_paths(config);
   proxy = std::make_unique<proxy::Proxy>(loops, options, pool, *proof, metrics);
   return proxy->start().context("while opening the mesh port (ports.mesh, --mesh-port)");
 }

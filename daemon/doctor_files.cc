@@ -14,11 +14,13 @@
 #include "base/text/time_text.h"
 #include "cli/configured_tls.h"
 #include "daemon/https_files.h"
+#include "daemon/own_paths.h"
 #include "daemon/process/crash_log.h"
 #include "model/config/config_reload.h"
 #include "model/config/saved_tokens.h"
 #include "net/host/own_address.h"
 #include "net/host/port_owner.h"
+#include "net/socket/socket_access.h"
 
 namespace mesh::daemon {
 namespace {
@@ -190,6 +192,21 @@ doctor::Findings check_files(const FileCheck& check) {
     out.push_back(tls_file_finding(paths));
   if (const auto crash = read_last_crash(check.running.run_dir))
     out.push_back(crash_finding(*crash, wall_now()));
+  return out;
+}
+
+doctor::Findings check_upstream_sockets(const model::Config& config, const proxy::ProxySnapshot& snapshot) {
+  doctor::Findings out;
+  const ReservedPaths reserved = own_paths(config);
+  for (const proxy::ServiceBind& bind : *snapshot.binds) {
+    if (!bind.at.is_unix()) continue;
+    Status usable = bind.check_path(reserved);
+    if (usable.ok()) usable = net::check_socket_file(bind.at.unix_path());
+    if (!usable.ok())
+      out.push_back(doctor::fault({"services", bind.owner},
+                                  "an upstream's socket is not open: " + usable.error().message,
+                                  "change the upstream's bind to a free path that the agent can write"));
+  }
   return out;
 }
 

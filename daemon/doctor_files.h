@@ -2,6 +2,7 @@
 #pragma once
 
 #include "agent/doctor/finding.h"
+#include "agent/proxy/snapshot.h"
 #include "agent/state/local_state.h"
 #include "daemon/commands/node.h"
 
@@ -16,5 +17,8 @@ struct FileCheck {
 
 // Covers the configuration, the TLS files that it names, and the node's identity files.
 [[nodiscard]] agent::doctor::Findings check_files(const FileCheck& check);
+// Reports the upstream sockets that cannot be opened because of their paths.
+[[nodiscard]] agent::doctor::Findings check_upstream_sockets(const model::Config& config,
+                                                             const proxy::ProxySnapshot& snapshot);
 
 }  // namespace mesh::daemon

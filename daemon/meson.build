@@ -27,7 +27,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'container_part.cc', 'https_files.cc', 'startup.cc',
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   'federation_part.cc', 'gateway_thread.cc',
-  replace_sources,
+  'own_paths.cc', replace_sources,
   cpp_pch: pch, dependencies: daemon_deps, kwargs: cold)
 daemon = declare_dependency(link_with: [daemon_lib, commit_lib], dependencies: daemon_deps)
 

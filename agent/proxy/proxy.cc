@@ -42,7 +42,7 @@ Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net
   budgets_->api_meter = std::make_shared<ApiMeter>(registry);
   registry.gauge_function({"meshd_proxy_queued_bytes", "Bytes buffered in the proxy for slow readers."},
                           [queue = budgets_->queue] { return static_cast<double>(queue->total()); });
-  WorkerOptions worker{limits_of_worker(options.limits, loops.size()), options.seed, true};
+  WorkerOptions worker{limits_of_worker(options.limits, loops.size()), options.seed, true, options.reserved_paths};
   worker.limits.outbound_pending_max = options.limits.outbound_pending_max;  // all that comes by an upstream's own address is the first one's
   for (net::Loop* loop : loops) {
     workers_.push_back(std::make_shared<Worker>(*loop, worker, pool, proof, *budgets_, *metrics_));

@@ -37,6 +37,7 @@
 #include "agent/proxy/telemetry/recent_failures.h"
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
+#include "base/os/reserved_paths.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
@@ -88,6 +89,7 @@ struct ProxyOptions {
   net::Endpoint inbound{net::IpAddress::loopback(), 0};   // bind address and mesh port, shared by the workers
   ProxyLimits limits{};
   std::uint64_t seed = 1;  // of the workers' random choices; another one in each process
+  ReservedPaths reserved_paths{};  // see ServiceBind::from_api
 };
 
 // Who calls whom; empty: anybody.

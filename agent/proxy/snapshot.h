@@ -28,6 +28,7 @@
 #include "agent/proxy/registered_address.h"
 #include "agent/proxy/remote_site.h"
 #include "agent/proxy/limits/request_rates.h"
+#include "base/os/reserved_paths.h"
 #include "base/persistent_map.h"
 #include "model/policy/authorize.h"
 #include "model/routing/config_entry.h"
@@ -208,9 +209,13 @@ struct ServiceBind {
   // direct port or, if exposed_port is not 0, serves the exposed paths with that listener port.
   std::string instance{};
   std::uint16_t exposed_port = 0;
+  bool from_api = false;  // a unix socket is then not opened at a reserved path
 
   // Whether its clients are on other hosts. Every worker accepts these.
   [[nodiscard]] bool is_public() const { return ingress != nullptr || !instance.empty(); }
+  [[nodiscard]] Status check_path(const ReservedPaths& reserved) const {
+    return from_api && at.is_unix() ? reserved.check(at.unix_path()) : Status();
+  }
   friend bool operator==(const ServiceBind&, const ServiceBind&) = default;
 };
 

@@ -151,7 +151,7 @@ void Worker::update_binds() {
     }
     const auto old = binds_.find(bind.at);
     if (old != binds_.end() && old->second.listener != nullptr && bind.at.is_unix() && old->second.what.access != bind.access &&
-        !net::set_socket_access(bind.at.unix_path(), bind.access).ok())
+        (!bind.check_path(options_.reserved_paths).ok() || !net::set_socket_access(bind.at.unix_path(), bind.access).ok()))
       old->second.listener.reset();  // open_bind() tries again and logs the cause
     if (old != binds_.end() && old->second.what.is_public() == bind.is_public())
       wanted.insert(binds_.extract(old)).position->second.what = bind;
@@ -181,10 +181,11 @@ void Worker::open_binds() {
 void Worker::open_bind(Bind& bind) {
   // The map's nodes do not move, also from map to map: the listener may keep the address of what it is for.
   const net::ListenOptions options{.reuse_port = bind.what.is_public() && !bind.what.exclusive, .access = bind.what.access};
-  auto made = net::StreamListener::listen(loop_, bind.what.at, options,
-                                          [this, what = &bind.what](std::unique_ptr<net::Stream> stream) {
-                                            accept_at(*what, std::move(stream));
-                                          });
+  auto made = [&]() -> Result<std::unique_ptr<net::StreamListener>> {
+    MESH_TRY_STATUS(bind.what.check_path(options_.reserved_paths));
+    return net::StreamListener::listen(loop_, bind.what.at, options,
+                                       [this, what = &bind.what](std::unique_ptr<net::Stream> stream) { accept_at(*what, std::move(stream)); });
+  }();
   const bool told = std::exchange(bind.told, !made.ok());
   if (made.ok()) bind.listener = std::move(*made);
   else bind.failure = made.error().message;

@@ -44,6 +44,7 @@ struct WorkerOptions {
   ProxyLimits limits;  // of this worker
   std::uint64_t seed = 1;
   bool makes_binds = false;  // opens the upstream listeners and logs bind failures
+  ReservedPaths reserved_paths{};
 };
 
 // The entry that configures a circuit breaker.

@@ -346,7 +346,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
     if (auto bind = direct_bind_of(service, input)) binds.push_back(std::move(*bind));
     if (service.in_namespace) continue;  // meshd-netns opens its listeners
     for (const model::Upstream& upstream : service.instance.upstreams)
-      if (auto bind = bind_of(service.instance, upstream, input)) binds.push_back(std::move(*bind));
+      if (auto bind = bind_of(service.instance, upstream, input)) binds.emplace_back(std::move(*bind)).from_api = service.source == Source::Api;
     for (const model::Ingress& one : service.instance.ingress) {
       if (one.gateway.empty()) {
         if (auto bind = bind_of(service.instance, one, input)) binds.push_back(std::move(*bind));

@@ -201,6 +201,8 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
     if (given != parsed.flags.end()) sources.flags.emplace_back(setting.flag, given->second.back());
   }
   MESH_TRY(config, cli::load_config(sources));
+  config.source_paths = sources.consul;
+  config.source_paths.insert(config.source_paths.end(), {flag_of(parsed, "config", kConfigFile), sources.directory});
   if (parsed.flags.contains("workload-socket")) {
     const std::string path = flag_of(parsed, "workload-socket");
     if (!path.starts_with('/')) return error(Code::Invalid, "--workload-socket: \"{}\" is not an absolute path", path);

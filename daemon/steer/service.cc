@@ -12,6 +12,7 @@
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/loopback_address.h"
+#include "net/socket/socket_access.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::steer {
@@ -32,7 +33,7 @@ Result<UniqueFd> listen_at(const std::string& path) {
   if (::bind(fd.get(), name.get(), name.size) != 0) {
     if (errno != EADDRINUSE) return net::socket_error(fmt::format("{}: bind (check that the directory exists and is writable)", path), errno);
     if (helper_answers(path)) return error(Code::Conflict, "another meshd-steer is listening on {}; stop it first", path);
-    ::unlink(path.c_str());
+    net::unlink_socket(path);
     if (::bind(fd.get(), name.get(), name.size) != 0) return net::socket_error(path, errno);
   }
   if (::chmod(path.c_str(), kSocketMode) != 0 || ::listen(fd.get(), kBacklog) != 0) return net::socket_error(path, errno);

@@ -349,6 +349,7 @@ struct Config {
   };
   TokenPersistence token_persistence;
   std::vector<std::string> without_effect{};  // keys of Consul's files, a sentence each
+  std::vector<std::string> source_paths{};    // the files and directories that a daemon read
   std::vector<std::string> skipped_files{};   // in conf.d, because conf_dir_all_formats is off
   std::int32_t http_max_conns_per_client = 0;  // 0: as many as are still free
   std::uint32_t kv_mib = 512;

@@ -78,11 +78,13 @@ Result<UniqueFd> bind_listener(const Endpoint& where, const ListenOptions& optio
   if (auto kept = where.is_unix() ? take_kept_socket(where, bind) : std::nullopt) {
     count_bound_change();
     if (set_socket_access(where.unix_path(), options.access).ok()) return std::move(*kept);
-    ::unlink(where.unix_path().c_str());
+    unlink_socket(where.unix_path());
   }
   auto fd = bind_socket(where, bind);
-  if (fd.ok() || !where.is_unix() || fd.error().code != Code::Conflict || !is_left_over(where)) return fd;
-  ::unlink(where.unix_path().c_str());
+  if (fd.ok() || !where.is_unix() || fd.error().code != Code::Conflict) return fd;
+  MESH_TRY_STATUS(check_socket_file(where.unix_path()));  // other files refuse connections, too
+  if (!is_left_over(where)) return fd;
+  unlink_socket(where.unix_path());
   return bind_socket(where, bind);
 }
 
@@ -97,7 +99,7 @@ Result<std::unique_ptr<StreamListener>> StreamListener::listen(Loop& loop, const
   if (!fd.ok()) return std::move(fd).error().context("while listening on {}", where.to_string());
   // Nobody can connect before listen(2), so the mode is in force from the first connection.
   if (Status set = where.is_unix() ? set_socket_access(where.unix_path(), options.access) : Status(); !set.ok()) {
-    ::unlink(where.unix_path().c_str());
+    unlink_socket(where.unix_path());
     return std::move(set).error().context("while listening on {}", where.to_string());
   }
   std::unique_ptr<StreamListener> listener(new StreamListener(loop, std::move(on_accept)));
@@ -132,7 +134,7 @@ StreamListener::~StreamListener() {
   *self_ = nullptr;
   watcher_.reset();
   if (shared_ || leaves_bound_sockets()) return;
-  if (unix_inode_ != 0 && inode_of(local_.unix_path()) == unix_inode_) ::unlink(local_.unix_path().c_str());
+  if (unix_inode_ != 0 && inode_of(local_.unix_path()) == unix_inode_) unlink_socket(local_.unix_path());
   (void)::shutdown(descriptor(), SHUT_RDWR);  // the service manager may have a copy, in which callers would wait
   count_bound_change();
 }

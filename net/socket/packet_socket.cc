@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/os/descriptor_channel.h"
+#include "net/socket/socket_access.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::net {
@@ -28,7 +29,7 @@ Result<UniqueFd> open_packet_socket(const std::string& path) {
 Result<UniqueFd> listen_for_packets(const std::string& path, mode_t mode) {
   MESH_TRY(fd, open_packet_socket(path));
   const SocketName name = to_socket_name(UnixPath{path});
-  ::unlink(path.c_str());
+  unlink_socket(path);
   // bind() gives the file the mode of the socket.
   if (::fchmod(fd.get(), mode) != 0 || ::bind(fd.get(), name.get(), name.size) != 0 ||
       ::listen(fd.get(), SOMAXCONN) != 0)

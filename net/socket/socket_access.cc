@@ -3,6 +3,7 @@
 #include <endian.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
+#include <unistd.h>
 
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
@@ -45,6 +46,17 @@ Status set_socket_access(const std::string& path, const SocketAccess& access) {
   if (errno == ENOTSUP)
     return error(Code::Unsupported, "a socket's user and group need a file system with access control lists, such as /run");
   return io_error("setting the socket's permissions", errno);
+}
+
+Status check_socket_file(const std::string& path) {
+  struct stat file {};
+  if (::lstat(path.c_str(), &file) != 0) return io_error(path, errno);
+  if (!S_ISSOCK(file.st_mode)) return error(Code::Conflict, "{} exists and is not a socket", path);
+  return {};
+}
+
+void unlink_socket(const std::string& path) {
+  if (check_socket_file(path).ok()) ::unlink(path.c_str());
 }
 
 }  // namespace mesh::net

@@ -23,4 +23,10 @@ struct SocketAccess {
 // a user or group is given and the file system has no such lists; Denied; NotFound; Io.
 [[nodiscard]] Status set_socket_access(const std::string& path, const SocketAccess& access);
 
+// Conflict if the path is another kind of file, including a symbolic link; otherwise the error of lstat().
+[[nodiscard]] Status check_socket_file(const std::string& path);
+
+// Removes the file only if it is a socket.
+void unlink_socket(const std::string& path);
+
 }  // namespace mesh::net

@@ -40,7 +40,8 @@ class Test:
         self.path = self.a.host.path("run", "db.sock")
 
     def steps(self):
-        return [self.a_user_by_name, self.changes_keep_the_socket, self.an_unknown_group_admits_nobody]
+        return [self.a_user_by_name, self.changes_keep_the_socket, self.an_unknown_group_admits_nobody,
+                self.the_api_cannot_bind_among_the_daemons_files, self.a_path_is_checked_again_when_it_is_opened]
 
     def declare(self, socket):
         upstream = f"{{name: db, bind: {self.path}, socket: {{{socket}}}}}"
@@ -74,6 +75,42 @@ class Test:
     def an_unknown_group_admits_nobody(self):
         self.change("group: no-such-group")
         wait_until("the warning", lambda: "service web: this host has no group no-such-group" in self.a.daemon.log_text(), 30)
+
+    def register(self, path, sidecar=False):
+        proxy = {"Upstreams": [{"DestinationName": "db", "LocalBindSocketPath": path}]}
+        body = {"Connect": {"SidecarService": {"Proxy": proxy}}} if sidecar else {"Upstreams": [{"Name": "db", "Bind": path}]}
+        status, _, text = self.a.http.call("PUT", "/v1/agent/service/register", {"Name": "ant", "Port": 81, **body})
+        return status, text
+
+    def wait_reported(self, text):
+        wait_until(f"doctor reports: {text}", lambda: text in self.a.ctl("doctor", "--json", check=False), 30)
+
+    def the_api_cannot_bind_among_the_daemons_files(self):
+        path = self.a.host.path
+        os.symlink(path("data", "cache"), path("link"))
+        reserved = [path("data", "ca.key"), path("data", "new", "new"), path("link", "..", "node.key"), path("link", "new"),
+                    "/proc/self/root" + path("data", "new"), path("etc", "conf.d", "new.yaml"), path("run", ".", "netns.sock"),
+                    *(path("run", name) for name in os.listdir(path("run")) if name != "db.sock")]
+        for one in reserved:
+            for sidecar in (False, True):
+                status, text = self.register(one, sidecar)
+                expect(status == 400 and b"reserved for meshd" in text, f"{one}: {status} {text}")
+        self.path = path("run", "ant.sock")
+        expect(self.register(self.path)[0] == 200, "a free name in run_dir is rejected")
+        self.wait_admitted(*CALLERS)
+
+    def a_path_is_checked_again_when_it_is_opened(self):
+        path = self.a.host.path
+        self.a.host.run(["touch", path("run", "file")])
+        self.register(path("run", "file"))
+        self.wait_reported("exists and is not a socket")
+        expect(self.register(path("later", "new"))[0] == 200, "a missing directory is rejected")
+        self.a.daemon.stop()
+        os.symlink(path("data"), path("later"))
+        self.a.start_daemon("server")
+        wait_until("the warning", lambda: "reserved for meshd" in self.a.daemon.complaints(), 30)
+        self.wait_reported("reserved for meshd")
+        expect(os.path.isfile(path("run", "file")) and not os.path.exists(path("data", "new")), "a socket was created")
 
 
 run_steps("socket", 1, Test)

@@ -6,6 +6,7 @@
 #include "base/os/file.h"
 #include "net/host/port_owner.h"
 #include "net/socket/kept_sockets.h"
+#include "net/socket/packet_socket.h"
 #include "net/socket/tcp.h"
 #include "net/socket/tcp_limits.h"
 #include "net/loop/timer.h"
@@ -216,6 +217,19 @@ TEST_CASE("unix sockets are the same streams and know their peer") {
     EXPECT_EQ(second.error().code, Code::Conflict);
   }
   EXPECT_FALSE(std::filesystem::exists(path));
+}
+
+TEST_CASE("a listener never replaces a file that is not a socket") {
+  Loop loop("test");
+  const TempDir dir = TempDir::make("net-test").value();
+  REQUIRE(write_file_atomic(dir.file("key"), "secret").ok());
+  std::filesystem::create_symlink(dir.file("key"), dir.file("link"));
+  for (const char* name : {"key", "link"}) {
+    const auto listener = StreamListener::listen(loop, UnixPath{dir.file(name)}, {}, [](std::unique_ptr<Stream>) {});
+    EXPECT(error_text(listener).ends_with("exists and is not a socket"));
+    EXPECT_FALSE(listen_for_packets(dir.file(name)).ok());
+    EXPECT(std::filesystem::is_regular_file(dir.file(name)));
+  }
 }
 
 TEST_CASE("the socket file of a dead process is replaced") {
