@@ -5,8 +5,9 @@
 namespace mesh::net {
 
 Result<Bytes> read_system_roots() {
-  // Debian, SUSE, Red Hat.
-  for (const char* path : {"/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt"})
+  // Debian, SUSE, Red Hat, Fedora.
+  for (const char* path : {"/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt",
+                           "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"})
     if (auto text = read_file(path, ByteCount{kOutsidePemBytesMax}); text.ok()) return text;
   return error(Code::NotFound, "this host has no system CA bundle (install ca-certificates)");
 }
