@@ -1,4 +1,7 @@
 // `meshd server`: the server part, and the agent part of the same host.
+#include <algorithm>
+#include <cstdlib>
+
 #include "base/telemetry/log_writer.h"
 #include "daemon/host_config.h"
 #include "daemon/commands/node.h"
@@ -9,6 +12,17 @@
 namespace mesh::daemon {
 namespace {
 
+// Test builds tolerate a busy machine. The lease keeps its length, so servers with different factors are safe together.
+void scale_for_tests([[maybe_unused]] raft::CoreOptions& options) {
+#ifdef MESH_DCHECK
+  const char* factor = std::getenv("MESH_TEST_TIME_SCALE");
+  if (factor == nullptr) return;
+  const Duration added = options.election_timeout * (std::clamp(std::strtol(factor, nullptr, 10), 1L, 10L) - 1);
+  options.election_timeout += added;
+  options.lease_margin += added;
+#endif
+}
+
 Status open_server(NodeProcess& node, ServerPart& server) {
   server::ServerOptions options;
   options.data_dir = node.config().data_dir;
@@ -18,6 +32,7 @@ Status open_server(NodeProcess& node, ServerPart& server) {
   options.trust_domain = agent::trust_domain_of(node.record());
   options.metrics = &node.process().metrics();
   options.lease_reads = node.config().lease_reads;
+  scale_for_tests(options.raft);
   const model::Config::Snapshots& snapshots = node.config().snapshots;
   options.snapshots.interval = snapshots.interval;
   options.snapshots.folder.path = snapshots.dir.empty() ? server::snapshot_folder(options.data_dir) : snapshots.dir;

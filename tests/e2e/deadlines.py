@@ -4,7 +4,6 @@ import math
 import os
 import sys
 
-RAFT_MULTIPLIER_MAX = 10
 SHORT_WAIT_SECONDS_MAX = 55
 
 
@@ -19,7 +18,6 @@ def read_time_scale():
 
 
 TIME_SCALE = read_time_scale()
-RAFT_MULTIPLIER = min(int(TIME_SCALE), RAFT_MULTIPLIER_MAX)
 
 
 class Fixed(float):

@@ -17,7 +17,7 @@ import sys
 import time
 import urllib.parse
 
-from deadlines import dig_timeout, scaled, scaled_wait
+from deadlines import TIME_SCALE, dig_timeout, scaled, scaled_wait
 from processes import Process, audit, run_process
 
 READY_SECONDS_MAX = 10.0
@@ -59,7 +59,7 @@ def as_user(user):
 def wait_until(what, probe, seconds=5.0, pause=None, tolerate=()):
     """Returns the first true result of probe(), or raises Failed after the scaled deadline.
 
-    The interval between probes grows. A caller that measures time, or whose probe generates load, fixes it with `pause`.
+    The interval between probes grows, except without a time scale, as in benchmarks. `pause` fixes it.
     The exception types in `tolerate` count as a false result.
     """
     seconds = scaled_wait(seconds)
@@ -75,7 +75,8 @@ def wait_until(what, probe, seconds=5.0, pause=None, tolerate=()):
         if left < 0:
             raise Failed(f"{what} did not happen within {seconds:g} s{last_error}")
         time.sleep(min(backoff, left) if pause is None else pause)
-        backoff = min(2 * backoff, PAUSE_MAX)
+        if TIME_SCALE > 1:
+            backoff = min(2 * backoff, PAUSE_MAX)
 
 
 def waiter(seconds, tolerate=()):

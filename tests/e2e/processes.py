@@ -15,7 +15,7 @@ import textwrap
 import threading
 import time
 
-from deadlines import RAFT_MULTIPLIER, scaled
+from deadlines import TIME_SCALE, scaled
 from process_log import CRASH_REPORT, DAEMONS, SANITIZER_REPORT, ProcessLog, find_reports
 
 STOP_SECONDS = 40  # longer than a daemon drains its connections
@@ -39,14 +39,13 @@ def product_program(words):
     return None
 
 
-def product_environment(env, is_daemon):
+def product_environment(env):
     """Adds the harness's settings, also to an environment that a test built from scratch."""
     merged = dict(os.environ if env is None else env)
     for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS"):
         options = [os.environ.get(name), env and env.get(name), f"exitcode={SANITIZER_STATUS}"]
         merged[name] = ":".join(filter(None, options))
-    if is_daemon and RAFT_MULTIPLIER > 1:
-        merged.setdefault("MESHD_RAFT_MULTIPLIER", str(RAFT_MULTIPLIER))
+    merged.setdefault("MESH_TEST_TIME_SCALE", f"{TIME_SCALE:g}")  # test builds scale their election timeout
     return merged
 
 
@@ -73,7 +72,7 @@ class Process(subprocess.Popen):
                     if earlier.log and earlier.log.is_file(self.log.status):
                         earlier.close_log()
         if self.program:
-            env = product_environment(env, self.is_daemon)
+            env = product_environment(env)
         super().__init__(command, env=env, **options)
         with _lock:
             _owned.append(self)

@@ -3,11 +3,11 @@
 import signal
 import time
 
-from deadlines import RAFT_MULTIPLIER
+from deadlines import TIME_SCALE
 from harness import expect, wait_until
 
-GONE_SECONDS = 5.0 * RAFT_MULTIPLIER  # longer than any wait that is a failover's
-GAP_SECONDS_MAX = 4.0 * RAFT_MULTIPLIER  # without any acknowledged write; a loaded machine included
+GONE_SECONDS = 5.0 * TIME_SCALE  # longer than any wait that is a failover's
+GAP_SECONDS_MAX = 4.0 * TIME_SCALE  # without any acknowledged write; a loaded machine included
 
 
 def end(cluster, victim, how):
