@@ -61,8 +61,11 @@ endif
 if cpp.get_id() == 'clang'
   # Precompiled headers have no times of files, so that the compiler cache may hand them out, but they name the checkout they were
   # made in: the name keeps another one from getting them.
-  add_project_arguments('-Xclang', '-fno-pch-timestamp', '-fpch-instantiate-templates',
-    '-DMESH_CHECKOUT="' + meson.project_source_root() + '"', language: 'cpp')
+  clang_pch_args = ['-Xclang', '-fno-pch-timestamp', '-fpch-instantiate-templates', '-DMESH_CHECKOUT="' + meson.project_source_root() + '"']
+  add_project_arguments(clang_pch_args, language: 'cpp')
+endif
+if get_option('quick') and (cpp.get_id() != 'clang' or get_option('optimization') != '0' or get_option('b_sanitize') != 'none')
+  error('-Dquick=true needs CXX=clang++, -Doptimization=0 and no sanitizer')
 endif
 
 threads = dependency('threads')
@@ -87,10 +90,13 @@ if not rocksdb.found()
 endif
 
 root = include_directories('.')
-pch = '../base/pch/pch.h'
+base_pch = meson.project_source_root() / 'base/pch/pch.h'
+pch = get_option('quick') ? [] : base_pch  # see daemon/pch
 # Most compile time goes into the headers and templates that a folder's sources share, so they are compiled as one unit.
 # File-local names must therefore be unique within a target.
 together = get_option('batch') > 1 ? ['unity=on', 'unity_size=@0@'.format(get_option('batch'))] : []
+# Cryptography, sockets, HTTP framing and the codecs, which every byte passes through.
+always_optimized = together + (get_option('quick') ? ['optimization=1'] : [])
 
 # Hot code runs for each request, query or write. Cold code does not, so it trades speed for compile time.
 cold_args = []
@@ -116,6 +122,7 @@ endif
 hot = {'include_directories': root, 'implicit_include_directories': false, 'override_options': together}
 cold = hot + {'cpp_args': cold_args}
 
+subdir('daemon/pch')
 subdir('base')
 subdir('model')
 subdir('net')

@@ -36,7 +36,7 @@ agent_lib = static_library('agent',
   'reports/span_delivery.cc',
   'state/sync.cc',
   'reports/trace_exporter.cc',
-  cpp_pch: '../base/pch/pch.h', dependencies: [base, gossip, model, net, agent_proxy, resolv], kwargs: hot)
+  cpp_pch: pch, dependencies: [base, gossip, model, net, agent_proxy, resolv, shared_pch], kwargs: hot)
 agent_cold_lib = static_library('agent_cold',
   'agent_metrics.cc',
   'containers/allocation.cc',
@@ -114,7 +114,7 @@ agent_cold_lib = static_library('agent_cold',
   'xds/session.cc',
   'xds/translation.cc',
   'xds/xds_service.cc',
-  cpp_pch: '../base/pch/pch.h', dependencies: [base, gossip, model, net, agent_proxy, resolv], kwargs: cold)
+  cpp_pch: pch, dependencies: [base, gossip, model, net, agent_proxy, resolv, shared_pch], kwargs: cold)
 agent = declare_dependency(link_with: [agent_lib, agent_cold_lib], include_directories: root, dependencies: [base, gossip, model, net, agent_proxy, resolv])
 # A separate unit, because the simulator and meshd-steer link the agent without these.
 agent_drivers_lib = static_library('agent_drivers',
@@ -125,7 +125,7 @@ agent_drivers_lib = static_library('agent_drivers',
   'membership/gossip_peers.cc',
   'membership/member_search.cc',
   'rpc/server_links.cc',
-  cpp_pch: pch, dependencies: [agent, gossip_driver], kwargs: cold)
+  cpp_pch: pch, dependencies: [agent, gossip_driver, shared_pch], kwargs: cold)
 agent_drivers = declare_dependency(link_with: agent_drivers_lib, dependencies: [agent, gossip_driver])
 subdir('dns')
 subdir('http_api')

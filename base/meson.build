@@ -46,6 +46,6 @@ base_lib = static_library('base',
   'schema/wire.cc',
   'text/yaml.cc',
   'text/yaml_writer.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: 'pch/pch.h',
-  cpp_args: ['-fexceptions', '-DMESH_VERSION="@0@"'.format(meson.project_version())] + profile_args, dependencies: [fmt, threads, xxhash, rapidjson, re2, yaml_cpp])
+  include_directories: root, override_options: always_optimized, implicit_include_directories: false, cpp_pch: 'pch/pch.h',
+  cpp_args: ['-fexceptions', '-DMESH_VERSION="@0@"'.format(meson.project_version() + (get_option('quick') ? '+quick' : ''))] + profile_args, dependencies: [fmt, threads, xxhash, rapidjson, re2, yaml_cpp])
 base = declare_dependency(link_with: base_lib, include_directories: root, dependencies: [fmt, threads])

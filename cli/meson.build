@@ -111,10 +111,10 @@ cli_lib = static_library('cli',
   'self.cc',
   'workload_files.cc',
   objects: cli_parse.extract_all_objects(recursive: false),
-  cpp_pch: pch, dependencies: [base, model, net], kwargs: cold)
+  cpp_pch: pch, dependencies: [base, model, net, shared_pch], kwargs: cold)
 cli = declare_dependency(link_with: cli_lib, include_directories: root, dependencies: [base, model, net])
 
-meshctl = executable('meshctl', 'main.cc', dependencies: cli, install: true,
+meshctl = executable('meshctl', 'main.cc', dependencies: [cli, shared_pch], install: true,
   include_directories: root, implicit_include_directories: false)
 
 # The only file in its container image, so it is static and has no sanitizer runtime.

@@ -1,4 +1,4 @@
-daemon_args = {'include_directories': root, 'implicit_include_directories': false, 'cpp_pch': '../base/pch/pch.h', 'install': true}
+daemon_args = {'include_directories': root, 'implicit_include_directories': false, 'cpp_pch': pch, 'install': true}
 
 # A library of its own, so that a new commit recompiles one line.
 commit_lib = static_library('commit', include_directories: root, implicit_include_directories: false,
@@ -9,7 +9,7 @@ subdir('steer')
 subdir('kubernetes')
 subdir('netns')
 steering_lib = static_library('steering', 'steer/client/egress_log.cc', 'steer/client/steer_client.cc', 'steer/client/steering.cc',
-  cpp_pch: pch, dependencies: [base, net, steer_protocol], kwargs: cold)
+  cpp_pch: pch, dependencies: [base, net, steer_protocol, shared_pch], kwargs: cold)
 steering = declare_dependency(link_with: steering_lib, include_directories: root, dependencies: [base, net, steer_protocol])
 
 replace_sources = files('process/memory_file.cc', 'replace/drain_policy.cc', 'replace/drainer.cc', 'replace/handover.cc',
@@ -28,15 +28,15 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   'federation_part.cc', 'gateway_thread.cc',
   'own_paths.cc', replace_sources,
-  cpp_pch: pch, dependencies: daemon_deps, kwargs: cold)
+  cpp_pch: pch, dependencies: [daemon_deps, shared_pch], kwargs: cold)
 daemon = declare_dependency(link_with: [daemon_lib, commit_lib], dependencies: daemon_deps)
 
 # The linker keeps the first copy of an inline function or template instance, so the hot libraries come first.
 hot_libs = [agent_proxy_lib, net_http_lib, net_protocols_lib, base_lib, model_lib, net_lib, agent_dns_lib, agent_http_api_lib, agent_lib]
 
-meshd = executable('meshd', 'meshd_main.cc', link_whole: hot_libs, dependencies: daemon, install_dir: get_option('sbindir'), kwargs: daemon_args)
+meshd = executable('meshd', 'meshd_main.cc', link_whole: hot_libs, dependencies: [daemon, shared_pch], install_dir: get_option('sbindir'), kwargs: daemon_args)
 
 meshd_server = executable('meshd-server', 'commands/dev.cc', 'commands/init.cc', 'meshd_server_main.cc', 'commands/recover.cc', 'commands/run_server.cc', 'commands/server_folder.cc', 'server_part.cc',
   'commands/backup.cc', 'commands/first_server_files.cc',
-  link_whole: hot_libs + [raft_lib, storage_lib, server_lib], dependencies: [daemon, server], override_options: together,
+  link_whole: hot_libs + [raft_lib, storage_lib, server_lib], dependencies: [daemon, server, shared_pch], override_options: together,
   install_dir: get_option('sbindir'), kwargs: daemon_args)

@@ -76,7 +76,7 @@ model_lib = static_library('model',
   'catalog/catalog_topics.cc',
   'catalog/topic.cc',
   'catalog/topic_changes.cc',
-  cpp_pch: '../base/pch/pch.h', dependencies: [base], kwargs: hot)
+  cpp_pch: pch, dependencies: [base, shared_pch], kwargs: hot)
 model_cold_lib = static_library('model_cold',
   'acme/entry.cc',
   'acme/hosts.cc',
@@ -170,5 +170,5 @@ model_cold_lib = static_library('model_cold',
   'peering/site_validation.cc',
   'peering/token.cc',
   'peering/commands.cc',
-  cpp_pch: '../base/pch/pch.h', dependencies: [base, dependency('zlib')], kwargs: cold)
+  cpp_pch: pch, dependencies: [base, dependency('zlib'), shared_pch], kwargs: cold)
 model = declare_dependency(link_with: [model_lib, model_cold_lib], include_directories: root, dependencies: [base])

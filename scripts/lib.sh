@@ -55,14 +55,8 @@ finish() {
 }
 
 host_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-host_arch=$(dpkg --print-architecture 2>/dev/null)
-
-# packages_of SECTION [SUITE [ARCH]]: the names that scripts/packages lists there for this host, or for the given platform.
-packages_of() {
-  local suite=${2:-$host_suite} arch=${3:-$host_arch}
-  [ "$suite" = bookworm ] || suite=trixie
-  sed -n "/^\[$1\]/,/^\[/{/^\[/d;s/#.*//;s/@$suite//;s/@$arch//;/@/d;s/[[:space:]]//g;/./p}" "$root/scripts/packages"
-}
+# shellcheck source=scripts/host.sh
+. "$root/scripts/host.sh"
 
 mirror() { apt-get indextargets --format "\$(REPO_URI)" "Label: $1" | sed -n 1p; }
 
@@ -82,66 +76,51 @@ private_apt() {
 
 project_version() { sed -n "s/^  version: '\(.*\)',/\1/p" "$root/meson.build"; }
 
-installed() { dpkg-query -W -f '${db:Status-Status} ${Package}\n' 2>/dev/null | sed -n 's/^installed //p' | sort -u; }
+meson_options=()  # from the command line
 
-missing_packages() { comm -13 <(installed) <(for section in "$@"; do packages_of "$section"; done | sort -u); }
-
-# packages SECTION...: installs what is missing of these sections, without questions, without starting services, and without removing
-# another mail or FTP server that the machine has.
-packages() {
-  local missing
-  # The web UI needs npm. Debian's package conflicts with other builds of Node.js, which include their own.
-  if [[ " $* " == *" build "* ]] && ! command -v npm >/dev/null; then set -- "$@" npm; fi
-  mapfile -t missing < <(missing_packages "$@")
-  [ ${#missing[@]} -eq 0 ] && return 0
-  command -v apt-get >/dev/null || die "no apt-get here; install by hand: ${missing[*]}"
-  [ "$(id -u)" -eq 0 ] || die "packages are missing; run as root: apt-get install ${missing[*]}"
-  say "installing ${#missing[@]} packages: ${missing[*]}"
-  mkdir -p build
-  install_packages "${missing[@]}" >build/packages.log 2>&1 || {
-    tail -n 20 build/packages.log >&2
-    die "apt-get failed, the whole log is in build/packages.log"
-  }
+# build_option WORD: accepts the options that scripts/demo and scripts/test share.
+build_option() {
+  case $1 in
+    --offline) offline=true ;;
+    -D?*=*) meson_options+=("$1") ;;
+    *) return 1 ;;
+  esac
 }
 
-# A subshell of its own, so that the file goes whatever ends it.
-install_packages() (
-  policy=/usr/sbin/policy-rc.d
-  # Debian's services start when installed, unless this file says no (101: action not allowed).
-  if [ ! -e $policy ]; then
-    trap 'rm -f $policy' EXIT
-    trap 'exit 1' INT TERM HUP
-    printf '#!/bin/sh\nexit 101\n' >$policy && chmod 755 $policy
+# choose_ui FOLDER: builds the web UI if that is possible, unless the command line decides.
+choose_ui() {
+  local why=
+  [[ " ${meson_options[*]}" != *" -Dui="* ]] || return 0
+  if ! command -v npm >/dev/null; then
+    why="npm is not installed"
+  elif $offline && ! cmp -s agent/ui/package-lock.json "$1/agent/ui/bundle/node_modules/.installed"; then
+    why="--offline is set"
   fi
-  apt-get update
-  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 "$@"
-)
-
-# node_packages: what tests/e2e/node/package-lock.json names, from npm's registry into build/node.
-node_packages() {
-  cmp -s tests/e2e/node/package-lock.json build/node/package-lock.json && return 0
-  command -v npm >/dev/null || packages npm
-  say "installing npm's packages for tests/e2e"
-  mkdir -p build/node && cp tests/e2e/node/package.json tests/e2e/node/package-lock.json build/node &&
-    npm ci --prefix build/node --ignore-scripts --no-audit --no-fund >build/node.log 2>&1 && return 0
-  rm -f build/node/package-lock.json
-  tail -n 20 build/node.log >&2
-  die "npm failed, the whole log is in build/node.log"
+  [ -z "$why" ] || say "building without the web UI, because $why"
+  meson_options+=("-Dui=$([ -z "$why" ] && echo enabled || echo disabled)")
 }
 
-# configure FOLDER C-COMPILER C++-COMPILER OPTION...: a meson build folder, made once, with ccache and mold where present.
+# configure FOLDER C-COMPILER C++-COMPILER OPTION...: a meson build folder, with ccache and mold where present. It is configured
+# again if the options change, or the optional packages that meson looks for.
 configure() {
-  local folder=$1 cc=$2 cxx=$3 cache=
+  local folder=$1 cc=$2 cxx=$3 cache= again=() lacking settings
   shift 3
-  [ -f "$folder/build.ninja" ] && return 0
+  set -- "$@" "${meson_options[@]}"
+  settings="$* $(missing_packages unit)"
+  if [ -f "$folder/build.ninja" ]; then
+    [ "$(cat "$folder/settings" 2>/dev/null)" != "$settings" ] || return 0
+    again=(--reconfigure)
+  fi
+  if lacking=$(unmet has:meson has:ninja "has:$cxx"); then die "the build needs $lacking; see [build] in scripts/packages"; fi
   command -v ccache >/dev/null && cache='ccache '
   command -v mold >/dev/null && export CC_LD=mold CXX_LD=mold
   mkdir -p build
-  CC="$cache$cc" CXX="$cache$cxx" meson setup "$folder" -Dwerror=true -Dbuildtype=debug -Doptimization=g -Ddcheck=true \
+  CC="$cache$cc" CXX="$cache$cxx" meson setup "${again[@]}" "$folder" -Dwerror=true -Dbuildtype=debug -Doptimization=g -Ddcheck=true \
     -Db_sanitize=address,undefined -Ddebug=false -Dc_args=-g1 -Dcpp_args=-g1 "$@" >"$folder.setup.log" 2>&1 || {
     tail -n 30 "$folder.setup.log" >&2
     return 1
   }
+  printf '%s' "$settings" >"$folder/settings"
 }
 
 # release FOLDER OPTION...: the same for optimised programs, without the unit tests, which need packages of their own. At -O3
@@ -151,6 +130,12 @@ release() {
   shift
   configure "$folder" gcc g++ -Dbuildtype=release -Doptimization=2 -Db_sanitize=none -Ddcheck=false -Dwerror=false -Dunit_tests=false \
     -Dcpp_args="-Wno-maybe-uninitialized -Wno-array-bounds" "$@"
+}
+
+# quick FOLDER OPTION...: the same for the build that compiles fastest. Warnings are left to the other builds.
+quick() {
+  configure "$1" clang clang++ -Dquick=true -Doptimization=0 -Db_sanitize=none -Db_staticpic=false -Dwerror=false \
+    -Dc_args=-w -Dcpp_args=-w "${@:2}"
 }
 
 # Reads ninja's output. If $progress is set, updates one line on a terminal, or prints a line for every 5% to a pipe.
@@ -180,10 +165,11 @@ build() {
 }
 
 # The released versions, oldest first, and their commits.
-releases=(0.1.0 0.2.0)
+releases=(0.1.0 0.2.0 0.3.0)
 declare -gA release_commits=(
   [0.1.0]=3111cf2a7fa22c7c59c247f8af7e9e5151782be5
   [0.2.0]=ad0b0ea160abb214cee75bb3f17d6c4623e01d45
+  [0.3.0]=b73bed5938e8e67a37a4c28959e17c807fa26381
 )
 
 # build_commit FOLDER REF TARGET...: builds programs of another commit in FOLDER, with its own scripts and without
@@ -199,7 +185,8 @@ build_commit() {
     printf '%s' "$commit" >"$tree/commit"
   fi
   if grep -q "^option('ui'" "$tree/source/meson_options.txt"; then options=-Dui=disabled; fi
-  bash -c '. "$0" && release build/release $1 && build build/release "${@:2}"' "$tree/source/scripts/lib.sh" "$options" "$@" >&2 ||
+  # Older commits would download whatever Debian has today.
+  MBEDTLS_SOURCE=${MBEDTLS_SOURCE:-$(net/mbedtls/download.py)} bash -c '. "$0" && release build/release $1 && build build/release "${@:2}"' "$tree/source/scripts/lib.sh" "$options" "$@" >&2 ||
     die "$ref does not build"
   echo "$tree/source/build/release"
 }

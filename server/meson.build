@@ -1,6 +1,6 @@
 # Alone, for the simulation of calls (tests/sim/calls).
 rate_shares_lib = static_library('rate_shares', 'traffic/rate_shares.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base, model])
+  include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [base, model, shared_pch])
 rate_shares = declare_dependency(link_with: rate_shares_lib, include_directories: root, dependencies: [base, model])
 
 server_lib = static_library('server',
@@ -17,7 +17,7 @@ server_lib = static_library('server',
   'clock/cluster_clock.cc', 'kv/session_service.cc', 'state/session_table.cc', 'kv/session_timers.cc', 'consensus/snapshot_transfer.cc',
   'state/state.cc', 'fsm/state_machine.cc', 'state/transaction.cc', 'rpc/validate.cc', 'rpc/watch_hub.cc', 'rpc/watch_snapshot.cc',
   'rpc/topic_router.cc', 'rpc/api_read_service.cc', 'rpc/lookup_index.cc', 'rpc/lookup_service.cc',
-  cpp_pch: '../base/pch/pch.h', dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares], kwargs: hot)
+  cpp_pch: pch, dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares, shared_pch], kwargs: hot)
 server_cold_lib = static_library('server_cold',
   'fsm/apply_revocations.cc', 'ca/certificate_list.cc', 'fsm/apply_init.cc', 'fsm/apply_restore.cc', 'fsm/apply_roots.cc', 'ca/ca.cc',
   'ca/ca_key.cc', 'ca/ca_service.cc', 'ca/jwt_service.cc', 'bootstrap/create_cluster.cc', 'consensus/disk_speed.cc', 'membership/health_duty.cc',
@@ -46,5 +46,5 @@ server_cold_lib = static_library('server_cold',
   'usage/api_traffic_window.cc', 'usage/api_usage_service.cc', 'usage/quota_service.cc',
   'traffic/traffic_service.cc', 'traffic/report_filter.cc', 'traffic/traffic_file.cc', 'traffic/traffic_merge.cc', 'traffic/traffic_store.cc',
   'traffic/flow_service.cc', 'traffic/fair_traffic_table.cc', 'traffic/overview_service.cc', 'rpc/relay_service.cc',
-  cpp_pch: '../base/pch/pch.h', dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares], kwargs: cold)
+  cpp_pch: pch, dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares, shared_pch], kwargs: cold)
 server = declare_dependency(link_with: [server_lib, server_cold_lib], include_directories: root, dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares])

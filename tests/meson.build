@@ -1,7 +1,14 @@
-# Suites: 'e2e' tests run the real programs. 'full' tests are slow, so only scripts/test --full and plain meson test run them.
+# Suites: 'e2e' tests run the real programs, and 'quick' ones need no build. 'full' tests are slow, so only scripts/test --full
+# and meson test --setup full run them.
+patient = {'timeout_multiplier': 4, 'env': {'MESH_TEST_TIME_SCALE': '3'}}
+add_test_setup('default', exclude_suites: 'full', is_default: true, kwargs: patient)
+add_test_setup('full', kwargs: patient)
+
 requires = find_program('requires')
 programs = [meshd, meshd_server, meshctl, meshd_steer, meshd_netns, meshd_idle]
-needs_hosts = ['root', 'namespaces']
+needs_hosts = ['root', '[test]', 'namespaces']
+needs_tools = ['has:curl', 'has:dig', 'has:openssl', 'has:ss']
+needs_ui = ui_enabled ? [] : ['lacks:a build with the web UI']
 needs_bpf = needs_hosts + ['bpf']
 
 if meson.is_cross_build()
@@ -11,27 +18,29 @@ endif
 subdir('sim')
 subdir('fuzz')
 subdir('lint')
-if get_option('unit_tests')
-  # Debian's doctest-dev is one header, with CMake files only.
-  if not cpp.has_header('doctest/doctest.h')
-    error('no doctest/doctest.h: install doctest-dev, or set -Dunit_tests=false')
-  endif
+# Debian's doctest-dev is one header, with CMake files only.
+if get_option('unit_tests') and cpp.has_header('doctest/doctest.h')
   doctest = declare_dependency(compile_args: '-fexceptions')
   subdir('unit')
+elif get_option('unit_tests')
+  test('unit', requires, args: ['lacks:doctest', '--'])
 endif
 subdir('torture')
 test('release_check', find_program('release/check_test.py'))
+test('release_mbedtls_pin', find_program('release/mbedtls_pin_test.py'))
+test('release_sign', requires, args: ['[sign]', '[sign-test]', '--', files('release/sign_test.py')], timeout: 60)
+test('release_dnf', requires, args: [needs_hosts, '[dnf-test]', '--', files('release/dnf_test.py')], suite: 'full', timeout: 120)
 
 steer_agent = executable('steer_agent', 'e2e/steer_agent.cc', include_directories: root, implicit_include_directories: false,
-  cpp_pch: pch, dependencies: [base, net, steering])
+  cpp_pch: pch, dependencies: [base, net, steering, shared_pch])
 join_flood = executable('join_flood', 'e2e/join_flood.cc', include_directories: root, implicit_include_directories: false,
-  cpp_pch: pch, dependencies: [base, model, net])
+  cpp_pch: pch, dependencies: [base, model, net, shared_pch])
 e2e_programs = programs + [steer_agent, join_flood, judge]
 alias_target('e2e_programs', e2e_programs)
 
 # The test e2e_NAME runs e2e/NAME_test.py with the build folder. Keep the list sorted. Optional keys:
 #   script   another NAME for the file        args      replaces the build folder
-#   needs    see ./requires; default: BPF     priority  higher ones start first
+#   needs    see ./requires; default: BPF
 #   full     true: in the suite 'full'        alone     true: no other test runs meanwhile
 build_root = meson.project_build_root()
 e2e_tests = {
@@ -42,36 +51,37 @@ e2e_tests = {
   'api_usage': {},
   'api_usage_cluster': {'script': 'api_usage', 'args': [build_root, 'cluster'], 'full': true, 'timeout': 900},
   # Its floods use all processors, while the calls beside them have the product's own timeouts.
-  'attack': {'alone': true, 'priority': -1, 'full': true},
-  'backup': {'priority': 1, 'full': true},
-  'ca': {'priority': 1, 'full': true},
+  'attack': {'alone': true, 'full': true},
+  'backup': {'full': true},
+  'ca': {'full': true},
   'capture': {},
   'capture_kernel': {'args': [meshd_steer, steer_agent]},
   'capture_nftables': {'script': 'capture', 'args': [build_root, 'nftables'], 'full': true},
   'clone': {'full': true},
   'cluster': {},
-  'cluster_flood': {'script': 'cluster', 'args': [build_root, 'flood'], 'alone': true, 'priority': -1, 'full': true},
+  'cluster_flood': {'script': 'cluster', 'args': [build_root, 'flood'], 'alone': true, 'full': true},
   # Its thousand simultaneous handshakes must finish within the product's own timeout.
-  'connections': {'alone': true, 'priority': -1, 'full': true},
+  'connections': {'alone': true, 'full': true},
   'containers_churn': {'script': 'containers', 'args': [build_root, 'churn'], 'needs': needs_bpf + ['[containers]'],
-    'full': true, 'timeout': 1500, 'priority': 1},
+    'full': true, 'timeout': 1500},
   'containers_docker': {'script': 'containers', 'args': [build_root, 'docker'], 'needs': needs_bpf + ['[clients]'], 'full': true},
   'containers_docker_containerd': {'script': 'containers', 'args': [build_root, 'docker-containerd'], 'needs': needs_bpf + ['[clients]'],
     'full': true},
   'containers_namespaces': {'script': 'containers', 'args': [build_root, 'namespaces'], 'needs': needs_bpf + ['[clients]']},
   'containers_podman': {'script': 'containers', 'args': [build_root, 'podman'], 'needs': needs_bpf + ['[clients]', '[containers]'], 'full': true},
   'debug': {'needs': needs_bpf + ['[programs]'], 'full': true},
-  'demo': {'args': [build_root, 'root'], 'needs': needs_bpf + ['[demo]'], 'full': true, 'alone': true},
-  'demo_unprivileged': {'script': 'demo', 'args': [build_root, 'unprivileged'], 'needs': ['[demo-dev]']},
+  'demo': {'args': [build_root, 'root'], 'needs': needs_bpf + ['[demo]', needs_ui], 'full': true, 'alone': true},
+  'demo_container': {'script': 'demo', 'args': [build_root, 'container'], 'needs': ['root', '[demo-dev]', needs_ui]},
+  'demo_unprivileged': {'script': 'demo', 'args': [build_root, 'unprivileged'], 'needs': ['[demo-dev]', needs_ui]},
   'peer_cli': {'full': true},
   'peer_links': {'needs': needs_bpf + ['[http]'], 'full': true},
   'peer_routes': {'full': true},
   'terminal': {'args': [meshd, meshctl], 'needs': []},
-  'tls': {'needs': []},
-  'dev': {'args': [meshd, meshctl], 'needs': []},
-  'differential': {'needs': needs_bpf + ['[test]']},
+  'tls': {'needs': needs_tools},
+  'dev': {'args': [meshd, meshctl], 'needs': needs_tools},
+  'differential': {},
   'differential_long': {'script': 'differential', 'args': [build_root, '--seed', '2', '--cases', '1500', '--peer'],
-    'needs': needs_bpf + ['[test]'], 'full': true, 'timeout': 900, 'priority': 1},
+    'full': true, 'timeout': 900},
   'browser_login': {'needs': needs_bpf + ['[http]', 'npm']},
   'browser_login_failures': {'script': 'browser_login', 'args': [build_root, 'failures'],
     'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
@@ -82,7 +92,7 @@ e2e_tests = {
   'exposure': {},
   'exposure_nftables': {'script': 'exposure', 'args': [build_root, 'nftables'], 'full': true},
   'external_host': {'needs': needs_bpf + ['[http]']},
-  'federation': {'needs': needs_bpf + ['[http]'], 'priority': 1},
+  'federation': {'needs': needs_bpf + ['[http]']},
   'first_call': {},
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
@@ -92,6 +102,7 @@ e2e_tests = {
   'client_address': {'needs': needs_bpf + ['[http]']},
   'client_isolation': {'alone': true, 'full': true, 'timeout': 600},
   'consul_entries': {},
+  'harness': {},
   'http': {'needs': needs_bpf + ['[http]']},
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
   'instances': {'full': true},
@@ -102,9 +113,9 @@ e2e_tests = {
   'ipv6': {'needs': needs_bpf + ['[http]']},
   'ipv6_loopback': {},
   'join': {},
-  'kubernetes': {'needs': needs_bpf + ['[test]', '[clients]'], 'priority': 1},
+  'kubernetes': {'needs': needs_bpf + ['[clients]']},
   'many_services': {'args': [build_root, '600'], 'full': true},
-  'many_services_4096': {'script': 'many_services', 'args': [build_root, '4096'], 'full': true, 'timeout': 1200, 'priority': 1},
+  'many_services_4096': {'script': 'many_services', 'args': [build_root, '4096'], 'full': true, 'timeout': 1200},
   'members': {},
   'mesh': {},
   'monitoring': {'args': [], 'needs': ['[monitoring]']},
@@ -119,12 +130,12 @@ e2e_tests = {
   'pool': {},
   'pool_lagging': {'script': 'pool', 'args': [build_root, 'lagging'], 'full': true},
   'probe': {'needs': needs_bpf + ['[programs]']},
-  'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1, 'full': true},
+  'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'full': true},
   'proxyless': {'needs': needs_bpf + ['[http]']},
   'public_api': {'needs': needs_bpf + ['[http]'], 'full': true},
   'quickstart': {'needs': needs_hosts + ['[http]']},
   'partial_proxy': {},
-  'reap': {'needs': ['root'], 'priority': 1, 'full': true},
+  'reap': {'needs': ['root'], 'full': true},
   'reload': {},
   'replication_setting': {},
   'resource_limits': {'args': [build_root, 'diagnosis'], 'needs': needs_bpf + ['[programs]']},
@@ -141,7 +152,7 @@ e2e_tests = {
   'traces': {'needs': needs_bpf + ['[monitoring]', 'npm']},
   'traffic_history_agent': {'script': 'traffic_history', 'args': [build_root, 'agent'], 'full': true},
   'traffic_history_servers': {'script': 'traffic_history', 'args': [build_root, 'servers'], 'full': true, 'timeout': 600},
-  'transparency': {'needs': needs_bpf + ['[test]']},
+  'transparency': {},
   'upstream_socket': {},
   'watch_lock': {'full': true},
 }
@@ -158,7 +169,7 @@ foreach name, spec : e2e_tests
   script = files('e2e' / spec.get('script', name) + '_test.py')
   test('e2e_' + name, requires, args: [spec.get('needs', needs_bpf), '--', script, spec.get('args', build_root)],
     depends: e2e_programs, suite: spec.get('full', false) ? ['e2e', 'full'] : 'e2e', timeout: spec.get('timeout', 300),
-    is_parallel: not spec.get('alone', false), priority: spec.get('priority', 0))
+    is_parallel: not spec.get('alone', false))
 endforeach
 
 test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtures_test.py'), build_root],
@@ -166,15 +177,15 @@ test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtur
 
 # This seed denies a call on a host with a full disk, cuts that host off from the servers and crashes it twice.
 test('e2e_operations', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--seed', '30798', '--actions', '18',
-  '--small', '--quick', '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300, priority: 1)
+  '--small', '--quick', '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300)
 test('operations_model', find_program('operations/model_test.py'))
 
 incidents = [needs_bpf, '--', files('incidents/incidents_test.py'), build_root]
 test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without a check'], depends: e2e_programs, suite: 'e2e',
-  timeout: 300, priority: 1)
+  timeout: 300)
 foreach part : ['1', '2', '3']
   test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/3'], depends: e2e_programs, suite: ['e2e', 'full'],
-    timeout: 1200, priority: 1)
+    timeout: 1200)
   test('e2e_wide_incidents_' + part, requires, args: [incidents, '--wide', '--part', part + '/3'], depends: e2e_programs,
     suite: ['e2e', 'full'], timeout: 1200, is_parallel: false)  # with sanitizers, one wide mesh needs a core
 endforeach
@@ -182,6 +193,9 @@ test('e2e_no_false_alarms', requires, args: [incidents, '--wide', '--healthy-min
   timeout: 600, is_parallel: false)
 
 test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e2e', timeout: 60)
+
+test('runner', find_program('runner/runner_test.py'), suite: 'lint', timeout: 60)
+test('scripts_host', find_program('scripts/host_test.py'), args: build_root, timeout: 60)
 
 subdir('contract')
 subdir('clients')

@@ -5,7 +5,7 @@ agent_http_api_lib = static_library('agent_http_api',
   'shared_reads.cc', 'v1/status.cc', 'target.cc', 'v1/txn.cc', 'sites.cc', 'mesh/parts.cc', 'mesh/ui_sessions.cc',
   'remote/sibling_responses.cc', 'remote/siblings.cc', 'remote/read_forwarder.cc', 'remote/read_server.cc', 'kv_renderer.cc',
   'render_queue.cc', 'responder.cc', 'hidden_listing.cc',
-  cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, gossip, model, net], kwargs: hot)
+  cpp_pch: pch, dependencies: [agent, base, gossip, model, net, shared_pch], kwargs: hot)
 agent_http_api_cold_lib = static_library('agent_http_api_cold',
   'mesh/apis.cc', 'mesh/canaries.cc', 'mesh/gateway_certificates.cc', 'token_secrets.cc',
   'v1/acl.cc', 'v1/ca.cc', 'v1/certificates.cc', 'mesh/spiffe.cc', 'v1/config_entries.cc', 'v1/coordinates.cc', 'v1/discovery_chain.cc', 'v1/events.cc',
@@ -15,6 +15,6 @@ agent_http_api_cold_lib = static_library('agent_http_api_cold',
   'v1/traffic.cc', 'v1/peering_reads.cc', 'v1/peering_status.cc', 'v1/peering_writes.cc', 'v1/migration.cc', 'mesh/config_yaml.cc',
   'mesh/overview.cc', 'mesh/policy_preview.cc', 'mesh/preview.cc', 'mesh/relay.cc', 'mesh/relay_target.cc', 'mesh/rights.cc',
   'mesh/problems.cc', 'mesh/service_tap.cc', 'mesh/ui.cc', 'nomad_rejections.cc',
-  cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, gossip, model, net], kwargs: cold)
+  cpp_pch: pch, dependencies: [agent, base, gossip, model, net, shared_pch], kwargs: cold)
 agent_http_api = declare_dependency(link_with: [agent_http_api_lib, agent_http_api_cold_lib], include_directories: root,
   dependencies: [agent, base, gossip, model, net])

@@ -17,5 +17,5 @@ agent_proxy_lib = static_library('agent_proxy',
   'tcp/proxy_header.cc', 'tcp/proxy_header_reader.cc', 'http/filters/client_rate.cc',
   'balancing/frontends.cc', 'balancing/instance_route.cc', 'explain_instance.cc', 'external_host.cc',
   'direct_listeners.cc', 'tcp/direct.cc', 'http/exposed_paths.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', cpp_args: profile_args, dependencies: [base, model, net, federation])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, cpp_args: profile_args, dependencies: [base, model, net, federation, shared_pch])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net, federation])

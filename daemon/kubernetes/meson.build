@@ -1,8 +1,8 @@
 # A separate unit for the tests, because the rest needs symbols that only meshd-netns has.
 kubernetes_core_lib = static_library('kubernetes_core', 'api_client.cc', 'cni_messages.cc', 'objects.cc', 'plan.cc', 'reflector.cc',
-  cpp_pch: '../../base/pch/pch.h', dependencies: [agent, cli], kwargs: cold)
+  cpp_pch: pch, dependencies: [agent, cli, shared_pch], kwargs: cold)
 kubernetes_core = declare_dependency(link_with: kubernetes_core_lib, dependencies: [agent, cli])
 
 kubernetes_lib = static_library('kubernetes', 'agent_supervisor.cc', 'cluster_watch.cc', 'cni_install.cc', 'cni_plugin.cc',
-  'daemon_set.cc', 'node.cc', 'pods.cc', cpp_pch: '../../base/pch/pch.h', dependencies: kubernetes_core, kwargs: cold)
+  'daemon_set.cc', 'node.cc', 'pods.cc', cpp_pch: pch, dependencies: [kubernetes_core, shared_pch], kwargs: cold)
 kubernetes = declare_dependency(link_with: kubernetes_lib, dependencies: kubernetes_core)

@@ -18,15 +18,15 @@ alias_target('generated_sources', steer_built_in)
 
 # What the agent's side needs, too: no libbpf.
 steer_protocol_lib = static_library('steer_protocol', 'protocol.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [base])
+  include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [base, shared_pch])
 steer_protocol = declare_dependency(link_with: steer_protocol_lib, include_directories: root, dependencies: [base])
 
 steer_lib = static_library('steer', 'backend.cc', 'bpf/bpf_object.cc', 'capture.cc', 'capture_list.cc', 'bpf/capture_programs.cc', 'capture_verbs.cc', 'capture_watch.cc',
   'checks.cc', 'bpf/egress_guard.cc', 'egress_watch.cc', 'bpf/exposure_guard.cc', 'network_key.cc',
   'bpf/namespace_steering.cc', 'loopback_address.cc', 'nft/netlink.cc', 'nft/nft_egress.cc', 'nft/nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
   'nft/nft_capture.cc', 'nft/nft_table.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc', steer_built_in,
-  cpp_pch: '../../base/pch/pch.h', dependencies: [agent, base, cli, net, libbpf, steer_protocol], kwargs: cold)
+  cpp_pch: pch, dependencies: [agent, base, cli, net, libbpf, steer_protocol, shared_pch], kwargs: cold)
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 
-meshd_steer = executable('meshd-steer', 'main.cc', '../process/notify.cc', dependencies: [base, cli, steer],
+meshd_steer = executable('meshd-steer', 'main.cc', '../process/notify.cc', dependencies: [base, cli, steer, shared_pch],
   include_directories: root, implicit_include_directories: false, install: true, install_dir: get_option('sbindir'))

@@ -13,4 +13,4 @@ test('clients_workload_api', requires, args: [needs_hosts, '[http]', '--', clien
   depends: programs, suite: 'e2e', timeout: 240)
 
 executable('json_schema_runner', 'json_schema_runner.cc', include_directories: root, implicit_include_directories: false,
-  dependencies: [model])
+  dependencies: [model, shared_pch])

@@ -1,4 +1,4 @@
-# Real daemons on loopback; no root. The longest first: it waits, mostly.
+# Real daemons on loopback; no root.
 foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', 'external', 'history', 'hostile', 'keys', 'leaf', 'login', 'owners',
     'inputs', 'peer_policy',
     'secrets', 'sidecars',
@@ -7,24 +7,24 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     'consul_api', 'consul_commands', 'entries',
     'key_access',
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
-  test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
+  test('contract_' + name, requires, args: [needs_tools, '--', files(name + '_test.py'), meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
   # Debian's interpreter, which has python3-h2.
-  test('contract_' + name + '_http2', find_program('/usr/bin/python3', 'python3'),
-    args: [files(name + '_test.py'), meson.project_build_root(), '--http2'],
+  test('contract_' + name + '_http2', requires,
+    args: [needs_tools, 'has:python:h2', '--', '/usr/bin/python3', files(name + '_test.py'), meson.project_build_root(), '--http2'],
     depends: [meshd, meshd_server, meshctl], suite: name in ['keys', 'transport'] ? 'e2e' : ['e2e', 'full'], timeout: 120)
 endforeach
 
 # Slow: it waits for a link to fail, and derives a backup's key three times.
-test('contract_peer_history', find_program('peer_history_test.py'), args: [meson.project_build_root()],
+test('contract_peer_history', requires, args: [needs_tools, '--', files('peer_history_test.py'), meson.project_build_root()],
   depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
 
 # Slow: it creates 600 tokens, and derives a backup's key twice.
-test('contract_secrets_slow', find_program('secrets_test.py'), args: [meson.project_build_root(), '--slow'],
+test('contract_secrets_slow', requires, args: [needs_tools, '--', files('secrets_test.py'), meson.project_build_root(), '--slow'],
   depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
 
 # The API's HTTP version makes no difference to these.
 foreach name : ['check_peers', 'explain', 'node_names', 'saved_tokens', 'proxy_peers', 'recursors']
-  test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
+  test('contract_' + name, requires, args: [needs_tools, '--', files(name + '_test.py'), meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
 endforeach

@@ -1,3 +1,3 @@
 config_reference = executable('config_reference', 'config_reference.cc',
-  include_directories: root, implicit_include_directories: false, dependencies: [model])
+  include_directories: root, implicit_include_directories: false, dependencies: [model, shared_pch])
 test('docs_configuration', config_reference, args: files('../../docs/reference/configuration.md'))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the demo with --keep, then uses and stops the mesh with the commands that it printed.
 
-Arguments: the build folder, then "unprivileged" or "root".
+Arguments: the build folder, then "unprivileged", "container" (root without capabilities) or "root".
 """
 
 import os
@@ -10,19 +10,23 @@ import shutil
 import sys
 import tempfile
 
-from harness import PYTHON, Http, Steps, as_user, expect, run, wait_until
+from harness import Http, Steps, as_user, expect, run, wait_until
 from mesh import Programs
 from transcript import ROOT
 
 
-def keep_and_stop(command, user):
-    status, output, errors = run([*user, PYTHON, "-B", *command, "--keep"], timeout=270, check=False)
+def keep_and_stop(tree, build, user):
+    command = [*user, f"{tree}/scripts/demo", "--offline", "--build", build, "--keep"]
+    status, output, errors = run(command, timeout=270, check=False)
     print(output, flush=True)
     expect(status == 0, f"exit status {status}: {errors}")
     *hints, stop = re.findall(r"^    (\S.*)", output, re.M)
     folder = re.search(r"Logs are in (\S+)\. ", output)[1]
     try:
         expect(all(len(line) <= 100 for line in output.splitlines() if line.startswith("ok")), "a long line")
+        quick = "+quick" in run([Programs(build).meshctl, "version"])[1]
+        expect(bool(re.search(r"\d (ms|µs|MiB)\b|\d\.\d+ s\b", output)) != quick,
+               "every build except the quick one must print figures")
         used = run([*user, "bash", "-ec", "\n".join(hints)], timeout=60)[1]
         expect(len(re.findall(r"-> web .*GET / .*200", used)) == 5, f"tap shows no traffic:\n{used}")
         address = re.search(r"http://(\S+)/ui/", used)[1]
@@ -37,20 +41,30 @@ def keep_and_stop(command, user):
 def unprivileged(build):
     with tempfile.TemporaryDirectory() as copy:  # another user may be unable to read the source tree
         os.chmod(copy, 0o755)
-        for folder in ("tests/e2e", "examples", "packaging"):
+        for folder in ("tests/e2e", "examples", "packaging", "scripts"):
             shutil.copytree(ROOT / folder, f"{copy}/{folder}")
         for name, target in vars(Programs(copy)).items():
             os.makedirs(os.path.dirname(target), exist_ok=True)
             shutil.copy(getattr(Programs(build), name), target)
         user = as_user("nobody" if os.geteuid() == 0 else None)
-        output = keep_and_stop([f"{copy}/tests/e2e/demo/main.py", copy], user)
-    expect("needs root" in output, "the demo does not mention the parts that it skipped")
+        expect_one_host(keep_and_stop(copy, copy, user), "root")
+
+
+def container(build):
+    output = keep_and_stop(ROOT, build, ["setpriv", "--bounding-set=-all", "--inh-caps=-all"])
+    expect_one_host(output, "root's capabilities")
 
 
 def root(build):
-    keep_and_stop([str(ROOT / "tests/e2e/demo/main.py"), build], [])
+    expect(keep_and_stop(ROOT, build, []).endswith(" 0 failed\n"), "the demo skipped parts")
 
 
+def expect_one_host(output, lacking):
+    expect(f"the five-host mesh needs {lacking}\n" in output, "the demo does not say why it skipped parts")
+    expect(output.endswith(" 0 failed, 4 skipped\n"), "the last line does not count them")
+
+
+CASES = {"unprivileged": unprivileged, "container": container, "root": root}
 steps = Steps()
-steps.step(sys.argv[2], lambda: {"unprivileged": unprivileged, "root": root}[sys.argv[2]](sys.argv[1]))
+steps.step(sys.argv[2], lambda: CASES[sys.argv[2]](os.path.abspath(sys.argv[1])))
 steps.finish()

@@ -62,7 +62,7 @@ fuzz_targets = {
 # libFuzzer reads every counter after each input: those of code that a target cannot reach go. mold 1.10 keeps them.
 reachable_only = ['-fuse-ld=bfd', '-Wl,--gc-sections', '-Wl,-z,start-stop-gc']
 
-fuzz_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'cpp_pch': '../../base/pch/pch.h'}
+fuzz_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'cpp_pch': pch}
 if get_option('fuzz')
   foreach name, dependencies : fuzz_targets
     executable(name + '_fuzz', name + '_fuzz.cc', link_args: ['-fsanitize=fuzzer'] + reachable_only, dependencies: dependencies,
@@ -70,7 +70,7 @@ if get_option('fuzz')
   endforeach
 else
   replay_sources = []
-  replay_dependencies = []
+  replay_dependencies = [shared_pch]
   foreach name, dependencies : fuzz_targets
     replay_sources += name + '_fuzz.cc'
     replay_dependencies += dependencies

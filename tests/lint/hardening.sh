@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Configures a release build and checks that every program is compiled and linked with the hardening flags.
+# The arguments are meson options.
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/../../scripts/lib.sh"
 
 scratch=$(mktemp -d) || exit 1
 trap 'rm -rf "$scratch"' EXIT
-release "$scratch/build" && ninja -C "$scratch/build" -t commands installed >"$scratch/commands" || exit 1
+release "$scratch/build" "$@" && ninja -C "$scratch/build" -t commands installed >"$scratch/commands" || exit 1
 
 # expect_flag PATTERN FLAG: some commands match the pattern, and all of them have the flag.
 expect_flag() {

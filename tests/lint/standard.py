@@ -36,6 +36,15 @@ def new_files(root, release):
     return sorted(path for path in set(listed) - exempt if (root / path).is_file())
 
 
+def changed_files(root):
+    """Those that differ from the upstream branch or, without one, from the last commit."""
+    try:
+        [base] = git(root, "merge-base", "HEAD", "@{upstream}")
+    except subprocess.CalledProcessError:
+        base = "HEAD"
+    return git(root, "diff", "--name-only", base) + git(root, "ls-files", "--others", "--exclude-standard")
+
+
 def language(path):
     if path.suffix in (".h", ".cc", ".c"):
         return "c++"
@@ -113,6 +122,7 @@ def main():
     parser.add_argument("--root", type=Path, default=Path(__file__).resolve().parents[2])
     parser.add_argument("--release", default=RELEASE, help="the commit whose files are exempt")
     parser.add_argument("--build", type=Path, help="a meson build folder, for clang-tidy")
+    parser.add_argument("--changed", action="store_true", help="only files with unpushed changes")
     parser.add_argument("linters", nargs="+", choices=LINTERS)
     options = parser.parse_args()
     programs = [PROGRAMS.get(name, name) for name in ["git", *options.linters]]
@@ -124,6 +134,8 @@ def main():
     except subprocess.CalledProcessError:
         print(f"skipped: this test needs the git history back to {options.release}")
         return SKIPPED
+    if options.changed:
+        added = sorted(set(added) & set(changed_files(options.root)))
     failed = False
     for name in options.linters:
         wanted, commands = LINTERS[name]

@@ -1,7 +1,10 @@
 if not ui_enabled
+  foreach name : ['lint_ui', 'ui_journeys']
+    test(name, requires, args: [needs_ui, '--'])
+  endforeach
   subdir_done()
 endif
-test('lint_ui', ui_build, args: ['check', meson.current_build_dir()], suite: 'lint', timeout: 600, priority: 2)
+test('lint_ui', requires, args: ['npm', '--', ui_build.full_path(), 'check', meson.current_build_dir()], suite: 'lint', timeout: 600, priority: 2)
 test('ui_reproducible', find_program('reproducible.sh'), args: [ui_build.full_path(), ui_bundle[0]],
   suite: ['lint', 'full'], timeout: 300)
 foreach group : ['journeys', 'views', 'editing', 'incident', 'accessibility']

@@ -2,7 +2,7 @@
 test_main = static_library('test_main', 'main.cc', dependencies: doctest)
 # Tests are not optimised, nor do they guard their own stack: what they test does, and compiling them takes longer than running them.
 unit_test_dep = declare_dependency(link_whole: test_main, compile_args: ['-O0'] + cpp.get_supported_arguments('--param=asan-stack=0',
-  '--param=asan-instrumentation-with-call-threshold=0'), dependencies: doctest)
+  '--param=asan-instrumentation-with-call-threshold=0'), dependencies: [doctest, unit_test_pch])
 
 unit_base = executable('unit_base',
   'base/os/file_test.cc',
@@ -26,12 +26,12 @@ unit_base = executable('unit_base',
   'base/text/text_forms_test.cc',
   'base/text/time_text_test.cc',
   'base/text/yaml_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [base, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [base, unit_test_dep])
 test('unit_base', unit_base)
 
 unit_sim = executable('unit_sim',
   'sim/calls_test.cc', 'sim/linearize_test.cc', 'sim/parts_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, sim_calls, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [sim_parts, sim_calls, unit_test_dep])
 test('unit_sim', unit_sim, timeout: 120)
 subdir('agent/dns')
 subdir('agent/http_api')
@@ -45,21 +45,25 @@ unit_net = executable('unit_net',
   'net/loop/loop_test.cc', 'net/host/resolv_conf_test.cc', 'net/rpc/rpc_grpc_test.cc', 'net/rpc/rpc_http2_test.cc', 'net/rpc/rpc_redial_test.cc', 'net/rpc/rpc_test.cc', 'net/rpc/rpc_tls_test.cc',
   'net/oidc_test.cc',
   'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/work_queue_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, unit_test_dep])
 test('unit_net', unit_net)
 
 unit_net_tls = executable('unit_net_tls',
   'net/crypto/crypto_test.cc', 'net/crypto/p256_test.cc', 'net/tls/certificate_test.cc', 'net/tls/client_hello_test.cc', 'net/tls/handshake_overload_test.cc', 'net/tls/handshake_schedule_test.cc', 'net/tls/handshake_test.cc', 'net/tls/openssl_test.cc', 'net/tls/outside_test.cc', 'net/tls/tickets_test.cc',
   'net/tls/record_test.cc', 'net/tls/tls_stream_test.cc', 'net/tls/version_test.cc', 'net/resource_limits_test.cc',
   cpp_args: '-DMBEDTLS_ALLOW_PRIVATE_ACCESS',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, mbedtls, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, mbedtls, unit_test_dep])
 test('unit_net_tls', unit_net_tls, timeout: 120)
 test('tls_go', find_program('net/tls/go_test.sh'), args: unit_net_tls, suite: 'full', timeout: 300)
 
-unit_tls_interop = executable('unit_tls_interop', 'net/tls/interop_test.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
-  dependencies: [net, unit_test_dep, cpp.find_library('gnutls'), cpp.find_library('ssl'), cpp.find_library('crypto')])
-test('unit_tls_interop', unit_tls_interop)
+other_tls = [cpp.find_library('gnutls', required: false), cpp.find_library('ssl', required: false), cpp.find_library('crypto', required: false)]
+if other_tls[0].found() and other_tls[1].found()
+  unit_tls_interop = executable('unit_tls_interop', 'net/tls/interop_test.cc',
+    include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, unit_test_dep, other_tls])
+  test('unit_tls_interop', unit_tls_interop)
+else
+  test('unit_tls_interop', requires, args: ['lacks:the GnuTLS and OpenSSL libraries', '--'])
+endif
 
 unit_model = executable('unit_model',
   'model/policy/authorize_test.cc',
@@ -105,7 +109,7 @@ unit_model = executable('unit_model',
   'model/plan/entry_yaml_test.cc',
   'model/plan/intention_file_test.cc',
   'model/telemetry/path_template_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [model, cli, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [model, cli, unit_test_dep])
 test('unit_model', unit_model, timeout: 120)
 
 subdir('gossip')
@@ -113,10 +117,14 @@ subdir('raft')
 subdir('storage')
 
 # The wire codec against libprotobuf, which no product code uses; an executable of its own, as its headers are heavy.
-protobuf = dependency('protobuf', include_type: 'system')
-unit_protobuf = executable('unit_protobuf', 'protobuf/protobuf_test.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [model, protobuf, unit_test_dep])
-test('unit_protobuf', unit_protobuf)
+protobuf = dependency('protobuf', include_type: 'system', required: false)
+if protobuf.found()
+  unit_protobuf = executable('unit_protobuf', 'protobuf/protobuf_test.cc',
+    include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [model, protobuf, unit_test_dep])
+  test('unit_protobuf', unit_protobuf)
+else
+  test('unit_protobuf', requires, args: ['lacks:libprotobuf', '--'])
+endif
 
 unit_server = executable('unit_server',
   'server/auth/provider_secrets_test.cc',
@@ -141,13 +149,13 @@ unit_server = executable('unit_server',
   'server/usage/quota_test.cc',
   'server/backup/save_streams_test.cc', 'server/server_test.cc', 'server/kv/session_service_test.cc', 'server/fsm/sessions_test.cc', 'server/backup/snapshot_folder_test.cc', 'server/consensus/snapshot_transfer_test.cc',
   'server/fsm/state_machine_test.cc', 'server/rpc/watch_hub_test.cc', 'server/rpc/topic_router_test.cc', 'server/traffic/flow_service_test.cc', 'server/traffic/fair_traffic_table_test.cc', 'server/traffic/traffic_store_test.cc', 'server/fsm/acl_test.cc', 'server/fsm/history_test.cc', 'server/fsm/txn_test.cc', 'server/fsm/owners_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [server, agent_proxy, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [server, agent_proxy, unit_test_dep])
 test('unit_server', unit_server, timeout: 240, priority: 1)
 
 unit_cluster = executable('unit_cluster',
   'server/cluster_faults_test.cc', 'server/cluster_membership_test.cc', 'server/cluster_test.cc', 'server/rpc_service_test.cc', 'server/bootstrap/recover_test.cc',
   'server/peering/import_export_test.cc', 'server/peering/peering_admin_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [server, sim_site, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [server, sim_site, unit_test_dep])
 test('unit_cluster', unit_cluster, timeout: 120, priority: 1)
 
 unit_agent = executable('unit_agent',
@@ -197,22 +205,22 @@ unit_agent = executable('unit_agent',
   'agent/reports/host_reports_test.cc',
   'agent/reports/traffic_reports_test.cc',
   'agent/xds_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent, unit_test_dep])
 test('unit_agent', unit_agent, timeout: 120)
 
 unit_doctor = executable('unit_doctor', 'agent/doctor/findings_test.cc', 'agent/doctor/traffic_test.cc',
   'agent/doctor/peering_test.cc', 'agent/doctor/gateway_certificates_test.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, unit_test_dep])
+  include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent, unit_test_dep])
 test('unit_doctor', unit_doctor)
 
 unit_agent_server = executable('unit_agent_server', 'agent/with_server_test.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, server, unit_test_dep])
+  include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent, server, unit_test_dep])
 test('unit_agent_server', unit_agent_server)
 
 unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/cli_test.cc', 'cli/terminal_test.cc', 'cli/resolver/resolver_test.cc',
   'cli/api/document_reader_test.cc',
   'cli/nomad/nomad_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [cli, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [cli, unit_test_dep])
 test('unit_cli', unit_cli)
 
 unit_daemon = executable('unit_daemon',
@@ -221,16 +229,16 @@ unit_daemon = executable('unit_daemon',
   'daemon/process/crash_log_test.cc',
   'daemon/process/memory_limit_test.cc',
   'daemon/process/burst_memory_test.cc', 'daemon/steer/capture_list_test.cc', 'daemon/process/descriptors_test.cc', 'daemon/steer/client/egress_log_test.cc', 'agent/membership/gossip_part_test.cc', 'agent/membership/gossip_peers_test.cc', 'daemon/process/parcel_test.cc', 'daemon/process/line_log_test.cc', 'daemon/steer/steer_checks_test.cc', 'daemon/steer/client/steer_client_test.cc', 'daemon/steer/steer_protocol_test.cc', 'daemon/steer/client/steering_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [daemon, steer, steering, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [daemon, steer, steering, unit_test_dep])
 test('unit_daemon', unit_daemon)
 
 unit_kubernetes = executable('unit_kubernetes',
   'daemon/kubernetes/cni_messages_test.cc',
   'daemon/kubernetes/plan_test.cc',
   'daemon/kubernetes/reflector_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [kubernetes_core, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [kubernetes_core, unit_test_dep])
 test('unit_kubernetes', unit_kubernetes)
 
 unit_federation = executable('unit_federation', 'federation/link_rules_test.cc', 'federation/mesh_gateway_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [federation, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [federation, unit_test_dep])
 test('unit_federation', unit_federation)

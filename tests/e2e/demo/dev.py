@@ -10,7 +10,7 @@ import sys
 import tempfile
 import time
 
-from harness import Daemon, DevDaemon, expect, run, wait_until
+from harness import Daemon, DevDaemon, as_user, expect, run, wait_until
 from hosts import LOAD
 
 USER = "nobody"  # where root runs the demo: meshd dev needs no privilege
@@ -35,7 +35,7 @@ class DevSteps:
         self.web_port = free_port()
 
     def steps(self):
-        return [("Start meshd dev without root", self.start),
+        return [("Start meshd dev without privileges", self.start),
                 ("Start a web server", self.legacy_program),
                 ("Register it with the HTTP API", self.register_by_http),
                 ("Register services from YAML", self.register_by_cli),
@@ -72,11 +72,11 @@ class DevSteps:
                 "meshctl explain shop web"]
 
     def start(self):
-        user = USER if os.geteuid() == 0 else None
+        user = USER if os.geteuid() == 0 and run([*as_user(USER), "true"], check=False)[0] == 0 else None
         self.dev = DevDaemon(self.programs.meshd, os.path.join(self.folder, "meshd.log"), user=user)
         status, _, _ = self.dev.http.call("GET", "/v1/status/leader")
         expect(status == 200, f"status/leader gave {status}")
-        return f"ready in {1000 * self.dev.ready_seconds:.0f} ms"
+        return f"ready{self.figures.took(self.dev.ready_seconds)}"
 
     def legacy_program(self):
         self.spawn("web", APP, "web", str(self.web_port))
@@ -94,7 +94,7 @@ class DevSteps:
         answer = self.dev.dig("web.service.mesh", "SRV")
         elapsed = time.monotonic() - started
         expect(len(answer) == 1 and answer[0].split()[2] == str(self.web_port), f"SRV gave {answer}")
-        return f"web.service.mesh resolves after {1000 * elapsed:.0f} ms"
+        return f"web.service.mesh resolves{self.figures.took(elapsed)}"
 
     def register_by_cli(self):
         definition = os.path.join(self.folder, "cache.yaml")
@@ -138,7 +138,7 @@ class DevSteps:
         self.dev.http.put("/v1/agent/check/pass/ready")
         expect(len(self.dev.dig("web.service.mesh")) == 1, "the instance is not back")
         self.dev.http.put("/v1/agent/check/deregister/ready")  # it would expire under --keep
-        return f"a failing instance left DNS in {1000 * gone:.0f} ms and returned when it recovered"
+        return f"a failing instance left DNS{self.figures.took(gone)} and returned when it recovered"
 
     def watch(self):
         _, headers, _ = self.dev.http.call("GET", "/v1/catalog/services")

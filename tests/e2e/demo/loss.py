@@ -41,7 +41,7 @@ class LossSteps:
         w.figures.append(("Leader killed: failed requests from its own host", f"{lost['failed']} of {lost['requests']}"))
         w.figures.append(("Leader killed: pause in writes", f"{written['gap_seconds']:.2f} s"))
         w.figures.append(("Leader killed: time until its host is marked critical", f"{noticed:.2f} s"))
-        return f"{leader.name} took over in {elected:.1f} s; 0 of {result['requests']} requests between other hosts failed"
+        return f"{leader.name} took over{self.w.figures.took(elected)}; 0 of {result['requests']} requests between other hosts failed"
 
     @staticmethod
     def serf_health(host, node):
@@ -54,7 +54,7 @@ class LossSteps:
         began = time.monotonic()
         agree(w.hosts)
         expect(w.reaches_web(self.killed), "web.mesh does not answer there")
-        return f"all hosts have the same catalog after {time.monotonic() - began:.1f} s"
+        return f"all hosts have the same catalog{self.w.figures.took(time.monotonic() - began)}"
 
     def servers_gone(self):
         w = self.w
@@ -102,4 +102,4 @@ class LossSteps:
         w.a.ctl("intentions", "allow", f"node/{w.e.name}", "cache")
         wait_until("an intention is in force again", lambda: self.may_use_cache(w.e))
         agree(w.hosts)
-        return f"writes succeed again after {writable:.1f} s"
+        return f"writes succeed again{self.w.figures.took(writable)}"

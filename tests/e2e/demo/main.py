@@ -16,6 +16,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from background import Background, exit_on_signals  # noqa: E402
 from dev import DevSteps  # noqa: E402
+from figures import Figures  # noqa: E402
 from harness import Daemon, Failed, Steps  # noqa: E402
 from hosts import Network  # noqa: E402
 from loss import LossSteps  # noqa: E402
@@ -76,14 +77,6 @@ def stop_mesh(world):
     return "all daemons exited cleanly"
 
 
-def print_figures(figures):
-    width = max(len(what) for what, _ in figures)
-    print("\nMeasurements")
-    for what, figure in figures:
-        print(f"  {what:<{width}}  {figure}")
-    print(flush=True)
-
-
 def print_usage(folder, commands):
     print("The mesh is still running, with light traffic. Try:\n")
     for command in commands:
@@ -96,11 +89,9 @@ def parse_options():
     parser.add_argument("build", help="build folder")
     parser.add_argument("--only", action="append", choices=list(PARTS), help="run only this part; repeatable")
     parser.add_argument("--keep", action="store_true", help="leave the mesh running with traffic")
+    parser.add_argument("--one-host", action="store_true", help="count the five-host parts as skipped")
     options = parser.parse_args()
-    if not options.only and os.geteuid() != 0:
-        print("Running only the one-host part. The five-host mesh needs root: sudo scripts/demo", flush=True)
-        options.only = ["dev"]
-    options.only = set(options.only or PARTS)
+    options.only = set(["dev"] if options.one_host else options.only or PARTS)
     return options
 
 
@@ -108,7 +99,8 @@ def main():
     options = parse_options()
     background = Background() if options.keep else None
     exit_on_signals()
-    steps, figures, started, kept = Steps(Daemon.complaints), [], time.monotonic(), None
+    steps, figures, started, kept = Steps(Daemon.complaints), Figures(Programs(options.build)), time.monotonic(), None
+    steps.skipped = len(PARTS) - 1 if options.one_host else 0
     with contextlib.ExitStack() as cleanup:
         try:
             kept = run_parts(steps, figures, options, cleanup)
@@ -116,10 +108,10 @@ def main():
             print(f"FAIL  {failure}")
             steps.failed += 1
         figures.append(("Total time", f"{time.monotonic() - started:.0f} s"))
-        print_figures(figures)
+        figures.print()
         if kept:
             print_usage(*kept)
-            print(f"{steps.passed} passed, {steps.failed} failed")
+            print(steps.summary())
             background.detach()
     steps.finish()
 

@@ -41,7 +41,7 @@ class MakeSteps:
             wait_until(f"{host.name} sees five members", lambda h=host: {m["Name"] for m in h.ctl_json("members")} == names)
         wait_until("three servers that vote", lambda: set(self.w.e.ctl_json("cluster", "status")["Voters"]) == {
             f"{host.host.address}:8300" for host in self.w.servers}, 15)
-        return f"three servers and two agents, ready in {time.monotonic() - started:.1f} s"
+        return f"three servers and two agents, ready{self.w.figures.took(time.monotonic() - started)}"
 
     def start_programs(self):
         for program in self.w.make_programs().values():
@@ -66,7 +66,7 @@ class MakeSteps:
         started = time.monotonic()
         wait_until("web with two healthy instances, db and cache on host a", self.all_seen)
         seen = time.monotonic() - started
-        return f"web, db and cache are healthy after {seen:.1f} s"
+        return f"web, db and cache are healthy{self.w.figures.took(seen)}"
 
     def all_seen(self):
         a = self.w.a

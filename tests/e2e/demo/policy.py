@@ -52,4 +52,4 @@ class PolicySteps:
         expect(w.sql(w.a, "select 1") == "1", "another caller is refused too")
         w.a.ctl("intentions", "allow", "web", "db")
         wait_until("allowed again", lambda: w.sql(w.d, "select 1", user=WEB_USER, check=False)[1] == "1")
-        return f"its open connection closed within {1000 * ended:.0f} ms"
+        return f"its open connection closed{self.w.figures.took(ended)}"

@@ -51,4 +51,4 @@ class SecondSiteSteps:
         away, back = self.set_local_health(False), self.set_local_health(True)
         result = load.stop()
         expect(result["failed"] == 0, failures_text(result))
-        return f"to west in {away:.1f} s, back in {back:.1f} s; no request failed"
+        return f"to west{self.w.figures.took(away)} and back{self.w.figures.took(back)}; no request failed"

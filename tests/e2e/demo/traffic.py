@@ -93,7 +93,7 @@ class TrafficSteps:
         result = load.stop()
         expect(result["failed"] == 0, f"{result['failed']} of {result['requests']} requests failed: {failures_text(result)}")
         expect(set(alone) == {w.d.name}, f"traffic still reached {alone}")
-        return f"a failing instance was removed in {gone:.1f} s and restored in {back:.1f} s"
+        return f"a failing instance was removed{self.w.figures.took(gone)} and restored{self.w.figures.took(back)}"
 
     def retry(self):
         """The pages of one instance fail, its checks do not: who asked never hears of it."""
@@ -157,7 +157,7 @@ class TrafficSteps:
         for kind in ("service-splitter", "service-resolver"):
             w.a.ctl("config", "delete", kind, "web")
         w.both_pages(w.a)
-        return f"reached 50%, began to fail, and was rolled back in {took:.1f} s"
+        return f"reached 50%, began to fail, and was rolled back{self.w.figures.took(took)}"
 
     def explained(self):
         w = self.w
@@ -192,4 +192,6 @@ class TrafficSteps:
         for what, text in (("request", "Median latency, open connection"), ("connect", "Median latency, new connection")):
             w.figures.append((text,
                               f"{figures['mesh'][what]:.2f} ms ({figures['direct'][what]:.2f} ms without mesh or TLS)"))
+        if not w.figures.shown:
+            return "shown only for an optimized build"
         return f"{added['request']:.2f} ms per request, {added['connect']:.2f} ms with a new connection"

@@ -8,5 +8,5 @@ unit_proxy = executable('unit_proxy',
   'limits/client_rates_test.cc', 'limits/ingress_client_test.cc', 'tcp/proxy_header_test.cc',
   'http/forwarded_test.cc', 'http/going_away_test.cc', 'http/request_terms_test.cc', 'auth/admission_test.cc', 'balancing/selector_test.cc',
   'service_loader_test.cc', 'remote_site_test.cc', 'explain_agreement_test.cc', 'http/filter_trailers_test.cc', 'http/filter_waits_test.cc', 'http/contract_filter_test.cc', 'http/route_filters_test.cc', 'limits/inbound_limits_test.cc', 'tcp/direct_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../../../base/pch/pch.h', dependencies: [agent_proxy, mbedtls, nettle, dependency('hogweed'), unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent_proxy, mbedtls, nettle, dependency('hogweed'), unit_test_dep])
 test('unit_proxy', unit_proxy, timeout: 120)

@@ -1,0 +1,143 @@
+#!/usr/bin/env python3
+"""Runs the tests of a meson build folder for scripts/test. It builds nothing.
+
+The verdicts go to the tally. The exit status is 0 if every selected test has one.
+"""
+import argparse
+import json
+import os
+import re
+import signal
+import sys
+import time
+from pathlib import Path
+
+import suite
+from fingerprint import Fingerprints
+from running import TIME_SCALE, RunningTest
+from schedule import Schedule, read_costs, write_costs
+
+OUTPUT_LINES = 60
+SILENCE_SECONDS = 60
+SANITIZER_SLOWDOWN = 1.5
+
+
+class Results(dict):
+    """The last result of each test. It is saved after each, so that an interrupted run can resume."""
+
+    def __init__(self, build):
+        self.path = build / "test-results.json"
+        try:
+            self.update(json.loads(self.path.read_text()))
+        except (OSError, ValueError):
+            pass  # every test runs again
+
+    def add(self, test, result):
+        self[test.name] = result
+        temporary = self.path.with_suffix(f".{os.getpid()}")
+        temporary.write_text(json.dumps(self))
+        temporary.replace(self.path)
+
+    def has_passed(self, test, fingerprint):
+        last = self.get(test.name, {})
+        return fingerprint and last.get("outcome") == "ok" and last.get("fingerprint") == fingerprint
+
+
+def report(run, result, position):
+    """Prints the result, and returns its line for the tally."""
+    print(f"{position} {result['outcome']:4} {run.test.name} ({result['seconds']:.0f} s)")
+    if result["outcome"] == "ok":
+        return "passed"
+    lines = run.log.read_text(errors="replace").splitlines()
+    lines = [line for line in lines if not line.startswith(("ok ", "<6>"))]
+    if len(lines) > OUTPUT_LINES:  # log lines must not hide the failure
+        lines = [line for line in lines if not re.match(r"<[3-7]>", line)]
+    for line in lines[:OUTPUT_LINES]:
+        print(f"    {line[:1000]}")
+    if result["outcome"] == "skip" and not os.environ.get("CI"):
+        return "skipped: " + "".join(lines[-1:]).removeprefix("skipped: ").removeprefix("this test ")
+    return f"failed: {run.test.name} (status {run.process.returncode}, log {os.path.relpath(run.log)})"
+
+
+def finished_runs(schedule, build):
+    """Runs the tests and yields each with its result. A signal stops those that are running."""
+    running, signals, printed = [], [], time.monotonic()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN or number != signal.SIGHUP:  # respects nohup
+            signal.signal(number, lambda number, _: signals.append(number))
+    while running or (schedule.waiting and not signals):
+        while not signals and (test := schedule.take([run.test for run in running])):
+            running.append(RunningTest(test, build))
+        time.sleep(0.02)
+        for run in list(running):
+            if signals and not run.stopped:
+                run.stop()
+            if result := run.poll():
+                running.remove(run)
+                printed = time.monotonic()
+                if not signals:
+                    yield run, result
+        if time.monotonic() > printed + SILENCE_SECONDS:
+            print("running:", ", ".join(f"{run.test.name} ({run.seconds:.0f} s)" for run in running))
+            printed = time.monotonic()
+    if signals:
+        sys.exit("interrupted; add --resume to continue")
+
+
+def run_tests(tests, options):
+    build, results = options.build, Results(options.build)
+    hasher = Fingerprints(Path(suite.introspect(build, "meson-info")["directories"]["source"]), build)
+    fingerprints = {test: hasher.of(test) for test in tests}
+    due = [test for test in tests if not (options.resume and results.has_passed(test, fingerprints[test]))]
+    earlier = len(tests) - len(due)
+    print(f"== {suite.STAGES.get(options.stage, 'tests')}: {len(due)} to run"
+          + (f", {earlier} passed earlier" if earlier else ""))
+    options.tally.write("passed\n" * earlier)
+    settings = {option["name"]: option["value"] for option in suite.introspect(build, "intro-buildoptions")}
+    slowdown = SANITIZER_SLOWDOWN if "address" in settings.get("b_sanitize", "") else 1.0
+    schedule = Schedule(due, read_costs(), len(os.sched_getaffinity(0)), slowdown)
+    for number, (run, result) in enumerate(finished_runs(schedule, build), 1):
+        results.add(run.test, {**result, "fingerprint": fingerprints[run.test]})
+        print(report(run, result, f"[{number}/{len(due)}]"), file=options.tally, flush=True)
+
+
+def record_costs(tests, build):
+    costs = read_costs() | {name: (result["seconds"], result["cpu"])
+                            for name, result in Results(build).items() if result["outcome"] == "ok"}
+    write_costs({test.name: costs[test.name] for test in tests if test.name in costs})
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", type=lambda path: Path(path).resolve())
+    parser.add_argument("names", nargs="*", help="names, patterns or suites")
+    parser.add_argument("--stage", choices=suite.STAGES)
+    parser.add_argument("--full", action="store_true")
+    parser.add_argument("--resume", action="store_true")
+    action = parser.add_mutually_exclusive_group(required=True)
+    action.add_argument("--tally", type=argparse.FileType("a"), help="run, and append a line for each test")
+    action.add_argument("--list", action="store_true", help="print the tests' names")
+    action.add_argument("--targets", action="store_true", help="print the ninja targets that they need")
+    action.add_argument("--record", action="store_true", help="update costs.tsv from the last results")
+    options = parser.parse_args()
+    sys.stdout.reconfigure(line_buffering=True)
+    defined = suite.load(options.build)
+    try:
+        if not re.fullmatch(r"[1-9]\d?(\.\d+)?", TIME_SCALE):
+            raise ValueError(f"MESH_TEST_TIME_SCALE must be a number from 1 to 99, not {TIME_SCALE!r}")
+        tests = [test for test in suite.select(defined, options.names, options.full)
+                 if options.stage in (None, test.stage)]
+    except ValueError as error:
+        parser.exit(2, f"{error}\n")
+    if options.record:
+        record_costs(defined, options.build)
+    elif options.list:
+        sys.stdout.writelines(f"{test.name}\n" for test in tests)
+    elif options.targets:
+        sys.stdout.writelines({f"{program}\n" for test in tests for program in test.programs})
+    elif tests:
+        run_tests(tests, options)
+
+
+if __name__ == "__main__":
+    main()

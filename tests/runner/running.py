@@ -1,0 +1,61 @@
+"""One test's process: its log, its deadline and its outcome."""
+import contextlib
+import os
+import signal
+import subprocess
+import time
+
+EXIT_SKIPPED = 77
+CLEANUP_SECONDS = 60  # after SIGTERM, to stop daemons and remove namespaces
+TIME_SCALE = os.environ.get("MESH_TEST_TIME_SCALE") or "3"
+
+
+def system_python_folder(build):
+    """For PATH, because a version manager's python3 starts slowly and other users cannot run it."""
+    folder = build / "test-bin"
+    folder.mkdir(exist_ok=True)
+    with contextlib.suppress(FileExistsError):
+        (folder / "python3").symlink_to("/usr/bin/python3")
+    return folder
+
+
+class RunningTest:
+    def __init__(self, test, build):
+        self.test = test
+        self.log = build / "test-logs" / f"{test.name}.log"
+        self.log.parent.mkdir(exist_ok=True)
+        self.started = time.monotonic()
+        self.deadline = self.started + test.timeout * (1 + float(TIME_SCALE))
+        self.stopped = False
+        environment = {"MALLOC_PERTURB_": "165", **os.environ, "MESH_TEST_TIME_SCALE": TIME_SCALE,
+                       **test.environment}
+        environment["PATH"] = os.pathsep.join([str(system_python_folder(build)), *os.get_exec_path()])
+        with self.log.open("wb") as log:  # env reports a missing program as a failure of this test
+            self.process = subprocess.Popen(["env", *test.command], cwd=build, env=environment, stdout=log,
+                                            stderr=log, stdin=subprocess.DEVNULL, start_new_session=True)
+
+    @property
+    def seconds(self):
+        return time.monotonic() - self.started
+
+    def signal_group(self, number):
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self.process.pid, number)
+
+    def stop(self):
+        self.signal_group(signal.SIGKILL if self.stopped else signal.SIGTERM)
+        self.stopped = True
+        self.deadline = time.monotonic() + CLEANUP_SECONDS
+
+    def poll(self):
+        """None while it runs. Then its outcome, wall time and CPU time."""
+        pid, status, usage = os.wait4(self.process.pid, os.WNOHANG)
+        if pid == 0:
+            if time.monotonic() > self.deadline:
+                self.stop()
+            return None
+        self.process.returncode = os.waitstatus_to_exitcode(status)
+        self.signal_group(signal.SIGKILL)
+        outcome = {0: "ok", EXIT_SKIPPED: "skip"}.get(self.process.returncode, "FAIL")
+        return {"outcome": "TIMEOUT" if self.stopped else outcome, "seconds": self.seconds,
+                "cpu": usage.ru_utime + usage.ru_stime}
