@@ -8,7 +8,7 @@ ReservedPaths own_paths(const model::Config& config) {
   for (const auto* list : {&config.source_paths, &config.container_engines})
     paths.insert(paths.end(), list->begin(), list->end());
   for (const std::string& log : {config.log_requests_to, config.log_audit_to})
-    if (log.starts_with('/')) paths.push_back(log);
+    if (log.starts_with('/') || log.starts_with("unix:/")) paths.push_back(log.substr(log.find('/')));
   // Not all of run_dir: under the packaged units, it is the only place for applications' sockets.
   if (!config.run_dir.empty())
     for (const char* name :

@@ -29,9 +29,12 @@ Status ReservedPaths::check(const std::string& path) const {
   const Path wanted(path);
   const std::vector<Path> ancestors = ancestors_of(wanted);
   for (const std::string& text : paths) {
-    const Path reserved(text);
-    if (reserved.filename() == wanted.filename() && same_inode(reserved.parent_path(), wanted.parent_path()))
-      return error(Code::Invalid, "{} is reserved for meshd; use a different name", path);
+    std::error_code ignored;
+    const Path reserved = std::filesystem::absolute(text, ignored);
+    // A file in the place of a missing parent directory would be in the way, too.
+    for (Path at = reserved; at.has_relative_path(); at = at.parent_path())
+      if (at.filename() == wanted.filename() && same_inode(at.parent_path(), wanted.parent_path()))
+        return error(Code::Invalid, "{} is reserved for meshd; use a different name", path);
     for (const Path& ancestor : ancestors)
       if (same_inode(reserved, ancestor))
         return error(Code::Invalid, "{} is in {}, which is reserved for meshd; use a different directory",

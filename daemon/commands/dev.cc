@@ -75,6 +75,7 @@ class Dev {
     MESH_TRY(data, TempDir::make("meshd-dev"));
     data_.emplace(std::move(data));
     config_ = isolated_config(config_, data_->file("agent"));
+    config_.source_paths.push_back(data_->path());  // reserves the server's directory, too
     MESH_TRY(cluster, start_server());
     AgentPart::Options options{config_, agent_options(config_, cluster)};
     options.config.node = options.agent.node.name;

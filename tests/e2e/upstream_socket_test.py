@@ -60,6 +60,8 @@ class Test:
     def a_user_by_name(self):
         self.declare("user: daemon")
         self.a.host.start(["python3", "-c", ECHO, "127.0.0.1", "5432"], "db")
+        run_dir = self.a.host.path("run")
+        self.a.add_service_file("paths", f"log: {{audit_to: 'unix:{run_dir}/audit.sock'}}\nsnapshots: {{dir: {run_dir}/saved/daily/}}\n")
         self.a.be_first("allow")
         self.wait_admitted("user")
 
@@ -90,7 +92,7 @@ class Test:
         os.symlink(path("data", "cache"), path("link"))
         reserved = [path("data", "ca.key"), path("data", "new", "new"), path("link", "..", "node.key"), path("link", "new"),
                     "/proc/self/root" + path("data", "new"), path("etc", "conf.d", "new.yaml"), path("run", ".", "netns.sock"),
-                    *(path("run", name) for name in os.listdir(path("run")) if name != "db.sock")]
+                    path("run", "audit.sock"), path("run", "saved"), *(path("run", name) for name in os.listdir(path("run")) if name != "db.sock")]
         for one in reserved:
             for sidecar in (False, True):
                 status, text = self.register(one, sidecar)
