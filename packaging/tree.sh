@@ -34,7 +34,7 @@ enter_tree() {
     NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt)
   shift
   set -e
-  for name in http_proxy https_proxy no_proxy MESHD_DEBIAN_MIRROR; do
+  for name in http_proxy https_proxy no_proxy npm_config_registry MESHD_DEBIAN_MIRROR; do
     [ -z "${!name-}" ] || environment+=("$name=${!name}")
   done
   mount --bind "$tree" "$tree"

@@ -66,7 +66,7 @@ install_sections() (
   apt_install "$@" || for section in "$@"; do apt_install "$section"; done
 )
 
-# packages SECTION...: installs what is missing. If it cannot, it says why and fails; most callers continue.
+# packages SECTION...: installs what is missing. If it cannot, it says why and fails.
 packages() {
   local missing why
   # The web UI needs npm. Debian's package conflicts with other builds of Node.js, which include their own.

@@ -4,7 +4,7 @@
 #   #: usage: scripts/NAME [OPTION...]      lines after "#:" are what --help prints
 #   . "$(dirname "$0")/lib.sh"
 #   help_if_asked "$@"
-#   packages build test                     installs what is missing
+#   packages build test || exit 1           installs what is missing
 #   ...
 #   finish "3 passed, 0 failed" 0           last line and exit status
 set -u -o pipefail
@@ -54,7 +54,6 @@ finish() {
   exit "$2"
 }
 
-host_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 # shellcheck source=scripts/host.sh
 . "$root/scripts/host.sh"
 
@@ -115,7 +114,7 @@ configure() {
   command -v ccache >/dev/null && cache='ccache '
   command -v mold >/dev/null && export CC_LD=mold CXX_LD=mold
   mkdir -p build
-  CC="$cache$cc" CXX="$cache$cxx" meson setup "${again[@]}" "$folder" -Dwerror=true -Dbuildtype=debug -Doptimization=g -Ddcheck=true \
+  CC="$cache$cc" CXX="$cache$cxx" meson setup "${again[@]}" "$folder" -Dui=enabled -Dwerror=true -Dbuildtype=debug -Doptimization=g -Ddcheck=true \
     -Db_sanitize=address,undefined -Ddebug=false -Dc_args=-g1 -Dcpp_args=-g1 "$@" >"$folder.setup.log" 2>&1 || {
     tail -n 30 "$folder.setup.log" >&2
     return 1

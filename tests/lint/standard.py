@@ -3,6 +3,7 @@
 import argparse
 import collections
 import concurrent.futures
+import contextlib
 import json
 import os
 import re
@@ -37,11 +38,11 @@ def new_files(root, release):
 
 
 def changed_files(root):
-    """Those that differ from the upstream branch or, without one, from the last commit."""
-    try:
-        [base] = git(root, "merge-base", "HEAD", "@{upstream}")
-    except subprocess.CalledProcessError:
-        base = "HEAD"
+    """Those that differ from the upstream branch or, without a remote, from the last commit."""
+    for branch in ("@{upstream}", "origin/HEAD", "origin/main", "HEAD"):
+        with contextlib.suppress(subprocess.CalledProcessError):
+            [base] = git(root, "merge-base", "HEAD", branch)
+            break
     return git(root, "diff", "--name-only", base) + git(root, "ls-files", "--others", "--exclude-standard")
 
 

@@ -4,6 +4,7 @@
 The verdicts go to the tally. The exit status is 0 if every selected test has one.
 """
 import argparse
+import itertools
 import json
 import os
 import re
@@ -18,6 +19,7 @@ from running import TIME_SCALE, RunningTest
 from schedule import Schedule, read_costs, write_costs
 
 OUTPUT_LINES = 60
+POLL_SECONDS = 0.02
 SILENCE_SECONDS = 60
 SANITIZER_SLOWDOWN = 1.5
 
@@ -59,29 +61,32 @@ def report(run, result, position):
     return f"failed: {run.test.name} (status {run.process.returncode}, log {os.path.relpath(run.log)})"
 
 
-def finished_runs(schedule, build):
-    """Runs the tests and yields each with its result. A signal stops those that are running."""
+def run_schedule(schedule, build, on_result):
+    """A signal or an exception stops the tests that are running."""
     running, signals, printed = [], [], time.monotonic()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) != signal.SIG_IGN or number != signal.SIGHUP:  # respects nohup
+        if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda number, _: signals.append(number))
-    while running or (schedule.waiting and not signals):
-        while not signals and (test := schedule.take([run.test for run in running])):
-            running.append(RunningTest(test, build))
-        time.sleep(0.02)
-        for run in list(running):
-            if signals and not run.stopped:
-                run.stop()
-            if result := run.poll():
-                running.remove(run)
+    try:
+        while running or schedule.waiting:
+            if signals:
+                sys.exit("interrupted; add --resume to continue")
+            while test := schedule.take([run.test for run in running]):
+                running.append(RunningTest(test, build))
+            time.sleep(POLL_SECONDS)
+            for run in list(running):
+                if result := run.poll():
+                    running.remove(run)
+                    printed = time.monotonic()
+                    on_result(run, result)
+            if time.monotonic() > printed + SILENCE_SECONDS:
+                print("running:", ", ".join(f"{run.test.name} ({run.seconds:.0f} s)" for run in running))
                 printed = time.monotonic()
-                if not signals:
-                    yield run, result
-        if time.monotonic() > printed + SILENCE_SECONDS:
-            print("running:", ", ".join(f"{run.test.name} ({run.seconds:.0f} s)" for run in running))
-            printed = time.monotonic()
-    if signals:
-        sys.exit("interrupted; add --resume to continue")
+    finally:
+        for run in running:
+            run.stop()
+        while running := [run for run in running if not run.poll()]:
+            time.sleep(POLL_SECONDS)
 
 
 def run_tests(tests, options):
@@ -96,9 +101,13 @@ def run_tests(tests, options):
     settings = {option["name"]: option["value"] for option in suite.introspect(build, "intro-buildoptions")}
     slowdown = SANITIZER_SLOWDOWN if "address" in settings.get("b_sanitize", "") else 1.0
     schedule = Schedule(due, read_costs(), len(os.sched_getaffinity(0)), slowdown)
-    for number, (run, result) in enumerate(finished_runs(schedule, build), 1):
+    numbers = itertools.count(1)
+
+    def on_result(run, result):
         results.add(run.test, {**result, "fingerprint": fingerprints[run.test]})
-        print(report(run, result, f"[{number}/{len(due)}]"), file=options.tally, flush=True)
+        print(report(run, result, f"[{next(numbers)}/{len(due)}]"), file=options.tally, flush=True)
+
+    run_schedule(schedule, build, on_result)
 
 
 def record_costs(tests, build):
