@@ -159,7 +159,12 @@ class ServerFaults(History):
 
     def expect_catch_up(self, host):
         self.await_copy(host)
-        self.leader().ctl("cluster", "transfer", host.name)
+        # The host pulls the history over its own connection, possibly before the leader has reconnected.
+        leader = self.leader()
+        leader.http.put("/v1/kv/catch-up", host.name)
+        eventually(f"{host.name} acknowledges a new entry", lambda: any(
+            row["Name"] == host.name and row["Lag"] == 0 for row in self.cluster(leader)["Servers"]))
+        leader.ctl("cluster", "transfer", host.name)
         eventually(f"{host.name} leads", lambda: self.leader() is host)
         self.await_new_step()
         return self.expect_survival()

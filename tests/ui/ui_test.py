@@ -798,6 +798,7 @@ def main():
                 page.check_console()
                 return outcome
             for step in [sign_in_with_a_link, *chosen]:
+                steps.daemons = [host.daemon for host in shop.hosts]
                 steps.step(step.__name__.replace("_", " "), lambda: run(step))
         steps.step("stop the mesh", lambda: end(shop.hosts))
     steps.finish()
