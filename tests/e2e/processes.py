@@ -243,6 +243,7 @@ def _audit_at_exit():
 
 
 os.register_at_fork(after_in_child=_owned.clear)
-# Under nohup, daemons would inherit an ignored SIGHUP and never reload. A handler is reset by exec.
-if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
-    signal.signal(signal.SIGHUP, lambda *_: None)
+# Under nohup or as a background job, programs would inherit ignored signals. A handler is reset by exec.
+for _number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
+    if signal.getsignal(_number) == signal.SIG_IGN:
+        signal.signal(_number, lambda *_: None)

@@ -30,9 +30,10 @@ class RunningTest:
         environment = {"MALLOC_PERTURB_": "165", **os.environ, "MESH_TEST_TIME_SCALE": TIME_SCALE,
                        **test.environment}
         environment["PATH"] = os.pathsep.join([str(system_python_folder(build)), *os.get_exec_path()])
-        with self.log.open("wb") as log:  # env reports a missing program as a failure of this test
-            self.process = subprocess.Popen(["env", *test.command], cwd=build, env=environment, stdout=log,
-                                            stderr=log, stdin=subprocess.DEVNULL, start_new_session=True)
+        command = ["env", "--default-signal", *test.command]  # a shell's background job ignores SIGINT
+        with self.log.open("wb") as log:
+            self.process = subprocess.Popen(command, cwd=build, env=environment, stdout=log, stderr=log,
+                                            stdin=subprocess.DEVNULL, start_new_session=True)
 
     @property
     def seconds(self):
