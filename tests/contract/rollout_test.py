@@ -64,10 +64,11 @@ def frozen(suite, host):
     """On a slow machine gossip may give the agent up before all is seen: that attempt does not count."""
     def attempts(agent):
         for last in (False, False, True):
+            health = get("", "health/node/a")(agent)
             try:
                 return while_frozen(suite, host)(agent)
             except Failed:
-                if last or all(check["Status"] == "passing" for check in get("", "health/node/a")(agent)):
+                if last or get("", "health/node/a")(agent) == health:  # its index shows a failure even after the recovery
                     raise
             finally:
                 host.daemon.process.send_signal(signal.SIGCONT)
