@@ -95,7 +95,7 @@ pch = get_option('quick') ? [] : base_pch  # see daemon/pch
 # Most compile time goes into the headers and templates that a folder's sources share, so they are compiled as one unit.
 # File-local names must therefore be unique within a target.
 together = get_option('batch') > 1 ? ['unity=on', 'unity_size=@0@'.format(get_option('batch'))] : []
-# Cryptography, sockets, HTTP framing and the codecs, which every byte passes through.
+# Cryptography, TLS records and the codecs in base.
 always_optimized = together + (get_option('quick') ? ['optimization=1'] : [])
 
 # Hot code runs for each request, query or write. Cold code does not, so it trades speed for compile time.

@@ -33,11 +33,13 @@ crypto_sources = files('crypto/crypto.cc', 'crypto/digest.cc', 'crypto/gcm.cc', 
   'tls/algorithms.cc', 'tls/key_schedule.cc', 'tls/name_constraints.cc', 'tls/version.cc',
   'tls/acme.cc', 'tls/dial.cc', 'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
 
-net_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'override_options': always_optimized,
-  'cpp_pch': base_pch, 'cpp_args': net_args + profile_args, 'dependencies': [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] + net_crypto}
+net_dependencies = [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] + net_crypto
+net_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'override_options': together,
+  'cpp_pch': pch, 'cpp_args': net_args + profile_args, 'dependencies': net_dependencies + [shared_pch]}
 # A separate unit, because the simulator links its own loop instead.
 net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', kwargs: net_kwargs)
-net_crypto_lib = static_library('net_crypto', crypto_sources, kwargs: net_kwargs + {'dependencies': net_kwargs['dependencies'] + [mbedtls]})
+net_crypto_lib = static_library('net_crypto', crypto_sources,
+  kwargs: net_kwargs + {'dependencies': net_dependencies + [mbedtls], 'override_options': always_optimized, 'cpp_pch': base_pch})
 net_lib = static_library('net',
   'address.cc', 'host/cgroup_tree.cc', 'socket/connect.cc', 'http/document_fetch.cc', 'http/fetch.cc', 'http/gunzip.cc', 'http/gzip.cc', 'http/gzip_streams.cc',
   'tar.cc', 'socket/handed_stream.cc', 'ip_network.cc', 'socket/kept_sockets.cc', 'socket/listener.cc',
