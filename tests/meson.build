@@ -18,8 +18,9 @@ endif
 subdir('sim')
 subdir('fuzz')
 subdir('lint')
-# Debian's doctest-dev is one header, with CMake files only.
-if get_option('unit_tests') and cpp.has_header('doctest/doctest.h')
+# Not has_header(), which would remember a miss after scripts/test has installed the package.
+preprocess = [cpp.cmd_array(), get_option('cpp_args'), '-M', '-x', 'c++', '/dev/null']
+if get_option('unit_tests') and run_command(preprocess, '-includedoctest/doctest.h', check: false).returncode() == 0
   doctest = declare_dependency(compile_args: '-fexceptions')
   subdir('unit')
 elif get_option('unit_tests')

@@ -56,8 +56,8 @@ unit_net_tls = executable('unit_net_tls',
 test('unit_net_tls', unit_net_tls, timeout: 120)
 test('tls_go', find_program('net/tls/go_test.sh'), args: unit_net_tls, suite: 'full', timeout: 300)
 
-other_tls = [cpp.find_library('gnutls', required: false), cpp.find_library('ssl', required: false), cpp.find_library('crypto', required: false)]
-if other_tls[0].found() and other_tls[1].found()
+if run_command(preprocess, '-includegnutls/gnutls.h', '-includeopenssl/ssl.h', check: false).returncode() == 0
+  other_tls = [cpp.find_library('gnutls'), cpp.find_library('ssl'), cpp.find_library('crypto')]
   unit_tls_interop = executable('unit_tls_interop', 'net/tls/interop_test.cc',
     include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, unit_test_dep, other_tls])
   test('unit_tls_interop', unit_tls_interop)
