@@ -118,7 +118,8 @@ with Suite() as suite:
     old, new = Key(suite, "old"), Key(suite, "new")
     KeyServer.keys.append(old)
     plain, secure = "http://" + targets.serve(KeyServer), "https://" + targets.serve(KeyServer, pair)
-    services = [{"name": "api", "port": int(targets.serve(Application).split(":")[1]), "protocol": "http"},
+    services = [{"name": "api", "port": int(targets.serve(Application).split(":")[1]), "protocol": "http",
+                 "process": {"user": "daemon"}},  # or an ordinary user's curl would count as api, too
                 {"name": "web", "upstreams": [{"name": "api", "bind": UPSTREAM}]}]
     traces = {"to": f"https://{targets.serve(Collector, pair, client_ca=root[0])}/otlp", "ratio": 1,
               "headers": {"X-Api-Key": "k 1"}, "compression": "gzip",
