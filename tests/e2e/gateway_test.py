@@ -224,13 +224,17 @@ class Gateway:
             expect(got == answer, f"{data.hex()} was answered by {got}")
         got = self.send(hello, 1, 0.002)
         expect(got.startswith("160303"), f"a slow client got {got}")
+        started, served = time.monotonic(), []
         flood = self.c.start(["python3", "-c", FLOOD, self.a.host.address, "8443", hello[:100].hex(), "6000"], "flood")
         flood.read_ready_line()
         for _ in range(10):
             got = self.call(self.b.host, self.a.host.address, 8443, "shop.example.com", self.shop[0])
             expect(got == "shop got ping", f"beside 6,000 silent clients another one got {got}")
+            served.append(time.monotonic() - started)
         self.wait_logged(self.a, "PREFACE_TIMEOUT", "source=edge")
         flood.stop(signal.SIGKILL)
+        if served[0] > 5:  # the time for a ClientHello
+            return f"the flood took {served[0]:.0f} s, so its first clients may have timed out before it reached the limit"
         return self.wait_logged(self.a, "OVERLOADED", "pending ingress handshakes")
 
     def own_address(self):

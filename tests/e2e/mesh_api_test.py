@@ -262,10 +262,14 @@ class MeshApi:
                 row, = request(self.c, path, token=token)["Services"]
                 counts = [row.get(key) for key in ("CheckStatus", "Instances", "Passing", "Critical")]
                 expect(counts == expected, row)
+        # The denied calls to vault make it critical once the leader has counted them.
+        self.a.http.put("/v1/catalog/register", {
+            "Node": "spare", "Address": "127.0.0.1", "Service": {"Service": "idle", "Port": 5433}})
+        token, _ = self.token("idle", 'service "idle" { policy = "read" }')
         secret = Path(self.c.host.path("secret"))
         secret.write_text(token)
         table = self.c.ctl("summary", "--secret-file", str(secret))
-        expect(table.split()[-6:] == ["vault", "unknown", "0", "0", "0", "0"], table)
+        expect(table.split()[-6:] == ["idle", "unknown", "0", "0", "0", "0"], table)
         return "only instances on readable nodes count"
 
     def clear_description(self):
