@@ -101,8 +101,8 @@ def register_all(agent):
 
 
 def the_children_of_a_script_that_hangs_are_killed(agent):
-    comes_to("a script that hangs", "critical", Output=Text(r"child \d+"))(agent)
-    child = get("", "agent/checks")(agent)["a script that hangs"]["Output"].split("child ")[1].strip()
+    checks = comes_to("a script that hangs", "critical", Output=Text(r"child \d+"))(agent)
+    child = checks["a script that hangs"]["Output"].split("child ")[1].strip()
 
     def ended():
         try:
