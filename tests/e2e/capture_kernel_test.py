@@ -7,6 +7,7 @@ other network namespaces are not touched.
 """
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -341,6 +342,7 @@ def main():
         os.environ["STEER_TEST_NAMESPACE"] = "own"
         os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
     programs = [os.path.abspath(path) for path in sys.argv[1:3]]
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # a leftover legacy.service would fail later runs
     steps = Steps()
     with tempfile.TemporaryDirectory(prefix="capture") as folder, Slice(cgroup_root(), "capture") as units:
         os.chmod(folder, 0o755)

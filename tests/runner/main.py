@@ -29,12 +29,16 @@ class Results(dict):
 
     def __init__(self, build):
         self.path = build / "test-results.json"
+        self.load()
+
+    def load(self):
         try:
             self.update(json.loads(self.path.read_text()))
         except (OSError, ValueError):
             pass  # every test runs again
 
     def add(self, test, result):
+        self.load()  # another run may have added results
         self[test.name] = result
         temporary = self.path.with_suffix(f".{os.getpid()}")
         temporary.write_text(json.dumps(self))
