@@ -195,9 +195,9 @@ doctor::Findings check_files(const FileCheck& check) {
   return out;
 }
 
-doctor::Findings check_upstream_sockets(const model::Config& config, const proxy::ProxySnapshot& snapshot) {
+doctor::Findings check_upstream_sockets(const model::Config* config, const proxy::ProxySnapshot& snapshot) {
   doctor::Findings out;
-  const ReservedPaths reserved = own_paths(config);
+  const ReservedPaths reserved = config != nullptr ? own_paths(*config) : ReservedPaths();
   for (const proxy::ServiceBind& bind : *snapshot.binds) {
     if (!bind.at.is_unix()) continue;
     Status usable = bind.check_path(reserved);

@@ -18,7 +18,7 @@ struct FileCheck {
 // Covers the configuration, the TLS files that it names, and the node's identity files.
 [[nodiscard]] agent::doctor::Findings check_files(const FileCheck& check);
 // Reports the upstream sockets that cannot be opened because of their paths.
-[[nodiscard]] agent::doctor::Findings check_upstream_sockets(const model::Config& config,
+[[nodiscard]] agent::doctor::Findings check_upstream_sockets(const model::Config* config,
                                                              const proxy::ProxySnapshot& snapshot);
 
 }  // namespace mesh::daemon

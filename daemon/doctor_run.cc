@@ -65,8 +65,10 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   input.facts.services = merge_fallback_addresses(input.facts.services);
   doctor::append(out, agent::findings_of(input.facts));
   if (input.files) doctor::append(out, check_files(*input.files));
-  if (input.files && input.snapshot != nullptr)
-    doctor::append(out, check_upstream_sockets(input.files->running, *input.snapshot));
+  if (input.snapshot != nullptr) {
+    const model::Config* config = input.files ? &input.files->running : nullptr;  // none in `meshd dev`
+    doctor::append(out, check_upstream_sockets(config, *input.snapshot));
+  }
   doctor::append(out, std::move(input.containers));
   doctor::append(out, doctor::health_findings(input.view->local));
   doctor::append(out, doctor::registration_findings(input.view->local));

@@ -93,6 +93,9 @@ def listeners_identify_callers(folder):
         shell.register(name="web", process={"user": "root"},
                        upstreams=[{"name": "api", "bind": "127.0.0.1:9080"}])
         shell.check("curl -s 127.0.0.1:9080 || grep CALLER_NOT_ALLOWED log", "...CALLER_NOT_ALLOWED...")
+        shell.register(name="job", upstreams=[{"name": "api", "bind": f"{shell.home}/services.yaml"}])
+        shell.wait_for_log("is not a socket")
+        shell.check("meshctl doctor --json | cat", "...exists and is not a socket...")
 
 
 def root_leaves_the_host_alone(folder):
