@@ -10,6 +10,7 @@
 set -u -o pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+script_path=$(realpath -m -- "$0")
 jobs=$(nproc)
 cd "$root" || exit 1
 
@@ -32,7 +33,7 @@ help_if_asked() {
   for word in "$@"; do
     case $word in
       -h | --help)
-        sed -n 's/^#: \{0,1\}//p' "$0"
+        sed -n 's/^#: \{0,1\}//p' "$script_path"
         exit 0
         ;;
     esac
@@ -42,7 +43,7 @@ help_if_asked() {
 # wrong_usage MESSAGE: what is wrong, then the usage; exit status 2.
 wrong_usage() {
   printf '%s: %s\n' "$(basename "$0")" "$*" >&2
-  sed -n 's/^#: \{0,1\}//p' "$0" >&2
+  sed -n 's/^#: \{0,1\}//p' "$script_path" >&2
   exit 2
 }
 
