@@ -10,7 +10,7 @@
 set -u -o pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-script_path=$(realpath -m -- "$0")
+case $0 in /*) script_path=$0 ;; *) script_path=$PWD/$0 ;; esac
 jobs=$(nproc)
 cd "$root" || exit 1
 
