@@ -43,7 +43,7 @@
 namespace mesh::model {
 
 inline constexpr std::uint8_t kCommandVersion = 1;  // first byte of a payload
-inline constexpr std::uint32_t kCommandLevel = 4;   // the highest level that this release can apply
+inline constexpr std::uint32_t kCommandLevel = 5;   // the highest level that this release can apply
 inline constexpr std::uint32_t kReadBackLevel = 4;  // of AutopilotExtras and AuthMethod::config_text
 inline constexpr std::size_t kRequestIdBytes = 16;
 inline constexpr std::size_t kCommandRandomBytes = 32;
