@@ -51,6 +51,7 @@ class ServerChannel final : public net::RpcChannel {
   [[nodiscard]] std::unique_ptr<net::RpcStream> open(net::RpcMethod method, Bytes request,
                                                      net::RpcStreamObserver& observer) override;
   [[nodiscard]] bool refused() const override;
+  [[nodiscard]] std::uint64_t generation() const override;
 
   // Each may be called again while it runs. New identity or trust: a new connection is made under it and takes the new
   // calls; the old one ends when its calls have.

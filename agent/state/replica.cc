@@ -63,6 +63,7 @@ void Replica::subscribe() {
   topics_stale_ = false;
   loading_ = true;
   sent_index_ = 0;
+  stream_generation_ = channel_.generation();
   stream_ = channel_.open({model::kWatchPath}, encode(request), *this);
   silence_.start_after(kReplicaSilenceMax);
 }
@@ -105,6 +106,8 @@ void Replica::on_message(ByteView bytes) {
   auto message = decode<model::WatchMessage>(bytes);
   Status status = message.ok() ? take(std::move(message).value()) : Status(std::move(message).error());
   if (!status.ok()) return drop_stream(status.error());
+  // Waiting for the old connection to close would look like an outage of the servers.
+  if (!snapshot_ && stream_generation_ != channel_.generation()) return subscribe();
   silence_.start_after(kReplicaSilenceMax);
 }
 

@@ -108,6 +108,7 @@ class Replica final : private net::RpcStreamObserver {
   net::Timer retry_;
   net::Timer silence_;
   std::unique_ptr<net::RpcStream> stream_;
+  std::uint64_t stream_generation_ = 0;
 };
 
 }  // namespace mesh::agent

@@ -100,6 +100,8 @@ class RpcChannel {
                                                         RpcStreamObserver& observer) = 0;
   // There are servers, and none of them takes us for who we are (or we them): our certificate, or our roots, are out of date.
   [[nodiscard]] virtual bool refused() const { return false; }
+  // Changes when a new connection replaces the current one. Streams on the old one are closed after a grace period.
+  [[nodiscard]] virtual std::uint64_t generation() const { return 0; }
 };
 
 // ---- server side ----

@@ -99,6 +99,7 @@ struct RpcRedialChannel::Core {
   std::unique_ptr<RpcDial> attempt;  // null: none under way
   MonoTime attempt_since{};
   std::unique_ptr<Link> current;
+  std::uint64_t generation = 0;
   std::list<std::unique_ptr<Link>> draining;
   RpcLinkState state;
   UniqueFunction<void()> on_change;
@@ -174,6 +175,7 @@ void RpcRedialChannel::Core::attempt_failed(const Error& why) {
 void RpcRedialChannel::Core::connected(std::unique_ptr<ByteStream> stream) {
   if (current != nullptr) drain(std::move(current));
   current = std::make_unique<Link>(Link{dialling, loop.now(), nullptr});
+  ++generation;
   Link* link = current.get();
   link->channel = std::make_unique<RpcHttp2Channel>(std::move(stream), options.channel,
                                                     [this, link](const Status& why) { closed(link, why); });
@@ -247,6 +249,7 @@ void RpcRedialChannel::dial_at_once() {
   if (core_->current == nullptr && !just_begun) core_->dial_now();
 }
 bool RpcRedialChannel::refused() const { return core_->refused; }
+std::uint64_t RpcRedialChannel::generation() const { return core_->generation; }
 const RpcLinkState& RpcRedialChannel::state() const { return core_->state; }
 void RpcRedialChannel::set_on_change(UniqueFunction<void()> fn) { core_->on_change = std::move(fn); }
 

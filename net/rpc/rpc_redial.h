@@ -62,6 +62,7 @@ class RpcRedialChannel final : public RpcChannel {
   // The server was heard otherwise: an attempt that waits, or hangs, is made anew at once. Nothing while connected.
   void dial_at_once();
   [[nodiscard]] bool refused() const override;
+  [[nodiscard]] std::uint64_t generation() const override;
 
   [[nodiscard]] const RpcLinkState& state() const;
   // One line for people: "connected to 10.0.0.11:8300", or why not and when it is tried again.

@@ -53,6 +53,8 @@ class FakeChannel final : public net::RpcChannel {
     return std::make_unique<StreamHandle>(streams_.back());
   }
   [[nodiscard]] bool refused() const override { return refuses; }
+  [[nodiscard]] std::uint64_t generation() const override { return connections; }
+  std::uint64_t connections = 0;
   bool refuses = false;
 
  private:

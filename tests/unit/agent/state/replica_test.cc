@@ -75,6 +75,19 @@ TEST_CASE("a server that has no table of ours which is not empty here is not bel
   EXPECT_EQ(rig.request().known_index, 0);
 }
 
+TEST_CASE("a replica moves to a new connection without becoming disconnected") {
+  Rig rig;
+  rig.replica.restore(catalog_of(3, 20), rig.loop.now());
+  rig.replica.start();
+  ++rig.channel.connections;
+  rig.send(model::WatchKind::Heartbeat, catalog_of(3, 25));
+  REQUIRE_EQ(rig.channel.streams().size(), 2U);
+  EXPECT(rig.replica.connected());
+  EXPECT_EQ(rig.request().known_index, 25);
+  rig.send(model::WatchKind::Heartbeat, catalog_of(3, 26));
+  EXPECT_EQ(rig.channel.streams().size(), 2U);
+}
+
 TEST_CASE("tables of a later server are left aside") {
   Rig rig;
   rig.replica.restore(catalog_of(3, 20), rig.loop.now());
