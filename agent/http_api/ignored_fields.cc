@@ -65,7 +65,7 @@ Status check_ignored_fields(const JsonValue& object, std::span<const MessageTabl
     if (row != nullptr) {
       const Status nested = check_nested_fields(*row, value);
       if (!nested.ok()) return error(Code::Invalid, "{}{}", name, nested.error().message);
-    } else if (!is_zero_value(value)) {
+    } else if (!is_zero_value(value) || resembles_field(*tables.front(), name, kSecurity)) {
       const std::string why = model::unsafe_to_ignore(*tables.front(), {name, value.string().value_or("")});
       if (!why.empty()) return error(Code::Invalid, "{}: {}", cut_text(name, kFieldNameShownMax), why);
     }

@@ -58,7 +58,7 @@ enum class FieldKind : std::uint8_t { Bool, Int, Uint, Double, Text, Blob, Enum,
 enum class FieldShape : std::uint8_t { One, Optional, List, Map };
 
 // Flags of a field; combine with |.
-using FieldFlags = std::uint8_t;
+using FieldFlags = std::uint16_t;
 inline constexpr FieldFlags kBytes = 1;       // a std::string that is not text: base64 in JSON, `bytes` in .proto
 inline constexpr FieldFlags kOmitEmpty = 2;   // JSON leaves it out when it is zero or empty (else it is written)
 inline constexpr FieldFlags kHidden = 4;      // wire only: neither written to nor read from JSON and YAML
@@ -67,6 +67,9 @@ inline constexpr FieldFlags kShorthand = 16;  // the field that a bare text stan
 inline constexpr FieldFlags kBare = 32;       // only field of its message, whose JSON form is this field's own
 inline constexpr FieldFlags kEmptyNull = 64;  // JSON writes null for an empty value
 inline constexpr FieldFlags kOpaque = 128;    // untyped in Consul: a number may be quoted, and only a strict reader rejects a bad value
+// Omitting the field lifts a restriction, so null and "", as from an unset template variable, are errors. kSecuritySince implies it.
+inline constexpr FieldFlags kSecurity = 256;
+inline constexpr FieldFlags kConsulSecurity = 512;  // the same for a field that Consul has; see TreeOptions::consul_blanks
 
 // For a message that has several kinds: the kinds that accept a field. All zero: every kind.
 using FieldOwners = std::array<std::uint8_t, 3>;
@@ -393,6 +396,7 @@ consteval FieldRow row(std::uint32_t number, std::string_view name, std::string_
       invalid_table("the field's type must be a MESH_VERSIONED_MESSAGE");
   }
   const ElementType* element = &kElement<typename Shape::Element>;
+  if (feature.security && (flags & (kConsulSecurity | kOutput | kHidden)) == 0) flags |= kSecurity;
   return {.number = number,
           .kind = (flags & kBytes) != 0 ? FieldKind::Blob : element->kind,
           .shape = Shape::kShape,

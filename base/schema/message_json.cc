@@ -97,7 +97,7 @@ void write_json_members(JsonWriter& out, const MessageTable& table, const void* 
 Status read_json_message(const JsonValue& json, const MessageTable& table, void* message,
                          const FromJsonOptions& options) {
   std::vector<TreeFault<JsonView::Mark>> faults;
-  TreeReader<JsonView> reader({.strict = options.refuse_unknown, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore, .replacement = options.replacement}, faults);
+  TreeReader<JsonView> reader({.strict = options.refuse_unknown, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore, .replacement = options.replacement, .consul_blanks = true}, faults);
   reader.message(table, message, JsonView(json));
   if (options.ignored != nullptr)
     for (const auto& field : reader.ignored()) options.ignored->push_back(field.path);

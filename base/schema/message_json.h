@@ -43,7 +43,7 @@ template <Message M>
   return text;
 }
 
-// null leaves a field at its default. Code::Invalid names the path of the field, what was found and what is expected:
+// null leaves a field without kSecurity at its default. Code::Invalid names the path of the field, what was found and what is expected:
 // "Checks[0].Interval: text "soon" is not a duration such as 10s or 1m30s".
 template <Message M>
 [[nodiscard]] Result<M> from_json(const JsonValue& json, const FromJsonOptions& options = {}) {

@@ -90,6 +90,15 @@ std::string unknown_name_hint(const MessageTable& table, std::string_view name, 
   return near ? fmt::format("did you mean {}?", *near) : std::string();
 }
 
+bool resembles_field(const MessageTable& table, std::string_view name, FieldFlags flags) {
+  std::vector<std::string_view> candidates;
+  for (const FieldRow& row : table.rows)
+    for (std::string_view names = row.json; row.has(flags) && !names.empty();) candidates.push_back(take_alternative(names));
+  std::string compact(name);
+  std::erase(compact, '_');
+  return near_miss(compact, candidates).has_value();
+}
+
 const FieldRow* shorthand_row(const MessageTable& table) {
   for (const FieldRow& row : table.rows) {
     if (row.has(kShorthand)) return &row;

@@ -42,6 +42,7 @@ struct TreeOptions {
   bool allow_idle = false;
   bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
   std::string_view (*replacement)(const MessageTable& table, std::string_view name) = nullptr;  // see FromJsonOptions
+  bool consul_blanks = false;  // a kConsulSecurity field may be unset as by Consul's clients: null, or "" if it is text
 };
 
 // Parts that do not depend on the syntax. `row_named`: null if unknown or hidden; alternatives of a JSON name are
@@ -50,6 +51,8 @@ struct TreeOptions {
 [[nodiscard]] std::string to_snake(std::string_view camel);               // TLSServerName -> tls_server_name
 [[nodiscard]] const FieldRow* row_named(const MessageTable& table, std::string_view name);
 [[nodiscard]] std::string unknown_name_hint(const MessageTable& table, std::string_view name, bool snake_case);
+// Whether an unknown name is a likely misspelling of a field that has one of `flags`.
+[[nodiscard]] bool resembles_field(const MessageTable& table, std::string_view name, FieldFlags flags);
 [[nodiscard]] const FieldRow* shorthand_row(const MessageTable& table);
 // Sets what is written as text: Text, Blob, Enum, Interval, Instant. Gives what is expected instead ("a duration such
 // as 10s"), or nothing when it is set.
@@ -102,7 +105,11 @@ class TreeReader {
       const std::string_view name = view.name(i);
       const FieldRow* row = row_named(table, name);
       const Step step(path_, name);
-      if (options_.allow_idle && is_idle(name, view.value(i), row)) continue;
+      if (row != nullptr && is_blank_restriction(*row, view.value(i))) {
+        fault(view.name_mark(i), "a security setting cannot be blank", "give it a value, or remove it");
+        continue;
+      }
+      if (options_.allow_idle && is_idle(name, view.value(i), row) && (row != nullptr || !resembles_field(table, name, never_blank()))) continue;
       if (row == nullptr) {
         if (options_.may_ignore != nullptr && options_.may_ignore(table, name, view.value(i).text().value_or(""))) {
           if (ignored_.size() < kTreeFaultsMax) ignored_.push_back({view.name_mark(i), path_, {}, {}});
@@ -132,6 +139,22 @@ class TreeReader {
 
   // Consul prints some durations in nanoseconds. A smaller number more likely means seconds or milliseconds.
   [[nodiscard]] bool is_go_duration(std::int64_t number) const { return options_.allow_idle && (number == 0 || number >= 10'000'000); }
+
+  [[nodiscard]] FieldFlags never_blank() const { return options_.consul_blanks ? kSecurity : FieldFlags{kSecurity | kConsulSecurity}; }
+
+  static bool is_blank(View value) { return value.is_null() || value.text() == ""; }
+
+  // [] and {} are deliberate, so they are left to validation.
+  [[nodiscard]] bool is_blank_restriction(const FieldRow& row, View value) const {
+    if (!row.has(never_blank())) {
+      const bool is_text = (row.kind == FieldKind::Text || row.kind == FieldKind::Enum) && row.shape != FieldShape::List;
+      return row.has(kConsulSecurity) && !is_text && value.text() == "";
+    }
+    if (!value.is_map() || !row.has(kSecurity) || row.shape != FieldShape::One) return is_blank(value);
+    for (std::size_t i = 0; i < value.size(); ++i)  // a block of blanks equals an absent block
+      if (!is_blank(value.value(i))) return false;
+    return value.size() != 0;
+  }
 
   static bool is_idle(std::string_view name, View value, const FieldRow* row) {
     const auto text = value.text();

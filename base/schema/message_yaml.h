@@ -24,6 +24,7 @@ struct FromYamlOptions {
   bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
   std::vector<std::string>* ignored = nullptr;
   std::string_view (*replacement)(const MessageTable& table, std::string_view name) = nullptr;  // see FromJsonOptions
+  bool consul_blanks = false;  // see TreeOptions
 };
 
 void read_yaml_message(const YamlNode& node, std::string_view file, const MessageTable& table, void* message,

@@ -70,6 +70,13 @@ bool looks_like_hcl(std::string_view bytes) {
   return rest.size() < size && first_statement(rest).find_first_of("={\"") == 0;
 }
 
+bool looks_like_json(std::string_view bytes) {
+  const std::string text = decode_text(bytes);
+  std::string_view rest = first_statement(text);
+  if (rest.starts_with('[')) rest = first_statement(rest.substr(1));
+  return rest.starts_with('{') && first_statement(rest.substr(1)).starts_with('"');
+}
+
 YamlNode parse_hcl_document(std::string_view bytes, std::string_view file,
                             std::vector<YamlFinding>& findings) {
   const std::string text = decode_text(bytes);

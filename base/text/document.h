@@ -10,6 +10,8 @@ namespace mesh {
 
 // Whether the text is HCL, judging by its first statement. File names do not count: a pipe has none.
 [[nodiscard]] bool looks_like_hcl(std::string_view bytes);
+// Whether the text starts like a JSON object or a list of them.
+[[nodiscard]] bool looks_like_json(std::string_view bytes);
 
 // `file` is only for messages. The text is valid if and only if nothing was added to `findings`.
 [[nodiscard]] YamlNode parse_document(std::string_view bytes, std::string_view file,

@@ -53,7 +53,7 @@ struct AclLink {
 
 #define MESH_ACL_SERVICE_IDENTITY_FIELDS(F)  \
   F(1, std::string, name, "ServiceName", "") \
-  F(2, ListOf<std::string>, datacenters, "Datacenters", "where it counts; none: everywhere", kOmitEmpty)
+  F(2, ListOf<std::string>, datacenters, "Datacenters", "where it counts; none: everywhere", kOmitEmpty | kConsulSecurity)
 struct AclServiceIdentity {
   MESH_MESSAGE(AclServiceIdentity, MESH_ACL_SERVICE_IDENTITY_FIELDS)
 };
@@ -68,7 +68,7 @@ struct AclNodeIdentity {
 #define MESH_ACL_TEMPLATED_POLICY_FIELDS(F)                          \
   F(1, std::string, name, "TemplateName", "of acl_templates()")      \
   F(2, AclVariables, variables, "TemplateVariables", "", kOmitEmpty) \
-  F(3, ListOf<std::string>, datacenters, "Datacenters", "where it counts; none: everywhere", kOmitEmpty)
+  F(3, ListOf<std::string>, datacenters, "Datacenters", "where it counts; none: everywhere", kOmitEmpty | kConsulSecurity)
 struct AclTemplatedPolicy {
   MESH_MESSAGE(AclTemplatedPolicy, MESH_ACL_TEMPLATED_POLICY_FIELDS)
 };
@@ -83,7 +83,7 @@ MESH_ENUM(AclKind, std::uint8_t, MESH_ACL_KIND_VALUES)
   F(3, std::string, name, "Name", "of a policy, role or auth method; unique", kOmitEmpty)                              \
   F(4, std::string, description, "Description", "for people")                                                          \
   F(5, std::string, text, "Rules", "of a policy: HCL or JSON", kOmitEmpty)                                             \
-  F(6, ListOf<std::string>, datacenters, "Datacenters", "where a policy counts; none: everywhere", kOmitEmpty)         \
+  F(6, ListOf<std::string>, datacenters, "Datacenters", "where a policy counts; none: everywhere", kOmitEmpty | kConsulSecurity) \
   F(7, ListOf<AclLink>, policies, "Policies", "of a token or role", kOmitEmpty)                                        \
   F(8, ListOf<AclLink>, roles, "Roles", "of a token", kOmitEmpty)                                                      \
   F(9, ListOf<AclServiceIdentity>, services, "ServiceIdentities", "of a token or role", kOmitEmpty)                    \
@@ -91,8 +91,8 @@ MESH_ENUM(AclKind, std::uint8_t, MESH_ACL_KIND_VALUES)
   F(11, ListOf<AclTemplatedPolicy>, templated, "TemplatedPolicies", "likewise", kOmitEmpty)                            \
   F(12, ListOf<AclRule>, rules, "ParsedRules", "rules_of() it, by the leader: all servers and agents read it alike", kHidden) \
   F(13, Bytes, secret_hash, "SecretHash", "of a token: SHA-256", kBytes | kHidden)                                     \
-  F(14, bool, local, "Local", "of a token: it grants nothing in a request to any peer", kOmitEmpty)                    \
-  F(15, std::optional<WallTime>, expires_at, "ExpirationTime", "of a token")                                           \
+  F(14, bool, local, "Local", "of a token: it grants nothing in a request to any peer", kOmitEmpty | kConsulSecurity)  \
+  F(15, std::optional<WallTime>, expires_at, "ExpirationTime", "of a token", kConsulSecurity)                          \
   F(16, WallTime, created_at, "CreateTime", "of a token: command time", kOutput | kOmitEmpty)                          \
   F(17, std::string, auth_method, "AuthMethod", "of a binding rule; that has made a token", kOmitEmpty)                \
   F(18, std::optional<AuthMethod>, method, "Method", "of an auth method")                                              \

@@ -14,18 +14,18 @@ namespace mesh::model {
   F(1, ListOf<std::string>, public_keys, "JWTValidationPubKeys", "PEM", kOmitEmpty)                                    \
   F(2, std::string, jwks_url, "JWKSURL", "of a key set", kOmitEmpty)                                                   \
   F(3, std::string, discovery_url, "OIDCDiscoveryURL", "the issuer, whose /.well-known/openid-configuration names its key set", kOmitEmpty) \
-  F(4, std::string, jwks_roots, "JWKSCACert", "PEM; default: those of the leader's host", kOmitEmpty)                  \
-  F(5, std::string, discovery_roots, "OIDCDiscoveryCACert", "likewise", kOmitEmpty)                                    \
-  F(6, ListOf<std::string>, algorithms, "JWTSupportedAlgs", "default: all that a key is for", kOmitEmpty)              \
-  F(7, std::string, issuer, "BoundIssuer", "", kOmitEmpty)                                                             \
-  F(8, ListOf<std::string>, audiences, "BoundAudiences", "a token is for one of them; none: it names none", kOmitEmpty) \
+  F(4, std::string, jwks_roots, "JWKSCACert", "PEM; default: those of the leader's host", kOmitEmpty | kConsulSecurity) \
+  F(5, std::string, discovery_roots, "OIDCDiscoveryCACert", "likewise", kOmitEmpty | kConsulSecurity)                  \
+  F(6, ListOf<std::string>, algorithms, "JWTSupportedAlgs", "default: all that a key is for", kOmitEmpty | kConsulSecurity) \
+  F(7, std::string, issuer, "BoundIssuer", "", kOmitEmpty | kConsulSecurity)                                           \
+  F(8, ListOf<std::string>, audiences, "BoundAudiences", "a token is for one of them; none: it names none", kOmitEmpty | kConsulSecurity) \
   F(9, MapOf<std::string>, values, "ClaimMappings", "claim, or JSON pointer -> NAME of value.NAME", kOmitEmpty)        \
   F(10, MapOf<std::string>, lists, "ListClaimMappings", "the same of list.NAME", kOmitEmpty)                           \
   F(11, Duration, leeway, "ClockSkewLeeway", "default 1m", kOmitEmpty)                                            \
   F(12, std::string, client_id, "OIDCClientID", "type oidc only, like the fields below", kOmitEmpty)                   \
   F(13, std::string, client_secret, "OIDCClientSecret", "<hidden> in a row; empty: a public client", kOmitEmpty)       \
   F(14, ListOf<std::string>, scopes, "OIDCScopes", "in addition to openid", kOmitEmpty)                                \
-  F(15, ListOf<std::string>, acr_values, "OIDCACRValues", "", kOmitEmpty)                                              \
+  F(15, ListOf<std::string>, acr_values, "OIDCACRValues", "", kOmitEmpty | kConsulSecurity)                            \
   F(16, ListOf<std::string>, redirect_uris, "AllowedRedirectURIs", "", kOmitEmpty)
 struct JwtLogin {
   MESH_MESSAGE(JwtLogin, MESH_JWT_LOGIN_FIELDS)
@@ -34,7 +34,7 @@ struct JwtLogin {
 #define MESH_AUTH_METHOD_FIELDS(F)                                                                      \
   F(1, std::string, type, "Type", "jwt or oidc")                                                        \
   F(2, std::string, display_name, "DisplayName", "for people", kOmitEmpty)                              \
-  F(3, Duration, token_life, "MaxTokenTTL", "of the tokens that it makes; 0: until logout", kOmitEmpty) \
+  F(3, Duration, token_life, "MaxTokenTTL", "of the tokens that it makes; 0: until logout", kOmitEmpty | kConsulSecurity) \
   F(4, std::string, locality, "TokenLocality", "local, or global to reach siblings, too", kOmitEmpty)   \
   F(5, JwtLogin, config, "Config", "")                                                                  \
   F(6, std::string, config_text, "ConfigText", "Config as it was written, if that differs", kHidden) \
@@ -52,7 +52,7 @@ struct AclVariables {
 MESH_ENUM(BindType, std::uint8_t, MESH_BIND_TYPE_VALUES)
 
 #define MESH_BINDING_RULE_FIELDS(F)                                                                                 \
-  F(1, std::string, selector, "Selector", "a filter (base/text/filter.h) of value.NAME and list.NAME; empty: everybody") \
+  F(1, std::string, selector, "Selector", "a filter (base/text/filter.h) of value.NAME and list.NAME; empty: everybody", kConsulSecurity) \
   F(2, BindType, type, "BindType", "")                                                                              \
   F(3, std::string, name, "BindName", "of what is given; ${value.NAME} is filled in")                               \
   F(4, AclVariables, variables, "BindVars", "of a templated policy; likewise", kOmitEmpty)

@@ -75,7 +75,7 @@ struct ConfigDns {
   F(2, std::optional<std::string>, format, "Format", "text, json; default text", kReloadable)              \
   F(3, std::optional<double>, requests, "Requests", "share of HTTP requests that get a line, 0 to 1; default 0", kReloadable) \
   F(4, std::optional<std::string>, requests_to, "RequestsTo", "a file for these lines, or unix: and a socket; default: the log itself") \
-  F(5, std::optional<std::string>, audit_to, "AuditTo", "of writes and refusals of the API: a file, unix: and a socket, or log; default: none")
+  F(5, std::optional<std::string>, audit_to, "AuditTo", "of writes and refusals of the API: a file, unix: and a socket, or log; default: none", kSecurity)
 struct ConfigLog {
   MESH_MESSAGE(ConfigLog, MESH_CONFIG_LOG_FIELDS)
 };
@@ -97,7 +97,7 @@ MESH_ENUM(TraceCompression, std::uint8_t, MESH_TRACE_COMPRESSION_VALUES)
   F(2, std::optional<double>, ratio, "Ratio", "share of requests that begin a trace and are recorded, 0 to 1; default 0.01") \
   F(3, MapOf<std::string>, headers, "Headers", "sent with every export")                                   \
   F(4, std::optional<TraceCompression>, compression, "Compression", "default none")                        \
-  F(5, std::optional<std::string>, ca, "CA", "PEM file or directory; default: the system's CAs")           \
+  F(5, std::optional<std::string>, ca, "CA", "PEM file or directory; default: the system's CAs", kSecurity) \
   F(6, std::optional<std::string>, certificate, "Certificate", "client certificate chain file")            \
   F(7, std::optional<std::string>, key, "Key", "its private key file")
 struct ConfigTraces {
@@ -151,7 +151,7 @@ struct ConfigRestart {
 #define MESH_CONFIG_TLS_FIELDS(F) \
   F(1, std::optional<bool>, nettle, "Nettle", "it does the arithmetic of handshakes; default true") \
   F(2, std::optional<Duration>, grace, "Grace", "for certificates that expired while no server signed; default 0s: none") \
-  F(3, std::optional<std::string>, min_version, "MinVersion", "1.2 or 1.3; default 1.2")
+  F(3, std::optional<std::string>, min_version, "MinVersion", "1.2 or 1.3; default 1.2", kConsulSecurity)
 struct ConfigTls {
   MESH_MESSAGE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
 };
@@ -160,7 +160,7 @@ struct ConfigTls {
   F(1, std::string, certificate, "Certificate", "file: its chain in PEM, the own one first") \
   F(2, std::string, key, "Key", "file: its private key in PEM")                              \
   F(3, std::string, ca, "CA", "file: the roots of clients' certificates")                    \
-  F(4, bool, verify_clients, "VerifyClients", "a client needs one")
+  F(4, bool, verify_clients, "VerifyClients", "a client needs one", kConsulSecurity)
 struct ConfigHttps {
   MESH_MESSAGE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
 };
@@ -174,9 +174,9 @@ struct ConfigAddresses {
 };
 
 #define MESH_CONFIG_HTTP_FIELDS(F)                                                           \
-  F(1, ListOf<std::string>, block_endpoints, "BlockEndpoints", "path prefixes that get 403") \
-  F(2, ListOf<std::string>, allow_write_http_from, "AllowWriteHTTPFrom", "client networks; default: all") \
-  F(3, std::optional<bool>, remote_diagnostics, "RemoteDiagnostics", "serve ?node= requests and report traffic")
+  F(1, ListOf<std::string>, block_endpoints, "BlockEndpoints", "path prefixes that get 403", kConsulSecurity) \
+  F(2, ListOf<std::string>, allow_write_http_from, "AllowWriteHTTPFrom", "client networks; default: all", kConsulSecurity) \
+  F(3, std::optional<bool>, remote_diagnostics, "RemoteDiagnostics", "serve ?node= requests and report traffic", kSecurity)
 struct ConfigHttp {
   MESH_MESSAGE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
 };
@@ -206,7 +206,7 @@ struct ConfigLibraryMode {
 // Secrets; empty: none.
 #define MESH_CONFIG_TOKENS_FIELDS(F)                                                                  \
   F(1, std::string, for_anybody, "Default", "of callers without one, instead of the anonymous token") \
-  F(2, std::string, for_dns, "DNS", "what DNS may tell; default: as these")                           \
+  F(2, std::string, for_dns, "DNS", "what DNS may tell; default: as these", kConsulSecurity)          \
   F(3, std::string, for_operators, "Operator", "of root and group mesh on the socket, towards the servers")
 struct AgentTokens {
   MESH_MESSAGE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
@@ -251,7 +251,7 @@ struct ConfigTokenPersistence {
   F(24, ConfigHttps, https, "HTTPS", "files for ports.https", kReloadable)                                 \
   F(25, std::optional<std::string>, http_socket, "HTTPSocket", "a further unix socket of the HTTP API")    \
   F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one", kReloadable)                  \
-  F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does") \
+  F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does", kSecurity) \
   F(64, ConfigAddresses, addresses, "Addresses", "listen addresses that override client")                  \
   F(65, UpstreamSocket, unix_sockets, "UnixSockets", "permissions of agent.sock and http_socket")          \
   F(66, ConfigHttp, http_config, "HTTPConfig", "API restrictions that apply in addition to ACLs")          \

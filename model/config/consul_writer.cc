@@ -33,6 +33,11 @@ bool is_unset_value(const YamlNode& value) {
   return value.kind != YamlNode::Kind::Map && value.scalar.empty() && value.items.empty();
 }
 
+bool is_blank_value(const YamlNode& value) {
+  if (value.entries.empty()) return value.kind != YamlNode::Kind::List && is_unset_value(value);
+  return std::ranges::all_of(value.entries, is_blank_value, &YamlNode::Entry::value);
+}
+
 }  // namespace
 
 void ConsulWriter::put(std::string_view path, const YamlNode& value) {
@@ -83,6 +88,8 @@ void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode&
       unknown_field(row.element->message(), entry, inner_path);
     else if (inner->name == "token")
       warn(entry.mark, inner_path + " has no effect", "the agent authenticates with its certificate");
+    else if (inner->has(kSecurity) && is_blank_value(entry.value))
+      reject(entry.mark, inner_path + ": a security setting cannot be blank", "give it a value, or remove it");
     else if (is_unset_value(entry.value))
       continue;
     else if (const std::string why = ignorable_error(row.element->message(), *inner, entry); !why.empty())
@@ -112,7 +119,7 @@ void ConsulWriter::unknown_field(const MessageTable& table, const YamlNode::Entr
                                  const std::string& path) {
   const YamlNode& value = entry.value;
   const bool empty = value.scalar.empty() && value.items.empty() && value.entries.empty();
-  const std::string why = empty ? "" : unsafe_to_ignore(table, {entry.name, value.scalar});
+  const std::string why = empty && !resembles_field(table, entry.name, kSecurity) ? "" : unsafe_to_ignore(table, {entry.name, value.scalar});
   if (why.empty())
     warn(entry.mark, path + " has no effect", {});
   else

@@ -12,7 +12,7 @@ namespace mesh::model {
 struct Config;
 
 #define MESH_CONFIG_UI_FIELDS(F)                                                              \
-  F(1, std::optional<bool>, enabled, "Enabled", "serve /ui/; default: true")                  \
+  F(1, std::optional<bool>, enabled, "Enabled", "serve /ui/; default: true", kConsulSecurity) \
   F(2, ListOf<std::string>, hosts, "Hosts", "names of reverse proxies, as NAME or NAME:PORT") \
   F(3, std::optional<std::string>, dashboard_url, "DashboardURL", "link for each {{Service.Name}}")
 struct ConfigUi {

@@ -22,6 +22,7 @@ class PolicyReader {
   explicit PolicyReader(std::string_view file, openapi::FileReader read_file = {}) : file_(file), read_file_(std::move(read_file)) {}
 
   Result<PolicyFile> read(std::string_view text) {
+    is_json_ = looks_like_json(text);
     for (const YamlNode& node : parse_documents(text, file_, findings_)) document(node);
     explain_lookalikes(text, file_, findings_);
     if (!findings_.empty()) return findings_error(findings_);
@@ -90,7 +91,8 @@ class PolicyReader {
 
   // None: what could not be read would be missed by the checks.
   template <class M>
-  std::optional<M> message(const YamlNode& node, const FromYamlOptions& options) {
+  std::optional<M> message(const YamlNode& node, FromYamlOptions options) {
+    options.consul_blanks = is_json_;  // it may be the output of `consul config read`
     const std::size_t found = findings_.size();
     M made = from_yaml<M>(node, file_, findings_, options);
     return findings_.size() == found ? std::optional(std::move(made)) : std::nullopt;
@@ -120,6 +122,7 @@ class PolicyReader {
   void add(YamlMark mark, std::string message) { findings_.push_back({file_, mark, std::move(message), {}}); }
 
   std::string file_;
+  bool is_json_ = false;
   openapi::FileReader read_file_;
   std::vector<YamlFinding> findings_;
   std::set<std::string> given_;

@@ -12,13 +12,13 @@
 namespace mesh::model {
 
 #define MESH_SHORT_ROUTE_FIELDS(F)                                                                           \
-  F(1, std::string, prefix, "Prefix", "of the path")                                                         \
-  F(2, std::string, path, "Path", "all of it")                                                               \
-  F(3, std::string, regex, "Regex", "likewise")                                                              \
-  F(4, ListOf<std::string>, methods, "Methods", "")                                                          \
-  F(5, MapOf<std::string>, headers, "Headers", "value by name; *: any")                                      \
-  F(6, ListOf<std::string>, hosts, "Hosts", "")                                                              \
-  F(7, ListOf<std::string>, from, "From", "callers")                                                         \
+  F(1, std::string, prefix, "Prefix", "of the path", kSecurity)                                              \
+  F(2, std::string, path, "Path", "all of it", kSecurity)                                                    \
+  F(3, std::string, regex, "Regex", "likewise", kSecurity)                                                   \
+  F(4, ListOf<std::string>, methods, "Methods", "", kSecurity)                                               \
+  F(5, MapOf<std::string>, headers, "Headers", "value by name; *: any", kSecurity)                           \
+  F(6, ListOf<std::string>, hosts, "Hosts", "", kSecurity)                                                   \
+  F(7, ListOf<std::string>, from, "From", "callers", kSecurity)                                              \
   F(8, std::string, to, "To", "a target; none: the service itself")                                          \
   F(9, std::string, rewrite, "Rewrite", "for what prefix or path has matched")                               \
   F(10, Duration, timeout, "Timeout", "")                                                                    \
@@ -37,7 +37,7 @@ struct ShortRoute {
   F(6, std::optional<model::Canary>, canary, "Canary", "")                                                   \
   F(7, ListOf<ShortRoute>, route, "Route", "the first that matches")                                         \
   F(8, ListOf<std::string>, allow, "Allow", "callers")                                                       \
-  F(9, ListOf<std::string>, deny, "Deny", "likewise")
+  F(9, ListOf<std::string>, deny, "Deny", "likewise", kSecurity)
 struct ShortService {
   MESH_MESSAGE(ShortService, MESH_SHORT_SERVICE_FIELDS)
 };

@@ -12,10 +12,10 @@ class Faults;
 
 // Zero means no limit.
 #define MESH_CONSUMER_LIMITS_FIELDS(F)                                                                       \
-  F(1, std::uint32_t, requests_per_second, "RequestsPerSecond", "", kOmitEmpty, kSince<4>)                   \
+  F(1, std::uint32_t, requests_per_second, "RequestsPerSecond", "", kOmitEmpty | kSecurity, kSince<4>)       \
   F(2, std::uint32_t, requests_max_burst, "RequestsMaxBurst", "0: RequestsPerSecond", kOmitEmpty, kSince<4>) \
-  F(3, std::uint64_t, daily_quota, "DailyQuota", "requests per UTC day", kOmitEmpty, kSince<4>)              \
-  F(4, std::uint64_t, monthly_quota, "MonthlyQuota", "requests per UTC month", kOmitEmpty, kSince<4>)        \
+  F(3, std::uint64_t, daily_quota, "DailyQuota", "requests per UTC day", kOmitEmpty | kSecurity, kSince<4>)  \
+  F(4, std::uint64_t, monthly_quota, "MonthlyQuota", "requests per UTC month", kOmitEmpty | kSecurity, kSince<4>) \
   F(5, std::uint64_t, allowance, "Allowance", "unrecorded requests per gateway host; 0: 1% of the quota",    \
     kOmitEmpty, kSince<4>)
 struct ConsumerLimits {
@@ -25,7 +25,7 @@ struct ConsumerLimits {
 
 #define MESH_ROUTE_API_KEY_FIELDS(F)                                                              \
   F(1, std::string, provider, "Provider", "a jwt-provider with Consumers", kShorthand, kSince<4>) \
-  F(2, bool, strip_key, "StripKey", "removes the key before forwarding", kOmitEmpty, kSince<4>)
+  F(2, bool, strip_key, "StripKey", "removes the key before forwarding", kOmitEmpty | kSecurity, kSince<4>)
 struct RouteApiKey {
   MESH_VERSIONED_MESSAGE(RouteApiKey, MESH_ROUTE_API_KEY_FIELDS)
 };

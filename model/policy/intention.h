@@ -26,7 +26,7 @@ MESH_ENUM(IntentionAction, std::uint8_t, MESH_INTENTION_ACTION_VALUES)
   F(5, std::string, suffix, "Suffix", "", kOmitEmpty, kSince<2>)                                             \
   F(6, std::string, contains, "Contains", "", kOmitEmpty, kSince<2>)                                         \
   F(7, std::string, regex, "Regex", "the whole value, RE2 syntax", kOmitEmpty, kSince<2>)                    \
-  F(8, bool, invert, "Invert", "the test must not hold", kOmitEmpty, kSince<2>)                              \
+  F(8, bool, invert, "Invert", "the test must not hold", kOmitEmpty | kConsulSecurity, kSince<2>)            \
   F(9, bool, ignore_case, "IgnoreCase", "not for regex", kOmitEmpty, kSince<2>)
 struct HeaderMatch {
   MESH_VERSIONED_MESSAGE(HeaderMatch, MESH_HEADER_MATCH_FIELDS)
@@ -44,12 +44,12 @@ struct QueryMatch {
 
 // A test of one request; all that is set must hold. At most one of the paths is set.
 #define MESH_HTTP_MATCH_FIELDS(F)                                                                            \
-  F(1, std::string, path_exact, "PathExact", "", kOmitEmpty, kSince<2>)                                      \
-  F(2, std::string, path_prefix, "PathPrefix", "", kOmitEmpty, kSince<2>)                                    \
-  F(3, std::string, path_regex, "PathRegex", "the whole path, RE2 syntax", kOmitEmpty, kSince<2>)            \
-  F(4, ListOf<std::string>, methods, "Methods", "empty: all", kOmitEmpty, kSince<2>)                         \
-  F(5, ListOf<HeaderMatch>, header, "Header", "", kOmitEmpty, kSince<2>)                                     \
-  F(6, ListOf<QueryMatch>, query_param, "QueryParam", "of routes only", kOmitEmpty, kSince<2>)               \
+  F(1, std::string, path_exact, "PathExact", "", kOmitEmpty | kConsulSecurity, kSince<2>)                    \
+  F(2, std::string, path_prefix, "PathPrefix", "", kOmitEmpty | kConsulSecurity, kSince<2>)                  \
+  F(3, std::string, path_regex, "PathRegex", "the whole path, RE2 syntax", kOmitEmpty | kConsulSecurity, kSince<2>) \
+  F(4, ListOf<std::string>, methods, "Methods", "empty: all", kOmitEmpty | kConsulSecurity, kSince<2>)       \
+  F(5, ListOf<HeaderMatch>, header, "Header", "", kOmitEmpty | kConsulSecurity, kSince<2>)                   \
+  F(6, ListOf<QueryMatch>, query_param, "QueryParam", "of routes only", kOmitEmpty | kConsulSecurity, kSince<2>) \
   F(7, bool, case_insensitive, "CaseInsensitive", "PathExact and PathPrefix, of routes only", kOmitEmpty, kSince<2>)
 struct HttpMatch {
   MESH_VERSIONED_MESSAGE(HttpMatch, MESH_HTTP_MATCH_FIELDS)
@@ -57,8 +57,8 @@ struct HttpMatch {
 
 #define MESH_PERMISSION_FIELDS(F)                                                                            \
   F(1, IntentionAction, action, "Action", "")                                                                \
-  F(2, HttpMatch, http, "HTTP", "")                                                                          \
-  F(3, std::optional<JwtRequirement>, jwt, "JWT", "of one that allows: it matches requests with such a token only", kOmitEmpty)
+  F(2, HttpMatch, http, "HTTP", "", kConsulSecurity)                                                         \
+  F(3, std::optional<JwtRequirement>, jwt, "JWT", "of one that allows: it matches requests with such a token only", kOmitEmpty | kConsulSecurity)
 struct Permission {
   MESH_MESSAGE(Permission, MESH_PERMISSION_FIELDS)
 };
@@ -69,14 +69,14 @@ struct Permission {
   F(3, std::string, source, "SourceName", "")                                                                \
   F(4, std::string, destination, "DestinationName", "")                                                      \
   F(5, IntentionAction, action, "Action", "without permissions; with them the default decides on what none matches")                                  \
-  F(6, ListOf<Permission>, permissions, "Permissions", "the first that matches decides", kOmitEmpty)         \
+  F(6, ListOf<Permission>, permissions, "Permissions", "the first that matches decides", kOmitEmpty | kConsulSecurity) \
   F(7, MapOf<std::string>, meta, "Meta", "free pairs")                                                       \
   F(8, std::uint32_t, precedence, "Precedence", "the highest that matches decides", kOutput)                 \
   F(9, WallTime, created_at, "CreatedAt", "time of the leader", kOutput)                                     \
   F(10, WallTime, updated_at, "UpdatedAt", "time of the leader", kOutput)                                    \
   F(11, bool, audit, "Audit", "with Action allow: it would be denied, and that is counted and logged", kOmitEmpty) \
   F(12, std::string, updated_by, "UpdatedBy", "who made it what it is, as a kernel and the servers know", kOutput | kOmitEmpty) \
-  F(13, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty)      \
+  F(13, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty | kConsulSecurity) \
   F(14, std::optional<bool>, all_nodes, "AllNodes", "true: node/* is a wildcard; see is_inactive", kOmitEmpty) \
   F(15, std::uint64_t, position, "Position", "orders the sources of service-intentions; 0: last", kHidden, kOptionalSince4) \
   F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \

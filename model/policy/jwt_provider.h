@@ -25,13 +25,13 @@ struct JwtClaim {
 
 #define MESH_JWT_ACCEPTED_FIELDS(F)                                                                          \
   F(1, std::string, name, "Name", "of the jwt-provider")                                                     \
-  F(2, ListOf<JwtClaim>, verify_claims, "VerifyClaims", "all must hold", kOmitEmpty)
+  F(2, ListOf<JwtClaim>, verify_claims, "VerifyClaims", "all must hold", kOmitEmpty | kConsulSecurity)
 struct JwtAccepted {
   MESH_MESSAGE(JwtAccepted, MESH_JWT_ACCEPTED_FIELDS)
 };
 
 #define MESH_JWT_REQUIREMENT_FIELDS(F)                                                                       \
-  F(1, ListOf<JwtAccepted>, providers, "Providers", "a token of one of them suffices")
+  F(1, ListOf<JwtAccepted>, providers, "Providers", "a token of one of them suffices", kConsulSecurity)
 struct JwtRequirement {
   MESH_MESSAGE(JwtRequirement, MESH_JWT_REQUIREMENT_FIELDS)
 };
@@ -60,22 +60,22 @@ struct KeySetRetry {
 };
 
 #define MESH_JWKS_TRUSTED_CA_FIELDS(F)                                                                       \
-  F(1, std::string, filename, "Filename", "PEM file on each host that fetches the keys", kOmitEmpty, kSince<3>) \
-  F(2, std::string, inline_string, "InlineString", "PEM text", kOmitEmpty, kSince<3>)                        \
-  F(3, std::string, inline_bytes, "InlineBytes", "PEM text in base64", kOmitEmpty, kSince<3>)
+  F(1, std::string, filename, "Filename", "PEM file on each host that fetches the keys", kOmitEmpty | kConsulSecurity, kSince<3>) \
+  F(2, std::string, inline_string, "InlineString", "PEM text", kOmitEmpty | kConsulSecurity, kSince<3>)      \
+  F(3, std::string, inline_bytes, "InlineBytes", "PEM text in base64", kOmitEmpty | kConsulSecurity, kSince<3>)
 struct JwksTrustedCa {
   MESH_VERSIONED_MESSAGE(JwksTrustedCa, MESH_JWKS_TRUSTED_CA_FIELDS)
   [[nodiscard]] std::string inline_pem() const;  // empty if there is none
 };
 
-#define MESH_JWKS_TLS_FIELDS(F) F(1, JwksTrustedCa, trusted_ca, "TrustedCA", "replaces the system's CAs", kOmitEmpty, kSince<3>)
+#define MESH_JWKS_TLS_FIELDS(F) F(1, JwksTrustedCa, trusted_ca, "TrustedCA", "replaces the system's CAs", kOmitEmpty | kConsulSecurity, kSince<3>)
 struct JwksTls {
   MESH_VERSIONED_MESSAGE(JwksTls, MESH_JWKS_TLS_FIELDS)
 };
 
 #define MESH_JWKS_CLUSTER_FIELDS(F)                                                                          \
   F(1, std::string, discovery_type, "DiscoveryType", "no effect: every fetch resolves the host", kOmitEmpty, kSince<3>) \
-  F(2, std::optional<JwksTls>, tls_certificates, "TLSCertificates", "", kOmitEmpty, kSince<3>)               \
+  F(2, std::optional<JwksTls>, tls_certificates, "TLSCertificates", "", kOmitEmpty | kConsulSecurity, kSince<3>) \
   F(3, Duration, connect_timeout, "ConnectTimeout", "no effect: RequestTimeoutMs includes connecting", kOmitEmpty, kSince<3>)
 struct JwksCluster {
   MESH_VERSIONED_MESSAGE(JwksCluster, MESH_JWKS_CLUSTER_FIELDS)
@@ -89,7 +89,7 @@ inline constexpr Feature kJwksCluster{3, OlderAgents::Excluded, "JWKSCluster or 
   F(3, Duration, cache_duration, "CacheDuration", "then it is fetched again; 0: 5m, or a shorter max-age", kOmitEmpty, kSince<2>) \
   F(4, bool, fetch_asynchronously, "FetchAsynchronously", "no effect: it is always fetched beside the requests", kOmitEmpty, kSince<2>) \
   F(5, KeySetRetry, retry_policy, "RetryPolicy", "", kOmitEmpty, kSince<2>)                                  \
-  F(6, JwksCluster, cluster, "JWKSCluster", "", kOmitEmpty, kJwksCluster)                                    \
+  F(6, JwksCluster, cluster, "JWKSCluster", "", kOmitEmpty | kConsulSecurity, kJwksCluster)                  \
   F(7, bool, use_sni, "UseSNI", "no effect: the server name is always sent", kOmitEmpty, kJwksCluster)
 struct RemoteKeySet {
   MESH_VERSIONED_MESSAGE(RemoteKeySet, MESH_REMOTE_KEY_SET_FIELDS)

@@ -19,9 +19,9 @@ inline constexpr std::uint64_t kSourcePositionGap = 1024;  // lets a later write
 #define MESH_INTENTION_SOURCE_FIELDS(F)                                                                      \
   F(1, std::string, name, "Name", "service that calls, * for any, node/NAME, or node/*")                     \
   F(2, std::optional<IntentionAction>, action, "Action", "allow, deny or audit; none with permissions")      \
-  F(3, ListOf<Permission>, permissions, "Permissions", "the first that matches decides", kOmitEmpty)         \
+  F(3, ListOf<Permission>, permissions, "Permissions", "the first that matches decides", kOmitEmpty | kConsulSecurity) \
   F(4, std::string, description, "Description", "for people", kOmitEmpty)                                    \
-  F(5, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty)       \
+  F(5, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty | kConsulSecurity) \
   F(6, bool, audit, "Audit", "with Action allow: as Action audit", kOmitEmpty)                               \
   F(7, std::uint32_t, precedence, "Precedence", "as of the intention", kOutput | kOmitEmpty)                 \
   F(8, std::string, type, "Type", "consul", kOmitEmpty)                                                      \
@@ -29,16 +29,16 @@ inline constexpr std::uint64_t kSourcePositionGap = 1024;  // lets a later write
   F(10, MapOf<std::string>, legacy_meta, "LegacyMeta", "", kOutput | kOmitEmpty)                             \
   F(11, std::string, legacy_create_time, "LegacyCreateTime", "", kOutput | kOmitEmpty)                       \
   F(12, std::string, legacy_update_time, "LegacyUpdateTime", "", kOutput | kOmitEmpty)                       \
-  F(13, std::string, peer, "Peer", "the caller's cluster; empty: this one", kOmitEmpty)                      \
-  F(14, std::string, sameness_group, "SamenessGroup", "instead of Peer", kOmitEmpty)
+  F(13, std::string, peer, "Peer", "the caller's cluster; empty: this one", kOmitEmpty | kConsulSecurity)    \
+  F(14, std::string, sameness_group, "SamenessGroup", "instead of Peer", kOmitEmpty | kConsulSecurity)
 struct IntentionSource {
   MESH_MESSAGE(IntentionSource, MESH_INTENTION_SOURCE_FIELDS)
 };
 #define MESH_SERVICE_INTENTIONS_FIELDS(F)                                                                    \
   F(1, std::string, kind, "Kind", "service-intentions")                                                      \
   F(2, std::string, name, "Name", "the service called, or *")                                                \
-  F(3, ListOf<IntentionSource>, sources, "Sources", "")                                                      \
-  F(4, std::optional<JwtRequirement>, jwt, "JWT", "for every source without one of its own", kOmitEmpty)     \
+  F(3, ListOf<IntentionSource>, sources, "Sources", "", kConsulSecurity)                                     \
+  F(4, std::optional<JwtRequirement>, jwt, "JWT", "for every source without one of its own", kOmitEmpty | kConsulSecurity) \
   F(5, MapOf<std::string>, meta, "Meta", "free pairs", kOmitEmpty)                                           \
   F(6, std::uint64_t, create_index, "CreateIndex", "", kOutput)                                              \
   F(7, std::uint64_t, modify_index, "ModifyIndex", "", kOutput)

@@ -114,7 +114,7 @@ struct RequestMirror {
 
 // Answers of the route itself: no instance is asked.
 #define MESH_DIRECT_RESPONSE_FIELDS(F)                                                                       \
-  F(1, std::uint32_t, status, "Status", "", kOmitEmpty, kSince<2>)                                           \
+  F(1, std::uint32_t, status, "Status", "", kOmitEmpty | kSecurity, kSince<2>)                               \
   F(2, std::string, body, "Body", "plain text, unless ResponseHeaders say otherwise", kOmitEmpty, kSince<2>)
 struct DirectResponse {
   MESH_VERSIONED_MESSAGE(DirectResponse, MESH_DIRECT_RESPONSE_FIELDS)
@@ -134,8 +134,8 @@ struct DirectResponse {
   F(10, HeaderChanges, response_headers, "ResponseHeaders", "", kOmitEmpty, kSince<2>)                       \
   F(11, RouteFault, fault, "Fault", "", kOmitEmpty, kSince<2>)                                               \
   F(12, RequestMirror, request_mirror, "RequestMirror", "", kOmitEmpty, kSince<2>)                           \
-  F(13, RequestRedirect, request_redirect, "RequestRedirect", "", kOmitEmpty, kSince<2>)                     \
-  F(14, DirectResponse, direct_response, "DirectResponse", "", kOmitEmpty, kSince<2>)                        \
+  F(13, RequestRedirect, request_redirect, "RequestRedirect", "", kOmitEmpty | kSecurity, kSince<2>)         \
+  F(14, DirectResponse, direct_response, "DirectResponse", "", kOmitEmpty | kSecurity, kSince<2>)            \
   F(15, Hedge, hedge, "Hedge", "as http.hedge of a service; none: as that says", kOmitEmpty, kSince<2>)      \
   F(16, Priority, priority, "Priority", "under the caller's limit of requests: low, normal, high", kOmitEmpty, kSince<2>) \
   F(17, Duration, idle_timeout, "IdleTimeout", "as http.idle_timeout of a service; 0: as that says", kOmitEmpty, kSince<2>) \
@@ -145,16 +145,16 @@ struct RouteDestination {
 };
 
 #define MESH_ROUTE_MATCH_FIELDS(F)                                                                           \
-  F(1, HttpMatch, http, "HTTP", "", kOmitEmpty, kSince<2>)                                                   \
-  F(2, ListOf<std::string>, sources, "Sources", "who calls: services, or node/NAME; none: anybody. Not Consul's", kOmitEmpty, kSince<2>) \
-  F(3, ListOf<std::string>, hosts, "Hosts", "that the request asks for: names, or *.DOMAIN; none: any. Not Consul's", kOmitEmpty, kSince<2>)
+  F(1, HttpMatch, http, "HTTP", "", kOmitEmpty | kConsulSecurity, kSince<2>)                                 \
+  F(2, ListOf<std::string>, sources, "Sources", "who calls: services, or node/NAME; none: anybody. Not Consul's", kOmitEmpty | kSecurity, kSince<2>) \
+  F(3, ListOf<std::string>, hosts, "Hosts", "that the request asks for: names, or *.DOMAIN; none: any. Not Consul's", kOmitEmpty | kSecurity, kSince<2>)
 struct RouteMatch {
   MESH_VERSIONED_MESSAGE(RouteMatch, MESH_ROUTE_MATCH_FIELDS)
 };
 
 #define MESH_SERVICE_ROUTE_FIELDS(F)                                                                         \
-  F(1, RouteMatch, match, "Match", "none: every request", kOmitEmpty, kSince<2>)                             \
-  F(2, RouteDestination, destination, "Destination", "", kOmitEmpty, kSince<2>)
+  F(1, RouteMatch, match, "Match", "none: every request", kOmitEmpty | kConsulSecurity, kSince<2>)           \
+  F(2, RouteDestination, destination, "Destination", "", kOmitEmpty | kConsulSecurity, kSince<2>)
 struct ServiceRoute {
   MESH_VERSIONED_MESSAGE(ServiceRoute, MESH_SERVICE_ROUTE_FIELDS)
 };
@@ -238,17 +238,17 @@ struct RouteRateLimit {
 };
 
 #define MESH_RATE_LIMIT_LEVEL_FIELDS(F)                                                                  \
-  F(1, std::uint32_t, requests_per_second, "RequestsPerSecond", "of all paths without a limit of their own; 0: no limit", kOmitEmpty, kSince<2>) \
+  F(1, std::uint32_t, requests_per_second, "RequestsPerSecond", "of all paths without a limit of their own; 0: no limit", kOmitEmpty | kConsulSecurity, kSince<2>) \
   F(2, std::uint32_t, requests_max_burst, "RequestsMaxBurst", "at once", kOmitEmpty, kSince<2>)              \
-  F(3, ListOf<RouteRateLimit>, routes, "Routes", "the first that matches counts alone", kOmitEmpty, kSince<2>) \
+  F(3, ListOf<RouteRateLimit>, routes, "Routes", "the first that matches counts alone", kOmitEmpty | kConsulSecurity, kSince<2>) \
   F(4, bool, per_caller, "PerCaller", "each caller may make so many, instead of all together", kOmitEmpty, kSince<2>)
 struct RateLimitLevel {
   MESH_VERSIONED_MESSAGE(RateLimitLevel, MESH_RATE_LIMIT_LEVEL_FIELDS)
 };
 
 #define MESH_RATE_LIMITS_FIELDS(F)                                                                           \
-  F(1, RateLimitLevel, instance_level, "InstanceLevel", "of each instance", kOmitEmpty, kSince<2>)           \
-  F(2, RateLimitLevel, cluster_level, "ClusterLevel", "of all instances together", kOmitEmpty, kSince<2>)
+  F(1, RateLimitLevel, instance_level, "InstanceLevel", "of each instance", kOmitEmpty | kConsulSecurity, kSince<2>) \
+  F(2, RateLimitLevel, cluster_level, "ClusterLevel", "of all instances together", kOmitEmpty | kSecurity, kSince<2>)
 struct RateLimits {
   MESH_VERSIONED_MESSAGE(RateLimits, MESH_RATE_LIMITS_FIELDS)
 };
@@ -299,7 +299,7 @@ struct ProxyConfig {
   F(3, MapOf<std::string>, meta, "Meta", "free pairs", kOmitEmpty, kSince<2>)                                \
   F(4, std::string, updated_by, "UpdatedBy", "as of an intention", kOutput | kOmitEmpty, kSince<2>)          \
   F(10, std::optional<Protocol>, protocol, "Protocol", "of service-defaults", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
-  F(20, ListOf<ServiceRoute>, routes, "Routes", "of a service-router", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceRouter)) \
+  F(20, ListOf<ServiceRoute>, routes, "Routes", "of a service-router", kOmitEmpty | kConsulSecurity, kSince<2>, only_in(ConfigKind::ServiceRouter)) \
   F(30, ListOf<ServiceSplit>, splits, "Splits", "of a service-splitter", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceSplitter)) \
   F(40, std::string, default_subset, "DefaultSubset", "of a service-resolver, as all that follow", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceResolver)) \
   F(41, MapOf<ServiceSubset>, subsets, "Subsets", "by name", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceResolver)) \
@@ -310,12 +310,12 @@ struct ProxyConfig {
   F(46, Duration, connect_timeout, "ConnectTimeout", "of a service-resolver: to another host; it can only shorten the default", kOmitEmpty, kSince<2>) \
   F(50, UpstreamConfig, upstream_config, "UpstreamConfig", "of service-defaults: limits towards the services that it calls", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
   F(51, std::uint32_t, panic_threshold, "PanicThreshold", "of a service-resolver: with fewer healthy instances than this, in percent, all are used; 0: never", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceResolver)) \
-  F(60, RateLimits, rate_limits, "RateLimits", "of service-defaults: of HTTP requests", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
-  F(61, ListOf<EnvoyExtension>, envoy_extensions, "EnvoyExtensions", "of service-defaults: builtin/ext-authz", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
+  F(60, RateLimits, rate_limits, "RateLimits", "of service-defaults: of HTTP requests", kOmitEmpty | kConsulSecurity, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
+  F(61, ListOf<EnvoyExtension>, envoy_extensions, "EnvoyExtensions", "of service-defaults: builtin/ext-authz", kOmitEmpty | kConsulSecurity, kSince<2>, only_in(ConfigKind::ServiceDefaults)) \
   F(70, std::optional<Canary>, canary, "Canary", "of a service-splitter: a split whose weight moves by itself", kOmitEmpty, kSince<2>, only_in(ConfigKind::ServiceSplitter)) \
   F(71, std::optional<CanaryStatus>, canary_status, "CanaryStatus", "what has become of it", kOutput | kOmitEmpty, kSince<2>) \
-  F(80, std::string, issuer, "Issuer", "of a jwt-provider, as all that follow: the claim iss; empty: any", kOmitEmpty, kSince<2>, only_in(ConfigKind::JwtProvider)) \
-  F(81, ListOf<std::string>, audiences, "Audiences", "the claim aud holds one of them; none: any", kOmitEmpty, kSince<2>, only_in(ConfigKind::JwtProvider)) \
+  F(80, std::string, issuer, "Issuer", "of a jwt-provider, as all that follow: the claim iss; empty: any", kOmitEmpty | kConsulSecurity, kSince<2>, only_in(ConfigKind::JwtProvider)) \
+  F(81, ListOf<std::string>, audiences, "Audiences", "the claim aud holds one of them; none: any", kOmitEmpty | kConsulSecurity, kSince<2>, only_in(ConfigKind::JwtProvider)) \
   F(82, std::optional<JsonWebKeySet>, json_web_key_set, "JSONWebKeySet", "who signs", kOmitEmpty, kSince<2>, only_in(ConfigKind::JwtProvider)) \
   F(83, ListOf<JwtLocation>, locations, "Locations", "of the token in a request; none: Authorization, access_token", kOmitEmpty, kSince<2>, only_in(ConfigKind::JwtProvider)) \
   F(84, std::optional<JwtForwarding>, forwarding, "Forwarding", "of the claims to the program", kOmitEmpty, kSince<2>, only_in(ConfigKind::JwtProvider)) \
@@ -323,16 +323,16 @@ struct ProxyConfig {
   F(86, std::optional<JwtCache>, cache_config, "CacheConfig", "", kOmitEmpty, kSince<2>, only_in(ConfigKind::JwtProvider)) \
   F(87, ListOf<ApiConsumer>, consumers, "Consumers", "who calls with API keys, instead of JSONWebKeySet", kOmitEmpty, kSince<2>, only_in(ConfigKind::JwtProvider)) \
   F(90, ListOf<GatewayListener>, listeners, "Listeners", "of an api-gateway or ingress-gateway", kOmitEmpty, kSince<2>, only_in(ConfigKind::ApiGateway, ConfigKind::IngressGateway)) \
-  F(91, GatewayTls, tls, "TLS", "of an ingress-gateway: of all its listeners", kOmitEmpty, kSince<2>, only_in(ConfigKind::IngressGateway, ConfigKind::Mesh)) \
+  F(91, GatewayTls, tls, "TLS", "of an ingress-gateway: of all its listeners", kOmitEmpty | kConsulSecurity, kSince<2>, only_in(ConfigKind::IngressGateway, ConfigKind::Mesh)) \
   F(92, ListOf<EntryReference>, parents, "Parents", "of an http-route or tcp-route: its api-gateways", kOmitEmpty, kSince<2>, only_in(ConfigKind::HttpRoute, ConfigKind::TcpRoute)) \
-  F(93, ListOf<std::string>, hostnames, "Hostnames", "of an http-route: names, or *.DOMAIN; none: those of its listeners", kOmitEmpty, kSince<2>, only_in(ConfigKind::HttpRoute)) \
+  F(93, ListOf<std::string>, hostnames, "Hostnames", "of an http-route: names, or *.DOMAIN; none: those of its listeners", kOmitEmpty | kConsulSecurity, kSince<2>, only_in(ConfigKind::HttpRoute)) \
   F(94, ListOf<GatewayRule>, rules, "Rules", "of an http-route", kOmitEmpty, kSince<2>, only_in(ConfigKind::HttpRoute)) \
   F(95, ListOf<GatewayBackend>, services, "Services", "of a tcp-route: one", kOmitEmpty, kSince<2>, only_in(ConfigKind::TcpRoute, ConfigKind::TerminatingGateway, ConfigKind::ExportedServices)) \
   F(96, ProxyConfig, config, "Config", "of proxy-defaults", kOmitEmpty, kSince<2>, only_in(ConfigKind::ProxyDefaults)) \
   F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden, kWithLevel3)               \
   MESH_ROW_FIELDS(F) \
-  F(120, TransparentProxy, transparent_proxy, "TransparentProxy", "mesh entry and defaults", kOmitEmpty, kWithLevel3, only_in(ConfigKind::Mesh)) \
-  F(121, MeshHttp, http, "HTTP", "mesh entry only", kOmitEmpty, kWithLevel3, only_in(ConfigKind::Mesh))      \
+  F(120, TransparentProxy, transparent_proxy, "TransparentProxy", "mesh entry and defaults", kOmitEmpty | kConsulSecurity, kWithLevel3, only_in(ConfigKind::Mesh)) \
+  F(121, MeshHttp, http, "HTTP", "mesh entry only", kOmitEmpty | kConsulSecurity, kWithLevel3, only_in(ConfigKind::Mesh)) \
   F(122, bool, allow_permissive, "AllowEnablingPermissiveMutualTLS", "no effect", kOmitEmpty, kWithLevel3, only_in(ConfigKind::Mesh)) \
   F(123, bool, validate_clusters, "ValidateClusters", "no effect", kOmitEmpty, kWithLevel3, only_in(ConfigKind::Mesh)) \
   F(124, std::string, certificate, "Certificate", "inline-certificate only: PEM chain", kOmitEmpty, kWithLevel3, only_in(ConfigKind::InlineCertificate, ConfigKind::AcmeCertificate)) \

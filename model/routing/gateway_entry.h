@@ -27,20 +27,20 @@ struct ServiceRoute;
 #define MESH_ENTRY_REFERENCE_FIELDS(F)                                                                       \
   F(1, std::string, kind, "Kind", "api-gateway, or the kind of a certificate", kOmitEmpty, kSince<2>)        \
   F(2, std::string, name, "Name", "", kShorthand, kSince<2>)                                                 \
-  F(3, std::string, section_name, "SectionName", "the listener; empty: all that speak the route's protocol", kOmitEmpty, kSince<2>)
+  F(3, std::string, section_name, "SectionName", "the listener; empty: all that speak the route's protocol", kOmitEmpty | kConsulSecurity, kSince<2>)
 struct EntryReference {
   MESH_VERSIONED_MESSAGE(EntryReference, MESH_ENTRY_REFERENCE_FIELDS)
 };
 
 #define MESH_GATEWAY_TLS_FIELDS(F)                                                                           \
-  F(1, bool, enabled, "Enabled", "of an ingress-gateway: by the host's files, else by a certificate of the mesh's authority", kOmitEmpty, kSince<2>) \
-  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: the server name selects among them", kOmitEmpty, kSeveralCertificates) \
-  F(3, EntryTlsVersion, min_version, "TLSMinVersion|MinVersion", "", kOmitEmpty, kTlsRestriction)            \
+  F(1, bool, enabled, "Enabled", "of an ingress-gateway: by the host's files, else by a certificate of the mesh's authority", kOmitEmpty | kConsulSecurity, kSince<2>) \
+  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: the server name selects among them", kOmitEmpty | kConsulSecurity, kSeveralCertificates) \
+  F(3, EntryTlsVersion, min_version, "TLSMinVersion|MinVersion", "", kOmitEmpty | kConsulSecurity, kTlsRestriction) \
   F(4, EntryTlsVersion, max_version, "TLSMaxVersion|MaxVersion", "", kOmitEmpty, kTlsRestriction)            \
-  F(5, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty, kTlsRestriction) \
+  F(5, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty | kConsulSecurity, kTlsRestriction) \
   F(6, std::optional<AcmeIssuer>, acme, "ACME", "of an api-gateway: obtains the certificate", kOmitEmpty, kSecuritySince<4>) \
-  F(20, DirectionalTls, incoming, "Incoming", "mesh entry only", kOmitEmpty, kWithLevel3)                    \
-  F(21, DirectionalTls, outgoing, "Outgoing", "mesh entry only", kOmitEmpty, kWithLevel3)
+  F(20, DirectionalTls, incoming, "Incoming", "mesh entry only", kOmitEmpty | kConsulSecurity, kWithLevel3)  \
+  F(21, DirectionalTls, outgoing, "Outgoing", "mesh entry only", kOmitEmpty | kConsulSecurity, kWithLevel3)
 struct GatewayTls {
   MESH_VERSIONED_MESSAGE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
 };
@@ -60,10 +60,10 @@ struct IngressService {
 
 #define MESH_GATEWAY_LISTENER_FIELDS(F)                                                                      \
   F(1, std::string, name, "Name", "of an api-gateway: for routes", kOmitEmpty, kSince<2>)                    \
-  F(2, std::string, hostname, "Hostname", "of an api-gateway: a name, or *.DOMAIN; empty: any", kOmitEmpty, kSince<2>) \
+  F(2, std::string, hostname, "Hostname", "of an api-gateway: a name, or *.DOMAIN; empty: any", kOmitEmpty | kConsulSecurity, kSince<2>) \
   F(3, std::uint16_t, port, "Port", "", 0, kSince<2>)                                                        \
   F(4, Protocol, protocol, "Protocol", "http, http2 and grpc are one here", 0, kSince<2>)                    \
-  F(5, GatewayTls, tls, "TLS", "ends here", kOmitEmpty, kSince<2>)                                           \
+  F(5, GatewayTls, tls, "TLS", "ends here", kOmitEmpty | kConsulSecurity, kSince<2>)                         \
   F(6, ListOf<IngressService>, services, "Services", "of an ingress-gateway", kOmitEmpty, kSince<2>) \
   F(7, std::optional<ClientLimits>, client_limits, "ClientLimits", "for each client address", kOmitEmpty, kSecuritySince<4>)
 struct GatewayListener {
@@ -77,16 +77,16 @@ MESH_ENUM(MatchKind, std::uint8_t, MESH_MATCH_KIND_VALUES)
 #define MESH_VALUE_MATCH_FIELDS(F)                                                                           \
   F(1, MatchKind, match, "Match", "", kOmitEmpty, kSince<2>)                                                 \
   F(2, std::string, name, "Name", "not of a path", kOmitEmpty, kSince<2>)                                    \
-  F(3, std::string, value, "Value", "", kOmitEmpty, kSince<2>)
+  F(3, std::string, value, "Value", "", kOmitEmpty | kConsulSecurity, kSince<2>)
 struct ValueMatch {
   MESH_VERSIONED_MESSAGE(ValueMatch, MESH_VALUE_MATCH_FIELDS)
 };
 
 #define MESH_GATEWAY_MATCH_FIELDS(F)                                                                         \
-  F(1, ValueMatch, path, "Path", "none: any", kOmitEmpty, kSince<2>)                                         \
-  F(2, std::string, method, "Method", "empty: any", kOmitEmpty, kSince<2>)                                   \
-  F(3, ListOf<ValueMatch>, headers, "Headers", "", kOmitEmpty, kSince<2>)                                    \
-  F(4, ListOf<ValueMatch>, query, "Query", "", kOmitEmpty, kSince<2>)
+  F(1, ValueMatch, path, "Path", "none: any", kOmitEmpty | kConsulSecurity, kSince<2>)                       \
+  F(2, std::string, method, "Method", "empty: any", kOmitEmpty | kConsulSecurity, kSince<2>)                 \
+  F(3, ListOf<ValueMatch>, headers, "Headers", "", kOmitEmpty | kConsulSecurity, kSince<2>)                  \
+  F(4, ListOf<ValueMatch>, query, "Query", "", kOmitEmpty | kConsulSecurity, kSince<2>)
 struct GatewayMatch {
   MESH_VERSIONED_MESSAGE(GatewayMatch, MESH_GATEWAY_MATCH_FIELDS)
 };
@@ -134,12 +134,12 @@ struct ResponseFilters {
 #define MESH_GATEWAY_BACKEND_FIELDS(F)                                                                       \
   F(1, std::string, name, "Name", "of the service", kShorthand, kSince<2>)                                   \
   F(2, std::uint32_t, weight, "Weight", "against those of the others; 0: 1", kOmitEmpty, kSince<2>)          \
-  F(3, GatewayFilters, filters, "Filters", "headers after those of the rule, all else instead of what that says", kOmitEmpty, kSince<2>) \
+  F(3, GatewayFilters, filters, "Filters", "headers after those of the rule, all else instead of what that says", kOmitEmpty | kConsulSecurity, kSince<2>) \
   F(4, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty, kSince<2>)                      \
-  F(20, std::string, ca_file, "CAFile", "terminating-gateway only, like the rest: enables TLS", kOmitEmpty, kWithLevel3) \
+  F(20, std::string, ca_file, "CAFile", "terminating-gateway only, like the rest: enables TLS", kOmitEmpty | kConsulSecurity, kWithLevel3) \
   F(21, std::string, cert_file, "CertFile", "client certificate", kOmitEmpty, kWithLevel3)                   \
   F(22, std::string, key_file, "KeyFile", "client key", kOmitEmpty, kWithLevel3)                             \
-  F(23, std::string, sni, "SNI", "server name; default: the instance's address", kOmitEmpty, kWithLevel3)    \
+  F(23, std::string, sni, "SNI", "server name; default: the instance's address", kOmitEmpty | kConsulSecurity, kWithLevel3) \
   F(24, bool, keep_host, "DisableAutoHostRewrite", "forward the caller's Host header", kOmitEmpty, kWithLevel3) \
   F(40, ListOf<ServiceConsumer>, consumers, "Consumers", "exported-services only", kOmitEmpty, kWithLevel3)
 struct GatewayBackend {
@@ -147,8 +147,8 @@ struct GatewayBackend {
 };
 
 #define MESH_GATEWAY_RULE_FIELDS(F)                                                                          \
-  F(1, ListOf<GatewayMatch>, matches, "Matches", "one of them holds; none: every request", kOmitEmpty, kSince<2>) \
-  F(2, GatewayFilters, filters, "Filters", "", kOmitEmpty, kSince<2>)                                        \
+  F(1, ListOf<GatewayMatch>, matches, "Matches", "one of them holds; none: every request", kOmitEmpty | kConsulSecurity, kSince<2>) \
+  F(2, GatewayFilters, filters, "Filters", "", kOmitEmpty | kConsulSecurity, kSince<2>)                      \
   F(3, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty, kSince<2>)                      \
   F(4, ListOf<GatewayBackend>, services, "Services", "", 0, kSince<2>)
 struct GatewayRule {

@@ -13,7 +13,7 @@ class Faults;
 
 // What is done to the headers of a request or an answer, in this order.
 #define MESH_HEADER_CHANGES_FIELDS(F)                                                                        \
-  F(1, ListOf<std::string>, remove, "Remove", "names", kOmitEmpty, kSince<2>)                                \
+  F(1, ListOf<std::string>, remove, "Remove", "names", kOmitEmpty | kConsulSecurity, kSince<2>)              \
   F(2, MapOf<std::string>, set, "Set", "value by name, in place of what is there", kOmitEmpty, kHeaderTemplates) \
   F(3, MapOf<std::string>, add, "Add", "value by name, beside what is there", kOmitEmpty, kHeaderTemplates)
 struct HeaderChanges {

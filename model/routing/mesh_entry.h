@@ -16,7 +16,7 @@ inline constexpr std::string_view kMeshEntryName = "mesh";
 
 #define MESH_TRANSPARENT_PROXY_FIELDS(F)                                                                    \
   F(1, bool, mesh_destinations_only, "MeshDestinationsOnly", "captured applications cannot leave the mesh", \
-    kOmitEmpty, kWithLevel3)                                                                                \
+    kOmitEmpty | kConsulSecurity, kWithLevel3)                                                              \
   F(2, std::optional<bool>, dialed_directly, "DialedDirectly", "service-defaults and proxy-defaults only",  \
     kOmitEmpty, kOptionalSince4, only_in(ConfigKind::ServiceDefaults, ConfigKind::ProxyDefaults))
 struct TransparentProxy {
@@ -28,9 +28,9 @@ struct TransparentProxy {
 MESH_ENUM(EntryTlsVersion, std::uint8_t, MESH_ENTRY_TLS_VERSION_VALUES)
 
 #define MESH_DIRECTIONAL_TLS_FIELDS(F)                                             \
-  F(1, EntryTlsVersion, min_version, "TLSMinVersion", "", kOmitEmpty, kWithLevel3) \
+  F(1, EntryTlsVersion, min_version, "TLSMinVersion", "", kOmitEmpty | kConsulSecurity, kWithLevel3) \
   F(2, EntryTlsVersion, max_version, "TLSMaxVersion", "", kOmitEmpty, kWithLevel3) \
-  F(3, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty, kWithLevel3)
+  F(3, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty | kConsulSecurity, kWithLevel3)
 struct DirectionalTls {
   MESH_VERSIONED_MESSAGE(DirectionalTls, MESH_DIRECTIONAL_TLS_FIELDS)
 };
@@ -49,24 +49,24 @@ MESH_ENUM(UnderscoreHeaders, std::uint8_t, MESH_UNDERSCORE_HEADERS_VALUES)
 
 #define MESH_REQUEST_NORMALIZATION_FIELDS(F)                                                           \
   F(1, bool, keep_dot_segments, "InsecureDisablePathNormalization", "", kOmitEmpty, kWithLevel3)       \
-  F(2, bool, merge_slashes, "MergeSlashes", "", kOmitEmpty, kWithLevel3)                               \
-  F(3, EscapedSlashes, escaped_slashes, "PathWithEscapedSlashesAction", "for %2F and %5C", kOmitEmpty, \
+  F(2, bool, merge_slashes, "MergeSlashes", "", kOmitEmpty | kConsulSecurity, kWithLevel3)             \
+  F(3, EscapedSlashes, escaped_slashes, "PathWithEscapedSlashesAction", "for %2F and %5C", kOmitEmpty | kConsulSecurity, \
     kWithLevel3)                                                                                       \
-  F(4, UnderscoreHeaders, underscore_headers, "HeadersWithUnderscoresAction", "", kOmitEmpty, kWithLevel3)
+  F(4, UnderscoreHeaders, underscore_headers, "HeadersWithUnderscoresAction", "", kOmitEmpty | kConsulSecurity, kWithLevel3)
 struct RequestNormalization {
   MESH_VERSIONED_MESSAGE(RequestNormalization, MESH_REQUEST_NORMALIZATION_FIELDS)
 };
 
 #define MESH_INCOMING_HTTP_FIELDS(F) \
-  F(1, RequestNormalization, normalization, "RequestNormalization", "", kOmitEmpty, kWithLevel3)
+  F(1, RequestNormalization, normalization, "RequestNormalization", "", kOmitEmpty | kConsulSecurity, kWithLevel3)
 struct IncomingHttp {
   MESH_VERSIONED_MESSAGE(IncomingHttp, MESH_INCOMING_HTTP_FIELDS)
 };
 
 #define MESH_MESH_HTTP_FIELDS(F)                                                                      \
-  F(1, bool, sanitize_client_cert, "SanitizeXForwardedClientCert", "overrides client_cert_header", 0, \
+  F(1, bool, sanitize_client_cert, "SanitizeXForwardedClientCert", "overrides client_cert_header", kConsulSecurity, \
     kWithLevel3)                                                                                      \
-  F(2, IncomingHttp, incoming, "Incoming", "applied on the destination host", kOmitEmpty, kWithLevel3)
+  F(2, IncomingHttp, incoming, "Incoming", "applied on the destination host", kOmitEmpty | kConsulSecurity, kWithLevel3)
 struct MeshHttp {
   MESH_VERSIONED_MESSAGE(MeshHttp, MESH_MESH_HTTP_FIELDS)
 };

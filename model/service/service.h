@@ -55,9 +55,9 @@ struct ServiceAddress {
 
 // Which local processes are the service. All that is set must hold; nothing set: whatever listens on the port.
 #define MESH_PROCESS_MATCH_FIELDS(F)                                                                         \
-  F(1, std::string, unit, "Unit", "systemd unit, such as web.service", kOmitEmpty)                           \
-  F(2, std::string, cgroup, "Cgroup", "path below the cgroup root", kOmitEmpty)                              \
-  F(3, std::string, user, "User", "name or number", kOmitEmpty)                                              \
+  F(1, std::string, unit, "Unit", "systemd unit, such as web.service", kOmitEmpty | kSecurity)               \
+  F(2, std::string, cgroup, "Cgroup", "path below the cgroup root", kOmitEmpty | kSecurity)                  \
+  F(3, std::string, user, "User", "name or number", kOmitEmpty | kSecurity)                                  \
   F(4, std::string, exe, "Exe", "always refused; use unit, cgroup or user", kOmitEmpty)
 struct ProcessMatch {
   MESH_MESSAGE(ProcessMatch, MESH_PROCESS_MATCH_FIELDS)
@@ -65,9 +65,9 @@ struct ProcessMatch {
 
 // Who may open the unix socket of an upstream.
 #define MESH_UPSTREAM_SOCKET_FIELDS(F)                                                                       \
-  F(1, std::string, mode, "Mode", "octal; default 0660 with a group, else 0600 with a user, else 0666", kOmitEmpty) \
-  F(2, std::string, user, "User", "has the owner's permissions; name or number", kOmitEmpty)                 \
-  F(3, std::string, group, "Group", "has the group's permissions; name or number", kOmitEmpty)
+  F(1, std::string, mode, "Mode", "octal; default 0660 with a group, else 0600 with a user, else 0666", kOmitEmpty | kConsulSecurity) \
+  F(2, std::string, user, "User", "has the owner's permissions; name or number", kOmitEmpty | kConsulSecurity) \
+  F(3, std::string, group, "Group", "has the group's permissions; name or number", kOmitEmpty | kConsulSecurity)
 struct UpstreamSocket {
   MESH_MESSAGE(UpstreamSocket, MESH_UPSTREAM_SOCKET_FIELDS)
 };
@@ -78,7 +78,7 @@ struct UpstreamSocket {
   F(2, std::string, bind, "Bind", "address:port or unix socket for this service alone; empty: none", kOmitEmpty) \
   F(3, std::string, port_name, "PortName", "port of that service behind bind; default: its main one", kOmitEmpty) \
   F(4, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)                            \
-  F(5, UpstreamSocket, socket, "Socket", "permissions, if bind is a unix socket", kOmitEmpty)                \
+  F(5, UpstreamSocket, socket, "Socket", "permissions, if bind is a unix socket", kOmitEmpty | kSecurity)    \
   F(6, std::string, peer, "Peer|DestinationPeer", "overrides datacenter", kOmitEmpty)
 struct Upstream {
   MESH_MESSAGE(Upstream, MESH_UPSTREAM_FIELDS)
@@ -118,7 +118,7 @@ struct IngressTls {
 // TLS with a program that is none of the mesh begins here.
 #define MESH_SERVICE_TLS_FIELDS(F)                                                                           \
   F(1, std::string, name, "Name", "the server name: asked for, and looked for in its certificate")           \
-  F(2, std::string, ca, "CA", "file: roots that are believed; default: those of this host", kOmitEmpty)
+  F(2, std::string, ca, "CA", "file: roots that are believed; default: those of this host", kOmitEmpty | kSecurity)
 struct ServiceTls {
   MESH_MESSAGE(ServiceTls, MESH_SERVICE_TLS_FIELDS)
 };
@@ -129,13 +129,13 @@ struct ServiceTls {
   F(2, std::string, service, "Service", "the service called; beside sni: for every other server name, and for none", kOmitEmpty) \
   F(3, std::string, port_name, "PortName", "port of that service; default: its main one", kOmitEmpty)        \
   F(4, MapOf<std::string>, sni, "SNI", "the service by server name, or *.DOMAIN, that a TLS client asks for", kOmitEmpty) \
-  F(5, ListOf<std::string>, allow, "Allow", "networks of clients; empty: all", kOmitEmpty)                   \
-  F(6, IngressTls, tls, "TLS", "ends here; without: passed on as it is", kOmitEmpty)                         \
+  F(5, ListOf<std::string>, allow, "Allow", "networks of clients; empty: all", kOmitEmpty | kSecurity)       \
+  F(6, IngressTls, tls, "TLS", "ends here; without: passed on as it is", kOmitEmpty | kSecurity)             \
   F(7, ListOf<std::string>, trusted_proxies, "TrustedProxies", "networks of clients whose Forwarded and X-Forwarded-* are believed", kOmitEmpty) \
   F(8, std::string, gateway, "Gateway", "instead of bind: the IP address at which the listeners of this service's api-gateway or ingress-gateway open", kOmitEmpty) \
   F(9, MapOf<IngressTls>, certificates, "Certificates", "by the names that the listeners of an api-gateway give them", kOmitEmpty) \
   F(10, ListOf<std::string>, proxy_protocol_from, "ProxyProtocolFrom", "networks of load balancers that send a PROXY protocol header", kOmitEmpty) \
-  F(11, ClientLimits, client_limits, "ClientLimits", "for each client address; with gateway: for listeners that have none", kOmitEmpty)
+  F(11, ClientLimits, client_limits, "ClientLimits", "for each client address; with gateway: for listeners that have none", kOmitEmpty | kSecurity)
 struct Ingress {
   MESH_MESSAGE(Ingress, MESH_INGRESS_FIELDS)
 };
@@ -181,7 +181,7 @@ struct ServiceHttp {
   F(7, std::string, peer, "DestinationPeer", "overrides Datacenter", kOmitEmpty)                            \
   F(8, std::string, ns, "DestinationNamespace", "only default is opened", kOmitEmpty)                       \
   F(9, std::string, partition, "DestinationPartition", "only default is opened", kOmitEmpty)                \
-  F(10, std::string, socket_mode, "LocalBindSocketMode", "octal permissions of the socket", kOmitEmpty)
+  F(10, std::string, socket_mode, "LocalBindSocketMode", "octal permissions of the socket", kOmitEmpty | kConsulSecurity)
 struct ProxyUpstream {
   MESH_MESSAGE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
 };
@@ -245,17 +245,17 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   F(9, Weights, weights, "Weights", "for balancing and SRV records; default 1 and 1")                        \
   F(10, bool, enable_tag_override, "EnableTagOverride", "others may change the tags in the catalog")         \
   F(11, ListOf<ServicePort>, ports, "Ports", "all ports, the main one first", kOmitEmpty)                    \
-  F(12, Rare<ProcessMatch>, process, "Process", "who may act as the service", kOmitEmpty)                    \
+  F(12, Rare<ProcessMatch>, process, "Process", "who may act as the service", kOmitEmpty | kSecurity)        \
   F(13, ListOf<Upstream>, upstreams, "Upstreams", "services that it calls", kOmitEmpty)                      \
   F(14, Rare<Timeouts>, timeouts, "Timeouts", "of connections to it", kOmitEmpty)                          \
   F(15, ProxyProtocol, proxy_protocol, "ProxyProtocol", "how its program learns who calls; on all its ports", kOmitEmpty) \
-  F(16, Exposure, exposure, "Exposure", "whether other hosts may dial its ports past the mesh", kOmitEmpty)  \
+  F(16, Exposure, exposure, "Exposure", "whether other hosts may dial its ports past the mesh", kOmitEmpty | kSecurity) \
   F(17, ListOf<std::string>, exposure_except, "ExposureExcept", "networks that may all the same", kOmitEmpty) \
   F(18, ServiceLimits, limits, "Limits", "of connections to it", kOmitEmpty) \
   F(19, ListOf<Ingress>, ingress, "Ingress", "where clients from outside the mesh get in, as this service", kOmitEmpty)
 // Shared, too: with numbers above those that ServiceDefinition has for itself.
 #define MESH_SERVICE_MORE_FIELDS(F, Rare)                                                                    \
-  F(24, Rare<ServiceTls>, tls, "TLS", "its program is called by TLS", kOmitEmpty)                            \
+  F(24, Rare<ServiceTls>, tls, "TLS", "its program is called by TLS", kOmitEmpty | kSecurity)                \
   F(25, Rare<ServiceHttp>, http, "HTTP", "of requests to its ports that speak HTTP", kOmitEmpty)             \
   F(26, ServiceKind, kind, "Kind", "only terminating-gateway has an effect on traffic", kOmitEmpty)     \
   F(27, Rare<ServiceProxy>, proxy, "Proxy", "of a connect-proxy; no effect", kOmitEmpty)                      \
@@ -272,7 +272,7 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   F(23, std::string, token, "Token", "that allows the registration", kOmitEmpty)                             \
   MESH_SERVICE_MORE_FIELDS(F, Inline) \
   F(130, std::uint16_t, direct_port, "DirectPort", "mutual TLS port that leads to the main port; 0: none", kOmitEmpty) \
-  F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty) \
+  F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty | kSecurity) \
   F(170, bool, library_mode, "LibraryMode", "its processes may use the Workload API and xDS; configuration files only", kOmitEmpty)
 struct ServiceDefinition {
   MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)

@@ -89,13 +89,13 @@ struct GrantBody {
 
 #define MESH_JOIN_TOKEN_BODY_FIELDS(F)                                                                  \
   F(1, model::JoinKind, kind, "Kind", "agent or server")                                                \
-  F(2, ListOf<std::string>, services, "Services", "name patterns that the host may run; none: all")     \
+  F(2, ListOf<std::string>, services, "Services", "name patterns that the host may run; none: all", kSecurity) \
   F(3, std::uint32_t, uses, "Uses", "how many hosts may join; default 1")                               \
   F(4, Duration, life, "Life", "default 24h")                                                           \
   F(5, std::string, description, "Description", "for people")                                           \
   F(6, bool, ephemeral, "Ephemeral", "remove the hosts permanently minutes after they go down")        \
   F(7, ListOf<std::string>, server_names, "ServerAddresses", "additional server addresses: NAME[:PORT]") \
-  F(8, std::string, auth_method, "AuthMethod", "hosts must also present a JWT that it binds to their name")
+  F(8, std::string, auth_method, "AuthMethod", "hosts must also present a JWT that it binds to their name", kSecurity)
 struct JoinTokenBody {
   MESH_MESSAGE(JoinTokenBody, MESH_JOIN_TOKEN_BODY_FIELDS)
 };
