@@ -46,11 +46,12 @@ std::string workload_chains(const Firewall& firewall, const std::optional<net::I
          (firewall.closed ? inbound_chain(firewall, host) : "");
 }
 
+// IPVS sends forwarded packets through the output hook. They have no socket, so no test of skuid matches.
 std::string probe_chains() {
   return fmt::format(
       "chain forwarded {{\ntype filter hook forward priority 0;\n{0} ip ttl set {1}\n}}\n"
       "chain sent {{\ntype filter hook output priority 0;\n"
-      "{0} meta skuid != 0 ip ttl set {1}\n{0} ct status dnat ip ttl set {1}\n}}\n",
+      "{0} ct status dnat ip ttl set {1}\nmeta skuid 0 return\n{0} ip ttl set {1}\n}}\n",
       fmt::format("{} ip daddr . tcp dport @{}", kSyn, kProbeSet), kForeignProbeTtl);
 }
 

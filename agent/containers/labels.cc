@@ -53,6 +53,11 @@ class LabelReader {
     return text_at(details_, {"Config", "Labels", key});
   }
 
+  // An unset variable in a Compose file must not turn a protection off.
+  [[nodiscard]] bool is_blank(std::string_view key) const {
+    return json_at(details_, {"Config", "Labels", key}).string() == "";
+  }
+
   [[nodiscard]] Error invalid(std::string_view key, std::string_view expected) const {
     return error(Code::Invalid, "label {}: expected {}, got {}", key, expected,
                  json_at(details_, {"Config", "Labels", key}).describe());
@@ -107,13 +112,14 @@ class LabelReader {
   Status read_firewall() {
     Firewall& firewall = container_.firewall;
     const std::string exposure = model::fold_name(label("mesh.exposure"));
-    firewall.closed = !exposure.empty() && exposure != "open";
+    firewall.closed = is_blank("mesh.exposure") || (!exposure.empty() && exposure != "open");
     if (firewall.closed && exposure != "mesh") return invalid("mesh.exposure", "mesh or open");
     auto ports = parse_open_ports(label("mesh.open-ports"));
     if (!ports.ok()) return invalid("mesh.open-ports", ports.error().message);
     firewall.open_ports = std::move(*ports);
     if (!firewall.closed && !firewall.open_ports.empty())
       return error(Code::Invalid, "label mesh.open-ports requires mesh.exposure=mesh");
+    if (is_blank("mesh.capture")) return invalid("mesh.capture", "true or false");
     MESH_TRY(capture, switch_label("mesh.capture"));
     firewall.capture = capture;
     return {};

@@ -16,6 +16,7 @@ using agent::containers::Container;
 namespace {
 
 constexpr const char* kWorkloadTable = "meshd_workload";
+constexpr const char* kClosedPortsTable = "meshd_ports";
 constexpr const char* kProbeTable = "meshd_probes";
 
 // Keeps the pointer if the addresses are the same, because tables compare pointers.
@@ -34,9 +35,10 @@ void Firewalls::set_frontends(std::vector<net::Address> addresses) {
   assign_addresses(frontends_, std::move(addresses));
 }
 
-void Firewalls::apply(const std::vector<Container*>& containers) {
+void Firewalls::apply(const std::vector<Container*>& containers, const std::vector<Outsider>& outsiders) {
   const bool check = mono_now() >= next_check_;
   if (check) next_check_ = mono_now() + kFirewallCheckInterval;
+  close_ports(outsiders, check);
   auto previous = std::exchange(namespaces_, {});
   std::vector<net::Address> probes;
   for (Container* container : containers) {
@@ -61,6 +63,22 @@ void Firewalls::apply(const std::vector<Container*>& containers) {
     // Nomad can turn capture off without restarting the allocation.
     for (const auto& [inode, rules] : previous)
       if (rules.path == container->service.netns) remove(rules.path);
+  }
+}
+
+void Firewalls::close_ports(const std::vector<Outsider>& outsiders, bool check) {
+  auto previous = std::exchange(closed_, {});
+  for (const Outsider& outsider : outsiders) {
+    if (!outsider.open_ports) continue;
+    const auto target = Namespace::open(outsider.netns);
+    if (!target.ok() || target->inode == context_.host.inode || closed_.contains(target->inode)) continue;
+    closed_.insert(previous.extract(target->inode));
+    Rules& rules = closed_.try_emplace(target->inode, kClosedPortsTable).first->second;
+    const bool had_failed = !rules.failure.empty();
+    const agent::containers::Firewall firewall{.closed = true, .open_ports = *outsider.open_ports};
+    sync(rules, *target, agent::containers::workload_chains(firewall, {}), {}, check);
+    if (!had_failed && !rules.failure.empty())
+      LOG_WARN("inbound ports will open if both meshd and meshd-netns stop", {"what", outsider.name}, {"why", rules.failure}, {"try", "install nftables"});
   }
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "daemon/netns/attachment.h"
+#include "daemon/netns/runtime.h"
 #include "daemon/steer/nft/nft_table.h"
 
 namespace mesh::netns {
@@ -26,7 +27,8 @@ class Firewalls {
   void set_dns_redirect(bool enabled) { redirects_dns_ = enabled; }
 
   // Sets `firewall_failure`. In a shared namespace, the first container that needs rules gets them.
-  void apply(const std::vector<agent::containers::Container*>& containers);
+  // Also closes the ports of outsiders with `open_ports`, whose BPF guards last only while a daemon runs.
+  void apply(const std::vector<agent::containers::Container*>& containers, const std::vector<Outsider>& outsiders);
   // For a container that is about to start. apply() reports any error later.
   void apply_early(const Namespace& target, const agent::containers::Container& container);
   // Deletes the rules in a namespace that has left the mesh.
@@ -47,11 +49,13 @@ class Firewalls {
   void sync(Rules& rules, const Namespace& target, const agent::containers::Container& container, bool check);
   void sync(Rules& rules, const Namespace& target, const std::string& chains, const steer::AddressSets& sets,
             bool check);
+  void close_ports(const std::vector<Outsider>& outsiders, bool check);
   void sync_host(std::vector<net::Address> probes, bool check);
   void read_registered();
 
   const Attachment::Context& context_;
   std::map<ino_t, Rules> namespaces_;
+  std::map<ino_t, Rules> closed_;  // a separate table, because capture depends on the agent's requests
   std::optional<Rules> host_;  // once there has been a probe port
   steer::AddressSet probes_ = steer::make_address_set({});
   steer::AddressSet frontends_ = probes_;

@@ -148,7 +148,7 @@ void Helper::apply_firewalls(Inventory& inventory) {
   for (auto* list : {&inventory.state.containers, &inventory.state.sidecars})
     for (Container& container : *list)
       if (!container.service.netns.empty()) containers.push_back(&container);
-  firewalls_.apply(containers);
+  firewalls_.apply(containers, inventory.outsiders);
   for (const std::string& path : inventory.released) firewalls_.remove(path);
 }
 
