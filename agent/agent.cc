@@ -342,6 +342,11 @@ void Agent::report_listeners(ListenerPlace place, ListenerStates states) {
   if (sidecar_health_.report(place, std::move(states))) listener_timer_.start_after(Duration{});
 }
 
+void Agent::set_host_names(HostNames names) {
+  local_.set_host_names(std::move(names));
+  local_state_changed();
+}
+
 void Agent::follow_listeners() {
   const bool ended = end_drains();
   MonoTime next = loop_.now() < listener_grace_end_ ? listener_grace_end_ : kNever;

@@ -102,6 +102,7 @@ class Agent {
   // Replaces the states of all sidecar listeners in this place. It takes effect in a later loop iteration,
   // so it may be called while a view is being published.
   void report_listeners(ListenerPlace place, ListenerStates states);
+  void set_host_names(HostNames names);
 
   [[nodiscard]] AgentViewPtr view() const { return view_; }
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a

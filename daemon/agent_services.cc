@@ -100,7 +100,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   if (!options.dev && !infers_ipv6_listeners(config)) callers.require_rule_for_ipv6();
   auto& keys = add<agent::GatewayKeys>(loop_, servers, config.data_dir, [this] { builder_.refresh(); });
   add<agent::LoginSource>(keys);
-  add<agent::OutsideNames>(loop_, metrics, publish);
+  add<agent::OutsideNames>(loop_, metrics, publish, std::move(options.on_host_names));
   add<agent::CredentialSource>(loop_, pool, metrics, rng.fork(), builder_);
   add<agent::ApiContracts>(loop_, publish);
   add<MeshDomains>(config);

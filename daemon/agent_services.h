@@ -38,6 +38,7 @@ class AgentServices {
     bool dev = false;
     federation::InboundControlHandler on_peer_connection{};         // set only on a server
     UniqueFunction<void(agent::ListenerStates)> on_direct_ports{};  // whether those on the host are open
+    UniqueFunction<void(agent::HostNames)> on_host_names{};
   };
 
   AgentServices(net::Loop& loop, const agent::NodeRecord& node);

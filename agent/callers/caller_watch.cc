@@ -28,18 +28,24 @@ std::set<std::uint16_t> declared_ipv6_ports(const LocalState& local) {
   return ports;
 }
 
-std::vector<ServiceProcess> processes_of(const LocalState& local) {
+std::optional<net::IpAddress> listening_ip(const LocalState& local, const std::string& address, const model::ServiceInstance* row) {
+  if (const auto ip = dial_ip(address)) return ip;
+  const std::string own = local.host_address(address, row);
+  return own.empty() ? std::nullopt : dial_ip(own);
+}
+
+std::vector<ServiceProcess> processes_of(const LocalState& local, const model::Catalog& catalog) {
   const std::set<std::uint16_t> declared = declared_ipv6_ports(local);
   std::vector<ServiceProcess> all;
   for (const auto& [id, service] : local.services()) {
     if (service.in_namespace) continue;  // a host process on the same port must not get its identity
     ServiceProcess one{id, model::fold_name(service.instance.name), service.instance.process, {}};
     one.library_mode = service.library_mode;
-    if (const auto ip = dial_ip(service.instance.address))
+    if (const auto ip = listening_ip(local, service.instance.address, catalog.instance(local.node().id, id)))
       for (const model::ServicePort& port : service.instance.ports) one.listens.push_back({*ip, port.port});
     if (service.sidecar_target) {  // counts only while nothing listens on the registered address
       const model::ServiceInstance target = service.dialled();
-      if (const auto ip = dial_ip(target.address); ip && target.port != 0) one.listens.push_back({*ip, target.port});
+      if (const auto ip = listening_ip(local, target.address, nullptr); ip && target.port != 0) one.listens.push_back({*ip, target.port});
     }
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (upstream.socket != model::UpstreamSocket{}) one.sockets.push_back(upstream.socket);
@@ -70,10 +76,10 @@ CallerWatch::CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, Metric
       timer_(loop, [this] { look(); }),
       worker_(loop.ref(), net::WorkerPool::blocking()) {}
 
-void CallerWatch::update(const LocalState& local) {
+void CallerWatch::update(const LocalState& local, const model::Catalog& catalog) {
   if (revision_ == local.revision()) return;
   revision_ = local.revision();
-  auto services = processes_of(local);
+  auto services = processes_of(local, catalog);
   for (ServiceProcess& service : services) {
     service.infer = infer_;
     service.ipv6_needs_rule = ipv6_needs_rule_;

@@ -37,8 +37,8 @@ class CallerWatch final : public SnapshotSource {
   // Accepts a listener on ::1 only if it matches an explicit `process` rule. Call it before update().
   void require_rule_for_ipv6() { ipv6_needs_rule_ = true; }
   // The services may have changed.
-  void update(const LocalState& local);
-  void update(const AgentView& view) override { update(view.local); }
+  void update(const LocalState& local, const model::Catalog& catalog = {});
+  void update(const AgentView& view) override { update(view.local, view.catalog); }
   void contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) const override;
 
   // Never null.

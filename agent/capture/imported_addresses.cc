@@ -25,8 +25,9 @@ bool replace_list(std::map<std::string, std::vector<T>>& lists, const std::strin
 // The address that DNS returns for an imported instance. A port replaces the instance's main port.
 model::ServiceAddress advertised_address(const model::Node& node, const model::ServiceInstance& instance,
                                          bool overlapping) {
-  const bool on_node = instance.address.empty() || instance.address == node.address;
-  if (!overlapping) return {on_node ? node.address : instance.address, 0};
+  const std::string& address = model::reachable_address(node, instance);
+  const bool on_node = address == node.address;
+  if (!overlapping) return {address, 0};
   if (const model::ServiceAddress* wan = model::wan_address(instance)) return *wan;
   return {std::string(on_node ? model::wan_address(node) : std::string_view()), 0};
 }

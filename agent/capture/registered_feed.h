@@ -1,7 +1,7 @@
 // RegisteredFeed: which addresses transparent capture leads into the mesh, from the catalog. A core: no I/O, no clock. Belongs
 // to the agent loop. It reads only the nodes that changed, and recomputes only the IP addresses that a change affects.
 //
-// An instance's address is the declared one, else its node's. Left out: loopback, host names, services without a mesh address,
+// An instance's address is the declared one, else its node's. Left out: loopback, other hosts' names, services without a mesh address,
 // ports without a mesh port, and what is beyond kRegisteredMax. If two services claim one address, that on the node whose
 // address it is has it, else the first by name: whoever registers somebody else's address does not get their callers.
 //

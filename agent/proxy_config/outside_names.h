@@ -29,8 +29,8 @@ inline constexpr std::size_t kNameAddressesMax = 16;    // used of one name
 
 class OutsideNames final : public SnapshotSource {
  public:
-  // on_change: after addresses() or loading() has changed; never from inside update().
-  OutsideNames(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change);
+  // on_change: after addresses() or loading() has changed; never from inside update(). Likewise on_host_names.
+  OutsideNames(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change, UniqueFunction<void(HostNames)> on_host_names = {});
   ~OutsideNames() override;
   OutsideNames(const OutsideNames&) = delete;
   OutsideNames& operator=(const OutsideNames&) = delete;
@@ -49,6 +49,7 @@ class OutsideNames final : public SnapshotSource {
   struct Name;
   void look(const std::string& host, Name& name);
   void found(const std::string& host, Name& name, Result<std::vector<net::IpAddress>> result);
+  void note_host_name(const std::string& host, const std::vector<net::IpAddress>& addresses);
   void tell_unknown();
 
   net::Loop& loop_;
@@ -58,6 +59,9 @@ class OutsideNames final : public SnapshotSource {
   std::uint64_t revision_ = ~std::uint64_t{0};
   std::map<std::string, std::unique_ptr<Name>> names_;
   std::shared_ptr<const NamedAddresses> addresses_ = std::make_shared<const NamedAddresses>();
+  std::string node_address_;
+  HostNames host_names_;
+  net::Timer report_;  // of host_names_
 };
 
 }  // namespace mesh::agent

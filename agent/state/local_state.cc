@@ -6,6 +6,7 @@
 
 #include "base/schema/message.h"
 #include "base/text/utf8.h"
+#include "model/catalog/address_index.h"
 
 namespace mesh::agent {
 namespace {
@@ -139,6 +140,19 @@ LocalState LocalState::with_services(const std::vector<LocalService>& services, 
   for (const LocalService& service : services) copy.services_.set(service.instance.id, service);
   copy.revision_ = revision;
   return copy;
+}
+
+void LocalState::set_host_names(HostNames names) {
+  host_names_ = std::move(names);
+  ++revision_;
+}
+
+std::string LocalState::host_address(const std::string& name, const model::ServiceInstance* row) const {
+  if (const std::string* resolved = host_names_.find(name)) return *resolved;
+  if (row != nullptr && row->owner == model::Owner::Agent && row->address == name)
+    if (const auto tag = row->tagged_addresses.find(std::string(model::kHostAddressTag)); tag != row->tagged_addresses.end())
+      return tag->second.address;
+  return !name.empty() && model::names_node(node_, name) ? node_.address : std::string();
 }
 
 Status LocalState::remove_service(std::string_view id) {

@@ -104,6 +104,9 @@ struct AddServiceOptions {
   bool in_namespace = false;
 };
 
+// The resolved host names in service addresses, each with its IP address on this host. Empty: it is another machine.
+using HostNames = PersistentMap<std::string, std::string, model::NameLess>;
+
 class LocalState {
  public:
   using Services = PersistentMap<std::string, LocalService, model::NameLess>;
@@ -124,6 +127,10 @@ class LocalState {
   [[nodiscard]] bool serves_sidecar(const model::ServiceDefinition& definition) const;
 
   void set_node_meta(MapOf<std::string> meta);
+  void set_host_names(HostNames names);
+  // The IP address of this host that a host name stands for, else empty. Until the name is resolved, as after a
+  // restart, the instance's catalog `row` supplies the last result.
+  [[nodiscard]] std::string host_address(const std::string& name, const model::ServiceInstance* row = nullptr) const;
 
   // Registers or replaces; a check that is registered again keeps its output, and its status unless the definition
   // gives another one than before. Invalid with all faults; Overloaded at a limit.
@@ -172,6 +179,7 @@ class LocalState {
   SidecarSettings sidecars_;
   Services services_;
   Checks checks_;
+  HostNames host_names_;
   std::uint64_t revision_ = 0;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "model/catalog/address_index.h"
 
 namespace mesh::agent {
 namespace {
@@ -91,6 +92,9 @@ class Differ {
         wanted.tagged_addresses[std::string(model::kDirectAddressTag)] = {
             .address = sidecar.address.empty() ? local_.node().address : sidecar.address, .port = sidecar.port};
       }
+      wanted.tagged_addresses.erase(std::string(model::kHostAddressTag));  // a registration cannot set it
+      if (std::string ip = local_.host_address(wanted.address, present); !ip.empty())
+        wanted.tagged_addresses[std::string(model::kHostAddressTag)] = {.address = std::move(ip), .port = wanted.port};
       compare_instance(wanted, present);
       if (!service.lists_sidecar()) continue;
       if (full()) return;

@@ -1,11 +1,35 @@
 #include "model/catalog/address_index.h"
 
 #include "model/names.h"
+#include "net/address.h"
 
 namespace mesh::model {
 
 MESH_MESSAGE_TABLE(InstanceAddress, MESH_INSTANCE_ADDRESS_FIELDS)
 MESH_MESSAGE_TABLE(NodeAddresses, MESH_NODE_ADDRESSES_FIELDS)
+
+bool names_node(const Node& node, std::string_view address) {
+  if (address.ends_with('.')) address.remove_suffix(1);
+  const auto skip = [&address](std::string_view prefix) {
+    if (!same_name(address.substr(0, prefix.size()), prefix)) return false;
+    address.remove_prefix(prefix.size());
+    return true;
+  };
+  if (!skip(node.name)) return false;
+  if (address.empty()) return true;
+  return skip(".node.") && (address.find('.') == std::string_view::npos || skip(node.datacenter + "."));
+}
+
+const std::string& reachable_address(const Node& node, const ServiceInstance& instance) {
+  if (instance.address.empty()) return node.address;
+  if (net::IpAddress::parse(instance.address).ok()) return instance.address;
+  const auto tag = instance.tagged_addresses.find(std::string(kHostAddressTag));
+  if (tag == instance.tagged_addresses.end() || instance.owner != Owner::Agent)
+    return names_node(node, instance.address) ? node.address : instance.address;
+  // Debian resolves its own name to 127.0.1.1.
+  const auto ip = net::IpAddress::parse(tag->second.address);
+  return ip.ok() && !ip->is_loopback() ? tag->second.address : node.address;
+}
 
 NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
   if (catalog.is_partial()) {
@@ -18,7 +42,8 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
   if (node == nullptr) return {};
   NodeAddresses out{node->address, {}};
   for (const ServiceInstance* instance : catalog.instances_on(node_id)) {
-    const std::string address = instance->address == node->address ? std::string() : instance->address;
+    std::string address = reachable_address(*node, *instance);
+    if (address == node->address) address.clear();
     for (const ServicePort& port : instance->ports)
       out.ports.push_back({fold_name(instance->name), address, port.port, port.name});
   }
