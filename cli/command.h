@@ -18,7 +18,7 @@
 namespace mesh::cli {
 
 // meshctl's exit status, a promise to scripts.
-enum class Exit : int { Ok = 0, Error = 1, Usage = 2, NotFound = 3, Denied = 4, Unreachable = 5, Timeout = 6 };
+enum class Exit : int { Ok = 0, Error = 1, Usage = 2, NotFound = 3, Denied = 4, Unreachable = 5, Timeout = 6, Drift = 7 };
 
 [[nodiscard]] Exit exit_of(Code code);
 

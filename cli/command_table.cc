@@ -31,6 +31,14 @@ void add_timeout_flags(std::vector<Command>& commands) {
           command.flags.push_back({.name = "timeout", .value = "TIME", .help = help});
 }
 
+// The commands that call confirm_on_terminal().
+void add_yes_flags(std::vector<Command>& commands) {
+  for (Command& command : commands)
+    for (const std::string_view path : {"acl policy delete", "acl role delete", "acl role set", "acl token delete", "acl token update", "apply",
+                                        "ca revoke", "cluster remove", "config delete", "kv delete", "leave", "snapshot restore"})
+      if (command.path == path) command.flags.push_back({.name = "yes", .help = "do not prompt for confirmation on a terminal"});
+}
+
 std::vector<Command> all_commands() {
   std::vector<Command> all;
   for (auto* list : {cluster_commands, snapshot_commands, backup_commands, migrate_commands, peer_commands, token_commands, join_token_commands, acl_commands, login_commands, host_commands, restart_commands, services_commands, adopt_commands, nomad_commands, kubernetes_commands, capture_commands, egress_commands, nodes_commands, members_commands, health_commands, maint_commands, kv_commands, kv_transfer_commands, lock_commands, sessions_commands, intentions_commands,
@@ -39,6 +47,7 @@ std::vector<Command> all_commands() {
     auto part = list();
     std::move(part.begin(), part.end(), std::back_inserter(all));
   }
+  add_yes_flags(all);
   add_timeout_flags(all);
   return all;
 }

@@ -83,6 +83,10 @@ Result<model::Config> load_config(const model::ConfigSources& sources) {
                                        : read_file(sources.file, kConfigBytesMax));
     texts.yaml.push_back({sources.file, std::move(text)});
   }
+  return load_config(sources, std::move(texts));
+}
+
+Result<model::Config> load_config(const model::ConfigSources& sources, model::ConfigTexts texts) {
   for (const std::string& path : sources.consul) {
     MESH_TRY(files, consul_files(path));
     MESH_TRY_STATUS(read_config_texts(files, texts.consul));

@@ -1,5 +1,7 @@
 #include "cli/invocation.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -109,6 +111,10 @@ Status confirm(const Invocation& run, std::string_view question) {
   if (line[0] == 'y' || line[0] == 'Y') return {};
   return error(Code::Cancelled, "nothing was changed");
 }
+
+bool can_prompt(const Invocation& run) { return !run.has("yes") && isatty(STDIN_FILENO) != 0 && isatty(STDERR_FILENO) != 0; }
+
+Status confirm_on_terminal(const Invocation& run, std::string_view question) { return can_prompt(run) ? confirm(run, question) : Status(); }
 
 const JsonValue& json_at(const JsonValue& object, std::string_view name) {
   static const JsonValue missing;

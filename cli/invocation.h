@@ -73,6 +73,10 @@ class Invocation {
 // Asks on standard error, so that --json stays JSON; --yes is an answer, too. Errors: Cancelled, by anything but y; Invalid, the
 // input has ended.
 [[nodiscard]] Status confirm(const Invocation& run, std::string_view question);
+// Whether standard input and standard error are terminals, and --yes is absent.
+[[nodiscard]] bool can_prompt(const Invocation& run);
+// For commands that scripts run without --yes. List them in add_yes_flags().
+[[nodiscard]] Status confirm_on_terminal(const Invocation& run, std::string_view question);
 
 // The ACL token in a file. `flag` names the file's option in errors.
 [[nodiscard]] Result<std::string> read_token_file(const std::string& path, std::string_view flag);

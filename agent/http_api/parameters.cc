@@ -23,6 +23,7 @@ constexpr std::array kParameters = {
     Parameter{"connect", "return Connect-capable instances"},
     Parameter{"consistent", "have the leader confirm the read with a quorum"},
     Parameter{"dc", "the local datacenter or a [peer](peering-api.md#requests-for-other-datacenters)"},
+    Parameter{"delete", "test a deletion instead of a write"},
     Parameter{"destination", "the destination service, or *"},
     Parameter{"drill", "dry run"},
     Parameter{"enable", "true or false"},

@@ -343,6 +343,8 @@
       "Promotes, pauses, resumes or aborts a canary; requires write access to its splitter")                           \
   ACT(Rows, Get, "/v1/mesh/rights", mesh_rights, "check",                                                              \
       "Tests the caller's permissions and names each missing rule")                                                    \
+  ACT(Named, Post, "/v1/mesh/rights/config", mesh_entry_rights, "delete",                                              \
+      "Tests whether the caller may write the configuration entry in the body; writes nothing")                        \
   ACT(Free, Get, "/v1/mesh/oidc/methods", oidc_methods, "",                                                            \
       "Lists the names of the auth methods for [single sign-on](sso.md)")                                              \
   ACT(Free, Post, "/v1/mesh/oidc/device", oidc_device, "dc",                                                           \
@@ -359,7 +361,7 @@
       "Ends the request's UI session")                                                                                 \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since",                                                \
       "Lists the mesh's traffic flows of the last 30 days, by method and path")                                        \
-  ACT(OperatorRead, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                         \
+  ACT(Named, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                                \
       "Lists nodes that have not applied the latest intentions, entries and policies")                                 \
   ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind name change limit undoable",       \
       "Lists recent changes, 100 by default ([change history](../observability.md#change-history))")                   \
@@ -371,6 +373,8 @@
       "Restores an intention, entry, policy or role to its state after a change; requires write access to it")         \
   ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header node",                  \
       "Explains step by step how the proxy would route and authorize a connection or request")                         \
+  ACT(Named, Get, "/v1/mesh/explain/route", mesh_explain_route, "source destination method path header",               \
+      "Explains only the route and its filters; requires write access to the destination")                             \
   ACT(AgentSecrets, Post, "/v1/mesh/probe", mesh_probe, "source destination method path header node",                  \
       "Like explain, but also connects to each instance and names the failing hop")                                    \
   ACT(AgentRead, Get, "/v1/mesh/whoami", mesh_whoami, "uid cgroup",                                                    \

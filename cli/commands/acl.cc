@@ -61,7 +61,13 @@ void take_rights(const Invocation& run, AclObject& object) {
     for (const std::string& word : run.flags(flag)) out.push_back(Uuid::parse(word).ok() ? model::AclLink{.id = word} : model::AclLink{.name = word});
     return out;
   };
-  object = {.id = object.id, .name = object.name, .description = run.flag("description", object.description), .policies = links("policy"), .roles = links("role")};
+  object.description = run.flag("description", object.description);
+  if (run.has("description") && !run.has("policy") && !run.has("role") && !run.has("service") && !run.has("node")) return;
+  object.policies = links("policy");
+  object.roles = links("role");
+  object.services.clear();
+  object.nodes.clear();
+  object.templated.clear();
   for (const std::string& name : run.flags("service")) object.services.push_back({.name = name});
   for (const std::string& name : run.flags("node")) object.nodes.push_back({.name = name});
 }
@@ -74,6 +80,29 @@ std::string rights_cell(const AclObject& object) {
   for (const model::AclNodeIdentity& node : object.nodes) parts.push_back("node " + node.name);
   for (const model::AclTemplatedPolicy& policy : object.templated) parts.push_back(policy.variables.name.empty() ? policy.name : policy.name + " " + policy.variables.name);
   return fmt::format("{}", fmt::join(parts, ", "));
+}
+
+bool is_same_right(const model::AclLink& a, const model::AclLink& b) { return a.id == b.id || model::same_name(a.name, b.name); }
+bool is_same_right(const auto& a, const auto& b) { return model::same_name(a.name, b.name); }
+
+// Reports the permissions that the flags take away.
+Status replace_rights(const Invocation& run, AclObject& object) {
+  AclObject lost = object;
+  take_rights(run, object);
+  const auto subtract = [](auto& from, const auto& kept) {
+    for (const auto& one : kept)
+      std::erase_if(from, [&one](const auto& old) { return is_same_right(old, one); });
+  };
+  subtract(lost.policies, object.policies);
+  subtract(lost.roles, object.roles);
+  subtract(lost.services, object.services);
+  subtract(lost.nodes, object.nodes);
+  subtract(lost.templated, object.templated);
+  if (rights_cell(lost).empty()) return {};
+  const std::string text = printable(fmt::format("{} loses: {}", run.argument(0), rights_cell(lost)));
+  if (can_prompt(run)) return confirm(run, text + "\nContinue?");
+  if (!run.json()) print_warnings({text});
+  return {};
 }
 
 std::string described(const JsonValue& object) {
@@ -96,6 +125,8 @@ Status list_acl(Invocation& run) {
 template <AclKind kind>
 Status delete_acl(Invocation& run) {
   MESH_TRY(present, read_acl(run, kind, run.argument(0)));
+  MESH_TRY_STATUS(confirm_on_terminal(run, printable(fmt::format("Delete the {} {}{}? Its holders lose that access immediately.", enum_text(kind), run.argument(0),
+                                                                 present.description.empty() ? "" : " (" + present.description + ")"))));
   MESH_TRY(answer, run.call(net::HttpMethod::Delete, acl_path(kind, present.id)));
   run.show(JsonValue(true), fmt::format("deleted {} {}\n", enum_text(kind), run.argument(0)));
   return {};
@@ -114,7 +145,7 @@ Status create_acl_token(Invocation& run) {
 
 Status update_acl_token(Invocation& run) {
   MESH_TRY(token, read_acl(run, AclKind::Token, run.argument(0)));
-  take_rights(run, token);
+  MESH_TRY_STATUS(replace_rights(run, token));
   MESH_TRY(written, write_acl(run, AclKind::Token, token));
   MESH_TRY(now, from_json<AclObject>(written));
   run.show(written, fmt::format("token {} has: {}\n", now.id, rights_cell(now).empty() ? "no permissions" : rights_cell(now)));
@@ -156,7 +187,7 @@ Status show_acl_policy(Invocation& run) {
 
 Status set_acl_role(Invocation& run) {
   MESH_TRY(role, named_or_new(run, AclKind::Role, run.argument(0)));
-  take_rights(run, role);
+  MESH_TRY_STATUS(replace_rights(run, role));
   MESH_TRY(written, write_acl(run, AclKind::Role, role));
   run.show(written, fmt::format("saved role {}\n", role.name));
   return {};
@@ -236,6 +267,7 @@ std::vector<Command> acl_token_commands() {
            .run = show_acl_token},
           {.path = "acl token update",
            .summary = "Replace a token's policies, roles and identities",
+           .details = "With only --description, the token keeps its permissions.",
            .arguments = {token},
            .flags = rights_flags({role}),
            .examples = {{"meshctl acl token update anonymous", "remove all anonymous access, including discovery through DNS"}},
@@ -264,6 +296,7 @@ std::vector<Command> acl_commands() {
               {.path = "acl policy delete", .summary = "Delete an ACL policy", .arguments = {name}, .examples = {{"meshctl acl policy delete patroni", "tokens and roles lose the policy's permissions"}}, .run = delete_acl<AclKind::Policy>},
               {.path = "acl role set",
                .summary = "Create or replace an ACL role (a named set of policies)",
+               .details = "With only --description, an existing role keeps its permissions.",
                .arguments = {name},
                .flags = rights_flags({}),
                .examples = {{"meshctl acl role set database --policy patroni --service db", "define a role for 'acl token create --role database'"}},

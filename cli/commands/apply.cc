@@ -9,6 +9,8 @@
 #include "model/names.h"
 #include "model/plan/config_entries.h"
 #include "model/plan/intention_file.h"
+#include "model/plan/prune.h"
+#include "model/routing/entry_json.h"
 #include "model/routing/route_chain.h"
 #include "model/plan/route_warnings.h"
 #include "cli/policy/intention_notes.h"
@@ -39,7 +41,7 @@ class Applying {
   struct Plan {
     model::Catalog after;
     std::vector<model::EntryChange> changes;
-    std::vector<model::Intention> intentions, rules;
+    std::vector<model::Intention> intentions, rules, omitted;
   };
 
   // Validates the file against every datacenter before writing to any. An empty name is the local one.
@@ -51,11 +53,16 @@ class Applying {
       if (!planned.ok()) return in_datacenter(planned.error());
       plans.push_back(std::move(*planned));
     }
+    const Status permitted = denials_.empty() ? Status() : error(Code::Denied, "nothing was changed:\n{}", fmt::join(denials_, "\n"));
+    if (!is_preview()) {
+      MESH_TRY_STATUS(permitted);
+      MESH_TRY_STATUS(confirm_pruning(plans));
+    }
     for (std::size_t i = 0; i < plans.size(); ++i) {
       client_.set_datacenter(datacenters[i]);
       MESH_TRY_STATUS(in_datacenter(write(std::move(plans[i]))));
     }
-    return {};
+    return permitted;
   }
 
   JsonList take_told() { return std::move(told_); }
@@ -69,29 +76,92 @@ class Applying {
   Result<Plan> plan(const model::PolicyFile& file) {
     MESH_TRY(present, present_entries(client_));
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, present.entries);
-    MESH_TRY(after, catalog_with(present.catalog, wanted));
-    MESH_TRY(changes, plan_changes(present.catalog, wanted));
-    MESH_TRY(intentions, file.intentions.empty() ? std::vector<model::Intention>() : present_intentions(client_));
+    const std::string prefix = run_.flag("prune");
+    const std::vector<model::ConfigEntry> pruned = omitted_entries(file, std::move(present.entries), prefix);
+    MESH_TRY(after, catalog_with(present.catalog, wanted, pruned));
+    MESH_TRY(changes, plan_changes(present.catalog, wanted, pruned));
+    const bool no_rules = file.intentions.empty() && file.complete.empty() && prefix.empty();
+    MESH_TRY(intentions, no_rules ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
     MESH_TRY(rules, prepared_rules(file.intentions, intentions));
-    return Plan{std::move(after), std::move(changes), std::move(intentions), std::move(rules)};
+    Plan planned{std::move(after), std::move(changes), intentions, to_write(std::move(rules), intentions), omitted_rules(file, intentions, prefix)};
+    if (present.is_local) MESH_TRY_STATUS(collect_denials(file, planned));  // only a sibling knows what it permits
+    return planned;
   }
+
+  Status collect_denials(const model::PolicyFile& file, const Plan& planned) {
+    std::set<std::string> destinations = file.complete;  // one without visible rules may have hidden ones
+    for (const model::Intention& one : planned.intentions) destinations.erase(model::fold_name(one.destination));
+    for (const model::Intention& one : planned.omitted) destinations.insert(model::fold_name(one.destination));
+    for (const model::Intention& one : planned.rules)
+      if (change_of(one, planned.intentions).kind != model::PolicyChange::Kind::Same) destinations.insert(model::fold_name(one.destination));
+    for (const std::string& name : destinations)
+      MESH_TRY_STATUS(test_permission(JsonValue(JsonMembers{{"Kind", JsonValue(std::string(model::kServiceIntentions))}, {"Name", JsonValue(name)}}), false));
+    for (const model::EntryChange& change : planned.changes)
+      if (change.kind != model::PolicyChange::Kind::Same) MESH_TRY_STATUS(test_permission(entry_json(change.entry), is_deletion(change)));
+    return {};
+  }
+
+  Status test_permission(const JsonValue& entry, bool deletion) {
+    if (!tests_permissions_) return {};
+    const std::string name = fmt::format("{}/{}", cell(entry, "Kind"), cell(entry, "Name"));
+    const auto result = run_.call_json(net::HttpMethod::Post, deletion ? "/v1/mesh/rights/config?delete" : "/v1/mesh/rights/config", json_text(entry));
+    if (result.ok()) {
+      if (cell(*result, "Allowed") != "true") denials_.push_back(printable(fmt::format("{}: {}", name, cell(*result, "Reason"))));
+      return {};
+    }
+    // 404 and 501 come from an older agent. After 403, the caller may preview, and its first write is denied.
+    const int status = client_.last_status();
+    if (status != 403 && status != 404 && status != 501) return Status(result.error()).context("while checking {}", name);
+    if (status == 403 && is_preview()) print_warnings({"you can preview these changes, but not apply them: " + result.error().message});
+    tests_permissions_ = false;
+    return {};
+  }
+
+  Status confirm_pruning(const std::vector<Plan>& plans) const {
+    std::string names;
+    for (const Plan& planned : plans) {
+      for (const model::Intention& one : planned.omitted) names += printable(pair_name(one)) + '\n';
+      for (const model::EntryChange& change : planned.changes)
+        if (is_deletion(change)) names += printable(model::config_name(change.entry.kind, change.entry.name)) + '\n';
+    }
+    return names.empty() || !run_.has("prune") ? Status() : confirm_on_terminal(run_, names + "Delete these, and apply the other changes?");
+  }
+
+  static bool is_deletion(const model::PolicyChange& change) { return change.kind == model::PolicyChange::Kind::Deleted; }
 
   // Intentions before all that may open a way, but after the providers that they name.
   Status write(Plan planned) {
-    auto& [after, changes, intentions, rules] = planned;
+    auto& [after, changes, intentions, rules, omitted] = planned;
     std::fputs(inactive_rule_notes(rules).c_str(), stderr);
     warn_of_unknown_targets(route_targets_of(changes, after));
     print_warnings(model::route_warnings(after, changes));
-    const auto others = std::stable_partition(changes.begin(), changes.end(), [](const model::EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
+    const auto others = std::stable_partition(changes.begin(), changes.end(), [](const model::EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider && !is_deletion(one); });
     MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
-    const std::vector<model::Intention> all = laid_over(intentions, rules);
-    for (const model::Intention& one : to_write(rules, intentions)) {
+    const std::vector<model::Intention> all = laid_over(without_pairs(intentions, omitted), rules);
+    for (const model::Intention& one : rules) {
       const model::PolicyChange change = change_of(one, intentions);
       if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
       tell(pair_name(one), change, effects(change, one, all));
     }
-    return write_entries({others, changes.end()}, after);
+    // A destination that loses all its rules keeps them until no route leads there.
+    std::set<std::string, model::NameLess> remaining;
+    for (const model::Intention& one : rules) remaining.insert(one.destination);
+    const auto last = std::stable_partition(omitted.begin(), omitted.end(), [&](const model::Intention& one) { return !run_.has("prune") || remaining.contains(one.destination); });
+    MESH_TRY_STATUS(delete_rules({omitted.begin(), last}, all));
+    MESH_TRY_STATUS(write_entries({others, changes.end()}, after));
+    return delete_rules({last, omitted.end()}, all);
+  }
+
+  Status delete_rules(std::span<const model::Intention> rules, const std::vector<model::Intention>& after) {
+    for (const model::Intention& one : rules) {
+      const model::PolicyChange change = deletion_of(one);
+      if (is_written(change)) MESH_TRY_STATUS(delete_stored_intention(client_, one));
+      tell(pair_name(one), change, effects(change, one, after));
+      if (one.action == model::IntentionAction::Deny || !one.permissions.empty() || one.jwt)
+        print_warnings({pair_name(one) + " restricted this caller; without it, a wildcard or the default action decides"});
+    }
+    return {};
   }
 
   void warn_of_unknown_targets(const std::set<std::string>& targets) {
@@ -105,9 +175,9 @@ class Applying {
 
   Status write_entries(std::span<const model::EntryChange> changes, const model::Catalog& after) {
     for (const model::EntryChange& change : changes) {
-      if (is_written(change)) MESH_TRY_STATUS(write_entry(client_, change.entry));
-      tell(model::config_name(change.entry.kind, change.entry.name), change, effects(change, change.entry, after));
-      if (is_preview()) continue;  // its lines include them
+      if (is_written(change)) MESH_TRY_STATUS(is_deletion(change) ? delete_stored_entry(client_, change.entry) : write_entry(client_, change.entry));
+      tell(model::config_name(change.entry.kind, change.entry.name), change, is_deletion(change) ? std::vector<std::string>() : effects(change, change.entry, after));
+      if (is_preview() && !is_deletion(change)) continue;  // its lines include them
       for (const std::string& revocation : change.revocations)
         print_warnings({fmt::format("{}: {}", model::config_name(change.entry.kind, change.entry.name), revocation)});
     }
@@ -128,6 +198,7 @@ class Applying {
   }
 
   void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
+    if (run_.has("exit-code") && change.kind != model::PolicyChange::Kind::Same) run_.set_exit(Exit::Drift);
     const std::string_view what = change.word();
     const std::vector<std::string>& lines = change.lines;
     JsonMembers row{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", json_list(lines)},
@@ -146,6 +217,8 @@ class Applying {
   Invocation& run_;
   Client& client_;
   JsonList told_;
+  std::vector<std::string> denials_;
+  bool tests_permissions_ = true;
   std::optional<Result<model::FlowsResponse>> seen_;
 };
 
@@ -166,11 +239,19 @@ Result<std::vector<std::string>> datacenters_to_apply(const Invocation& run) {
 
 Status apply_file(Invocation& run) {
   if (!run.has("file")) return error(Code::Invalid, "'apply' needs --file FILE, or --file - for standard input");
+  if (run.has("exit-code") && !run.has("diff")) return error(Code::Invalid, "--exit-code needs --diff");
+  if (run.has("prune")) MESH_TRY_STATUS(check_name_prefix("--prune", run.flag("prune")));
   MESH_TRY(file, policy_file_at(run.flag("file")));
   return apply_policy(run, file);
 }
 
 }  // namespace
+
+Status check_name_prefix(std::string_view what, std::string_view prefix) {
+  // With an unset shell variable, the next flag would become the prefix.
+  if (!prefix.empty() && !prefix.starts_with('-') && prefix.find_first_of("*, ") == prefix.npos) return {};
+  return error(Code::Invalid, "{}: '{}' is not a valid prefix; specify the start of a name, such as shop-", what, prefix);
+}
 
 Status apply_policy(Invocation& run, const model::PolicyFile& file) {
   MESH_TRY(datacenters, datacenters_to_apply(run));
@@ -183,9 +264,9 @@ Status apply_policy(Invocation& run, const model::PolicyFile& file) {
 
 std::vector<Command> apply_commands() {
   return {{.path = "apply",
-           .summary = "Apply routes, gateways and intentions from a YAML or JSON file",
-           .details = "Validates the entire file before writing anything. Separate documents with ---.\n"
-                      "A document uses either the short form:\n\n"
+           .summary = "Apply routes, gateways and intentions from a file or directory",
+           .details = "Validates all input and checks your permissions before writing anything.\n"
+                      "Separate documents with ---. A document uses either the short form:\n\n"
                       "    services:\n"
                       "      - name: web\n"
                       "        route: [{prefix: /admin/, to: admin}]\n"
@@ -203,14 +284,18 @@ std::vector<Command> apply_commands() {
                       "        permissions:\n"
                       "          - {action: allow, http: {path_prefix: /v1/, methods: [GET]}}\n\n"
                       "Intentions are written first, then entries in dependency order. Each entry\n"
-                      "completely replaces the one with the same kind and name. Entries that are not\n"
-                      "in the file are unchanged. See docs/routing.md.",
-           .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"},
+                      "completely replaces the one with the same kind and name, so service-intentions\n"
+                      "deletes the sources that it omits. The short form only adds callers. Other\n"
+                      "entries are unchanged without --prune. See docs/routing.md and docs/teams.md.",
+           .flags = {{.name = "file", .value = "FILE", .help = "YAML, JSON or HCL file, directory, or - for standard input (also -f)", .letter = "f"},
                      {.name = "diff", .help = "preview the changes and their effects on instances and callers"},
+                     {.name = "exit-code", .help = "with --diff, exit with status 7 if anything would change"},
+                     {.name = "prune", .value = "PREFIX", .help = "delete unlisted entries and intentions whose name or destination has this prefix"},
                      wait_flag(),
                      {.name = "dc", .value = "NAMES", .help = "comma-separated datacenters to apply to: this one or its siblings", .repeated = true}},
            .examples = {{"meshctl apply -f web.yaml", "apply the file and report which entries and intentions changed"},
-                        {"meshctl apply -f web.yaml --diff", "show the changed fields without writing anything"}},
+                        {"meshctl apply -f web.yaml --diff", "show the changed fields without writing anything"},
+                        {"meshctl apply -f mesh/ --prune shop- --diff --exit-code", "detect drift from a team's files"}},
            .run = apply_file}};
 }
 

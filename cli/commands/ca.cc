@@ -77,6 +77,7 @@ Status drill(Invocation& run) {
   return run.show_response(json, drill_text);
 }
 Status revoke_root(Invocation& run) {
+  if (run.has("force")) MESH_TRY_STATUS(confirm_on_terminal(run, "Permanently revoke this root? Hosts that still use it will be cut off."));
   return ask(run, net::HttpMethod::Delete, fmt::format("{}/{}{}", kCaPath, url_escape(run.argument(0)), run.has("force") ? "?force" : ""));
 }
 

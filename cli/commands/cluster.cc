@@ -84,8 +84,25 @@ Status transfer(Invocation& run) {
   return {};
 }
 
+// The details are optional, because the caller may not be able to read them.
+Status confirm_removal(Invocation& run, const std::string& node) {
+  const auto read = [&run](const std::string& path) {
+    auto json = run.get_json(path);
+    return json.ok() ? std::move(*json) : JsonValue();
+  };
+  const JsonValue host = read("/v1/catalog/node/" + url_escape(node));
+  const std::string name = host.is_object() ? cell(json_at(host, "Node"), "Node") : node;
+  const JsonValue checks = read("/v1/health/node/" + url_escape(name));
+  std::string text;
+  for (const auto& [id, service] : json_at(host, "Services").members()) text += printable(fmt::format("{} will be deregistered.", id)) + '\n';
+  for (const JsonValue& check : checks.items())
+    if (cell(check, "CheckID") == "serfHealth" && cell(check, "Status") == "passing") text += "The host is still running.\n";
+  return confirm(run, fmt::format("{}Remove {} and revoke its certificate? It needs a new join token to return.", text, printable(name)));
+}
+
 Status remove_member(Invocation& run) {
   const std::string& node = run.argument(0);
+  if (can_prompt(run)) MESH_TRY_STATUS(confirm_removal(run, node));
   MESH_TRY(answer, run.call(net::HttpMethod::Delete, "/v1/mesh/members/" + url_escape(node)));
   run.show(JsonValue(JsonMembers{{"Removed", JsonValue(node)}}), fmt::format("{} was removed from the mesh\n", node));
   return {};

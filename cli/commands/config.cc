@@ -13,6 +13,8 @@
 #include "model/config/consul_config.h"
 #include "model/names.h"
 #include "model/plan/entry_yaml.h"
+#include "model/plan/prune.h"
+#include "model/policy/service_intentions.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::cli {
@@ -50,9 +52,54 @@ Status show_entry(Invocation& run) {
   return {};
 }
 
+Result<JsonList> entries_to_export(Client& client, const std::string& prefix) {
+  MESH_TRY(entries, entries_of(client, model::config_kinds()));
+  JsonList out;
+  for (JsonValue& json : entries) {
+    MESH_TRY(entry, read_back(json));
+    if (!prefix.empty() && !is_under_prefix(entry, prefix)) continue;
+    const std::string name = model::config_name(entry.kind, entry.name);
+    const auto has_account = [](const model::GatewayListener& one) { return one.tls.acme && one.tls.acme->external_account; };
+    if (!entry.certificate.empty() || (entry.oidc && !entry.oidc->public_client) || std::ranges::any_of(entry.listeners, has_account))
+      print_warnings({name + " is exported without its key or secret; add that before you create the entry from this output"});
+    out.push_back(std::move(json));
+  }
+  MESH_TRY(intentions, entries_of(client, {std::string(model::kServiceIntentions)}));
+  for (JsonValue& json : intentions)
+    if (prefix.empty() || model::is_under_prefix(cell(json, "Name"), prefix)) out.push_back(std::move(json));
+  return out;
+}
+
+// Prints one list, because a file can have only a limited number of documents.
+Status export_entries(Invocation& run) {
+  const std::string prefix = run.argument_count() > 0 ? run.argument(0) : "";
+  if (run.argument_count() > 0) MESH_TRY_STATUS(check_name_prefix("PREFIX", prefix));
+  MESH_TRY(client, run.client());
+  MESH_TRY(entries, entries_to_export(*client, prefix));
+  if (entries.empty()) return error(Code::NotFound, "no matching config entries or intentions are visible to you");
+  const bool interactive = terminal().interactive;
+  std::string text;
+  for (const JsonValue& entry : entries) {
+    const std::string yaml = model::entry_yaml(entry);
+    for (std::size_t at = 0; at < yaml.size();) {
+      const std::string line = yaml.substr(at, yaml.find('\n', at) - at);
+      text += fmt::format("{} {}\n", at == 0 ? '-' : ' ', interactive ? printable(line) : line);
+      at += line.size() + 1;
+    }
+  }
+  run.show(JsonValue(std::move(entries)), text);
+  if (const auto read = model::read_policy_file(run.out(), "output"); !read.ok())
+    print_warnings({"edit or split the output before you apply it: " + read.error().message});
+  return {};
+}
+
 // The servers do not mind if there is none; who mistypes a name does.
 Status remove_entry(Invocation& run) {
   MESH_TRY(entry, run.get_json(entry_path(run)));
+  if (cell(entry, "Kind") == model::kServiceIntentions)
+    MESH_TRY_STATUS(confirm_on_terminal(run, printable(fmt::format("Delete every intention to {} ({} in all)?", run.argument(1), json_at(entry, "Sources").items().size()))));
+  if (cell(entry, "Kind") == "jwt-provider" || cell(entry, "Kind") == "inline-certificate")
+    MESH_TRY_STATUS(confirm_on_terminal(run, printable(fmt::format("Delete {}/{} with its keys and secrets?", run.argument(0), run.argument(1)))));
   MESH_TRY(answer, run.call(net::HttpMethod::Delete, entry_path(run)));
   run.show(JsonValue(true), fmt::format("deleted {}/{}\n", cell(entry, "Kind"), cell(entry, "Name")));
   return {};
@@ -145,6 +192,12 @@ std::vector<Command> config_commands() {
            .examples = {{"meshctl config show service-router web", "print the routes for web"},
                         {"meshctl config show service-router web --yaml > web.yaml", "save them to a file"}},
            .run = show_entry},
+          {.path = "config export",
+           .summary = "Print config entries and intentions as one file for 'apply'",
+           .arguments = {{.name = "PREFIX", .help = "start of the entry names and destinations (default: all that you can read)", .optional = true}},
+           .flags = {dc_flag()},
+           .examples = {{"meshctl config export shop- > mesh/shop.yaml", "put a team's configuration under version control"}},
+           .run = export_entries},
           {.path = "config edit",
            .summary = "Edit a config entry in your editor, preview the change and save it",
            .details = "Opens the entry as YAML in $VISUAL, $EDITOR or vi. The change is saved only if\n"

@@ -40,20 +40,23 @@ Result<bool> is_imported(Client& client, const model::ServiceKey& key) {
 }  // namespace
 
 Result<std::vector<model::ChangedFlow>> changed_by(Client& client, std::vector<model::Intention> all, const std::vector<model::Flow>& flows) {
-  MESH_TRY(cluster, client.get_json("/v1/mesh/cluster"));
-  const auto default_action = enum_from_text<model::IntentionAction>(cell(cluster, "DefaultAction")).value_or(model::IntentionAction::Deny);
+  auto settings = client.get_json("/v1/mesh/intentions/default");
+  if (!settings.ok()) settings = client.get_json("/v1/mesh/cluster");  // older agents
+  if (!settings.ok()) return settings.error();
+  const auto default_action = enum_from_text<model::IntentionAction>(cell(*settings, "DefaultAction")).value_or(model::IntentionAction::Deny);
   MESH_TRY(sites, present_sites(client, all, flows));
   return changed_flows(std::move(all), default_action, flows, sites);
 }
 
-Result<std::vector<std::string>> effects_of(Client& client, const model::Intention& one, const std::vector<model::Intention>& all, const std::vector<model::Flow>& flows) {
+Result<std::vector<std::string>> effects_of(Client& client, const model::Intention& one, const std::vector<model::Intention>& after, const std::vector<model::Flow>& flows) {
+  const std::vector<model::Intention> all = laid_over(after, {one});
   std::vector<model::Flow> own = flows;
   if (is_inactive(one)) return std::vector<std::string>();
   const model::Intention* const rule = model::rule_for(all, one.source, one.destination);
   MESH_TRY(sites, present_sites(client, all, flows));
   std::erase_if(own, [&](const model::Flow& flow) { return deciding_rule(all, flow.source, flow.destination, sites) != rule; });
   if (own.empty()) return std::vector<std::string>();
-  MESH_TRY(changed, changed_by(client, all, own));
+  MESH_TRY(changed, changed_by(client, after, own));
   return describe_flows(changed);
 }
 

@@ -14,8 +14,8 @@ namespace mesh::cli {
 // Of these flows, if `all` were the mesh's intentions.
 [[nodiscard]] Result<std::vector<model::ChangedFlow>> changed_by(Client& client, std::vector<model::Intention> all, const std::vector<model::Flow>& flows);
 
-// A line for each caller that fares otherwise by this one of `all`.
-[[nodiscard]] Result<std::vector<std::string>> effects_of(Client& client, const model::Intention& one, const std::vector<model::Intention>& all, const std::vector<model::Flow>& flows);
+// A line for each caller that fares otherwise by this one of `after`, or by its deletion if `after` lacks it.
+[[nodiscard]] Result<std::vector<std::string>> effects_of(Client& client, const model::Intention& one, const std::vector<model::Intention>& after, const std::vector<model::Flow>& flows);
 // A line for each place that the service's requests would go to, with its instances, and one for its callers. after: has the entry.
 [[nodiscard]] Result<std::vector<std::string>> effects_of(Client& client, const model::ConfigEntry& entry, const model::Catalog& after, const std::vector<model::Flow>& flows);
 

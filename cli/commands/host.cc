@@ -194,6 +194,7 @@ Status leave(Invocation& run) {
     return {};
   }
   MESH_TRY(client, run.client());
+  MESH_TRY_STATUS(confirm_on_terminal(run, "Deregister this host's services, and delete its keys and state? It needs a new join token to return."));
   auto told = client->call(net::HttpMethod::Put, "/v1/agent/leave");
   const bool offline = !client->answered() && !told.ok() && told.error().code == Code::Unavailable;
   if (offline && !run.has("force"))

@@ -5,6 +5,7 @@
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
 #include "model/plan/intention_file.h"
+#include "model/plan/prune.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/telemetry/flow_policy.h"
@@ -41,7 +42,8 @@ Status suggest(Invocation& run) {
     return {};
   }
   for (const std::string& note : notes) run.print(fmt::format("# {}\n", printable(note)));
-  run.print(proposed.empty() ? "# no intentions to suggest\n" : yaml_of(proposed));
+  MESH_TRY(yaml, suggestion_yaml(proposed, present));
+  run.print(proposed.empty() ? "# no intentions to suggest\n" : yaml);
   return {};
 }
 
@@ -49,12 +51,12 @@ Status suggest(Invocation& run) {
 Status test(Invocation& run) {
   MESH_TRY(read, policy_file_at(run.argument(0)));
   const std::vector<model::Intention>& file = read.intentions;
-  if (file.empty()) return error(Code::Invalid, "{}: the file contains no intentions", run.argument(0));
+  if (file.empty() && read.complete.empty()) return error(Code::Invalid, "{}: the file contains no intentions", run.argument(0));
   MESH_TRY(flows, calls_of(run));
   MESH_TRY(client, run.client());
   MESH_TRY(present, present_intentions(*client));
   MESH_TRY(rules, prepared_rules(file, present));
-  MESH_TRY(changed_flows, changed_by(*client, laid_over(present, rules), flows));
+  MESH_TRY(changed_flows, changed_by(*client, laid_over(without_pairs(present, omitted_rules(read, present)), rules), flows));
   const std::vector<std::string> gone = tokens_gone(present, rules);
   Table table({"RESULT", "SOURCE", "DESTINATION", "METHOD", "PATH", "COUNT", "LAST"});
   JsonList list;
@@ -90,7 +92,7 @@ std::vector<Command> intention_file_commands() {
            .run = suggest},
           {.path = "intentions test",
            .summary = "Test a file of intentions against the recorded traffic",
-           .details = "Overlays the file on the current intentions, pair by pair, and lists the flows\n"
+           .details = "Simulates 'meshctl apply' on the current intentions, and lists the flows\n"
                       "that the proxy would deny or newly allow. Audit intentions count as deny.\n"
                       "Headers are not recorded, so header conditions are tested with no headers.\n"
                       "Requests that were allowed are assumed to have had valid tokens.\n\n"

@@ -103,15 +103,9 @@ Status add_tokens(JsonMembers& rule, const Invocation& run) {
 }
 
 // A pair has one rule. Who adds a path would lose the others, or the need for a token, without noticing; a plain denial loses nothing.
-Status check_replaces(const Invocation& run, Client& client, std::string_view body) {
-  MESH_TRY(json, parse_json(body));
+Status check_replaces(const Invocation& run, const model::Intention* present, const JsonValue& json) {
   MESH_TRY(wanted, from_json<model::Intention>(json));
-  if (run.has("replace") || (wanted.permissions.empty() && wanted.action == model::IntentionAction::Deny)) return {};
-  MESH_TRY(all, present_intentions(client));
-  const auto present = std::find_if(all.begin(), all.end(), [&](const model::Intention& one) {
-    return model::same_name(one.source, run.argument(0)) && model::same_name(one.destination, run.argument(1));
-  });
-  if (present == all.end()) return {};
+  if (present == nullptr || (wanted.permissions.empty() && wanted.action == model::IntentionAction::Deny)) return {};
   const bool loses = (!present->permissions.empty() && present->permissions != wanted.permissions) || (present->jwt && present->jwt != wanted.jwt);
   if (!loses) return {};
   return error(Code::Conflict, "{0} -> {1} already has HTTP permissions or a JWT requirement, which this "
@@ -143,10 +137,17 @@ Status set(Invocation& run, std::string_view action) {
   else rule.emplace_back("Action", std::string(action));
   if (run.has("jwt")) MESH_TRY_STATUS(add_tokens(rule, run));
   if (run.argument(0) == model::kAnyNode) rule.emplace_back("AllNodes", true);
-  rule.emplace_back("Description", run.flag("description"));
-  std::string body = json_text(JsonValue(std::move(rule)));
   MESH_TRY_STATUS(check_peers_of_pair(run, *client));
-  MESH_TRY_STATUS(check_replaces(run, *client, body));
+  MESH_TRY(all, run.has("replace") ? std::vector<model::Intention>() : present_intentions(*client));
+  const auto found = std::ranges::find_if(all, [&run](const model::Intention& one) {
+    return model::same_name(one.source, run.argument(0)) && model::same_name(one.destination, run.argument(1));
+  });
+  const model::Intention* present = found == all.end() ? nullptr : &*found;
+  rule.emplace_back("Description", run.flag("description", present == nullptr ? "" : present->description));
+  if (present != nullptr) rule.emplace_back("Meta", JsonMembers(present->meta.begin(), present->meta.end()));
+  const JsonValue json(std::move(rule));
+  MESH_TRY_STATUS(check_replaces(run, present, json));
+  std::string body = json_text(json);
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
   unknown_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
   run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",

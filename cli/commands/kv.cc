@@ -1,6 +1,7 @@
 #include "base/os/file.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
+#include "cli/output.h"
 
 namespace mesh::cli {
 namespace {
@@ -65,8 +66,16 @@ Status put_key(Invocation& run) {
   return {};
 }
 
+Status confirm_tree_deletion(Invocation& run, const std::string& prefix) {
+  const auto keys = run.get_json(key_path(prefix) + "?keys");
+  if (!keys.ok() && keys.error().code == Code::NotFound) return {};
+  return confirm(run, fmt::format("Permanently delete every key {}{}?", prefix.empty() ? "in the store" : fmt::format("with the prefix '{}'", printable(prefix)),
+                                  keys.ok() ? fmt::format(" ({} in all)", keys->items().size()) : ""));
+}
+
 Status remove_key(Invocation& run) {
   const std::string& key = run.argument(0);
+  if (run.has("recurse") && can_prompt(run)) MESH_TRY_STATUS(confirm_tree_deletion(run, key));
   MESH_TRY(answer, run.call(net::HttpMethod::Delete, key_path(key) + (run.has("recurse") ? "?recurse" : "")));
   MESH_TRY_STATUS(check_done(answer, key));
   if (run.json()) run.print_json(JsonValue(true));

@@ -2,26 +2,17 @@
 
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
-#include "cli/api/document_reader.h"
 #include "cli/output.h"
 #include "model/plan/config_entries.h"
 #include "cli/invocation.h"
+#include "model/names.h"
 #include "model/policy/rule_source.h"
 #include "model/routing/entry_json.h"
 #include "model/routing/normalize_entry.h"
 
 namespace mesh::cli {
 
-constexpr ByteCount kPolicyFileBytesMax{4 * 1024 * 1024};
-
 Result<Bytes> read_openapi_file(const std::string& path) { return read_file(path, ByteCount(model::openapi::kDocumentBytesMax)); }
-
-Result<model::PolicyFile> policy_file_at(const std::string& path) {
-  MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
-  MESH_TRY(file, model::read_policy_file(text, path, document_reader(path)));
-  print_warnings(file.warnings);
-  return file;
-}
 
 Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kinds) {
   JsonList out;
@@ -57,9 +48,10 @@ Result<std::vector<model::ConfigEntry>> read_entries(Client& client, const std::
 
 Result<PresentEntries> present_entries(Client& client) {
   MESH_TRY(entries, read_entries(client, model::config_kinds()));
-  MESH_TRY(self, client.get_json("/v1/agent/self"));
-  const std::string local = cell(json_at(self, "Config"), "Datacenter");
-  return PresentEntries{entries, catalog_of(entries, client.datacenter().empty() ? local : client.datacenter())};
+  MESH_TRY(datacenters, client.get_json("/v1/catalog/datacenters"));  // the local one is first
+  const std::string local(datacenters.items().empty() ? "" : datacenters.items().front().string().value_or(""));
+  const std::string& name = client.datacenter().empty() ? local : client.datacenter();
+  return PresentEntries{entries, catalog_of(entries, name), model::same_name(name, local)};
 }
 
 Result<std::vector<model::Intention>> present_intentions(Client& client) {
@@ -118,6 +110,20 @@ Status write_intention(Client& client, const model::Intention& one) {
   const std::string path = fmt::format("/v1/connect/intentions/exact?source={}&destination={}", url_escape(one.source), url_escape(one.destination));
   MESH_TRY(answer, client.call(net::HttpMethod::Put, path, to_json(one)).context("while writing {} -> {}", one.source, one.destination));
   return {};
+}
+
+Status delete_stored_entry(Client& client, const model::ConfigEntry& entry) {
+  const std::string name = model::config_name(entry.kind, entry.name);
+  const std::string path = fmt::format("/v1/config/{}/{}?cas={}", enum_text(entry.kind), url_escape(entry.name), entry.modify_index);
+  MESH_TRY(response, client.call(net::HttpMethod::Delete, path).context("while deleting {}", name));
+  if (response.body.starts_with("true")) return {};
+  return error(Code::Conflict, "{} was modified concurrently; review it again with --diff", name);
+}
+
+Status delete_stored_intention(Client& client, const model::Intention& one) {
+  const std::string path = fmt::format("/v1/connect/intentions/exact?source={}&destination={}", url_escape(one.source), url_escape(one.destination));
+  const auto response = client.call(net::HttpMethod::Delete, path).context("while deleting {}", pair_name(one));
+  return response.ok() || response.error().code == Code::NotFound ? Status() : response.error();
 }
 
 }  // namespace mesh::cli

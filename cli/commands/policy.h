@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "cli/client.h"
-#include "model/plan/policy_file.h"
+#include "cli/policy/policy_files.h"
 #include "model/catalog/catalog.h"
 #include "model/telemetry/flow.h"
 
@@ -14,11 +14,10 @@ namespace mesh::cli {
 class Invocation;
 
 [[nodiscard]] Result<Bytes> read_openapi_file(const std::string& path);
+// `what` names the flag or argument in the error.
+[[nodiscard]] Status check_name_prefix(std::string_view what, std::string_view prefix);
 // As 'meshctl apply' does, with its flags. --dry-run is the same as --diff.
 [[nodiscard]] Status apply_policy(Invocation& run, const model::PolicyFile& file);
-
-// "-": standard input.
-[[nodiscard]] Result<model::PolicyFile> policy_file_at(const std::string& path);
 
 [[nodiscard]] Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kinds);
 // With its indexes and the status of its canary.
@@ -30,6 +29,7 @@ class Invocation;
 struct PresentEntries {
   std::vector<model::ConfigEntry> entries;
   model::Catalog catalog;  // of these
+  bool is_local = true;    // false: of a sibling
 };
 [[nodiscard]] Result<PresentEntries> present_entries(Client& client);
 [[nodiscard]] Result<std::vector<model::Intention>> present_intentions(Client& client);
@@ -43,5 +43,7 @@ struct PresentEntries {
 // Conflict: the present one has another ModifyIndex.
 [[nodiscard]] Status write_entry(Client& client, const model::ConfigEntry& entry);
 [[nodiscard]] Status write_intention(Client& client, const model::Intention& one);
+[[nodiscard]] Status delete_stored_entry(Client& client, const model::ConfigEntry& entry);
+[[nodiscard]] Status delete_stored_intention(Client& client, const model::Intention& one);
 
 }  // namespace mesh::cli

@@ -19,8 +19,17 @@ namespace {
 using model::RouteChain;
 using Headers = std::vector<std::pair<std::string, std::string>>;
 
-Result<model::Catalog> catalog_to_try(Invocation& run) {
+// Lists omit the entries that ACLs hide, which would look like a destination without routes.
+Status check_routes_visible(Client& client, const std::string& to) {
+  const bool is_gateway = model::is_gateway_listener(to);
+  const auto read = client.call(net::HttpMethod::Get, is_gateway ? "/v1/config/http-route" : "/v1/config/service-router/" + url_escape(to));
+  if (read.ok() && read->headers.get("X-Consul-Results-Filtered-By-ACLs")) print_warnings({"ACLs hide some gateway routes; mesh:read shows them all"});
+  return !read.ok() && read.error().code == Code::Denied ? read.error() : Status();
+}
+
+Result<model::Catalog> catalog_to_try(Invocation& run, const std::string& to) {
   MESH_TRY(client, run.client());
+  MESH_TRY_STATUS(check_routes_visible(*client, to));
   MESH_TRY(present, present_entries(*client));
   if (!run.has("file")) return present.catalog;
   MESH_TRY(file, policy_file_at(run.flag("file")));
@@ -59,7 +68,7 @@ std::string unknown_line(Invocation& run, const std::string& to) {
 }
 
 Status show_routes(Invocation& run) {
-  MESH_TRY(catalog, catalog_to_try(run));
+  MESH_TRY(catalog, catalog_to_try(run, run.argument(0)));
   MESH_TRY(chain, chain_to(catalog, run.argument(0)));
   Table table({"HOST", "REQUESTS", "DESTINATION"});
   JsonList list;
@@ -120,8 +129,10 @@ Result<model::Diagnosis> explain_at_agent(Invocation& run, const std::string& fr
   std::string query = fmt::format("source={}&destination={}&method={}&path={}{}", url_escape(from.empty() ? model::node_source("any") : from),
                                   url_escape(run.flag("to")), url_escape(run.argument(0)), url_escape(run.argument(1)), node);
   for (const std::string& header : run.flags("header")) query += "&header=" + url_escape(header);
-  MESH_TRY(response, client->get_json("/v1/mesh/explain?" + query));
-  MESH_TRY(diagnosis, read_response<model::Diagnosis>(response));
+  auto response = client->get_json("/v1/mesh/explain?" + query);
+  if (!response.ok() && response.error().code == Code::Denied && node.empty())
+    if (auto own = client->get_json("/v1/mesh/explain/route?" + query); own.ok()) response = std::move(own);
+  MESH_TRY(diagnosis, response.ok() ? read_response<model::Diagnosis>(*response) : response.error());
   for (const model::Finding& step : diagnosis.findings) {
     if (step.check == "routes") return diagnosis;
     if (step.check == model::kListenerCheck && step.level == model::FindingLevel::Error) return error(Code::NotFound, "{} {}; pass a host of the gateway as --node", step.where, step.what);
@@ -159,7 +170,7 @@ Status test_route(Invocation& run) {
   const auto normal = model::normal_path(sent);
   if (!sent.starts_with('/')) return normal.error();
   MESH_TRY(headers, headers_given(run));
-  MESH_TRY(catalog, catalog_to_try(run));
+  MESH_TRY(catalog, catalog_to_try(run, to));
   MESH_TRY(chain, chain_to(catalog, to));
   if (model::host_of(headers).empty()) {
     const auto host = model::default_host(*chain);

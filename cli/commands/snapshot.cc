@@ -138,6 +138,8 @@ Status restore_snapshot(Invocation& run) {
   MESH_TRY(content, read_whole(path, reader));
   const std::size_t bytes = content.size();
   MESH_TRY(client, run.client(kSnapshotPatience));
+  MESH_TRY_STATUS(confirm_on_terminal(run, fmt::format("Replace the catalog, intentions, KV store and tokens with the snapshot from {} (index {})? "
+                                                       "All later writes will be lost.", format_time(reader.head().time), reader.head().index)));
   MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/snapshot", std::move(content)));
   if (run.json()) run.print_json(describe(reader, path, bytes));
   else run.print(fmt::format("restored the snapshot from {} (index {}); agents will re-register their services\n",

@@ -1,15 +1,57 @@
+#include "base/os/file.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
 #include "cli/configured_tls.h"
 #include "cli/invocation.h"
+#include "cli/output.h"
+#include "cli/policy/policy_files.h"
 #include "model/config/config.h"
+#include "model/openapi/uses.h"
+#include "model/plan/intention_file.h"
+#include "model/routing/gateway.h"
 
 namespace mesh::cli {
 namespace {
 
+// A reference to an entry outside the files is only a warning, because the cluster may have that entry.
+Status check_file_references(model::PolicyFile& file) {
+  std::vector<model::ConfigEntry> entries = file.entries;
+  std::ranges::copy_if(file.parts, std::back_inserter(entries), [](const model::ConfigEntry& part) { return !part.subsets.empty(); });
+  const model::Catalog catalog = catalog_of(entries, "");
+  for (const model::ConfigEntry& entry : entries) {
+    Status found = check_contracts_exist(catalog, entry);
+    if (const auto chains = check_entry_chains(catalog, entry); !chains.ok()) {
+      const auto reports = [&chains](std::string_view words) { return chains.error().message.find(words) != std::string::npos; };
+      found = chains.error();
+      if (!reports("has no subsets") && !reports("there is no sameness-group")) return found;
+    }
+    if (!found.ok()) file.warnings.push_back("depends on an entry that is not in these files: " + found.error().message);
+  }
+  return check_gateways(catalog, model::WaitingRoutes::Allowed);
+}
+
+Status validate_policy(Invocation& run, Result<model::PolicyFile> read) {
+  MESH_TRY(file, std::move(read));
+  if (run.has("conf-dir")) return error(Code::Invalid, "{} contains config entries or intentions; validate it without --conf-dir", run.argument(0));
+  MESH_TRY_STATUS(prepared_rules(file.intentions, {}));
+  MESH_TRY_STATUS(check_file_references(file));
+  const std::size_t entries = file.entries.size() + file.parts.size(), rules = file.intentions.size();
+  std::string text;
+  for (const std::string& warning : file.warnings) text += fmt::format("warning: {}\n", printable(warning));
+  run.show(JsonValue(JsonMembers{{"Valid", JsonValue(true)}, {"Entries", JsonValue(entries)}, {"Intentions", JsonValue(rules)}, {"Warnings", json_list(file.warnings)}}),
+           fmt::format("{}{} is valid for 'meshctl apply'; {} entr{}, {} intention{}\n", text, run.argument(0), entries, entries == 1 ? "y" : "ies", rules, rules == 1 ? "" : "s"));
+  return {};
+}
+
 Status validate(Invocation& run) {
   const std::string& path = run.argument(0);
-  MESH_TRY(config, load_config({.file = path, .directory = run.flag("conf-dir"), .environment = {}, .flags = {}, .may_be_pipe = true}));
+  if (names_directory(path)) return validate_policy(run, read_policy_directory(path));
+  MESH_TRY(content, path.empty() ? Bytes() : read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
+  model::ConfigTexts texts;
+  if (!path.empty()) texts.yaml.push_back({path, content});
+  auto loaded = load_config({.file = path, .directory = run.flag("conf-dir"), .environment = {}, .flags = {}}, std::move(texts));
+  if (!loaded.ok() && looks_like_policy(content)) return validate_policy(run, parse_policy_text(content, path));
+  MESH_TRY(config, std::move(loaded));
   const std::size_t services = config.services.size();
   MESH_TRY(warnings, validation_warnings(config));
   std::string text;
@@ -24,9 +66,12 @@ Status validate(Invocation& run) {
 std::vector<Command> validate_commands() {
   return {{.path = "validate",
            .summary = "Validate a configuration file and report all errors",
-           .arguments = {{.name = "FILE", .help = "meshd.yaml or a conf.d file"}},
+           .details = "Needs no agent. The content decides whether the file is checked as an agent's\n"
+                      "configuration or as input for 'meshctl apply'.",
+           .arguments = {{.name = "FILE", .help = "meshd.yaml, a conf.d file, or a file or directory for 'apply'"}},
            .flags = {{.name = "conf-dir", .value = "DIR", .help = "also load this directory as conf.d"}},
-           .examples = {{"meshctl validate /etc/meshd/meshd.yaml", "print each error with its location and a suggested fix"}},
+           .examples = {{"meshctl validate /etc/meshd/meshd.yaml", "print each error with its location and a suggested fix"},
+                        {"meshctl validate mesh/", "check config entries and intentions in CI"}},
            .run = validate}};
 }
 

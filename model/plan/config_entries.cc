@@ -21,6 +21,13 @@ void put(model::Catalog& catalog, const model::ConfigEntry& entry) {
   CHECK(changed.ok(), "{}", changed.error().message);
 }
 
+void erase_entry(Catalog& catalog, const ConfigEntry& entry) {
+  CHECK(catalog.change({config_table(entry.kind), config_key(entry.kind, entry.name), std::nullopt}, 1).ok());
+}
+
+// The servers' entries always pass, so these refer to one that ACLs hide. Only the servers can then check a change.
+bool has_hidden_references(const Catalog& stored) { return !check_chains(stored).ok(); }
+
 // "Splits[0].Weight" -> "90".
 void flatten(const JsonValue& value, const std::string& path, std::map<std::string, std::string>& out) {
   for (const auto& [name, member] : value.members()) flatten(member, path.empty() ? name : fmt::format("{}.{}", path, name), out);
@@ -96,6 +103,10 @@ EntryChange change_of(const model::ConfigEntry* present, model::ConfigEntry want
   return {{kind, std::move(lines), {gone.begin(), gone.end()}, std::move(revocations)}, std::move(wanted)};
 }
 
+EntryChange deletion_of_entry(ConfigEntry entry) {
+  return {{PolicyChange::Kind::Deleted, differences(json_text(entry_json(without_formatting(entry))), "{}"), {}, key_revocations(entry, {})}, std::move(entry)};
+}
+
 }  // namespace
 
 std::vector<std::string> differences(std::string_view json_before, std::string_view json_after) {
@@ -119,39 +130,56 @@ model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const 
   return catalog;
 }
 
-Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted) {
+Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted, const std::vector<ConfigEntry>& deleted) {
+  const Catalog stored = catalog;
+  for (const ConfigEntry& entry : deleted) erase_entry(catalog, entry);
   for (const model::ConfigEntry& entry : wanted) {
     if (const std::vector<std::string> faults = model::config_entry_faults(entry); !faults.empty())
       return error(Code::Invalid, "{}, merged with its existing settings: {}", model::config_name(entry.kind, entry.name), faults.front());
     put(catalog, entry);
   }
   for (const model::ConfigEntry& entry : wanted) MESH_TRY_STATUS(check_contracts_exist(catalog, entry));
-  MESH_TRY_STATUS(model::check_chains(catalog));
+  for (const ConfigEntry& entry : deleted) MESH_TRY_STATUS(check_contract_unused(catalog, entry));
+  if (const Status valid = check_chains(catalog); !valid.ok() && !has_hidden_references(stored)) return valid.error();
   return catalog;
 }
 
-Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted) {
-  if (const auto end = catalog_with(now, wanted); !end.ok()) return end.error();
+Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted, std::vector<ConfigEntry> deleted) {
+  if (const auto end = catalog_with(now, wanted, deleted); !end.ok()) return end.error();
   // Mostly that of the kinds: subsets come before who sends to them.
   std::stable_sort(wanted.begin(), wanted.end(), [](const model::ConfigEntry& a, const model::ConfigEntry& b) { return a.kind < b.kind; });
   std::stable_partition(wanted.begin(), wanted.end(), [](const ConfigEntry& entry) { return entry.kind == ConfigKind::OpenApi; });
   std::vector<EntryChange> out;
   model::ChainChecker chains;
-  while (!wanted.empty()) {
+  const bool unchecked = !chains.check(now).ok();  // see has_hidden_references()
+  std::ranges::stable_sort(deleted, std::greater(), &ConfigEntry::kind);
+  const auto is_unused = [&](const ConfigEntry& entry) {
+    Catalog tried = now;
+    erase_entry(tried, entry);
+    return check_contract_unused(now, entry).ok() && (unchecked || chains.check(tried).ok());
+  };
+  while (!wanted.empty() || !deleted.empty()) {
     const auto first_valid = [&](bool routes_may_wait) {
       return std::find_if(wanted.begin(), wanted.end(), [&](const model::ConfigEntry& entry) {
         model::Catalog tried = now;
         put(tried, entry);
-        return (routes_may_wait || waiting_route_warnings(tried, entry).empty()) && chains.check(tried).ok();
+        return (routes_may_wait || waiting_route_warnings(tried, entry).empty()) && (unchecked || chains.check(tried).ok());
       });
     };
     // A route that waits serves no requests, and clusters with older hosts reject it.
     auto next = first_valid(false);
     if (next == wanted.end()) next = first_valid(true);
-    if (next == wanted.end())
-      return error(Code::Invalid, "{} and the other entries cannot be written in any valid order; apply the "
-                                  "additions first and the removals in a second step",
-                   model::config_name(wanted.front().kind, wanted.front().name));
+    if (next == wanted.end()) {
+      const auto unused = std::ranges::find_if(deleted, is_unused);
+      const ConfigEntry& stuck = wanted.empty() ? deleted.front() : wanted.front();
+      if (unused == deleted.end())
+        return error(Code::Invalid, "{} and the other entries cannot be written in any valid order; apply the "
+                                    "additions first and the removals in a second step", config_name(stuck.kind, stuck.name));
+      erase_entry(now, *unused);
+      out.push_back(deletion_of_entry(std::move(*unused)));
+      deleted.erase(unused);
+      continue;
+    }
     const model::ConfigEntry* old = now.config_entry(next->kind, next->name);
     out.push_back(change_of(old, std::move(*next)));
     put(now, out.back().entry);

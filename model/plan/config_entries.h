@@ -13,12 +13,12 @@
 namespace mesh::model {
 
 struct PolicyChange {
-  enum class Kind : std::uint8_t { New, Changed, Same } kind = Kind::New;
+  enum class Kind : std::uint8_t { New, Changed, Same, Deleted } kind = Kind::New;
   std::vector<std::string> lines;  // what differs: "- Splits[0].Weight: 90", "+ Splits[0].Weight: 50"
   std::vector<std::string> fields_gone{};  // of an entry: it has them, and the new one does not
   std::vector<std::string> revocations{};  // "consumer acme loses 1 of 2 API keys"; also in `lines`
 
-  [[nodiscard]] std::string_view word() const { return kind == Kind::New ? "new" : kind == Kind::Changed ? "changed" : "same"; }
+  [[nodiscard]] std::string_view word() const { return kind == Kind::New ? "new" : kind == Kind::Changed ? "changed" : kind == Kind::Same ? "same" : "deleted"; }
 };
 struct EntryChange : PolicyChange {
   model::ConfigEntry entry;
@@ -30,9 +30,11 @@ struct EntryChange : PolicyChange {
 // As much of a catalog as routes need. datacenter: the mesh's own.
 [[nodiscard]] model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const std::string& datacenter);
 // Once these are written. Error Invalid: one of them has a fault, or it would lead nowhere or in a circle.
-[[nodiscard]] Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted);
+[[nodiscard]] Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted,
+                                                  const std::vector<ConfigEntry>& deleted = {});
 
 // wanted: as whole_entries() gives them. In an order in which the servers take it: they refuse what leads nowhere at that moment. Error Invalid: as above, or there is no such order.
-[[nodiscard]] Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted);
+[[nodiscard]] Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted,
+                                                            std::vector<ConfigEntry> deleted = {});
 
 }  // namespace mesh::model

@@ -3,11 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 
 #include "base/schema/message_json.h"
 #include "base/text/yaml_writer.h"
 #include "model/policy/intention_check.h"
 #include "model/names.h"
+#include "model/plan/entry_yaml.h"
+#include "model/plan/prune.h"
 
 namespace mesh::model {
 
@@ -49,6 +52,27 @@ std::string yaml_of(const std::vector<model::Intention>& intentions) {
     for (const model::Permission& permission : intention.permissions) out += yaml_of(permission);
   }
   return out;
+}
+
+Result<std::string> suggestion_yaml(const std::vector<Intention>& proposed, const std::vector<Intention>& stored) {
+  PolicyFile file;
+  file.intentions = proposed;
+  for (const Intention& rule : proposed) file.complete.insert(fold_name(rule.destination));
+  const std::vector<Intention> others = omitted_rules(file, stored);
+  std::map<std::string, std::vector<const Intention*>, NameLess> by_destination;
+  for (const Intention& rule : others) by_destination[rule.destination].push_back(&rule);
+  std::string out = yaml_of(proposed);
+  for (const auto& [destination, rules] : by_destination) {
+    MESH_TRY(json, parse_json(to_json(service_intentions_of(rules))));
+    out += "---\n# Existing intentions. 'meshctl apply' deletes those that you remove here.\n" + entry_yaml(json);
+  }
+  return out;
+}
+
+PolicyChange deletion_of(const Intention& stored) {
+  PolicyChange change{PolicyChange::Kind::Deleted, change_of(stored, {}).lines};
+  for (std::string& line : change.lines) line.front() = '-';
+  return change;
 }
 
 Result<std::vector<model::Intention>> prepared_rules(std::vector<model::Intention> file,

@@ -26,7 +26,7 @@ class PolicyReader {
     for (const YamlNode& node : parse_documents(text, file_, findings_)) document(node);
     explain_lookalikes(text, file_, findings_);
     if (!findings_.empty()) return findings_error(findings_);
-    if (given_.empty()) return error(Code::Invalid, "{}: the file contains no config entries or intentions", file_);
+    if (given_.empty() && out_.complete.empty()) return error(Code::Invalid, "{}: the file contains no config entries or intentions", file_);
     return std::move(out_);
   }
 
@@ -47,7 +47,7 @@ class PolicyReader {
     if (kind == node.entries.end()) return add(node.mark, "an entry needs a kind, such as `kind: service-router`; a short-form "
                                                           "document contains only `services:`");
     if (kind->value.scalar == model::kServiceIntentions) {
-      if (const auto made = message<model::ServiceIntentions>(node, {.allow_idle = true, .replacement = model::entry_field_replacement})) take(node.mark, *made);
+      service_intentions(node);
     } else if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) {
       add(kind->value.mark, known.error().message);
     } else if (*known == ConfigKind::OpenApi && std::ranges::any_of(node.entries, is_file_key)) {
@@ -58,6 +58,16 @@ class PolicyReader {
       keep_written_form(*made, json_from_yaml(node, model::ConfigEntry::table()));
       take(node.mark, std::move(*made), out_.entries);
     }
+  }
+
+  void service_intentions(const YamlNode& node) {
+    const auto made = message<ServiceIntentions>(node, {.allow_idle = true, .replacement = entry_field_replacement});
+    if (!made) return;
+    const auto is_list = [](const YamlNode::Entry& field) { return same_name(field.name, "sources") && field.value.kind == YamlNode::Kind::List; };
+    if (!made->name.empty() && made->sources.empty() && std::ranges::none_of(node.entries, is_list))
+      return add(node.mark, fmt::format("sources is missing or blank; write `sources: []` to delete every intention to {}", made->name));
+    take(node.mark, *made);
+    out_.complete.insert(fold_name(made->name));
   }
 
   static bool is_file_key(const YamlNode::Entry& field) { return same_name(field.name, "file"); }

@@ -20,6 +20,7 @@ struct PolicyFile {
   std::vector<model::Intention> intentions;
   std::set<std::string> plain_allows;  // of these, those of the short form: pair_name(), folded
   std::vector<std::string> warnings{};  // fields that have no effect
+  std::set<std::string> complete{};     // folded destinations of service-intentions entries, which replace all sources
 };
 
 [[nodiscard]] inline std::string pair_name(const model::Intention& one) { return one.source + " -> " + one.destination; }

@@ -51,6 +51,7 @@ std::vector<std::string> route_warnings(const Catalog& after, std::span<const En
   std::set<std::string> gateways;
   std::set<std::string> changed;  // by config_name()
   for (const EntryChange& change : changes) {
+    if (change.kind == PolicyChange::Kind::Deleted) continue;
     const ConfigEntry& entry = change.entry;
     for (std::string& warning : waiting_route_warnings(after, entry)) warnings.insert(std::move(warning));
     changed.insert(config_name(entry.kind, fold_name(entry.name)));

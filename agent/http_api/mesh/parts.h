@@ -69,6 +69,8 @@ struct MeshParts {
 // The caller's permissions as the servers see them. Operators are unrestricted only on their own host.
 [[nodiscard]] model::Rights server_side_rights(Call& call);
 [[nodiscard]] Bearer server_side_bearer(const Call& call);
+// Whether these permissions allow writing any entry or intention.
+[[nodiscard]] bool writes_some_policy(const model::Rights& rights);
 // Reads the parameters `service` and `since`.
 [[nodiscard]] Result<model::FlowsRequest> flows_request(const Call& call);
 [[nodiscard]] Result<model::Intention> intention_from_request(const JsonValue& json);

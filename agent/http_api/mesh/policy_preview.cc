@@ -7,6 +7,7 @@
 #include "model/plan/effects.h"
 #include "model/plan/intention_file.h"
 #include "model/plan/policy_file.h"
+#include "model/plan/prune.h"
 #include "model/plan/route_warnings.h"
 #include "model/policy/intention_check.h"
 #include "model/policy/matching_rules.h"
@@ -144,10 +145,11 @@ class PolicyPreview {
     for (const model::Intention& pair : request_.delete_intentions) {
       const model::Intention* rule = context_.catalog.intention_between(pair.source, pair.destination);
       if (rule == nullptr) return error(Code::Invalid, "there is no intention {}", pair_name(pair));
-      std::vector<std::string> lines = model::change_of(*rule, {}).lines;
-      for (std::string& line : lines) line.front() = '-';
-      add_intention(*rule, "deleted", std::move(lines));
+      add_intention(*rule, "deleted", deletion_of(*rule).lines);
     }
+    for (const model::Intention& rule : omitted_rules(file, after_))
+      if (context_.reader.allows(model::intentions_to(rule.destination, model::AclAccess::Read)))
+        response_.warnings.push_back(pair_name(rule) + " remains, although the entry omits it");
     return {};
   }
 
@@ -340,7 +342,7 @@ Result<SuggestResponse> suggest_intentions(std::string_view service, const Polic
   });
   model::Proposal proposal = propose(flows, stored_intentions(context));
   if (filtered) proposal.notes.emplace_back("ACLs hide some flows, so these intentions may be incomplete");
-  std::string text = yaml_of(proposal.intentions);
+  MESH_TRY(text, suggestion_yaml(proposal.intentions, stored_intentions(context)));
   return SuggestResponse{std::move(proposal.intentions), std::move(proposal.notes), std::move(text)};
 }
 

@@ -5,6 +5,8 @@
 #include "agent/http_api/routes.h"
 #include "model/acl/permit.h"
 #include "model/names.h"
+#include "model/policy/service_intentions.h"
+#include "model/routing/entry_json.h"
 
 namespace mesh::agent {
 
@@ -86,7 +88,39 @@ std::vector<std::string> readable_key_prefixes(const model::Catalog& catalog, co
   return {prefixes.begin(), prefixes.end()};
 }
 
+// Of service-intentions and deletions, only Kind and Name are read.
+Result<model::Command> command_to_test(const Call& call) {
+  MESH_TRY(json, call.json_body());
+  const auto text = [&json](std::string_view field) {
+    return std::string(json.find(field) == nullptr ? "" : json.find(field)->string().value_or(""));
+  };
+  if (text("Kind") == model::kServiceIntentions)
+    return model::make_command(model::IntentionDeleteCommand{.destination = text("Name")});
+  MESH_TRY(kind, model::config_kind(text("Kind")));
+  if (call.target().flag("delete"))
+    return model::make_command(model::ConfigDeleteCommand{.kind = kind, .name = text("Name")});
+  std::vector<std::string> ignored;
+  MESH_TRY(entry, model::read_entry(json, ignored));
+  return model::make_command(model::ConfigPutCommand{std::move(entry)});
+}
+
 }  // namespace
+
+bool writes_some_policy(const model::Rights& rights) {
+  using model::AclResource;
+  return rights.allows(to_write(AclResource::Mesh)) ||
+         rights.allows({AclResource::Service, model::AclAccess::Write, {}, model::Need::Of::Some}) ||
+         rights.allows({AclResource::Intention, model::AclAccess::Write, {}, model::Need::Of::Some});
+}
+
+void handlers::mesh_entry_rights(std::unique_ptr<Call> call) {
+  const auto command = command_to_test(*call);
+  if (!command.ok()) return call->fail(command.error());
+  model::Rights rights = server_side_rights(*call);
+  const Status permitted = model::permit(rights, call->view().catalog, *command);
+  if (!permitted.ok() && !writes_some_policy(rights)) return call->fail(permitted.error());
+  call->reply_message(RightsCheck{"config", permitted.ok(), permitted.ok() ? "" : permitted.error().message});
+}
 
 void handlers::mesh_rights(std::unique_ptr<Call> call) {
   const std::vector<std::string_view> checks = call->target().query.all("check");

@@ -63,7 +63,17 @@ std::string service_named(const Call& call, std::string_view parameter) {
   return model::fold_name(call.target().query.get(parameter).value_or(""));
 }
 
-void answer_explain(std::unique_ptr<Call> call, Explain& explain) {
+// The other findings describe the host and other services.
+void keep_route_findings(const model::Rights& rights, std::vector<model::Finding>& findings) {
+  const auto route = std::ranges::find(findings, "routes", &model::Finding::check);
+  if (route == findings.end()) return findings.clear();
+  std::erase_if(findings, [&rights, where = route->where](const model::Finding& step) {
+    if (step.check == model::kResponseCheck) return !rights.allows(model::intentions_to(step.where, model::AclAccess::Read));
+    return step.where != where || (step.check != "routes" && where.find(' ') == std::string::npos);
+  });
+}
+
+void answer_explain(std::unique_ptr<Call> call, Explain& explain, std::optional<model::Rights> route_owner = {}) {
   if (!explain) return call->fail(no_data_plane());
   const auto text = [&](std::string_view name) { return std::string(call->target().query.get(name).value_or("")); };
   model::ExplainQuestion question{service_named(*call, "source"), service_named(*call, "destination"), text("method"), text("path")};
@@ -75,7 +85,8 @@ void answer_explain(std::unique_ptr<Call> call, Explain& explain) {
   if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are required"));
   if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "an HTTP request requires both method and path"));
   auto stale = staleness(call->view());
-  explain(std::move(question), [stale = std::move(stale), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
+  explain(std::move(question), [stale = std::move(stale), owner = std::move(route_owner), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
+    if (steps.ok() && owner) keep_route_findings(*owner, steps->findings);
     if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
     answer(std::move(steps));
   });
@@ -143,6 +154,15 @@ void handlers::mesh_explain(std::unique_ptr<Call> call) {
   answer_explain(std::move(call), explain);
 }
 
+void handlers::mesh_explain_route(std::unique_ptr<Call> call) {
+  const std::string destination = service_named(*call, "destination");
+  if (!model::is_mesh_name(destination)) return call->fail(error(Code::Invalid, "destination: \"{}\" is not the name of a local service", destination));
+  if (!call->permits(to_write(model::AclResource::Service, destination))) return;
+  Explain& explain = call->parts().host.explain;
+  const model::Rights rights = call->rights();
+  answer_explain(std::move(call), explain, rights);
+}
+
 void handlers::mesh_probe(std::unique_ptr<Call> call) {
   Explain& probe = call->parts().host.probe;
   answer_explain(std::move(call), probe);
@@ -189,8 +209,15 @@ void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
 }
 
 void handlers::mesh_rollout(std::unique_ptr<Call> call) {
+  if (!writes_some_policy(call->rights()) && !call->permits(to_read(model::AclResource::Operator))) return;
   ask_servers<model::Rollout>(std::move(call), model::kRolloutPath, {}, kReadTime, [](std::unique_ptr<Call> done, model::Rollout rollout) {
     if (!done->rights().allows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All})) rollout.entries.clear();
+    if (!done->rights().allows(to_read(model::AclResource::Operator))) {
+      rollout.entries.clear();
+      rollout.outdated.clear();
+      for (model::RolloutNode& node : rollout.behind)  // the row stays, because --wait depends on it
+        if (!done->rights().allows(to_read(model::AclResource::Node, node.name))) node.name = "(hidden)";
+    }
     done->reply_message(rollout);
   });
 }
