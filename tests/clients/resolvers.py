@@ -59,9 +59,10 @@ class Resolver(Family):
 
     def short_names(self):
         self.run("mount", "--bind", self.write("resolv.conf", documented("Short names")[0]), "/etc/resolv.conf")
-        same({line.split()[0] for line in self.run("getent", "ahosts", "web").splitlines()}, {"127.0.1.2"})
+        mesh_address, = self.records("web.mesh")
+        same({line.split()[0] for line in self.run("getent", "ahosts", "web").splitlines()}, {mesh_address})
         self.run("getent", "ahosts", "nothing", status=2)
-        return "libc finds web by its search list"
+        return "libc finds the mesh address of web by its search list"
 
     def steps(self):
         return [self.forwards, self.tells_what_is_not_there, self.follows_health, self.large_answer, self.short_names]
