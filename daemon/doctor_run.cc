@@ -74,6 +74,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   doctor::append(out, doctor::registration_findings(input.view->local));
   if (input.snapshot != nullptr)
     doctor::append(out, doctor::gateway_findings(input.view->local, *input.snapshot));
+  if (input.facts.captures) doctor::append(out, doctor::capture_findings(input.view->catalog));
   doctor::test_reachability(input.network);
   doctor::append(out, doctor::peer_findings(*input.view, input.network, interface));
   const WallTime server_time = input.facts.now - input.facts.clock_ahead.value_or(Duration{});

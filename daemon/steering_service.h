@@ -3,6 +3,7 @@
 
 #include "agent/capture/registered_writer.h"
 #include "agent/dns/server.h"
+#include "agent/doctor/facts.h"
 #include "agent/proxy/proxy.h"
 #include "agent/proxy_config/snapshot_builder.h"
 #include "daemon/steer/client/egress_log.h"
@@ -28,6 +29,7 @@ class SteeringService final : public agent::SnapshotSource {
     parts.registered = registered_.addresses();
   }
   void reload(const model::Config& config) override { registered_.configure(config.services); }
+  void add_facts(agent::DoctorFacts& facts) const override { facts.captures = helper_has_rules_ || containers_capture_; }
 
   // Call this before the listeners close, so that a restarted helper does not get their reused descriptors.
   void withdraw_listeners() {

@@ -171,6 +171,7 @@ struct DoctorFacts {
   std::vector<ExposureFact> exposures{};  // of a host in a mesh
   std::vector<model::Finding> contracts{};
   std::vector<EgressFact> egress{};
+  bool captures = false;  // this host has capture or egress rules
   std::vector<XdsFact> xds{};
   std::vector<TokenKeysFact> token_keys{};
   std::vector<model::Finding> logins{};

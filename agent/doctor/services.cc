@@ -1,10 +1,14 @@
 #include "agent/doctor/services.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <set>
 
+#include "agent/capture/address_claims.h"
 #include "agent/containers/state.h"
 #include "agent/proxy/explain.h"
+#include "model/catalog/address_index.h"
 
 namespace mesh::agent::doctor {
 namespace {
@@ -143,6 +147,23 @@ Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& s
               service.instance.name)));
   }
   return out;
+}
+
+Findings capture_findings(const model::Catalog& catalog) {
+  std::set<std::string> skipped;
+  for (const std::string& id : nodes_with_changed_rows(catalog, {})) {
+    const model::NodeAddresses node = model::addresses_on(catalog, id);
+    for (const model::InstanceAddress& port : node.ports) {
+      const std::string& address = port.address.empty() ? node.address : port.address;
+      if (!net::IpAddress::parse(address).ok() && !model::same_name(address, "localhost"))
+        skipped.insert(fmt::format("{} at {}:{}", port.service, address, port.port));
+    }
+  }
+  if (skipped.empty()) return {};
+  const auto shown = std::ranges::next(skipped.begin(), 5, skipped.end());
+  return {warning({"services", "capture"},
+                  fmt::format("capture skips host names of other machines, so direct calls to them bypass the mesh ({} in total): {}", skipped.size(), fmt::join(skipped.begin(), shown, ", ")),
+                  "register these instances with IP addresses, or call their mesh names")};
 }
 
 }  // namespace mesh::agent::doctor

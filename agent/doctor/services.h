@@ -18,4 +18,7 @@ inline constexpr std::size_t kGatewayBackendsMax = 256;  // checked per listener
 // Whether each ingress listener has its certificates and may reach a healthy backend.
 [[nodiscard]] Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& snapshot);
 
+// Instances that capture skips, because they are registered under the name of another machine.
+[[nodiscard]] Findings capture_findings(const model::Catalog& catalog);
+
 }  // namespace mesh::agent::doctor

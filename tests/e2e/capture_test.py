@@ -110,7 +110,7 @@ class Test:
         return [self.a_host_with_three_services, self.before_capture, self.captured, self.intentions_hold,
                 self.one_source_port_twice, self.off_keeps_open_connections, self.a_user_and_an_exception,
                 self.a_unit_that_starts_again, self.an_agent_that_restarts,
-                self.an_agent_that_is_away, self.off_while_no_agent_runs, self.the_agent_itself_is_left_alone, self.an_address_that_is_new, self.out_of_the_mesh, self.mesh_destinations_only, self.off_leaves_nothing]
+                self.an_agent_that_is_away, self.off_while_no_agent_runs, self.the_agent_itself_is_left_alone, self.an_address_that_is_new, self.host_names, self.out_of_the_mesh, self.mesh_destinations_only, self.off_leaves_nothing]
 
     def capture(self, *words):
         return self.a.host.run([self.a.programs.meshctl, "capture", *words, *self.a.steer_place, *self.cgroup_flag])[1]
@@ -146,6 +146,8 @@ class Test:
 
     def a_host_with_three_services(self):
         run(["ip", "-n", self.a.host.namespace, "addr", "add", f"{SIX}/64", "dev", "eth0", "nodad"])
+        with open(os.path.join(self.a.host.etc, "hosts"), "w") as hosts:
+            hosts.write("127.0.0.1 localhost\n127.0.1.1 spring-host\n10.77.0.99 other-host\n")
         self.a.init(default="deny")
         self.a.add_service_file("all", config())
         self.a.start_steer(*self.cgroup_flag, "--mode", "nftables" if NFTABLES else "sk_lookup")
@@ -267,6 +269,23 @@ class Test:
         self.a.reload()
         wait_until("archive is dialled directly again", lambda: f"by ::ffff:{self.a.host.address}" in self.call("till", "archive"))
         del PORTS["archive"]
+
+    def host_names(self):
+        """Spring registers the host's name, which need not be the node's."""
+        host, user = self.a.host, 4104
+        host.start(["python3", "-c", SERVICE, "spring", "7006"], "spring", user=user)
+        call = self.client("till", host.address, "7006")
+        wait_until("spring answers directly", lambda: "called by" in run(call)[1])
+        self.a.ctl("intentions", "allow", "spring", "orders")
+        self.a.http.put("/v1/agent/service/register", {"Name": "spring", "Address": "spring-host", "Port": 7006})
+        wait_until("default deny applies", lambda: DENIED in run(call)[1])
+        orders = next(line.split()[-1] for line in self.registered() if f"{host.address}:7001" in line)
+        as_spring = host.inside(["python3", "-c", CLIENT, *orders.split(":")], user)
+        wait_until("spring has its identity", lambda: "orders called by" in run(as_spring)[1])
+        self.a.http.put("/v1/agent/service/register", {"Name": "spring", "Address": "other-host", "Port": 7006})
+        wait_until("the port is released", lambda: "called by" in run(call)[1])
+        expect("spring at other-host:7006" in self.a.ctl("doctor", check=False), "doctor does not list the skipped instance")
+        self.a.http.put("/v1/agent/service/deregister/spring")
 
     def out_of_the_mesh(self):
         """An egress policy: what is no service is refused, with a word in the log, the metrics and doctor's findings."""

@@ -1,5 +1,6 @@
 #include "agent/state/sync.h"
 
+#include "model/catalog/address_index.h"
 #include "tests/test.h"
 
 namespace mesh::agent::sync_test {
@@ -326,6 +327,38 @@ TEST_CASE("the tags of a new registration reach the catalog, although others may
     settle(sync, servers, kStart, sync.on_local(kStart, local));
     EXPECT(servers.catalog().instance(kNode, "db")->tags == definition.tags);
   }
+}
+
+TEST_CASE("host names: a node's own names need no resolver") {
+  model::Node own = node();
+  own.datacenter = "dc1";
+  model::ServiceInstance instance;
+  for (const char* name : {"host-a", "HOST-A.", "host-a.node.mesh", "host-a.node.dc1.consul."}) {
+    instance.address = name;
+    EXPECT_EQ(model::reachable_address(own, instance), own.address);
+    EXPECT_EQ(LocalState(own).host_address(name), own.address);
+  }
+  for (const char* name : {"host", "host-ab", "host-a.example.com", "host-a.node.dc2.mesh", "10.0.0.9"}) {
+    instance.address = name;
+    EXPECT_EQ(model::reachable_address(own, instance), name);
+    EXPECT_EQ(LocalState(own).host_address(name), "");
+  }
+}
+
+TEST_CASE("host names: the published address lasts until the name is resolved again") {
+  model::ServiceInstance row;
+  row.address = "alias";
+  row.tagged_addresses[std::string(model::kHostAddressTag)].address = "10.0.0.9";
+  EXPECT_EQ(model::reachable_address(node(), row), "10.0.0.9");
+  LocalState state(node());
+  EXPECT_EQ(state.host_address("alias", &row), "10.0.0.9");
+  EXPECT_EQ(state.host_address("another", &row), "");
+  HostNames names;
+  names.set("alias", "");
+  state.set_host_names(names);
+  EXPECT_EQ(state.host_address("alias", &row), "");
+  row.owner = model::Owner::Catalog;
+  EXPECT_EQ(model::reachable_address(node(), row), "alias");
 }
 
 }  // namespace mesh::agent::sync_test
