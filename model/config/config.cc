@@ -395,11 +395,11 @@ class Checker {
   std::vector<YamlFinding>& findings_;
 };
 
-Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& findings, const FromYamlOptions& options = {}) {
+Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& findings) {
   join_address_lists(root);
   Source source{std::move(name), std::move(root), {}};
   const std::size_t before = findings.size();
-  source.file = from_yaml<ConfigFile>(source.root, source.name, findings, options);
+  source.file = from_yaml<ConfigFile>(source.root, source.name, findings);
   for (YamlFinding& finding : std::span(findings).subspan(before))
     for (const std::string_view key : {"route", "split", "subsets", "failover", "allow", "deny"})
       if (finding.message.ends_with(fmt::format("].{}: unknown name", key))) finding.hint = "this is a mesh-wide setting: put it in a separate file and run 'meshctl apply'";
@@ -436,7 +436,7 @@ void add_file_sources(const ConfigTexts& texts, std::vector<Source>& sources, st
   consul.has_https_certificate = std::ranges::any_of(sources, [](const Source& one) { return !one.file.https.certificate.empty(); });
   if (std::ranges::none_of(sources, [](const Source& one) { return one.file.node.has_value(); })) consul.host_name = texts.host_name;
   for (TranslatedFile& file : translate_consul_config(consul, findings)) {
-    sources.push_back(make_source(file.path, std::move(file.root), findings, {.consul_blanks = true}));
+    sources.push_back(make_source(file.path, std::move(file.root), findings));
     sources.back().without_effect = std::move(file.warnings);
   }
 }

@@ -46,6 +46,9 @@ void ConsulWriter::put(std::string_view path, const YamlNode& value) {
   for (std::string_view rest = path;; rest.remove_prefix(rest.find('.') + 1)) {
     const std::string_view name = rest.substr(0, rest.find('.'));
     const FieldRow& row = *row_named(*table, name);
+    // Consul reads these as unset. The translation would be rejected if it kept them.
+    const bool is_text = row.kind == FieldKind::Text && row.shape != FieldShape::List;
+    if (row.has(kConsulSecurity) && (is_text ? is_unset_value(value) : value.kind == YamlNode::Kind::Null)) return;
     place = &entry_in(*place, name, value.mark);
     if (name == rest) return field(*place, row, value, std::string(name));
     table = &row.element->message();

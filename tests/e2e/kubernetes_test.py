@@ -248,6 +248,17 @@ class Kubernetes:
                 expect(is_refused(inside, f"{self.web.address}:{port}"), f"{name} reached port {port}")
             same(fetch(inside, f"{self.cart.address}:8081"), "cart")
         same(fetch(self.client.inside, f"{self.outsider.address}:8080"), "outsider")
+        self.probe_without_socket()
+
+    def probe_without_socket(self):
+        """Like IPVS, `dup` sends a packet through the output hook with neither a socket nor DNAT status."""
+        host, pod = self.node.host, self.web.address
+        match = f"ip daddr {pod} tcp dport 8081 tcp flags syn"
+        host.run(["nft", f"table ip like_ipvs {{ chain copy {{ type filter hook output priority -10; "
+                         f"meta skuid 0 {match} dup to {pod} drop; }}; }}"])
+        refused = is_refused(host.inside([]), f"{pod}:8081")
+        host.run(["nft", "delete table ip like_ipvs"])
+        expect(refused, "a packet without a socket passed as the kubelet's")
 
     def capture(self):
         db = self.vm.host.address

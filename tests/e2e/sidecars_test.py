@@ -88,7 +88,8 @@ class Sidecars:
     def steps(self):
         return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
                 self.wrong_port, self.checks, self.rejections, self.no_namespace, self.transparent,
-                self.capture, self.helper_restart, self.drain, self.cleanup, self.setup_with_systemd]
+                self.capture, self.helper_restart, self.no_daemons, self.drain, self.cleanup,
+                self.setup_with_systemd]
 
     def start(self):
         os.mkdir(self.site)
@@ -284,6 +285,17 @@ class Sidecars:
         eventually("web calls db", lambda: fetch(self.group.inside, "127.0.0.1:5432"))
         eventually("shop calls web", lambda: fetch(self.shop.inside, "web.virtual.consul"))
         expect(not fetch(self.local, f"{self.shop.address}:8080"), "the port opened after the restart")
+
+    def no_daemons(self):
+        application = f"{self.shop.address}:8080"
+        self.mesh.daemon.stop(signal.SIGTERM)
+        self.helper.stop(signal.SIGTERM)
+        expect(not fetch(self.local, application), "the port opened without the daemons")
+        expect(fetch(self.local, f"{self.shop.address}:8081"), "the excluded port is closed")
+        expect(fetch(self.shop.inside, application), "the port is closed inside the allocation")
+        self.start_helper()
+        self.mesh.start_daemon("server")
+        eventually("shop calls web", lambda: fetch(self.shop.inside, "web.virtual.consul"))
 
     def restart_gracefully(self):
         previous = self.mesh.daemon.process

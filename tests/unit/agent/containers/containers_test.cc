@@ -96,6 +96,13 @@ TEST_CASE("a paused, starting or unhealthy container is critical") {
   EXPECT_EQ(status(R"({"Health":{"Status":""},"Paused":false})"), "no check");
 }
 
+TEST_CASE("a blank label does not turn a protection off") {
+  const Container container = labelled(R"("mesh.exposure":"")");
+  EXPECT(container.failure.starts_with("label mesh.exposure"));
+  EXPECT(container.firewall.closed);
+  EXPECT(labelled(R"("mesh.capture":"")").failure.starts_with("label mesh.capture"));
+}
+
 TEST_CASE("a container with closed ports is dialled from inside its namespace") {
   EXPECT_FALSE(labelled(R"("mesh.exposure":"open","mesh.capture":"false")").firewall.is_needed());
   const Container container = labelled(R"("mesh.exposure":"mesh","mesh.open-ports":"81, 82")");
@@ -166,7 +173,7 @@ TEST_CASE("container registrations survive a reload and leave other services alo
   EXPECT(registrations.apply({web}, {}, local, allow).empty());
   EXPECT_EQ(local.revision(), revision);
 
-  REQUIRE(local.add_service(declared(R"("Netns":"")"), {}).ok());
+  REQUIRE(local.add_service({.id = "web", .name = "web"}, {}).ok());
   EXPECT(registrations.apply({web}, {}, local, allow).contains("web"));
   EXPECT(registrations.apply({}, {}, local, allow).empty());
   EXPECT(local.services().contains("web"));

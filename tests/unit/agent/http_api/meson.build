@@ -1,4 +1,5 @@
 unit_http_api = executable('unit_http_api',
+  'security_fields_test.cc',
   'access_test.cc', 'api_fixture.cc', 'blocking_test.cc', 'v1/config_entries_test.cc', 'contract_test.cc',
   'partial_test.cc', 'pool_test.cc', 'reads_test.cc', 'routes_test.cc', 'v1/sessions_test.cc', 'v1/snapshot_test.cc', 'v1/tap_test.cc',
   'sites_test.cc',

@@ -272,4 +272,10 @@ TEST_CASE("a wrong value in Consul's files is a fault with its place") {
   EXPECT(error_text(load({{"a.hcl", "\nservice { name = \"web\", port = 70000 }"}})).find("a.hcl:2:32") != std::string::npos);
 }
 
+TEST_CASE("Consul's files may leave only Consul's security fields blank") {
+  for (const std::string field : {R"("exposure":"")", R"("process":null)", R"("process":{"unit":""})", R"("tls":{"name":""})", R"("exposur":"")"})
+    EXPECT_FALSE(load({{"a.json", R"({"service":{"name":"a","port":80,)" + field + "}}"}}).ok());
+  EXPECT(load({{"a.json", R"({"acl":{"tokens":{"dns":""}},"unix_sockets":{"user":""},"http_config":{"block_endpoints":[]}})"}}).ok());
+}
+
 }  // namespace mesh::model::consul_config_test
