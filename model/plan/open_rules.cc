@@ -1,5 +1,7 @@
 #include "model/plan/open_rules.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <optional>
 #include <span>
@@ -17,6 +19,8 @@ struct WrittenRule {
   bool open;
   bool guarded;  // weighted backends can be both
   bool changed;
+  bool validated = false;
+  std::set<std::string_view> services{};
 };
 
 std::vector<WrittenRule> written_rules(const RouteChain& site,
@@ -31,6 +35,10 @@ std::vector<WrittenRule> written_rules(const RouteChain& site,
     rules.push_back({&rule.route->match.http, name, route,
                      !redirects && !std::ranges::all_of(rule.shares, authenticates),
                      std::ranges::any_of(rule.shares, authenticates), is_changed(route)});
+    for (const RouteChain::Share& share : rule.shares) {
+      if (share.way->acts && share.way->acts->openapi) rules.back().validated = true;
+      if (!redirects) rules.back().services.insert(share.way->targets.front().service);
+    }
   }
   return rules;
 }
@@ -111,6 +119,50 @@ void warn_of_open_rule(std::string_view host, std::span<const WrittenRule> befor
   }
 }
 
+// A prefix is compared as text, so /health also takes /health-records from the first rule that covers it.
+void warn_of_open_prefix(const WrittenRule& open, std::span<const WrittenRule> later,
+                         std::set<std::string>& warnings) {
+  const std::string& prefix = open.match->path_prefix;
+  if (prefix.empty() || prefix.ends_with('/')) return;
+  const auto next = std::ranges::find_if(later, [&](const WrittenRule& rule) {
+    if (!rule.guarded) return rule.match->path_prefix != prefix && covers_match(*rule.match, *open.match);
+    return rule.match->path_prefix != prefix && common_match(*open.match, *rule.match).has_value();
+  });
+  if (next == later.end() || !next->guarded || !(open.changed || next->changed)) return;
+  warnings.insert(
+      fmt::format("the prefix {0} of {1} also matches paths such as {0}-x, which then bypass the Login or "
+                  "APIKey of {2}; match the exact path {0} and the prefix {0}/ instead",
+                  prefix, open.name, next->name));
+}
+
+// Clients choose the Host header, so a service is only as protected as under its weakest host name.
+void warn_of_other_hosts(std::string_view host, std::span<const WrittenRule> own, std::string_view wider_host,
+                         std::span<const WrittenRule> wider, std::set<std::string>& warnings) {
+  for (std::size_t i = 0; i < own.size(); ++i) {
+    for (std::size_t j = 0; j < wider.size(); ++j) {
+      const WrittenRule &rule = own[i], &other = wider[j];
+      const bool opens = rule.guarded && other.open;
+      if (!(rule.changed || other.changed) || (!opens && rule.validated == other.validated)) continue;
+      const auto service = std::ranges::find_first_of(rule.services, other.services);
+      const auto common =
+          service == rule.services.end() ? std::nullopt : common_match(*rule.match, *other.match);
+      const auto takes_it = [&common](const WrittenRule& one) { return covers_match(*one.match, *common); };
+      if (!common || std::ranges::any_of(own.first(i), takes_it) ||
+          std::ranges::any_of(wider.first(j), takes_it))
+        continue;
+      const auto warn = [&](const WrittenRule& weak, std::string_view at, std::string_view filter,
+                            const WrittenRule& strong) {
+        warnings.insert(fmt::format(
+            "{} serves {} on {} without the {} of {}; unless that is intended, add the same filter to it",
+            weak.name, *service, at.empty() ? "any other host" : at, filter, strong.name));
+      };
+      if (opens) warn(other, wider_host, "Login or APIKey", rule);
+      if (rule.validated && !other.validated) warn(other, wider_host, "OpenAPI validation", rule);
+      if (other.validated && !rule.validated) warn(rule, host, "OpenAPI validation", other);
+    }
+  }
+}
+
 }  // namespace
 
 bool authenticates(const RouteChain::Share& share) {
@@ -130,8 +182,12 @@ void warn_of_open_rules(const RouteChain& port, const std::function<bool(std::st
            (rules_by_site[wider].empty() || !host_pattern_covers(sites[wider].host, host)))
       ++wider;
     const std::span<const WrittenRule> rules = rules_by_site[at];
+    for (std::size_t other = wider; other < sites.size(); ++other)
+      if (host_pattern_covers(sites[other].host, host))
+        warn_of_other_hosts(host, rules, sites[other].host, rules_by_site[other], warnings);
     for (std::size_t i = 0; i < rules.size(); ++i) {
       if (!rules[i].open) continue;
+      warn_of_open_prefix(rules[i], rules.subspan(i + 1), warnings);
       warn_of_open_rule(host, rules.first(i), rules[i], rules.subspan(i + 1), warnings);
       // An exception within a site that has its own protection is judged by that protection alone.
       const auto guards_it = [&](const WrittenRule& rule) {
@@ -141,6 +197,37 @@ void warn_of_open_rules(const RouteChain& port, const std::function<bool(std::st
         warn_of_open_rule(host, rules.first(i), rules[i], rules_by_site[wider], warnings);
     }
   }
+}
+
+void warn_of_base_paths(const ConfigEntry& route, const ConfigEntry& api, bool moved,
+                        std::set<std::string>& warnings) {
+  std::vector<ServiceRoute> uses = route.routes;
+  for (const GatewayRule& rule : route.rules)
+    for (const GatewayMatch& match : matches_of(rule))
+      for (const GatewayBackend& backend : rule.services) uses.push_back(route_of(rule, match, backend));
+  std::erase_if(uses, [&api](const ServiceRoute& use) {
+    const auto& filter = use.destination.openapi;
+    return !filter || !same_name(filter->name, api.name) || !filter->base_path.empty();
+  });
+  std::vector<std::string_view> missed;
+  for (const std::string& base : api.contract->base_paths) {
+    const HttpMatch below{.path_prefix = base.ends_with('/') ? base : base + '/'};
+    const auto reaches = [&](const HttpMatch& match) {
+      return moved ? covers_path(match, below) : common_match(match, below).has_value();
+    };
+    const auto serves = [&](const ServiceRoute& use) {
+      const std::string& rewrite = use.destination.prefix_rewrite;
+      return reaches(use.match.http) || (!rewrite.empty() && reaches({.path_prefix = rewrite}));
+    };
+    if (std::ranges::none_of(uses, serves)) missed.emplace_back(base);
+  }
+  // A route may publish just one of several base paths.
+  if (uses.empty() || missed.empty() || (!moved && missed.size() < api.contract->base_paths.size())) return;
+  warnings.insert(fmt::format(
+      "{} does not match the base path {} of openapi/{}, so it does not validate requests there, and paths "
+      "outside the document get 404; change its matches with 'meshctl config edit {} {}'",
+      config_name(route.kind, route.name), fmt::join(missed, ", "), api.name, enum_text(route.kind),
+      route.name));
 }
 
 }  // namespace mesh::model

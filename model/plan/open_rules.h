@@ -1,5 +1,4 @@
-// Finds the rules without Login or APIKey that take requests from another route's rule that has one. Pure;
-// any thread.
+// Finds requests that bypass a rule's Login, APIKey or OpenAPI filter. Pure; any thread.
 #pragma once
 
 #include <functional>
@@ -16,6 +15,10 @@ namespace mesh::model {
 // `port` is the chain of an api-gateway's port. A pair is reported if `is_changed` holds for the name of
 // either route.
 void warn_of_open_rules(const RouteChain& port, const std::function<bool(std::string_view)>& is_changed,
+                        std::set<std::string>& warnings);
+
+// Compares the matches of a route's rules for an openapi entry with its base paths. `moved`: those changed.
+void warn_of_base_paths(const ConfigEntry& route, const ConfigEntry& api, bool moved,
                         std::set<std::string>& warnings);
 
 }  // namespace mesh::model

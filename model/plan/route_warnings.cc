@@ -4,6 +4,7 @@
 #include <set>
 
 #include "model/names.h"
+#include "model/openapi/uses.h"
 #include "model/plan/open_rules.h"
 #include "model/policy/login_routes.h"
 #include "model/routing/gateway.h"
@@ -44,6 +45,23 @@ void warn_of_hidden_rules(const std::string& listener, const RouteChain& site,
   }
 }
 
+void warn_of_unmatched_apis(const Catalog& after, std::span<const EntryChange> changes,
+                            const std::set<std::string>& changed, std::set<std::string>& warnings) {
+  const auto key = [](const ConfigEntry& entry) { return config_name(entry.kind, fold_name(entry.name)); };
+  std::set<std::string> moved;
+  for (const EntryChange& change : changes)
+    for (const std::string& line : change.lines)
+      if (change.kind == PolicyChange::Kind::Changed && line.starts_with("+ Contract.BasePaths"))
+        moved.insert(key(change.entry));
+  std::set<std::pair<const ConfigEntry*, const ConfigEntry*>> seen;
+  for (const ContractUse& use : contract_uses(after)) {
+    const ConfigEntry* api = after.config_entry(ConfigKind::OpenApi, use.filter->name);
+    if (api == nullptr || !api->contract || !seen.emplace(use.route, api).second) continue;
+    if (changed.contains(key(*api)) || changed.contains(key(*use.route)))
+      warn_of_base_paths(*use.route, *api, moved.contains(key(*api)), warnings);
+  }
+}
+
 }  // namespace
 
 std::vector<std::string> route_warnings(const Catalog& after, std::span<const EntryChange> changes) {
@@ -72,6 +90,7 @@ std::vector<std::string> route_warnings(const Catalog& after, std::span<const En
       warn_of_open_rules(*port.chain, is_changed, warnings);
     }
   }
+  warn_of_unmatched_apis(after, changes, changed, warnings);
   return {warnings.begin(), warnings.end()};
 }
 

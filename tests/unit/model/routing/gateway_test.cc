@@ -165,6 +165,59 @@ TEST_CASE("a write warns of an open route that takes requests from a protected o
   EXPECT_EQ(warnings(route("open", "", {{all, login}, {health, ""}})), "");
 }
 
+// The warnings for writing the route "shop", whose rules are for a.test, and a route for any host.
+std::string shop_warnings(std::string_view rules, std::string_view any_host_rules = "{services: [other]}") {
+  constexpr std::string_view kRoute = "- {{kind: http-route, name: {}, parents: [edge], hostnames: [{}], rules: [{}]}}\n";
+  const Catalog catalog = with(std::string(kGateway) + fmt::format(kRoute, "shop", "a.test", rules) + fmt::format(kRoute, "api", "", any_host_rules));
+  std::vector<EntryChange> changes(1);
+  changes[0].entry = *catalog.config_entry(ConfigKind::HttpRoute, "shop");
+  std::string found;
+  for (const std::string& one : route_warnings(catalog, changes))
+    if (one.find("jwt-provider") == one.npos) found += one.substr(0, one.find_first_of(",;")) + ';';
+  return found;
+}
+
+TEST_CASE("a write warns of a public prefix that ends within a segment") {
+  const auto beside_login = [](std::string_view login, std::string_view path) {
+    return shop_warnings(fmt::format("{{matches: [{{path: {{match: prefix, value: {}}}}}], filters: {{login: corp}}, services: [web]}}, "
+                                     "{{matches: [{{path: {{{}}}}}], services: [web]}}", login, path));
+  };
+  EXPECT_EQ(beside_login("/", "match: prefix, value: /health"), "the prefix /health of rule 2 of shop also matches paths such as /health-x;");
+  EXPECT_EQ(beside_login("/", "match: prefix, value: /health/"), "");
+  EXPECT_EQ(beside_login("/", "match: exact, value: /health"), "");
+  EXPECT_EQ(beside_login("/admin", "match: prefix, value: /health"), "");
+}
+
+TEST_CASE("a write warns of a service whose protection depends on the host name") {
+  const std::string_view login = "{filters: {login: corp}, services: [web]}";
+  EXPECT_EQ(shop_warnings(login, "{filters: {openapi: pets}, services: [web]}"),
+            "rule 1 of api serves web on any other host without the Login or APIKey of rule 1 of shop;"
+            "rule 1 of shop serves web on a.test without the OpenAPI validation of rule 1 of api;");
+  EXPECT_EQ(shop_warnings(login, login), "");
+  EXPECT_EQ(shop_warnings(login), "");
+}
+
+TEST_CASE("a write warns of a document whose base path its route does not match") {
+  Catalog catalog = with(std::string(kGateway) + "- {kind: http-route, name: pets, parents: [edge], rules: "
+                         "[{matches: [{path: {match: prefix, value: /v1/}}], filters: {openapi: pets}, services: [web]}]}");
+  const auto warnings = [&catalog](const ListOf<std::string>& before, const ListOf<std::string>& after) {
+    std::vector<EntryChange> changes(1);
+    ConfigEntry& api = changes[0].entry;
+    api = {.kind = ConfigKind::OpenApi, .name = "pets", .contract = ApiContract{.base_paths = before}};
+    const std::string old = to_json(api);
+    api.contract->base_paths = after;
+    changes[0].kind = PolicyChange::Kind::Changed;
+    changes[0].lines = differences(old, to_json(api));
+    REQUIRE(catalog.change({config_table(api.kind), config_key(api.kind, api.name), encode(api)}, 9).ok());
+    return route_warnings(catalog, changes).size();
+  };
+  for (const char* base : {"/v2", "/v10", "/"}) EXPECT_EQ(warnings({"/v1"}, {base}), 1U);
+  EXPECT_EQ(warnings({"/v1"}, {"/v1", "/v2"}), 1U);
+  EXPECT_EQ(warnings({"/v2"}, {"/v2"}), 1U);
+  EXPECT_EQ(warnings({"/v1", "/v2"}, {"/v1", "/v2"}), 0U);
+  EXPECT_EQ(warnings({"/v2"}, {"/v1"}), 0U);
+}
+
 TEST_CASE("invalid ACME settings are rejected") {
   for (const auto& [listener, fault] : std::initializer_list<std::pair<const char*, const char*>>{
            {"tls: {acme: 'https://ca'}", "requires a Hostname"},
