@@ -224,7 +224,7 @@ void HttpApi::route(Request&& request) {
   if (const ActHandler* handler = std::get_if<ActHandler>(&route.handler)) {
     auto call = std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target), std::move(request.caller), view_, std::move(request.exchange));
     if (targets_other_node(route, *call)) return relay_to_node(route, std::move(call));
-    const auto need = need_of(route.access, view_->local.node().name);
+    const auto need = route.need_for(call->rights(), view_->local.node().name);
     if (!need || call->permits(*need)) (*handler)(std::move(call));
   } else if (route.blocking()) {
     read_shared({&route, std::move(request.target), std::move(request.caller.client), std::move(request.exchange)},

@@ -18,18 +18,21 @@ void LineStream::start(std::unique_ptr<Call> call, Options options, Next next) {
     return call->fail(error(Code::Overloaded,
                             "too many streaming responses ({}); close one first",
                             Transfers::kTransfersMax));
-  auto stream = std::make_unique<LineStream>(parts, call->take_exchange(), std::move(options), std::move(next));
+  if (!options.permitted)
+    options.permitted = [node = call->view().local.node().name](const model::Rights& rights) { return rights.allows(*need_of(Access::AgentSecrets, node)); };
+  auto stream = std::make_unique<LineStream>(*call, std::move(options), std::move(next));
   LineStream& started = *stream;
   parts.taps.add(std::move(stream));
   started.begin();
 }
 
-LineStream::LineStream(ApiParts& parts, std::unique_ptr<net::HttpExchange> exchange, Options options, Next next)
-    : parts_(parts),
-      exchange_(std::move(exchange)),
+LineStream::LineStream(Call& call, Options options, Next next)
+    : parts_(call.parts()),
+      rights_(call),
+      exchange_(call.take_exchange()),
       options_(std::move(options)),
       next_(std::move(next)),
-      timer_(parts.loop, [this] { look(); }) {}
+      timer_(parts_.loop, [this] { look(); }) {}
 
 void LineStream::begin() {
   exchange_->set_on_closed([this] { over(); });
@@ -42,8 +45,10 @@ void LineStream::begin() {
 
 void LineStream::look() {
   if (!exchange_->connected()) return over();  // gone before it began
+  const model::Rights rights = rights_.get();
+  if (!options_.permitted(rights)) return over();
   std::string lines;
-  const bool more = full_ || next_(lines);
+  const bool more = full_ || next_(rights, lines);
   if (!lines.empty()) full_ = !exchange_->write(lines);
   if (!more || parts_.loop.now() >= options_.ends_at) return over();
   timer_.start_after(options_.every);

@@ -96,7 +96,8 @@ std::string method_of(const Route& route) { return std::string(net::method_name(
 
 std::string needs_of(const Route& route) {
   const auto need = need_of(route.access, {});
-  if (need) return fmt::format("`{}:{}`{}", enum_text(need->resource), enum_text(need->access), need->by_rule ? " (explicit rule)" : "");
+  if (need) return fmt::format("`{}:{}`{}{}", enum_text(need->resource), enum_text(need->access), need->by_rule ? " (explicit rule)" : "",
+                               route.admits_service_owners() ? " or [`service:write`](acl.md#flows-taps-and-history)" : "");
   return route.access == Access::Rows ? "filtered" : route.access == Access::Named ? "per resource" : "";
 }
 

@@ -4,6 +4,7 @@
 #include <unordered_map>
 
 #include "agent/http_api/reading.h"
+#include "model/acl/visible_traffic.h"
 #include "net/url.h"
 
 namespace mesh::agent {
@@ -98,6 +99,12 @@ constexpr NotOffered kNotOffered[] = {
 };
 
 }  // namespace
+
+std::optional<model::Need> Route::need_for(const model::Rights& rights, std::string_view node) const {
+  const auto need = need_of(access, node);
+  const bool as_owner = need && admits_service_owners() && !rights.allows(*need) && rights.allows(model::kOwnsSomeService);
+  return as_owner ? model::kOwnsSomeService : need;
+}
 
 Status Route::read(Reading& reading) const {
   // A token may end while its query waits, which an empty list would hide.

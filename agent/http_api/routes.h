@@ -38,6 +38,12 @@ struct Route {
 
   [[nodiscard]] bool blocking() const { return scope != Scope::Own; }
   [[nodiscard]] bool replicated() const { return scope == Scope::Shared || scope == Scope::Policy; }
+  // Whether write access to a service can replace `access`. The handler then shows only such services.
+  [[nodiscard]] bool admits_service_owners() const {
+    return path == "/v1/mesh/tap" || path == "/v1/mesh/flows" || path.starts_with("/v1/mesh/history");
+  }
+  // What this caller needs on that node before the handler runs.
+  [[nodiscard]] std::optional<model::Need> need_for(const model::Rights& rights, std::string_view node) const;
   // REQUIRES a ReadHandler: asks for the route's access, then the handler.
   [[nodiscard]] Status read(Reading& reading) const;
 };

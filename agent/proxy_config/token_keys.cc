@@ -8,6 +8,7 @@
 #include "base/text/base64.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
+#include "model/acl/credentials.h"
 #include "model/policy/login_routes.h"
 #include "net/loop/loop.h"
 #include "net/tls/identity.h"
@@ -326,7 +327,7 @@ void TokenKeys::take(const std::string& name, Source& source, Result<std::string
       fault = made.error().message;
     }
   }
-  const std::string before = std::exchange(source.fault, std::move(fault));
+  const std::string before = std::exchange(source.fault, model::with_masked_urls(fault));
   if (!source.fault.empty() && source.fault != before)
     LOG_WARN("cannot load jwt-provider keys", {"provider", name}, {"why", source.fault}, {"meanwhile", source.text.empty() ? "requests that require its tokens are rejected" : "using the previous keys"});
   else if (source.fault.empty() && !before.empty())

@@ -5,6 +5,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/telemetry/flow.h"
+#include "model/telemetry/traffic_history.h"
 
 namespace mesh::cli {
 namespace {
@@ -25,8 +26,16 @@ JsonValue flows_json(const std::vector<model::Flow>& flows) {
   return JsonValue(std::move(list));
 }
 
+Result<model::FlowsResponse> fetch_flows(Invocation& run, std::string_view service) {
+  MESH_TRY(time, since(run));
+  MESH_TRY(response, run.call(net::HttpMethod::Get, fmt::format("/v1/mesh/flows?service={}&since={}", url_escape(service), format_duration(time))));
+  if (response.headers.get("X-Consul-Results-Filtered-By-ACLs")) print_warnings({"ACLs hide some of the recorded flows from this token"});
+  MESH_TRY(json, parse_json(response.body, {.size_max = response.body.size()}));
+  return read_response<model::FlowsResponse>(json);
+}
+
 Status flows(Invocation& run) {
-  MESH_TRY(answer, read_flows(run, run.flag("service")));
+  MESH_TRY(answer, fetch_flows(run, run.flag("service")));
   const auto& seen = answer.flows;
   Table table({"SOURCE", "DESTINATION", "PROTOCOL", "METHOD", "PATH", "COUNT", "REFUSED", "AUDITED", "GRANTED", "FIRST", "LAST"});
   for (const model::Flow& flow : seen)
@@ -74,7 +83,7 @@ std::string text_of(std::vector<model::Flow> pairs) {
 }
 
 Status graph(Invocation& run) {
-  MESH_TRY(seen, read_flows(run, run.flag("service")));
+  MESH_TRY(seen, fetch_flows(run, run.flag("service")));
   const std::vector<model::Flow> pairs = model::pairs_of(seen.flows);
   run.show(flows_json(pairs), run.flag("format") == "dot" ? dot_of(pairs) : text_of(pairs));
   return {};
@@ -85,9 +94,10 @@ Status graph(Invocation& run) {
 Flag since_flag() { return {.name = "since", .value = "TIME", .help = "only traffic in this period, such as 90m, 24h or 7d (default: 30d)"}; }
 
 Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service) {
-  MESH_TRY(time, since(run));
-  MESH_TRY(answer, run.get_json(fmt::format("/v1/mesh/flows?service={}&since={}", url_escape(service), format_duration(time))));
-  return read_response<model::FlowsResponse>(answer);
+  MESH_TRY(seen, fetch_flows(run, service));
+  // No rule can be tested against a hidden name, or written for one.
+  std::erase_if(seen.flows, [](const model::Flow& flow) { return flow.source == model::kHiddenEndpoint || flow.destination == model::kHiddenEndpoint; });
+  return seen;
 }
 
 std::vector<Command> flow_commands() {

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "model/acl/credentials.h"
 #include "model/acl/rights.h"
 
 namespace mesh::model {
@@ -14,12 +15,14 @@ namespace mesh::model {
 // Removes the token description unless the caller has acl:read.
 void redact_author(const Rights& rights, std::string& author);
 
-// A row as the caller may see it. Apply filters to the result, or they would reveal the description.
+// A row as the caller may see it. Apply filters to the result, or they would reveal what is hidden.
 template <class Row>
 [[nodiscard]] Row redacted(const Rights& rights, Row row) {
   if constexpr (requires { row.by; }) redact_author(rights, row.by);
   if constexpr (requires { row.updated_by; }) redact_author(rights, row.updated_by);
   if constexpr (requires { row.ended_by; }) redact_author(rights, row.ended_by);
+  if constexpr (requires { shows_credentials(rights, row); })
+    if (!shows_credentials(rights, row)) mask_credentials(Row::table(), &row);
   return row;
 }
 

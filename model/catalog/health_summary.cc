@@ -6,6 +6,7 @@
 #include <unordered_map>
 
 #include "base/text/utf8.h"
+#include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/service/sidecar.h"
 
@@ -34,9 +35,11 @@ void add_failing_checks(HealthSummary& summary, const Catalog& catalog, Rights& 
     if (!check->service_id.empty() && !rights.shows(to_read(AclResource::Service, check->service_name)))
       continue;
     if (++summary.failing_total > kSummaryChecksMax) continue;
+    const std::string output =
+        shows_credentials(rights, *check, node->name) ? check->output : with_masked_urls(check->output);
     summary.failing.push_back({node->name, check->service_name, check->service_id, check->check_id,
                                check->name.empty() ? check->check_id : check->name, status,
-                               std::string(cut_text(check->output, kSummaryOutputBytesMax))});
+                               std::string(cut_text(output, kSummaryOutputBytesMax))});
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/schema/message_json.h"
 #include "base/text/filter.h"
+#include "model/acl/credentials.h"
 #include "model/catalog/catalog.h"
 #include "model/service/selectors.h"
 
@@ -10,7 +11,9 @@ namespace mesh::model {
 
 class SubsetInstances {
  public:
-  SubsetInstances(const Catalog& catalog, const std::string& service) : all_(catalog.instances_of(service)) {}
+  // With `masks`, a filter cannot probe the credentials in checks.
+  SubsetInstances(const Catalog& catalog, const std::string& service, bool masks = false)
+      : all_(catalog.instances_of(service)), masks_(masks) {}
 
   [[nodiscard]] const std::vector<InstanceView>& all() const { return all_; }
   [[nodiscard]] std::vector<InstanceView> in(const ServiceSubset& subset) {
@@ -37,7 +40,8 @@ class SubsetInstances {
       write_json(out, *view.instance);
       out.key("Checks");
       out.begin_list();
-      for (const Check* check : view.checks) write_json(out, *check);
+      for (const Check* check : view.checks)
+        masks_ ? write_json(out, masked(*check)) : write_json(out, *check);
       out.end_list();
       out.end_object();
       auto value = parse_json(text);
@@ -47,6 +51,7 @@ class SubsetInstances {
   }
 
   std::vector<InstanceView> all_;
+  bool masks_;
   std::vector<JsonValue> json_;
 };
 

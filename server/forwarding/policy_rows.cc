@@ -12,12 +12,19 @@ struct PolicyRowWriter {
     return request.name.empty() || model::same_name(name, request.name);
   }
 
+  // A sibling never receives token descriptions.
+  template <class Row>
+  [[nodiscard]] Row shown(Row row) const {
+    model::redact_author(no_rights, row.updated_by);
+    return model::redacted(rights, std::move(row));
+  }
+
   void add_entries() {
     if (request.kind == model::ConfigKind::None || request.kind == model::ConfigKind::AcmeCertificate) return;
     for (const model::ConfigEntry* stored : catalog.config_entries(request.kind)) {
       if (!selects(stored->name)) continue;
       if (!rights.shows(model::need_of(stored->kind, stored->name, model::AclAccess::Read))) continue;
-      model::ConfigEntry entry = model::without_hmac_keys(model::redacted(no_rights, *stored), stored);
+      model::ConfigEntry entry = model::without_hmac_keys(shown(*stored), stored);
       entry.sealed_key.clear();
       rows.push_back({config_table(entry.kind), config_key(entry.kind, entry.name), encode(entry)});
     }
@@ -27,7 +34,7 @@ struct PolicyRowWriter {
     for (const model::Intention* rule : catalog.intentions())
       if (selects(rule->destination) &&
           rights.shows(intentions_to(rule->destination, model::AclAccess::Read)))
-        rows.push_back({model::kTableIntentions, rule->id, encode(model::redacted(no_rights, *rule))});
+        rows.push_back({model::kTableIntentions, rule->id, encode(shown(*rule))});
   }
 
   void add_queries() {

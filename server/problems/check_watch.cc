@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/text/utf8.h"
+#include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/service/sidecar.h"
 #include "server/problems/problem_text.h"
@@ -127,7 +128,8 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
       failing.check.service_name = check->service_name;
       failing.check.type = check->type;
       failing.check.status = status;
-      failing.check.output = cut_text(check->output.empty() ? check->notes : check->output, kCheckQuoteMax);
+      failing.check.output = cut_text(
+          model::with_masked_urls(check->output.empty() ? check->notes : check->output), kCheckQuoteMax);
       failing.services.clear();
       add_name(failing.services, check->service_name);
       if (!check->service_id.empty()) continue;

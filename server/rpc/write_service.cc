@@ -1,6 +1,7 @@
 #include "server/rpc/write_service.h"
 
 #include "base/clock.h"
+#include "model/acl/credentials.h"
 #include "model/rpc/txn.h"
 #include "net/crypto/crypto.h"
 #include "server/auth/gateway_key_service.h"
@@ -126,6 +127,7 @@ void WriteService::on_changes(const model::ChangeSet& /*changes*/) {
 Status WriteService::prepare(model::ApplyRequest& message) const {
   const State& state = parts_.state();
   model::Command& command = message.command;
+  MESH_TRY_STATUS(model::check_unmasked(command));
   MESH_TRY_STATUS(validate(command));
   MESH_TRY_STATUS(check_long_key_write(state, command));
   MESH_TRY_STATUS(check_level(state, command));

@@ -53,8 +53,8 @@ class MeshApi:
         return [self.start, self.summary_and_changes, self.preview_intentions, self.preview_entries,
                 self.history, self.other_nodes, self.sign_in, self.traffic, self.narrow_token,
                 self.summary_omits_hidden_nodes, self.clear_description, self.conditional_writes,
-                self.concurrent_queries, self.remote_tap, self.slow_tap_reader, self.opt_in_and_out,
-                self.servers_down]
+                self.concurrent_queries, self.remote_tap, self.service_owner, self.slow_tap_reader,
+                self.opt_in_and_out, self.servers_down]
 
     def token(self, name, rules):
         request(self.a, "/v1/acl/policy", {"Name": name, "Rules": rules}, "PUT")
@@ -337,6 +337,22 @@ class MeshApi:
             eventually("the merged tap finishes", lambda: self.call_api() and tap.done())
         expect(tap.result().count(f"node={self.c.name} instance=api") == 3, tap.result())
         return "three requests, relayed from another node"
+
+    def service_owner(self):
+        secret, _ = self.token("owner", NARROW_RULES + ' node_prefix "" { policy = "read" }')
+        file = Path(self.b.conf_dir) / "owner.token"
+        file.touch(0o600)
+        file.write_text(secret)
+        owner = ("--secret-file", str(file))
+        for where in (("--node", self.c.name), ("--hosts", "api")):
+            with ThreadPoolExecutor() as pool:
+                tap = pool.submit(self.b.ctl, "tap", *where, "--limit", "1", *owner)
+                eventually("the tap finishes", lambda: self.call_api() and tap.done())
+            expect("(hidden) -> api  GET /  200" in tap.result(), tap.result())
+        for command in ("flows", "history"):
+            shown = self.b.ctl(command, *owner)
+            expect("api" in shown and "vault" not in shown, shown)
+        return "taps, flows and history of one service"
 
     def slow_tap_reader(self):
         connection = self.b.http.connection(30)

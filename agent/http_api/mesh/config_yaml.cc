@@ -3,6 +3,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/service_intentions.h"
 #include "base/schema/message_json.h"
+#include "model/acl/attribution.h"
 #include "model/acl/permit.h"
 #include "model/names.h"
 #include "model/plan/entry_yaml.h"
@@ -38,7 +39,8 @@ Status write_intentions_yaml(Reading& reading, const std::string& destination) {
   MESH_TRY_STATUS(reading.rights().require(model::intentions_to(destination, model::AclAccess::Read)));
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   for (const model::ServiceIntentions& entry : all_service_intentions(reading.catalog()))
-    if (model::same_name(entry.name, destination)) return write_entry_yaml(reading, entry);
+    if (model::same_name(entry.name, destination))
+      return write_entry_yaml(reading, shown_intentions(reading, entry));
   return error(Code::NotFound, "there are no intentions for {}", destination);
 }
 
@@ -73,7 +75,7 @@ Status handlers::mesh_config_yaml(Reading& reading) {
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, name);
   if (entry == nullptr) return error(Code::NotFound, "there is no entry {}", model::config_name(kind, name));
-  return write_entry_yaml(reading, *entry);
+  return write_entry_yaml(reading, model::redacted(reading.rights(), *entry));
 }
 
 }  // namespace mesh::agent

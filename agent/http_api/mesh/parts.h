@@ -44,6 +44,8 @@ struct CachedJwtKeys {
   Result<std::string> key_set{std::string()};
 };
 
+inline constexpr std::size_t kOwnerTapsMax = 6;  // the other streams are reserved for agent:write
+
 struct MeshParts {
   explicit MeshParts(net::Loop& loop)
       : jobs(loop, bodies), kv(loop, bodies), listings(loop, bodies), services(loop, bodies), relays(loop) {}
@@ -60,6 +62,7 @@ struct MeshParts {
   FairQuota relay_quota{kRelayedRequestsMax};
   FairQuota query_quota{kApiJobsMax};  // requests that wait for a server's data
   FairQuota sample_quota{Transfers::kTransfersMax};
+  FairQuota owner_tap_quota{kOwnerTapsMax};  // by token
   FairQuota poll_quota{kProblemWatchesMax};
   std::list<std::unique_ptr<net::Timer>> poll_timers;  // each owns a blocking query for problems
 };

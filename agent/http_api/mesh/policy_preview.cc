@@ -145,7 +145,7 @@ class PolicyPreview {
     for (const model::Intention& pair : request_.delete_intentions) {
       const model::Intention* rule = context_.catalog.intention_between(pair.source, pair.destination);
       if (rule == nullptr) return error(Code::Invalid, "there is no intention {}", pair_name(pair));
-      add_intention(*rule, "deleted", deletion_of(*rule).lines);
+      add_intention(*rule, "deleted", deletion_of(model::redacted(context_.reader, *rule)).lines);
     }
     for (const model::Intention& rule : omitted_rules(file, after_))
       if (context_.reader.allows(model::intentions_to(rule.destination, model::AclAccess::Read)))
@@ -228,7 +228,7 @@ class PolicyPreview {
     for (const model::ConfigEntry* entry : context_.catalog.config_entries())
       if (entry->kind != model::ConfigKind::AcmeCertificate &&
           context_.reader.allows(need_of(entry->kind, entry->name, model::AclAccess::Read)))
-        readable.emplace_back(*entry).updated_by.clear();
+        readable.emplace_back(model::redacted(context_.reader, *entry)).updated_by.clear();
     const model::Catalog before = catalog_of(readable, context_.catalog.cluster()->datacenter);
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, readable);
     MESH_TRY(after, catalog_with(before, wanted));
@@ -270,8 +270,10 @@ class PolicyPreview {
     MESH_TRY_STATUS(context_.reader.require(to_read(model::AclResource::Service, service)));
     if (context_.catalog.is_partial()) return error(Code::Unavailable, "no server is reachable");
     const bool only_passing = std::exchange(subset.only_passing, false);
+    const bool masks = !context_.reader.allows(to_write(model::AclResource::Service, service));
     model::SubsetHealth health;
-    for (const model::InstanceView& instance : model::SubsetInstances(context_.catalog, service).in(subset)) {
+    for (const model::InstanceView& instance :
+         model::SubsetInstances(context_.catalog, service, masks).in(subset)) {
       // A filter could otherwise probe the fields of hidden nodes.
       if (!subset.filter.empty() &&
           !context_.reader.allows(to_read(model::AclResource::Node, instance.node->name)))
@@ -308,7 +310,8 @@ class PolicyPreview {
   }
 
   std::string denial(const model::Command& command) {
-    const Status permitted = model::permit(context_.writer, context_.catalog, command);
+    Status permitted = model::permit(context_.writer, context_.catalog, command);
+    if (permitted.ok()) permitted = model::check_unmasked(command);
     return permitted.ok() ? "" : permitted.error().message;
   }
 

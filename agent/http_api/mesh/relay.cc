@@ -77,9 +77,14 @@ class RelayedRequest final : public Transfer {
       return call_->reply(std::move(failure));
     }
     if (request_.tap.empty()) return call_->reply(json_response(std::move(response->body), {}));
+    auto permitted = admit_tap(*call_, {request_.node});
+    if (!permitted.ok()) return call_->fail(permitted.error());
     LineStream::start(
-        std::move(call_), {.content_type = "application/x-ndjson", .every = kRemoteTapPoll},
-        [tap = std::make_unique<RemoteTap>(parts_, request_)](std::string& out) { return tap->next(out); });
+        std::move(call_),
+        {.content_type = "application/x-ndjson", .every = kRemoteTapPoll, .permitted = std::move(*permitted)},
+        [tap = std::make_unique<RemoteTap>(parts_, request_)](const model::Rights&, std::string& out) {
+          return tap->next(out);
+        });
   }
 
   ApiParts& parts_;
@@ -125,7 +130,7 @@ void relay_to_node(const Route& route, std::unique_ptr<Call> call) {
                               .target = relayed_target(route.path, *call),
                               .tap = route.path == kTapRoute ? net::random_uuid() : ""};
   // The target decides. Checking here as well hides which nodes exist from a caller without access.
-  if (!call->permits(*need_of(route.access, request.node))) return;
+  if (!call->permits(*route.need_for(call->rights(), request.node))) return;
   MeshParts& mesh = *call->parts().mesh;
   FairQuota::Slot slot = mesh.relay_quota.acquire(call->caller().client);
   if (slot == nullptr)

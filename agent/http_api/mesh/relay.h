@@ -27,6 +27,11 @@ struct TapQuestion {
 };
 [[nodiscard]] Result<TapQuestion> tap_question(const Target& target);
 
+// Whether the caller may tap more than its own services on this node.
+[[nodiscard]] bool taps_whole_node(const model::Rights& rights, std::string_view node);
+// The condition for a tap of these nodes to continue. It also holds a service owner's share of the taps.
+[[nodiscard]] Result<LineStream::Permitted> admit_tap(Call& call, std::vector<std::string> nodes);
+
 // Opens the local tap that the call describes, or ends the call with an error.
 using TapOpened = UniqueFunction<void(std::unique_ptr<Call>, LineStream::Options, LineStream::Next)>;
 void open_tap(std::unique_ptr<Call> call, TapOpened opened);

@@ -60,7 +60,8 @@ Status RelayTarget::serve(const model::RelayRequest& request) {
                                      std::move(exchange));
 
   const std::string& node = view_->local.node().name;
-  Status allowed = unrestricted.ok() ? call->rights().require(*need_of(route.access, node)) : unrestricted;
+  Status allowed =
+      unrestricted.ok() ? call->rights().require(*route.need_for(call->rights(), node)) : unrestricted;
   // The anonymous token's default agent:read is meant for a host's own users.
   if (allowed.ok() && viewer.accessor.empty() &&
       !call->rights().allows(to_write(model::AclResource::Agent, node))) {
@@ -94,7 +95,7 @@ void RelayTarget::start_tap(std::unique_ptr<Call> call, const std::string& id) {
     if (stream.expired()) return;
     auto idle = std::make_unique<net::Timer>(parts_.loop, [this, id] { taps_.erase(taps_.find(id)); });
     idle->start_after(kRelayedTapIdleMax);
-    taps_.emplace(id, RelayedTap{std::move(next), options.ends_at, std::move(idle)});
+    taps_.emplace(id, RelayedTap{std::move(next), options, std::move(idle)});
     opened->ok();
   });
 }
@@ -103,8 +104,12 @@ void RelayTarget::poll_tap(Call& call, const std::string& id) {
   const auto found = taps_.find(id);
   if (found == taps_.end()) return call.fail(error(Code::NotFound, "the tap has expired"));
   RelayedTap& tap = found->second;
+  if (!tap.options.permitted(call.rights()))
+    return call.fail(
+        error(Code::Denied, "Permission denied: the token has lost the permission for this tap"));
   tap.idle->start_after(kRelayedTapIdleMax);
-  if (tap.lines.empty()) tap.more = tap.next(tap.lines) && parts_.loop.now() < tap.ends_at;
+  if (tap.lines.empty())
+    tap.more = tap.next(call.rights(), tap.lines) && parts_.loop.now() < tap.options.ends_at;
   net::HttpResponse response;
   response.body = tap.lines.substr(0, model::kRelayBodyBytesMax);
   tap.lines.erase(0, response.body.size());

@@ -20,7 +20,7 @@ class RelayTarget final : net::RpcStreamObserver {
  private:
   struct RelayedTap {
     LineStream::Next next;
-    MonoTime ends_at;
+    LineStream::Options options;
     std::unique_ptr<net::Timer> idle;
     std::string lines{};
     bool more = true;

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "agent/http_api/mesh/relay.h"
+#include "model/acl/visible_traffic.h"
 #include "model/names.h"
 #include "model/peering/service_key.h"
 #include "model/peering/site_validation.h"
@@ -60,7 +61,9 @@ class HostTap {
   }
 
   // Appends at most `count` events, and the host's error after its last event. Returns the number of events.
-  std::uint64_t drain(std::string& out, std::uint64_t count) {
+  std::uint64_t drain(const model::Rights& rights, const model::TapFilter& filter, std::string& out,
+                      std::uint64_t count) {
+    const bool broad = taps_whole_node(rights, request_.node);
     std::uint64_t written = 0;
     for (; written < count && has_backlog(); backlog_.pop_front()) {
       backlog_bytes_ -= backlog_.front().size();
@@ -70,8 +73,10 @@ class HostTap {
         ++lost_;
         continue;
       }
-      event->lost += std::exchange(lost_, 0);
+      lost_ += event->lost;
       event->set_origin(request_.node);  // older agents omit it, and no host may name another
+      if (!model::redact_event(rights, broad, filter, *event)) continue;
+      event->lost = std::exchange(lost_, 0);
       out += to_json(*event) + '\n';
       ++written;
     }
@@ -135,15 +140,15 @@ class MergedTap {
 
   void add(std::shared_ptr<HostTap> host) { hosts_.push_back(std::move(host)); }
   void report(std::string_view node, std::string_view message) { notices_ += tap_error_line(node, message); }
-  [[nodiscard]] std::size_t size() const { return hosts_.size(); }
 
   // Busy hosts get equal shares, so that none of them crowds out another.
-  bool next(std::string& out) {
+  bool next(const model::Rights& rights, const model::TapFilter& filter, std::string& out) {
     out += std::exchange(notices_, {});
     const auto busy = std::ranges::count_if(hosts_, &HostTap::has_backlog);
     const std::uint64_t share =
         kMergedEventsPerLookMax / std::max<std::size_t>(static_cast<std::size_t>(busy), 1);
-    for (const auto& host : hosts_) remaining_ -= host->drain(out, std::min(share, remaining_));
+    for (const auto& host : hosts_)
+      remaining_ -= host->drain(rights, filter, out, std::min(share, remaining_));
     return remaining_ != 0 && !std::ranges::all_of(hosts_, &HostTap::is_finished);
   }
 
@@ -186,24 +191,27 @@ void add_host_tap(MergedTap& merged, const Call& call, const std::string& node,
 
 void start_merged_tap(std::unique_ptr<Call> call, const std::string& service, const TapQuestion& question) {
   auto merged = std::make_unique<MergedTap>(call->parts().loop, question.limit);
-  std::vector<std::string> omitted;
+  std::vector<std::string> tapped, omitted;
+  const bool owner = model::owns_service(call->rights(), service);
   std::size_t denied = 0;
   for (const std::string& node : service_host_names(call->view().catalog, service)) {
-    const Status allowed = call->rights().require(*need_of(Access::AgentSecrets, node));
-    if (allowed.ok() && merged->size() < kTappedHostsMax) {
-      add_host_tap(*merged, *call, node, question.filter);
+    const bool visible = call->rights().shows(model::to_read(model::AclResource::Node, node));
+    const Status allowed =
+        owner && visible ? Status() : call->rights().require(*need_of(Access::AgentSecrets, node));
+    if (allowed.ok() && tapped.size() < kTappedHostsMax) {
+      tapped.push_back(node);
     } else if (allowed.ok()) {
       omitted.push_back(node);
     } else if (++denied <= kTappedHostsMax) {
-      const bool visible = call->rights().shows(model::to_read(model::AclResource::Node, node));
       merged->report(visible ? node : "", visible ? allowed.error().message : "Permission denied");
     }
   }
-  if (merged->size() == 0 && denied != 0)
+  if (tapped.empty() && denied != 0)
     return call->fail(error(Code::Denied,
-                            "Permission denied: tapping needs a token with 'agent:write' on a host of {}",
+                            "Permission denied: tapping needs a token with 'agent:write' on a host of {0}, "
+                            "or with 'service:write' on {0} and 'node:read' on its hosts",
                             service));
-  if (merged->size() == 0)
+  if (tapped.empty())
     return call->fail(error(Code::NotFound, "hosts: service \"{}\" has no instances", service));
   if (denied > kTappedHostsMax)
     merged->report("", fmt::format("Permission denied on {} more hosts", denied - kTappedHostsMax));
@@ -212,10 +220,19 @@ void start_merged_tap(std::unique_ptr<Call> call, const std::string& service, co
                    fmt::format("a tap covers at most {} hosts, so it omits {}, starting with this host; "
                                "tap them individually",
                                kTappedHostsMax, omitted.size()));
+  auto permitted = admit_tap(*call, tapped);
+  if (!permitted.ok()) return call->fail(permitted.error());
+  for (const std::string& node : tapped) add_host_tap(*merged, *call, node, question.filter);
   const MonoTime ends_at = call->parts().loop.now() + question.time;
-  LineStream::start(std::move(call),
-                    {.content_type = "application/x-ndjson", .every = kMergedTapLook, .ends_at = ends_at},
-                    [tap = std::move(merged)](std::string& out) { return tap->next(out); });
+  LineStream::start(
+      std::move(call),
+      {.content_type = "application/x-ndjson",
+       .every = kMergedTapLook,
+       .ends_at = ends_at,
+       .permitted = std::move(*permitted)},
+      [tap = std::move(merged), filter = question.filter](const model::Rights& rights, std::string& out) {
+        return tap->next(rights, filter, out);
+      });
 }
 
 }  // namespace

@@ -37,6 +37,11 @@ Result<std::string> UiSessions::redeem(std::string_view code, MonoTime now) {
 
 void UiSessions::end(std::string_view token) { sessions_.erase(net::sha256(token)); }
 
+bool UiSessions::is_open(std::string_view token, MonoTime now) const {
+  const auto found = sessions_.find(net::sha256(token));
+  return found != sessions_.end() && found->second.expires > now;
+}
+
 bool UiSessions::resolve(ApiCaller& caller, net::HttpHeaders& headers, const model::AgentTokens& tokens,
                          MonoTime now) const {
   if (!caller.token.starts_with(kUiSessionPrefix)) return true;

@@ -20,6 +20,7 @@ class UiSessions {
   // Returns a session token. Errors: Denied.
   [[nodiscard]] Result<std::string> redeem(std::string_view code, MonoTime now);
   void end(std::string_view token);
+  [[nodiscard]] bool is_open(std::string_view token, MonoTime now) const;
 
   // Replaces a session token with its creator's credentials. False if the session is unknown or has expired.
   [[nodiscard]] bool resolve(ApiCaller& caller, net::HttpHeaders& headers, const model::AgentTokens& tokens,

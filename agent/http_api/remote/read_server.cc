@@ -177,7 +177,7 @@ Status ReadServer::run(const model::ApiReadRequest& request, const std::shared_p
   auto call = std::make_unique<Call>(parts_, std::move(http), std::move(target), std::move(caller), view_,
                                      std::make_unique<net::HttpExchange>(nullptr));
   call->respond_through(std::move(responder));
-  const auto need = need_of(route->access, request.origin);
+  const auto need = route->need_for(call->rights(), request.origin);
   if (!need || call->permits(*need)) std::get<ActHandler>(route->handler)(std::move(call));
   return {};
 }

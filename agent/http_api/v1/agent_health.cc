@@ -42,14 +42,14 @@ int http_status_of(const LocalHealth& health) {
   return 503;
 }
 
-void write_health(JsonWriter& out, const AgentView& view, const LocalHealth& health) {
+void write_health(JsonWriter& out, const model::Rights& rights, const AgentView& view, const LocalHealth& health) {
   out.begin_object();
   write_text(out, "AggregatedStatus", word_of(health));
   out.key("Service");
   write_local_service(out, *health.service, view.datacenter);
   out.key("Checks");
   out.begin_list();
-  for (const model::Check* check : health.checks) write_local_check(out, view.local, *check);
+  for (const model::Check* check : health.checks) write_local_check(out, rights, view.local, *check);
   out.end_list();
   out.end_object();
 }
@@ -80,7 +80,7 @@ void handlers::agent_health_by_id(std::unique_ptr<Call> call) {
   if (found == nullptr) return answer(*call, 404, fmt::format("ServiceId {} not found", call->argument(0)), write_unknown_service);
   if (!call->permits(to_read(model::AclResource::Service, found->name))) return;
   const LocalHealth health = health_of(view.local, *found);
-  answer(*call, http_status_of(health), word_of(health), [&](JsonWriter& out) { write_health(out, view, health); });
+  answer(*call, http_status_of(health), word_of(health), [&](JsonWriter& out) { write_health(out, call->rights(), view, health); });
 }
 
 void handlers::agent_health_by_name(std::unique_ptr<Call> call) {
@@ -101,7 +101,7 @@ void handlers::agent_health_by_name(std::unique_ptr<Call> call) {
   const LocalHealth& worst = *std::min_element(all.begin(), all.end(), worse);
   answer(*call, http_status_of(worst), word_of(worst), [&](JsonWriter& out) {
     out.begin_list();
-    for (const LocalHealth& health : all) write_health(out, view, health);
+    for (const LocalHealth& health : all) write_health(out, call->rights(), view, health);
     out.end_list();
   });
 }

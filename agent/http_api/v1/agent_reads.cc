@@ -223,7 +223,7 @@ Status handlers::agent_checks(Reading& reading) {
   out.begin_object();
   for (const auto& [id, check] : local.checks()) {
     if (!(check.row.service_id.empty() ? reading.shows(local.node()) : reading.shows(model::AclResource::Service, check.row.service_name))) continue;
-    selection.write(out, id, [&, &row = check.row](JsonWriter& json) { write_local_check(json, local, row); });
+    selection.write(out, id, [&, &row = check.row](JsonWriter& json) { write_local_check(json, reading.rights(), local, row); });
   }
   out.end_object();
   return {};

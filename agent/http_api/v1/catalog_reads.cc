@@ -32,7 +32,7 @@ void write_services_of(Reading& reading, const Selection& selection) {
     for (const model::ServiceInstance* instance : registered ? catalog.instances_on(node->id) : listed_instances_on(catalog, node->id)) {
       if (registered && model::is_sidecar_row(*instance)) continue;
       const model::InstanceView view{.node = node, .instance = instance, .checks = {}};
-      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view, import_label(reading)); })) continue;
+      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view, reading); })) continue;
       services[instance->name].insert(instance->tags.begin(), instance->tags.end());
     }
   }
@@ -108,7 +108,7 @@ std::vector<model::InstanceView> connect_instances(const model::Catalog& catalog
 std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::max({catalog.instances_index(), catalog.checks_index(), catalog.config_index()}); }
 
 // Those of the service that is asked for. index: of what `write` shows of them.
-Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&, const ImportLabel&), InstancesOf find = model::listed_instances_of) {
+Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&, Reading&), InstancesOf find = model::listed_instances_of) {
   if (!reading.newer(std::max(index, builtin_service_index(reading.catalog(), reading.argument(0))))) return {};
   if (reading.defer_instances(reading.service())) return {};
   MESH_TRY(selection, Selection::of(reading));
@@ -123,7 +123,7 @@ Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonW
   if (reading.view().members == nullptr && reading.site().peering == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
     std::stable_partition(instances.begin(), instances.end(), [&reading](const model::InstanceView& view) { return view.node->id == reading.view().local.node().id; });
   for (const model::InstanceView& view : instances) {
-    if (selection.has(view) && shows(reading.site(), reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view, import_label(reading)); });
+    if (selection.has(view) && shows(reading.site(), reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view, reading); });
   }
   out.end_list();
   return {};
@@ -141,7 +141,7 @@ Status list_group_instances(Reading& reading, std::string_view group) {
   const auto is_usable = [&](const model::InstanceView& view) {
     return view.status != model::CheckStatus::Critical && selection.has(view) &&
            shows(reading.site(), reading.rights(), view) &&
-           selection.has_written([&](JsonWriter& json) { write_health_entry(json, view, import_label(reading)); });
+           selection.has_written([&](JsonWriter& json) { write_health_entry(json, view, reading); });
   };
   const model::Rights local = reading.rights();
   reading.fail_over(sites, reading.service(), local, [&] {

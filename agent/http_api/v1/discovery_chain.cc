@@ -7,6 +7,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
+#include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/routing/route_chain.h"
 
@@ -15,8 +16,8 @@ namespace {
 
 class Graph {
  public:
-  Graph(const model::Catalog& catalog, std::string service)
-      : catalog_(catalog), service_(std::move(service)), datacenter_(catalog.cluster() == nullptr ? "" : catalog.cluster()->datacenter) {}
+  Graph(const model::Catalog& catalog, std::string service, bool masks)
+      : catalog_(catalog), masks_(masks), service_(std::move(service)), datacenter_(catalog.cluster() == nullptr ? "" : catalog.cluster()->datacenter) {}
 
   void write(JsonWriter& out, const model::RouteChain* chain) {
     const std::string start = chain == nullptr ? resolver({model::RouteTarget{service_}}) : first_node(*chain);
@@ -70,7 +71,7 @@ class Graph {
       for (std::size_t i = 0; i < chain.rules().size(); ++i) {
         out.begin_object();
         out.key("Definition");
-        write_json(out, *chain.rules()[i].route);
+        write_json(out, masks_ ? model::masked(*chain.rules()[i].route) : *chain.rules()[i].route);
         write_text(out, "NextNode", shares(chain.rules()[i], i));
         out.end_object();
       }
@@ -152,6 +153,7 @@ class Graph {
   }
 
   const model::Catalog& catalog_;
+  const bool masks_;
   const std::string service_;
   const std::string datacenter_;
   Parts nodes_;
@@ -170,7 +172,7 @@ Status handlers::discovery_chain(Reading& reading) {
   MESH_TRY(chain, model::RouteChain::compile(catalog, service));
   reading.json().begin_object();
   reading.json().key("Chain");
-  Graph(catalog, service).write(reading.json(), chain.get());
+  Graph(catalog, service, !reading.rights().allows(to_write(model::AclResource::Service, service))).write(reading.json(), chain.get());
   reading.json().end_object();
   return {};
 }

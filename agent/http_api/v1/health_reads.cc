@@ -34,7 +34,7 @@ void write_checks(Reading& reading, const Selection& selection, const std::vecto
   for (const CheckOnNode& row : rows) {
     const model::ServiceInstance* instance = reading.catalog().instance(row.node->id, row.check->service_id);
     selection.write(
-        out, [&](JsonWriter& json) { write_check(json, *row.check, row.node->name, instance, import_label(reading)); });
+        out, [&](JsonWriter& json) { write_check(json, reading.rights(), *row.check, row.node->name, instance, import_label(reading)); });
   }
   out.end_list();
 }

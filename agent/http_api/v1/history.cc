@@ -2,6 +2,7 @@
 // time, is this agent's work, so that it delays no leader.
 #include "base/clock.h"
 #include "model/acl/attribution.h"
+#include "model/acl/visible_traffic.h"
 #include "model/catalog/history.h"
 
 #include <map>
@@ -124,6 +125,12 @@ bool changes_route_of(const HistoryEntry& entry, std::string_view service) {
   return routed.backends.contains(name) || routed.backends.contains("*") || routed.gateways.contains(name);
 }
 
+bool concerns_own_service(const model::Rights& rights, const HistoryEntry& entry, const model::HistorySubject& subject) {
+  const auto owns = [&rights](const std::string& name) { return model::owns_service(rights, name); };
+  if (subject.resource == model::AclResource::Service || subject.resource == model::AclResource::Intention) return owns(subject.services.front());
+  return std::ranges::any_of(model::routed_services(entry).backends, owns);
+}
+
 // None: the request does not ask for it, or may not see it.
 std::optional<model::HistorySubject> subject_wanted(const Target& target, model::Rights& rights, const HistoryEntry& entry) {
   const auto subject = model::subject_of(entry);
@@ -138,6 +145,7 @@ std::optional<model::HistorySubject> subject_wanted(const Target& target, model:
                           (subject->kind == "exported-services" && changes_export_of(entry, service));
   const bool wanted = of_service && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
                       fits("name", {subject->name}) && fits("change", {std::to_string(entry.index)});
+  if (wanted && !rights.allows(to_read(model::AclResource::Operator)) && !concerns_own_service(rights, entry, *subject)) return std::nullopt;
   return wanted && shows(rights, entry, *subject) ? std::optional(*subject) : std::nullopt;
 }
 

@@ -1,12 +1,14 @@
 // Handlers of what Consul does not have: /v1/mesh/.
 #include <algorithm>
 
+#include "agent/http_api/read_headers.h"
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
+#include "model/acl/visible_traffic.h"
 #include "model/routing/http_match.h"
 #include "model/config/join_source.h"
 #include "model/identity/join_ticket.h"
@@ -146,7 +148,17 @@ Result<model::FlowsRequest> flows_request(const Call& call) {
 void handlers::mesh_flows(std::unique_ptr<Call> call) {
   const auto request = flows_request(*call);
   if (!request.ok()) return call->fail(request.error());
-  ask_servers<model::FlowsResponse>(std::move(call), model::kFlowsPath, encode(*request), kReadTime);
+  const auto respond = [service = request->service](std::unique_ptr<Call> done, model::FlowsResponse seen) {
+    const model::Rights& rights = done->rights();
+    const auto reads_all = [&rights](model::AclResource resource) { return rights.allows({resource, model::AclAccess::Read, {}, model::Need::Of::All}); };
+    const bool broad = rights.allows(to_read(model::AclResource::Operator));
+    if (broad && reads_all(model::AclResource::Service) && reads_all(model::AclResource::Node)) return done->reply_message(seen);
+    const std::vector<model::Flow> all = std::exchange(seen.flows, model::visible_flows(rights, broad, service, seen.flows));
+    net::HttpResponse response = done->json([&seen](JsonWriter& out) { write_json(out, seen); });
+    add_filtered_header(response, seen.flows != all, done->target().bearer);
+    done->reply(std::move(response));
+  };
+  ask_servers<model::FlowsResponse>(std::move(call), model::kFlowsPath, encode(*request), kReadTime, respond);
 }
 
 void handlers::mesh_explain(std::unique_ptr<Call> call) {

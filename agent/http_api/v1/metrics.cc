@@ -104,7 +104,7 @@ void handlers::agent_metrics(std::unique_ptr<Call> call) {
 void handlers::agent_metrics_stream(std::unique_ptr<Call> call) {
   const MetricRegistry* metrics = call->parts().metrics;
   LineStream::start(std::move(call), {.content_type = "application/json", .every = kMetricsEvery},
-                    [metrics](std::string& out) {
+                    [metrics](const model::Rights&, std::string& out) {
                       JsonWriter json(out);
                       write_metrics(json, metrics);
                       out += '\n';
@@ -118,7 +118,7 @@ void handlers::agent_monitor(std::unique_ptr<Call> call) {
   const LogFormat format = call->target().flag("logjson") ? LogFormat::Json : LogFormat::Text;
   auto watch = std::make_unique<LogWatch>(LogWatch::Options{.level = *level, .format = format});
   LineStream::start(std::move(call), {.content_type = "text/plain; charset=utf-8", .every = kLogLook},
-                    [watch = std::move(watch)](std::string& out) {
+                    [watch = std::move(watch)](const model::Rights&, std::string& out) {
                       const LogWatch::Seen seen = watch->take();
                       for (const std::string& line : seen.lines) out.append(line).push_back('\n');
                       if (seen.lost != 0) out += fmt::format("{} lines were dropped because the client read too slowly\n", seen.lost);

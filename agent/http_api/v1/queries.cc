@@ -67,7 +67,7 @@ void write_query_result(Reading& reading, const model::PreparedQuery& query,
   write_text(out, "Service", query.selection.service);
   out.key("Nodes");
   out.begin_list();
-  for (const model::InstanceView& view : views) write_health_entry(out, view, import_label(reading));
+  for (const model::InstanceView& view : views) write_health_entry(out, view, reading);
   out.end_list();
   out.key("DNS");
   write_json(out, query.dns);

@@ -7,6 +7,7 @@
 
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
+#include "model/acl/credentials.h"
 #include "model/config/unsupported_fields.h"
 #include "model/policy/intention_check.h"
 #include "model/names.h"
@@ -120,6 +121,11 @@ std::vector<model::ServiceIntentions> all_service_intentions(const model::Catalo
   return entries;
 }
 
+model::ServiceIntentions shown_intentions(Reading& reading, model::ServiceIntentions entry) {
+  if (reading.rights().allows(model::intentions_to(entry.name, model::AclAccess::Write))) return entry;
+  return model::masked(std::move(entry));
+}
+
 Status list_service_intentions(Reading& reading) {
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   MESH_TRY(selection, Selection::of(reading));
@@ -127,7 +133,7 @@ Status list_service_intentions(Reading& reading) {
   reading.json().begin_list();
   for (const auto& [destination, rules] : rules_by_destination(reading.catalog())) {
     if (!reading.rights().shows(model::intentions_to(destination, model::AclAccess::Read))) continue;
-    const model::ServiceIntentions entry = model::service_intentions_of(rules);
+    const model::ServiceIntentions entry = shown_intentions(reading, model::service_intentions_of(rules));
     selection.write(reading.json(), [&entry](JsonWriter& json) { write_json(json, entry); });
   }
   reading.json().end_list();
@@ -141,7 +147,7 @@ Status show_service_intentions(Reading& reading) {
   if (rules.empty())
     return error(Code::NotFound, "Config entry not found for \"{}\" / \"{}\"", reading.argument(0),
                  reading.argument(1));
-  write_json(reading.json(), model::service_intentions_of(rules));
+  write_json(reading.json(), shown_intentions(reading, model::service_intentions_of(rules)));
   return {};
 }
 

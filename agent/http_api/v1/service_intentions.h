@@ -17,5 +17,7 @@ namespace mesh::agent {
 // Rules that are not in the body, an entry, end. What was written before one is refused stays.
 void put_service_intentions(std::unique_ptr<Call> call);
 void delete_service_intentions(std::unique_ptr<Call> call);
+// Masks credentials unless the caller may write the entry.
+[[nodiscard]] model::ServiceIntentions shown_intentions(Reading& reading, model::ServiceIntentions entry);
 
 }  // namespace mesh::agent

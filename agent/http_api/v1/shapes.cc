@@ -5,6 +5,7 @@
 #include "agent/http_api/reading.h"
 #include "base/schema/message_json.h"
 #include "base/version.h"
+#include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/service/consul_proxy.h"
 #include "model/service/selectors.h"
@@ -65,7 +66,8 @@ void write_instance_members(JsonWriter& out, const model::ServiceInstance& insta
   model::write_proxy(out, instance.proxy);
 }
 
-void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, const ImportLabel& peer) {
+void write_check(JsonWriter& out, const model::Rights& rights, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, const ImportLabel& peer) {
+  if (may_have_credentials(check) && !shows_credentials(rights, check, node)) return write_check(out, model::Rights(), model::masked(check), node, instance, peer);
   out.begin_object();
   write_text(out, "Node", node);
   if (!peer.alias.empty()) {
@@ -90,11 +92,12 @@ void write_local_service(JsonWriter& out, const model::ServiceInstance& instance
   out.end_object();
 }
 
-void write_local_check(JsonWriter& out, const LocalState& local, const model::Check& check) {
-  write_check(out, check, local.node().name, local.find_instance(check.service_id));
+void write_local_check(JsonWriter& out, const model::Rights& rights, const LocalState& local, const model::Check& check) {
+  write_check(out, rights, check, local.node().name, local.find_instance(check.service_id));
 }
 
-void write_health_entry(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer) {
+void write_health_entry(JsonWriter& out, const model::InstanceView& view, Reading& reading) {
+  const ImportLabel peer = import_label(reading);
   out.begin_object();
   out.key("Node");
   write_node(out, *view.node, peer);
@@ -102,12 +105,13 @@ void write_health_entry(JsonWriter& out, const model::InstanceView& view, const 
   write_instance(out, *view.instance, peer);
   out.key("Checks");
   out.begin_list();
-  for (const model::Check* check : view.checks) write_check(out, *check, view.node->name, check->service_id.empty() ? nullptr : view.instance, peer);
+  for (const model::Check* check : view.checks) write_check(out, reading.rights(), *check, view.node->name, check->service_id.empty() ? nullptr : view.instance, peer);
   out.end_list();
   out.end_object();
 }
 
-void write_catalog_service(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer) {
+void write_catalog_service(JsonWriter& out, const model::InstanceView& view, Reading& reading) {
+  const ImportLabel peer = import_label(reading);
   const model::Node& node = *view.node;
   const model::ServiceInstance& instance = *view.instance;
   out.begin_object();

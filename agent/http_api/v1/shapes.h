@@ -70,15 +70,15 @@ void write_instance(JsonWriter& out, const model::ServiceInstance& instance, con
 void write_instance_members(JsonWriter& out, const model::ServiceInstance& instance);
 
 // HealthCheck: the row with the node's name and the tags of its instance; null: it is a check of the node.
-void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, const ImportLabel& peer = {});
+void write_check(JsonWriter& out, const model::Rights& rights, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, const ImportLabel& peer = {});
 // As agents show what is registered with them.
 void write_local_service(JsonWriter& out, const model::ServiceInstance& instance, std::string_view datacenter);
-void write_local_check(JsonWriter& out, const LocalState& local, const model::Check& check);
+void write_local_check(JsonWriter& out, const model::Rights& rights, const LocalState& local, const model::Check& check);
 
 // {"Node": ..., "Service": ..., "Checks": [...]} of health/service.
-void write_health_entry(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer = {});
+void write_health_entry(JsonWriter& out, const model::InstanceView& view, Reading& reading);
 // The flat object of catalog/service.
-void write_catalog_service(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer = {});
+void write_catalog_service(JsonWriter& out, const model::InstanceView& view, Reading& reading);
 // Whose API this is. Clients compare it with what they need (Nomad places no service below 1.8.0); of meshd they know
 // nothing.
 inline constexpr std::string_view kConsulVersion = "1.21.0";

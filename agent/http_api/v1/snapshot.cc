@@ -3,6 +3,7 @@
 #include <deque>
 
 #include "agent/http_api/call.h"
+#include "agent/http_api/current_rights.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/snapshot_archive.h"
@@ -15,7 +16,7 @@ namespace {
 // servers -> here -> the client, as fast as the client reads.
 class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
  public:
-  explicit SaveTransfer(std::unique_ptr<Call> call) : call_(std::move(call)) {
+  explicit SaveTransfer(std::unique_ptr<Call> call) : call_(std::move(call)), rights_(*call_) {
     if (!call_->target().flag("raw")) archive_.emplace();
   }
 
@@ -32,6 +33,10 @@ class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
  private:
   void on_message(ByteView message) override {
     if (!opened_) return open(message);
+    if (const Status still = rights_.get().require(*need_of(Access::AclWrite, {})); !still.ok()) {
+      stream_.reset();
+      return fail(still.error());
+    }
     if (!(archive_ ? exchange_->write(archive_->add(message)) : exchange_->write(message))) stream_->pause();
   }
 
@@ -63,6 +68,7 @@ class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
   void over() { call_->parts().transfers.remove(*this); }
 
   std::unique_ptr<Call> call_;
+  CurrentRights rights_;
   std::unique_ptr<net::HttpExchange> exchange_;
   std::unique_ptr<net::RpcStream> stream_;
   std::optional<ArchiveWriter> archive_;

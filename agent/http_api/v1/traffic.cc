@@ -1,6 +1,7 @@
 // Handlers for /v1/mesh/traffic and /v1/mesh/tax, which summarize how the proxy's metrics change over a
 // period.
 #include "model/telemetry/traffic.h"
+#include "agent/http_api/current_rights.h"
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/mesh/parts.h"
@@ -26,11 +27,14 @@ class MetricsSample final : public Transfer {
  public:
   MetricsSample(std::unique_ptr<Call> call, FairQuota::Slot slot, Duration period, Summarize summarize)
       : call_(std::move(call)),
+        rights_(*call_),
         slot_(std::move(slot)),
         before_(current_metrics(*call_)),
         started_(call_->parts().loop.now()),
         timer_(call_->parts().loop, [this, summarize] {
-          summarize(*call_, before_, call_->parts().loop.now() - started_);
+          call_->rights() = rights_.get();
+          if (call_->permits(*need_of(Access::AgentRead, call_->view().local.node().name)))
+            summarize(*call_, before_, call_->parts().loop.now() - started_);
           finish();
         }) {
     call_->set_on_closed([this] { finish(); });
@@ -44,6 +48,7 @@ class MetricsSample final : public Transfer {
   }
 
   std::unique_ptr<Call> call_;
+  CurrentRights rights_;
   FairQuota::Slot slot_;
   std::string before_;
   MonoTime started_;

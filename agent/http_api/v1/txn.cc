@@ -1,4 +1,5 @@
 // The handler of transactions: /v1/txn. One that only reads is a read of the servers, any other a command.
+#include "model/acl/credentials.h"
 #include "model/rpc/txn.h"
 
 #include "agent/http_api/call.h"
@@ -104,20 +105,20 @@ void write_with_null_collections(JsonWriter& out, std::string_view object) {
   out.end_object();
 }
 
-std::string txn_catalog_json(const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
+std::string txn_catalog_json(const model::Rights& rights, const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
   std::string text;
   JsonWriter out(text);
   if (row.service) write_instance(out, *row.service);
-  else if (row.check) write_check(out, *row.check, row.node.value_or(model::Node{}).name, instance_checked(catalog, outcome, *row.check));
+  else if (row.check) write_check(out, rights, *row.check, row.node.value_or(model::Node{}).name, instance_checked(catalog, outcome, *row.check));
   else write_node(out, row.node.value_or(model::Node{}));
   return text;
 }
 
-void write_txn_row(JsonWriter& out, const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
+void write_txn_row(JsonWriter& out, const model::Rights& rights, const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
   out.begin_object();
   out.key(row.kv ? "KV" : row.service ? "Service" : row.check ? "Check" : "Node");
   if (row.kv) write_json(out, *row.kv);
-  else write_with_null_collections(out, txn_catalog_json(catalog, outcome, row));
+  else write_with_null_collections(out, txn_catalog_json(rights, catalog, outcome, row));
   out.end_object();
 }
 
@@ -127,7 +128,7 @@ model::TxnError in_consul_words(model::TxnError failure) {
   return failure;
 }
 
-void write_txn_outcome(JsonWriter& out, const model::Catalog& catalog, const model::TxnOutcome& outcome) {
+void write_txn_outcome(JsonWriter& out, const model::Rights& rights, const model::Catalog& catalog, const model::TxnOutcome& outcome) {
   const bool failed = !outcome.errors.empty();
   out.begin_object();
   out.key(failed ? "Results" : "Errors");
@@ -135,13 +136,15 @@ void write_txn_outcome(JsonWriter& out, const model::Catalog& catalog, const mod
   out.key(failed ? "Errors" : "Results");
   out.begin_list();
   for (const model::TxnError& one : outcome.errors) write_json(out, in_consul_words(one));
-  for (const model::TxnRow& row : outcome.rows) write_txn_row(out, catalog, outcome, row);
+  for (const model::TxnRow& row : outcome.rows) write_txn_row(out, rights, catalog, outcome, row);
   out.end_list();
   out.end_object();
 }
 
-net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcome) {
-  net::HttpResponse response = call.json([&](JsonWriter& out) { write_txn_outcome(out, call.view().catalog, outcome); });
+net::HttpResponse txn_response(Call& call, const model::TxnOutcome& outcome) {
+  // This agent does not know the caller's permissions in a sibling.
+  const model::Rights rights = call.is_forwarded() ? model::Rights::of_rules({}) : call.rights();
+  net::HttpResponse response = call.json([&](JsonWriter& out) { write_txn_outcome(out, rights, call.view().catalog, outcome); });
   if (!outcome.errors.empty()) response.status = 409;
   return response;
 }
@@ -171,7 +174,8 @@ void answer_txn(std::unique_ptr<Call> call, const model::CommandResult& result) 
 
 bool render_txn_read(JsonWriter& out, const model::KvReadResponse& answer, const model::Catalog& catalog) {
   if (!answer.txn.errors.empty() || !missing_txn_topics(catalog, answer.txn).empty()) return false;
-  write_txn_outcome(out, catalog, answer.txn);
+  if (std::ranges::any_of(answer.txn.rows, [](const model::TxnRow& row) { return row.check && may_have_credentials(*row.check); })) return false;
+  write_txn_outcome(out, model::Rights(), catalog, answer.txn);
   return true;
 }
 

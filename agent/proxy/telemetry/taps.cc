@@ -1,34 +1,25 @@
 #include "agent/proxy/telemetry/taps.h"
 
 #include <algorithm>
-#include <array>
 #include <iterator>
 
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/http/http_call.h"
 #include "base/clock.h"
 #include "base/text/utf8.h"
+#include "model/acl/credentials.h"
 #include "model/names.h"
 
 namespace mesh::proxy {
 
 namespace {
 
-// Parts of names: Authorization, Proxy-Authorization, Cookie, Set-Cookie, X-Api-Key, X-Auth-Token, X-Amz-Security-Token, ... Browsers have
-// no other place for a token of a WebSocket than Sec-WebSocket-Protocol.
-constexpr auto kSecretNames = std::to_array<std::string_view>({"auth", "cookie", "key", "token", "secret", "passw", "credential", "session", "signature", "jwt", "assertion", "websocket-protocol"});
-
 std::string_view cut(std::string_view text) { return cut_text(text, kTapTextBytesMax); }
-
-bool is_secret(std::string_view name) {
-  const std::string folded = model::fold_name(name);
-  return std::any_of(kSecretNames.begin(), kSecretNames.end(), [&](std::string_view part) { return folded.find(part) != std::string::npos; });
-}
 
 // Of addresses (Referer, Location, Link, X-Original-URL, ...) no query, fragment or parameters, and none with a password.
 std::string shown_value(std::string_view name, std::string_view value) {
   const std::size_t address = value.starts_with('/') ? 0 : value.find("://");
-  if (is_secret(name) || value.find('@', address) != value.npos) return "***";
+  if (model::is_credential_name(name) || value.find('@', address) != value.npos) return "***";
   const std::size_t end = std::min(value.find_first_of("?#"), value.find(';', address));
   return end == value.npos ? std::string(value) : fmt::format("{}***", value.substr(0, end + 1));
 }

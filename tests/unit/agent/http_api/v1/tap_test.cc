@@ -1,6 +1,8 @@
 // Live requests over HTTP.
 #include "agent/http_api/mesh/service_tap.h"
 #include "agent/proxy/connection.h"
+#include "base/clock.h"
+#include "net/crypto/crypto.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::tap_test {
@@ -76,6 +78,31 @@ TEST_CASE("a tap of too many hosts omits the failed ones first, and reports that
   EXPECT_EQ(std::count(lines.begin(), lines.end(), '\n'), 33);
   EXPECT_EQ(lines.find("far-01"), lines.npos);
   EXPECT_NE(lines.find("far-33"), lines.npos);
+}
+
+TEST_CASE("a service's owner taps only that service, within its share of the taps") {
+  ApiFixture at;
+  at.put_token("t", R"(service "db" { policy = "write" })");
+  std::vector<std::unique_ptr<ApiFixture::Pending>> taps(kOwnerTapsMax / 2 + 1);
+  for (auto& tap : taps) tap = at.start("/v1/mesh/tap?token=t&limit=1");
+  const auto done = [](const auto& tap) { return tap->done; };
+  REQUIRE(at.wait([&] { return std::ranges::any_of(taps, done); }));
+  EXPECT_EQ(std::erase_if(taps, [](const auto& tap) { return tap->done && tap->response.value().status == 429; }), 1U);
+  for (const char* destination : {"other", "db"}) see(at, destination);
+  REQUIRE(at.wait([&] { return std::ranges::all_of(taps, done); }));
+  EXPECT_NE(taps.front()->response.value().body.find(R"("Destination":"db")"), std::string::npos);
+}
+
+TEST_CASE("a tap ends when its token expires, although no new view arrives") {
+  ApiFixture at;
+  at.put_token("t", R"(agent_prefix "" { policy = "write" })");
+  const auto tap = at.start("/v1/mesh/tap?token=t");
+  REQUIRE(at.wait([&] { return at.taps->any(); }));
+  model::AclObject token = *at.catalog.token_with(net::sha256("t"));
+  token.expires_at = wall_now() + milliseconds(100);
+  REQUIRE(at.catalog.change({model::kTableAcl, model::acl_key(token.kind, token.id), encode(token)}, at.catalog.index() + 1).ok());
+  at.publish();
+  REQUIRE(at.wait([&] { return tap->done && !at.taps->any(); }));
 }
 
 TEST_CASE("an event takes its instance from the endpoint") {

@@ -1,0 +1,26 @@
+// What a caller may see of flows and tap events. Pure.
+//
+// `broad` means that the caller has the permission for all traffic: operator:read for flows, and agent:write
+// for a tap. One end of a call must then be readable; otherwise the caller must own one.
+#pragma once
+
+#include "model/acl/rights.h"
+#include "model/telemetry/flow.h"
+#include "model/telemetry/tap.h"
+
+namespace mesh::model {
+
+inline constexpr Need kOwnsSomeService =
+    by_rule({AclResource::Service, AclAccess::Write, {}, Need::Of::Some});
+
+// Whether the name is that of a local service, for which a rule gives the caller write access.
+[[nodiscard]] bool owns_service(const Rights& rights, std::string_view name);
+
+// These hide unreadable names and their details, and then apply the request's filter again, so that it
+// cannot reveal a name.
+[[nodiscard]] std::vector<Flow> visible_flows(const Rights& rights, bool broad, std::string_view service,
+                                              std::vector<Flow> flows);
+// False: omit the event.
+[[nodiscard]] bool redact_event(const Rights& rights, bool broad, const TapFilter& filter, Tapped& event);
+
+}  // namespace mesh::model
