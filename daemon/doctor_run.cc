@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "agent/doctor/chains.h"
 #include "agent/doctor/clocks.h"
 #include "agent/doctor/cluster.h"
 #include "agent/doctor/findings.h"
@@ -84,6 +85,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
     doctor::append(out, doctor::public_server_findings(*input.view, *input.snapshot));
   }
   doctor::append(out, doctor::peering_findings(input.view->catalog, server_time));
+  doctor::append(out, doctor::chain_findings(input.view->catalog));
   doctor::append(out, doctor::peer_reference_findings(input.view->catalog));
   return out;
 }

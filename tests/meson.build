@@ -51,6 +51,7 @@ e2e_tests = {
   'api_abuse': {'needs': ['root']},
   'api_usage': {},
   'api_usage_cluster': {'script': 'api_usage', 'args': [build_root, 'cluster'], 'full': true, 'timeout': 900},
+  'entry_ownership': {},
   # Its floods use all processors, while the calls beside them have the product's own timeouts.
   'attack': {'alone': true, 'full': true},
   'backup': {'full': true},

@@ -10,6 +10,7 @@
 #include "base/telemetry/log.h"
 #include "model/acl/credentials.h"
 #include "model/policy/login_routes.h"
+#include "model/routing/entry_claims.h"
 #include "net/loop/loop.h"
 #include "net/tls/identity.h"
 
@@ -73,6 +74,45 @@ Duration last_pause(const model::ConfigEntry& entry) {
   return or_default(declared, 10 * first_pause(entry));
 }
 
+std::set<std::string> intention_providers(const model::Catalog& catalog, std::string_view service) {
+  std::set<std::string> out;
+  const auto add = [&out](const std::optional<model::JwtRequirement>& requirement) {
+    if (!requirement) return;
+    for (const model::JwtAccepted& one : requirement->providers) out.insert(model::fold_name(one.name));
+  };
+  for (const model::Intention* intention : catalog.intentions_to(service)) {
+    add(intention->jwt);
+    for (const model::Permission& permission : intention->permissions) add(permission.jwt);
+  }
+  return out;
+}
+
+// A service uses the providers of its intentions, and of the http-routes that lead to it.
+proxy::HeadersByService payload_headers_by_service(const model::Catalog& catalog, const LocalState& local) {
+  std::map<std::string, std::string> headers;  // by provider
+  for (const model::ConfigEntry* provider : catalog.config_entries(model::ConfigKind::JwtProvider))
+    if (provider->forwarding) headers[model::fold_name(provider->name)] = provider->forwarding->header_name;
+  if (headers.empty()) return {};
+  std::map<std::string, std::set<std::string>> backends, used;  // by provider, by service
+  for (const model::ConfigEntry* route : catalog.config_entries(model::ConfigKind::HttpRoute))
+    for (const std::string& provider : claimed_names(*route, model::EntryClaim::Kind::Provider))
+      if (headers.contains(provider)) backends[provider].merge(claimed_names(*route, model::EntryClaim::Kind::Backend));
+  for (const auto& [provider, names] : backends)
+    for (const std::string& service : reachable_services(catalog, names)) used[service].insert(provider);
+  const std::set<std::string> of_all = intention_providers(catalog, model::kAnyService);
+  proxy::HeadersByService out;
+  for (const auto& [id, service] : local.services()) {
+    const auto [own, fresh] = out.try_emplace(model::fold_name(service.instance.name));
+    if (!fresh) continue;
+    std::set<std::string>& providers = used[own->first];
+    providers.merge(intention_providers(catalog, own->first));
+    providers.insert(of_all.begin(), of_all.end());
+    for (const std::string& provider : providers)
+      if (const auto header = headers.find(provider); header != headers.end()) own->second.push_back(header->second);
+  }
+  return out;
+}
+
 }  // namespace
 
 std::set<std::string> wanted_providers(const model::Catalog& catalog, const LocalState& local) {
@@ -81,16 +121,7 @@ std::set<std::string> wanted_providers(const model::Catalog& catalog, const Loca
     services.insert(model::fold_name(service.instance.name));
     out.merge(model::login_providers_of(catalog, service.instance));
   }
-  const auto add = [&out](const std::optional<model::JwtRequirement>& requirement) {
-    if (!requirement) return;
-    for (const model::JwtAccepted& one : requirement->providers) out.insert(model::fold_name(one.name));
-  };
-  for (const std::string& service : services) {
-    for (const model::Intention* intention : catalog.intentions_to(service)) {
-      add(intention->jwt);
-      for (const model::Permission& permission : intention->permissions) add(permission.jwt);
-    }
-  }
+  for (const std::string& service : services) out.merge(intention_providers(catalog, service));
   return out;
 }
 
@@ -164,7 +195,8 @@ void TokenKeys::update(const model::Catalog& catalog, const LocalState& local, c
     declare(name, sources_[name], catalog.share_config_entry(model::ConfigKind::JwtProvider, name), wanted.contains(name));
   }
   changed_ |= std::erase_if(sources_, [&present](const auto& one) { return !present.contains(one.first); }) != 0;
-  if (changed_) rebuild();
+  const proxy::HeadersByService before = std::exchange(payload_headers_, payload_headers_by_service(catalog, local));
+  if (changed_ || before != payload_headers_) rebuild();
   if (!std::exchange(waited_, true)) {
     waiting_ = std::any_of(sources_.begin(), sources_.end(), [](const auto& one) { return one.second.next != kNever; });
     if (waiting_) patience_.start_after(kFirstKeysTimeMax);
@@ -348,6 +380,7 @@ void TokenKeys::rebuild() {
     for (const model::JwtLocation& location : source.provider->locations)
       if (location.header) next->token_headers.push_back(location.header->name);
   }
+  next->service_payload_headers = payload_headers_;
   providers_ = std::move(next);
 }
 

@@ -5,6 +5,7 @@
 
 #include "model/names.h"
 #include "model/policy/rule_source.h"
+#include "model/routing/entry_claims.h"
 #include "model/routing/gateway.h"
 
 namespace mesh::agent {
@@ -26,6 +27,12 @@ bool affects_all_chains(const model::Catalog& catalog, const model::Catalog& old
   return datacenter(catalog) != datacenter(older) || model::default_failover_differs(catalog, older);
 }
 
+// A gateway's chains depend on the ClaimHeaders of such a provider.
+bool has_login(const model::Catalog& catalog, const std::string& provider) {
+  const model::ConfigEntry* entry = catalog.config_entry(model::ConfigKind::JwtProvider, provider);
+  return entry != nullptr && entry->oidc;
+}
+
 // Must cover every reference that RouteChain::compile() follows.
 std::set<std::string> referenced_services(const model::Catalog& catalog, const std::string& service,
                                           std::span<const model::ConfigKind> kinds = kChainKinds) {
@@ -36,18 +43,9 @@ std::set<std::string> referenced_services(const model::Catalog& catalog, const s
   for (const model::ConfigKind kind : kinds) {
     const model::ConfigEntry* entry = catalog.config_entry(kind, service);
     if (entry == nullptr) continue;
-    for (const model::ServiceRoute& route : entry->routes) {
-      add(route.destination.service);
-      add(route.destination.request_mirror.service);
-    }
-    for (const model::ServiceSplit& split : entry->splits) add(split.service);
-    add(entry->redirect.service);
+    names.merge(claimed_names(*entry, model::EntryClaim::Kind::Target));
     add(group_reference(entry->redirect.sameness_group));
-    for (const auto& [subset, failover] : entry->failover) {
-      add(failover.service);
-      add(group_reference(failover.sameness_group));
-      for (const model::ServiceTarget& target : failover.targets) add(target.service);
-    }
+    for (const auto& [subset, failover] : entry->failover) add(group_reference(failover.sameness_group));
   }
   return names;
 }
@@ -68,7 +66,7 @@ ChainCache::Stale ChainCache::update(const model::Catalog& catalog) {
       const model::ConfigKind kind = model::config_key_kind(key);
       const std::string name = model::config_key_name(key);
       stale.gateways =
-          stale.gateways || model::defines_gateway_ports(kind) || kind == model::ConfigKind::AcmeCertificate;
+          stale.gateways || model::defines_gateway_ports(kind) || kind == model::ConfigKind::AcmeCertificate || (kind == model::ConfigKind::JwtProvider && (has_login(catalog, name) || has_login(catalog_, name)));
       if (kind == model::ConfigKind::SamenessGroup) targets.push_back(group_reference(name));
       if (std::ranges::count(kChainKinds, kind) == 0) {
         stale.settings = true;

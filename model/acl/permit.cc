@@ -1,9 +1,8 @@
 #include "model/acl/permit.h"
 
+#include "model/acl/entry_permit.h"
 #include "model/names.h"
-#include "model/routing/gateway_entry.h"
 #include "model/rpc/txn.h"
-#include "model/policy/login_routes.h"
 
 namespace mesh::model {
 namespace {
@@ -90,13 +89,8 @@ class Permit {
   Status operator()(const GrantEndCommand& body) { return write_intentions(body.destination); }
   Status operator()(const IntentionDefaultCommand&) { return write_intentions(kAnyService); }
 
-  Status operator()(const ConfigPutCommand& body) {
-    Need need = need_of(body.entry.kind, body.entry.name, AclAccess::Write);
-    need.by_rule = enables_tls(body.entry) || directs_keys(body.entry);  // its hosts get into a certificate
-    MESH_TRY_STATUS(rights_.require(need));
-    return rights_.is_migrated() ? read_targets(body.entry) : Status();
-  }
-  Status operator()(const ConfigDeleteCommand& body) { return rights_.require(need_of(body.kind, body.name, AclAccess::Write)); }
+  Status operator()(const ConfigPutCommand& body) { return permit_entry_put(rights_, catalog_, body.entry); }
+  Status operator()(const ConfigDeleteCommand& body) { return permit_entry_delete(rights_, catalog_, body.kind, body.name); }
 
   Status operator()(const QueryPutCommand& body) {
     MESH_TRY_STATUS(write(AclResource::Query, body.query.name));
@@ -125,17 +119,6 @@ class Permit {
   }
 
  private:
-  // Such an entry decides which hosts receive or use a private key, even if the key is written later.
-  static bool directs_keys(const ConfigEntry& entry) {
-    for (const GatewayListener& listener : entry.listeners) {
-      if (listener.tls.acme) return true;
-      for (const EntryReference& reference : listener.tls.certificates)
-        if (reference.kind == enum_text(ConfigKind::InlineCertificate)) return true;
-    }
-    if (entry.oidc || !login_providers_of(entry).empty()) return true;
-    return has_trait(entry.kind, kDirectsKeys);
-  }
-
   // In Consul, check-not-exists counts as a write, and node:write does not cover deleting the node's services.
   Status require_as_consul(const TxnOp& op) {
     const TxnRow& row = op.row;
@@ -146,20 +129,6 @@ class Permit {
     if (row.service) return write_on(*node, row.service->id);
     const Check* check = row.check ? catalog_.check(node->id, row.check->check_id) : nullptr;
     return check != nullptr ? write_on(*node, check->service_id) : Status();
-  }
-
-  // In Consul, sending a service's traffic to another service requires read access to that one.
-  Status read_targets(const ConfigEntry& entry) {
-    std::vector<std::string_view> targets{entry.redirect.service};
-    for (const ServiceRoute& route : entry.routes) targets.emplace_back(route.destination.service);
-    for (const ServiceSplit& split : entry.splits) targets.emplace_back(split.service);
-    for (const auto& [subset, failover] : entry.failover) {
-      targets.emplace_back(failover.service);
-      for (const ServiceTarget& target : failover.targets) targets.emplace_back(target.service);
-    }
-    for (const std::string_view target : targets)
-      if (!target.empty()) MESH_TRY_STATUS(rights_.require(to_read(AclResource::Service, target)));
-    return {};
   }
 
   static bool is_same(const Node& present, const Node& given) {

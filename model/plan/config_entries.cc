@@ -25,8 +25,15 @@ void erase_entry(Catalog& catalog, const ConfigEntry& entry) {
   CHECK(catalog.change({config_table(entry.kind), config_key(entry.kind, entry.name), std::nullopt}, 1).ok());
 }
 
-// The servers' entries always pass, so these refer to one that ACLs hide. Only the servers can then check a change.
-bool has_hidden_references(const Catalog& stored) { return !check_chains(stored).ok(); }
+Status check_planned(ChainChecker& chains, const Catalog& before, const Catalog& after, const Rights* writer) {
+  return chains.check_change(before, after, writer != nullptr && chains.breaks_only_others(before, after, *writer));
+}
+
+// A stored entry that seems broken may refer to one that ACLs hide. Only the servers can then check a change to it.
+bool has_hidden_references(const Catalog& stored, const ConfigEntry& wanted) {
+  const ConfigEntry* entry = stored.config_entry(wanted.kind, wanted.name);
+  return entry != nullptr && !check_entry_chains(stored, *entry).fault.empty();
+}
 
 // "Splits[0].Weight" -> "90".
 void flatten(const JsonValue& value, const std::string& path, std::map<std::string, std::string>& out) {
@@ -130,7 +137,7 @@ model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const 
   return catalog;
 }
 
-Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted, const std::vector<ConfigEntry>& deleted) {
+Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted, const std::vector<ConfigEntry>& deleted, const Rights* writer) {
   const Catalog stored = catalog;
   for (const ConfigEntry& entry : deleted) erase_entry(catalog, entry);
   for (const model::ConfigEntry& entry : wanted) {
@@ -140,30 +147,32 @@ Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<mo
   }
   for (const model::ConfigEntry& entry : wanted) MESH_TRY_STATUS(check_contracts_exist(catalog, entry));
   for (const ConfigEntry& entry : deleted) MESH_TRY_STATUS(check_contract_unused(catalog, entry));
-  if (const Status valid = check_chains(catalog); !valid.ok() && !has_hidden_references(stored)) return valid.error();
+  ChainChecker chains;
+  const auto is_unchecked = [&stored](const ConfigEntry& entry) { return has_hidden_references(stored, entry); };
+  if (const Status valid = check_planned(chains, stored, catalog, writer); !valid.ok() && std::ranges::none_of(wanted, is_unchecked)) return valid.error();
   return catalog;
 }
 
-Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted, std::vector<ConfigEntry> deleted) {
-  if (const auto end = catalog_with(now, wanted, deleted); !end.ok()) return end.error();
+Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted, std::vector<ConfigEntry> deleted, const Rights* writer) {
+  if (const auto end = catalog_with(now, wanted, deleted, writer); !end.ok()) return end.error();
   // Mostly that of the kinds: subsets come before who sends to them.
   std::stable_sort(wanted.begin(), wanted.end(), [](const model::ConfigEntry& a, const model::ConfigEntry& b) { return a.kind < b.kind; });
   std::stable_partition(wanted.begin(), wanted.end(), [](const ConfigEntry& entry) { return entry.kind == ConfigKind::OpenApi; });
   std::vector<EntryChange> out;
   model::ChainChecker chains;
-  const bool unchecked = !chains.check(now).ok();  // see has_hidden_references()
   std::ranges::stable_sort(deleted, std::greater(), &ConfigEntry::kind);
   const auto is_unused = [&](const ConfigEntry& entry) {
     Catalog tried = now;
     erase_entry(tried, entry);
-    return check_contract_unused(now, entry).ok() && (unchecked || chains.check(tried).ok());
+    return check_contract_unused(now, entry).ok() && check_planned(chains, now, tried, writer).ok();
   };
   while (!wanted.empty() || !deleted.empty()) {
     const auto first_valid = [&](bool routes_may_wait) {
       return std::find_if(wanted.begin(), wanted.end(), [&](const model::ConfigEntry& entry) {
         model::Catalog tried = now;
         put(tried, entry);
-        return (routes_may_wait || waiting_route_warnings(tried, entry).empty()) && (unchecked || chains.check(tried).ok());
+        return (routes_may_wait || waiting_route_warnings(tried, entry).empty()) &&
+               (check_planned(chains, now, tried, writer).ok() || (routes_may_wait && has_hidden_references(now, entry)));
       });
     };
     // A route that waits serves no requests, and clusters with older hosts reject it.

@@ -12,6 +12,8 @@
 
 namespace mesh::model {
 
+class Rights;
+
 struct PolicyChange {
   enum class Kind : std::uint8_t { New, Changed, Same, Deleted } kind = Kind::New;
   std::vector<std::string> lines;  // what differs: "- Splits[0].Weight: 90", "+ Splits[0].Weight: 50"
@@ -30,11 +32,12 @@ struct EntryChange : PolicyChange {
 // As much of a catalog as routes need. datacenter: the mesh's own.
 [[nodiscard]] model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const std::string& datacenter);
 // Once these are written. Error Invalid: one of them has a fault, or it would lead nowhere or in a circle.
+// With a `writer`, entries that it cannot write may break.
 [[nodiscard]] Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted,
-                                                  const std::vector<ConfigEntry>& deleted = {});
+                                                  const std::vector<ConfigEntry>& deleted = {}, const Rights* writer = nullptr);
 
 // wanted: as whole_entries() gives them. In an order in which the servers take it: they refuse what leads nowhere at that moment. Error Invalid: as above, or there is no such order.
 [[nodiscard]] Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted,
-                                                            std::vector<ConfigEntry> deleted = {});
+                                                            std::vector<ConfigEntry> deleted = {}, const Rights* writer = nullptr);
 
 }  // namespace mesh::model

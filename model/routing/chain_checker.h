@@ -15,10 +15,21 @@
 
 namespace mesh::model {
 
+class Rights;
+
+// From this level on, a stored entry may be broken (EntryCheck::fault).
+inline constexpr std::uint32_t kBrokenEntriesLevel = 5;
+
 class ChainChecker {
  public:
   // Returns what check_chains() would. A failure costs a full check, and leaves this object unchanged.
   [[nodiscard]] Status check(const Catalog& catalog);
+
+  // The same, but accepts an unchanged entry that was already broken, or with `force` any unchanged entry.
+  [[nodiscard]] Status check_change(const Catalog& before, const Catalog& after, bool force = false);
+  // Whether the change breaks entries, but no service's entry that the writer could repair first.
+  [[nodiscard]] bool breaks_only_others(const Catalog& before, const Catalog& after,
+                                        const Rights& writer) const;
 
   // The folded names of the entries that lead to a peer, in the last catalog that passed.
   [[nodiscard]] std::set<std::string> routed_to_peers() const;
@@ -26,6 +37,7 @@ class ChainChecker {
  private:
   [[nodiscard]] bool update(const Catalog& catalog);
   [[nodiscard]] std::set<Bytes> affected_entries(const Catalog& catalog);
+  [[nodiscard]] std::vector<const ConfigEntry*> newly_broken(const Catalog& before, const Catalog& after) const;
   void forget(const Bytes& key);
   void remember(const Bytes& key, EntryCheck result);
 
@@ -37,6 +49,7 @@ class ChainChecker {
   PersistentMap<Bytes, EntryCheck> results_;              // by config_key()
   PersistentMap<std::pair<Bytes, Bytes>, bool> readers_;  // a key, and an entry whose check read it
   PersistentMap<Bytes, bool> remote_;                     // the entries that lead to a peer
+  PersistentMap<Bytes, bool> broken_;
   std::size_t shares_ = 0;
 };
 

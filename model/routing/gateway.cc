@@ -9,6 +9,7 @@
 #include "model/names.h"
 #include "model/identity/spiffe.h"
 #include "model/policy/login_routes.h"
+#include "model/routing/chain_guard.h"
 #include "model/routing/gateway_secrets.h"
 
 namespace mesh::model {
@@ -143,7 +144,7 @@ HeaderChangeList shared_with(const EntryPtr& entry, std::initializer_list<std::s
 // What cannot be compiled is left out: the servers have checked it.
 class Ports {
  public:
-  Ports(const Catalog& catalog, EntryPtr gateway) : catalog_(catalog), gateway_(std::move(gateway)), name_(fold_name(gateway_->name)) {}
+  Ports(const Catalog& catalog, EntryPtr gateway) : catalog_(catalog), gateway_(std::move(gateway)), name_(fold_name(gateway_->name)), guard_(catalog, *gateway_) {}
 
   std::vector<GatewayPort> take() {
     std::map<std::uint16_t, std::vector<const GatewayListener*>> by_port;
@@ -159,7 +160,7 @@ class Ports {
       for (const GatewayListener* listener : listeners)
         if (const std::string_view answer = listener->tls.acme ? key_authorization(catalog_, listener->hostname, AcmeChallengeType::TlsAlpn) : ""; !answer.empty())
           port.challenges.push_back({fold_name(listener->hostname), std::string(answer)});
-      if (!port.leads_to.empty()) out.push_back(std::move(port));
+      if (!port.leads_to.empty() && (port.chain || guard_.tcp_refusal(port.leads_to).empty())) out.push_back(std::move(port));
     }
     return out;
   }
@@ -225,7 +226,10 @@ class Ports {
     std::shared_ptr<const RouteChain>& own = chains_[fold_name(name)];
     if (own == nullptr) {
       MESH_TRY(compiled, RouteChain::of(catalog_, name));
-      own = std::move(compiled);
+      std::vector<RouteChain::Rule> guarded = compiled->rules();
+      for (RouteChain::Rule& rule : guarded)
+        for (RouteChain::Share& share : rule.shares) share.way = guard_.restricted(share.way, name);
+      own = std::make_shared<const RouteChain>(std::move(guarded), compiled->sticky_by());
     }
     const HeaderChangeList request = shared_with(gateway_, {{&service.request_headers, 1}}), response = shared_with(gateway_, {{&service.response_headers, 1}});
     IngressService named = service;
@@ -294,7 +298,7 @@ class Ports {
     return place->second;
   }
 
-  [[nodiscard]] std::optional<RouteChain::Rule> rule_of(const EntryPtr& route, std::size_t number, const GatewayMatch& match) const {
+  [[nodiscard]] std::optional<RouteChain::Rule> rule_of(const EntryPtr& route, std::size_t number, const GatewayMatch& match) {
     const GatewayRule& rule = route->rules[number];
     // A redirect has no backend. Real ones are not copied, because their ways point into the entry.
     const ListOf<GatewayBackend> unnamed(1);
@@ -311,7 +315,8 @@ class Ports {
       const HeaderChangeList response = shared_with(route, {rule.response_filters.headers, backend.response_filters.headers});
       const UpstreamPtr upstream = gateway_upstream(*gateway_, {.name = backend.name});
       for (const RouteChain::Share& share : *shares)
-        out->shares.push_back({static_cast<std::uint32_t>((before * RouteChain::kDraws + weight(backend) * share.draws_end) / all), changed_first(share.way, request, response, upstream)});
+        out->shares.push_back({static_cast<std::uint32_t>((before * RouteChain::kDraws + weight(backend) * share.draws_end) / all),
+                               changed_first(guard_.restricted(share.way, backend.name, route.get()), request, response, upstream)});
       before += weight(backend);
     }
     return out;
@@ -320,6 +325,7 @@ class Ports {
   const Catalog& catalog_;
   const EntryPtr gateway_;
   const std::string name_;
+  ChainGuard guard_;
   std::map<std::string, std::shared_ptr<const RouteChain>> chains_;    // of each service, for all its listeners
   std::map<const ConfigEntry*, std::vector<RouteChain::Rule>> rules_;  // of each http-route, for all its hosts and ports
 };
@@ -370,6 +376,8 @@ std::set<std::string> gateway_backends(const Catalog& catalog, std::string_view 
     for (const GatewayListener& listener : entry->listeners)
       for (const IngressService& service : listener.services) names.insert(fold_name(service.name));
   const auto is_gateway = [gateway](const EntryReference& parent) { return same_name(parent.name, gateway); };
+  for (const ConfigEntry* route : catalog.config_entries(ConfigKind::TcpRoute))
+    if (std::ranges::any_of(route->parents, is_gateway)) names.insert(fold_name(route->services.front().name));
   for (const ConfigEntry* route : catalog.config_entries(ConfigKind::HttpRoute)) {
     if (std::none_of(route->parents.begin(), route->parents.end(), is_gateway)) continue;
     for (const GatewayRule& rule : route->rules)
@@ -441,6 +449,23 @@ std::vector<std::string> waiting_route_warnings(const Catalog& catalog, const Co
   for (const ConfigKind kind : {ConfigKind::HttpRoute, ConfigKind::TcpRoute})
     for (const ConfigEntry* route : catalog.config_entries(kind)) add(*route);
   return warnings;
+}
+
+std::vector<RouteSite> route_sites(const Catalog& catalog, const ConfigEntry& route) {
+  std::vector<RouteSite> sites;
+  std::set<const ConfigEntry*> seen{nullptr};
+  for (const EntryReference& parent : route.parents) {
+    const ConfigEntry* gateway = catalog.config_entry(ConfigKind::ApiGateway, parent.name);
+    if (!seen.insert(gateway).second) continue;
+    std::map<std::uint16_t, std::vector<const GatewayListener*>> by_port;
+    for (const GatewayListener& listener : gateway->listeners) by_port[listener.port].push_back(&listener);
+    for (const GatewayListener& listener : gateway->listeners) {
+      if (!is_at(route, *gateway, listener)) continue;
+      for (const std::string& host : common_hosts(listener, route))
+        if (!is_anothers(host, listener, by_port[listener.port]) && !requires_https(route, *gateway, listener, host)) sites.push_back({gateway, &listener, host});
+    }
+  }
+  return sites;
 }
 
 std::size_t sites_of(const Catalog& catalog, const ConfigEntry& route) {

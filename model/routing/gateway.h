@@ -69,6 +69,13 @@ enum class WaitingRoutes : std::uint8_t { Allowed, Rejected };
 [[nodiscard]] Status check_binding(const Catalog& catalog, const ConfigEntry& route, const EntryReference& parent);
 // One for each parent that a route waits for, or for each route that waits for an api-gateway. None for other kinds.
 [[nodiscard]] std::vector<std::string> waiting_route_warnings(const Catalog& catalog, const ConfigEntry& entry);
+// A host name, folded, under which a listener serves an http-route. Empty: any.
+struct RouteSite {
+  const ConfigEntry* gateway;
+  const GatewayListener* listener;
+  std::string host;
+};
+[[nodiscard]] std::vector<RouteSite> route_sites(const Catalog& catalog, const ConfigEntry& route);
 // In how many sites the rules of an http-route stand, at most.
 [[nodiscard]] std::size_t sites_of(const Catalog& catalog, const ConfigEntry& route);
 

@@ -37,6 +37,7 @@ constexpr Feature kWildcardService{4, OlderAgents::Excluded, "the service *", is
 MESH_MESSAGE_TABLE(EntryReference, MESH_ENTRY_REFERENCE_FIELDS)
 MESH_MESSAGE_TABLE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
 MESH_MESSAGE_TABLE(IngressService, MESH_INGRESS_SERVICE_FIELDS)
+MESH_MESSAGE_TABLE(HostDelegation, MESH_HOST_DELEGATION_FIELDS)
 MESH_MESSAGE_TABLE(GatewayListener, MESH_GATEWAY_LISTENER_FIELDS)
 MESH_ENUM_TABLE(MatchKind, MESH_MATCH_KIND_VALUES)
 MESH_MESSAGE_TABLE(ValueMatch, MESH_VALUE_MATCH_FIELDS)
@@ -84,6 +85,20 @@ void api_listener_faults(const std::string& at, const GatewayListener& listener,
   if (listener.tls.enabled) faults.add("{}.TLS: an api-gateway listener enables TLS through Certificates or ACME", at);
   faults.at_most(at + ".TLS.Certificates", listener.tls.certificates.size(), kListenerCertificatesMax);
   for (const EntryReference& certificate : listener.tls.certificates) faults.name(at + ".TLS.Certificates.Name", certificate.name);
+}
+
+void delegation_faults(const std::string& at, ConfigKind kind, const GatewayListener& listener, Faults& faults) {
+  if (listener.delegations.empty()) return;
+  if (kind != ConfigKind::ApiGateway || listener.protocol == Protocol::Tcp) faults.add("{} requires an api-gateway listener with Protocol http", at);
+  faults.at_most(at, listener.delegations.size(), kListenerDelegationsMax);
+  for (const HostDelegation& one : listener.delegations) {
+    if (one.hostname.empty()) faults.add("{}.Hostname is missing", at);
+    else host_faults(at + ".Hostname", {one.hostname}, faults);
+    if (one.service_prefix.empty() || !is_mesh_name(one.service_prefix + 'x'))
+      faults.add("{}.ServicePrefix must be the start of a service name, such as shop-, not '{}'", at, one.service_prefix.substr(0, 64));
+    faults.at_most(at + ".Providers", one.providers.size(), kJwtProvidersMax);
+    for (const std::string& provider : one.providers) faults.name(at + ".Providers", provider);
+  }
 }
 
 void ingress_listener_faults(const std::string& at, const GatewayListener& listener, Faults& faults) {
@@ -210,6 +225,7 @@ void listener_faults(const ConfigEntry& entry, Faults& faults) {
     const std::string at = fmt::format("Listeners[{}]", i);
     if (all[i].port == 0) faults.add("{}.Port is missing", at);
     entry.kind == ConfigKind::ApiGateway ? api_listener_faults(at, all[i], faults) : ingress_listener_faults(at, all[i], faults);
+    delegation_faults(at + ".Delegations", entry.kind, all[i], faults);
     acme_listener_faults(at, entry, all[i], faults);
     const DirectionalTls tls = tls_parameters(entry, all[i]);
     tls_parameter_faults(at + ".TLS", tls, faults);

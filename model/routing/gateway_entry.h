@@ -58,6 +58,15 @@ struct IngressService {
   MESH_VERSIONED_MESSAGE(IngressService, MESH_INGRESS_SERVICE_FIELDS)
 };
 
+// Lets the owners of some services write the http-routes of a host name (model/acl/delegation.h).
+#define MESH_HOST_DELEGATION_FIELDS(F)                                                                       \
+  F(1, std::string, hostname, "Hostname", "a name, or *.DOMAIN", 0, kSince<5>)                               \
+  F(2, std::string, service_prefix, "ServicePrefix", "of the routes' backends", 0, kSince<5>)                \
+  F(3, ListOf<std::string>, providers, "Providers", "that the routes may use in Login and APIKey", kOmitEmpty, kSince<5>)
+struct HostDelegation {
+  MESH_VERSIONED_MESSAGE(HostDelegation, MESH_HOST_DELEGATION_FIELDS)
+};
+
 #define MESH_GATEWAY_LISTENER_FIELDS(F)                                                                      \
   F(1, std::string, name, "Name", "of an api-gateway: for routes", kOmitEmpty, kSince<2>)                    \
   F(2, std::string, hostname, "Hostname", "of an api-gateway: a name, or *.DOMAIN; empty: any", kOmitEmpty | kConsulSecurity, kSince<2>) \
@@ -65,7 +74,8 @@ struct IngressService {
   F(4, Protocol, protocol, "Protocol", "http, http2 and grpc are one here", 0, kSince<2>)                    \
   F(5, GatewayTls, tls, "TLS", "ends here", kOmitEmpty | kConsulSecurity, kSince<2>)                         \
   F(6, ListOf<IngressService>, services, "Services", "of an ingress-gateway", kOmitEmpty, kSince<2>) \
-  F(7, std::optional<ClientLimits>, client_limits, "ClientLimits", "for each client address", kOmitEmpty, kSecuritySince<4>)
+  F(7, std::optional<ClientLimits>, client_limits, "ClientLimits", "for each client address", kOmitEmpty, kSecuritySince<4>) \
+  F(8, ListOf<HostDelegation>, delegations, "Delegations", "of an api-gateway", kOmitEmpty, kSecuritySince<5>)
 struct GatewayListener {
   MESH_VERSIONED_MESSAGE(GatewayListener, MESH_GATEWAY_LISTENER_FIELDS)
 };
@@ -160,6 +170,7 @@ inline constexpr std::size_t kGatewayServicesMax = 64;  // of a listener, or of 
 inline constexpr std::size_t kLinkedServicesMax = 1024;  // per terminating gateway
 inline constexpr std::size_t kCertificateNameMax = 128;  // gateways use it as a file name
 inline constexpr std::size_t kListenerCertificatesMax = 64;
+inline constexpr std::size_t kListenerDelegationsMax = 256;
 inline constexpr std::size_t kCipherSuitesMax = 64;
 inline constexpr std::size_t kGatewayParentsMax = 16;
 inline constexpr std::size_t kGatewayMatchesMax = 16;   // of a rule

@@ -16,12 +16,18 @@ namespace {
 constexpr std::size_t kStepsMax = 16;           // from a service to the last one that it leads to
 constexpr std::size_t kSharesMax = 1024;        // of one route
 
+// A stored entry breaks when another service's owner removes what it refers to. The rest of it stays in effect.
+enum class OnBroken : std::uint8_t { Fail, Continue };
+
+// No subset can have this name, so the target has no instances.
+RouteTarget unresolved_target(const std::string& service) { return {service, "(unresolved)"}; }
+
 // Walks through the entries from one service on. Regular expressions are for others.
 class Walk {
  public:
   // If `trace` is not null, it receives what the walk reads and whether it reaches a peer.
-  explicit Walk(const Catalog& catalog, EntryCheck* trace = nullptr)
-      : catalog_(catalog), trace_(trace), datacenter_(catalog.cluster() == nullptr ? std::string() : catalog.cluster()->datacenter) {}
+  Walk(const Catalog& catalog, OnBroken on_broken, EntryCheck* trace = nullptr)
+      : catalog_(catalog), strict_(on_broken == OnBroken::Fail), trace_(trace), datacenter_(catalog.cluster() == nullptr ? std::string() : catalog.cluster()->datacenter) {}
 
   // A part of the requests, and the changes to them on the way.
   struct Part {
@@ -37,6 +43,8 @@ class Walk {
     note_read(kind, service);
     return catalog_.share_config_entry(kind, service);
   }
+
+  [[nodiscard]] bool is_strict() const { return strict_; }
 
   void note_read(ConfigKind kind, std::string_view name) const {
     if (trace_ != nullptr) trace_->reads.insert(config_key(kind, name));
@@ -54,6 +62,7 @@ class Walk {
 
   // How the requests to a service are shared out.
   Status split(const std::string& service, Part so_far, std::vector<Part>& out, std::size_t steps = 0) const {
+    if (!strict_ && (steps > kStepsMax || out.size() >= kSharesMax)) return end(unresolved_target(service), std::move(so_far), out);
     if (steps > kStepsMax) return error(Code::Invalid, "the splitters of {} lead in a circle", service);
     const auto splitter = entry(ConfigKind::ServiceSplitter, service);
     if (splitter == nullptr) return end(RouteTarget{service}, std::move(so_far), out);
@@ -95,6 +104,7 @@ class Walk {
 
  private:
   Status end(RouteTarget target, Part part, std::vector<Part>& out) const {
+    if (!strict_ && out.size() >= kSharesMax) return {};
     if (out.size() >= kSharesMax) return error(Code::Invalid, "the splitters make over {} shares", kSharesMax);
     MESH_TRY(targets, resolve(std::move(target)));
     part.targets = std::move(targets);
@@ -104,6 +114,10 @@ class Walk {
 
   // Appends the target after redirects. A redirect to a sameness group appends one target per member.
   Status add_target(RouteTarget start, std::vector<RouteTarget>& out, std::size_t steps = 0) const {
+    if (!strict_ && steps > kStepsMax) {
+      out.push_back(unresolved_target(start.service));
+      return {};
+    }
     if (steps > kStepsMax) return error(Code::Invalid, "the redirects of {} lead in a circle", start.text());
     MESH_TRY(target, follow(std::move(start)));
     if (trace_ != nullptr && !target.datacenter.empty()) trace_->leads_to_peer = true;
@@ -130,6 +144,7 @@ class Walk {
     std::vector<ServiceTarget> out;
     note_read(ConfigKind::SamenessGroup, group);
     for (std::string& peer : sameness_members(catalog_, group)) out.push_back({service, subset, {}, std::move(peer)});
+    if (out.empty() && !strict_) out.push_back({service, unresolved_target(service).subset});
     if (out.empty()) return error(Code::Invalid, "there is no sameness-group {}", group);
     return out;
   }
@@ -171,7 +186,7 @@ class Walk {
     const std::string from = target.text();
     for (std::size_t steps = 0; steps <= kStepsMax; ++steps) {
       const auto resolver = target.datacenter.empty() ? entry(ConfigKind::ServiceResolver, target.service) : nullptr;
-      if (resolver == nullptr && !target.subset.empty() && target.datacenter.empty()) return error(Code::Invalid, "{} has no subsets, so no {}", target.service, target.subset);
+      if (strict_ && resolver == nullptr && !target.subset.empty() && target.datacenter.empty()) return error(Code::Invalid, "{} has no subsets, so no {}", target.service, target.subset);
       if (resolver == nullptr) return target;
       if (!resolver->redirect.sameness_group.empty()) return checked(std::move(target), *resolver);
       RouteTarget next = moved(target, resolver->redirect);
@@ -179,15 +194,17 @@ class Walk {
       if (next == target) return checked(std::move(target), *resolver);
       target = std::move(next);
     }
+    if (!strict_) return unresolved_target(target.service);
     return error(Code::Invalid, "the redirects of {} lead in a circle", from);
   }
 
-  static Result<RouteTarget> checked(RouteTarget target, const ConfigEntry& resolver) {
-    if (target.subset.empty() || resolver.subsets.contains(target.subset)) return target;
+  Result<RouteTarget> checked(RouteTarget target, const ConfigEntry& resolver) const {
+    if (!strict_ || target.subset.empty() || resolver.subsets.contains(target.subset)) return target;
     return error(Code::Invalid, "{} has no subset {}", target.service, target.subset);
   }
 
   const Catalog& catalog_;
+  const bool strict_;
   EntryCheck* const trace_;
   const std::string datacenter_;
   const ConfigEntry* const default_group_ = default_failover_group(catalog_);
@@ -300,7 +317,7 @@ Result<std::size_t> checked_shares(const Catalog& catalog, const Walk& walk, con
   std::vector<Walk::Part> parts;
   if (entry.kind == ConfigKind::ServiceSplitter) MESH_TRY_STATUS(walk.split(service, {}, parts).context("the splitter of {}", entry.name));
   std::size_t shares = parts.size();
-  for (std::size_t i = 0; i < entry.routes.size(); ++i) {
+  for (std::size_t i = 0; i < entry.routes.size() && (walk.is_strict() || shares <= kSharesOfAllMax); ++i) {
     parts.clear();
     MESH_TRY_STATUS(walk.route(service, entry.routes[i].destination, {}, parts).context("route {} of {}", i + 1, entry.name));
     MESH_TRY_STATUS(walk.mirror(service, entry.routes[i].destination).context("the mirror of route {} of {}", i + 1, entry.name));
@@ -393,7 +410,7 @@ RouteChain::RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_b
 Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& catalog, std::string_view name) {
   if (is_peer_key(name)) return std::shared_ptr<const RouteChain>();
   const std::string service = fold_name(name);
-  const Walk walk(catalog);
+  const Walk walk(catalog, OnBroken::Continue);
   const auto router = walk.entry(ConfigKind::ServiceRouter, service);
   if (router == nullptr && walk.entry(ConfigKind::ServiceSplitter, service) == nullptr && walk.entry(ConfigKind::ServiceResolver, service) == nullptr &&
       default_failover_group(catalog) == nullptr)
@@ -424,7 +441,7 @@ Result<std::shared_ptr<const RouteChain>> RouteChain::of(const Catalog& catalog,
 }
 
 Result<std::vector<RouteChain::Share>> RouteChain::shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told) {
-  const Walk walk(catalog);
+  const Walk walk(catalog, OnBroken::Continue);
   const RouteDestination& to = route->destination;
   std::shared_ptr<const RouteWay> mirror;
   MESH_TRY(mirrored_to, walk.mirror(service, to));
@@ -480,7 +497,7 @@ std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::u
 
 Status check_chains(const Catalog& catalog) {
   MESH_TRY_STATUS(check_gateways(catalog, WaitingRoutes::Allowed));
-  const Walk walk(catalog);
+  const Walk walk(catalog, OnBroken::Fail);
   std::size_t shares = 0;
   for (const ConfigEntry* entry : catalog.config_entries()) {
     MESH_TRY(of_entry, checked_shares(catalog, walk, *entry));
@@ -490,10 +507,14 @@ Status check_chains(const Catalog& catalog) {
   return {};
 }
 
-Result<EntryCheck> check_entry_chains(const Catalog& catalog, const ConfigEntry& entry) {
+EntryCheck check_entry_chains(const Catalog& catalog, const ConfigEntry& entry) {
   EntryCheck result;
-  MESH_TRY(shares, checked_shares(catalog, Walk(catalog, &result), entry));
-  result.shares = shares;
+  auto shares = checked_shares(catalog, Walk(catalog, OnBroken::Fail, &result), entry);
+  if (!shares.ok()) {
+    result.fault = shares.error().message;
+    shares = checked_shares(catalog, Walk(catalog, OnBroken::Continue, &result), entry);
+  }
+  if (shares.ok()) result.shares = *shares;
   return result;
 }
 

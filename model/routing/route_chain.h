@@ -64,6 +64,8 @@ struct RouteWay {
   Priority priority = Priority::Normal;
   bool has_templates = false;  // change() needs HeaderVariables for its request or response headers
   std::shared_ptr<const UpstreamSettings> upstream{};  // from a gateway's entry; replaces the caller's service-defaults
+  std::string withheld{};  // what a gateway removed from the service's chain, and why (chain_guard.h)
+  bool denied = false;     // that includes the first target, so requests are rejected
 
   // REQUIRES a normal path (http_match.h) that the route has matched. Normal, too. Error Invalid: it would leave prefix_rewrite.
   [[nodiscard]] Result<std::string> rewritten(std::string_view path) const;
@@ -116,11 +118,11 @@ class RouteChain {
   explicit RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by = {}, std::vector<Site> sites = {});
 
   // `service` is the text of a ServiceKey. Local entries do not apply to an imported service.
-  // Null: no entry says anything of the service. Errors Invalid, in words for people: it leads in a circle, or to a subset that does not exist.
+  // Null: no entry says anything of the service. A reference that cannot be resolved becomes a target without instances.
   [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> compile(const Catalog& catalog, std::string_view service);
   // Never null: without entries it leads straight to the service.
   [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> of(const Catalog& catalog, std::string_view service);
-  // What becomes of the requests to a service that a route has matched. told: the route, for people. Errors as above.
+  // What becomes of the requests to a service that a route has matched. told: the route, for people.
   [[nodiscard]] static Result<std::vector<Share>> shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told);
 
   // That of the first site that the request is for, else this one.
@@ -157,10 +159,11 @@ struct EntryCheck {
   std::size_t shares = 0;
   bool leads_to_peer = false;
   std::set<Bytes> reads{};  // config_key() of every entry that was looked up, whether or not it exists
+  std::string fault{};      // why the entry is broken; empty if it is not
 };
 // The part of check_chains() for one entry. Besides `reads`, it depends on the datacenter's name and on
 // default_failover_group(). REQUIRES that check_gateways() passes.
-[[nodiscard]] Result<EntryCheck> check_entry_chains(const Catalog& catalog, const ConfigEntry& entry);
+[[nodiscard]] EntryCheck check_entry_chains(const Catalog& catalog, const ConfigEntry& entry);
 
 // Whether default_failover_group() differs between two versions.
 [[nodiscard]] bool default_failover_differs(const Catalog& catalog, const Catalog& older);

@@ -59,6 +59,7 @@ std::vector<std::string> describe_filters(const RouteChain::Rule& rule) {
     if (std::ranges::count(out, text) == 0) out.push_back(std::move(text));
   };
   for (const RouteChain::Share& share : rule.shares) {
+    if (!share.way->withheld.empty()) add("blocked by the gateway: " + share.way->withheld);
     const RouteDestination* to = share.way->acts.get();
     if (to == nullptr) continue;
     if (to->cors) add(describe(*to->cors));

@@ -2,6 +2,7 @@
 
 #include "model/acl/oidc_login.h"
 #include "model/policy/rule_source.h"
+#include "model/routing/chain_checker.h"
 #include "model/rpc/entry_level.h"
 #include "model/rpc/protocol.h"
 
@@ -104,6 +105,7 @@ std::uint32_t content_level(const Command& command) {
     if (body->op == KvOp::DeleteTree) return body->index == 0 ? 1 : 2;
     return body->op == KvOp::Lock || body->op == KvOp::Unlock ? 2 : 1;
   }
+  if ((command.config_put() && command.config_put()->force) || (command.config_delete() && command.config_delete()->force)) return kBrokenEntriesLevel;
   if (has_sealed_secret(command)) return kTokenSecretsLevel;
   if (has_bound_join_token(command)) return kBoundJoinTokenLevel;
   if (const auto* body = command.registration()) return registration_level(*body);

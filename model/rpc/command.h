@@ -392,7 +392,8 @@ struct RootRevokeCommand {
   F(1, ConfigEntry, entry, "Entry", "the new value")                                                         \
   F(2, bool, cas, "Cas", "compare the index")                                                                \
   F(3, std::uint64_t, index, "Index", "expected modify index")                                               \
-  F(4, std::string, by, "By", "as of an intention")
+  F(4, std::string, by, "By", "as of an intention") \
+  F(5, bool, force, "Force", "set by the leader: other entries may break", kOmitEmpty)
 struct ConfigPutCommand {
   MESH_MESSAGE(ConfigPutCommand, MESH_CONFIG_PUT_FIELDS)
 };
@@ -402,7 +403,8 @@ struct ConfigPutCommand {
   F(2, std::string, name, "Name", "")                                                                        \
   F(3, bool, cas, "Cas", "compare the index")                                                                \
   F(4, std::uint64_t, index, "Index", "expected modify index")                                               \
-  F(5, std::string, by, "By", "as of an intention")
+  F(5, std::string, by, "By", "as of an intention") \
+  F(6, bool, force, "Force", "set by the leader: other entries may break", kOmitEmpty)
 struct ConfigDeleteCommand {
   MESH_MESSAGE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
 };

@@ -11,13 +11,13 @@ namespace mesh::server {
 namespace {
 
 // For a transaction that has written or deleted an entry of this kind.
-Status check_entry_references(Transaction& tx, const model::Catalog& before, model::ConfigKind kind) {
+Status check_entry_references(Transaction& tx, const model::Catalog& before, model::ConfigKind kind, bool force) {
   constexpr auto kStrict = model::WaitingRoutes::Rejected;
   if (level_in_force(tx.state()) < model::kWaitingRoutesLevel) {
     MESH_TRY_STATUS(check_gateways(tx.catalog(), kStrict));
     return tx.check_chains();
   }
-  MESH_TRY_STATUS(tx.check_chains());
+  MESH_TRY_STATUS(level_in_force(tx.state()) < model::kBrokenEntriesLevel ? tx.check_chains() : tx.check_chains(before, force));
   if (!defines_gateway_ports(kind)) return {};
   // Older agents skip a waiting route, but their meshctl can apply no file while there is one.
   const Status agents = check_agents_enforce(tx.state(), model::kWaitingRoutesLevel, "routes that wait for a gateway");
@@ -55,7 +55,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   if (bytes > model::kConfigBytesMax && !by_canary) return error(Code::Overloaded, "the configuration entries have over {} MiB together: delete some", model::kConfigBytesMax >> 20);
   next.updated_by = body.entry.updated_by;
   tx.upsert(model::config_table(next.kind), model::config_key(next.kind, next.name), next, existing);
-  MESH_TRY_STATUS(check_entry_references(tx, before, next.kind));
+  MESH_TRY_STATUS(check_entry_references(tx, before, next.kind, body.force));
   if (next.kind == model::ConfigKind::SamenessGroup || uses_feature(next, model::kPeerReference)) MESH_TRY_STATUS(check_peer_rules(tx.state()));
   update_mesh_name(tx, next.name);
   update_names_routed_to_peers(tx);
@@ -70,7 +70,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigDeleteCommand& body) {
   if (body.cas && body.index != existing->modify_index) return Applied{false, done.id};
   MESH_TRY_STATUS(check_contract_unused(before, *existing));
   tx.erase(model::config_table(body.kind), model::config_key(body.kind, body.name));
-  if (const Status left = check_entry_references(tx, before, body.kind); !left.ok()) return error(Code::Conflict, "{} is still needed: {}", done.id, left.error().message);
+  if (const Status left = check_entry_references(tx, before, body.kind, body.force); !left.ok()) return error(Code::Conflict, "{} is still needed: {}", done.id, left.error().message);
   update_mesh_name(tx, body.name);
   update_names_routed_to_peers(tx);
   return done;

@@ -7,6 +7,7 @@
 #include "server/auth/gateway_key_service.h"
 #include "server/auth/oidc_secrets.h"
 #include "server/auth/token_secret_service.h"
+#include "server/rpc/entry_write.h"
 #include "server/rpc/policy_change.h"
 #include "server/rpc/validate.h"
 #include "server/state/agent_levels.h"
@@ -157,6 +158,7 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
   model::Command& command = request.message.command;
   if (command.kind == model::CommandKind::MemberRevoke)
     return revoke(std::move(command), request.deadline, std::move(reply));
+  prepare_entry_write(parts_.state(), request.caller.rights, command);
   std::optional<PolicyChange> policy;
   if (!command.kv())
     policy = take_policy_change(parts_.state(), request.caller, parts_.node_id, parts_.clock.now(), command);

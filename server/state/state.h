@@ -124,6 +124,7 @@ class State {
   // The lowest level that a member of kind Agent has reported. Revoked members do not count.
   [[nodiscard]] std::optional<std::uint32_t> lowest_agent_level() const;
   // A cache, which is not replicated and affects no result.
+  [[nodiscard]] const model::ChainChecker& chain_checker() const { return chain_checker_; }
   [[nodiscard]] model::ChainChecker& chain_checker() { return chain_checker_; }
 
   // The next rows of all tables, in table and key order, at least one and about bytes_max of values, until cursor.done.

@@ -40,6 +40,7 @@ class Transaction {
 
   // See ChainChecker::check(). Afterwards chains() describes the present entries, if they are valid.
   [[nodiscard]] Status check_chains() { return state_.chain_checker().check(catalog()); }
+  [[nodiscard]] Status check_chains(const model::Catalog& before, bool force) { return state_.chain_checker().check_change(before, catalog(), force); }
   [[nodiscard]] const model::ChainChecker& chains() { return state_.chain_checker(); }
 
   // The next UUID drawn from the command's random bytes.

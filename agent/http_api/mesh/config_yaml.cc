@@ -4,6 +4,7 @@
 #include "agent/http_api/v1/service_intentions.h"
 #include "base/schema/message_json.h"
 #include "model/acl/attribution.h"
+#include "model/acl/delegation.h"
 #include "model/acl/permit.h"
 #include "model/names.h"
 #include "model/plan/entry_yaml.h"
@@ -54,7 +55,7 @@ Status handlers::mesh_config_list(Reading& reading) {
   reading.json().begin_list();
   for (const model::ConfigEntry* entry : reading.catalog().config_entries()) {
     if (entry->kind == model::ConfigKind::AcmeCertificate) continue;
-    if (reading.rights().shows(need_of(entry->kind, entry->name, model::AclAccess::Read)))
+    if (reading.rights().shows(need_to_read(reading.rights(), reading.catalog(), entry->kind, entry->name)))
       write_json(reading.json(),
                  EntryText{std::string(enum_text(entry->kind)), entry->name, entry->modify_index});
   }
@@ -71,7 +72,7 @@ Status handlers::mesh_config_yaml(Reading& reading) {
     return write_intentions_yaml(reading, reading.argument(1));
   MESH_TRY(kind, model::config_kind(reading.argument(0)));
   const std::string& name = reading.argument(1);
-  MESH_TRY_STATUS(reading.rights().require(need_of(kind, name, model::AclAccess::Read)));
+  MESH_TRY_STATUS(reading.rights().require(need_to_read(reading.rights(), reading.catalog(), kind, name)));
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, name);
   if (entry == nullptr) return error(Code::NotFound, "there is no entry {}", model::config_name(kind, name));

@@ -1,5 +1,6 @@
 #include "agent/http_api/mesh/policy_preview.h"
 #include "model/acl/attribution.h"
+#include "model/acl/delegation.h"
 #include "model/acl/permit.h"
 #include "model/acl/viewer.h"
 #include "model/catalog/discovery_sites.h"
@@ -115,7 +116,7 @@ class PolicyPreview {
       return error(Code::Invalid, "DefaultAction must be allow or deny");
     for (const auto* entries : {&file.entries, &file.parts}) {
       for (const model::ConfigEntry& entry : *entries)
-        MESH_TRY_STATUS(context_.reader.require(need_of(entry.kind, entry.name, model::AclAccess::Read)));
+        MESH_TRY_STATUS(context_.reader.require(need_to_read(context_.reader, context_.catalog, entry.kind, entry.name)));
     }
     for (const auto* rules : {&file.intentions, &std::as_const(request_.delete_intentions)}) {
       for (const model::Intention& rule : *rules) {
@@ -227,12 +228,12 @@ class PolicyPreview {
     std::vector<model::ConfigEntry> readable;
     for (const model::ConfigEntry* entry : context_.catalog.config_entries())
       if (entry->kind != model::ConfigKind::AcmeCertificate &&
-          context_.reader.allows(need_of(entry->kind, entry->name, model::AclAccess::Read)))
+          context_.reader.allows(need_to_read(context_.reader, context_.catalog, entry->kind, entry->name)))
         readable.emplace_back(model::redacted(context_.reader, *entry)).updated_by.clear();
     const model::Catalog before = catalog_of(readable, context_.catalog.cluster()->datacenter);
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, readable);
-    MESH_TRY(after, catalog_with(before, wanted));
-    MESH_TRY(changes, plan_changes(before, wanted));
+    MESH_TRY(after, catalog_with(before, wanted, {}, &context_.writer));
+    MESH_TRY(changes, plan_changes(before, wanted, {}, &context_.writer));
     const model::ServiceLookup lookup{std::bind_front(&PolicyPreview::service_names, this),
                                       std::bind_front(&PolicyPreview::subset_health, this),
                                       std::bind_front(&PolicyPreview::peerings, this),

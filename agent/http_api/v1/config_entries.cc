@@ -7,6 +7,7 @@
 #include "agent/http_api/v1/shapes.h"
 #include "base/telemetry/log.h"
 #include "model/acl/attribution.h"
+#include "model/acl/delegation.h"
 #include "model/routing/config_entry.h"
 #include "model/routing/entry_json.h"
 #include "model/routing/gateway_status.h"
@@ -94,7 +95,7 @@ Status handlers::config_list(Reading& reading) {
   if (reading.defer(reading.catalog().config_entries(kind).size())) return {};
   reading.json().begin_list();
   for (const model::ConfigEntry* entry : kind == model::ConfigKind::None ? std::vector<const model::ConfigEntry*>() : reading.catalog().config_entries(kind))
-    if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [&](JsonWriter& json) { write_config_entry(json, reading, *entry); });
+    if (reading.rights().shows(need_to_read(reading.rights(), reading.catalog(), kind, entry->name))) selection.write(reading.json(), [&](JsonWriter& json) { write_config_entry(json, reading, *entry); });
   reading.json().end_list();
   return {};
 }
@@ -102,7 +103,7 @@ Status handlers::config_list(Reading& reading) {
 Status handlers::config_show(Reading& reading) {
   if (reading.argument(0) == model::kServiceIntentions) return show_service_intentions(reading);
   MESH_TRY(kind, kind_to_read(reading.argument(0)));
-  MESH_TRY_STATUS(reading.rights().require(need_of(kind, reading.argument(1), model::AclAccess::Read)));
+  MESH_TRY_STATUS(reading.rights().require(need_to_read(reading.rights(), reading.catalog(), kind, reading.argument(1))));
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, reading.argument(1));
   if (entry == nullptr) return error(Code::NotFound, "Config entry not found for \"{}\" / \"{}\"", reading.argument(0), reading.argument(1));

@@ -60,6 +60,7 @@ net::HttpRequest question_of(const model::HttpAuthorizer& http, const Authorizat
   for (const model::HeaderValue& one : http.authorization_request.headers_to_add) out.headers.set(one.key, one.value);
   out.headers.set(kCallerHeader, about.caller);
   out.headers.set(kServiceHeader, about.service);
+  if (request.headers.get(kServiceHeader)) out.headers.set(kNestedQueryHeader, "1");
   if (!request.upgrade.empty()) out.headers.set(kUpgradeHeader, request.upgrade);
   out.headers.add("content-length", "0");
   if (about.trace != nullptr) about.trace->tell(SpanKind::Server, out.headers);

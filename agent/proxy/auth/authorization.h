@@ -30,6 +30,7 @@ inline constexpr std::size_t kAuthorizerAnswerBytesMax = 16 * 1024;  // a longer
 inline constexpr std::string_view kUpgradeHeader = "x-meshd-upgrade";  // the protocol that a request asks for
 inline constexpr std::string_view kCallerHeader = "x-meshd-caller";    // who made the request, to the authorizer
 inline constexpr std::string_view kServiceHeader = "x-meshd-service";  // and to whom
+inline constexpr std::string_view kNestedQueryHeader = "x-meshd-nested";  // the request was itself a query to an authorizer
 
 class Authorization final : net::HttpStreamObserver {
  public:

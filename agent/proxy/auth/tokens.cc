@@ -214,8 +214,9 @@ void TokenUse::change(net::HttpRequest& request) const {
   request.target.replace(query, request.target.npos, kept);
 }
 
-void drop_payload_headers(const TokenProviders& providers, net::HttpHeaders& headers) {
-  for (const std::string& name : providers.payload_headers)
+void drop_payload_headers(const TokenProviders& providers, net::HttpHeaders& headers, std::string_view service) {
+  const auto own = providers.service_payload_headers.find(service);
+  for (const std::string& name : own == providers.service_payload_headers.end() ? providers.payload_headers : own->second)
     headers.remove_if([&name](const auto& field) { return model::same_to_programs(field.first, name); });
 }
 

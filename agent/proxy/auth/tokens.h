@@ -64,10 +64,13 @@ struct TokenProvider {
   [[nodiscard]] Duration leeway() const;
 };
 
+using HeadersByService = std::map<std::string, std::vector<std::string>, model::NameLess>;
+
 struct TokenProviders {
   std::map<std::string, std::shared_ptr<const TokenProvider>, model::NameLess> by_name;
   std::vector<std::string> payload_headers;  // that say what a token says: nobody but this agent may send them to a program
   std::vector<std::string> token_headers{};  // in which one may stand
+  HeadersByService service_payload_headers{};  // for each local service, those of the providers that it uses
 };
 
 // jwks: the key set as text; empty: not known yet. Error Invalid: it is none.
@@ -149,7 +152,8 @@ class RequestTokens final : public model::TokenFacts {
 };
 
 // Takes out what nobody but this agent may tell a program, however it is written.
-void drop_payload_headers(const TokenProviders& providers, net::HttpHeaders& headers);
+// If the service is not known, that applies to every provider's header.
+void drop_payload_headers(const TokenProviders& providers, net::HttpHeaders& headers, std::string_view service = {});
 
 // To a request whose tokens do not suffice: RFC 6750 section 3, and gRPC's status.
 struct TokenChallenge {

@@ -51,7 +51,7 @@ net::HttpRequest head_to_forward(const StageContext& context, bool to_applicatio
 net::HttpRequest head_for_application(const StageContext& context) {
   const ProxySnapshot& snapshot = *context.worker.snapshot();
   net::HttpRequest head = head_to_forward(context, /*to_application=*/true);
-  drop_payload_headers(*snapshot.tokens, head.headers);
+  drop_payload_headers(*snapshot.tokens, head.headers, context.service().text());
   if (const TokenUse* tokens = context.call.stages().policy.token_use()) tokens->change(head);
   if (!context.instance->host_header.empty()) head.headers.set("host", context.instance->host_header);
   if (context.instance->external)
@@ -353,6 +353,8 @@ Step ExternalAuthStage::operator()(StageContext& context) {
   if (context.attempt.beside)
     return context.respond(
         {ReasonCode::NoAuthorizer, "a hedged request cannot wait for external authorization", {}});
+  if (context.request.head.headers.get(kNestedQueryHeader))  // they might form a cycle
+    return context.respond({ReasonCode::NoAuthorizer, "external authorizers are nested too deeply", {}});
   const auto& authorizers = *context.worker.snapshot()->authorizers;
   const auto* found = authorizers.find(context.service().text());
   if (found == nullptr) return Step::Continue;

@@ -43,7 +43,7 @@ Step forward_exposed(StageContext& context) {
   context.attempt.instance = context.attempt.endpoint = instance->id;
   context.request.use_normal_path();
   net::HttpRequest head = context.request.head;
-  drop_payload_headers(*snapshot.tokens, head.headers);
+  drop_payload_headers(*snapshot.tokens, head.headers, target.service);
   const LocalInstance application = exposed_application(*instance, *exposed);
   const Bytes greeting = caller_header(application.proxy_protocol, context.from.address, exposed->to, {});
   net::HttpClientPool& pool = context.worker.http().program(application, application.main_port, greeting, {});

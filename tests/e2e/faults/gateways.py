@@ -57,6 +57,19 @@ def api_key_provider_missing(lab):
 
 
 @case("gateways")
+def chain_skips_login(lab):
+    entries = Path(lab.a.host.path("chain.yaml"))
+    entries.write_text("- {kind: api-gateway, name: door, listeners: [{name: a, port: 80, protocol: http}]}\n"
+                       "- {kind: service-resolver, name: alias, redirect: {service: web}}\n"
+                       "- {kind: http-route, name: both, parents: [door], "
+                       "rules: [{services: [alias]}, {filters: {login: corp}, services: [web]}]}")
+    lab.a.ctl("apply", "-f", str(entries))
+    printed("name the target", lab.doctor(lab.a, "routes", "alias leads to web without the Login corp"))
+    for kind, name in (("http-route", "both"), ("api-gateway", "door"), ("service-resolver", "alias")):
+        lab.a.ctl("config", "delete", kind, name)
+
+
+@case("gateways")
 def contract_unreadable(lab):
     lab.a.ctl("intentions", "allow", "edge", "web")
     lab.define(lab.b, "name: edge, ingress: [{gateway: 0.0.0.0}]")

@@ -12,6 +12,7 @@ namespace mesh::proxy {
   F(kCorsFilter, Acts)           \
   F(kHeaderChangesFilter, Any)   \
   F(kClientRateFilter, Ingress)  \
+  F(kWithheldChainFilter, Acts)  \
   F(kRequestSizeFilter, Acts)    \
   F(kCompressionFilter, Acts)    \
   F(kLoginFilter, Acts)          \

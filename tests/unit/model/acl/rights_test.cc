@@ -157,7 +157,7 @@ TEST_CASE("after a migration from a Consul with ACLs, entries also need the serv
       return permit(rights, site.catalog, make_command(ConfigPutCommand{.entry = entry})).ok();
     };
     EXPECT(redirects_to("api"));
-    EXPECT(redirects_to("db") == allowed);
+    EXPECT_FALSE(redirects_to("db"));
     EXPECT(rights.allows(need_of(ConfigKind::IngressGateway, "api", AclAccess::Read)));
     for (const ConfigKind kind : {ConfigKind::IngressGateway, ConfigKind::TerminatingGateway, ConfigKind::ApiGateway})
       EXPECT(rights.require(need_of(kind, "edge", AclAccess::Read)).ok() == allowed);

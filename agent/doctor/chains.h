@@ -1,0 +1,11 @@
+// Finds broken configuration entries, and chains that a gateway does not follow. Pure; any thread.
+#pragma once
+
+#include "agent/doctor/finding.h"
+#include "model/catalog/catalog.h"
+
+namespace mesh::agent::doctor {
+
+[[nodiscard]] Findings chain_findings(const model::Catalog& catalog);
+
+}  // namespace mesh::agent::doctor
