@@ -155,6 +155,7 @@ e2e_tests = {
   'traffic_history_agent': {'script': 'traffic_history', 'args': [build_root, 'agent'], 'full': true},
   'traffic_history_servers': {'script': 'traffic_history', 'args': [build_root, 'servers'], 'full': true, 'timeout': 600},
   'transparency': {},
+  'budgets': {},
   'upstream_socket': {},
   'watch_lock': {'full': true},
 }

@@ -66,6 +66,8 @@ ServiceWait::ServiceWait(net::Loop& loop, ServiceLoader& loader, std::set<std::s
 }
 
 Duration ServiceWait::time_to_wait(MonoTime now) const {
+  const std::string& missing = *first_missing();
+  if (what_ != For::Certificate && is_compiling(*loader_.snapshot_, missing)) return kRegexWaitMax;
   const auto& demand = loader_.snapshot_->demand;
   if (what_ == For::Instances) return demand == nullptr ? Duration{} : demand->timeout;
   const auto deadline = loader_.certificate_deadlines_.find(*services_.begin());
@@ -83,6 +85,7 @@ const std::string* ServiceWait::first_missing() const {
   const ProxySnapshot& snapshot = *loader_.snapshot_;
   for (const std::string& service : services_)
     if (what_ == For::Instances ? !is_loaded(snapshot, service)
+        : what_ == For::Regexes ? is_compiling(snapshot, service)
                                 : identity_for(snapshot, CallerName::of_service(service)) == nullptr)
       return &service;
   return nullptr;
@@ -95,6 +98,10 @@ void ServiceWait::finish() {
   if (what_ == For::Certificate)
     return done(
         EndReport{model::ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", *service), {}});
+  if (is_compiling(*loader_.snapshot_, *service))
+    return done(EndReport{model::ReasonCode::ServiceNotLoaded,
+                          fmt::format("the regular expressions of {} are still being compiled", *service),
+                          {}});
   const std::string_view cause = position_ ? "no server sent them in time" : "too many clients are waiting";
   done(EndReport{model::ReasonCode::ServiceNotLoaded,
                  fmt::format("the instances of {} are not loaded: {}", *service, cause),

@@ -21,6 +21,7 @@ namespace mesh::proxy {
 inline constexpr std::size_t kServiceWaitersMax = 2'048;  // per worker
 inline constexpr Duration kUseReportInterval = minutes(5);
 inline constexpr Duration kCertificateWaitMax = seconds(3);
+inline constexpr Duration kRegexWaitMax = seconds(30);
 
 class ServiceWait;
 
@@ -55,7 +56,7 @@ class ServiceWait {
   // Called once, from the loop, and may destroy the wait.
   using OnDone = UniqueFunction<void(std::optional<EndReport> failure)>;
 
-  enum class For : std::uint8_t { Instances, Certificate };
+  enum class For : std::uint8_t { Instances, Certificate, Regexes };
 
   // REQUIRES at least one service. A wait for a certificate follows ServiceLoader::expects_certificate().
   ServiceWait(net::Loop& loop, ServiceLoader& loader, std::set<std::string> services, OnDone on_done,

@@ -58,6 +58,8 @@ net::Address redirected_address(const ProxySnapshot& snapshot, const net::Addres
 }
 
 // In a partial catalog the endpoint table is by far the smaller one.
+bool is_compiling(const ProxySnapshot& snapshot, const std::string& service) { return snapshot.compiling != nullptr && snapshot.compiling->contains(service); }
+
 bool is_loaded(const ProxySnapshot& snapshot, const std::string& service) {
   return snapshot.unloaded->empty() || snapshot.endpoints->contains(service) || !snapshot.unloaded->contains(service);
 }

@@ -250,12 +250,15 @@ struct RevokedCertificates {
   friend bool operator==(const RevokedCertificates&, const RevokedCertificates&) = default;
 };
 
+using CompilingServices = PersistentMap<std::string, int>;  // pending batches of regular expressions
+
 // The parts that snapshot sources supply finished. A draining process retains those whose source it lacks.
 struct SourcedParts {
   std::shared_ptr<const RegisteredTable> registered;
   std::shared_ptr<const std::vector<ServiceBind>> containers = std::make_shared<std::vector<ServiceBind>>();
   std::shared_ptr<const FrontendTable> frontends;  // may be null
   std::shared_ptr<const ContractTable> contracts;  // may be null
+  std::shared_ptr<const CompilingServices> compiling;  // null if there are none
   std::shared_ptr<const ProcessRules> processes;
   std::shared_ptr<const TokenProviders> tokens;
   std::shared_ptr<const Logins> logins;           // null unless a gateway on this host has a login
@@ -308,6 +311,8 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] net::Address redirected_address(const ProxySnapshot& snapshot, const net::Address& dialled);
 // False if the service exists but its endpoints are unknown.
 [[nodiscard]] bool is_loaded(const ProxySnapshot& snapshot, const std::string& service);
+// Whether the service's routes, limits, subsets or intentions have regular expressions that are not compiled yet.
+[[nodiscard]] bool is_compiling(const ProxySnapshot& snapshot, const std::string& service);
 // Whether HTTP is spoken where the route leads to. Meaningful only for a loaded service.
 [[nodiscard]] bool leads_to_http(const ProxySnapshot& snapshot, const Route& route);
 // Whether the service or a target of its resolver has an instance, which then declares the protocol.

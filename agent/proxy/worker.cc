@@ -67,7 +67,7 @@ void Worker::take(ProxySnapshotPtr snapshot) {
       before->sites != snapshot_->sites)
     recheck_peers(*before);
   if (before->endpoints != snapshot_->endpoints) update_endpoints(*before->endpoints);
-  if (before->unloaded != snapshot_->unloaded || before->identities != snapshot_->identities || before->instances != snapshot_->instances)
+  if (before->unloaded != snapshot_->unloaded || before->compiling != snapshot_->compiling || before->identities != snapshot_->identities || before->instances != snapshot_->instances)
     loader().on_snapshot();
   if (before->demand != snapshot_->demand) report_services_in_use();
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/text/regex_scope.h"
 #include "model/peering/exports.h"
 
 namespace mesh::agent {
@@ -113,6 +114,7 @@ bool ChainFeed::update_gateways(const model::Catalog& catalog, const std::set<st
   for (const std::string& name : names) {
     if (gateways_.contains(name)) continue;
     Gateway& gateway = gateways_[name];
+    RegexScope owner(name);
     gateway = {model::gateway_ports(catalog, name), model::gateway_backends(catalog, name)};
     for (const model::GatewayPort& port : gateway.ports)
       if (port.chain != nullptr) chains_.set(port.leads_to, port.chain);
@@ -126,6 +128,7 @@ void ChainFeed::update_chain(const model::Catalog& catalog, const std::string& s
       if (port.chain != nullptr && port.leads_to == service) return;
   const bool wanted = has_service_entry(catalog, service) || bound_.contains(service) ||
                       catalog.mesh_name(service) != nullptr;
+  RegexScope owner(service);
   auto chain = wanted ? cache_.find(service) : nullptr;
   const auto* present = chains_.find(service);
   if (chain == nullptr) {
@@ -149,6 +152,7 @@ void ChainFeed::update_connect_timeout(const model::ConfigChange& change) {
 void ChainFeed::update_defaults(const model::ConfigChange& change) {
   static const model::ConfigEntry kDeleted;
   const model::ConfigEntry& entry = change.entry == nullptr ? kDeleted : *change.entry;
+  RegexScope owner(change.name);
   set_rate_limit(request_limits_, change.name, entry.rate_limits.instance_level);
   set_rate_limit(cluster_limits_, change.name, entry.rate_limits.cluster_level);
   set_shared(authorizers_, change.name, ext_authz_of(entry));

@@ -247,9 +247,12 @@ void EndpointFeed::update(const model::Catalog& catalog, const model::Node& own,
   if (offline != offline_ && catalog.is_partial())
     for (const model::ServiceInstance* instance : catalog.instances_on(own.id.text()))
       services.insert(model::fold_name(instance->name));
+  for (const std::string& service : compiling_)
+    if (are_compiled(filters_.at(service))) services.insert(service);
   offline_ = offline;
   own_ = own;
   for (const std::string& service : services) {
+    const auto previous_filters = filters_.extract(service);  // alive until the new ones share them
     remove(service);
     rebuild(catalog, service);
   }
@@ -294,11 +297,22 @@ std::set<std::string> EndpointFeed::affected_services(const model::Catalog& cata
 void EndpointFeed::remove(const std::string& service) {
   external_.erase(service);
   unloaded_.erase(service);
+  compiling_.erase(service);
   if (!endpoints_.erase(service)) return;
   const model::ServiceKey key = model::ServiceKey::parse(service);
   if (const model::ConfigEntry* resolver = resolver_for(previous_, key))
     for (const auto& [subset, filter] : resolver->subsets)
       endpoints_.erase(model::RouteTarget{key.name, subset, key.peer}.text());
+}
+
+// Returns whether the filters can run without compiling anything.
+bool EndpointFeed::prepare_filters(const std::string& service, const model::ConfigEntry* resolver) {
+  if (resolver == nullptr) return true;
+  RegexScope scope(service);
+  for (const auto& [name, subset] : resolver->subsets) (void)Filter::compile(subset.filter);
+  if (!scope.programs().empty()) filters_[service] = scope.programs();
+  if (!scope.deferred().empty()) compiling_.insert(service);
+  return scope.deferred().empty();
 }
 
 void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& service) {
@@ -312,7 +326,9 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
       });
   if (external) external_.insert(service);
   const model::ConfigEntry* resolver = resolver_for(catalog, key);
-  const bool routable = held || (offline_ && key.is_local() && can_serve_locally(instances, resolver, own_));
+  const bool routable =
+      prepare_filters(service, resolver) &&
+      (held || (offline_ && key.is_local() && can_serve_locally(instances, resolver, own_)));
   if (!routable || (external && !holds_gateways_of(catalog, service))) {
     unloaded_.set(service, name_with_protocol(catalog, service));
     return;

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "agent/proxy/snapshot.h"
+#include "base/text/regex_scope.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::agent {
@@ -22,6 +23,7 @@ class EndpointFeed {
                                                         const model::Node& own) const;
   void remove(const std::string& service);
   void rebuild(const model::Catalog& catalog, const std::string& service);
+  [[nodiscard]] bool prepare_filters(const std::string& service, const model::ConfigEntry* resolver);
 
   model::Catalog previous_;
   model::Node own_;
@@ -29,6 +31,8 @@ class EndpointFeed {
   proxy::EndpointTable endpoints_;
   proxy::UnloadedServices unloaded_;
   std::set<std::string> external_;  // services with external instances, which depend on their gateways
+  std::map<std::string, RegexPrograms> filters_;  // keeps the expressions of subset filters compiled
+  std::set<std::string> compiling_;               // services that count as unloaded until those are ready
 };
 
 }  // namespace mesh::agent

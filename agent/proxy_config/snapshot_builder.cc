@@ -46,13 +46,29 @@ void SnapshotBuilder::publish() {
                        .demand = view_->demand,
                        .offline = !view_->connected};
   for (const SnapshotSource* source : sources_) source->contribute(input, options_.parts);
-  auto next = feed_.update(input);
+  auto next = build(input);
   publish_timer_.start_at(PublishSchedule::rebuild_time(loop_.now(), input.time, next->rules->until()));
   if (next == published_) return;
   published_ = next;
   options_.on_snapshot(std::move(next));
   loader_.on_snapshot();
   schedule_.on_published(started, loop_.now() - started);
+}
+
+proxy::ProxySnapshotPtr SnapshotBuilder::build(const ProxyFeedInput& input) {
+  RegexScope scope(0);
+  const std::uint64_t hash = input.catalog.table_hash(model::kTableQueries);
+  if (std::exchange(queries_hash_, hash) != hash) {
+    for (const model::PreparedQuery* query : rows_of(input.catalog.queries()))
+      if (query->is_template()) (void)Regex::compile(query->pattern.regexp);
+    templates_ = scope.programs();
+  }
+  options_.parts.compiling = regexes_.services();
+  auto next = feed_.update(input);
+  if (scope.deferred().empty()) return next;
+  regexes_.add(scope.deferred());
+  options_.parts.compiling = regexes_.services();
+  return feed_.update(input);
 }
 
 void SnapshotBuilder::load_service(const std::string& destination, UniqueFunction<void()> done) {

@@ -8,6 +8,7 @@
 #include "agent/proxy/service_loader.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "agent/proxy_config/publish_schedule.h"
+#include "agent/proxy_config/regex_compiler.h"
 #include "agent/service.h"
 #include "net/loop/timer.h"
 
@@ -41,10 +42,15 @@ class SnapshotBuilder {
   void load_service(const std::string& destination, UniqueFunction<void()> done);
 
  private:
+  [[nodiscard]] proxy::ProxySnapshotPtr build(const ProxyFeedInput& input);
+
   net::Loop& loop_;
   Options options_;
   std::vector<SnapshotSource*> sources_;
   ProxyFeed feed_;
+  RegexCompiler regexes_{loop_, [this] { publish(); }};
+  RegexPrograms templates_;  // of prepared queries, so that lookups find them compiled
+  std::uint64_t queries_hash_ = 0;
   PublishSchedule schedule_;
   AgentViewPtr newest_view_;  // ahead of view_ while updates are throttled
   AgentViewPtr view_;

@@ -192,11 +192,9 @@ class Parser {
     if (test != Test::Matches) return Predicate([text = std::move(text)](const JsonValue& value) { return contains(value, text); });
     if (++regexes_ > kFilterRegexesMax) return error(Code::Invalid, "more than {} regular expressions", kFilterRegexesMax);
     MESH_TRY(regex, Regex::compile(text));
-    const std::size_t size = regex.program_size();
-    const std::size_t steps_of_byte = size > kSmallRegexSize ? size : 0;
-    return Predicate([regex = std::move(regex), steps_of_byte, steps = steps_](const JsonValue& value) {
+    return Predicate([regex = std::move(regex), steps = steps_](const JsonValue& value) {
       if (!value.is_string() || *steps > kFilterStepsMax) return false;
-      *steps += steps_of_byte * value.string()->size();
+      if (const std::size_t size = regex.program_size(); size > kSmallRegexSize) *steps += size * value.string()->size();
       return *steps <= kFilterStepsMax && regex.found_in(*value.string());
     });
   }

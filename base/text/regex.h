@@ -8,21 +8,22 @@
 
 #include "base/result.h"
 
-namespace re2 {
-class RE2;
-}
-
 namespace mesh {
+
+class RegexProgram;  // regex_scope.h
 
 inline constexpr std::size_t kRegexBytesMax = 1024;  // of the expression
 
 class Regex {
  public:
-  // Error Invalid: what is wrong and where, too long, or too large once compiled.
+  // Error Invalid: what is wrong and where, too long, or too large once compiled. An expression that is in use is not
+  // compiled again. A RegexScope can defer the work, and with it the error; an invalid expression then matches nothing.
   [[nodiscard]] static Result<Regex> compile(std::string_view expression);
   // Matches UTF-8 characters instead of bytes, and captures no groups. `memory_max` bounds the program and its
   // caches, in bytes; the caller bounds the expression. Error Invalid: the cause, without the expression.
   [[nodiscard]] static Result<Regex> compile_utf8(std::string_view expression, std::size_t memory_max);
+  [[nodiscard]] bool is_compiled() const;  // if not, the methods below compile it
+  [[nodiscard]] bool is_valid() const;
   [[nodiscard]] bool matches(std::string_view text) const;   // the whole text
   [[nodiscard]] bool found_in(std::string_view text) const;  // some part of it
   // Of the first part that matches: itself, then its first nine groups; borrowed from the text. Empty: there is none.
@@ -31,8 +32,8 @@ class Regex {
   [[nodiscard]] std::size_t program_size() const;
 
  private:
-  explicit Regex(std::shared_ptr<const re2::RE2> compiled) : compiled_(std::move(compiled)) {}
-  std::shared_ptr<const re2::RE2> compiled_;
+  explicit Regex(std::shared_ptr<const RegexProgram> program) : program_(std::move(program)) {}
+  std::shared_ptr<const RegexProgram> program_;
 };
 
 }  // namespace mesh

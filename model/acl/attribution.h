@@ -12,6 +12,13 @@ namespace mesh::model {
 // The end of an author string: ", with token ACCESSOR (DESCRIPTION)".
 [[nodiscard]] std::string token_attribution(const AclObject& token);
 
+// Makes text from a client unable to pass for a token_attribution().
+[[nodiscard]] std::string without_attribution(std::string text);
+
+// Identifies an author by the parts that it cannot choose: the peer, the token, or the user ID and host.
+// The state machine uses it, so a change needs a new command level.
+[[nodiscard]] std::pair<std::string_view, std::string_view> writer_of(std::string_view author);
+
 // Removes the token description unless the caller has acl:read.
 void redact_author(const Rights& rights, std::string& author);
 

@@ -6,6 +6,7 @@
 
 #include "base/text/filter.h"
 #include "base/text/interpolate.h"
+#include "base/text/regex_scope.h"
 #include "base/text/time_text.h"
 #include "model/acl/oidc_login.h"
 #include "model/faults.h"
@@ -162,6 +163,7 @@ Status check_selector(const JwtLogin& config, std::string_view selector) {
     return error(Code::Invalid, "{} is not in the auth method's ClaimMappings or ListClaimMappings",
                  fmt::join(path, "."));
   };
+  RegexScope bounded(kInlineRegexCost);
   const auto filter = Filter::compile(selector, schema);
   return filter.ok() ? Status() : error(Code::Invalid, "Selector: {}", filter.error().message);
 }

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
+#include "base/text/regex_scope.h"
 #include "model/names.h"
 #include "model/openapi/operations.h"
 #include "model/openapi/uses.h"
@@ -141,8 +142,11 @@ Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<mo
   const Catalog stored = catalog;
   for (const ConfigEntry& entry : deleted) erase_entry(catalog, entry);
   for (const model::ConfigEntry& entry : wanted) {
+    const RegexPrograms previous = regexes_of(catalog.config_entry(entry.kind, entry.name), model::config_entry_faults);
+    RegexScope scope(kInlineRegexCost);
     if (const std::vector<std::string> faults = model::config_entry_faults(entry); !faults.empty())
       return error(Code::Invalid, "{}, merged with its existing settings: {}", model::config_name(entry.kind, entry.name), faults.front());
+    MESH_TRY_STATUS(check_regex_budget(scope.programs(), previous, kEntryRegexCostMax).context("{}", model::config_name(entry.kind, entry.name)));
     put(catalog, entry);
   }
   for (const model::ConfigEntry& entry : wanted) MESH_TRY_STATUS(check_contracts_exist(catalog, entry));

@@ -7,6 +7,7 @@
 
 #include "base/ascii.h"
 #include "base/text/jwt.h"
+#include "base/text/regex_scope.h"
 #include "model/catalog/catalog.h"
 #include "model/names.h"
 #include "model/policy/matching_rules.h"
@@ -177,6 +178,8 @@ void IntentionRules::set_exports(const Catalog& sites) {
 }
 
 IntentionRules::SharedRule IntentionRules::compile(const Intention& intention) {
+  RegexScope owner(fold_name(intention.destination));
+  RegexScope deferred(0);
   std::vector<CompiledPermission> out;
   for (const Permission& permission : intention.permissions) {
     auto matcher = HttpMatcher::compile(permission.http);

@@ -1,5 +1,6 @@
 #include "model/policy/intention_check.h"
 
+#include "base/text/regex_scope.h"
 #include "base/uuid.h"
 #include "model/policy/authorize.h"
 #include "model/policy/rule_source.h"
@@ -44,6 +45,7 @@ bool has_same_effect(const Intention& a, const Intention& b) {
 }  // namespace
 
 Status check_rule(const Intention& intention) {
+  RegexScope bounded(kEntryRegexCostMax);
   if (intention.action == IntentionAction::Audit || (intention.audit && intention.action != IntentionAction::Allow))
     return error(Code::Invalid, "an audit intention allows traffic: set Action to allow and Audit to true");
   if (intention.permissions.size() > kPermissionsMax)
@@ -71,6 +73,7 @@ Status prepare_write(Intention& rule, const Intention* stored) {
   if (!unchanged) {
     MESH_TRY_STATUS(check_can_match(rule.source, rule.destination));
     MESH_TRY_STATUS(check_methods_can_match(rule));
+    MESH_TRY_STATUS(check_regex_budget(regexes_of(&rule, check_rule), regexes_of(stored, check_rule), kEntryRegexCostMax));
   }
   const std::optional<bool> requested = std::exchange(rule.all_nodes, std::nullopt);
   if (rule.source != kAnyNode || (requested == false && !denies_everything(rule))) return {};

@@ -33,6 +33,12 @@ class ChainChecker {
 
   // The folded names of the entries that lead to a peer, in the last catalog that passed.
   [[nodiscard]] std::set<std::string> routed_to_peers() const;
+  // If count_shares() returns true, the two after it describe that catalog. Otherwise discard this object.
+  [[nodiscard]] bool count_shares(const Catalog& catalog) { return update(catalog); }
+  [[nodiscard]] std::size_t shares() const { return shares_; }
+  [[nodiscard]] std::size_t shares_of(const ConfigEntry& entry) const {
+    return results_.find(config_key(entry.kind, entry.name))->shares;
+  }
 
  private:
   [[nodiscard]] bool update(const Catalog& catalog);

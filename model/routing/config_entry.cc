@@ -9,6 +9,7 @@
 
 #include "base/schema/message_access.h"
 #include "base/text/filter.h"
+#include "base/text/regex_scope.h"
 #include "base/text/time_text.h"
 #include "model/policy/authorize.h"
 #include "model/faults.h"
@@ -392,6 +393,7 @@ std::string config_key(ConfigKind kind, std::string_view name) {
 }
 
 std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
+  RegexScope bounded(kEntryRegexCostMax);
   Faults faults;
   if (entry.kind == ConfigKind::None) faults.add("Kind is missing: use one of {}", fmt::join(config_kinds(), ", "));
   if (entry.kind != ConfigKind::Mesh) faults.name("Name", entry.name);

@@ -252,6 +252,7 @@ Result<HttpMatcher> HttpMatcher::compile(const HttpMatch& match) {
 
 bool HttpMatcher::matches(const Header& header, const HttpFacts& request, IntentionAction action) {
   if (request.announced_by != nullptr && request.announced_by->may_add(header.match.name)) return true;
+  if (header.regex && !header.regex->is_valid()) return action == IntentionAction::Deny;
   std::size_t all = 0, matching = 0;
   const auto test = [&](std::string_view value) {
     const auto fits = [&](std::string_view text) { return value_matches(header.match, header.regex, text); };
@@ -279,6 +280,11 @@ bool HttpMatcher::matches(const Parameter& parameter, std::string_view query) {
   return false;
 }
 
+bool HttpMatcher::is_compiled() const {
+  const auto ready = [](const auto& test) { return !test.regex || test.regex->is_compiled(); };
+  return (!path_ || path_->is_compiled()) && std::ranges::all_of(headers_, ready) && std::ranges::all_of(parameters_, ready);
+}
+
 bool HttpMatcher::selects(const HttpFacts& request) const {
   const auto has_parameters = [](std::string_view text) { return text.find(';') != text.npos; };
   if (!has_parameters(request.path) || has_parameters(match_.path_exact) || has_parameters(match_.path_prefix) || has_parameters(match_.path_regex)) return matches(request, IntentionAction::Allow);
@@ -292,7 +298,7 @@ bool HttpMatcher::matches(const HttpFacts& request, IntentionAction action) cons
   const HttpMatch& want = match_;
   if (!want.path_exact.empty() && !equal(request.path, want.path_exact, want.case_insensitive)) return false;
   if (!want.path_prefix.empty() && !equal(request.path.substr(0, want.path_prefix.size()), want.path_prefix, want.case_insensitive)) return false;
-  if (path_ && !path_->matches(request.path)) return false;
+  if (path_ && !path_->matches(request.path)) return action == IntentionAction::Deny && !path_->is_valid();
   if (!want.methods.empty() && std::find(want.methods.begin(), want.methods.end(), request.method) == want.methods.end()) return false;
   return std::all_of(headers_.begin(), headers_.end(), [&](const Header& header) { return matches(header, request, action); }) &&
          std::all_of(parameters_.begin(), parameters_.end(), [&](const Parameter& parameter) { return matches(parameter, request.query); });

@@ -91,6 +91,7 @@ class HttpMatcher {
 
   // As routes and limits have it: parameters of the path count only for a match that names some.
   [[nodiscard]] bool selects(const HttpFacts& request) const;
+  [[nodiscard]] bool is_compiled() const;  // see Regex
 
  private:
   struct Header {

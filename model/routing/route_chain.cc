@@ -5,6 +5,7 @@
 #include <cmath>
 #include <functional>
 
+#include "base/text/regex_scope.h"
 #include "model/peering/exports.h"
 #include "model/routing/gateway.h"
 #include "model/names.h"
@@ -453,6 +454,7 @@ Result<std::vector<RouteChain::Share>> RouteChain::shares(const Catalog& catalog
 
 std::optional<RouteChain::Rule> RouteChain::Rule::of(std::shared_ptr<const ServiceRoute> route) {
   if (route->match.http == HttpMatch{}) return Rule{nullptr, std::move(route), {}};
+  RegexScope deferred(0);  // most users of a chain match no request
   auto matcher = HttpMatcher::compile(route->match.http);
   return matcher.ok() ? std::optional(Rule{std::make_shared<const HttpMatcher>(std::move(*matcher)), std::move(route), {}}) : std::nullopt;
 }

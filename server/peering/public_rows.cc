@@ -1,5 +1,6 @@
 #include "server/peering/public_rows.h"
 
+#include "base/text/regex_scope.h"
 #include "base/text/utf8.h"
 #include "base/uuid.h"
 #include "model/names.h"
@@ -61,6 +62,7 @@ Status validate_import(const model::ConfigEntry& entry) {
   if (!has_trait(entry.kind, model::kImportable))
     return error(Code::Invalid, "this kind of configuration entry does not cross sites");
   if (entry.subsets.size() > model::kSubsetsMax) return error(Code::Invalid, "too many subsets");
+  RegexScope bounded(kInlineRegexCost);
   if (const auto faults = model::config_entry_faults(entry); !faults.empty())
     return Error(Code::Invalid, faults.front());
   return {};

@@ -41,7 +41,7 @@ std::string change_author(const State& state, const Caller& caller, const std::s
   const std::string& node_id = caller.node_id.empty() ? own_node : caller.node_id;
   const model::Member* member = state.member(node_id);
   const model::Node* node = state.catalog().node(node_id);
-  std::string out = fmt::format("{} on {}", user.empty() ? "somebody" : user, member != nullptr ? member->name : node != nullptr ? node->name : "this server");
+  std::string out = fmt::format("{} on {}", user.empty() ? "somebody" : model::without_attribution(user), member != nullptr ? member->name : node != nullptr ? node->name : "this server");
   const model::AclObject* used = caller.rights.token();
   if (used != nullptr && used->id != model::kAnonymousAccessor) out += model::token_attribution(*used);
   return out;

@@ -10,6 +10,7 @@
 #include "server/rpc/entry_write.h"
 #include "server/rpc/policy_change.h"
 #include "server/rpc/validate.h"
+#include "server/rpc/write_budgets.h"
 #include "server/state/agent_levels.h"
 #include "server/state/levels.h"
 #include "server/state/long_keys.h"
@@ -111,6 +112,19 @@ void add_warning(Bytes& encoded, std::string warning) {
   encoded = encode(*result);
 }
 
+// Reports an invalid regular expression only if it is compiled already.
+Status validate_collecting(const model::Command& command, RegexPrograms& regexes) {
+  RegexScope scope(0);
+  MESH_TRY_STATUS(model::check_unmasked(command));
+  MESH_TRY_STATUS(validate(command));
+  regexes = scope.programs();
+  return {};
+}
+
+std::string write_client(const Caller& caller) {
+  return caller.rights.token() != nullptr ? caller.rights.token()->id : caller.node_id;
+}
+
 }  // namespace
 
 void WriteService::serve(RpcService& rpc) {
@@ -124,12 +138,10 @@ void WriteService::on_changes(const model::ChangeSet& /*changes*/) {
   retries_.note(parts_.loop.now(), parts_.state().catalog().index());
 }
 
-// Runs after authorization, because validating regular expressions is expensive.
 Status WriteService::prepare(model::ApplyRequest& message) const {
   const State& state = parts_.state();
   model::Command& command = message.command;
-  MESH_TRY_STATUS(model::check_unmasked(command));
-  MESH_TRY_STATUS(validate(command));
+  RegexScope validated(0);
   MESH_TRY_STATUS(check_long_key_write(state, command));
   MESH_TRY_STATUS(check_level(state, command));
   MESH_TRY_STATUS(
@@ -154,18 +166,84 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
 
 void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply reply) {
   std::string warning = drop_settings_for_older_hosts(parts_.state(), request.message.command);
-  if (const Status ready = prepare(request.message); !ready.ok()) return reply.finish(ready.error());
-  model::Command& command = request.message.command;
+  Write write{std::move(request.peer), request.deadline, std::move(request.message), std::move(warning),
+              std::move(reply)};
+  const Status valid = validate_collecting(write.message.command, write.regexes);
+  if (!valid.ok()) return write.reply.finish(valid.error());
+  if (write.regexes.empty()) return admit(std::move(write), request.caller);
+  check_regexes(std::move(write), request.caller);
+}
+
+void WriteService::check_regexes(Write write, const Caller& caller) {
+  auto change = regex_change(parts_.state().catalog(), write.message.command, write.regexes);
+  if (!change.ok()) return write.reply.finish(change.error());
+  auto ticket = compiler_.reserve(write_client(caller));
+  if (!ticket.ok()) return write.reply.finish(ticket.error());
+  const bool is_cheap = total_cost(change->added) <= kInlineRegexCost;
+  const auto catalog = std::make_shared<model::Catalog>();
+  auto on_turn = [this, catalog, deadline = write.deadline] {
+    *catalog = parts_.state().catalog();
+    return parts_.loop.now() < deadline;
+  };
+  auto job = [catalog, is_cheap, rights = caller.rights, wanted = std::move(*change)]() -> Status {
+    if (!is_cheap) MESH_TRY_STATUS(check_regex_reserve(*catalog, rights, wanted.growth));
+    for (const auto& program : wanted.added) program->compile();
+    return {};
+  };
+  auto then = [this, held = std::move(write)](Status status) mutable {
+    if (status.ok()) status = validate_collecting(held.message.command, held.regexes);
+    const auto current =
+        status.ok() ? authorize_write(parts_.state(), held.peer, held.message) : status.error();
+    if (!current.ok()) return held.reply.finish(current.error());
+    admit(std::move(held), *current);
+  };
+  if (is_cheap) return then(job());
+  compiler_.submit(std::move(*ticket), std::move(job), std::move(then), std::move(on_turn));
+}
+
+void WriteService::admit(Write write, const Caller& caller) {
+  if (!must_leave_reserve(caller.rights, write.message.command)) return commit(std::move(write), caller);
+  write.slot = limited_slots_.acquire(write_client(caller));
+  if (write.slot == nullptr)
+    return write.reply.finish(error(Code::Overloaded, "this token has too many pending writes; retry later"));
+  limited_.push_back(std::move(write));
+  commit_next_limited();
+}
+
+void WriteService::commit_next_limited() {
+  if (limited_in_flight_ || limited_.empty()) return;
+  Write write = std::move(limited_.front());
+  limited_.pop_front();
+  limited_timer_.start_after({});  // in case this one is rejected
+  if (parts_.loop.now() >= write.deadline) return;
+  const auto caller = authorize_write(parts_.state(), write.peer, write.message);
+  if (!caller.ok()) return write.reply.finish(caller.error());
+  const Status room =
+      check_reserves(parts_.state(), caller->rights, write.message.command, parts_.clock.now());
+  if (!room.ok()) return write.reply.finish(room.error());
+  commit(std::move(write), *caller);
+}
+
+void WriteService::commit(Write write, const Caller& caller) {
+  if (const Status ready = prepare(write.message); !ready.ok()) return write.reply.finish(ready.error());
+  model::Command& command = write.message.command;
   if (command.kind == model::CommandKind::MemberRevoke)
-    return revoke(std::move(command), request.deadline, std::move(reply));
-  prepare_entry_write(parts_.state(), request.caller.rights, command);
+    return revoke(std::move(command), write.deadline, std::move(write.reply));
+  prepare_entry_write(parts_.state(), caller.rights, command);
   std::optional<PolicyChange> policy;
   if (!command.kv())
-    policy = take_policy_change(parts_.state(), request.caller, parts_.node_id, parts_.clock.now(), command);
+    policy = take_policy_change(parts_.state(), caller, parts_.node_id, parts_.clock.now(), command);
   // An agent waits for the index of its write; one that changed nothing brings no delta.
   const bool watched = command.kind != model::CommandKind::Kv;
-  parts_.propose(std::move(command), [this, watched, policy, warning = std::move(warning),
-                                      reply = std::move(reply)](Result<Bytes> result) mutable {
+  const bool limited = write.slot != nullptr;
+  if (limited) limited_in_flight_ = true;
+  parts_.propose(std::move(command), [this, watched, limited, policy, warning = std::move(write.warning),
+                                      regexes = std::move(write.regexes),
+                                      reply = std::move(write.reply)](Result<Bytes> result) mutable {
+    if (limited) {
+      limited_in_flight_ = false;
+      limited_timer_.start_after({});
+    }
     if (policy) log_policy_change(*policy, result);
     if (result.ok() && !warning.empty()) add_warning(*result, std::move(warning));
     reply.finish(std::move(result));

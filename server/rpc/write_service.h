@@ -4,12 +4,18 @@
 // has a row and stays reachable.
 #pragma once
 
+#include <deque>
+
+#include "base/text/regex_scope.h"
+#include "net/loop/work_queue.h"
 #include "server/kv/kv_limit.h"
 #include "server/membership/membership_duty.h"
 #include "server/rpc/retry_window.h"
 #include "server/rpc/watch_hub.h"
 
 namespace mesh::server {
+
+inline constexpr std::size_t kWaitingWritesMax = 1024;  // for compilation, and for a reserve check
 
 class WriteService final : public Service {
  public:
@@ -24,6 +30,20 @@ class WriteService final : public Service {
   void on_loaded() override { kv_limit_.show(parts_.state().kv()); }
 
  private:
+  struct Write {
+    net::RpcPeer peer;
+    MonoTime deadline;
+    model::ApplyRequest message;
+    std::string warning;
+    net::RpcReply reply;
+    RegexPrograms regexes{};  // stay compiled until the write is applied
+    FairQuota::Slot slot{};   // set if it must leave a reserve
+  };
+
+  void check_regexes(Write write, const Caller& caller);
+  void admit(Write write, const Caller& caller);
+  void commit_next_limited();
+  void commit(Write write, const Caller& caller);
   [[nodiscard]] Status prepare(model::ApplyRequest& message) const;
   void apply(Request<model::ApplyRequest>& request, net::RpcReply reply);
   void revoke(model::Command command, MonoTime deadline, net::RpcReply reply);
@@ -34,6 +54,14 @@ class WriteService final : public Service {
   MembershipDuty& duty_;
   KvLimit kv_limit_;
   RetryWindow retries_;
+  // Writes that must leave a reserve go one at a time, because each check must see the previous write.
+  std::deque<Write> limited_;
+  FairQuota limited_slots_{kWaitingWritesMax};
+  bool limited_in_flight_ = false;
+  net::Timer limited_timer_{parts_.loop, [this] { commit_next_limited(); }};
+  net::WorkQueue compiler_{parts_.loop.ref(),
+                           net::WorkerPool::cpu(),
+                           {.what = "writes with regular expressions", .capacity = kWaitingWritesMax}};
 };
 
 }  // namespace mesh::server

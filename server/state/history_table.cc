@@ -1,5 +1,9 @@
 #include "server/state/history_table.h"
 
+#include <deque>
+#include <queue>
+
+#include "model/acl/attribution.h"
 #include "model/peering/history_records.h"
 #include "server/state/peer_history.h"
 #include "server/state/transaction.h"
@@ -10,6 +14,7 @@ namespace {
 using model::HistoryEntry;
 using model::HistoryPart;
 
+constexpr std::uint32_t kFairHistoryLevel = 5;
 constexpr std::size_t kHistoryDropMin = 64;  // entries at a time, so that the start is not written anew with each command
 
 std::size_t entry_bytes(const HistoryEntry& entry) {
@@ -83,6 +88,57 @@ bool settle_link_change(const State& before, const model::Catalog& now, HistoryE
 }
 
 void put_history_start(Transaction& tx, HistoryPart part, WallTime time) { tx.put(model::kTableHistory, model::history_key(part), encode(HistoryEntry{.time = time})); }
+
+struct HistoryWriter {
+  std::size_t bytes = 0;
+  std::deque<std::pair<const Bytes*, const HistoryEntry*>> entries;  // in order of eviction, without those of this command
+};
+
+// A writer loses its oldest entries first. Those of an object that fills an eighth of the history precede them, so that
+// rewriting one object does not erase the writer's other changes.
+std::vector<HistoryWriter> history_writers(const HistoryTable& history, HistoryPart part, std::uint64_t index) {
+  std::vector<HistoryWriter> writers;
+  std::map<std::pair<std::string_view, std::string_view>, std::size_t> positions;
+  std::map<ByteView, std::size_t> object_bytes;
+  history.rows().each(model::history_key(part), [&](const Bytes& key, const HistoryEntry& entry) {
+    if (entry.index == 0) return;  // the start
+    const auto [position, is_new] = positions.try_emplace(model::writer_of(entry.by), writers.size());
+    HistoryWriter& writer = is_new ? writers.emplace_back() : writers[position->second];
+    writer.bytes += entry_bytes(entry);
+    if (part == HistoryPart::Policy) object_bytes[entry.key] += entry_bytes(entry);
+    if (entry.index != index) writer.entries.emplace_back(&key, &entry);
+  });
+  std::erase_if(object_bytes, [](const auto& object) { return object.second <= model::kHistoryBytesMax / 8; });
+  for (HistoryWriter& writer : writers)
+    std::stable_partition(writer.entries.begin(), writer.entries.end(), [&](const auto& one) { return object_bytes.contains(one.second->key); });
+  return writers;
+}
+
+// Frees a sixteenth of a full part, so that few commands pay for the scan. Every host writes to the catalog, where age
+// decides unless a writer has a quarter: evicting a recent entry shortens the period for which the history is complete.
+void drop_heaviest_history(Transaction& tx, HistoryPart part) {
+  if (tx.state().history().bytes(part) <= model::kHistoryBytesMax) return;
+  const HistoryTable before = tx.state().history();
+  std::vector<HistoryWriter> writers = history_writers(before, part, tx.index());
+  std::priority_queue<std::tuple<std::size_t, std::uint64_t, std::size_t>> order;  // weight, age, position
+  const auto enqueue = [&](std::size_t i) {
+    const bool by_weight = part == HistoryPart::Policy || writers[i].bytes > model::kHistoryBytesMax / 4;
+    if (!writers[i].entries.empty()) order.emplace(by_weight ? writers[i].bytes : 0, ~writers[i].entries.front().second->index, i);
+  };
+  for (std::size_t i = 0; i < writers.size(); ++i) enqueue(i);
+  WallTime start = before.rows().find(model::history_key(part))->time;
+  while (!order.empty() && tx.state().history().bytes(part) > model::kHistoryBytesMax / 16 * 15) {
+    const std::size_t i = std::get<2>(order.top());
+    order.pop();
+    const auto [key, entry] = writers[i].entries.front();
+    writers[i].entries.pop_front();
+    writers[i].bytes -= entry_bytes(*entry);
+    start = std::max(start, entry->time);
+    tx.erase(model::kTableHistory, *key);
+    enqueue(i);
+  }
+  put_history_start(tx, part, start);
+}
 
 void drop_old_history(Transaction& tx, HistoryPart part) {
   const HistoryTable before = tx.state().history();  // keeps alive what the loop looks at
@@ -161,6 +217,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
     tx.put(model::kTableHistory, model::history_key(part_of(entries[i]), tx.highest_time(), tx.index(), i), encode(entries[i]));
   for (const HistoryPart part : {HistoryPart::Policy, HistoryPart::Catalog}) {
     if (too_many || tx.state().history().rows().find(model::history_key(part)) == nullptr) put_history_start(tx, part, tx.time());
+    if (tx.catalog().cluster()->level >= kFairHistoryLevel) drop_heaviest_history(tx, part);
     drop_old_history(tx, part);
   }
   for (const HistoryPart part : {HistoryPart::Links, HistoryPart::Imports})

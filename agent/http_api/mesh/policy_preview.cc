@@ -1,4 +1,5 @@
 #include "agent/http_api/mesh/policy_preview.h"
+#include "base/text/regex_scope.h"
 #include "model/acl/attribution.h"
 #include "model/acl/delegation.h"
 #include "model/acl/permit.h"
@@ -332,6 +333,7 @@ class PolicyPreview {
 Result<PreviewResponse> preview_policy(const PreviewRequest& request, PolicyContext context) {
   if (context.catalog.cluster() == nullptr)
     return error(Code::Unavailable, "this agent has not received the catalog yet");
+  RegexScope bounded(kEntryRegexCostMax);
   return PolicyPreview(request, std::move(context)).run();
 }
 

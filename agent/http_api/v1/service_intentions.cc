@@ -7,6 +7,7 @@
 
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
+#include "base/text/regex_scope.h"
 #include "model/acl/credentials.h"
 #include "model/config/unsupported_fields.h"
 #include "model/policy/intention_check.h"
@@ -74,6 +75,7 @@ Result<std::vector<model::Command>> writes_of(Call& call) {
   Rules stored;
   std::set<std::string, model::NameLess> sources;
   const std::string by = user_of(call);
+  RegexScope bounded(kRequestRegexCostMax);  // the leader validates the rest
   for (const model::IntentionSource& source : entry.sources) {
     MESH_TRY(rule, model::intention_of(entry, source));
     if (!sources.insert(rule.source).second) return error(Code::Invalid, "Sources: {} is given twice", rule.source);

@@ -4,6 +4,7 @@
 
 #include "agent/http_api/reading.h"
 #include "base/schema/message_json.h"
+#include "base/text/regex_scope.h"
 #include "base/version.h"
 #include "model/acl/credentials.h"
 #include "model/names.h"
@@ -192,7 +193,9 @@ Member member_of(const model::Catalog& catalog, const model::Node& node) {
 Result<Selection> Selection::of(const Target& target) {
   Selection selection;
   if (const auto filter = target.query.get("filter"); filter && !filter->empty()) {
+    RegexScope scope(kRequestRegexCostMax);
     MESH_TRY(compiled, Filter::compile(*filter, model::what_selector_names).context("filter"));
+    MESH_TRY_STATUS(check_regex_budget(scope.programs(), {}, kRequestRegexCostMax).context("filter"));
     selection.filter_ = std::move(compiled);
   }
   for (std::string_view pair : target.query.all("node-meta")) {

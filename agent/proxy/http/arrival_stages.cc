@@ -85,6 +85,24 @@ std::optional<std::string> unloaded_first_target(const StageContext& context, co
 
 }  // namespace
 
+std::optional<std::string> awaited_regexes(const StageContext& context) {
+  const ProxySnapshot& snapshot = *context.worker.snapshot();
+  if (snapshot.compiling == nullptr || context.from.is_exposed()) return std::nullopt;
+  const std::string& destination = context.from.destination.text();
+  for (const std::string& service : {destination, std::string(model::kAnyService)})
+    if (is_compiling(snapshot, service)) return service;
+  // Teams share a gateway's chain, NAME:PORT, so a request waits only if it reaches such a rule.
+  std::string gateway = destination.substr(0, destination.rfind(':'));
+  const auto chain = find_chain(snapshot, destination);
+  if (chain == nullptr || !is_compiling(snapshot, gateway)) return std::nullopt;
+  const model::HttpFacts facts = context.request.facts(context.from.source.text());
+  for (const model::RouteChain::Rule& rule : chain->site_for(facts).rules()) {
+    if (rule.matcher != nullptr && !rule.matcher->is_compiled()) return gateway;
+    if (rule.matches(facts)) break;
+  }
+  return std::nullopt;
+}
+
 Step TraceStage::operator()(StageContext& context) {
   if (const auto& tracing = context.worker.snapshot()->tracing)
     trace_ = HttpTrace::begin(context.from.direction, context.request.head.headers, *tracing,

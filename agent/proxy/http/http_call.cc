@@ -134,8 +134,17 @@ void HttpCall::recheck() {
 
 void HttpCall::start() {
   StageContext context = stage_context();
+  const std::optional<std::string> compiling = awaited_regexes(context);
+  if (!compiling) return arrive(context, {});
+  await_service(*compiling, [this] {
+    StageContext resumed = stage_context();
+    arrive(resumed, took());
+  }, ServiceWait::For::Regexes);
+}
+
+void HttpCall::arrive(StageContext& context, Duration waited) {
   const std::optional<std::string> unloaded = stages_.on_arrival(context);
-  if (!unloaded) return routed(context, {});
+  if (!unloaded) return routed(context, waited);
   await_service(*unloaded, [this] {
     StageContext resumed = stage_context();
     routed(resumed, took());

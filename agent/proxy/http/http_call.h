@@ -150,6 +150,7 @@ class HttpCall : public Recycled {
   [[nodiscard]] const model::ServiceHttp* settings() const { return stages_.settings.get().http.get(); }
   [[nodiscard]] StageContext stage_context();
   [[nodiscard]] model::Decision reauthorize();
+  void arrive(StageContext& context, Duration waited);
   void routed(StageContext& context, Duration waited);
   void await_service(const std::string& name, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
   void before_forward(StageContext& context, std::size_t first);

@@ -163,6 +163,9 @@ class ExternalAuthStage {
   std::unique_ptr<Authorization> authorization_;
 };
 
+// The service or gateway whose regular expressions the request must wait for before its first stage.
+[[nodiscard]] std::optional<std::string> awaited_regexes(const StageContext& context);
+
 struct HttpStages {
   // Returns the service that must be loaded before on_routed(), if any.
   [[nodiscard]] std::optional<std::string> on_arrival(StageContext& context);

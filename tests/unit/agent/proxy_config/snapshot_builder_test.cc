@@ -33,16 +33,33 @@ struct World {
     builder.update(std::make_shared<const AgentView>(AgentView{.datacenter = "dc1",
                                                                .domain = "mesh",
                                                                .local = local,
-                                                               .catalog = {},
+                                                               .catalog = catalog,
                                                                .replica_ready = true,
                                                                .leader = {}}));
   }
 
   net::Loop loop{"test"};
   LocalState local{model::Node{}};
+  model::Catalog catalog;
   int published = 0;
   SnapshotBuilder builder;
 };
+
+TEST_CASE("costly regular expressions are compiled in the background, and only once") {
+  World world(true);
+  const auto put_router = [&world](const std::string& name, const std::string& regex, std::size_t routes) {
+    model::ConfigEntry entry{.kind = model::ConfigKind::ServiceRouter, .name = name};
+    entry.routes.resize(routes);
+    entry.routes[0].match.http.path_regex = regex;
+    REQUIRE(world.catalog.change({model::kTableConfig, config_key(entry.kind, name), encode(entry)}, 1).ok());
+    world.update();
+    return is_compiling(*world.builder.snapshot(), name);
+  };
+  EXPECT(put_router("costly", "/a{1,1000}", 1));
+  EXPECT(!put_router("cheap", "/a+", 1));
+  REQUIRE(net::wait_for(world.loop, [&] { return world.builder.snapshot()->compiling == nullptr; }));
+  EXPECT(!put_router("costly", "/a{1,1000}", 2));
+}
 
 TEST_CASE("an added source delays the first snapshot, supplies its part and republishes only on change") {
   World world;

@@ -1,5 +1,6 @@
 #include "model/catalog/history.h"
 
+#include "model/acl/attribution.h"
 #include "model/peering/history_records.h"
 #include "server/state/peer_history.h"
 #include "tests/unit/server/peering_maker.h"
@@ -9,9 +10,9 @@ namespace mesh::server::history_test {
 using model::HistoryPart;
 
 struct WithHistory : Applier {
-  WithHistory() {
+  explicit WithHistory(std::uint32_t level = 2) {
     model::InitCommand init = first_init();
-    init.level = 2;
+    init.level = level;
     run(init);
   }
 };
@@ -74,6 +75,27 @@ TEST_CASE("churn of instances stays in its bound and pushes out no change of pol
   a.time += model::kHistoryKept;
   a.run(registration("m"));
   EXPECT(entries_of(a.state(), HistoryPart::Policy).empty());
+}
+
+TEST_CASE("from level 5, a full history evicts its heaviest writer, whatever name that writer claims") {
+  for (const std::uint32_t level : {4U, 5U}) {
+    WithHistory a(level);
+    const auto write = [&a](const std::string& by, std::string destination, std::size_t bytes) {
+      model::IntentionUpsertCommand body{{.source = "web", .destination = std::move(destination)}};
+      body.intention.description.assign(bytes, 'x');
+      model::Command command = model::make_command(body);
+      command.by = by;
+      a.time += seconds(1);
+      a.run(command);
+      REQUIRE(a.state().history().bytes(HistoryPart::Policy) <= model::kHistoryBytesMax);
+    };
+    write("uid 0 on a", "db", 300'000);
+    const WallTime first = a.time;
+    for (int i = 0; i < 40; ++i)
+      write(model::without_attribution(fmt::format("uid 7 ({0} on h{0}, with token {0})", i)) + " on a", fmt::format("s{}", i), 240'000);
+    EXPECT_EQ(std::ranges::count(entries_of(a.state(), HistoryPart::Policy), "uid 0 on a", &model::HistoryEntry::by), level == 5 ? 1 : 0);
+    EXPECT(a.state().history().page({HistoryPart::Policy}).start > first);
+  }
 }
 
 TEST_CASE("the output of a check is no change, its status is; below level 2 nothing is kept") {
