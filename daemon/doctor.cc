@@ -100,6 +100,7 @@ agent::ServersFact servers_fact(const DoctorSources& from, MonoTime now) {
   agent::ServersFact servers;
   servers.connected = from.view.connected;
   servers.leader = from.view.leader;
+  servers.local = from.server;
   servers.link = from.link;
   if (from.mesh != nullptr && from.mesh->steering() != nullptr) servers.addresses = from.mesh->keeper().servers();
   if (from.view.replica_ready) servers.age = std::max(now - from.view.fresh_at, Duration{});

@@ -9,6 +9,7 @@
 #include "base/mailbox.h"
 #include "model/identity/spiffe.h"
 #include "net/address.h"
+#include "server/membership/expired_servers.h"
 
 namespace mesh::daemon {
 namespace {
@@ -30,7 +31,11 @@ Status ServerPart::listen(const model::Config& config, const agent::NodeRecord& 
   const model::ClusterName cluster{agent::trust_domain_of(record), record.datacenter};
   net::RpcTlsListenerOptions options;
   options.tls = [this, cluster] { return tls_options(cluster); };
-  options.peer_of = [cluster](const net::CertificateInfo* certificate) { return server::peer_of(cluster, certificate); };
+  options.peer_of = [this, cluster](const net::CertificateInfo* certificate) {
+    Result<net::RpcPeer> peer = server::peer_of(cluster, certificate);
+    if (peer.ok() && certificate != nullptr) server_->expired_servers().on_connected(*peer, *certificate);
+    return peer;
+  };
   options.rpc.metrics = &metrics_;
   const net::Endpoint at(bind, static_cast<std::uint16_t>(config.ports.rpc));
   MESH_TRY(port, net::RpcTlsListener::listen(loop(), at, pool, server_->rpc(), std::move(options))
@@ -39,13 +44,14 @@ Status ServerPart::listen(const model::Config& config, const agent::NodeRecord& 
   return {};
 }
 
-// A caller without a certificate may join, nothing else: server/rpc/authorize.h.
+// A caller without a certificate may join or query a witness, nothing else: server/rpc/authorize.h.
 net::TlsServerOptions ServerPart::tls_options(const model::ClusterName& cluster) const {
   net::TlsServerOptions options;
   options.trust = trust_;
   options.client_certificate = net::ClientCertificate::Optional;
   options.select = [identity = identity_, name = model::server_sni(cluster.datacenter, cluster.trust_domain)](
                        std::string_view asked) { return asked == name ? identity : nullptr; };
+  options.accepts_expired = server_->expired_servers().accepted();
   // Servers need each other to replace certificates that are dated in the future. Their keys are pinned.
   options.verify_checks_start = true;
   options.verify = [cluster](const net::CertificateInfo& peer) -> Status {

@@ -26,6 +26,7 @@
 #include "server/forwarding/forward_service.h"
 #include "server/forwarding/policy_read_service.h"
 #include "server/kv/session_service.h"
+#include "server/membership/expired_servers.h"
 #include "server/membership/own_row.h"
 #include "server/membership/reap_duty.h"
 #include "server/rpc/read_service.h"
@@ -140,6 +141,8 @@ void Server::make_services(const ServerOptions& options) {
   auto& membership = add_service<MembershipDuty>(options.membership, options.keeps_membership);
   add_service<WriteService>(options.kv_bytes_max, reads.watches(), membership);
   cluster_ = &add_service<ClusterService>(options.membership.autopilot, options.kv_bytes_max);
+  expired_ = &add_service<ExpiredServers>(model::ClusterName{options.trust_domain, identity_.datacenter},
+                                          dialers(options, DialFor::Witness), Rng(options.seed + 4));
   health_ = &add_service<HealthDuty>(options.health);
   add_service<ReapDuty>(options.membership, health_->node_health(), membership);
   add_service<IdentityService>(options.refusal_delay);
@@ -189,7 +192,8 @@ Server::~Server() {
 // --- other servers
 
 RpcTransport::Parts Server::transport_parts(const ServerOptions& options) {
-  RpcTransport::Parts parts{loop_, nullptr, [this](const net::RpcPeer& node) { return check_speaks_as_server(machine_.state(), node); },
+  RpcTransport::Parts parts{loop_, dialers(options, DialFor::Raft),
+                            [this](const net::RpcPeer& node) { return check_speaks_as_server(machine_.state(), node); },
                             [this](raft::Message message) {
                               if (host_ != nullptr) host_->receive(std::move(message));
                             }};
@@ -201,17 +205,26 @@ RpcTransport::Parts Server::transport_parts(const ServerOptions& options) {
     if (cluster_ != nullptr) cluster_->told_removed();
     if (model::says_left_behind(why) && on_left_behind_) on_left_behind_(why);
   };
-  if (options.pool == nullptr) return parts;
-  parts.dialer = [this, pool = options.pool, cluster = model::ClusterName{options.trust_domain, identity_.datacenter}](
-                     std::string node_id) -> std::unique_ptr<net::RpcDialer> {
-    return std::make_unique<net::TlsDialer>(loop_, *pool, [this, cluster, node_id = std::move(node_id)] {
+  return parts;
+}
+
+decltype(RpcTransport::Parts::dialer) Server::dialers(const ServerOptions& options, DialFor purpose) {
+  if (options.pool == nullptr) return nullptr;
+  return [this, purpose, pool = options.pool, cluster = model::ClusterName{options.trust_domain, identity_.datacenter}](
+             std::string node_id) -> std::unique_ptr<net::RpcDialer> {
+    return std::make_unique<net::TlsDialer>(loop_, *pool, [this, purpose, cluster, node_id = std::move(node_id)] {
       net::TlsClientOptions tls;
       if (tls_identity_ == nullptr) return tls;  // nothing to show: the dial fails
-      tls.identity = tls_identity_;
       tls.trust = trust_;
       tls.server_name = model::server_sni(cluster.datacenter, cluster.trust_domain);
       const model::Member* member = machine_.state().member(node_id);
       tls.accepts_premature = member != nullptr;  // renewing it may need this connection
+      if (purpose == DialFor::Raft) {
+        tls.identity = tls_identity_;
+        tls.accepts_expired = expired_->accepted();
+      } else if (member != nullptr && !member->revoked_at) {
+        tls.accepts_expired = [key = member->key_hash](const net::CertificateInfo& leaf) { return leaf.key_hash == key; };
+      }
       tls.verify = [cluster, node_id, key = member == nullptr ? Bytes() : member->key_hash](const net::CertificateInfo& certificate) -> Status {
         MESH_TRY(peer, peer_of(cluster, &certificate));
         if (peer.kind != net::RpcPeer::Kind::Server || peer.id != node_id) return error(Code::Denied, "the peer is node {}, not server {}", peer.id, node_id);
@@ -221,13 +234,13 @@ RpcTransport::Parts Server::transport_parts(const ServerOptions& options) {
       return tls;
     });
   };
-  return parts;
 }
 
 void Server::set_identity(std::shared_ptr<const net::TlsIdentity> identity, std::shared_ptr<const net::TrustBundle> trust) {
   if (identity == tls_identity_ && trust == trust_) return;
   tls_identity_ = std::move(identity);
   trust_ = std::move(trust);
+  if (tls_identity_ != nullptr) expired_->set_own_expiry(tls_identity_->leaf().not_after);
   transport_.renew();
   peering_->set_identity(tls_identity_, trust_);
 }

@@ -39,6 +39,7 @@
 
 namespace mesh::server {
 
+class ExpiredServers;
 class PeeringService;
 
 struct ServerOptions {
@@ -80,6 +81,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   [[nodiscard]] const State& state() const { return machine_.state(); }
 
   [[nodiscard]] RpcTransport& transport() { return transport_; }
+  [[nodiscard]] ExpiredServers& expired_servers() { return *expired_; }
 
   // Constructs S(ServiceParts, args...), registers its methods and subscribes it to events. Services are
   // destroyed in reverse order, so a service may refer to earlier ones. Must not be called from an event.
@@ -116,6 +118,8 @@ class Server final : private RaftHostObserver, private StateObserver {
          UniqueFunction<void(const Error&)> on_fatal);
 
   [[nodiscard]] RpcTransport::Parts transport_parts(const ServerOptions& options);
+  enum class DialFor : std::uint8_t { Raft, Witness };
+  [[nodiscard]] decltype(RpcTransport::Parts::dialer) dialers(const ServerOptions& options, DialFor purpose);
   void drain();
   [[nodiscard]] Status check_damage() const;
   [[nodiscard]] ServiceParts service_parts();
@@ -164,6 +168,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   ClusterService* cluster_ = nullptr;  // in services_
   HealthDuty* health_ = nullptr;       // in services_
   PeeringService* peering_ = nullptr;  // in services_
+  ExpiredServers* expired_ = nullptr;  // in services_
   net::Timer drain_timer_;
   MonoTime drain_until_ = kNever;
   bool failed_ = false;  // nothing here hears of a next leader any more

@@ -32,6 +32,7 @@ struct ServersFact {
   std::string leader{};  // empty: none is known
   std::vector<std::string> addresses{};
   std::optional<Duration> age{};  // of the catalog; none: there is none
+  bool local = false;             // this host is a server
 };
 
 struct CertificateFact {

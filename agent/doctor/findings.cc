@@ -46,10 +46,20 @@ Finding of_clock(Duration ahead) {
   return ok(std::move(place), fmt::format("within {} ms of the servers", std::abs(duration_cast<milliseconds>(ahead).count())));
 }
 
-Finding of_servers(const ServersFact& servers) {
+bool has_expired_node_certificate(const DoctorFacts& facts) {
+  return std::ranges::any_of(facts.certificates, [&](const CertificateFact& held) {
+    return held.service.empty() && held.not_after && *held.not_after <= facts.now;
+  });
+}
+
+Finding of_servers(const ServersFact& servers, bool expired_server) {
   const std::string_view nowhere = servers.connected ? "in this process" : "none known";  // as `meshd dev` has it; before the first word of one
   Place place{"servers", servers.addresses.empty() ? std::string(nowhere) : fmt::format("{}", fmt::join(servers.addresses, ", "))};
   const std::string age = servers.age ? fmt::format("the catalog is {} old", rounded(*servers.age)) : "there is no catalog yet";
+  if (expired_server && servers.leader.empty())
+    return fault(std::move(place), fmt::format("there is no leader, and this server's certificate has expired; {}", age),
+                 "run 'systemctl start meshd-server' on all servers, because a bare majority cannot renew expired certificates; "
+                 "if a server is permanently lost, run 'meshctl cluster recover' on one of the others");
   if (!servers.connected)
     return fault(std::move(place), fmt::format("no server is reachable ({}); {}", servers.link, age),
                  "run 'systemctl start meshd-server' on the servers, or open their RPC port to this host; meanwhile DNS and traffic work for the services that this agent has cached");
@@ -246,7 +256,7 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   const std::optional<Finding> wrong_clock = doctor::clock_blocks_connection(facts);
   if (wrong_clock) out.push_back(*wrong_clock);
   else if (facts.clock_ahead) out.push_back(of_clock(*facts.clock_ahead));
-  if (facts.servers && !wrong_clock) out.push_back(of_servers(*facts.servers));
+  if (facts.servers && !wrong_clock) out.push_back(of_servers(*facts.servers, facts.servers->local && has_expired_node_certificate(facts)));
   if (facts.keys) out.push_back(of_keys(*facts.keys));
   if (facts.pool) out.push_back(of_pool(*facts.pool, facts.node));
   add_clone_findings(facts.clone, out);

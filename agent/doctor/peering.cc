@@ -83,6 +83,13 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
   if (status.error.find("is not valid yet") != std::string::npos)
     return warning(place, "the peer's certificate is dated in the future" + detail,
                    "correct that site's clocks, or this site's if they are behind; the peering then resumes");
+  if (status.error.find("its issuer is not trusted") != std::string::npos ||
+      status.error.find("in the chain has expired") != std::string::npos)
+    return warning(
+        place, "the peer's certificate has expired or its CA is unknown" + detail,
+        fmt::format("if 'meshctl doctor' finds that cluster's certificates valid, its CA was replaced: run "
+                    "'meshctl peer join {} --token-file FILE' with a new token from it",
+                    peering.name));
   if (!catalog.peer_reachable(peering.name)) return missing_link_finding(peering, detail);
   if (status.over_quota) return peering_quota_finding(peering);
   if (status.state == PeeringState::Active) return ok(place, "linked, and imports are current");

@@ -70,8 +70,27 @@ class CertificateKeeper::Order {
     keeper_.writer_.forget(keeper_.file_of(subject_).path);
     keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files, more = keeper_.server_candidates_] { return renew(files, more); },
                       [this, alive = std::weak_ptr(alive_)](Loaded renewed) {
-                        if (!alive.expired()) finish(std::move(renewed).context("{}", kUselessWords));
+                        if (!alive.expired()) on_renewed(std::move(renewed));
                       });
+  }
+
+  void on_renewed(Loaded renewed) {
+    if (!renewed.ok() && must_join_again(renewed.error())) return finish(std::move(renewed).context("{}", kUselessWords));
+    if (!renewed.ok() || !has_expired_ca(*keeper_.trust_)) return finish(std::move(renewed));
+    // The catalog cannot bring the new root, because the channel rejects an expired CA. The Join call has saved it.
+    keeper_.disk_.run([files = keeper_.options_.files] { return files.read(); },
+                      [this, alive = std::weak_ptr(alive_)](Result<NodeIdentity> node) {
+                        if (alive.expired()) return;
+                        if (!node.ok()) return finish(std::move(node).error());
+                        if (has_expired_ca(*keeper_.trust_)) keeper_.trust_ = node->trust;
+                        finish(node->identity);
+                      });
+  }
+
+  // Servers that are down, or have no leader or valid certificate yet, are no reason to delete this host's state.
+  [[nodiscard]] bool must_join_again(const Error& why) const {
+    if (why.code == Code::Denied) return true;
+    return !keeper_.options_.own_server && why.message.find("its issuer is not trusted") != std::string::npos;
   }
 
   void sign(Result<MadeRequest> made) {
@@ -387,6 +406,7 @@ void CertificateKeeper::take_roots(const AgentView& view) {
   trust_ = std::move(trust).value();
   note.generation = generation;
   note.index = view.catalog.index();
+  plan_.retry_failed(now());
   replace_root(view);
   note_replaced_roots(view);
   save("trusted CA roots", [files = options_.files, roots = std::move(roots), note] { return files.write_roots(roots, note); });
@@ -478,6 +498,7 @@ void CertificateKeeper::on_ordered(const std::string& subject, Loaded result, co
     LOG_INFO("certificate received", {"service", subject}, {"serial", (*result)->leaf().serial},
              {"expires_in", (*result)->leaf().not_after - wall_now()});
     take_servers(response.servers);
+    if (subject == kNode && !entries_.find(subject)->second.failure.empty()) plan_.retry_failed(now());
     if (subject == kNode && options_.grace > Duration{}) grace_timer_.start_after(kGraceAfterRenewal);
     hold(subject, std::move(result).value());
     changed();

@@ -1,5 +1,6 @@
 #include "agent/identity/join_caller.h"
 
+#include <algorithm>
 #include <optional>
 
 #include "agent/rpc/server_channel.h"
@@ -48,6 +49,7 @@ class Attempt {
 net::TlsClientOptions tls_options(const JoinTrust& trust) {
   net::TlsClientOptions options;
   if (trust.pinned_root_key_hash.empty()) options.trust = trust.roots;
+  options.accepts_expired_ca = options.trust != nullptr && has_expired_ca(*options.trust);
   options.pinned_root_key_hash = trust.pinned_root_key_hash;
   options.server_name = model::server_sni(trust.datacenter, trust.trust_domain);
   options.verify = [cluster = model::ClusterName{trust.trust_domain, trust.datacenter}](const net::CertificateInfo& peer) {
@@ -82,6 +84,11 @@ class TlsJoinCaller final : public JoinCaller {
 };
 
 }  // namespace
+
+bool has_expired_ca(const net::TrustBundle& trust) {
+  const auto newest = std::ranges::max_element(trust.roots(), {}, &net::CertificateInfo::not_before);
+  return newest != trust.roots().end() && newest->not_after <= wall_now();
+}
 
 Result<std::unique_ptr<JoinCaller>> make_tls_join_caller(JoinTrust trust) {
   MESH_TRY(loop, net::Loop::create("join"));

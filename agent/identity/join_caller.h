@@ -37,6 +37,9 @@ struct JoinTrust {
   std::shared_ptr<const net::TrustBundle> roots{};
 };
 
+// Whether the newest of these roots has expired. A renewal then accepts a successor that an expired root has signed.
+[[nodiscard]] bool has_expired_ca(const net::TrustBundle& trust);
+
 [[nodiscard]] Result<std::unique_ptr<JoinCaller>> make_tls_join_caller(JoinTrust trust);
 
 }  // namespace mesh::agent

@@ -62,6 +62,14 @@ void RenewalPlan::on_failed(TwoClocks now, std::string_view subject) {
   entry.backoff = std::min(entry.backoff * 2, kRenewalBackoffMax);
 }
 
+void RenewalPlan::retry_failed(TwoClocks now) {
+  for (auto& [subject, entry] : entries_) {
+    if (entry.backoff == kRenewalBackoffMin) continue;
+    entry.backoff = kRenewalBackoffMin;
+    entry.retry_at = std::min(entry.retry_at, now.mono + kRenewalBackoffMin);
+  }
+}
+
 std::size_t RenewalPlan::asking() const {
   return static_cast<std::size_t>(std::count_if(entries_.begin(), entries_.end(), [](const auto& e) { return e.second.asking; }));
 }

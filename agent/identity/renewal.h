@@ -58,6 +58,8 @@ class RenewalPlan {
   void renew_now(TwoClocks now, std::string_view subject);
   // REQUIRES it was asked for. What was dropped meanwhile is left aside, here and above.
   void on_failed(TwoClocks now, std::string_view subject);
+  // The cause of earlier failures may be gone, so their backoff starts again.
+  void retry_failed(TwoClocks now);
 
   // Those to ask for now; each owes an on_certificate or on_failed.
   [[nodiscard]] std::vector<std::string> take_due(TwoClocks now);

@@ -85,6 +85,9 @@ class HandshakePool {
 
 // Called during the handshake, after chain, validity and (by a client) server name have been found good.
 using TlsVerify = std::function<Status(const CertificateInfo& peer)>;
+// Called for an expired leaf, on the same threads. True accepts it whatever its issuer, whose root may have been retired
+// since. The function must therefore match both the key and the identity.
+using TlsKeyPin = std::function<bool(const CertificateInfo& leaf)>;
 
 struct TlsClientOptions {
   std::shared_ptr<const TlsIdentity> identity{};  // null: no certificate is shown
@@ -104,6 +107,8 @@ struct TlsClientOptions {
   bool verify_checks_name = false;  // `verify` identifies the server, so its certificate may lack server_name
   bool accepts_premature = false;   // the server's leaf may be dated in the future; `verify` must pin its key
   bool may_reconnect = true;        // false if the stream's remote address is a relay, not the server
+  TlsKeyPin accepts_expired{};
+  bool accepts_expired_ca = false;  // certificates above the leaf may have expired
 };
 
 // How the clients of one trust domain are verified.
@@ -144,6 +149,7 @@ struct TlsServerOptions {
   bool third_party_clients = false;
   // If set, it replaces `select` for a CA that validates a TLS-ALPN-01 challenge. The stream's ALPN is then kAcmeAlpn.
   decltype(select) select_challenge{};
+  TlsKeyPin accepts_expired{};
 };
 
 // One handshake. on_done is called once, with a TlsStream that does not read yet, or with an error after which the stream

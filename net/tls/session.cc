@@ -636,11 +636,14 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
   // The first call is for the top of the chain: where all is good, one of our roots.
   Bytes& root = machine.session.peer_root_key_hash;
   if (!pinned && root.empty()) root = key_hash_of_certificate(*certificate);
+  const TlsKeyPin& accepts_expired = machine.is_client_ ? machine.client_.accepts_expired : machine.server_.accepts_expired;
   if (depth != 0) {
+    if (machine.client_.accepts_expired_ca) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED};
     machine.flags_above_ |= *flags;
-    if (pinned) *flags = 0;
+    if (pinned || accepts_expired) *flags = 0;  // judged with the leaf
     return 0;
   }
+  const bool leaf_expired = (*flags & MBEDTLS_X509_BADCERT_EXPIRED) != 0;
   const Grace& grace = machine.is_client_ ? machine.client_.grace : machine.server_.grace;
   if (grace.covers(to_wall_time(certificate->valid_to), wall_now())) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED};
   if (machine.is_client_ ? machine.client_.accepts_premature : machine.server_.verify_checks_start)
@@ -651,6 +654,10 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
     *flags = (*flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) | machine.judge_pinned(*certificate);
   else
     *flags |= machine.flags_above_;
+  if (leaf_expired && accepts_expired) {
+    const Result<CertificateInfo> leaf = describe_certificate(*certificate);
+    if (leaf.ok() && accepts_expired(*leaf)) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED | MBEDTLS_X509_BADCERT_NOT_TRUSTED};
+  }
   *flags = machine.judge_certificate(*certificate, *flags);
   // Optional means that a client may show none, but mbedTLS would take a bad one too.
   const bool optional = !machine.is_client_ && machine.server_.client_certificate == ClientCertificate::Optional;

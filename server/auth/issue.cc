@@ -37,6 +37,7 @@ Result<model::Command> IdentityService::Issue::make_command(const net::CsrInfo& 
   const State& state = service_.state();
   const model::CaRoot& root = *active_root(state.catalog().roots());
   const WallTime now = service_.parts_.clock.now();
+  if (root.not_after <= now) return error(Code::Precondition, "the mesh CA has expired; run 'meshctl ca rotate' on a server");
   Ca::Order& order = order_.emplace();
   order.plan = plan_leaf(*state.catalog().cluster(), root, wanted_.subject, net::random_bytes(kSerialBytes), now,
                          state.catalog().settings().leaf_ttl);

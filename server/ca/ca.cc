@@ -28,11 +28,10 @@ class Ca::Workshop {
     model::RootReplaceCommand out;
     out.sealed_key = key_->seal(made.row.id, made.key_pem);
     net::wipe(made.key_pem);
-    if (wanted.root.not_after > wall_now()) {  // else nobody believes what it signs
-      MESH_TRY(crossed, signer_->cross_sign(made.row.certificate).context("while cross-signing the new root with the current root"));
-      MESH_TRY(earlier, lineage(crossed, wanted.root, wall_now()));
-      made.row.earlier = std::move(earlier);
-    }
+    // An expired root signs too, because hosts that were off know no other.
+    MESH_TRY(crossed, signer_->cross_sign(made.row.certificate).context("while cross-signing the new root with the current root"));
+    MESH_TRY(earlier, lineage(crossed, wanted.root, wall_now()));
+    made.row.earlier = std::move(earlier);
     signer_.reset();  // wipes the key, which is not needed any more
     out.root = std::move(made.row);
     out.replaces = wanted.root.id;

@@ -33,6 +33,14 @@ bool changes_no_root(const Bytes& request) {
   return message->op == model::CaOp::Status || message->op == model::CaOp::Drill || message->op == model::CaOp::Request;
 }
 
+// A replaced root is dropped when a certificate is issued, which an expired active root prevents.
+const model::CaRoot* stranded_root(const State& state, WallTime now) {
+  const auto roots = state.catalog().roots();
+  for (const model::CaRoot* root : roots)
+    if (!root->active && root->trusted_until <= now && active_root(roots)->not_after <= now) return root;
+  return nullptr;
+}
+
 }  // namespace
 
 void CaService::serve(RpcService& rpc) {
@@ -94,6 +102,13 @@ void CaService::make_request(net::RpcReply reply) {
 }
 
 void CaService::rotate(const model::CaRequest& asked, std::string by, net::RpcReply reply) {
+  if (const model::CaRoot* stranded = stranded_root(parts_.state(), parts_.clock.now())) {
+    return parts_.propose(model::make_command(model::RootRevokeCommand{stranded->id}),
+                          [this, asked, by = std::move(by), reply = std::move(reply)](const Result<Bytes>& result) mutable {
+                            if (const Status dropped = status_of(result); !dropped.ok()) return reply.finish(dropped.error());
+                            rotate(asked, std::move(by), std::move(reply));
+                          });
+  }
   Result<Ca::Replacement> wanted = replacement();
   if (!wanted.ok()) return reply.finish(std::move(wanted).error());
   if (asked.op == model::CaOp::Adopt) wanted->given = net::Signer::Root{asked.certificate, asked.key};

@@ -97,7 +97,7 @@ Result<std::string> lineage(const std::string& crossed, const model::CaRoot& bef
   std::string crosses, selves;
   for (std::size_t i = 0; i < std::min({roots.size(), by_predecessor.size(), kEarlierRootsMax}); ++i) {
     MESH_TRY(root, net::read_certificates(roots[i]));
-    if (root.front().not_after <= now) break;  // and what is before it hangs on it
+    if (i != 0 && root.front().not_after <= now) break;  // and what is before it hangs on it
     crosses += by_predecessor[i];
     selves += roots[i];
   }

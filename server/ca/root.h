@@ -42,7 +42,7 @@ static_assert(2 * kEarlierRootsMax + 2 <= net::kCertificateChainMax);
 
 // CaRoot::earlier of the root after `before`, which has signed it as `crossed`: each root as its predecessor signed it, the newest first,
 // then these predecessors themselves. In this order, since a verifier looks no further than at the first certificate that may have signed.
-// Roots that have ended are left out. Errors: of net::read_certificates.
+// Expired roots other than `before` are omitted. Errors: of net::read_certificates.
 [[nodiscard]] Result<std::string> lineage(const std::string& crossed, const model::CaRoot& before, WallTime now);
 
 }  // namespace mesh::server

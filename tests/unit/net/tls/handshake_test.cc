@@ -170,6 +170,28 @@ TEST_CASE("certificates that are over or not yet valid are refused") {
     EXPECT_FALSE(passes(peers.authority, later, wide, wide));
     EXPECT_FALSE(passes(Authority("another"), over, wide, wide));
   }
+  SUBCASE("a pin admits only an expired leaf with that key") {
+    const auto passes = [&](const Authority& issuer, const Validity& validity, bool pinned) {
+      const auto shown = issuer.identity(kClientUri, {}, validity);
+      auto server = server_options(peers.server, peers.authority.trust);
+      server.accepts_expired = [key = (pinned ? shown : peers.client)->leaf().key_hash](const CertificateInfo& leaf) { return leaf.key_hash == key; };
+      TlsAttempt attempt(loop, pool, client_options(shown, peers.authority.trust), std::move(server));
+      REQUIRE(attempt.finish(loop));
+      return attempt.b != nullptr;
+    };
+    EXPECT(passes(peers.authority, over, true));
+    EXPECT(passes(Authority("retired"), over, true));
+    EXPECT_FALSE(passes(peers.authority, over, false));
+    EXPECT_FALSE(passes(peers.authority, later, true));
+    EXPECT_FALSE(passes(Authority("another"), valid_now(), true));
+  }
+  SUBCASE("accepting an expired CA does not extend to the leaf") {
+    auto client = client_options(peers.client, peers.authority.trust);
+    client.accepts_expired_ca = true;
+    TlsAttempt attempt(loop, pool, std::move(client), server_options(peers.authority.identity(kServerUri, {kServerName}, over), peers.authority.trust));
+    REQUIRE(attempt.finish(loop));
+    EXPECT(has(attempt.a_failure, "has expired (not after"));
+  }
   SUBCASE("the client's is not valid yet") {
     TlsAttempt attempt(loop, pool, client_options(peers.authority.identity(kClientUri, {}, later), peers.authority.trust),
                        server_options(peers.server, peers.authority.trust));

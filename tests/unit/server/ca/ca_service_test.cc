@@ -157,7 +157,7 @@ TEST_CASE("who knows only a root that was replaced long ago believes a server, b
   EXPECT_EQ(net::read_certificates(signed_now->certificate)->size(), 2 * kEarlierRootsMax + 2);
 }
 
-TEST_CASE("a root that has ended is replaced, too, and leaves nothing behind") {
+TEST_CASE("an expired root is replaced too, and signs its successor") {
   net::Loop loop("test");
   const CaKey key = CaKey::make();
   Ca authority(loop.ref(), key);
@@ -168,7 +168,7 @@ TEST_CASE("a root that has ended is replaced, too, and leaves nothing behind") {
     authority.make_root({root->row, key.seal(root->row.id, root->key_pem), "test.mesh"}, [&](Result<model::RootReplaceCommand> result) { made = std::move(result); });
     REQUIRE(loop.run_until([&] { return made.has_value(); }, kPatience));
     if (!made->ok()) FAIL(made->error().message);
-    EXPECT_EQ((*made)->root.earlier.empty(), ended);
+    EXPECT_EQ(split_certificates((*made)->root.earlier).size(), 2u);
     EXPECT_EQ((*made)->replaces, root->row.id);
   }
 }
