@@ -1,6 +1,7 @@
 #include "model/acl/attribution.h"
 
 #include "base/uuid.h"
+#include "model/acl/delegation.h"
 
 namespace mesh::model {
 namespace {
@@ -39,6 +40,13 @@ void redact_author(const Rights& rights, std::string& author) {
     if (!rights.allows(by_rule(to_read(AclResource::Acl)))) author.resize(end);
     return;
   }
+}
+
+ConfigEntry redacted(const Rights& rights, const Catalog& catalog, ConfigEntry entry) {
+  redact_author(rights, entry.updated_by);
+  if (shows_credentials(rights, entry)) return entry;
+  if (entry.kind == ConfigKind::HttpRoute && check_route_owner(rights, catalog, entry).ok()) return entry;
+  return masked(std::move(entry));
 }
 
 }  // namespace mesh::model

@@ -32,5 +32,7 @@ template <class Row>
     if (!shows_credentials(rights, row)) mask_credentials(Row::table(), &row);
   return row;
 }
+// The same, but the owner of a delegated route also sees its credentials.
+[[nodiscard]] ConfigEntry redacted(const Rights& rights, const Catalog& catalog, ConfigEntry entry);
 
 }  // namespace mesh::model

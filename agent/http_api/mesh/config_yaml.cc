@@ -76,7 +76,7 @@ Status handlers::mesh_config_yaml(Reading& reading) {
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, name);
   if (entry == nullptr) return error(Code::NotFound, "there is no entry {}", model::config_name(kind, name));
-  return write_entry_yaml(reading, model::redacted(reading.rights(), *entry));
+  return write_entry_yaml(reading, model::redacted(reading.rights(), reading.catalog(), *entry));
 }
 
 }  // namespace mesh::agent

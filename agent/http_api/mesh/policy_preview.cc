@@ -230,7 +230,7 @@ class PolicyPreview {
     for (const model::ConfigEntry* entry : context_.catalog.config_entries())
       if (entry->kind != model::ConfigKind::AcmeCertificate &&
           context_.reader.allows(need_to_read(context_.reader, context_.catalog, entry->kind, entry->name)))
-        readable.emplace_back(model::redacted(context_.reader, *entry)).updated_by.clear();
+        readable.emplace_back(model::redacted(context_.reader, context_.catalog, *entry)).updated_by.clear();
     const model::Catalog before = catalog_of(readable, context_.catalog.cluster()->datacenter);
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, readable);
     MESH_TRY(after, catalog_with(before, wanted, {}, &context_.writer));

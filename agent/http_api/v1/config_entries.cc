@@ -57,7 +57,7 @@ Result<model::ConfigDeleteCommand> delete_entry_command(const Call& call) {
 Result<model::ConfigKind> kind_to_read(std::string_view text) { return model::is_foreign_kind(text) ? model::ConfigKind::None : model::config_kind(text); }
 
 void write_config_entry(JsonWriter& out, Reading& reading, const model::ConfigEntry& entry) {
-  model::ConfigEntry shown = model::redacted(reading.rights(), entry);
+  model::ConfigEntry shown = model::redacted(reading.rights(), reading.catalog(), entry);
   if (reading.target().flag("nanoseconds")) shown.numeric_durations = true;
   const JsonValue json = consul_entry_json(shown);
   out.begin_object();
