@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "agent/checks/alias.h"
+#include "agent/claims/admission.h"
 #include "agent/identity/join.h"
 #include "base/clock.h"
 #include "base/os/file.h"
@@ -50,15 +51,6 @@ std::optional<net::IpAddress> container_alias_of(const LocalState& local, const 
   return net::namespace_alias(service->instance.id);
 }
 
-Status check_socket_paths(const AgentOptions& options, const model::ServiceDefinition& definition) {
-  if (definition.upstreams.empty() && !definition.connect.sidecar) return {};
-  if (!model::service_definition_faults(definition).empty()) return {};  // add_service() reports them
-  for (const model::Upstream& upstream : model::instance_of(definition, options.node.id).upstreams)
-    if (upstream.bind.starts_with('/'))
-      MESH_TRY_STATUS(options.reserved_paths.check(upstream.bind).context("bind of upstream {}", upstream.name));
-  return {};
-}
-
 }  // namespace
 
 Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOptions& options, OnView on_view)
@@ -75,7 +67,8 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
                .scripts = options.scripts,
                .script_socket = options.script_socket,
                .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); },
-               .namespace_of = [this](const model::CheckDefinition& check) { return container_alias_of(local_, check); }}),
+               .namespace_of = [this](const model::CheckDefinition& check) { return container_alias_of(local_, check); },
+               .may_probe = [this](const std::string& id, const net::Address& target) { return check_probe_target(*view_, id, target); }}),
       external_(loop, servers_, rng.fork(), options.node),
       rollout_(loop, servers_),
       metrics_(options.metrics),
@@ -170,20 +163,45 @@ void Agent::restore() {
 }
 
 void Agent::register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done) {
-  if (Status allowed = check_allowed(registration.definition.name, registration.definition.proxy); !allowed.ok()) return done(std::move(allowed));
-  if (Status allowed = check_sidecar_allowed(registration.definition); !allowed.ok()) return done(std::move(allowed));
-  if (Status allowed = check_socket_paths(options_, registration.definition); !allowed.ok()) return done(std::move(allowed));
-  std::vector<model::CheckDefinition> checks = model::checks_of(registration.definition);
-  if (local_.serves_sidecar(registration.definition))
-    std::ranges::move(model::sidecar_checks_of(registration.definition, {}), std::back_inserter(checks));
-  for (const model::CheckDefinition& check : checks)
-    if (Status allowed = check_script(check, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
-  Status added = local_.add_service(registration.definition, {.source = Source::Api,
-                                                              .replace_existing_checks = registration.replace_existing_checks,
-                                                              .now = servers_now(),
-                                                              .ignored_fields = registration.ignored_fields});
-  drop_legacy_sidecar_targets(options_, local_);
-  registered(std::move(added), std::move(done));
+  const model::ProcessMatch& rule = registration.definition.process;
+  if (rule == model::ProcessMatch{} || model::writes_all_services(registration.writer))
+    return registered(add_service(registration, {}), std::move(done));
+  if (!lookups_)
+    lookups_ = std::make_unique<net::WorkQueue>(loop_.ref(), net::WorkerPool::blocking(), net::WorkQueueOptions{"registrations", kControlWaitersMax});
+  auto ticket = lookups_->reserve(registration.definition.name);
+  if (!ticket.ok()) return done(ticket.error());
+  const auto known = std::make_shared<ProcessNames>();
+  lookups_->submit(
+      std::move(*ticket), [rule, known] { return find_process_names(rule, std::move(*known)); },
+      [this, registration, reply = std::move(done)](const ProcessNames& names) mutable {
+        users_ = names.users;
+        registered(add_service(registration, names), std::move(reply));
+      },
+      [this, known] {
+        for (const auto& [id, service] : local_.services()) known->users[service.instance.process->user] = users_[service.instance.process->user];
+        return true;
+      });
+}
+
+Status Agent::add_service(const AgentControl::ServiceRegistration& registration, const ProcessNames& names) {
+  const model::ServiceDefinition& definition = registration.definition;
+  MESH_TRY_STATUS(check_allowed(definition.name, definition.proxy));
+  MESH_TRY_STATUS(check_sidecar_allowed(definition));
+  std::vector<model::CheckDefinition> checks = model::checks_of(definition);
+  if (local_.serves_sidecar(definition)) std::ranges::move(model::sidecar_checks_of(definition, {}), std::back_inserter(checks));
+  for (const model::CheckDefinition& check : checks) MESH_TRY_STATUS(check_script(check, Source::Api, options_.scripts));
+  LocalState next = local_;
+  MESH_TRY_STATUS(next.add_service(definition, {.source = Source::Api,
+                                                .replace_existing_checks = registration.replace_existing_checks,
+                                                .now = servers_now(),
+                                                .ignored_fields = registration.ignored_fields}));
+  drop_legacy_sidecar_targets(options_, next);
+  const std::string& id = definition.id.empty() ? definition.name : definition.id;
+  ClaimAdmission admission(*view_, registration.writer, options_.snapshot(), *next.services().find(id));
+  MESH_TRY(claims, admission.admit_service(checks, options_.reserved_paths, names));
+  next.set_claims(id, std::move(claims));
+  local_ = std::move(next);
+  return {};
 }
 
 void Agent::deregister_service(const std::string& service_id, AgentControl::Done done) {
@@ -196,9 +214,19 @@ void Agent::deregister_service(const std::string& service_id, AgentControl::Done
   registered(std::move(drained), std::move(done));
 }
 
-void Agent::register_check(const model::CheckDefinition& definition, AgentControl::Done done) {
+void Agent::register_check(const model::CheckDefinition& definition, const model::Rights& writer, AgentControl::Done done) {
   if (Status allowed = check_script(definition, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
-  registered(local_.add_check(definition, Source::Api), std::move(done));
+  LocalState next = local_;
+  if (Status added = next.add_check(definition, Source::Api); !added.ok()) return done(std::move(added));
+  const LocalService* service = local_.services().find(definition.service_id);
+  if (service == nullptr) service = local_.sidecar_parent(definition.service_id);
+  if (service != nullptr) {  // a node check needs node:write, which covers the host's ports
+    auto claims = ClaimAdmission(*view_, writer, options_.snapshot(), *service).admit_check(definition);
+    if (!claims.ok()) return done(claims.error());
+    next.set_claims(service->instance.id, std::move(*claims));
+  }
+  local_ = std::move(next);
+  registered({}, std::move(done));
 }
 
 void Agent::deregister_check(const std::string& check_id, AgentControl::Done done) {

@@ -38,7 +38,13 @@
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
+namespace mesh::proxy {
+struct ProxySnapshot;
+}
+
 namespace mesh::agent {
+
+struct ProcessNames;
 
 inline constexpr std::size_t kControlWaitersMax = 4096;
 inline constexpr Duration kLeaveTimeout = seconds(8);  // less than meshctl waits; a server leaves Raft as well
@@ -63,6 +69,7 @@ struct AgentOptions {
   CatalogPredecessor predecessor{};
   SidecarSettings sidecars{};
   ReservedPaths reserved_paths{};  // where API clients may not bind sockets
+  std::function<std::shared_ptr<const proxy::ProxySnapshot>()> snapshot = [] { return nullptr; };  // the proxy's latest
 };
 
 class Agent {
@@ -82,7 +89,7 @@ class Agent {
   // The requests of control.h, on the agent loop.
   void register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done);
   void deregister_service(const std::string& service_id, AgentControl::Done done);
-  void register_check(const model::CheckDefinition& definition, AgentControl::Done done);
+  void register_check(const model::CheckDefinition& definition, const model::Rights& writer, AgentControl::Done done);
   void deregister_check(const std::string& check_id, AgentControl::Done done);
   void report_check(const AgentControl::CheckReport& report, AgentControl::Done done);
   void maintain(const AgentControl::Maintenance& maintenance, AgentControl::Done done);
@@ -125,6 +132,7 @@ class Agent {
 
   [[nodiscard]] Status check_allowed(const std::string& service, const model::ServiceProxy& proxy) const;
   [[nodiscard]] Status check_sidecar_allowed(const model::ServiceDefinition& definition) const;
+  Status add_service(const AgentControl::ServiceRegistration& registration, const ProcessNames& names);
   void restore();
   void leave_out_forbidden();
   [[nodiscard]] model::Command leave_command() const;
@@ -189,6 +197,8 @@ class Agent {
   MonoTime listener_grace_end_{};
   std::map<std::string, MonoTime, model::NameLess> drain_deadlines_;  // by service ID
   net::Timer listener_timer_;
+  std::map<std::string, std::optional<uid_t>> users_;  // of process rules, as last looked up
+  std::unique_ptr<net::WorkQueue> lookups_;            // created on first use
 };
 
 }  // namespace mesh::agent

@@ -12,6 +12,7 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "model/acl/rights.h"
 #include "model/service/check.h"
 #include "model/service/service.h"
 
@@ -27,6 +28,7 @@ struct AgentControl {
     model::ServiceDefinition definition;
     bool replace_existing_checks = false;
     std::string ignored_fields{};  // unknown fields of the request, for the doctor
+    model::Rights writer{};
   };
   struct CheckReport {
     std::string check_id;
@@ -42,7 +44,7 @@ struct AgentControl {
 
   UniqueFunction<void(ServiceRegistration, Done)> register_service;
   UniqueFunction<void(std::string service_id, Done)> deregister_service;
-  UniqueFunction<void(model::CheckDefinition, Done)> register_check;
+  UniqueFunction<void(model::CheckDefinition, model::Rights writer, Done)> register_check;
   UniqueFunction<void(std::string check_id, Done)> deregister_check;
   // Of a TTL check; Precondition for a check that the agent runs itself.
   UniqueFunction<void(CheckReport, Done)> report_check;

@@ -23,6 +23,7 @@ struct ListenAddresses {
   std::vector<net::Endpoint> http{}, https{}, dns{};
   std::vector<std::string> dns_alt_domains{};
   std::string jwt_issuer{};  // the URL at which others reach /v1/spiffe; may be empty
+  std::vector<net::Endpoint> all{};  // the daemon's own stream listeners, which no service may share
 };
 
 struct AgentView {

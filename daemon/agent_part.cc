@@ -66,12 +66,20 @@ void add_segment_meta(MapOf<std::string>& meta) {
 }
 
 agent::ListenAddresses listen_addresses(const model::Config& config, const std::vector<net::Endpoint>& api,
-                                        const std::vector<net::Address>& dns) {
+                                        const std::vector<net::Address>& dns, AgentServices* services, bool server) {
   agent::ListenAddresses out{.bind = config.bind, .rpc_port = config.ports.rpc, .dns_alt_domains = config.dns.alt_domains,
                              .jwt_issuer = config.library_mode.jwt_issuer.value_or("")};
   for (const net::Endpoint& endpoint : api)
     (!endpoint.is_unix() && endpoint.address().port == config.ports.https ? out.https : out.http).push_back(endpoint);
   for (const net::Address& address : dns) out.dns.emplace_back(address.ip, address.port);
+  out.all = api;
+  out.all.insert(out.all.end(), out.dns.begin(), out.dns.end());
+  if (services == nullptr) return out;
+  std::ranges::copy(services->data_plane().proxy->own_listeners(), std::back_inserter(out.all));
+  const auto bind = net::IpAddress::parse(config.bind);
+  if (!bind.ok() || services->steering() == nullptr) return out;
+  for (const std::int32_t port : {config.ports.gossip, server ? config.ports.rpc : 0, server || config.peering_gateway ? config.ports.gateway : 0})
+    if (port > 0) out.all.emplace_back(*bind, static_cast<std::uint16_t>(port));
   return out;
 }
 
@@ -87,6 +95,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_.agent.scripts = options_.config.script_checks;
   options_.agent.script_socket = options_.config.script_socket;
   options_.agent.reserved_paths = own_paths(options_.config);
+  options_.agent.snapshot = [this] { return services_ != nullptr ? services_->snapshot() : nullptr; };
   builtin_meta_ = options_.agent.node.meta;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   add_segment_meta(options_.agent.node.meta);
@@ -100,7 +109,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   MESH_TRY_STATUS(api_.open(options_.config, connect(api_.loop()), *agent_, loop_, api_calls(), rng.fork()));
   http_at_ = api_.http_endpoints();
   dns_at_ = api_.dns_addresses();
-  agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_));
+  agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_, nullptr, false));
   if (options_.membership) {
     agent_->set_on_removed(std::move(options_.membership->on_removed));
     server_ = options_.membership->node.record.kind == model::JoinKind::Server;
@@ -173,6 +182,7 @@ Status AgentPart::open_services(AgentServices::Options options, net::HandshakePo
   };
   auto opened = std::make_unique<AgentServices>(loop_, options.node.record);
   MESH_TRY_STATUS(opened->open(std::move(options), pool, metrics_, *channel_, rng_.fork()));
+  agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_, opened.get(), server_));
   services_ = std::move(opened);
   if (containers_ != nullptr) {
     services_->builder().add(*containers_);
@@ -266,7 +276,7 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   // The next reload is compared with these.
   const bool other_domains = options_.config.dns.alt_domains != config.dns.alt_domains;
   options_.config.dns = config.dns;
-  if (other_domains) agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_));
+  if (other_domains) agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_, services_.get(), server_));
   options_.config.tokens = config.tokens;
   // The doctor compares the files on disk with these.
   options_.config.services = config.services;

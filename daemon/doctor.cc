@@ -50,10 +50,11 @@ void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
   for (const auto& [id, service] : from.view.local.services()) {
     const model::ServiceInstance target = service.dialled();
     const bool ipv6 = agent::may_listen_on_ipv6_loopback(service);
-    const auto ip = ipv6 ? net::IpAddress::loopback() : dialled(from.config, target);
+    auto ip = ipv6 ? net::IpAddress::loopback() : dialled(from.config, target);
     // As in the proxy, a default sidecar target falls back to the registered address.
-    const auto fallback = target.address.empty() && !ipv6 ? dialled(from.config, service.instance) : ip;
+    auto fallback = target.address.empty() && !ipv6 ? dialled(from.config, service.instance) : ip;
     if (!ip || !fallback) continue;
+    if (service.is_nomad_job()) ip = fallback = agent::nomad_job_ip(*fallback, from.view.local.node());
     const auto add = [&, &name = id](std::uint16_t port) {
       to.services.push_back({.id = name, .where = {*ip, port}});
       if (*fallback != *ip) to.services.push_back({.id = name, .where = {*fallback, port}});
@@ -91,7 +92,7 @@ void add_listeners(const proxy::ProxySnapshot& snapshot, agent::DoctorFacts& to)
   for (const proxy::ServiceBind& bind : *snapshot.binds)
     if (!bind.instance.empty())
       to.ports.push_back({.key = "direct_port of " + bind.instance, .protocol = PortProtocol::Tcp, .where = bind.at.address(), .instance = bind.instance});
-    else if (!bind.at.is_unix())
+    else if (!bind.at.is_unix() && bind.conflict.empty())
       to.ports.push_back({.key = fmt::format("{} of {}", bind.ingress != nullptr ? "ingress" : "upstream", bind.owner),
                           .protocol = PortProtocol::Tcp, .where = bind.at.address()});
 }

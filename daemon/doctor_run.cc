@@ -73,6 +73,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   doctor::append(out, std::move(input.containers));
   doctor::append(out, doctor::health_findings(input.view->local));
   doctor::append(out, doctor::registration_findings(input.view->local));
+  if (input.snapshot != nullptr) doctor::append(out, doctor::claim_findings(*input.view, *input.snapshot));
   if (input.snapshot != nullptr)
     doctor::append(out, doctor::gateway_findings(input.view->local, *input.snapshot));
   if (input.facts.captures) doctor::append(out, doctor::capture_findings(input.view->catalog));

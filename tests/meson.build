@@ -88,6 +88,7 @@ e2e_tests = {
   'browser_login_failures': {'script': 'browser_login', 'args': [build_root, 'failures'],
     'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
   'crash': {},
+  'claims': {},
   'direct_port': {},
   'dns': {},
   'enforcement': {},

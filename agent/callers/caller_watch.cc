@@ -54,6 +54,13 @@ std::vector<ServiceProcess> processes_of(const LocalState& local, const model::C
       for (const model::ServicePort& port : target.ports)
         if (!declared.contains(port.port)) one.ipv6_ports.push_back(port.port);
     }
+    if (service.is_nomad_job())
+      for (net::Address& at : one.listens) at.ip = nomad_job_ip(at.ip, local.node());
+    if (service.claims.remote_only) one.listens.clear();
+    one.except_uids = service.claims.except_users;
+    // Equal rules from files and operators stay ambiguous.
+    if (service.source == Source::Api && one.rule != model::ProcessMatch{} && std::ranges::count(service.claims.approved, model::kAnyService) == 0)
+      one.since = service.held_since(kProcessClaimKey);
     all.push_back(std::move(one));
   }
   return all;
@@ -63,7 +70,7 @@ std::vector<ServiceProcess> processes_of(const LocalState& local, const model::C
 
 bool may_listen_on_ipv6_loopback(const LocalService& service) {
   const auto is_open = [](const std::string& address) { return address.empty() || model::same_name(address, "localhost"); };
-  return !service.in_namespace && service.link == nullptr && is_open(service.instance.address) &&
+  return !service.in_namespace && !service.is_nomad_job() && service.link == nullptr && is_open(service.instance.address) &&
          (!service.sidecar_target || is_open(service.sidecar_target->address));
 }
 

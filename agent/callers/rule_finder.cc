@@ -80,6 +80,19 @@ struct RuleFinder::Round {
   void note(const ServiceProcess& service, bool to_fix, std::string text) {
     notes.emplace(service.id, CallerNote{service.service, std::move(text), to_fix});
   }
+  // Call this before inferred rules are added.
+  void drop_later_rules() {
+    std::map<std::pair<std::optional<uid_t>, std::string>, WallTime> first;
+    for (std::size_t i = 0; i < rules.size(); ++i) {
+      WallTime& earliest = first.try_emplace({rules[i].uid, rules[i].folder}, since[i]).first->second;
+      earliest = std::min(earliest, since[i]);
+    }
+    std::size_t next = 0;
+    for (proxy::ProcessRule& rule : std::exchange(rules, {})) {
+      std::erase_if(rule.except_uids, [this](uid_t uid) { return !services_of_user.contains(uid); });
+      if (since[next++] == first[{rule.uid, rule.folder}]) rules.push_back(std::move(rule));
+    }
+  }
 
   HostView& host;
   std::optional<net::CgroupTree> tree;
@@ -87,6 +100,7 @@ struct RuleFinder::Round {
   std::map<std::string, std::set<std::string>> services_of_unit;
   std::map<uid_t, std::set<std::string>> services_of_user;
   std::vector<proxy::ProcessRule> rules;
+  std::vector<WallTime> since;  // of the written rules
   std::vector<std::string> guarded;
   proxy::InstancePorts on_ipv6_loopback;
   std::map<std::string, CallerNote> notes;
@@ -104,6 +118,7 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
     find_ipv6_by_history(round, service);
     if (service.infer) look_at_listener(round, service);
   }
+  round.drop_later_rules();
   std::erase_if(loopback_, [&](const auto& known) { return !ids.contains(known.first); });
   std::erase_if(listeners_, [&](const auto& known) { return !ids.contains(known.first); });
   for (const ServiceProcess& service : services)
@@ -139,6 +154,7 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
   proxy::ProcessRule rule;
   rule.service = service.service;
   rule.library_mode = service.library_mode;
+  rule.except_uids = service.except_uids;
   if (!match.user.empty()) {
     const auto uid = uid_of(round.host, match.user);
     if (!uid.ok()) return round.note(service, true, uid.error().message);
@@ -156,6 +172,7 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
   rule.rank = rank_of(below_root(round, rule), rule.uid.has_value(), true);
   find_ipv6_by_rule(round, service, rule);
   round.rules.push_back(std::move(rule));
+  round.since.push_back(service.since);
 }
 
 // ---- listeners on ::1 ----

@@ -42,6 +42,8 @@ struct ServiceProcess {
   std::vector<std::uint16_t> ipv6_ports{};  // on which it may listen at ::1 in place of 127.0.0.1
   bool ipv6_needs_rule = false;             // only a written rule can vouch for a listener there
   bool library_mode = false;
+  std::vector<std::uint32_t> except_uids{};
+  WallTime since{};  // of two equal written rules, the earlier applies
 
   friend bool operator==(const ServiceProcess&, const ServiceProcess&) = default;
 };

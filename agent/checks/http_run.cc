@@ -41,6 +41,7 @@ HttpRun::HttpRun(const RunParts& parts, OnDone on_done)
       deadline_(parts.deadline),
       client_certificate_(parts.client_certificate),
       own_namespace_(parts.own_namespace),
+      may_probe_(parts.may_probe),
       on_done_(std::move(on_done)),
       method_(definition_.method.empty() ? "GET" : definition_.method),
       body_(definition_.body) {
@@ -58,6 +59,8 @@ void HttpRun::visit(Result<net::HttpUrl> url) {
 
 void HttpRun::send(Result<std::unique_ptr<net::ByteStream>> connected) {
   if (!connected.ok()) return fail(connected.error());
+  if (const Status allowed = may_probe_ ? may_probe_(definition_.check_id, (*connected)->remote().address()) : Status(); !allowed.ok())
+    return fail(allowed.error());
   net::HttpCallOptions options{.to = (*connected)->remote(), .host = host(), .deadline = deadline_, .keep_alive = false};
   options.connected = std::move(*connected);
   options.lenient = true;

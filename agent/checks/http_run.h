@@ -46,6 +46,7 @@ class HttpRun final : public CheckRun {
   const MonoTime deadline_;
   const bool client_certificate_;
   const std::optional<net::IpAddress> own_namespace_;
+  const MayProbe may_probe_;
   OnDone on_done_;
   std::string method_;
   std::string body_;    // to be sent

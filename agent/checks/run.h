@@ -4,6 +4,7 @@
 // model/service/check.h.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -25,6 +26,9 @@ struct CheckResult {
 
 class CheckTls;
 
+// Whether a check may send its request to the address that it has reached. Null: yes.
+using MayProbe = std::function<Status(const std::string& check_id, const net::Address& target)>;
+
 // What a run is made with. All of it outlives the run, but for the definition, which is read while it is made.
 struct RunParts {
   net::Loop& loop;
@@ -34,6 +38,7 @@ struct RunParts {
   MonoTime deadline;  // REQUIRES a real time
   bool client_certificate = false;  // whether the check may present check_tls.certificate
   std::optional<net::IpAddress> own_namespace{};  // the only namespace alias that the check may connect to
+  MayProbe may_probe{};
 };
 
 // Agent loop. A run reports once, by its deadline, never from inside its constructor. Destroying it cancels; it may not be

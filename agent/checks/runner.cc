@@ -217,7 +217,7 @@ void CheckRunner::ttl_reported(std::string_view check_id) {
 
 std::unique_ptr<CheckRun> CheckRunner::start_run(const model::CheckDefinition& definition, Source source, CheckRun::OnDone on_done) {
   const RunParts parts{loop_, http_, tls_, definition, loop_.now() + run_time_of(definition), source == Source::File || certificate_for_api_checks_,
-                       options_.namespace_of ? options_.namespace_of(definition) : std::nullopt};
+                       options_.namespace_of ? options_.namespace_of(definition) : std::nullopt, options_.may_probe};
   if (!definition.http.empty()) return std::make_unique<HttpRun>(parts, std::move(on_done));
   if (!definition.tcp.empty() || !definition.h2ping.empty()) return std::make_unique<TcpRun>(parts, std::move(on_done));
   if (!definition.grpc.empty()) return std::make_unique<GrpcRun>(parts, std::move(on_done));

@@ -69,6 +69,7 @@ class CheckRunner {
     std::function<bool(const model::CheckDefinition&)> may_hold = nullptr;
     // The alias of the network namespace that a check may enter, if any. Null: none.
     std::function<std::optional<net::IpAddress>(const model::CheckDefinition&)> namespace_of = nullptr;
+    MayProbe may_probe = nullptr;
   };
 
   CheckRunner(net::Loop& loop, Rng rng, Options options);

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "agent/capture/address_claims.h"
+#include "agent/claims/claims.h"
 #include "agent/containers/state.h"
 #include "agent/proxy/explain.h"
 #include "model/catalog/address_index.h"
@@ -127,13 +128,44 @@ Findings registration_findings(const LocalState& local) {
   return out;
 }
 
+Findings claim_findings(const AgentView& view, const proxy::ProxySnapshot& snapshot) {
+  Findings out;
+  for (const proxy::ServiceBind& bind : *snapshot.binds)
+    if (!bind.conflict.empty() && bind.instance.empty())  // the check "ports" reports direct ports
+      out.push_back((bind.shared ? warning : fault)({"services", bind.owner}, bind.conflict,
+                                                    "give one of the listeners another address"));
+  for (const SharedClaim& claim : unapproved_claims(view))
+    out.push_back(
+        warning({"services", claim.id}, fmt::format("shares {} with {}", claim.what, claim.holder_id),
+                "deregister one of them; to approve it, register again with service:write on all services"));
+  for (const auto& [id, instance] : *snapshot.instances)
+    if (const LocalService* service = view.local.services().find(id);
+        service != nullptr && service->claims.remote_only && instance.dial.empty())
+      out.push_back(warning({"services", id},
+                            "its address resolves to no other host, and its port on this host was taken",
+                            "deregister it, and register it with a free port or an IP address"));
+  std::map<std::uint16_t, const model::ServiceInstance*> ports;
+  for (const model::Owner owner : {model::Owner::Agent, model::Owner::Catalog})
+    for (const model::ServiceInstance* row : view.catalog.instances_on(view.local.node().id)) {
+      if (row->owner != owner || !model::is_host_of(view.local.node(), model::canonical_host(row->address)))
+        continue;
+      for (const model::ServicePort& port : row->ports)
+        if (const auto* first = ports.emplace(port.port, row).first->second;
+            first->owner != owner && !model::same_name(first->name, row->name))
+          out.push_back(warning({"services", row->id},
+                                fmt::format("shares port {} of this host with {}", port.port, first->id),
+                                "remove it with PUT /v1/catalog/deregister, or register it with this agent"));
+    }
+  return out;
+}
+
 Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& snapshot) {
   Findings out;
   std::set<std::string> with_entry;
   for (const proxy::ServiceBind& bind : *snapshot.binds) {
     if (bind.ingress == nullptr) continue;
     if (bind.ingress->by_entry) with_entry.insert(bind.owner);
-    append(out, listener_findings(snapshot, bind));
+    if (bind.conflict.empty()) append(out, listener_findings(snapshot, bind));
   }
   for (const auto& [id, service] : local.services()) {
     const auto& ingress = service.instance.ingress;

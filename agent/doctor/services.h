@@ -3,7 +3,7 @@
 
 #include "agent/doctor/finding.h"
 #include "agent/proxy/snapshot.h"
-#include "agent/state/local_state.h"
+#include "agent/view.h"
 
 namespace mesh::agent::doctor {
 
@@ -14,6 +14,8 @@ inline constexpr std::size_t kGatewayBackendsMax = 256;  // checked per listener
 
 // Services whose API registration had unknown fields, such as a misnamed check.
 [[nodiscard]] Findings registration_findings(const LocalState& local);
+// Listeners, ports and process rules that several services claim.
+[[nodiscard]] Findings claim_findings(const AgentView& view, const proxy::ProxySnapshot& snapshot);
 
 // Whether each ingress listener has its certificates and may reach a healthy backend.
 [[nodiscard]] Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& snapshot);

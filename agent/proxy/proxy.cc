@@ -140,6 +140,8 @@ void Proxy::take_over(std::vector<HandedConnection> handed) {
 
 std::size_t Proxy::open_connections() const { return metrics_->open_now.load(std::memory_order_relaxed); }
 
+const std::vector<net::Endpoint>& Proxy::own_listeners() const { return budgets_->own_listeners; }
+
 bool Proxy::has_unopened_listener() const { return metrics_->any_bind_failed; }
 
 std::shared_ptr<Taps> Proxy::taps() const { return budgets_->taps; }

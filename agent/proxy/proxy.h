@@ -131,6 +131,8 @@ class Proxy {
   [[nodiscard]] std::size_t open_connections() const;
   // Whether an upstream or gateway listener could not be opened. Any thread.
   [[nodiscard]] bool has_unopened_listener() const;
+  // The mesh port and the outbound listeners.
+  [[nodiscard]] const std::vector<net::Endpoint>& own_listeners() const;
   // `on_change` runs on `where` after each change. The map is empty at first. Any thread.
   void watch_direct_listeners(net::LoopRef where, std::function<void(DirectListenerStates)> on_change) const;
 

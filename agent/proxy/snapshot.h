@@ -210,6 +210,8 @@ struct ServiceBind {
   std::string instance{};
   std::uint16_t exposed_port = 0;
   bool from_api = false;  // a unix socket is then not opened at a reserved path
+  std::string conflict{};  // why it stays closed (agent/claims/listeners.h)
+  bool shared = false;     // with a conflict: the open listener is an upstream to the same destination
 
   // Whether its clients are on other hosts. Every worker accepts these.
   [[nodiscard]] bool is_public() const { return ingress != nullptr || !instance.empty(); }

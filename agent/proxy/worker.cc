@@ -125,28 +125,14 @@ std::vector<Bytes> Worker::unknown_roots() const {
 
 // ---- addresses that services declare ----
 
-// The kernel would not refuse it: our listeners share their ports.
-bool Worker::is_hosts_own(const net::Address& wanted) const {
-  const auto overlaps = [&](const net::Endpoint& at) {
-    return !at.is_unix() && at.address().port == wanted.port && (at.address().ip == wanted.ip || at.address().ip.is_any() || wanted.ip.is_any());
-  };
-  return overlaps(inbound_->local()) || std::ranges::any_of(*snapshot_->binds, [&](const ServiceBind& one) { return one.instance.empty() && !(one.ingress && one.ingress->by_entry) && overlaps(one.at); });
-}
-
 // What an address leads to may change while it is open: nobody is refused for that.
 void Worker::update_binds() {
   std::map<net::Endpoint, Bind> wanted;
+  const auto logged = std::exchange(conflicts_, {});
   for (const ServiceBind& bind : *snapshot_->binds) {
-    if (!bind.instance.empty()) continue;
-    if (bind.ingress && bind.ingress->by_entry && is_hosts_own(bind.at.address())) {
-      if (options_.makes_binds)
-        LOG_WARN("cannot open gateway listener: its address is already in use on this host", {"gateway", bind.owner}, {"address", bind.at.to_string()}, {"try", "use a different port in the gateway's config entry"});
-      continue;
-    }
-    if (const auto first = wanted.find(bind.at); first != wanted.end()) {
-      if (options_.makes_binds)
-        LOG_WARN("two listeners have the same address; only the first is opened", {"address", bind.at.to_string()},
-                 {"service", first->second.what.owner}, {"other", bind.owner}, {"try", "change the bind address of one of them"});
+    if (!bind.conflict.empty()) {
+      if (options_.makes_binds && !bind.shared && !logged.contains(*conflicts_.emplace(bind.owner, bind.conflict).first))
+        LOG_WARN("cannot open service listener", {"service", bind.owner}, {"why", bind.conflict}, {"try", "choose another address"});
       continue;
     }
     const auto old = binds_.find(bind.at);
@@ -158,21 +144,23 @@ void Worker::update_binds() {
     else
       wanted.emplace(bind.at, Bind{bind, nullptr});
   }
-  add_direct_binds(wanted);
   binds_ = std::move(wanted);  // closes what nobody wants any more, before the new ones open
   open_binds();
 }
 
 void Worker::open_binds() {
   std::size_t failed = 0;
-  for (auto& [where, bind] : binds_) {
+  for (const ServiceBind& declared : *snapshot_->binds) {  // in order of precedence: two paths can name one socket
+    const auto found = binds_.find(declared.at);
+    if (found == binds_.end() || !declared.conflict.empty()) continue;
+    Bind& bind = found->second;
     if (!bind.what.is_public() && !options_.makes_binds) continue;  // traffic from outside has all workers
     if (bind.listener == nullptr) open_bind(bind);
     if (bind.listener == nullptr) ++failed;
   }
   if (options_.makes_binds) {
-    metrics_.families().binds_failed.set(static_cast<double>(failed + direct_conflicts_.size()));
-    metrics_.families().any_bind_failed = failed != 0 || !direct_conflicts_.empty();
+    metrics_.families().binds_failed.set(static_cast<double>(failed + conflicts_.size()));
+    metrics_.families().any_bind_failed = failed != 0 || !conflicts_.empty();
     report_direct_listeners();
   }
   if (failed != 0) bind_timer_.start_after(limits().bind_retry);

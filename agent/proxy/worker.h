@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -71,9 +72,7 @@ class Worker final : public WorkerContext {
   void try_to_hand_over();
   void move_settled();
   void recheck_adopted(Connection& connection) const;
-  [[nodiscard]] bool is_hosts_own(const net::Address& wanted) const;
   void update_binds();
-  void add_direct_binds(std::map<net::Endpoint, Bind>& wanted);
   void report_direct_listeners();
   void open_binds();
   void open_bind(Bind& bind);
@@ -102,7 +101,7 @@ class Worker final : public WorkerContext {
   std::unique_ptr<net::StreamListener> inbound_;
   std::map<net::Endpoint, Bind> binds_;
   std::map<net::SharedFd, Bind> container_listeners_;
-  DirectListenerStates direct_conflicts_;  // with other listeners of this proxy
+  std::set<std::pair<std::string, std::string>> conflicts_;  // owners and reasons, as last logged
   DirectListenerStates direct_states_;   // as last reported
   std::function<void(const DirectListenerStates&)> on_direct_states_;
   std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;

@@ -145,7 +145,6 @@ class WorkerContext {
   virtual void remove(Connection& connection) = 0;
 
  protected:
-  [[nodiscard]] const std::vector<net::Endpoint>& own_listeners() const { return budgets_.own_listeners; }
 
   net::Loop& loop_;
   WorkerOptions options_;

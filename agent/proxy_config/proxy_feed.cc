@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <set>
 
+#include "agent/claims/listeners.h"
 #include "agent/proxy_config/dev_listeners.h"
 #include "agent/proxy_config/site_feed.h"
+#include "agent/view.h"
 #include "base/text/filter.h"
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
@@ -98,6 +100,9 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   if (row.address.empty() && !service.instance.address.empty())
     std::ranges::copy(addresses_of(service.instance.address, input.names.get()), std::back_inserter(ips));
   if (!service.in_namespace) std::erase_if(ips, net::is_namespace_alias);  // it would belong to another instance
+  if (service.is_nomad_job())
+    for (net::IpAddress& ip : ips) ip = nomad_job_ip(ip, input.local.node());
+  if (service.claims.remote_only) std::erase_if(ips, net::is_assigned);
   if (ips.empty()) return instance;
   if (service.direct) instance.exposed = exposed_paths_of(*service.direct, ips.front());
   const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
@@ -234,6 +239,11 @@ std::optional<net::IpAddress> dial_ip(const std::string& declared) {
   return ip.ok() ? std::optional(*ip) : std::nullopt;
 }
 
+net::IpAddress nomad_job_ip(const net::IpAddress& ip, const model::Node& node) {
+  const auto own = net::IpAddress::parse(node.address);
+  return own.ok() && (ip.is_loopback() || ip.is_any()) ? *own : ip;
+}
+
 std::optional<TlsFileNames> files_of(const model::IngressTls& tls) {
   return tls == model::IngressTls{} ? std::nullopt : std::optional(TlsFileNames{tls.certificate, tls.key});
 }
@@ -339,27 +349,33 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   domains_ = input.domains;
   identities_ = input.identities;
   proxy::LocalInstances instances;
-  std::vector<ServiceBind> binds;
+  std::vector<DeclaredListener> binds;
+  const auto declare = [&binds](const LocalService& service, const std::string& key, std::optional<ServiceBind> bind) {
+    if (!bind) return;
+    bind->from_api = service.source == Source::Api && !bind->is_public();
+    binds.push_back({std::move(*bind), service.source == Source::File && !service.container, service.held_since(key)});
+  };
   for (const auto& [id, service] : input.local.services()) {
     instances.emplace(id, instance_of(service, input));
     if (service.link) apply_link(service, input, instances.at(id));
-    if (auto bind = direct_bind_of(service, input)) binds.push_back(std::move(*bind));
+    if (service.direct) declare(service, service.direct_key(), direct_bind_of(service, input));
     if (service.in_namespace) continue;  // meshd-netns opens its listeners
     for (const model::Upstream& upstream : service.instance.upstreams)
-      if (auto bind = bind_of(service.instance, upstream, input)) binds.emplace_back(std::move(*bind)).from_api = service.source == Source::Api;
+      declare(service, upstream.bind, bind_of(service.instance, upstream, input));
     for (const model::Ingress& one : service.instance.ingress) {
       if (one.gateway.empty()) {
-        if (auto bind = bind_of(service.instance, one, input)) binds.push_back(std::move(*bind));
+        declare(service, one.bind, bind_of(service.instance, one, input));
         continue;
       }
       const std::string gateway = model::fold_name(service.instance.name);
       for (const model::GatewayPort& port : chains_.ports_of(gateway))
-        if (auto bind = bind_of(gateway, one, port, input)) binds.push_back(std::move(*bind));
+        declare(service, one.gateway, bind_of(gateway, one, port, input));
     }
   }
   assign(next.instances, std::move(instances));
-  if (input.dev != nullptr) input.dev->confine(binds);
-  assign(next.binds, std::move(binds));
+  auto settled = settle_listeners(std::move(binds), input.listening != nullptr ? input.listening->all : std::vector<net::Endpoint>());
+  if (input.dev != nullptr) input.dev->confine(settled);
+  assign(next.binds, std::move(settled));
 }
 
 }  // namespace mesh::agent

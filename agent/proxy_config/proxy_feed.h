@@ -27,6 +27,7 @@
 namespace mesh::agent {
 
 class DevListeners;
+struct ListenAddresses;
 
 // Of machines without an agent, by host name, in the order to try them.
 using NamedAddresses = std::map<std::string, std::vector<net::IpAddress>, std::less<>>;
@@ -68,11 +69,16 @@ struct ProxyFeedInput {
   bool offline = false;  // no server is connected
   std::vector<std::string> domains{};  // of mesh names; folded
   net::IpAddress mesh_ip = net::IpAddress::loopback();  // where the mesh port is bound; constant
+  const ListenAddresses* listening = nullptr;           // its ports are constant
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a
 // host name other than localhost.
 [[nodiscard]] std::optional<net::IpAddress> dial_ip(const std::string& declared);
+
+// Where a Nomad job outside the mesh's namespaces is reached. A job in bridge mode has no access to the host's
+// loopback, and its registration does not show the mode, so the node's address takes the place of loopback.
+[[nodiscard]] net::IpAddress nomad_job_ip(const net::IpAddress& ip, const model::Node& node);
 
 class ProxyFeed {
  public:

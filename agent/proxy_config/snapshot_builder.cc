@@ -44,7 +44,8 @@ void SnapshotBuilder::publish() {
                        .parts = &options_.parts,
                        .time = wall_now() - view_->clock_ahead.value_or(Duration{}),
                        .demand = view_->demand,
-                       .offline = !view_->connected};
+                       .offline = !view_->connected,
+                       .listening = view_->listening.get()};
   for (const SnapshotSource* source : sources_) source->contribute(input, options_.parts);
   auto next = build(input);
   publish_timer_.start_at(PublishSchedule::rebuild_time(loop_.now(), input.time, next->rules->until()));

@@ -32,6 +32,16 @@ std::set<std::uint16_t> other_sidecar_ports(const LocalState::Services& services
   return ports;
 }
 
+void add_declared_ports(const LocalState::Services& services, std::set<std::uint16_t>& ports) {
+  for (const auto& [id, service] : services) {
+    if (service.direct) ports.insert(service.direct->bind_port);
+    if (service.sidecar_target) ports.insert(service.sidecar_target->port);
+    for (const model::ServicePort& port : service.instance.ports) ports.insert(port.port);
+    for (const model::Upstream& upstream : service.instance.upstreams)
+      if (const auto at = net::Address::parse(upstream.bind); at.ok()) ports.insert(at->port);
+  }
+}
+
 // It is an alias check so that the agent decides its status (Agent::follow_aliases).
 model::CheckDefinition allocation_check_of(const std::string& service_id) {
   model::CheckDefinition check;
@@ -90,9 +100,10 @@ Status LocalState::put_sidecar(const model::ServiceDefinition& definition, const
   MESH_TRY_STATUS(check_row_size(*sidecar));
   const bool assigns_port = sidecar->port == 0;
   if (assigns_port) {
-    const std::set<std::uint16_t> taken = other_sidecar_ports(services_, id);
+    std::set<std::uint16_t> taken = other_sidecar_ports(services_, id);
     const bool keeps_port = old != nullptr && old->sidecar && !(served && taken.contains(old->sidecar->port));
     sidecar->port = keeps_port ? old->sidecar->port : model::kSidecarPortMin;
+    if (served && !keeps_port) add_declared_ports(services_, taken);
     while (!keeps_port && taken.contains(sidecar->port)) ++sidecar->port;
     if (served && !keeps_port && sidecar->port > model::kSidecarPortMax)
       return error(Code::Overloaded,

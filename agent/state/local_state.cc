@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "base/schema/message.h"
 #include "base/text/utf8.h"
@@ -41,7 +42,50 @@ Status check_size(std::string_view what, std::string_view id, const Row& row) {
   return error(Code::Invalid, "{} '{}' takes {} bytes; the limit is {}", what, id, size, kLocalRowBytesMax);
 }
 
+std::set<std::string> dated_claims(const LocalService& service) {
+  std::set<std::string> keys;
+  if (service.direct && !service.in_allocation()) keys.insert(service.direct_key());
+  if (service.in_namespace) return keys;
+  if (service.instance.process != model::ProcessMatch{}) keys.insert(kProcessClaimKey);
+  for (const model::Upstream& upstream : service.instance.upstreams) keys.insert(upstream.bind);
+  for (const model::Ingress& ingress : service.instance.ingress) keys.insert({ingress.bind, ingress.gateway});
+  keys.erase("");
+  return keys;
+}
+
 }  // namespace
+
+MESH_MESSAGE_TABLE(ClaimRecord, MESH_CLAIM_RECORD_FIELDS)
+
+WallTime LocalService::held_since(const std::string& key) const {
+  const auto found = claims.since.find(key);
+  return found != claims.since.end() ? found->second : registered_at;
+}
+
+std::string LocalService::direct_key() const { return fmt::format("direct {} {}", direct->bind_address, direct->bind_port); }
+
+void LocalState::set_claims(std::string_view id, ClaimRecord claims) {
+  const LocalService* found = services_.find(id);
+  if (found == nullptr || found->claims == claims) return;
+  LocalService service = *found;
+  service.claims = std::move(claims);
+  if (service.source == Source::Api)
+    for (const auto& [key, since] : service.claims.since) latest_claim_ = std::max(latest_claim_, since);
+  services_.set(service.instance.id, service);
+}
+
+// A repeated claim keeps its date. A new one from the API is the latest, even if the clock was set back.
+void LocalState::date_claims(const std::string& id, const LocalService* old, const AddServiceOptions& options) {
+  const LocalService& service = *services_.find(id);
+  const bool from_api = options.source == Source::Api;
+  const WallTime now = from_api && !options.restored ? std::max(options.now, latest_claim_ + milliseconds(1)) : options.now;
+  std::set<std::string> kept = old != nullptr ? dated_claims(*old) : std::set<std::string>();
+  if (old != nullptr && old->instance.process != service.instance.process) kept.erase(kProcessClaimKey);
+  ClaimRecord record = old != nullptr && from_api ? old->claims : ClaimRecord{};
+  record.since = {};
+  for (const std::string& key : dated_claims(service)) record.since[key] = old != nullptr && kept.contains(key) ? old->held_since(key) : now;
+  set_claims(id, std::move(record));
+}
 
 std::string maintenance_check_id(std::string_view service_id) {
   return service_id.empty() ? "_node_maintenance" : fmt::format("_service_maintenance:{}", service_id);
@@ -98,6 +142,7 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     added.revision = old->revision;
   next.services_.set(id, std::move(added));
   MESH_TRY_STATUS(next.put_sidecar(definition, options, *this));
+  next.date_claims(id, services_.find(id), options);
   *this = std::move(next);
   return {};
 }

@@ -48,6 +48,20 @@ struct SidecarSettings {
   std::string mesh_address{};  // where the mesh port is bound
 };
 
+inline constexpr std::size_t kClaimListMax = 256;  // of each list below
+inline constexpr const char* kProcessClaimKey = "process";
+
+// What was decided when a service made its claims (agent/claims).
+#define MESH_CLAIM_RECORD_FIELDS(F)                                                                        \
+  F(1, MapOf<WallTime>, since, "Since", "when it first declared each listener and its process rule")       \
+  F(2, ListOf<std::string>, approved, "Approved", "holders that its writer could write, folded; or *")     \
+  F(3, ListOf<std::uint32_t>, except_users, "ExceptUsers", "UIDs that its process rule leaves to others")  \
+  F(4, bool, remote_only, "RemoteOnly", "its host name must not lead to this host, where its port is held") \
+  F(5, bool, restricted_checks, "RestrictedChecks", "a check's writer could not write all services")
+struct ClaimRecord {
+  MESH_MESSAGE(ClaimRecord, MESH_CLAIM_RECORD_FIELDS)
+};
+
 struct LocalService {
   model::ServiceInstance instance;
   Source source = Source::Api;
@@ -68,7 +82,12 @@ struct LocalService {
   // the agent API, but the allocation keeps its listeners and identity.
   bool sidecar_draining = false;
   bool draining = false;
+  ClaimRecord claims{};
 
+  // `key` is a bind, a gateway's address, direct_key() or kProcessClaimKey.
+  [[nodiscard]] WallTime held_since(const std::string& key) const;
+  [[nodiscard]] std::string direct_key() const;  // REQUIRES a direct port
+  [[nodiscard]] bool is_nomad_job() const { return source == Source::Api && instance.id.starts_with("_nomad-task-"); }
   [[nodiscard]] bool lists_sidecar() const { return direct && !sidecar_draining; }
   // Whether it was registered as a Nomad allocation's service with a sidecar. It never listens on the host.
   [[nodiscard]] bool in_allocation() const { return in_namespace && !container; }
@@ -135,6 +154,8 @@ class LocalState {
   // Registers or replaces; a check that is registered again keeps its output, and its status unless the definition
   // gives another one than before. Invalid with all faults; Overloaded at a limit.
   Status add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options);
+  // Does nothing for an unknown ID.
+  void set_claims(std::string_view id, ClaimRecord claims);
   // With its checks. NotFound.
   Status remove_service(std::string_view id);
   // Marks the service and its sidecar as draining, and removes their checks. NotFound, also if it is draining.
@@ -173,12 +194,14 @@ class LocalState {
   static Status check_connect_registration(const model::ServiceDefinition& definition);
   static Status check_row_size(const model::ServiceInstance& instance);
   void remove_checks_of(std::string_view service_id, std::span<const model::CheckDefinition> except);
+  void date_claims(const std::string& id, const LocalService* old, const AddServiceOptions& options);
   void name_checks_of(const model::ServiceInstance& instance);
 
   model::Node node_;
   SidecarSettings sidecars_;
   Services services_;
   Checks checks_;
+  WallTime latest_claim_{};
   HostNames host_names_;
   std::uint64_t revision_ = 0;
 };

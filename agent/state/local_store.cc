@@ -60,6 +60,7 @@ LocalRecord service_record(const LocalService& service, bool with_sidecar) {
   record.registered_at = service.registered_at;
   record.sidecar_target = service.sidecar_target;
   record.ignored_fields = service.ignored_fields;
+  record.claims = service.claims;
   return record;
 }
 
@@ -77,6 +78,7 @@ class Restorer {
       if (record.service) add_service(*record.service, record);
     for (const LocalRecord& record : stored_.records) {
       if (record.service && record.sidecar) add_sidecar(record);
+      if (record.claims) set_claims(record);
       if (record.check && record.from_api) add_check(*record.check);
       if (record.check && is_young(*record.check, age_)) set_status(record);
     }
@@ -91,6 +93,12 @@ class Restorer {
     note("service", instance.id, local_.add_service(definition_of(instance), {.source = Source::Api, .now = record.registered_at, .restored = true,
                                                                               .ignored_fields = record.ignored_fields, .sidecar_target = record.sidecar_target,
                                                                               .in_namespace = record.in_allocation}));
+  }
+
+  void set_claims(const LocalRecord& record) {
+    const std::string& id = record.service ? record.service->id : record.configured_id;
+    const LocalService* service = local_.services().find(id);
+    if (service != nullptr && (service->source == Source::Api) == record.service.has_value()) local_.set_claims(id, *record.claims);
   }
 
   void add_check(const model::CheckDefinition& check) {
@@ -229,6 +237,8 @@ class LocalStore::Files {
 Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
   RecordFileWriter writer = store_writer(local, saved_at);
   for (const auto& [id, service] : local.services()) {
+    if (service.source == Source::File && service.claims != ClaimRecord{})
+      writer.add(encode(LocalRecord{.claims = service.claims, .configured_id = id}));
     if (service.source != Source::Api || service.draining) continue;
     writer.add(encode(service_record(service, !service.sidecar_draining)));
   }

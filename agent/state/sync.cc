@@ -93,7 +93,7 @@ class Differ {
             .address = sidecar.address.empty() ? local_.node().address : sidecar.address, .port = sidecar.port};
       }
       wanted.tagged_addresses.erase(std::string(model::kHostAddressTag));  // a registration cannot set it
-      if (std::string ip = local_.host_address(wanted.address, present); !ip.empty())
+      if (std::string ip = local_.host_address(wanted.address, present); !ip.empty() && !service.claims.remote_only)
         wanted.tagged_addresses[std::string(model::kHostAddressTag)] = {.address = std::move(ip), .port = wanted.port};
       compare_instance(wanted, present);
       if (!service.lists_sidecar()) continue;

@@ -1,6 +1,7 @@
 #include "model/catalog/address_index.h"
 
 #include "model/names.h"
+#include "model/service/sidecar.h"
 #include "net/address.h"
 
 namespace mesh::model {
@@ -43,7 +44,11 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
   NodeAddresses out{node->address, {}};
   for (const ServiceInstance* instance : catalog.instances_on(node_id)) {
     std::string address = reachable_address(*node, *instance);
-    if (address == node->address) address.clear();
+    // These keep the address spelled out, so that they yield to the application that has the host's port.
+    const bool yields = instance->owner == Owner::Catalog
+                            ? !node->version.empty()
+                            : instance->address.empty() && !nomad_allocation_of(instance->id).empty();
+    if (address == node->address && !yields) address.clear();
     for (const ServicePort& port : instance->ports)
       out.ports.push_back({fold_name(instance->name), address, port.port, port.name});
   }

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/text/base64.h"
 #include "model/names.h"
+#include "model/acl/address_claims.h"
 #include "model/acl/permit.h"
 #include "model/peering/forwarding.h"
 #include "model/rpc/protocol.h"
@@ -204,6 +205,7 @@ Status authorize(Caller caller, const State& state, const model::Command& comman
   if (caller.kind == Kind::Agent && !caller.for_token && command.check_update() && is_external_result(*caller.member, state, *command.check_update())) return {};
   const Status permitted = model::permit(caller.rights, state.catalog(), command);
   if (!permitted.ok()) return own ? *own : permitted;
+  MESH_TRY_STATUS(model::check_address_claims(caller.rights, state.catalog(), command));
   for (std::size_t i = 0; command.session_end() && i < command.session_end()->ids.size(); ++i) {
     const model::Session* session = state.sessions().find(command.session_end()->ids[i]);
     if (session != nullptr) MESH_TRY_STATUS(caller.rights.require(need_of(state, *session, model::AclAccess::Write)));

@@ -154,7 +154,7 @@ class Entries:
         got = self.ask("https://new.test:8443/", "--insecure", at=self.b)
         expect("Failed to connect" in got, got)
         self.a.ctl("apply", "-f", self.file("{kind: api-gateway, name: door, listeners: [{name: mesh, port: 8303, protocol: http}]}"))
-        wait_until("the mesh port stays the agent's", lambda: "cannot open gateway listener" in self.a.daemon.log_tail(), 20)
+        wait_until("the mesh port stays the agent's", lambda: "(meshd itself)" in self.a.daemon.log_tail(), 20)
         return f"{self.b.name} has a service of that name, and no open port; no entry takes a port that a host has for something else"
 
     def by_routes(self):

@@ -191,7 +191,7 @@ class Site final : server::StateObserver {
     agent::AgentControl out;
     out.register_service = [this](const agent::AgentControl::ServiceRegistration& one, Done done) { finish(local_.add_service(one.definition, {.replace_existing_checks = one.replace_existing_checks}), std::move(done)); };
     out.deregister_service = [this](std::string id, Done done) { finish(local_.remove_service(id), std::move(done)); };
-    out.register_check = [this](model::CheckDefinition one, Done done) { finish(local_.add_check(one, agent::Source::Api), std::move(done)); };
+    out.register_check = [this](model::CheckDefinition one, const model::Rights&, Done done) { finish(local_.add_check(one, agent::Source::Api), std::move(done)); };
     out.deregister_check = [this](std::string id, Done done) { finish(local_.remove_check(id), std::move(done)); };
     out.report_check = [this](const agent::AgentControl::CheckReport& one, Done done) { finish(local_.report_check(one.check_id, one.status, one.output).ok() ? Status() : error(Code::NotFound, "none"), std::move(done)); };
     out.maintain = [this](const agent::AgentControl::Maintenance& one, Done done) { finish(one.begins ? local_.begin_maintenance(one.service_id, one.reason) : local_.end_maintenance(one.service_id), std::move(done)); };

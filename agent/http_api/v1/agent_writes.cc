@@ -1,6 +1,7 @@
 // Handlers that change what is on this agent. The agent loop does it and answers when the catalog has it.
 #include <fmt/ranges.h>
 
+#include "agent/claims/claims.h"
 #include "agent/http_api/ignored_fields.h"
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
@@ -53,6 +54,19 @@ model::TopicSet missing_alias_topics(Call& call, std::span<const model::CheckDef
       topics.insert(model::Topic::node(catalog.node_id_of(check.alias_node)));
   }
   return topics;
+}
+
+// Registration must work without servers, so a disconnected agent checks the rows that it has.
+model::TopicSet missing_claim_topics(Call& call, const model::ServiceDefinition& definition) {
+  const AgentView& view = call.view();
+  if (!view.catalog.is_partial() || !view.connected || model::writes_all_services(call.rights())) return {};
+  LocalState next = view.local;
+  if (!next.add_service(definition, {}).ok()) return {};
+  const std::string& id = definition.id.empty() ? definition.name : definition.id;
+  model::AddressClaims claims = address_claims_of(claims_of(*next.services().find(id), view));
+  if (const LocalService* old = view.local.services().find(id))
+    for (const auto& held : address_claims_of(claims_of(*old, view))) claims.erase(held);
+  return model::missing_address_topics(view.catalog, view.local.node(), claims);
 }
 
 // An alias of the sidecar's own instance reveals nothing, and that instance is not in the catalog yet.
@@ -119,6 +133,8 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   if (served && !may_change(*call, sidecar->id)) return record_denial(*call, id);
   auto checks = model::checks_of(*definition);
   if (served) std::ranges::move(sidecar_checks_to_authorize(*definition), std::back_inserter(checks));
+  if (auto topics = missing_claim_topics(*call, *definition); !topics.empty())
+    return with_topics(std::move(call), std::move(topics), &agent_service_register);
   if (auto topics = missing_alias_topics(*call, checks); !topics.empty())
     return with_topics(std::move(call), std::move(topics), &agent_service_register);
   for (const model::CheckDefinition& check : checks)
@@ -128,6 +144,7 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   const bool logs_failure = call->view().local.sidecars_enabled() && !model::nomad_allocation_of(definition->id).empty();
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
+  registration.writer = call->rights();
   registration.ignored_fields = unknown_fields<model::ServiceDefinition>(call->json_body().value(), served ? &is_sidecar_field : nullptr);
   if (!registration.ignored_fields.empty())
     LOG_WARN("ignored unknown fields of a service", {"service", registration.definition.name}, {"fields", registration.ignored_fields});
@@ -160,7 +177,8 @@ void handlers::agent_check_register(std::unique_ptr<Call> call) {
   if (const std::string fields = unknown_fields<model::CheckDefinition>(call->json_body().value()); !fields.empty())
     LOG_WARN("ignored unknown fields of a check", {"check", definition->name}, {"fields", fields});
   AgentControl& control = call->parts().control;
-  control.register_check(std::move(*definition), answer_with_ok(std::move(call)));
+  model::Rights writer = call->rights();
+  control.register_check(std::move(*definition), std::move(writer), answer_with_ok(std::move(call)));
 }
 
 void handlers::agent_check_deregister(std::unique_ptr<Call> call) {

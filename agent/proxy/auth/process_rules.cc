@@ -77,6 +77,7 @@ void ProcessRules::consider_young(const CallerFacts& facts, const CgroupNow& now
 void ProcessRules::consider(std::uint32_t i, const CallerFacts& facts, Best& best) const {
   const ProcessRule& rule = rules_[i];
   if (rule.uid && rule.uid != facts.uid) return;
+  if (!rule.except_uids.empty() && (!facts.uid || std::ranges::binary_search(rule.except_uids, *facts.uid))) return;
   if (best.match.service == nullptr || rule.rank > best.rank) best = {{&rule.service, nullptr, best.match.unsure}, rule.rank, best.unsure_rank};
   else if (rule.rank == best.rank && rule.service != *best.match.service) best.match.rival = &rule.service;
 }

@@ -42,6 +42,7 @@ struct ProcessRule {
   std::vector<std::uint64_t> cgroups{};  // the folder and those below it, at the last look
   std::uint32_t rank = 0;                // higher: narrower
   bool library_mode = false;             // written in a definition that sets library_mode
+  std::vector<std::uint32_t> except_uids{};  // sorted; they identify other services
 
   friend bool operator==(const ProcessRule&, const ProcessRule&) = default;
 };

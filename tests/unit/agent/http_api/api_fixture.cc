@@ -218,7 +218,7 @@ AgentControl ApiFixture::control() {
            std::move(done));
   };
   out.deregister_service = [this](const std::string& id, Done done) { finish(local.remove_service(id), std::move(done)); };
-  out.register_check = [this](const model::CheckDefinition& check, Done done) { finish(local.add_check(check, Source::Api), std::move(done)); };
+  out.register_check = [this](const model::CheckDefinition& check, const model::Rights&, Done done) { finish(local.add_check(check, Source::Api), std::move(done)); };
   out.deregister_check = [this](const std::string& id, Done done) { finish(local.remove_check(id), std::move(done)); };
   out.report_check = [this](const AgentControl::CheckReport& report, Done done) {
     const auto changed = local.report_check(report.check_id, report.status, report.output);

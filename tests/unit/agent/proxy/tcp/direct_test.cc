@@ -167,10 +167,10 @@ TEST_CASE("a direct port that is taken is reported and retried, and displaces no
   EXPECT_FALSE(states.at("db-1").empty());
   other.listener.reset();
   REQUIRE(two.until([&] { return states.at("db-1").empty(); }));
-  set_binds(two.b,
-            {direct_bind(at, "db-0"), direct_bind(at, "db-1"),
-             direct_bind(two.b.proxy->inbound_address(), "db-2"), direct_bind(two.b.mesh_address(), "db-3")});
-  REQUIRE(two.until([&] { return states.size() == 4; }));
+  ServiceBind loser = direct_bind(at, "db-0");
+  loser.conflict = "taken";
+  set_binds(two.b, {loser, direct_bind(at, "db-1")});
+  REQUIRE(two.until([&] { return states.size() == 2; }));
   for (const auto& [id, failure] : states) EXPECT_EQ(failure.empty(), id == "db-1");
 }
 

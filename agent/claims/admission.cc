@@ -1,0 +1,259 @@
+#include "agent/claims/admission.h"
+
+#include <filesystem>
+
+#include "agent/callers/host_view.h"
+#include "base/text/integer.h"
+
+namespace mesh::agent {
+namespace {
+
+ListenerClaim tcp_listener_of(const Claim& claim) {
+  const auto ip = net::IpAddress::parse(claim.host);
+  return {claim.listener, net::Endpoint(ip.ok() ? *ip : net::IpAddress(), claim.port)};
+}
+
+// Only claims with the same slot can collide.
+std::string claim_slot(const Claim& claim) {
+  return claim.port != 0 ? std::to_string(claim.port) : claim.host.substr(claim.host.rfind('/'));
+}
+
+std::filesystem::path resolved_socket(const std::filesystem::path& path) {
+  std::error_code failure;
+  const std::filesystem::path resolved = std::filesystem::weakly_canonical(path, failure);
+  return failure ? path.lexically_normal() : resolved;
+}
+
+Error listener_taken(const Claim& claim, std::string_view holder) {
+  return error(Code::Conflict, "cannot listen on {}: {} already listens there; choose another address",
+               claim.text(), holder);
+}
+
+// Nomad logs in separately for each service of an allocation. Other tokens could forge the ID.
+bool in_same_allocation(const model::Rights& writer, const LocalService& a, const LocalService& b) {
+  constexpr std::size_t kPrefixAndId = 48;
+  return writer.token() != nullptr && !writer.token()->auth_method.empty() && a.is_nomad_job() &&
+         b.is_nomad_job() && a.instance.id.compare(0, kPrefixAndId, b.instance.id, 0, kPrefixAndId) == 0;
+}
+
+struct ProcessClaim {
+  std::string user;  // the ID, if it is known
+  std::string path;  // of the cgroup, with a slash at both ends
+  std::string unit;
+
+  [[nodiscard]] bool contains(const ProcessClaim& other) const {
+    return other.path.starts_with(path) ||
+           (!unit.empty() && other.path.find("/" + unit + "/") != std::string::npos);
+  }
+  [[nodiscard]] bool overlaps(const ProcessClaim& other) const {
+    if (!user.empty() && !other.user.empty() && user != other.user) return false;
+    if (path.empty() || other.path.empty()) return !user.empty() && user == other.user;
+    return contains(other) || other.contains(*this);
+  }
+};
+
+ProcessClaim process_claim_of(const model::ProcessMatch& rule, const ProcessNames& names) {
+  ProcessClaim claim{rule.user, {}, rule.unit};
+  if (const auto known = names.users.find(rule.user); known != names.users.end() && known->second)
+    claim.user = std::to_string(*known->second);
+  if (!rule.unit.empty()) claim.path = "/system.slice/" + rule.unit + "/";
+  if (!rule.cgroup.empty()) claim.path = (rule.cgroup.starts_with('/') ? "" : "/") + rule.cgroup + "/";
+  return claim;
+}
+
+}  // namespace
+
+ProcessNames find_process_names(const model::ProcessMatch& rule, ProcessNames known) {
+  known.users[rule.user].reset();
+  for (auto& [name, uid] : known.users) {
+    if (uid || name.empty()) continue;
+    if (const auto found = find_user(name); found.ok()) uid = *found;
+  }
+  known.cgroup_root = net::CgroupTree::find_root().value_or("");
+  if (rule.unit.empty() || known.cgroup_root.empty()) return known;
+  const net::CgroupTree tree = net::CgroupTree::read(known.cgroup_root);
+  if (const net::Cgroup* unit = tree.find_unit(rule.unit)) known.unit_path = unit->path;
+  return known;
+}
+
+ClaimAdmission::ClaimAdmission(const AgentView& view, const model::Rights& writer,
+                               proxy::ProxySnapshotPtr snapshot, const LocalService& service)
+    : view_(view),
+      writer_(writer),
+      snapshot_(std::move(snapshot)),
+      service_(service),
+      old_(view.local.services().find(service.instance.id)),
+      restricted_(!model::writes_all_services(writer)),
+      record_(service.claims) {
+  if (old_ != nullptr)
+    for (Claim& claim : claims_of(*old_, view)) had_.insert(std::move(claim));
+}
+
+Result<ClaimRecord> ClaimAdmission::admit_service(const std::vector<model::CheckDefinition>& checks,
+                                                  const ReservedPaths& reserved, const ProcessNames& names) {
+  std::vector<Claim> claims = claims_of(service_, view_);
+  for (const model::Upstream& upstream : service_.instance.upstreams)
+    if (upstream.bind.starts_with('/'))
+      MESH_TRY_STATUS(reserved.check(upstream.bind).context("bind of upstream {}", upstream.name));
+  const auto stays = [this](const Claim& claim) { return had_.contains(claim); };
+  const auto keeps_name = [&](const Claim& claim) {
+    return claim.kind == Claim::Kind::Application && stays(claim);
+  };
+  if (std::ranges::none_of(claims, keeps_name)) record_.remote_only = false;
+  std::erase_if(claims, stays);
+  if (!restricted_)
+    record_ = {.since = record_.since,
+               .approved = {std::string(model::kAnyService)},
+               .restricted_checks = record_.restricted_checks};
+  for (const model::CheckDefinition& check : checks) add_check(check, claims);
+  MESH_TRY_STATUS(check_claims(claims));
+  if (!restricted_) return record_;
+  if (old_ == nullptr || old_->in_namespace || old_->instance.process != service_.instance.process)
+    MESH_TRY_STATUS(check_process(names));
+  MESH_TRY_STATUS(
+      model::check_addresses(writer_, view_.catalog, view_.local.node(), address_claims_of(claims)));
+  return record_;
+}
+
+Result<ClaimRecord> ClaimAdmission::admit_check(const model::CheckDefinition& check) {
+  std::vector<Claim> claims;
+  add_check(check, claims);
+  MESH_TRY_STATUS(check_claims(claims));
+  return record_;
+}
+
+void ClaimAdmission::add_check(const model::CheckDefinition& check, std::vector<Claim>& claims) {
+  const LocalCheck* old = view_.local.checks().find(check.check_id.empty() ? check.name : check.check_id);
+  const auto request = [](const model::CheckDefinition& of) {
+    return std::tie(of.http, of.method, of.header, of.body, of.tcp, of.udp, of.h2ping, of.grpc);
+  };
+  const auto claim = claim_of(check);
+  if (!restricted_ || !claim || (old != nullptr && request(old->definition) == request(check))) return;
+  claims.push_back(*claim);
+  record_.restricted_checks = true;
+}
+
+bool ClaimAdmission::may_share(const LocalService& holder) {
+  const std::string name = model::fold_name(holder.instance.name);
+  if (!writer_.allows(to_write(model::AclResource::Service, name)) &&
+      !in_same_allocation(writer_, service_, holder))
+    return false;
+  if (restricted_ && record_.approved.size() < kClaimListMax &&
+      std::ranges::count(record_.approved, name) == 0)
+    record_.approved.push_back(name);
+  return true;
+}
+
+Status ClaimAdmission::check_claims(const std::vector<Claim>& claims) {
+  std::multimap<std::string, const Claim*> slots;
+  std::set<net::Address> advertised;
+  for (const Claim& claim : claims) {
+    if (claim.kind == Claim::Kind::Advertised) {  // there can be thousands
+      const auto ip = local_ip_of(claim.host, view_.local.node());
+      if (!ip ||
+          !advertised.insert({ip->is_loopback() ? net::IpAddress::loopback() : *ip, claim.port}).second)
+        continue;
+    }
+    const bool listens = claim.kind == Claim::Kind::Listener;
+    if (listens || restricted_) slots.emplace(claim_slot(claim), &claim);
+    if (!listens || claim.port == 0 || !view_.listening) continue;
+    for (const net::Endpoint& own : view_.listening->all)
+      if (blocks_listener({.at = own}, tcp_listener_of(claim))) return listener_taken(claim, "meshd itself");
+  }
+  if (slots.empty()) return {};
+  for (const auto& [id, holder] : view_.local.services()) {
+    if (model::same_name(id, service_.instance.id)) continue;
+    for (const Claim& held : claims_of(holder, view_))
+      for (auto [it, end] = slots.equal_range(claim_slot(held)); it != end; ++it) {
+        const Claim& wanted = *it->second;
+        const bool listeners = wanted.kind == Claim::Kind::Listener && held.kind == Claim::Kind::Listener;
+        MESH_TRY_STATUS(listeners ? check_listener(wanted, held, holder) : check_port(wanted, held, holder));
+      }
+  }
+  return {};
+}
+
+Status ClaimAdmission::check_listener(const Claim& wanted, const Claim& held, const LocalService& holder) {
+  const bool same = wanted.port == 0 ? resolved_socket(wanted.host) == resolved_socket(held.host)
+                                     : wanted.host == held.host;
+  if (!same && wanted.port == 0) return {};
+  // The holder of a listener may change its destination.
+  if (holder.source == Source::Api && service_.held_since(wanted.key) < holder.held_since(held.key))
+    return {};
+  if (same && !wanted.route.empty() && wanted.route == held.route) {
+    const model::ProcessMatch none;
+    if (may_share(holder) || (holder.instance.process == none && service_.instance.process == none))
+      return {};
+  } else if (!same && !blocks_listener(tcp_listener_of(held), tcp_listener_of(wanted))) {
+    if (!claims_overlap(wanted, held, holder, view_.local.node()) || may_share(holder)) return {};
+  }
+  return listener_taken(wanted, model::holder_text(writer_, holder.instance.name));
+}
+
+Status ClaimAdmission::check_port(const Claim& wanted, Claim held, const LocalService& holder) {
+  // Nomad gives no address for a port number that it has not allocated, so bridge jobs can repeat it.
+  if (!restricted_ ||
+      (service_.is_nomad_job() && holder.is_nomad_job() && wanted.host.empty() && held.host.empty()))
+    return {};
+  const model::Node& node = view_.local.node();
+  const auto is_other_name = [&node](const Claim& claim) {
+    return !model::is_ip(claim.host) && !local_ip_of(claim.host, node);
+  };
+  if (snapshot_ != nullptr && is_other_name(held)) {
+    const auto known = snapshot_->instances->find(holder.instance.id);
+    if (known != snapshot_->instances->end() && !known->second.dial.empty())
+      held.host = known->second.dial.begin()->second.address().ip.to_string();
+  }
+  if (wanted.host == held.host && is_other_name(held)) held.host.clear();  // not resolved yet
+  if (is_other_name(wanted)) {                                             // DNS decides later where it leads
+    const bool at_risk =
+        claims_overlap({wanted.kind, {}, wanted.port}, held, holder, node) && !may_share(holder);
+    if (at_risk && wanted.kind == Claim::Kind::Application) record_.remote_only = true;
+    return {};
+  }
+  if (!claims_overlap(wanted, held, holder, node) || may_share(holder)) return {};
+  const auto shares_already = [&](const Claim& own) {
+    return own.kind == Claim::Kind::Application && own.port == held.port &&
+           claims_overlap(own, held, holder, node);
+  };
+  if (wanted.kind == Claim::Kind::Check && std::ranges::any_of(had_, shares_already)) return {};
+  return model::claim_denied(writer_, wanted.text(), holder.instance.name);
+}
+
+Status ClaimAdmission::check_process(const ProcessNames& names) {
+  record_.except_users.clear();
+  if (service_.instance.process == model::ProcessMatch{}) return {};
+  ProcessClaim wanted = process_claim_of(service_.instance.process, names);
+  if (!names.unit_path.empty()) wanted.path = "/" + names.unit_path + "/";
+  std::vector<std::pair<ProcessClaim, const LocalService*>> rules;
+  std::map<std::string, const LocalService*> by_name;
+  for (const auto& [id, holder] : view_.local.services()) {
+    if (holder.in_namespace) continue;
+    by_name.emplace(model::fold_name(holder.instance.name), &holder);
+    rules.emplace_back(process_claim_of(holder.instance.process, names), &holder);
+  }
+  if (snapshot_ != nullptr)
+    for (const proxy::ProcessRule& rule : snapshot_->processes->rules()) {
+      ProcessClaim held{rule.uid ? std::to_string(*rule.uid) : "", {}, {}};
+      if (rule.folder.size() > names.cgroup_root.size())
+        held.path = rule.folder.substr(names.cgroup_root.size()) + "/";
+      if (by_name.contains(rule.service)) rules.emplace_back(std::move(held), by_name[rule.service]);
+    }
+  std::set<std::uint32_t> users;
+  for (const auto& [held, holder] : rules) {
+    if (wanted.overlaps(held) && !may_share(*holder))
+      return model::claim_denied(writer_, "a process that the rule matches", holder->instance.name);
+    // A cgroup outranks a user, and the registration does not show who runs in it.
+    const auto uid =
+        wanted.user.empty() && held.path.empty() ? parse_integer<std::uint32_t>(held.user) : std::nullopt;
+    if (uid && !may_share(*holder)) users.insert(*uid);
+  }
+  if (users.size() > kClaimListMax)
+    return error(Code::Invalid,
+                 "more than {} users identify other services on this host; add process.user to the rule",
+                 kClaimListMax);
+  record_.except_users.assign(users.begin(), users.end());
+  return {};
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,52 @@
+// The ports and paths that a registration names (docs/reference/registration-claims.md). Any thread.
+#pragma once
+
+#include "agent/claims/listeners.h"
+#include "agent/view.h"
+#include "model/acl/address_claims.h"
+
+namespace mesh::agent {
+
+struct Claim {
+  enum class Kind : std::uint8_t {
+    Listener,     // the agent listens there
+    Application,  // the application listens there
+    Advertised,   // clients are sent there; holds nothing
+    Check,        // the agent probes it; holds nothing
+  };
+
+  Kind kind = Kind::Application;
+  std::string host;        // canonical, or a socket path; empty: any address of this host
+  std::uint16_t port = 0;  // 0 for a socket
+  ListenerKind listener = ListenerKind::Upstream;
+  std::string key{};    // of a listener, for LocalService::held_since()
+  std::string route{};  // of an upstream
+
+  [[nodiscard]] std::string text() const;
+  friend auto operator<=>(const Claim&, const Claim&) = default;
+};
+
+[[nodiscard]] std::vector<Claim> claims_of(const LocalService& service, const AgentView& view);
+[[nodiscard]] std::optional<Claim> claim_of(const model::CheckDefinition& check);
+// Those that the catalog publishes.
+[[nodiscard]] model::AddressClaims address_claims_of(const std::vector<Claim>& claims);
+
+// The address on this host, or the wildcard for one of its names. None for any other host.
+[[nodiscard]] std::optional<net::IpAddress> local_ip_of(const std::string& host, const model::Node& node);
+// Whether two claims on the same port can lead to the same socket, or attract each other's clients.
+[[nodiscard]] bool claims_overlap(const Claim& wanted, const Claim& held, const LocalService& holder,
+                                  const model::Node& node);
+
+// Denied if a redirect or DNS has led a restricted writer's check to a port of another service.
+[[nodiscard]] Status check_probe_target(const AgentView& view, std::string_view check_id,
+                                        const net::Address& target);
+
+struct SharedClaim {
+  std::string id;
+  std::string what;
+  std::string holder_id;
+};
+// Ports and process rules that two services have, although no writer with access to both has chosen that.
+[[nodiscard]] std::vector<SharedClaim> unapproved_claims(const AgentView& view);
+
+}  // namespace mesh::agent

@@ -1,0 +1,39 @@
+// Ownership of addresses in the catalog (docs/reference/registration-claims.md). Pure; any thread.
+#pragma once
+
+#include <set>
+#include <utility>
+
+#include "model/acl/rights.h"
+#include "model/rpc/command.h"
+
+namespace mesh::model {
+
+using AddressClaims = std::set<std::pair<std::uint16_t, std::string>>;  // port and canonical host
+
+// Such a writer needs no ownership checks.
+[[nodiscard]] bool writes_all_services(const Rights& writer);
+// The holder's name if the writer may read it, for messages.
+[[nodiscard]] std::string holder_text(const Rights& writer, std::string_view holder);
+[[nodiscard]] Error claim_denied(const Rights& writer, std::string_view claim, std::string_view holder);
+
+// One spelling for each IP address and host name.
+[[nodiscard]] std::string canonical_host(const std::string& host);
+// Whether a canonical host stands for the node on which it is registered.
+[[nodiscard]] bool is_host_of(const Node& node, const std::string& host);
+// Includes listeners that have no route yet.
+[[nodiscard]] std::vector<std::uint16_t> gateway_listener_ports(const Catalog& catalog,
+                                                                std::string_view name);
+
+// Denied if a service that the writer cannot write holds one of the addresses claimed on `node`. For that
+// node's agent: its own rows are skipped, because its local state is more recent.
+[[nodiscard]] Status check_addresses(const Rights& writer, const Catalog& catalog, const Node& node,
+                                     const AddressClaims& claims);
+// The next topics that a partial catalog must load for check_addresses().
+[[nodiscard]] TopicSet missing_address_topics(const Catalog& catalog, const Node& node,
+                                              const AddressClaims& claims);
+// Checks the addresses that a registration or transaction adds. REQUIRES a command that permit() accepts.
+[[nodiscard]] Status check_address_claims(const Rights& writer, const Catalog& catalog,
+                                          const Command& command);
+
+}  // namespace mesh::model

@@ -1,0 +1,155 @@
+#include "agent/claims/admission.h"
+#include "agent/state/local_store.h"
+#include "base/schema/message_json.h"
+#include "model/catalog/address_index.h"
+#include "tests/test.h"
+
+namespace mesh::agent::claims_test {
+
+struct FieldClasses {
+  std::string claims;      // compared with their holders
+  std::string authorized;  // need a permission or a host setting, or are valid only in files
+  std::string free;        // affect only the service, are subject to intentions, or are messages listed here
+};
+
+const std::map<std::string_view, FieldClasses> kClasses{
+    {"ServiceDefinition",
+     {"address port direct_port", "id name exposure exposure_except netns library_mode",
+      "tags tagged_addresses meta weights enable_tag_override ports process upstreams timeouts "
+      "proxy_protocol limits ingress protocol check checks token tls http kind proxy connect"}},
+    {"ServiceAddress", {"address port", "", ""}},
+    {"ServicePort", {"port", "", "name protocol mesh_port"}},
+    {"ProcessMatch", {"unit cgroup user", "", "exe"}},
+    {"Upstream", {"bind", "", "name port_name datacenter socket peer"}},
+    {"UpstreamSocket", {"", "", "mode user group"}},
+    {"Ingress",
+     {"bind gateway",
+      "service port_name sni allow tls trusted_proxies certificates proxy_protocol_from client_limits", ""}},
+    {"ServiceTls", {"", "", "name ca"}},
+    {"ServiceConnect", {"", "", "native sidecar"}},
+    {"Sidecar", {"address port json", "name", "proxy tags meta"}},
+    {"ServiceProxy", {"address port", "service", "service_id upstreams config json"}},
+    {"ProxyUpstream", {"address port socket", "", "type name datacenter peer ns partition socket_mode"}},
+    {"SidecarConfig",
+     {"bind_address bind_port", "",
+      "max_inbound_connections local_connect_timeout_ms local_request_timeout_ms local_idle_timeout_ms "
+      "max_request_headers_kb"}},
+    {"CheckDefinition",
+     {"http tcp udp grpc h2ping",
+      "check_id name service_id args container os_service alias_service alias_node",
+      "notes status method header body disable_redirects tls_server_name tls_skip_verify ttl interval "
+      "timeout success_before_passing failures_before_warning failures_before_critical deregister_after "
+      "grpc_use_tls tcp_use_tls h2ping_use_tls flap"}},
+    {"TextList", {"", "", "values"}},
+    {"Flap", {"", "", "off falls within hold"}},
+    {"Weights", {"", "", "passing warning"}},
+    {"Timeouts", {"", "", "idle half_close tcp_user tcp_keepalive"}},
+    {"ServiceLimits", {"", "", "max_connections"}},
+    {"ServiceHttp",
+     {"", "",
+      "timeout try_timeout retries retry_on hedge idle_timeout max_message_bytes allow_overrides "
+      "client_cert_header"}},
+    {"Hedge", {"", "", "percentile after"}}};
+
+bool lists(const std::string& names, std::string_view name) {
+  return fmt::format(" {} ", names).find(fmt::format(" {} ", name)) != std::string::npos;
+}
+
+std::string unclassified(const MessageTable& table) {
+  const auto found = kClasses.find(table.name);
+  if (found == kClasses.end()) return fmt::format("{} ", table.name);
+  std::string missing;
+  for (const FieldRow& row : table.rows) {
+    if (lists(found->second.authorized, row.name)) continue;
+    if (!lists(found->second.claims, row.name) && !lists(found->second.free, row.name))
+      missing += fmt::format("{}.{} ", table.name, row.name);
+    if (row.element->message != nullptr) missing += unclassified(row.element->message());
+  }
+  return missing;
+}
+
+TEST_CASE("every field of a registration is classified") {
+  EXPECT_EQ(unclassified(model::ServiceDefinition::table()), "");
+}
+
+const model::Node kNode{.id = model::NodeId("aaaaaaaa-0000-4000-8000-000000000001"),
+                        .name = "a",
+                        .address = "198.51.100.1",
+                        .version = "1"};
+
+struct Host {
+  AgentView view{
+      .datacenter = "dc1", .domain = "mesh", .local = LocalState(kNode), .catalog = {}, .leader = {}};
+
+  static model::ServiceDefinition define(const std::string& name, const std::string& fields) {
+    return from_json<model::ServiceDefinition>(
+               parse_json(fmt::format(R"({{"Name":"{}",{}}})", name, fields)).value())
+        .value();
+  }
+  // Without checks, as an older release did.
+  void store(const std::string& name, const std::string& fields) {
+    REQUIRE(view.local.add_service(define(name, fields), {}).ok());
+  }
+  Result<ClaimRecord> admit(const std::string& name, const std::string& fields) const {
+    LocalState next = view.local;
+    REQUIRE(next.add_service(define(name, fields), {}).ok());
+    const auto writer =
+        model::Rights::of_rules({{model::AclResource::Service, model::AclAccess::Write, name}});
+    return ClaimAdmission(view, writer, nullptr, *next.services().find(name)).admit_service({}, {}, {});
+  }
+};
+
+TEST_CASE("a cgroup rule takes no process from another service") {
+  Host host;
+  host.store("pay", R"("Process":{"Unit":"pay.service"})");
+  host.store("db", R"("Process":{"User":"70"})");
+  for (const std::string path : {"system.slice", "/system.slice/pay.service/x", "other.slice/pay.service"})
+    EXPECT_FALSE(host.admit("ant", R"("Process":{"Cgroup":")" + path + "\"}").ok());
+  EXPECT_FALSE(host.admit("ant", R"("Process":{"Unit":"db.service","User":"70"})").ok());
+  const auto record = host.admit("ant", R"("Process":{"Unit":"db.service"})");
+  REQUIRE(record.ok());
+  EXPECT(record->except_users == ListOf<std::uint32_t>{70});
+}
+
+TEST_CASE("a stored conflict is reported, can be registered again, and keeps its winner") {
+  const std::string fields =
+      R"("Port":80,"Process":{"User":"70"},"Upstreams":[{"Name":"db","Bind":"127.0.0.1:9"}])";
+  Host host;
+  for (const char* name : {"pay", "ant", "pay"}) host.store(name, fields);
+  EXPECT(host.admit("ant", fields).ok());
+  EXPECT_EQ(unapproved_claims(host.view).size(), 2U);
+  LocalState restored(kNode);
+  const auto stored = parse_local_store(encode_local_store(host.view.local, {}), kNode.id);
+  EXPECT(restore_local(*stored, {}, restored).empty());
+  for (const char* key : {"127.0.0.1:9", kProcessClaimKey})
+    EXPECT(restored.services().find("pay")->held_since(key) <
+           restored.services().find("ant")->held_since(key));
+}
+
+TEST_CASE("listeners open in the order: daemon, files, earlier, later") {
+  const auto listener = [](const char* owner, const char* at, bool from_file, int since) {
+    return DeclaredListener{
+        {net::Endpoint::parse(at).value(), owner, {model::ServiceName::parse(owner), "main"}},
+        from_file,
+        WallTime(seconds(since))};
+  };
+  std::string open;
+  for (const auto& bind :
+       settle_listeners({listener("a", "127.0.0.1:1", false, 1), listener("b", "0.0.0.0:1", true, 2),
+                         listener("c", "unix:/x//s", false, 4), listener("d", "unix:/x/s", false, 3),
+                         listener("e", "0.0.0.0:2", true, 1), listener("f", "[::1]:1", false, 5)},
+                        {net::Endpoint(net::IpAddress::loopback(), 2)}))
+    if (bind.conflict.empty()) open += bind.owner;
+  EXPECT_EQ(open, "bdf");
+}
+
+TEST_CASE("capture treats a catalog registration on an agent's node as foreign") {
+  model::Catalog catalog;
+  REQUIRE(catalog.change({model::kTableNodes, kNode.id.text(), encode(kNode)}, 1).ok());
+  model::ServiceInstance row = model::instance_of(Host::define("ant", R"("Port":80)"), kNode.id);
+  row.owner = model::Owner::Catalog;
+  REQUIRE(catalog.change({model::kTableInstances, model::key_on_node(kNode.id, "ant"), encode(row)}, 2).ok());
+  EXPECT_EQ(model::addresses_on(catalog, kNode.id).ports.at(0).address, kNode.address);
+}
+
+}  // namespace mesh::agent::claims_test
