@@ -144,6 +144,7 @@ Status restore_snapshot(Invocation& run) {
   if (run.json()) run.print_json(describe(reader, path, bytes));
   else run.print(fmt::format("restored the snapshot from {} (index {}); agents will re-register their services\n",
                              format_time(reader.head().time), reader.head().index));
+  if (!run.json()) run.print("ACL tokens and API keys that were deleted since then are valid again; delete any that were compromised\n");
   return {};
 }
 

@@ -26,6 +26,15 @@ struct GatewayKeyResponse {
   MESH_MESSAGE(GatewayKeyResponse, MESH_GATEWAY_KEY_RESPONSE_FIELDS)
 };
 
+// A restore appends this to a provider's SealedKey, because the state machine cannot encrypt. It replaces the
+// saved cookie key, which would revive ended sessions.
+#define MESH_COOKIE_KEY_OVERRIDE_FIELDS(F)                                               \
+  F(200, Bytes, source, "Source", "another SealedKey, whose cookie key applies", kBytes) \
+  F(201, std::uint64_t, restore_index, "RestoreIndex", "or the key is derived from this and ca.key")
+struct CookieKeyOverride {
+  MESH_MESSAGE(CookieKeyOverride, MESH_COOKIE_KEY_OVERRIDE_FIELDS)
+};
+
 // The entries whose SealedKey this api-gateway instance needs. A certificate is omitted if the host has
 // configured files for it. May contain duplicates.
 [[nodiscard]] std::vector<const ConfigEntry*> gateway_secrets_of(const Catalog& catalog,

@@ -3,6 +3,7 @@
 #include "base/telemetry/log.h"
 #include "model/names.h"
 #include "net/crypto/crypto.h"
+#include "net/crypto/digest.h"
 #include "net/tls/identity.h"
 #include "server/acme/external_account.h"
 #include "server/auth/provider_secrets.h"
@@ -17,6 +18,22 @@ std::string sealed_key_id(const model::ConfigEntry& entry) {
 
 Error missing_ca_key() {
   return error(Code::Precondition, "this server has no ca.key in its data directory");
+}
+
+Result<std::string> open_sealed_key(const Ca& ca, const model::ConfigEntry& entry, ByteView sealed) {
+  MESH_TRY(key, decode<model::SealedKey>(sealed));
+  key.root_id = sealed_key_id(entry);
+  return ca.open(key);
+}
+
+Result<Bytes> overriding_cookie_key(const Ca& ca, const model::ConfigEntry& entry,
+                                    const model::CookieKeyOverride& from) {
+  if (from.source.empty())
+    return net::hmac_sha256(ca.key_text(),
+                            fmt::format("cookie key {} {}", sealed_key_id(entry), from.restore_index));
+  MESH_TRY(plain, open_sealed_key(ca, entry, from.source));
+  MESH_TRY(secrets, decode<model::OidcSecrets>(plain));
+  return secrets.cookie_key;
 }
 
 Status seal_private_key(const Ca& ca, const model::Catalog& catalog, model::ConfigEntry& entry) {
@@ -60,9 +77,13 @@ Bytes seal_secret(const Ca& ca, const model::ConfigEntry& entry, std::string_vie
 
 Result<std::string> open_secret(const Ca& ca, const model::ConfigEntry& entry, ByteView sealed) {
   if (!ca.has_key()) return missing_ca_key();
-  MESH_TRY(key, decode<model::SealedKey>(sealed));
-  key.root_id = sealed_key_id(entry);
-  return ca.open(key);
+  MESH_TRY(plain, open_sealed_key(ca, entry, sealed));
+  MESH_TRY(replacement, decode<model::CookieKeyOverride>(sealed));
+  if (replacement == model::CookieKeyOverride{}) return plain;
+  MESH_TRY(secrets, decode<model::OidcSecrets>(plain));
+  MESH_TRY(cookie_key, overriding_cookie_key(ca, entry, replacement));
+  secrets.cookie_key = std::move(cookie_key);
+  return encode(secrets);
 }
 
 void GatewayKeyService::serve(RpcService& rpc) {

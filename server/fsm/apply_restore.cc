@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/mutant.h"
+#include "model/routing/gateway_secrets.h"
 #include "server/state/agent_levels.h"
 #include "server/state/levels.h"
 #include "server/state/long_keys.h"
@@ -15,6 +16,7 @@ namespace {
 
 constexpr std::size_t kPieceBytes = 1024 * 1024;  // of the present state at a time
 constexpr std::uint32_t kFormerNodesLevel = 4;
+constexpr std::uint32_t kEndedCredentialsLevel = 5;
 
 // What a restore brings back. The rest says who is in the mesh now, and stays.
 bool is_restored(model::TableId table) {
@@ -135,6 +137,44 @@ void keep_locks(const State& now, std::vector<model::RowChange>& saved) {
   }
 }
 
+// Retains a provider's present cookie key. If the provider was deleted or has another client, it gets a new key.
+Status keep_cookie_key(const Transaction& tx, model::RowChange& row) {
+  MESH_TRY(saved, decode<model::ConfigEntry>(*row.value));
+  if (!saved.oidc || saved.sealed_key.empty()) return {};
+  const model::ConfigEntry* present = tx.catalog().config_entry(saved.kind, saved.name);
+  if (present != nullptr && present->sealed_key == saved.sealed_key) return {};
+  model::CookieKeyOverride key{.restore_index = tx.index()};
+  if (present != nullptr && present->oidc && !present->sealed_key.empty() && present->issuer == saved.issuer &&
+      present->oidc->client_id == saved.oidc->client_id) {
+    MESH_TRY(earlier, decode<model::CookieKeyOverride>(present->sealed_key));
+    key = earlier == model::CookieKeyOverride{} ? model::CookieKeyOverride{.source = present->sealed_key} : earlier;
+    saved.oidc->cookie_key_version = present->oidc->cookie_key_version;
+  }
+  MESH_TRY(sealed, decode<model::SealedKey>(saved.sealed_key));
+  saved.sealed_key = encode(sealed) + encode(key);
+  row.value = encode(saved);
+  return {};
+}
+
+// Browser sessions, logins and uses of join tokens do not return. Their rightful holders can obtain new ones.
+Status drop_ended_credentials(const Transaction& tx, std::vector<model::RowChange>& saved) {
+  if (level_in_force(tx.state()) < kEndedCredentialsLevel) return {};
+  for (model::RowChange& row : saved) {
+    if (model::is_config_table(row.table_id) && model::config_key_kind(row.key) == model::ConfigKind::JwtProvider) {
+      MESH_TRY_STATUS(keep_cookie_key(tx, row));
+    } else if (row.table_id == model::kTableJoinTokens) {
+      const model::JoinToken* present = tx.state().join_token(row.key);
+      row.value = present == nullptr ? std::nullopt : std::optional(encode(*present));
+    } else if (row.table_id == model::kTableAcl) {
+      MESH_TRY(object, decode<model::AclObject>(*row.value));
+      const bool is_login = object.kind == model::AclKind::Token && !object.auth_method.empty();
+      if (is_login && tx.catalog().acl_object(object.kind, object.id) == nullptr) row.value.reset();
+    }
+  }
+  std::erase_if(saved, [](const model::RowChange& row) { return !row.value; });
+  return {};
+}
+
 Status raise_generation(Transaction& tx, std::uint64_t at_least = 0) {
   return change_cluster(tx, [&](model::Cluster& cluster) {
     cluster.generation = std::max(cluster.generation + 1, at_least);
@@ -170,6 +210,7 @@ Status commit(Transaction& tx, const model::RestoreCommand& body) {
     return error(Code::Conflict, "this restore was overtaken by another one, or took too long: begin again");
   MESH_TRY(saved, staged_rows(tx, body));
   keep_locks(tx.state(), saved);
+  MESH_TRY_STATUS(drop_ended_credentials(tx, saved));
   const model::Catalog before = tx.catalog();
   MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
   MESH_TRY_STATUS(check_restored_rules(tx.state()));

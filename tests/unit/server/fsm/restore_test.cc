@@ -279,6 +279,25 @@ TEST_CASE("who is in the mesh now stays so: a host that joined since is a member
   EXPECT(a.catalog().node(b_id) == nullptr);  // until its agent writes it again
 }
 
+TEST_CASE("from level 5, a restore returns no ended login, deleted join token or use of one") {
+  const std::string join_id = "80000000-0000-4000-8000-000000000000", login_id = "90000000-0000-4000-8000-000000000000";
+  for (const std::uint32_t level : {4U, 5U}) {
+    WithMembers a;
+    a.run(model::LevelRaiseCommand{.level = level});
+    State saved = a.state();
+    const model::AclObject login{.kind = model::AclKind::Token, .id = login_id, .secret_hash = Bytes(32, 'l'), .auth_method = "sso"};
+    REQUIRE(saved.change({model::kTableAcl, model::acl_key(login.kind, login.id), encode(login)}, a.index).ok());
+    const Bytes file = save(saved);
+    a.join("a0000000-0000-4000-8000-000000000000", "host-a");
+    REQUIRE_EQ(restore(a, file).code, 0);
+    EXPECT_EQ(a.state().join_token(join_id)->uses_left, level == 5 ? 9U : 10U);
+    EXPECT_EQ(a.catalog().acl_object(login.kind, login_id) == nullptr, level == 5);
+    a.run(model::JoinTokenDeleteCommand{.id = join_id});
+    REQUIRE_EQ(restore(a, file).code, 0);
+    EXPECT_EQ(a.state().join_token(join_id) == nullptr, level == 5);
+  }
+}
+
 TEST_CASE("a restore does not bring back a forgotten host, or a node whose name another host has taken") {
   WithMembers earlier;
   earlier.run(model::LevelRaiseCommand{.level = model::kCommandLevel});
