@@ -20,6 +20,7 @@
 #include "server/auth/identity_service.h"
 #include "server/auth/login_service.h"
 #include "server/auth/oidc_service.h"
+#include "server/auth/refresh_service.h"
 #include "server/auth/token_secret_service.h"
 #include "server/ca/ca_service.h"
 #include "server/ca/jwt_service.h"
@@ -150,6 +151,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<CaService>();
   add_service<JwtService>();
   add_service<GatewayKeyService>();
+  add_service<RefreshService>();
   add_service<LoginService>();
   add_service<OidcService>();
   add_service<TokenSecretService>();

@@ -6,6 +6,7 @@
 #include "agent/proxy_config/snapshot_builder.h"
 #include "agent/proxy_config/tls_files.h"
 #include "agent/proxy_config/token_keys.h"
+#include "agent/rpc/server_client.h"
 
 namespace mesh::agent {
 
@@ -23,7 +24,18 @@ class CredentialSource final : public SnapshotSource {
         keys_(loop, pool, metrics, rng, [&builder] { builder.publish(); }),
         token_client_(loop, metrics) {}
 
+  void share_refreshes(net::Loop& loop, net::RpcChannel& servers, Rng rng) {
+    servers_.emplace(loop, servers, rng);
+    token_client_.share_refreshes(
+        [this](model::RefreshRequest request, MonoTime deadline, proxy::TokenClient::OnLeader done) {
+          request.node_id = node_id_;
+          servers_->ask<model::RefreshResponse>({model::kRefreshPath}, encode(request), deadline,
+                                                std::move(done));
+        });
+  }
+
   void update(const AgentView& view) override {
+    node_id_ = view.local.node().id;
     update_keys(view);
     files_.update(view.local, keys_.ca_files());
   }
@@ -47,6 +59,8 @@ class CredentialSource final : public SnapshotSource {
   TlsFiles files_;
   TokenKeys keys_;
   proxy::TokenClient token_client_;
+  model::NodeId node_id_;
+  std::optional<ServerClient> servers_;  // a draining process has none
 };
 
 }  // namespace mesh::agent

@@ -10,6 +10,7 @@
 #include "base/text/time_text.h"
 #include "model/acl/oidc_login.h"
 #include "model/faults.h"
+#include "model/policy/verified_claims.h"
 
 namespace mesh::model {
 
@@ -58,13 +59,16 @@ void binding_rule_faults(const BindingRule& rule, Faults& faults) {
   faults.at_most("binding rule size in bytes", encode(rule).size(), 2 * kFilterBytesMax);
 }
 
+using ClaimLookup = const JsonValue* (*)(const JsonValue& object, std::string_view name);
+const JsonValue* any_claim(const JsonValue& object, std::string_view name) { return object.find(name); }
+
 // By its name, or a JSON pointer without escapes.
-const JsonValue* claim_at(const JsonValue& claims, std::string_view path) {
-  if (!path.starts_with('/')) return claims.find(path);
+const JsonValue* claim_at(const JsonValue& claims, std::string_view path, ClaimLookup find) {
+  if (!path.starts_with('/')) return find(claims, path);
   const JsonValue* value = &claims;
   while (value != nullptr && !path.empty()) {
     const std::string_view name = path.substr(1, path.find('/', 1) - 1);
-    value = value->find(name);
+    value = find(*value, name);
     path.remove_prefix(name.size() + 1);
   }
   return value;
@@ -77,11 +81,11 @@ JsonValue claim_text(const JsonValue* claim) {
 }
 
 // What selectors see.
-JsonValue mapped_claims(const JwtLogin& config, const JsonValue& claims) {
+JsonValue mapped_claims(const JwtLogin& config, const JsonValue& claims, ClaimLookup find) {
   JsonMembers values, lists;
-  for (const auto& [path, name] : config.values) values.push_back({name, claim_text(claim_at(claims, path))});
+  for (const auto& [path, name] : config.values) values.push_back({name, claim_text(claim_at(claims, path, find))});
   for (const auto& [path, name] : config.lists) {
-    const JsonValue* claim = claim_at(claims, path);
+    const JsonValue* claim = claim_at(claims, path, find);
     JsonList items;
     if (claim != nullptr && !claim->is_list()) items.push_back(claim_text(claim));
     for (std::size_t i = 0; claim != nullptr && i < claim->items().size(); ++i) items.push_back(claim_text(&claim->items()[i]));
@@ -169,7 +173,11 @@ Status check_selector(const JwtLogin& config, std::string_view selector) {
 }
 
 bool has_mapped_claims(const JwtLogin& config, const JsonValue& claims) {
-  const auto is_present = [&claims](const auto& mapping) { return claim_at(claims, mapping.first) != nullptr; };
+  const auto is_present = [&claims](const auto& mapping) {
+    const JsonValue* claim = claim_at(claims, mapping.first, any_claim);
+    // Some providers report only in UserInfo whether an address is verified.
+    return claim != nullptr && (claim != claims.find("email") || claims.find("email_verified") != nullptr);
+  };
   return std::ranges::all_of(config.values, is_present) && std::ranges::all_of(config.lists, is_present);
 }
 
@@ -180,7 +188,8 @@ std::string login_description(std::string_view source, const MapOf<std::string>&
 }
 
 Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, const JsonValue& claims, AclObject bare) {
-  const JsonValue mapped = mapped_claims(method.method->config, claims);
+  const JsonValue mapped = mapped_claims(method.method->config, claims, verified_claim);
+  const JsonValue claimed = mapped_claims(method.method->config, claims, any_claim);
   bare.local = method.method->locality != "global";
   bare.auth_method = method.name;
   AclObject token = bare;
@@ -189,7 +198,9 @@ Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, c
     if (!same_name(rule->auth_method, method.name)) continue;
     if (!rule->binding->selector.empty()) {
       MESH_TRY(matches, selector_matches(*rule, mapped));
-      if (!matches || !check_selector(method.method->config, rule->binding->selector).ok()) continue;
+      // Hiding an unverified address must not get it past a selector that excludes it.
+      MESH_TRY(matches_claimed, selector_matches(*rule, claimed));
+      if (!matches || !matches_claimed || !check_selector(method.method->config, rule->binding->selector).ok()) continue;
     }
     bind_rule(catalog, *rule->binding, *mapped.find("value"), token, missing);
   }

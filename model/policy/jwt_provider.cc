@@ -8,6 +8,7 @@
 #include "base/text/time_text.h"
 #include "model/routing/config_entry.h"
 #include "model/faults.h"
+#include "model/policy/verified_claims.h"
 
 namespace mesh::model {
 
@@ -152,8 +153,10 @@ std::vector<JwtLocation> locations_of(const ConfigEntry& provider) {
 const JwtClaim* missing_claim(const JsonValue& claims, const JwtAccepted& accepted) {
   for (const JwtClaim& wanted : accepted.verify_claims) {
     const JsonValue* value = &claims;
-    for (const std::string& name : wanted.path) value = value == nullptr ? nullptr : value->find(name);
-    if (value == nullptr || !claim_has(*value, wanted.value)) return &wanted;
+    for (const std::string& name : wanted.path) value = value == nullptr ? nullptr : verified_claim(*value, name);
+    if (value == nullptr) return &wanted;
+    const std::optional<bool> flag = value->boolean();
+    if (flag ? wanted.value != (*flag ? "true" : "false") : !claim_has(*value, wanted.value)) return &wanted;
   }
   return nullptr;
 }

@@ -28,10 +28,11 @@ class BrowserLogin(LoginSite):
     def steps(self):
         if sys.argv[2:] == ["failures"]:
             return [self.start, self.log_in_at_either_gateway, self.flood, self.shared_refresh,
-                    self.provider_outage, self.restart_alone, self.refresh_while_draining]
+                    self.single_use_tokens, self.provider_outage, self.restart_alone,
+                    self.refresh_while_draining]
         return [self.start, self.log_in_at_either_gateway, self.claims_decide, self.forged_identity,
                 self.other_spellings, self.api_clients, self.behind_a_balancer, self.wrong_callbacks,
-                self.secret_stays_hidden, self.new_cookie_key]
+                self.private_responses, self.secret_stays_hidden, self.new_cookie_key, self.restored_snapshot]
 
     def log_in(self, user, path="/admin", provider=None):
         callback = (provider or self.corp).log_in(self.redirect(path, user), user)
@@ -174,11 +175,77 @@ class BrowserLogin(LoginSite):
             return response.headers["set-cookie"]
 
         with ThreadPoolExecutor(8) as pool:
-            renewed = list(pool.map(post, [self.connect("127.0.0.1") for _ in range(8)]))
+            renewed = list(pool.map(post, [self.connect(self.server.host.address, each.host.address)
+                                           for each in self.hosts * 4]))
         renewed.append(post(self.connect("127.0.0.1")))
         expect(all(renewed) and self.short.grants()["refresh_token"] == 1, self.short.grants())
         # This provider does not decode the client secret, which each gateway finds out once.
         expect(1 <= self.short.grants()["invalid_client"] <= len(self.hosts), self.short.grants())
+
+    def single_use_tokens(self):
+        """The browser misses two refreshes, and receives the second one after another user's login."""
+        def refresh(host):
+            status, head, body = self.curl("/short", "-H", f"Cookie: {self.cookies('eve')}", via=host)
+            expect(status == 200, body)
+            return "; ".join(re.findall(r"set-cookie: ([^;]*)", head))
+
+        wait_until("the missed tokens expire too",
+                   lambda: refresh(self.agent) and self.short.grants()["refresh_token"] > 1, 30, 0.5)
+        late = refresh(self.server)
+        expect("invalid_grant" not in self.short.grants(), self.short.grants())
+        self.log_in("bob", "/short", self.short)
+        for host in self.hosts:
+            self.rejected(401, "has no session", "/short", "-H", f"Cookie: {late}", via=host)
+            for user in ("eve", "bob"):
+                seen = self.seen("/short", "-H", f"Cookie: {late}; {self.cookies(user)}", via=host)
+                expect(seen["x-forwarded-user"] == user, seen)
+
+    def private_responses(self):
+        token = self.id_token("corp", "shop", "alice")
+        for host, version in zip(self.hosts, ("--http1.1", "--http2")):
+            for path, header, suffix in (("/app/", f"Cookie: {self.cookies('alice')}", ", private"),
+                                         ("/keyed", "X-API-Key: key", ", private"),
+                                         (f"/token?access_token={token}", "Accept: */*", ", private"),
+                                         ("/token", f"Authorization: Bearer {token}", ""),
+                                         ("/public", f"Cookie: {self.cookies('alice')}", "")):
+                head = self.curl(path, version, "-H", header, via=host)[1]
+                expect(re.findall("(?i)cache-control: (.*)", head) == ["no-cache" + suffix], (path, head))
+
+    def restored_snapshot(self):
+        def await_session(user, status):
+            for host in self.hosts:
+                wait_until(f"{user} gets {status}",
+                           lambda: self.curl("/app/", jar=user, via=host)[0] == status, 30, 0.1)
+
+        def await_secret(secret):
+            for each in self.hosts:
+                file = Path(each.host.path("data", "cache", "gateway-keys", "jwt-provider", "corp.pem"))
+                wait_until("the gateway has the secrets",
+                           lambda: secret.encode() in file.read_bytes(), 30, 0.1)
+
+        def change(secret, **oidc):
+            self.apply(client_secret=secret, **oidc)
+            await_secret(secret)
+
+        def restore():
+            self.server.ctl("snapshot", "restore", snapshot)
+            await_secret(SECRET)
+
+        snapshot = self.server.host.path("snapshot")
+        self.server.ctl("snapshot", "save", snapshot)
+        change("mistake", cookie_key_version=1)
+        restore()
+        await_session("alice", 401)
+        self.log_in("carol")
+        change("mistake", cookie_key_version=1)
+        restore()
+        await_session("carol", 200)
+        change("mistake", client_id="other")
+        restore()
+        for user in ("alice", "carol"):
+            await_session(user, 401)
+        self.log_in("bob")
+        await_session("bob", 200)
 
     def secret_stays_hidden(self):
         text = self.apply()
@@ -228,6 +295,9 @@ class BrowserLogin(LoginSite):
         wait_until("discovery", lambda: self.curl("/short", page=True, via=self.agent)[0] == 303, 30, 0.1)
         callback = self.short.log_in(self.redirect("/short", "drain", via=self.agent), "eve")
         self.redirect(callback, "drain", via=self.agent)
+        before = self.short.grants()["refresh_token"]
+        wait_until("a refresh without servers", lambda: self.seen("/short", jar="drain", via=self.agent)
+                   and self.short.grants()["refresh_token"] > before, 30, 0.5)
         expires = time.time() + SHORT_SECONDS
         with self.connect(self.server.host.address, self.agent.host.address).sock as stream:
             stream.sendall(f"GET /short HTTP/1.1\r\nCookie: {self.cookies('drain')}\r\n".encode())

@@ -103,6 +103,8 @@ class LoginSite:
         path.with_name("api.json").write_text(json.dumps(API))
         path.write_text(json.dumps([
             provider("corp", self.corp), provider("short", self.short),
+            {"kind": "jwt-provider", "name": "keys", "consumers": [
+                {"name": "partner", "key_hashes": [hashlib.sha256(b"key").hexdigest()]}]},
             {"kind": "openapi", "name": "api", "file": "api.json"},
             {"kind": "api-gateway", "name": "edge", "listeners": [
                 {"name": "balanced", "port": 8080, "protocol": "http"},
@@ -110,10 +112,11 @@ class LoginSite:
                  "tls": {"certificates": [{"name": "shop"}]}}]},
             {"kind": "http-route", "name": "shop", "parents": [{"name": "edge"}], "rules": [
                 rule("/"), rule("/admin", login="corp"), rule("/short", login="short"),
-                rule("/api/", login="corp", openapi="api"),
+                rule("/api/", login="corp", openapi="api"), rule("/keyed", api_key="keys"),
                 rule("/app/", login="corp", url_rewrite={"path": "/v2/"})]},
             {"kind": "service-intentions", "name": "web", "sources": [{"name": "edge", "permissions": [
                 {"action": "allow", "http": {"path_prefix": "/admin"}, "jwt": admins},
+                {"action": "allow", "http": {"path_prefix": "/token"}, "jwt": admins},
                 {"action": "allow", "http": {"path_prefix": "/"}}]}]}]))
         return self.server.ctl("apply", "-f", str(path))
 

@@ -166,6 +166,10 @@ Result<const JsonValue*> RequestTokens::check(const TokenProvider& provider) {
   if (found.text.empty()) return error(Code::NotFound, "missing from the request");
   MESH_TRY(token, cache_.verify(providers_, provider, found.text));
   if (!options_.has_begun) MESH_TRY_STATUS(check_times(token->times, wall_now()));
+  bool in_authorization = false;
+  for (const auto& [name, value] : request_.headers)
+    if (std::string_view(value).end() == found.text.end()) in_authorization = model::same_name(name, "authorization");
+  if (!in_authorization) outside_authorization_ = true;
   pass_on(provider, found.header, *token);
   return &token->claims;
 }

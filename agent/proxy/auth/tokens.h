@@ -131,6 +131,8 @@ class RequestTokens final : public model::TokenFacts {
 
   [[nodiscard]] Result<const JsonValue*> claims(std::string_view provider) override;
   [[nodiscard]] bool were_asked_for() const { return !known_.empty(); }
+  // Whether a valid token came from anywhere but the Authorization header.
+  [[nodiscard]] bool used_outside_authorization() const { return outside_authorization_; }
   // Of those that were asked for and good; null: the program gets the request as it is.
   [[nodiscard]] std::unique_ptr<TokenUse> take_use() { return std::move(use_); }
   // A provider that rejected a token and is fetching its keys, or null.
@@ -147,6 +149,7 @@ class RequestTokens final : public model::TokenFacts {
   TokenCache& cache_;
   const model::HttpFacts& request_;
   const Options options_;
+  bool outside_authorization_ = false;
   std::unique_ptr<TokenUse> use_;
   std::vector<std::pair<const TokenProvider*, Result<const JsonValue*>>> known_;  // what was asked for before
 };

@@ -328,6 +328,7 @@ model::Decision PolicyStage::decide(StageContext& context, bool recheck) {
   if (state_.update(decision)) report_audit(context, decision.reason, decision.rule);
   if (decision.allowed) {
     if (decision.path == model::Decision::Path::Normalize) request.use_normal_path();
+    if (tokens.used_outside_authorization()) request.is_private = true;
     if (!admitted && (tokens.were_asked_for() || !admitted_to_.empty())) {
       admitted_to_ = service;
       token_use_ = tokens.take_use();
@@ -359,6 +360,7 @@ Step ExternalAuthStage::operator()(StageContext& context) {
   const auto* found = authorizers.find(context.service().text());
   if (found == nullptr) return Step::Continue;
   HttpCall& call = context.call;
+  if (!context.request.head.headers.get("authorization")) context.request.is_private = true;
   context.request.use_normal_path();
   if (context.request.has_odd_path() && !call.stages().policy.state().overrides_denials()) {
     std::string text =

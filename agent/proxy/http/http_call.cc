@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/tcp/host_dial.h"
+#include "agent/proxy/http/cache_control.h"
 #include "agent/proxy/http/held_request.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_hedge.h"
@@ -332,6 +333,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   if (grpc_only) count_grpc(*grpc_only);
   pass_on(answer.headers);
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, nullptr);
+  if (request_.is_private) make_private(answer);
   if (!stages_.route.cookie().empty()) answer.headers.add("set-cookie", stages_.route.cookie());
   // The application's connection is not the client's, so its closing matters only to an upload or a login.
   if (answer.closes) answer.closes = !has_whole_request() || (current_.dedicated != nullptr && !single_use_login_);
@@ -483,6 +485,7 @@ void HttpCall::refuse(const EndReport& report) {
   const Bytes generated = std::exchange(answer.body, {});
   ByteView body = generated;
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, &report);
+  if (request_.is_private) make_private(answer);
   if (!body.empty()) (void)filter_response_body(body);  // the request ends in any case
   status_ = answer.status;
   answer.headers.add("date", calls_.worker_.http().date());

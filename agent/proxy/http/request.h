@@ -59,6 +59,8 @@ struct ProxiedRequest {
 
   std::shared_ptr<const LoginRequest> login{};  // null unless the gateway has a route with a login
 
+  bool is_private = false;  // admitted by credentials that a shared cache does not recognize
+
   [[nodiscard]] std::string_view best_path() const { return path.empty() ? head.path() : path; }
   [[nodiscard]] bool has_odd_path() const { return path.empty() && head.target != "*"; }
   [[nodiscard]] std::string path_fault() const;

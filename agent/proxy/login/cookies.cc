@@ -1,6 +1,7 @@
 #include "agent/proxy/login/cookies.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "base/text/base64.h"
 #include "model/names.h"
@@ -17,13 +18,41 @@ namespace {
 
 constexpr std::size_t kCookieSaltBytes = 24;
 constexpr std::size_t kAttemptNameCharacters = 8;  // of the state
+constexpr std::size_t kSessionIdCharacters = 33;   // a session cookie's digit and salt
+constexpr std::size_t kSessionLabelCharacters =
+    9;                                           // the rest stays secret, so a token cookie alone is useless
+constexpr std::size_t kCookieDeletionsMax = 32;  // so that a request cannot inflate the response
+constexpr std::string_view kTokenCookieInfix = "t.";
 
 // Any client can have a cookie issued, so each has its own key: one key would run out of random nonces.
 net::Aead cookie_cipher(ByteView key, ByteView salt) {
   return net::Aead::make(net::hmac_sha256(key, salt)).value();
 }
 
+// A cookie's name without the number of its part.
+std::string_view cookie_stem(std::string_view name) { return name.substr(0, name.size() - 1); }
+
+// A login's token cookie is labeled with its time, so that tabs that log in together overwrite one cookie.
+std::string_view token_label(std::string_view session, std::uint32_t generation) {
+  return generation == 0 ? session.substr(std::min(session.size(), kSessionIdCharacters))
+                         : session.substr(0, kSessionLabelCharacters);
+}
+
 }  // namespace
+
+Bytes seal_login_data(ByteView key, std::string_view binding, ByteView plain) {
+  const Bytes salt = net::random_bytes(kCookieSaltBytes);
+  return salt +
+         cookie_cipher(key, salt).seal({ByteView(salt).substr(0, net::Aead::kNonceBytes), binding}, plain);
+}
+
+Result<Bytes> open_login_data(ByteView key, std::string_view binding, ByteView sealed) {
+  if (sealed.size() < kCookieSaltBytes + net::Aead::kTagBytes)
+    return error(Code::Corrupt, "the encrypted data is truncated");
+  const ByteView salt = sealed.substr(0, kCookieSaltBytes);
+  return cookie_cipher(key, salt).open({salt.substr(0, net::Aead::kNonceBytes), binding},
+                                       sealed.substr(salt.size()));
+}
 
 LoginCookies::LoginCookies(const model::ConfigEntry& provider, ByteView key, const LoginRequest& request)
     : provider_(provider),
@@ -35,41 +64,93 @@ LoginCookies::LoginCookies(const model::ConfigEntry& provider, ByteView key, con
 }
 
 std::optional<LoginSession> LoginCookies::session(WallTime now) const {
-  const std::string name = session_name(0);
+  const std::string own_name = session_name();
+  const std::string_view own = find(own_name).value_or("");
+  if (own.size() < kSessionIdCharacters) return std::nullopt;
+  const std::string_view tokens = newest_tokens(cookie_stem(own_name), own);
+  const std::string_view name = tokens.empty() ? std::string_view(own_name) : tokens;
   const std::string_view first = find(name).value_or("");
   if (first.empty()) return std::nullopt;
   const auto count = static_cast<std::size_t>(first.front() - '0');
   if (count < 1 || count > kSessionCookiesMax) return std::nullopt;
   std::string text(first.substr(1));
-  for (std::size_t i = 1; i < count; ++i) text += find(session_name(i)).value_or("");
-  const auto plain = open(name, text);
+  for (std::size_t i = 1; i < count; ++i)
+    text += find(fmt::format("{}{}", cookie_stem(name), i)).value_or("");
+  const auto plain = open(name, text, own.substr(0, tokens.empty() ? 0 : kSessionIdCharacters));
   if (!plain.ok()) return std::nullopt;
   auto session = decode<LoginSession>(*plain);
   if (!session.ok() || now >= session->logged_in_at + lifetime()) return std::nullopt;
   return std::move(*session);
 }
 
-Result<SetCookies> LoginCookies::store(const LoginSession& session, WallTime now) const {
-  std::string text = '0' + seal(session_name(0), encode(session));
+// The name of the session's token cookie with the highest generation, or empty.
+std::string_view LoginCookies::newest_tokens(std::string_view prefix, std::string_view session) const {
+  std::pair<std::uint32_t, std::string_view> newest;
+  for (const auto& [name, value] : request_.cookies) {
+    std::string_view rest = name;
+    const auto skip = [&rest](std::string_view text) {
+      const bool found = rest.starts_with(text);
+      if (found) rest.remove_prefix(text.size());
+      return found;
+    };
+    if (!skip(prefix) || !skip(kTokenCookieInfix)) continue;
+    std::uint32_t generation = 0;
+    const char* const end = rest.data() + rest.size();
+    rest = std::string_view(std::from_chars(rest.data(), end, generation).ptr, end);
+    if (skip(".") && skip(token_label(session, generation)) && rest == ".0" && generation >= newest.first)
+      newest = {generation, name};
+  }
+  return newest.second;
+}
+
+Result<SetCookies> LoginCookies::store(const LoginSession& session, WallTime now, SessionWrite write) const {
+  const Duration max_age = session.logged_in_at + lifetime() - now;
+  SetCookies cookies;
+  std::string name = session_name();
+  std::string own;  // the session cookie, unless the tokens go there
+  if (write == SessionWrite::Refresh) own = find(name).value_or("");
+  if (write == SessionWrite::Login &&
+      session.id_token.size() + session.refresh_token.size() > kInlineTokenBytesMax) {
+    own = fmt::format("0{}{}", base64url_encode(net::random_bytes(kCookieSaltBytes)),
+                      now.time_since_epoch() / seconds(1));
+    cookies.push_back(set_cookie(name, own, max_age));
+  }
+  if (!own.empty())
+    name = fmt::format("{}{}{}.{}.0", cookie_stem(name), kTokenCookieInfix, session.generation,
+                       token_label(own, session.generation));
+  std::string text = '0' + seal(name, encode(session), own.substr(0, kSessionIdCharacters));
   const std::size_t count = (text.size() + kLoginCookieBytesMax - 1) / kLoginCookieBytesMax;
   if (count > kSessionCookiesMax)
     return error(Code::Invalid,
                  "the provider's tokens have {} bytes and do not fit in {} cookies; request fewer claims",
                  session.id_token.size() + session.refresh_token.size(), kSessionCookiesMax);
   text.front() = static_cast<char>('0' + count);
-  SetCookies cookies;
   for (std::size_t i = 0; i < count; ++i)
-    cookies.push_back(set_cookie(session_name(i), text.substr(i * kLoginCookieBytesMax, kLoginCookieBytesMax),
-                                 session.logged_in_at + lifetime() - now));
-  for (std::string& stale : delete_session(count)) cookies.push_back(std::move(stale));
+    cookies.push_back(set_cookie(fmt::format("{}{}", cookie_stem(name), i),
+                                 text.substr(i * kLoginCookieBytesMax, kLoginCookieBytesMax), max_age));
+  delete_obsolete(write != SessionWrite::Refresh, cookies);
   return cookies;
 }
 
-SetCookies LoginCookies::delete_session(std::size_t first) const {
+SetCookies LoginCookies::delete_session() const {
   SetCookies cookies;
-  for (std::size_t i = first; i < kSessionCookiesMax; ++i)
-    if (const std::string name = session_name(i); find(name)) cookies.push_back(set_cookie(name, "", {}));
+  delete_obsolete(true, cookies);
   return cookies;
+}
+
+// Deletes those of the request's cookies that `cookies` does not set.
+void LoginCookies::delete_obsolete(bool with_session, SetCookies& cookies) const {
+  const auto erase = [&](const std::string& name) {
+    const auto sets_it = [&name](const std::string& cookie) { return cookie.starts_with(name + '='); };
+    if (std::ranges::none_of(cookies, sets_it)) cookies.push_back(set_cookie(name, "", {}));
+  };
+  const std::string prefix(cookie_stem(session_name()));
+  for (std::size_t i = 0; with_session && i < kSessionCookiesMax; ++i)
+    if (const std::string name = prefix + std::to_string(i); find(name)) erase(name);
+  const std::string tokens = prefix + std::string(kTokenCookieInfix);
+  for (const auto& [name, value] : request_.cookies)
+    if (cookies.size() < kCookieDeletionsMax && name.starts_with(tokens) && model::is_header_name(name))
+      erase(name);
 }
 
 std::optional<LoginAttempt> LoginCookies::attempt(std::string_view state, WallTime now) const {
@@ -84,7 +165,6 @@ std::optional<LoginAttempt> LoginCookies::attempt(std::string_view state, WallTi
 }
 
 SetCookies LoginCookies::store(const LoginAttempt& attempt) const {
-  constexpr std::size_t kDeletionsMax = 32;  // so that a request cannot inflate the response
   const std::string name = attempt_name(attempt.state);
   const std::string prefix = attempt_name("");
   SetCookies cookies{set_cookie(name, seal(name, encode(attempt)), kLoginAttemptLifetime)};
@@ -94,7 +174,7 @@ SetCookies LoginCookies::store(const LoginAttempt& attempt) const {
     const auto& [other, value] = *at;
     if (other.size() != name.size() || !other.starts_with(prefix) || !model::is_header_name(other)) continue;
     bytes += other.size() + value.size();
-    if (bytes > kLoginAttemptBytesMax && cookies.size() <= kDeletionsMax)
+    if (bytes > kLoginAttemptBytesMax && cookies.size() <= kCookieDeletionsMax)
       cookies.push_back(set_cookie(other, "", {}));
   }
   return cookies;
@@ -104,9 +184,9 @@ std::string LoginCookies::delete_attempt(const LoginAttempt& attempt) const {
   return set_cookie(attempt_name(attempt.state), "", {});
 }
 
-std::string LoginCookies::session_name(std::size_t index) const {
-  return fmt::format("{}{}.{}", domain_.empty() ? kHostCookiePrefix : kDomainCookiePrefix,
-                     model::fold_name(provider_.name), index);
+std::string LoginCookies::session_name() const {
+  return fmt::format("{}{}.0", domain_.empty() ? kHostCookiePrefix : kDomainCookiePrefix,
+                     model::fold_name(provider_.name));
 }
 
 std::string LoginCookies::attempt_name(std::string_view state) const {
@@ -132,25 +212,20 @@ std::string LoginCookies::set_cookie(std::string_view name, std::string_view val
 }
 
 // The version ends sessions as soon as the entry arrives, even before the new key does.
-std::string LoginCookies::binding(std::string_view name) const {
+std::string LoginCookies::binding(std::string_view name, std::string_view session_id) const {
   const std::string_view scope =
       name.starts_with(kDomainCookiePrefix) ? domain_ : model::host_name(request_.authority);
-  return fmt::format("{} {} {}", name, scope, provider_.oidc->cookie_key_version);
+  return fmt::format("{}{} {} {}", name, session_id, scope, provider_.oidc->cookie_key_version);
 }
 
-std::string LoginCookies::seal(std::string_view name, ByteView plain) const {
-  const Bytes salt = net::random_bytes(kCookieSaltBytes);
-  const ByteView nonce = ByteView(salt).substr(0, net::Aead::kNonceBytes);
-  return base64url_encode(salt + cookie_cipher(key_, salt).seal({nonce, binding(name)}, plain));
+std::string LoginCookies::seal(std::string_view name, ByteView plain, std::string_view session_id) const {
+  return base64url_encode(seal_login_data(key_, binding(name, session_id), plain));
 }
 
-Result<Bytes> LoginCookies::open(std::string_view name, std::string_view text) const {
+Result<Bytes> LoginCookies::open(std::string_view name, std::string_view text,
+                                 std::string_view session_id) const {
   MESH_TRY(bytes, base64url_decode(text));
-  if (bytes.size() < kCookieSaltBytes + net::Aead::kTagBytes)
-    return error(Code::Corrupt, "the cookie is truncated");
-  const ByteView salt = ByteView(bytes).substr(0, kCookieSaltBytes);
-  return cookie_cipher(key_, salt)
-      .open({salt.substr(0, net::Aead::kNonceBytes), binding(name)}, ByteView(bytes).substr(salt.size()));
+  return open_login_data(key_, binding(name, session_id), bytes);
 }
 
 }  // namespace mesh::proxy

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "agent/proxy/http/cache_control.h"
 #include "agent/proxy/http/local_response.h"
 #include "base/text/base64.h"
 #include "model/policy/login_routes.h"
@@ -150,12 +151,14 @@ Result<LoginSession> LoginFlow::renew_session(const TokenProvider& keys, const n
     return error(Code::Unauthenticated, "the refreshed ID token belongs to another user");
   return with_id_token(
       {.refresh_token = tokens.refresh_token.empty() ? previous.refresh_token : tokens.refresh_token,
-       .logged_in_at = previous.logged_in_at},
+       .logged_in_at = previous.logged_in_at,
+       .generation = previous.generation + 1},
       tokens.id_token, token.claims, now);
 }
 
-EndReport LoginFlow::finish(const LoginAttempt& attempt, const LoginSession& session, WallTime now) const {
-  auto cookies = cookies_.store(session, now);
+EndReport LoginFlow::finish(const LoginAttempt& attempt, const LoginSession& session, WallTime now,
+                            SessionWrite write) const {
+  auto cookies = cookies_.store(session, now, write);
   if (!cookies.ok()) return login_failure(cookies.error());
   cookies->push_back(cookies_.delete_attempt(attempt));
   return login_redirect(model::ReasonCode::Connected, request_->origin() + attempt.target, *cookies);
@@ -212,12 +215,7 @@ EndReport login_failure(const Error& why) {
 
 void add_login_cookies(const SetCookies& cookies, net::HttpHeaders& headers) {
   for (const std::string& cookie : cookies) headers.add("set-cookie", cookie);
-  // CDNs and nginx prefer these to Cache-Control (RFC 9213).
-  headers.remove_if([](const auto& field) {
-    const std::string name = model::fold_name(field.first);
-    return name.ends_with("cache-control") || name == "surrogate-control" || name == "x-accel-expires";
-  });
-  headers.add("cache-control", "no-store");
+  replace_cache_control(headers, "no-store");
 }
 
 }  // namespace mesh::proxy

@@ -50,8 +50,8 @@ class LoginFlow {
                                                    const LoginSession& previous, WallTime now) const;
 
   // Stores the session and returns to the page that required the login.
-  [[nodiscard]] EndReport finish(const LoginAttempt& attempt, const LoginSession& session,
-                                 WallTime now) const;
+  [[nodiscard]] EndReport finish(const LoginAttempt& attempt, const LoginSession& session, WallTime now,
+                                 SessionWrite write = SessionWrite::Inline) const;
   [[nodiscard]] EndReport logout(WallTime now) const;
 
   // Tells the destination's agent and the application who the user is. Invalid if the token is malformed.

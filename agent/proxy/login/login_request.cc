@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "model/names.h"
+#include "model/policy/verified_claims.h"
 #include "model/routing/http_match.h"
 
 namespace mesh::proxy {
@@ -54,7 +55,7 @@ const JsonValue* find_claim(const JsonValue& claims, std::string_view name) {
   while (object != nullptr) {
     const JsonValue* exact = object->find(name);
     const std::size_t dot = name.find('.');
-    if (exact != nullptr || dot == std::string_view::npos) return exact;
+    if (exact != nullptr || dot == std::string_view::npos) return model::verified_claim(*object, name);
     object = object->find(name.substr(0, dot));
     name.remove_prefix(dot + 1);
   }
@@ -75,9 +76,6 @@ void append_claim_value(std::string& out, const JsonValue& value, bool in_list) 
 }
 
 std::string claim_header_value(const JsonValue& claims, std::string_view name) {
-  // Some providers let a user enter any address.
-  const JsonValue* verified = name == "email" ? claims.find("email_verified") : nullptr;
-  if (verified != nullptr && verified->boolean() != true && verified->string() != "true") return {};
   const JsonValue* claim = find_claim(claims, name);
   std::string out;
   if (claim == nullptr || claim->is_null()) return out;

@@ -2,9 +2,12 @@
 
 #include <utility>
 
+#include "agent/proxy/login/cookies.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "net/loop/timer.h"
 #include "net/oidc/fetch.h"
+#include "net/oidc/responses.h"
 
 namespace mesh::proxy {
 
@@ -14,7 +17,7 @@ class TokenRequests::Pending {
   Pending(std::shared_ptr<TokenRequests> of, TokenRequest sent)
       : owner(std::move(of)), request(std::move(sent)) {}
   ~Pending() {
-    const auto shared = std::make_shared<const Result<net::OidcTokens>>(std::move(result));
+    const auto shared = std::make_shared<const Result<GrantedTokens>>(std::move(result));
     auto waiters = owner->ledger_.change(
         [&](TokenLedger& ledger) { return ledger.finish(request.grant, shared, mono_now()); });
     for (TokenLedger::Waiter& waiter : waiters) waiter(shared);
@@ -24,8 +27,10 @@ class TokenRequests::Pending {
 
   const std::shared_ptr<TokenRequests> owner;
   TokenRequest request;
-  Result<net::OidcTokens> result = error(Code::Unavailable, "the gateway is restarting; retry");
+  Result<GrantedTokens> result = error(Code::Unavailable, "the gateway is restarting; retry");
   std::unique_ptr<net::OidcFetch> fetch;
+  std::optional<net::Timer> poll;
+  MonoTime lease_deadline{};
 };
 
 void TokenRequests::send(TokenRequest request, MonoTime now, TokenLedger::Waiter done) {
@@ -49,29 +54,91 @@ TokenClient::TokenClient(net::Loop& loop, MetricRegistry& metrics)
 TokenClient::~TokenClient() { requests_->client_ = nullptr; }
 
 void TokenClient::start(std::unique_ptr<Pending> pending) {
+  Pending& started = *pending;
+  pending_.emplace(&started, std::move(pending));
+  started.lease_deadline = loop_.now() + model::kRefreshLease + kRefreshLeaderWait;
+  if (started.request.grant.type == GrantType::Refresh) return take_lease(started);
+  ask_leader({.provider = started.request.grant.provider}, kRefreshLeaderWait);
+  fetch(started);
+}
+
+void TokenClient::ask_leader(const model::RefreshRequest& request, Duration wait, OnLeader done) {
+  if (!call_leader_) return;
+  auto note = [this, provider = request.provider,
+               next = std::move(done)](Result<model::RefreshResponse> response) mutable {
+    // A leader of release 0.3.0 lacks the method.
+    const bool reached = response.ok() || response.error().code == Code::Unsupported;
+    if (reached) older_gateways_[provider] = !response.ok() || response->older_gateways;
+    const bool responded = reached || response.error().code == Code::Denied;
+    skip_leader_until_ = responded ? MonoTime{} : loop_.now() + kRefreshLeaderPause;
+    if (next) next(std::move(response));
+  };
+  call_leader_(request, loop_.now() + wait, std::move(note));
+}
+
+void TokenClient::take_lease(Pending& pending) {
+  const TokenGrant& grant = pending.request.grant;
+  const model::RefreshRequest request{
+      .provider = grant.provider, .id = grant.id, .superseded = pending.request.superseded};
+  const Bytes known = refreshes_.apply(request, loop_.now()).result;
+  if (!known.empty() || !call_leader_ || loop_.now() < skip_leader_until_)
+    return recall_or_fetch(pending, known);
+  ask_leader(request, kRefreshLeaderWait, [this, &pending](const Result<model::RefreshResponse>& response) {
+    if (!response.ok()) return fetch(pending);
+    if (!response->busy) return recall_or_fetch(pending, response->result);
+    if (loop_.now() >= pending.lease_deadline)
+      return finish(pending, error(Code::Unavailable, "another gateway is refreshing the session; retry"));
+    if (!pending.poll) pending.poll.emplace(loop_, [this, &pending] { take_lease(pending); });
+    pending.poll->start_after(kRefreshLeasePoll);
+  });
+}
+
+void TokenClient::recall_or_fetch(Pending& pending, ByteView sealed) {
+  const auto plain = open_login_data(pending.request.refresh_token, pending.request.grant.id, sealed);
+  plain.ok() ? finish(pending, decode<GrantedTokens>(*plain)) : fetch(pending);
+}
+
+void TokenClient::fetch(Pending& pending) {
   if (pool_ == nullptr)
     pool_ = std::make_unique<net::HandshakePool>(
         net::HandshakePoolOptions{.threads = 1, .thread_name = "oidc-tls"});
-  const OidcEndpoints& endpoints = *pending->request.endpoints;
+  const OidcEndpoints& endpoints = *pending.request.endpoints;
   const net::FetchOptions options{.url = endpoints.token_url,
                                   .roots = endpoints.roots,
                                   .deadline = loop_.now() + kTokenRequestTimeout,
                                   .bytes_max = net::kOidcResponseBytesMax};
-  const Pending* key = pending.get();
-  pending->fetch = std::make_unique<net::OidcFetch>(
-      loop_, *pool_, options, std::move(pending->request.http),
-      unencoded_secret_[key->request.grant.provider],
-      [this, key](const Result<net::HttpResponse>& response) { finish(key, response); });
-  pending_.emplace(key, std::move(pending));
+  pending.fetch = std::make_unique<net::OidcFetch>(
+      loop_, *pool_, options, std::move(pending.request.http),
+      unencoded_secret_[pending.request.grant.provider],
+      [this, &pending](const Result<net::HttpResponse>& response) {
+        Result<GrantedTokens> tokens = record(pending.request.grant, response);
+        if (pending.request.grant.type == GrantType::Refresh) publish(pending.request, tokens);
+        finish(pending, std::move(tokens));
+      });
 }
 
-void TokenClient::finish(const Pending* key, const Result<net::HttpResponse>& response) {
-  const auto node = pending_.extract(key);
-  node.mapped()->result = record(key->request.grant, response);
+// The key is the spent refresh token, so only a request with the old cookie can read the result.
+void TokenClient::publish(const TokenRequest& request, const Result<GrantedTokens>& tokens) {
+  model::RefreshRequest message{.provider = request.grant.provider,
+                                .id = request.grant.id,
+                                .finished = true,
+                                .lifetime = request.session_left};
+  if (tokens.ok() && !tokens->refresh_token.empty() && tokens->refresh_token != request.refresh_token)
+    message.result = seal_login_data(request.refresh_token, request.grant.id, encode(*tokens));
+  if (message.result.size() > model::kRefreshResultBytesMax) message.result.clear();  // no cookie holds it
+  refreshes_.apply(message, loop_.now());
+  ask_leader(message, message.result.empty() ? kRefreshLeaderWait : kRefreshPublishTime);
 }
 
-Result<net::OidcTokens> TokenClient::record(const TokenGrant& grant,
-                                            const Result<net::HttpResponse>& response) {
+void TokenClient::finish(Pending& pending, Result<GrantedTokens> tokens) {
+  const auto older = older_gateways_.find(pending.request.grant.provider);
+  if (tokens.ok() && older != older_gateways_.end()) tokens->older_gateways = older->second;
+  pending.result = std::move(tokens);
+  pending_.erase(&pending);
+}
+
+Result<GrantedTokens> TokenClient::record(const TokenGrant& grant,
+                                          const Result<net::HttpResponse>& response) {
   Result<net::OidcTokens> tokens = response.ok() ? net::parse_oidc_tokens(*response) : response.error();
   // Providers differ in their error for a forged code, and no client must be able to raise an alarm.
   const std::string code = response.ok() && !tokens.ok() ? net::oidc_error_code(*response) : "";
@@ -86,8 +153,7 @@ Result<net::OidcTokens> TokenClient::record(const TokenGrant& grant,
     if (faults_.erase(grant.provider) != 0)
       LOG_INFO("OIDC token requests work again", {"provider", grant.provider});
     if (rejected) return error(Code::Unauthenticated, "{}", tokens.error().message);
-    std::string().swap(tokens->access_token);
-    return tokens;
+    return GrantedTokens{std::move(tokens->id_token), std::move(tokens->refresh_token), wall_now()};
   }
   if (faults_.insert_or_assign(grant.provider, Fault{tokens.error().message, loop_.now()}).second)
     LOG_WARN("OIDC token request failed", {"provider", grant.provider}, {"why", tokens.error()});

@@ -1,6 +1,9 @@
 // Sends the workers' requests to token endpoints. They run on the agent loop, so that a refresh survives the
 // request that started it, and on a separate TLS thread, so that they delay no other handshake. A worker
 // consults the TokenLedger first, so a flood does not reach the agent loop.
+//
+// A refresh first takes a lease from the leader, so that only one gateway sends the token. If the leader does
+// not respond, it proceeds without one.
 #pragma once
 
 #include <map>
@@ -12,6 +15,7 @@
 #include "agent/proxy/login/token_ledger.h"
 #include "base/monitor.h"
 #include "base/telemetry/metrics.h"
+#include "model/policy/shared_refresh.h"
 #include "model/telemetry/finding.h"
 #include "net/http/fetch.h"
 #include "net/loop/loop.h"
@@ -20,6 +24,11 @@ namespace mesh::proxy {
 
 inline constexpr Duration kTokenRequestTimeout = seconds(10);
 inline constexpr Duration kTokenFaultShown = minutes(10);
+inline constexpr Duration kRefreshLeaderWait = seconds(2);
+inline constexpr Duration kRefreshLeaderPause = seconds(5);
+inline constexpr Duration kRefreshPublishTime = seconds(60);
+inline constexpr Duration kRefreshLeasePoll = milliseconds(100);
+static_assert(kRefreshLeaderWait + kTokenRequestTimeout < model::kRefreshLease);
 
 class TokenClient;
 
@@ -27,6 +36,10 @@ struct TokenRequest {
   TokenGrant grant;
   std::shared_ptr<const OidcEndpoints> endpoints;
   net::HttpRequest http;
+  // For a refresh:
+  std::string refresh_token{};
+  Bytes superseded{};  // LoginSession::refresh_id
+  Duration session_left{};
 };
 
 // The workers' side of a TokenClient, which it may outlive. Any thread.
@@ -50,12 +63,17 @@ class TokenRequests : public std::enable_shared_from_this<TokenRequests> {
 // Agent loop.
 class TokenClient {
  public:
+  using OnLeader = UniqueFunction<void(Result<model::RefreshResponse>)>;
+  // Completes later, by the deadline, and never after this client is destroyed.
+  using CallLeader = UniqueFunction<void(model::RefreshRequest, MonoTime, OnLeader)>;
+
   TokenClient(net::Loop& loop, MetricRegistry& metrics);
   ~TokenClient();  // requests in flight fail
   TokenClient(const TokenClient&) = delete;
   TokenClient& operator=(const TokenClient&) = delete;
 
   [[nodiscard]] const std::shared_ptr<TokenRequests>& requests() const { return requests_; }
+  void share_refreshes(CallLeader call) { call_leader_ = std::move(call); }
   // One for each provider whose latest request failed within kTokenFaultShown.
   void add_findings(std::vector<model::Finding>& findings) const;
 
@@ -68,9 +86,14 @@ class TokenClient {
   };
 
   void start(std::unique_ptr<Pending> pending);
-  void finish(const Pending* key, const Result<net::HttpResponse>& response);
-  [[nodiscard]] Result<net::OidcTokens> record(const TokenGrant& grant,
-                                               const Result<net::HttpResponse>& response);
+  void ask_leader(const model::RefreshRequest& request, Duration wait, OnLeader done = {});
+  void take_lease(Pending& pending);
+  void recall_or_fetch(Pending& pending, ByteView sealed);
+  void fetch(Pending& pending);
+  void publish(const TokenRequest& request, const Result<GrantedTokens>& tokens);
+  void finish(Pending& pending, Result<GrantedTokens> tokens);
+  [[nodiscard]] Result<GrantedTokens> record(const TokenGrant& grant,
+                                             const Result<net::HttpResponse>& response);
 
   net::Loop& loop_;
   CounterFamily sent_;
@@ -78,7 +101,11 @@ class TokenClient {
   std::unique_ptr<net::HandshakePool> pool_;      // created on first use
   std::map<std::string, bool> unencoded_secret_;  // by provider, for net::OidcFetch
   std::map<const Pending*, std::unique_ptr<Pending>> pending_;
-  std::map<std::string, Fault> faults_;  // by provider
+  std::map<std::string, Fault> faults_;         // by provider
+  std::map<std::string, bool> older_gateways_;  // by provider
+  CallLeader call_leader_;                      // may be empty
+  MonoTime skip_leader_until_{};
+  model::RefreshTable refreshes_;
 };
 
 }  // namespace mesh::proxy

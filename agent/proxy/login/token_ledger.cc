@@ -4,21 +4,23 @@
 #include <utility>
 
 namespace mesh::proxy {
+
+MESH_MESSAGE_TABLE(GrantedTokens, MESH_GRANTED_TOKENS_FIELDS)
+
 namespace {
 
 bool has_grant_token(MonoTime full_at, const GrantRate& rate, MonoTime now) {
   return full_at + rate.interval <= now + rate.burst * rate.interval;
 }
 
-std::size_t remembered_bytes(const Result<net::OidcTokens>& result) {
+std::size_t remembered_bytes(const Result<GrantedTokens>& result) {
   constexpr std::size_t kOverheadBytes = 512;
   if (!result.ok()) return kOverheadBytes + result.error().message.size();
-  return kOverheadBytes + result->id_token.size() + result->access_token.size() +
-         result->refresh_token.size();
+  return kOverheadBytes + result->id_token.size() + result->refresh_token.size();
 }
 
 TokenLedger::Begun rejected_grant(Error why) {
-  return {std::make_shared<const Result<net::OidcTokens>>(std::move(why))};
+  return {std::make_shared<const Result<GrantedTokens>>(std::move(why))};
 }
 
 }  // namespace

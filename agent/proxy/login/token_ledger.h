@@ -16,7 +16,8 @@
 
 #include "agent/proxy/limits/client_key.h"
 #include "base/function.h"
-#include "net/oidc/responses.h"
+#include "base/result.h"
+#include "base/schema/message.h"
 
 namespace mesh::proxy {
 
@@ -41,7 +42,15 @@ struct TokenGrant {
   ClientKey client;
 };
 
-using GrantResult = std::shared_ptr<const Result<net::OidcTokens>>;
+#define MESH_GRANTED_TOKENS_FIELDS(F)                                    \
+  F(1, std::string, id_token, "IDToken", "may be empty after a refresh") \
+  F(2, std::string, refresh_token, "RefreshToken", "may be empty")       \
+  F(3, WallTime, received_at, "ReceivedAt", "from the provider")         \
+  F(4, std::optional<bool>, older_gateways, "OlderGateways", "as the leader last reported it")
+struct GrantedTokens {
+  MESH_MESSAGE(GrantedTokens, MESH_GRANTED_TOKENS_FIELDS)
+};
+using GrantResult = std::shared_ptr<const Result<GrantedTokens>>;
 
 class TokenLedger {
  public:

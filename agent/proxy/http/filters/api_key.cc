@@ -29,6 +29,7 @@ Verdict authenticate_consumer(FilterContext& context, const model::RouteApiKey& 
                     settings.provider),
         {}};
   ProxiedRequest& request = context.request;
+  request.is_private = true;
   const model::HttpFacts facts = request.facts(context.from.source.text());
   TokenCache uncached{CounterFamily()};  // API keys are never cached
   RequestTokens tokens(providers, uncached, facts, {});

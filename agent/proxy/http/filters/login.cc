@@ -14,6 +14,9 @@
 namespace mesh::proxy {
 namespace {
 
+constexpr std::uint32_t kMissedRefreshesMax = 32;
+constexpr Duration kInlineRefreshDelayMax = seconds(2);
+
 // It responds in a hook, so that `explain` can continue as if the user had logged in.
 class LoginUnavailable final : public StreamFilter {
   Verdict on_start(StageContext&) override {
@@ -47,13 +50,16 @@ class TokenExchange : public StreamFilter {
   explicit TokenExchange(LoginFlow flow) : flow_(std::move(flow)) {}
 
   [[nodiscard]] virtual net::HttpRequest token_request() const = 0;
-  // Sets the grant's type and ID.
-  virtual void identify(TokenGrant& grant) const = 0;
-  [[nodiscard]] virtual Result<LoginSession> verify(const TokenProvider& keys,
-                                                    const net::OidcTokens& tokens) const = 0;
+  // Sets the grant's type and ID, and the fields of a refresh.
+  virtual void identify(TokenRequest& request) const = 0;
+  // Whether these tokens must be exchanged in turn.
+  [[nodiscard]] virtual bool continue_with(const GrantedTokens&, WallTime) { return false; }
+  [[nodiscard]] virtual Result<LoginSession> verify(const TokenProvider& keys, const net::OidcTokens& tokens,
+                                                    WallTime now) const = 0;
   [[nodiscard]] virtual Verdict conclude(const Result<LoginSession>& session, net::HttpHeaders& request) = 0;
 
   const LoginFlow flow_;
+  std::optional<bool> older_gateways_;  // for conclude()
 
  private:
   // Exists while the request waits.
@@ -68,16 +74,23 @@ class TokenExchange : public StreamFilter {
     ProxiedRequest& request;
     Resume resume;
     net::Timer timer;
+    ClientKey client;
     GrantResult tokens;
     std::shared_ptr<const TokenProvider> rejected_by;
     std::shared_ptr<char> alive = std::make_shared<char>();
   };
 
   Wait on_before_forward(StageContext& context, Resume resume) final {
-    const ProxySnapshot& snapshot = *context.worker.snapshot();
-    const TokenProvider& provider = *flow_.provider();
     waiting_ = std::make_unique<Waiting>(*this, context, std::move(resume));
-    auto done = [this, loop = context.worker.loop().ref(),
+    waiting_->client =
+        ClientKey::of(client_address(*context.worker.snapshot(), context.from, context.request).ip);
+    send();
+    return Wait::Resume;
+  }
+  void send() {
+    const ProxySnapshot& snapshot = *waiting_->worker.snapshot();
+    const TokenProvider& provider = *flow_.provider();
+    auto done = [this, loop = waiting_->worker.loop().ref(),
                  alive = std::weak_ptr(waiting_->alive)](GrantResult tokens) {
       loop.post([this, alive, result = std::move(tokens)] {
         if (alive.expired()) return;
@@ -89,17 +102,11 @@ class TokenExchange : public StreamFilter {
     const Status ready = snapshot.token_requests
                              ? flow_.check_provider()
                              : Status(error(Code::Unavailable, "this process cannot send token requests"));
-    if (!ready.ok()) {
-      done(std::make_shared<const Result<net::OidcTokens>>(ready.error()));
-      return Wait::Resume;
-    }
-    TokenGrant grant;
-    grant.provider = provider.declared->name;
-    grant.client = ClientKey::of(client_address(snapshot, context.from, context.request).ip);
-    identify(grant);
-    snapshot.token_requests->send({std::move(grant), provider.oidc, token_request()},
-                                  context.worker.loop().now(), std::move(done));
-    return Wait::Resume;
+    if (!ready.ok()) return done(std::make_shared<const Result<GrantedTokens>>(ready.error()));
+    TokenRequest request{
+        {provider.declared->name, GrantType::Code, {}, waiting_->client}, provider.oidc, token_request()};
+    identify(request);
+    snapshot.token_requests->send(std::move(request), waiting_->worker.loop().now(), std::move(done));
   }
   void on_finish() final { waiting_.reset(); }
 
@@ -112,8 +119,12 @@ class TokenExchange : public StreamFilter {
       return keys->refresh && keys->refresh->pending(waiting_->worker.loop().now());
     };
     if (keys == waiting_->rejected_by && refreshing()) return waiting_->timer.start_after(kKeyRefreshPoll);
-    const Result<net::OidcTokens>& tokens = *waiting_->tokens;
-    const Result<LoginSession> session = tokens.ok() ? verify(*keys, *tokens) : tokens.error();
+    const Result<GrantedTokens>& tokens = *waiting_->tokens;
+    const WallTime now = wall_now();
+    if (tokens.ok() && continue_with(*tokens, now)) return send();
+    if (tokens.ok()) older_gateways_ = tokens->older_gateways;
+    const Result<LoginSession> session =
+        tokens.ok() ? verify(*keys, {tokens->id_token, {}, tokens->refresh_token}, now) : tokens.error();
     if (tokens.ok() && !session.ok() && !waiting_->rejected_by && refreshing()) {
       waiting_->rejected_by = keys;
       return waiting_->timer.start_after(kKeyRefreshPoll);
@@ -134,15 +145,16 @@ class CodeExchange final : public TokenExchange {
 
  private:
   [[nodiscard]] net::HttpRequest token_request() const override { return flow_.code_request(callback_); }
-  void identify(TokenGrant& grant) const override {
-    grant.id = net::sha256(callback_.attempt.verifier + callback_.code);
+  void identify(TokenRequest& request) const override {
+    request.grant.id = net::sha256(callback_.attempt.verifier + callback_.code);
   }
-  [[nodiscard]] Result<LoginSession> verify(const TokenProvider& keys,
-                                            const net::OidcTokens& tokens) const override {
-    return flow_.start_session(keys, tokens, callback_.attempt, wall_now());
+  [[nodiscard]] Result<LoginSession> verify(const TokenProvider& keys, const net::OidcTokens& tokens,
+                                            WallTime now) const override {
+    return flow_.start_session(keys, tokens, callback_.attempt, now);
   }
   Verdict conclude(const Result<LoginSession>& session, net::HttpHeaders&) override {
-    return session.ok() ? flow_.finish(callback_.attempt, *session, wall_now())
+    const SessionWrite write = older_gateways_ == false ? SessionWrite::Login : SessionWrite::Inline;
+    return session.ok() ? flow_.finish(callback_.attempt, *session, wall_now(), write)
                         : login_failure(session.error());
   }
 
@@ -153,34 +165,68 @@ class CodeExchange final : public TokenExchange {
 class RenewedCookies final : public StreamFilter {
  public:
   SetCookies cookies;
+  // A gateway of release 0.3.0 would send the spent token in the session cookie. While there is one, a prompt
+  // response replaces that cookie instead.
+  SetCookies inline_cookies;
 
  private:
   void on_response_headers(net::HttpResponse& response, const EndReport*) override { on_upgrade(response); }
   void on_upgrade(net::HttpResponse& response) override {
+    if (!inline_cookies.empty() && mono_now() < started_ + kInlineRefreshDelayMax) cookies = inline_cookies;
     if (!cookies.empty()) add_login_cookies(cookies, response.headers);
   }
+
+  const MonoTime started_ = mono_now();
 };
 
 class SessionRefresh final : public TokenExchange {
  public:
   SessionRefresh(LoginFlow flow, LoginSession session, RenewedCookies& response)
-      : TokenExchange(std::move(flow)), session_(std::move(session)), response_(response) {}
+      : TokenExchange(std::move(flow)),
+        session_(std::move(session)),
+        latest_(session_),
+        response_(response) {}
 
  private:
-  [[nodiscard]] net::HttpRequest token_request() const override { return flow_.refresh_request(session_); }
-  void identify(TokenGrant& grant) const override {
-    grant.type = GrantType::Refresh;
-    grant.id = net::sha256(session_.id_token + ' ' + session_.refresh_token);
+  [[nodiscard]] net::HttpRequest token_request() const override { return flow_.refresh_request(latest_); }
+  static Bytes refresh_id(const LoginSession& of) {
+    return net::sha256(of.id_token + ' ' + of.refresh_token);
   }
-  [[nodiscard]] Result<LoginSession> verify(const TokenProvider& keys,
-                                            const net::OidcTokens& tokens) const override {
-    return flow_.renew_session(keys, tokens, session_, wall_now());
+  void identify(TokenRequest& request) const override {
+    request.grant.type = GrantType::Refresh;
+    request.grant.id = refresh_id(latest_);
+    request.refresh_token = latest_.refresh_token;
+    request.superseded = session_.refresh_id;
+    request.session_left = session_.logged_in_at + flow_.cookies().lifetime() - wall_now();
+  }
+  // The result of a refresh that never reached the browser may have expired in turn.
+  bool continue_with(const GrantedTokens& tokens, WallTime now) override {
+    const auto token = parse_jwt(tokens.id_token);
+    const Result<JwtTimes> times = token.ok() ? times_of(token->claims, {}) : token.error();
+    if (!times.ok() || times->until > now || times->until <= tokens.received_at ||
+        latest_.generation - session_.generation == kMissedRefreshesMax)
+      return false;
+    latest_.id_token = tokens.id_token;
+    if (!tokens.refresh_token.empty()) latest_.refresh_token = tokens.refresh_token;
+    ++latest_.generation;
+    return true;
+  }
+  [[nodiscard]] Result<LoginSession> verify(const TokenProvider& keys, const net::OidcTokens& tokens,
+                                            WallTime now) const override {
+    LoginSession previous = latest_;
+    previous.id_token = session_.id_token;  // the last one that was verified
+    MESH_TRY(renewed, flow_.renew_session(keys, tokens, previous, now));
+    renewed.refresh_id = refresh_id(session_);
+    return renewed;
   }
   // A failure leaves the cookie in place: the provider may recover, or another gateway may just have renewed
   // it.
   Verdict conclude(const Result<LoginSession>& renewed, net::HttpHeaders& request) override {
     const WallTime now = wall_now();
-    Result<SetCookies> cookies = renewed.ok() ? flow_.cookies().store(*renewed, now) : renewed.error();
+    Result<SetCookies> cookies =
+        renewed.ok() ? flow_.cookies().store(*renewed, now, SessionWrite::Refresh) : renewed.error();
+    if (cookies.ok() && older_gateways_ == true && renewed->refresh_token != session_.refresh_token)
+      response_.inline_cookies = flow_.cookies().store(*renewed, now).value();
     if (cookies.ok())
       response_.cookies = std::move(*cookies);
     else if (now >= session_.expires_at && cookies.error().code == Code::Unauthenticated)
@@ -191,7 +237,8 @@ class SessionRefresh final : public TokenExchange {
     return status.ok() ? Verdict() : login_failure(status.error());
   }
 
-  const LoginSession session_;
+  const LoginSession session_;  // in the request
+  LoginSession latest_;
   RenewedCookies& response_;
 };
 
@@ -232,6 +279,7 @@ Verdict check_session(FilterContext& context, LoginFlow flow, WallTime now) {
 
 Verdict require_login(FilterContext& context) {
   if (context.way == nullptr || !context.way->acts || !context.way->acts->login) return std::nullopt;
+  context.request.is_private = true;
   const std::string& name = context.way->acts->login->provider;
   auto provider = find_login_provider(context.snapshot, name);
   if (!provider.ok()) return login_failure(provider.error());

@@ -24,6 +24,24 @@ struct Site {
                    .method = AuthMethod{.type = "jwt", .config = {.jwks_url = "http://a/", .values = {{"project", "project"}, {"/org/team", "team"}}, .lists = {{"groups", "groups"}}}}};
 };
 
+TEST_CASE("an unverified address binds nothing") {
+  const auto binds = [](const BindingRule& rule, bool verified) {
+    Site site;
+    site.method.method->config.values = {{"email", "email"}, {"/email", "pointer"}};
+    site.method.method->config.lists = {{"email", "emails"}};
+    site.rule(rule);
+    return site.bound(fmt::format(R"({{"email":"ann","email_verified":{}}})", verified)).starts_with('{');
+  };
+  for (const bool verified : {true, false}) {
+    for (const char* selector : {R"(value.email == "ann")", R"(value.pointer == "ann")", R"("ann" in list.emails)"})
+      EXPECT_EQ(binds({.selector = selector, .name = "web"}, verified), verified);
+    EXPECT_EQ(binds({.name = "${value.email}"}, verified), verified);
+    EXPECT(!binds({.selector = R"(value.email != "ann")", .name = "web"}, verified));
+    EXPECT(binds({.name = "web"}, verified));
+  }
+  EXPECT(!has_mapped_claims({.values = {{"email", "email"}}}, parse_json(R"({"email":"ann"})").value()));
+}
+
 TEST_CASE("a selector can test whether a claim is present, as Nomad's rules do") {
   const auto matches = [](std::string selector, std::string_view claims, WallTime created = WallTime(hours(1))) {
     Site site;

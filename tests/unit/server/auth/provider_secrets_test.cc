@@ -1,6 +1,7 @@
 #include "server/auth/provider_secrets.h"
 
 #include "base/clock.h"
+#include "model/policy/shared_refresh.h"
 #include "server/auth/gateway_key_service.h"
 #include "server/backup/backup_restore.h"
 #include "tests/unit/server/join_rig.h"
@@ -49,6 +50,23 @@ TEST_CASE("a provider's secrets go only to a gateway that logs in with it") {
   EXPECT(outcome_of(gateway.fetch()) == Code::Denied);
   gateway.require_login();
   EXPECT_EQ(gateway.fetch().value().client_secret, "first");
+}
+
+TEST_CASE("only a gateway that logs in with a provider shares its refreshes") {
+  Gateway gateway;
+  const auto lease = [&gateway](const net::RpcPeer& peer, std::size_t id_bytes = model::kRefreshIdBytes) {
+    gateway.rig.act_as(peer);
+    auto response = gateway.rig.call<model::RefreshResponse>(
+        model::kRefreshPath, model::RefreshRequest{.provider = "corp", .id = Bytes(id_bytes, 'i')});
+    gateway.rig.act_as({});
+    return response;
+  };
+  const net::RpcPeer host{Kind::Agent, std::string(kNode)};
+  EXPECT(outcome_of(lease(host)) == Code::Denied);
+  gateway.require_login();
+  EXPECT(lease(host).ok());
+  EXPECT(outcome_of(lease(host, model::kRefreshIdBytes + 1)) == Code::Invalid);
+  EXPECT(outcome_of(lease({})) == Code::Denied);
 }
 
 TEST_CASE("the cookie key outlasts a new client secret, but not a new version") {

@@ -20,6 +20,8 @@ struct Site {
   std::vector<std::pair<std::string, std::string>> jar;
   std::string host = "www.shop.test";
   bool tls = true;
+  SessionWrite write = SessionWrite::Inline;
+  WallTime login_time = kNow;
 
   [[nodiscard]] LoginFlow request(const std::string& target, std::string_view accept = "text/html") const {
     net::HttpRequest head{.target = target};
@@ -60,7 +62,17 @@ struct Site {
     MESH_TRY(callback, flow.read_callback(kNow));
     claims.emplace("nonce", '"' + callback.attempt.nonce + '"');
     MESH_TRY(started, flow.start_session(*flow.provider(), issue(claims), callback.attempt, kNow));
-    return receive(flow.finish(callback.attempt, started, kNow));
+    return receive(flow.finish(callback.attempt, started, login_time, write));
+  }
+  // Returns the response, which the browser has yet to receive.
+  [[nodiscard]] EndReport refresh(const std::string& token) const {
+    LoginSession next = session().value();
+    next.refresh_token = token;
+    ++next.generation;
+    OwnAnswer response;
+    add_login_cookies(request("/").cookies().store(next, kNow, SessionWrite::Refresh).value(),
+                      response.headers);
+    return answered_with(std::move(response), model::ReasonCode::Connected, {});
   }
   [[nodiscard]] std::optional<LoginSession> session(WallTime now = kNow) const {
     return request("/").cookies().session(now);
@@ -212,6 +224,48 @@ TEST_CASE("a large session is split, and a smaller one or a logout deletes its p
   EXPECT(copy.jar.empty());
   EXPECT(fails_with(site.request("/").cookies().store({.id_token = std::string(20'000, 't')}, kNow),
                     "fewer claims"));
+}
+
+TEST_CASE("a late cookie neither revives nor replaces a session") {
+  for (const SessionWrite write : {SessionWrite::Inline, SessionWrite::Login}) {
+    const Claims large{{"groups", '"' + std::string(3000, 'g') + '"'}};
+    Site site;
+    site.write = write;
+    REQUIRE(site.finish(site.start(), large).ok());
+    const EndReport late = site.refresh("first");
+    site.receive(late);
+    site.receive(site.refresh("second"));
+    site.receive(late);
+    EXPECT_EQ(site.session().value().refresh_token, "second");
+
+    site.receive(site.request("/").logout(kNow));
+    EXPECT(site.jar.empty());
+    site.receive(late);
+    EXPECT_FALSE(site.session().has_value());
+    Site guessed = site;
+    const std::string name = site.jar.front().first;
+    guessed.jar.emplace_back("__Host-meshd.corp.0", name.substr(name.size() - 11, 9) + std::string(24, 'A'));
+    EXPECT_FALSE(guessed.session().has_value());
+
+    site.login_time += seconds(1);
+    REQUIRE(site.finish(site.start(), large).ok());
+    site.receive(late);
+    EXPECT_EQ(site.session().value().refresh_token, "refresh");
+    site.receive(site.refresh("other"));
+    site.receive(late);
+    EXPECT_EQ(site.session().value().refresh_token, "other");
+  }
+}
+
+TEST_CASE("refreshes do not add to the cookies of a large session") {
+  Site site;
+  site.write = SessionWrite::Login;
+  REQUIRE(site.finish(site.start(), {{"groups", '"' + std::string(3000, 'g') + '"'}}).ok());
+  for (int i = 0; i < 12; ++i) {
+    EXPECT_EQ(site.jar.size(), 3U);
+    site.receive(site.refresh("next"));
+  }
+  EXPECT(site.jar.front().second.size() < 64);
 }
 
 TEST_CASE("abandoned logins do not fill the cookie jar") {

@@ -16,18 +16,18 @@ struct Rig {
     TokenLedger::Waiter waiter = [](const GrantResult&) {};
     return ledger.begin(of, waiter, now);
   }
-  std::size_t finish(const TokenGrant& of, Result<net::OidcTokens> result) {
-    return ledger.finish(of, std::make_shared<const Result<net::OidcTokens>>(std::move(result)), now).size();
+  std::size_t finish(const TokenGrant& of, Result<GrantedTokens> result) {
+    return ledger.finish(of, std::make_shared<const Result<GrantedTokens>>(std::move(result)), now).size();
   }
   // Returns whether the request was sent.
-  bool exchange(GrantType type, std::uint64_t client, const Result<net::OidcTokens>& result) {
+  bool exchange(GrantType type, std::uint64_t client, const Result<GrantedTokens>& result) {
     const TokenGrant one = grant(type, client);
     return begin(one).send && finish(one, result) == 1;
   }
 };
 
-const Result<net::OidcTokens> kIssued = net::OidcTokens{};
-const Result<net::OidcTokens> kForged = error(Code::Unauthenticated, "invalid_grant");
+const Result<GrantedTokens> kIssued = GrantedTokens{};
+const Result<GrantedTokens> kForged = error(Code::Unauthenticated, "invalid_grant");
 
 TEST_CASE("concurrent and late requests share one refresh") {
   Rig rig;
@@ -72,7 +72,7 @@ TEST_CASE("token requests in flight and remembered results are bounded") {
     rig.now += seconds(1);
     EXPECT_EQ(rig.begin(rig.grant(GrantType::Code, 1)).send, i < kGrantsInFlightMax);
   }
-  net::OidcTokens large;
+  GrantedTokens large;
   large.id_token.resize(kRefreshMemoryBytesMax / 2);
   const TokenGrant first = rig.grant(GrantType::Refresh, 1);
   REQUIRE(rig.begin(first).send);
