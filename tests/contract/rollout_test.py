@@ -18,7 +18,7 @@ ATTEMPTS = itertools.count()
 
 def applying(suite, source, flags="--wait --timeout 90s"):
     """The words that deny this source to call web."""
-    entry = {"Kind": "service-intentions", "Name": "web", "Sources": [{"Name": source, "Action": "deny"}]}
+    entry = {"services": [{"name": "web", "deny": [source]}]}
     return f"apply -f {write(suite.path(source + '.json'), json.dumps(entry))} {flags}"
 
 

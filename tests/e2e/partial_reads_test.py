@@ -19,7 +19,7 @@ API_PAGE = Path(__file__).parents[2] / "docs/reference/api.md"
 HOST_SPECIFIC = re.compile(
     r"/metrics|/v1/(snapshot|agent/(self|host|services|checks|monitor|metrics.*|connect/ca/leaf/.*)"
     r"|operator/(keyring|autopilot/(health|state))|connect/ca/configuration"
-    r"|mesh/(cluster|doctor|explain|connections|tap|traffic.*|tax|rights|ui"
+    r"|mesh/(cluster|doctor|explain.*|connections|tap|traffic.*|tax|rights|ui"
     r"|flows|problems|rollout|suggest|whoami|ready))")
 VOLATILE_FIELDS = {"Coord", "LastIndex", "Problem", "TrafficKnown", "From", "To"}
 COMPARED_HEADERS = ["content-type", "x-consul-results-filtered-by-acls", "x-consul-effective-consistency"]

@@ -53,7 +53,8 @@ class Probes(Lab):
 
     def request_rules_hold(self):
         self.apply(f"{{kind: service-intentions, name: web, sources: [{{name: {self.client}, "
-                   "permissions: [{action: allow, http: {path_prefix: /large}}]}]}")
+                   "permissions: [{action: allow, http: {path_prefix: /large}}]}, "
+                   "{name: cache, action: allow}]}")
         self.expect_response("http://web.mesh/", "status=403")
         before = self.web.log_text()
         expect(self.hops(self.a, self.client, "web") == HOPS[:4], "the path was not tested")

@@ -155,6 +155,7 @@ TEST_CASE("a token without rights changes nothing and learns nothing, by any rou
   const std::uint64_t revision = at.local.revision();
   const std::map<std::string_view, std::string> arguments{{":kind", "service-defaults"}, {":node", "host-a"}, {":state", "any"}};
   const std::map<std::string_view, std::string> bodies{{"/v1/txn", R"([{"KV":{"Verb":"check-index","Key":"web"}}])"}, {"/v1/config", R"({"Kind":"service-defaults","Name":"web"})"},
+                                                      {"/v1/mesh/rights/config", R"({"Kind":"service-defaults","Name":"web"})"},
                                                       {"/v1/mesh/preview", R"({"DeleteIntentions":[{"SourceName":"web","DestinationName":"db"}]})"},
                                                       {"/v1/catalog/register", R"({"Node":"n","Address":"a"})"}, {"/v1/agent/check/register", R"({"Name":"c","TTL":"9s"})"}};
   for (const Route& route : routes()) {

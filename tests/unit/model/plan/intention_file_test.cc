@@ -1,6 +1,7 @@
 #include "model/plan/intention_file.h"
 
 #include "model/plan/policy_file.h"
+#include "model/plan/prune.h"
 #include "tests/test.h"
 
 namespace mesh::model::intention_file_test {
@@ -82,6 +83,23 @@ TEST_CASE("a token that is asked for counts, and what the file does not say stay
   EXPECT(next[0].meta == present[1].meta);
   EXPECT_EQ(next[0].description, "why");
   EXPECT(next[0].jwt.has_value());
+}
+
+TEST_CASE("an omitted wildcard is deleted before its exceptions, and an empty prefix prunes nothing") {
+  const auto stored = read_intentions("{kind: service-intentions, name: api, sources: [{name: a, action: deny}, {name: '*', action: allow}]}", "a").value();
+  const auto omitted = omitted_rules(read_policy_file("{kind: service-intentions, name: API, sources: []}", "b").value(), stored);
+  REQUIRE_EQ(omitted.size(), 2u);
+  EXPECT_EQ(omitted[0].source, "*");
+  EXPECT(omitted_rules({}, stored, "").empty());
+  EXPECT_EQ(omitted_rules({}, stored, "A").size(), 2u);
+}
+
+TEST_CASE("applying a suggestion leaves the destination's other rules as they are") {
+  const auto stored = read_intentions("{kind: service-intentions, name: api, sources: [{name: a, peer: west, action: deny}, "
+                                      "{name: b, action: allow, jwt: {providers: [{name: okta}]}}]}", "a").value();
+  const PolicyFile file = read_policy_file(suggestion_yaml(read_intentions(kFile, "b").value(), stored).value(), "c").value();
+  EXPECT_EQ(file.intentions.size(), 5u);
+  for (const Intention& rule : stored) EXPECT_EQ(change_of(rule, file.intentions).word(), "same");
 }
 
 }  // namespace mesh::model::intention_file_test
