@@ -6,6 +6,7 @@
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
 #include "cli/hints.h"
+#include "model/acl/rights.h"
 #include "model/names.h"
 #include "model/plan/config_entries.h"
 #include "model/plan/intention_file.h"
@@ -32,6 +33,20 @@ std::set<std::string> route_targets_of(const std::vector<model::EntryChange>& ch
   }
   for (const model::EntryChange& change : changes) targets.erase(model::fold_name(change.entry.name));
   return targets;
+}
+
+// A change may break the entries of services that the caller cannot write. Empty if it can write none, or that is unknown.
+std::optional<model::Rights> writable_services(Client& client, const std::vector<model::ConfigEntry>& entries) {
+  std::set<std::pair<model::AclResource, std::string>> subjects{{model::AclResource::Mesh, ""}};
+  for (const model::ConfigEntry& entry : entries) subjects.emplace(model::AclResource::Service, entry.name);
+  std::vector<model::AclRule> rules;
+  for (const auto& [resource, name] : subjects) {
+    const auto rights = client.get_json(fmt::format("/v1/mesh/rights?check={}:write:{}", enum_text(resource), url_escape(name)));
+    if (!rights.ok()) return std::nullopt;
+    for (const JsonValue& check : json_at(*rights, "Checks").items())
+      if (cell(check, "Allowed") == "true") rules.push_back({resource, model::AclAccess::Write, name});
+  }
+  return rules.empty() ? std::nullopt : std::optional(model::Rights::of_rules(std::move(rules)));
 }
 
 class Applying {
@@ -77,9 +92,11 @@ class Applying {
     MESH_TRY(present, present_entries(client_));
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, present.entries);
     const std::string prefix = run_.flag("prune");
-    const std::vector<model::ConfigEntry> pruned = omitted_entries(file, std::move(present.entries), prefix);
-    MESH_TRY(after, catalog_with(present.catalog, wanted, pruned));
-    MESH_TRY(changes, plan_changes(present.catalog, wanted, pruned));
+    const std::vector<model::ConfigEntry> pruned = omitted_entries(file, present.entries, prefix);
+    auto checked = catalog_with(present.catalog, wanted, pruned);
+    const auto writer = checked.ok() || !present.is_local ? std::nullopt : writable_services(client_, present.entries);
+    MESH_TRY(after, writer ? catalog_with(present.catalog, wanted, pruned, &*writer) : std::move(checked));
+    MESH_TRY(changes, plan_changes(present.catalog, wanted, pruned, writer ? &*writer : nullptr));
     const bool no_rules = file.intentions.empty() && file.complete.empty() && prefix.empty();
     MESH_TRY(intentions, no_rules ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));

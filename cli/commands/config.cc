@@ -9,6 +9,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "cli/usage/limit_flags.h"
+#include "model/acl/credentials.h"
 #include "model/config/config.h"
 #include "model/config/consul_config.h"
 #include "model/names.h"
@@ -52,6 +53,13 @@ Status show_entry(Invocation& run) {
   return {};
 }
 
+template <Message M>
+Status check_exportable(const M& entry, const JsonValue& json) {
+  if (model::check_unmasked(M::table(), &entry).ok()) return {};
+  return error(Code::Denied, "{}/{} has a masked credential; export it with a token that can write it, or specify a PREFIX that excludes it",
+               cell(json, "Kind"), entry.name);
+}
+
 Result<JsonList> entries_to_export(Client& client, const std::string& prefix) {
   MESH_TRY(entries, entries_of(client, model::config_kinds()));
   JsonList out;
@@ -59,14 +67,19 @@ Result<JsonList> entries_to_export(Client& client, const std::string& prefix) {
     MESH_TRY(entry, read_back(json));
     if (!prefix.empty() && !is_under_prefix(entry, prefix)) continue;
     const std::string name = model::config_name(entry.kind, entry.name);
+    MESH_TRY_STATUS(check_exportable(entry, json));
     const auto has_account = [](const model::GatewayListener& one) { return one.tls.acme && one.tls.acme->external_account; };
     if (!entry.certificate.empty() || (entry.oidc && !entry.oidc->public_client) || std::ranges::any_of(entry.listeners, has_account))
       print_warnings({name + " is exported without its key or secret; add that before you create the entry from this output"});
     out.push_back(std::move(json));
   }
   MESH_TRY(intentions, entries_of(client, {std::string(model::kServiceIntentions)}));
-  for (JsonValue& json : intentions)
-    if (prefix.empty() || model::is_under_prefix(cell(json, "Name"), prefix)) out.push_back(std::move(json));
+  for (JsonValue& json : intentions) {
+    MESH_TRY(entry, read_response<model::ServiceIntentions>(json));
+    if (!prefix.empty() && !model::is_under_prefix(entry.name, prefix)) continue;
+    MESH_TRY_STATUS(check_exportable(entry, json));
+    out.push_back(std::move(json));
+  }
   return out;
 }
 

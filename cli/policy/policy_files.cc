@@ -10,6 +10,7 @@
 #include "base/text/document.h"
 #include "cli/api/document_reader.h"
 #include "cli/output.h"
+#include "model/acl/credentials.h"
 #include "model/config/config.h"
 #include "model/names.h"
 
@@ -30,13 +31,23 @@ bool has_no_documents(std::string_view text) {
   return parse_documents(text, "", findings).empty() && findings.empty();
 }
 
-Result<model::PolicyFile> parse_with_hint(const std::string& text, const std::string& path, const model::openapi::FileReader& reader) {
+Result<model::PolicyFile> parse_with_hint(const std::string& text, const std::string& path,
+                                          const model::openapi::FileReader& reader) {
   auto file = model::read_policy_file(text, path, reader);
+  if (file.ok()) {
+    for (const model::ConfigEntry& entry : file->entries)
+      MESH_TRY_STATUS(model::check_unmasked(model::ConfigEntry::table(), &entry).context("in {}", path));
+    for (const model::Intention& rule : file->intentions)
+      MESH_TRY_STATUS(model::check_unmasked(model::Intention::table(), &rule).context("in {}", path));
+  }
   if (file.ok() || looks_like_policy(text) || has_no_documents(text)) return file;
   model::ConfigTexts texts;
   texts.yaml.push_back({path, text});
   if (!model::parse_config({}, texts).ok()) return file;
-  return error(Code::Invalid, "{}\n{} configures an agent or its services; pass it to 'meshctl services register', or copy it to /etc/meshd/conf.d and run 'meshctl reload'", file.error().message, path);
+  return error(Code::Invalid,
+               "{}\n{} configures an agent or its services; pass it to 'meshctl services register', or copy "
+               "it to /etc/meshd/conf.d and run 'meshctl reload'",
+               file.error().message, path);
 }
 
 // Anything unreadable is an error, because --prune would delete what it defines.
@@ -94,13 +105,15 @@ bool names_directory(const std::string& path) {
 
 bool looks_like_policy(std::string_view text) {
   const auto is_short_form = [](const YamlNode& service) {
-    return has_any_key(service, {"route", "split", "subsets", "failover", "canary", "allow", "deny"}) && !has_any_key(service, {"port"});
+    return has_any_key(service, {"route", "split", "subsets", "failover", "canary", "allow", "deny"}) &&
+           !has_any_key(service, {"port"});
   };
   std::vector<YamlFinding> ignored;
   return std::ranges::any_of(parse_documents(text, "", ignored), [&](const YamlNode& document) {
     if (has_any_key(document.items.empty() ? document : document.items.front(), {"kind"})) return true;
     const YamlNode* services = document.entries.size() == 1 ? document.find("services") : nullptr;
-    return services != nullptr && (is_short_form(*services) || std::ranges::any_of(services->items, is_short_form));
+    return services != nullptr &&
+           (is_short_form(*services) || std::ranges::any_of(services->items, is_short_form));
   });
 }
 
@@ -112,7 +125,7 @@ Result<model::PolicyFile> read_policy_directory(const std::string& directory) {
   MESH_TRY(paths, policy_paths_in(directory));
   MergedPolicy merged;
   std::map<std::string, std::string> failures;  // by path
-  std::set<std::string> documents;  // the files that openapi entries refer to
+  std::set<std::string> documents;              // the files that openapi entries refer to
   std::size_t bytes = 0;
   for (const std::string& path : paths) {
     const auto text = read_file(path, kPolicyFileBytesMax);
@@ -126,21 +139,27 @@ Result<model::PolicyFile> read_policy_directory(const std::string& directory) {
       return document_reader(directory + "/")(name);
     };
     auto file = text.ok() ? parse_with_hint(*text, path, reader) : text.error();
-    if (file.ok()) merged.add(path, std::move(*file));
-    else if (text.ok() && looks_like_policy(*text)) merged.errors.push_back(file.error().message);
-    else failures.emplace(path, file.error().message);
+    if (file.ok())
+      merged.add(path, std::move(*file));
+    else if (text.ok() && looks_like_policy(*text))
+      merged.errors.push_back(file.error().message);
+    else
+      failures.emplace(path, file.error().message);
   }
   for (const auto& [path, message] : failures)
     if (!documents.contains(path)) merged.errors.push_back(message);
   if (!merged.errors.empty()) return error(Code::Invalid, "{}", fmt::join(merged.errors, "\n"));
   if (merged.paths.empty() && merged.all.complete.empty())
-    return error(Code::Invalid, "{} contains no config entries or intentions in *.yaml, *.yml, *.json or *.hcl files", directory);
+    return error(Code::Invalid,
+                 "{} contains no config entries or intentions in *.yaml, *.yml, *.json or *.hcl files",
+                 directory);
   return std::move(merged.all);
 }
 
 Result<model::PolicyFile> policy_file_at(const std::string& path) {
   const bool is_directory = names_directory(path);
-  MESH_TRY(text, is_directory ? Bytes() : read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
+  MESH_TRY(text,
+           is_directory ? Bytes() : read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
   MESH_TRY(file, is_directory ? read_policy_directory(path) : parse_policy_text(text, path));
   print_warnings(file.warnings);
   return file;

@@ -11,10 +11,12 @@ bool is_under_prefix(std::string_view name, std::string_view prefix) {
 }
 
 bool is_under_prefix(const ConfigEntry& entry, std::string_view prefix) {
-  return entry.kind != ConfigKind::ProxyDefaults && entry.kind != ConfigKind::Mesh && entry.kind != ConfigKind::ExportedServices && is_under_prefix(entry.name, prefix);
+  return entry.kind != ConfigKind::ProxyDefaults && entry.kind != ConfigKind::Mesh &&
+         entry.kind != ConfigKind::ExportedServices && is_under_prefix(entry.name, prefix);
 }
 
-std::vector<Intention> omitted_rules(const PolicyFile& file, std::vector<Intention> stored, std::string_view prefix) {
+std::vector<Intention> omitted_rules(const PolicyFile& file, std::vector<Intention> stored,
+                                     std::string_view prefix) {
   std::erase_if(stored, [&](const Intention& rule) {
     return !file.complete.contains(fold_name(rule.destination)) && !is_under_prefix(rule.destination, prefix);
   });
@@ -22,7 +24,8 @@ std::vector<Intention> omitted_rules(const PolicyFile& file, std::vector<Intenti
   return without_pairs(std::move(stored), file.intentions);
 }
 
-std::vector<ConfigEntry> omitted_entries(const PolicyFile& file, std::vector<ConfigEntry> stored, std::string_view prefix) {
+std::vector<ConfigEntry> omitted_entries(const PolicyFile& file, std::vector<ConfigEntry> stored,
+                                         std::string_view prefix) {
   std::set<std::string> listed;
   for (const auto* entries : {&file.entries, &file.parts})
     for (const ConfigEntry& entry : *entries) listed.insert(config_key(entry.kind, entry.name));

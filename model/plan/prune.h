@@ -12,8 +12,12 @@ namespace mesh::model {
 
 // The rules that the file omits, for destinations that have an entry in it or are under the prefix.
 // A wildcard comes before its exceptions, which is the order in which to delete them.
-[[nodiscard]] std::vector<Intention> omitted_rules(const PolicyFile& file, std::vector<Intention> stored, std::string_view prefix = {});
-[[nodiscard]] std::vector<ConfigEntry> omitted_entries(const PolicyFile& file, std::vector<ConfigEntry> stored, std::string_view prefix);
-[[nodiscard]] std::vector<Intention> without_pairs(std::vector<Intention> rules, const std::vector<Intention>& pairs);
+[[nodiscard]] std::vector<Intention> omitted_rules(const PolicyFile& file, std::vector<Intention> stored,
+                                                   std::string_view prefix = {});
+[[nodiscard]] std::vector<ConfigEntry> omitted_entries(const PolicyFile& file,
+                                                       std::vector<ConfigEntry> stored,
+                                                       std::string_view prefix);
+[[nodiscard]] std::vector<Intention> without_pairs(std::vector<Intention> rules,
+                                                   const std::vector<Intention>& pairs);
 
 }  // namespace mesh::model

@@ -117,7 +117,8 @@ class PolicyPreview {
       return error(Code::Invalid, "DefaultAction must be allow or deny");
     for (const auto* entries : {&file.entries, &file.parts}) {
       for (const model::ConfigEntry& entry : *entries)
-        MESH_TRY_STATUS(context_.reader.require(need_to_read(context_.reader, context_.catalog, entry.kind, entry.name)));
+        MESH_TRY_STATUS(
+            context_.reader.require(need_to_read(context_.reader, context_.catalog, entry.kind, entry.name)));
     }
     for (const auto* rules : {&file.intentions, &std::as_const(request_.delete_intentions)}) {
       for (const model::Intention& rule : *rules) {
