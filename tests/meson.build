@@ -36,7 +36,9 @@ steer_agent = executable('steer_agent', 'e2e/steer_agent.cc', include_directorie
   cpp_pch: pch, dependencies: [base, net, steering, shared_pch])
 join_flood = executable('join_flood', 'e2e/join_flood.cc', include_directories: root, implicit_include_directories: false,
   cpp_pch: pch, dependencies: [base, model, net, shared_pch])
-e2e_programs = programs + [steer_agent, join_flood, judge]
+field_tables = executable('field_tables', 'operations/field_tables.cc', include_directories: root, implicit_include_directories: false,
+  dependencies: [model, shared_pch])
+e2e_programs = programs + [steer_agent, join_flood, judge, field_tables]
 alias_target('e2e_programs', e2e_programs)
 
 # The test e2e_NAME runs e2e/NAME_test.py with the build folder. Keep the list sorted. Optional keys:
@@ -186,6 +188,8 @@ test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtur
 # This seed denies a call on a host with a full disk, cuts that host off from the servers and crashes it twice.
 test('e2e_operations', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--seed', '30798', '--actions', '18',
   '--small', '--quick', '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300)
+test('e2e_operations_teams', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--teams', '--actions', '25',
+  '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300)
 test('operations_model', find_program('operations/model_test.py'))
 
 incidents = [needs_bpf, '--', files('incidents/incidents_test.py'), build_root]

@@ -22,6 +22,7 @@ sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("e
 import checks  # noqa: E402
 import operations  # noqa: E402
 import plans  # noqa: E402
+import teams  # noqa: E402
 import traffic  # noqa: E402
 import troubles  # noqa: E402, F401
 from harness import expect, run  # noqa: E402
@@ -29,6 +30,7 @@ from hosts import NETNS_ETC  # noqa: E402
 from mesh import Programs  # noqa: E402
 from model import Finding, Outcome  # noqa: E402
 from processes import audit  # noqa: E402
+from shared_site import SharedSite  # noqa: E402
 from world import SETUP_SECONDS, Unavailable, World  # noqa: E402
 
 # Leak detection needs free descriptors, and the clock shim is loaded before the sanitizer's runtime.
@@ -93,9 +95,6 @@ def play(world, plan, result, thorough):
         checks.await_clean_reports(world)
     else:
         checks.await_recovery(world, world.patience)
-    world.supervise()
-    if problems := audit():
-        raise Finding("abort (audit)", problems[0])
 
 
 def keep_evidence(world, folder):
@@ -111,11 +110,19 @@ def main():
     build, folder, patience = sys.argv[1], Path(sys.argv[2]), float(sys.argv[3])
     scratch = os.environ["TMPDIR"]
     isolate(scratch)
-    world = World(scratch, Programs(build), patience)
+    plan = plans.parse((folder / "actions").read_text())
+    has_teams = any(plans.KINDS[step.kind].family == plans.TEAMS for step in plan[1:])
+    world = (SharedSite if has_teams else World)(scratch, Programs(build), patience)
     result = {"ran": 1, "skipped": [], "outcomes": collections.Counter(), "signature": None, "detail": None}
     try:
         try:
-            play(world, plans.parse((folder / "actions").read_text()), result, sys.argv[4] == "thorough")
+            if has_teams:
+                teams.play(world, build, plan, result)
+            else:
+                play(world, plan, result, sys.argv[4] == "thorough")
+            world.supervise()
+            if problems := audit():
+                raise Finding("abort (audit)", problems[0])
         finally:
             world.scan_logs()  # An abort explains any other failure, also during the setup.
     except Finding as finding:

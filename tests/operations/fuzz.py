@@ -146,6 +146,7 @@ def parse_options():
     add("--minutes", type=float, default=0, help="start further seeds for this long (default: one seed)")
     add("--jobs", type=int, default=1, help="concurrent seeds, and attempts to minimize one (default: 1)")
     add("--actions", type=int, default=60, help="actions per seed (default: 60)")
+    add("--teams", action="store_true", help="let a restricted token write beside another team")
     add("--small", action="store_true", help="use no size above 8")
     add("--quick", action="store_true", help="do not wait out doctor's warnings about past failures")
     add("--replay", type=argparse.FileType(), help="run this action list instead of a seed")
@@ -170,7 +171,8 @@ def parse_options():
 def main():
     options = parse_options()
     seeds = itertools.count(options.seed) if options.minutes else [options.seed]
-    queue = ((f"seed {seed}", plans.generate(seed, options.actions, options.small)) for seed in seeds)
+    generate = plans.generate_teams if options.teams else plans.generate
+    queue = ((f"seed {seed}", generate(seed, options.actions, options.small)) for seed in seeds)
     if options.replay:
         queue = iter([("replay", options.replay)])
     if options.print:

@@ -72,7 +72,8 @@ class PlanTest(unittest.TestCase):
             self.assertEqual(plans.parse(plans.text_of(plans.generate(seed, 40))), plans.generate(seed, 40))
 
     def test_seeds_reach_every_kind(self):
-        kinds = {step.kind for seed in range(50) for step in plans.generate(seed, 40)[1:]}
+        kinds = {step.kind for generate in (plans.generate, plans.generate_teams)
+                 for seed in range(50) for step in generate(seed, 40)[1:]}
         self.assertEqual(kinds, set(plans.KINDS))
 
     def test_a_wrong_list_is_rejected(self):

@@ -9,6 +9,7 @@ SITES = ("east", "west")
 KINDS = {}
 Kind = collections.namedtuple("Kind", "function family weight arguments")
 SIMPLEST_SETUP = {"east_servers": 1, "west_servers": 1, "gateway": "none", "partial": "none"}
+TEAMS = "teams"  # the family of --teams, which has a site of its own
 SIZE_ARGUMENTS = ("count", "bytes", "seconds")
 
 
@@ -55,6 +56,8 @@ def parse(text):
         plan.append(Action(kind, arguments))
     if not plan:
         raise ValueError("the action list is empty")
+    if len({KINDS[step.kind].family == TEAMS for step in plan[1:]}) > 1:
+        raise ValueError("the actions of --teams cannot be mixed with others")
     return plan
 
 
@@ -97,7 +100,7 @@ def size(limit):
 
 def swarm(rng):
     """The kinds of action for one seed. Omitting most families makes combinations of the rest frequent."""
-    families = sorted({kind.family for kind in KINDS.values()} - {"always"})
+    families = sorted({kind.family for kind in KINDS.values()} - {"always", TEAMS})
     troubles = [family for family in families if family.startswith("trouble/")]
     operations = [family for family in families if family not in troubles]
     chosen = {"always", *rng.sample(troubles, rng.randint(2, 4)), *rng.sample(operations, rng.randint(2, 3))}
@@ -113,6 +116,15 @@ def generate(seed, length, small=False):
     weights = [KINDS[name].weight * rng.choice((0.5, 1, 2)) for name in names]
     names = rng.choices(names, weights, k=length)
     return [Action("setup", setup), *map(draw.step, names)]
+
+
+def generate_teams(seed, length, small=False):
+    rng = random.Random(seed)
+    names = [name for name in sorted(KINDS) if KINDS[name].family == TEAMS]
+    focus = rng.choices(names, [KINDS[name].weight for name in names])[0]
+    weights = [KINDS[name].weight * (4 if name == focus else 1) for name in names]
+    names = rng.choices(names, weights, k=length)
+    return [Action("setup", SIMPLEST_SETUP), *map(Draw(rng, small).step, names)]
 
 
 def removals(steps):
