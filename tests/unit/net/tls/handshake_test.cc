@@ -170,6 +170,22 @@ TEST_CASE("certificates that are over or not yet valid are refused") {
     EXPECT_FALSE(passes(peers.authority, later, wide, wide));
     EXPECT_FALSE(passes(Authority("another"), over, wide, wide));
   }
+  SUBCASE("the client's is not valid yet") {
+    TlsAttempt attempt(loop, pool, client_options(peers.authority.identity(kClientUri, {}, later), peers.authority.trust),
+                       server_options(peers.server, peers.authority.trust));
+    REQUIRE(attempt.finish(loop));
+    CAPTURE(told(attempt));
+    EXPECT(has(attempt.b_failure, "is not valid yet"));
+    EXPECT(attempt.a_failure.has_value());
+  }
+}
+
+TEST_CASE("exceptions for expired certificates are narrow") {
+  Loop loop("test");
+  HandshakePool pool;
+  Peers peers;
+  const Validity over{wall_now() - hours(2), wall_now() - hours(1)};
+  const Validity later{wall_now() + hours(1), wall_now() + hours(2)};
   SUBCASE("a pin admits only an expired leaf with that key") {
     const auto passes = [&](const Authority& issuer, const Validity& validity, bool pinned) {
       const auto shown = issuer.identity(kClientUri, {}, validity);
@@ -191,14 +207,6 @@ TEST_CASE("certificates that are over or not yet valid are refused") {
     TlsAttempt attempt(loop, pool, std::move(client), server_options(peers.authority.identity(kServerUri, {kServerName}, over), peers.authority.trust));
     REQUIRE(attempt.finish(loop));
     EXPECT(has(attempt.a_failure, "has expired (not after"));
-  }
-  SUBCASE("the client's is not valid yet") {
-    TlsAttempt attempt(loop, pool, client_options(peers.authority.identity(kClientUri, {}, later), peers.authority.trust),
-                       server_options(peers.server, peers.authority.trust));
-    REQUIRE(attempt.finish(loop));
-    CAPTURE(told(attempt));
-    EXPECT(has(attempt.b_failure, "is not valid yet"));
-    EXPECT(attempt.a_failure.has_value());
   }
 }
 
