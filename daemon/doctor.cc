@@ -54,10 +54,12 @@ void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
     // As in the proxy, a default sidecar target falls back to the registered address.
     auto fallback = target.address.empty() && !ipv6 ? dialled(from.config, service.instance) : ip;
     if (!ip || !fallback) continue;
+    const net::IpAddress declared = *ip;
     if (service.is_nomad_job()) ip = fallback = agent::nomad_job_ip(*fallback, from.view.local.node());
     const auto add = [&, &name = id](std::uint16_t port) {
       to.services.push_back({.id = name, .where = {*ip, port}});
       if (*fallback != *ip) to.services.push_back({.id = name, .where = {*fallback, port}});
+      if (declared != *ip) to.services.push_back({.id = name, .where = {declared, port}, .unverified = true, .job_on_loopback = true});
       if (ipv6) to.services.push_back({.id = name, .where = {net::ipv6_loopback(), port}, .unverified = !processes.accepts_ipv6_loopback(name, port)});
     };
     for (const model::ServicePort& port : target.ports)

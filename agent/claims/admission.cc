@@ -156,6 +156,7 @@ Status ClaimAdmission::check_claims(const std::vector<Claim>& claims) {
     }
     const bool listens = claim.kind == Claim::Kind::Listener;
     if (listens || restricted_) slots.emplace(claim_slot(claim), &claim);
+    if (!listens && restricted_) MESH_TRY_STATUS(check_daemon_port(claim));
     if (!listens || claim.port == 0 || !view_.listening) continue;
     for (const net::Endpoint& own : view_.listening->all)
       if (blocks_listener({.at = own}, tcp_listener_of(claim))) return listener_taken(claim, "meshd itself");
@@ -170,6 +171,18 @@ Status ClaimAdmission::check_claims(const std::vector<Claim>& claims) {
         MESH_TRY_STATUS(listeners ? check_listener(wanted, held, holder) : check_port(wanted, held, holder));
       }
   }
+  return {};
+}
+
+Status ClaimAdmission::check_daemon_port(const Claim& wanted) {
+  if (writer_.allows(to_write(model::AclResource::Agent, view_.local.node().name))) return {};
+  if (reaches_daemon(wanted, view_))
+    return error(Code::Denied,
+                 "Permission denied: {} belongs to meshd; choose another, or use a token with agent:write",
+                 wanted.text());
+  if (wanted.kind == Claim::Kind::Application && !model::is_ip(wanted.host) &&
+      reaches_daemon({wanted.kind, {}, wanted.port}, view_))
+    record_.remote_only = true;
   return {};
 }
 

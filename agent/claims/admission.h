@@ -32,6 +32,7 @@ class ClaimAdmission {
   void add_check(const model::CheckDefinition& check, std::vector<Claim>& claims);
   bool may_share(const LocalService& holder);
   Status check_claims(const std::vector<Claim>& claims);
+  Status check_daemon_port(const Claim& wanted);
   Status check_listener(const Claim& wanted, const Claim& held, const LocalService& holder);
   Status check_port(const Claim& wanted, Claim held, const LocalService& holder);
   Status check_process(const ProcessNames& names);

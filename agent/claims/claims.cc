@@ -150,6 +150,14 @@ bool claims_overlap(const Claim& wanted, const Claim& held, const LocalService& 
          holder.instance.exposure != model::Exposure::Open;
 }
 
+bool reaches_daemon(const Claim& claim, const AgentView& view) {
+  return view.listening && std::ranges::any_of(view.listening->all, [&](const net::Endpoint& own) {
+           if (own.is_unix() || own.address().port != claim.port) return false;
+           return claims_overlap(claim, {Claim::Kind::Listener, own.address().ip.to_string(), claim.port},
+                                 LocalService(), view.local.node());
+         });
+}
+
 Status check_probe_target(const AgentView& view, std::string_view check_id, const net::Address& target) {
   const LocalCheck* check = view.local.checks().find(check_id);
   if (check == nullptr || check->source != Source::Api) return {};
@@ -168,6 +176,8 @@ Status check_probe_target(const AgentView& view, std::string_view check_id, cons
     });
   };
   if (holds(*own)) return {};
+  if (reaches_daemon(reached, view))
+    return error(Code::Denied, "{} belongs to meshd; check a port of this service", reached.text());
   for (const auto& [id, other] : view.local.services())
     if (!model::same_name(other.instance.name, own->instance.name) && holds(other) &&
         std::ranges::count(own->claims.approved, model::fold_name(other.instance.name)) == 0)
@@ -186,8 +196,9 @@ std::vector<SharedClaim> unapproved_claims(const AgentView& view) {
       if (!share_deliberately(first, service)) out.push_back({id, "its process rule", first.instance.id});
     }
     for (const Claim& claim : claims_of(service, view)) {
-      if (claim.kind != Claim::Kind::Application || !local_ip_of(claim.host, view.local.node())) continue;
+      if (claim.kind == Claim::Kind::Advertised || !local_ip_of(claim.host, view.local.node())) continue;
       const auto& [first, held] = ports.try_emplace(claim.port, &service, claim).first->second;
+      if (claim.kind == Claim::Kind::Listener && held.kind == claim.kind) continue;  // see settle_listeners()
       if (share_deliberately(*first, service) || !claims_overlap(claim, held, *first, view.local.node()))
         continue;
       out.push_back({id, claim.text(), first->instance.id});

@@ -37,6 +37,9 @@ struct Claim {
 [[nodiscard]] bool claims_overlap(const Claim& wanted, const Claim& held, const LocalService& holder,
                                   const model::Node& node);
 
+// Whether it leads to a listener of the daemon itself.
+[[nodiscard]] bool reaches_daemon(const Claim& claim, const AgentView& view);
+
 // Denied if a redirect or DNS has led a restricted writer's check to a port of another service.
 [[nodiscard]] Status check_probe_target(const AgentView& view, std::string_view check_id,
                                         const net::Address& target);

@@ -92,6 +92,7 @@ struct ServiceFact {
   net::Address where;
   bool listens = false;  // looked at
   bool unverified = false;  // the proxy does not accept a listener here as the service
+  bool job_on_loopback = false;  // a Nomad job is never reached here
 };
 
 // A service's own port, as other hosts see it.

@@ -192,6 +192,9 @@ Finding of_snapshots(const SnapshotsFact& kept, WallTime now) {
 
 Finding of_service(const ServiceFact& service) {
   Place place{"services", service.id};
+  if (service.listens && service.job_on_loopback)
+    return fault(std::move(place), fmt::format("a process listens on {}, but Nomad jobs receive no calls on the host's loopback", service.where.to_string()),
+                 "if it is the job, make it listen on the node's address, or define its service in conf.d instead");
   if (service.listens && service.unverified)
     return warning(std::move(place), fmt::format("a process listens on {}, but receives no calls because it is not known to be this service", service.where.to_string()),
                    "if it is the application, set process.user or process.unit in the definition, or make it listen on 127.0.0.1");

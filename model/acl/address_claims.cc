@@ -65,17 +65,21 @@ class AddressCheck {
 
   Status add(const Node& node, const AddressClaims& claims) {
     AddressClaims wanted;
+    const Node* stored = catalog_.node(node.id);
+    std::string own = agent_.empty() ? "" : node.address;  // no other node holds an agent's address
+    if (stored != nullptr && catalog_.check(stored->id, kSerfHealth) != nullptr &&
+        has_live_agent(catalog_, *stored))
+      own = stored->address;
     for (const auto& [port, name] : claims) {
       const Node* named = catalog_.node_by_name(name.substr(0, name.find(".node.")));
       const std::string host =
           host_on(named != nullptr && has_live_agent(catalog_, *named) ? *named : node, name);
       wanted.emplace(port, host);
-      if (!is_ip(host) || (!agent_.empty() && host == node.address)) continue;
+      if (!is_ip(host) || host == own) continue;
       elsewhere_.emplace(port, host);
       hosts_.insert(host);
     }
-    const Node* stored = wanted.empty() ? nullptr : catalog_.node(node.id);
-    return stored != nullptr ? check(*stored, wanted, true) : Status();
+    return stored != nullptr && !wanted.empty() ? check(*stored, wanted, true) : Status();
   }
 
   Status check_other_nodes() const {

@@ -114,7 +114,8 @@ class Test:
             self.a.name,
                 f"{self.a.name}.node.dc1.mesh"):
             self.register(403, Address=address, Port=9000)
-        self.register(403, Port=7000)
+        for port in (7000, 8080, 8081, 8500):
+            self.register(403, Port=port)
         self.register(403, Ports=[{"Port": 9100}, {"Name": "second", "Port": 9000}])
         self.register(403, Port=9100, TaggedAddresses={"wan": {"Address": self.ip, "Port": 9000}})
         self.register(403, Port=9100, Connect={"SidecarService": {"Proxy": {"LocalServicePort": 9000}}})
@@ -158,6 +159,7 @@ class Test:
             self.await_port(7100, 9002)
             self.register(200, "ant-job", ID=job, Address=address, Port=25000)
             self.await_port(7100, "")
+        expect("receive no calls" in self.a.ctl("doctor", "--json", check=False), "doctor is silent")
 
     def legitimate_uses(self):
         self.register(200, "pay-alias", Port=9000)
