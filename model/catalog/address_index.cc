@@ -2,7 +2,6 @@
 
 #include "model/names.h"
 #include "model/service/sidecar.h"
-#include "net/address.h"
 
 namespace mesh::model {
 
@@ -23,13 +22,13 @@ bool names_node(const Node& node, std::string_view address) {
 
 const std::string& reachable_address(const Node& node, const ServiceInstance& instance) {
   if (instance.address.empty()) return node.address;
-  if (net::IpAddress::parse(instance.address).ok()) return instance.address;
+  if (is_ip(instance.address)) return instance.address;
   const auto tag = instance.tagged_addresses.find(std::string(kHostAddressTag));
   if (tag == instance.tagged_addresses.end() || instance.owner != Owner::Agent)
     return names_node(node, instance.address) ? node.address : instance.address;
   // Debian resolves its own name to 127.0.1.1.
-  const auto ip = net::IpAddress::parse(tag->second.address);
-  return ip.ok() && !ip->is_loopback() ? tag->second.address : node.address;
+  const std::string& ip = tag->second.address;
+  return ip.starts_with("127.") || ip == "::1" ? node.address : ip;
 }
 
 NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
