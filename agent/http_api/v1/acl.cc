@@ -23,10 +23,10 @@ using model::AclKind;
 using model::AclObject;
 using model::kHiddenSecret;
 
-// What a request says beside the object.
+// What a request says beside the object. ExpirationTTL has no security flag, because every released meshctl sends "" for none.
 #define MESH_ACL_EXTRAS_FIELDS(F)                                                           \
   F(1, std::string, secret, "SecretID|BootstrapSecret|Token", "a UUID; default: a new one") \
-  F(2, Duration, life, "ExpirationTTL", "of a new token", kConsulSecurity)                  \
+  F(2, Duration, life, "ExpirationTTL", "of a new token")                                   \
   F(3, std::optional<model::AclMode>, mode, "Mode", "of /v1/mesh/acl")
 struct AclExtras {
   MESH_MESSAGE(AclExtras, MESH_ACL_EXTRAS_FIELDS)
