@@ -121,6 +121,11 @@ Status validate_collecting(const model::Command& command, RegexPrograms& regexes
   return {};
 }
 
+// Agents retry a call that fails with Overloaded, but a command's result is final.
+Bytes final_rejection(const Error& why) {
+  return encode(model::CommandResult{.code = static_cast<std::uint32_t>(why.code), .message = why.message});
+}
+
 std::string write_client(const Caller& caller) {
   return caller.rights.token() != nullptr ? caller.rights.token()->id : caller.node_id;
 }
@@ -192,8 +197,8 @@ void WriteService::check_regexes(Write write, const Caller& caller) {
   };
   auto then = [this, held = std::move(write)](Status status) mutable {
     if (status.ok()) status = validate_collecting(held.message.command, held.regexes);
-    const auto current =
-        status.ok() ? authorize_write(parts_.state(), held.peer, held.message) : status.error();
+    if (!status.ok()) return held.reply.finish(final_rejection(status.error()));
+    const auto current = authorize_write(parts_.state(), held.peer, held.message);
     if (!current.ok()) return held.reply.finish(current.error());
     admit(std::move(held), *current);
   };
@@ -220,7 +225,7 @@ void WriteService::commit_next_limited() {
   if (!caller.ok()) return write.reply.finish(caller.error());
   const Status room =
       check_reserves(parts_.state(), caller->rights, write.message.command, parts_.clock.now());
-  if (!room.ok()) return write.reply.finish(room.error());
+  if (!room.ok()) return write.reply.finish(final_rejection(room.error()));
   commit(std::move(write), *caller);
 }
 

@@ -78,8 +78,8 @@ class Test:
         """Returns how many of these concurrent writes succeed."""
         with ThreadPoolExecutor(16) as pool:
             results = list(pool.map(lambda body: self.call("ant", path, body), bodies))
-        expect(all(status == 200 or (status == 429 and "reserved" in text) for status, text in results),
-               results[-1])
+        for status, text in results:
+            expect(status == 200 or (status == 429 and "reserved" in text), f"{status} {text}")
         return sum(status == 200 for status, _ in results)
 
     def two_teams(self):
