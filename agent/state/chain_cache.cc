@@ -66,7 +66,9 @@ ChainCache::Stale ChainCache::update(const model::Catalog& catalog) {
       const model::ConfigKind kind = model::config_key_kind(key);
       const std::string name = model::config_key_name(key);
       stale.gateways =
-          stale.gateways || model::defines_gateway_ports(kind) || kind == model::ConfigKind::AcmeCertificate || (kind == model::ConfigKind::JwtProvider && (has_login(catalog, name) || has_login(catalog_, name)));
+          stale.gateways || model::defines_gateway_ports(kind) ||
+          kind == model::ConfigKind::AcmeCertificate ||
+          (kind == model::ConfigKind::JwtProvider && (has_login(catalog, name) || has_login(catalog_, name)));
       if (kind == model::ConfigKind::SamenessGroup) targets.push_back(group_reference(name));
       if (std::ranges::count(kChainKinds, kind) == 0) {
         stale.settings = true;

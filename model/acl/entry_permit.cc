@@ -24,8 +24,8 @@ bool directs_keys(const ConfigEntry& entry) {
   return enables_tls(entry) || has_trait(entry.kind, kDirectsKeys);
 }
 
-// The services that no route names, but that a backend with a login or key leads to. A gateway cannot always tell
-// whether a second chain to one of them is the owner's.
+// The services that no route names, but that a backend with a login or key leads to. A gateway cannot always
+// tell whether a second chain to one of them is the owner's.
 std::set<std::string> indirectly_protected(const Catalog& catalog) {
   const auto protects = [](const GatewayFilters& filters) { return filters.login || filters.api_key; };
   std::set<std::string> named, services;
@@ -43,7 +43,8 @@ std::set<std::string> indirectly_protected(const Catalog& catalog) {
 }
 
 // Requests to a local authorizer bypass intentions. A service without instances may start on any host.
-Status permit_authorizer_ports(Rights& rights, const Catalog& catalog, const std::string& service, const std::set<std::uint16_t>& ports) {
+Status permit_authorizer_ports(Rights& rights, const Catalog& catalog, const std::string& service,
+                               const std::set<std::uint16_t>& ports) {
   if (ports.empty() || catalog.is_partial()) return {};  // the leader has every instance
   std::set<const Node*> hosts;
   for (const InstanceView& view : catalog.instances_of(service)) hosts.insert(view.node);
@@ -51,23 +52,29 @@ Status permit_authorizer_ports(Rights& rights, const Catalog& catalog, const std
     if (!hosts.empty() && !hosts.contains(node)) continue;
     for (const ServiceInstance* instance : catalog.instances_on(node->id))
       for (const ServicePort& port : instance->ports)
-        if (ports.contains(port.port)) MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, instance->name)));
+        if (ports.contains(port.port))
+          MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, instance->name)));
   }
   return {};
 }
 
-Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEntry& entry, const ConfigEntry* stored) {
+Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEntry& entry,
+                         const ConfigEntry* stored) {
   const std::set<EntryClaim> held = stored == nullptr ? std::set<EntryClaim>() : claims_of(*stored);
   std::optional<std::set<std::string>> guarded;
   std::set<std::uint16_t> ports;
   for (const EntryClaim& claim : claims_of(entry)) {
-    const Need read = to_read(AclResource::Service, claim.name), write = to_write(AclResource::Service, claim.name);
-    if (claim.kind == EntryClaim::Kind::Target && entry.kind != ConfigKind::ServiceDefaults) MESH_TRY_STATUS(rights.require_if_migrated(read));
+    const Need read = to_read(AclResource::Service, claim.name),
+               write = to_write(AclResource::Service, claim.name);
+    if (claim.kind == EntryClaim::Kind::Target && entry.kind != ConfigKind::ServiceDefaults)
+      MESH_TRY_STATUS(rights.require_if_migrated(read));
     if (held.contains(claim)) continue;
     switch (claim.kind) {
       case EntryClaim::Kind::Target:
         MESH_TRY_STATUS(rights.require(read));
-        if (rights.allows(write) || (entry.kind != ConfigKind::ServiceSplitter && entry.kind != ConfigKind::ServiceResolver)) break;
+        if (rights.allows(write) ||
+            (entry.kind != ConfigKind::ServiceSplitter && entry.kind != ConfigKind::ServiceResolver))
+          break;
         if (!guarded) guarded = indirectly_protected(catalog);
         if (guarded->contains(claim.name)) return rights.require(write);
         break;
@@ -78,7 +85,8 @@ Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEnt
         MESH_TRY_STATUS(rights.require(need_of(ConfigKind::OpenApi, claim.name, AclAccess::Read)));
         break;
       case EntryClaim::Kind::Header:
-        if (is_identity_header(claim.name)) return error(Code::Denied, "a delegated route cannot set the identity header {}", claim.name);
+        if (is_identity_header(claim.name))
+          return error(Code::Denied, "a delegated route cannot set the identity header {}", claim.name);
         break;
       case EntryClaim::Kind::Backend:
       case EntryClaim::Kind::Host:
@@ -90,23 +98,30 @@ Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEnt
 }
 
 // `next` is null for a deletion.
-Status check_delegated_write(Rights rights, const Catalog& catalog, const ConfigEntry* stored, const ConfigEntry* next) {
+Status check_delegated_write(Rights rights, const Catalog& catalog, const ConfigEntry* stored,
+                             const ConfigEntry* next) {
   if (stored != nullptr && !check_route_owner(rights, catalog, *stored).ok())
     return error(Code::Denied, "the existing http-route {} has another owner", stored->name);
   if (next == nullptr) return {};
-  const auto routing = [](const ConfigEntry& route) { return std::tie(route.parents, route.hostnames, route.rules); };
+  const auto routing = [](const ConfigEntry& route) {
+    return std::tie(route.parents, route.hostnames, route.rules);
+  };
   if (stored != nullptr && routing(*stored) == routing(*next)) return {};
   MESH_TRY_STATUS(check_route_owner(rights, catalog, *next));
   MESH_TRY_STATUS(check_route_conflicts(rights, catalog, *next));
   return permit_new_claims(rights, catalog, *next, stored);
 }
 
-Status permit_route_write(Rights& rights, const Catalog& catalog, const Need& need, const ConfigEntry* stored, const ConfigEntry* next) {
+Status permit_route_write(Rights& rights, const Catalog& catalog, const Need& need, const ConfigEntry* stored,
+                          const ConfigEntry* next) {
   if (rights.allows(by_rule(need)) || !is_delegate(rights, catalog)) return rights.require(need);
   const Status delegated = check_delegated_write(rights, catalog, stored, next);
   if (delegated.ok() || rights.require(need).ok()) return {};
   if (delegated.error().message.starts_with("Permission denied")) return delegated.error();
-  return error(Code::Denied, "Permission denied: {}; change the route or the listener's Delegations, or use a token with 'mesh:write'", delegated.error().message);
+  return error(Code::Denied,
+               "Permission denied: {}; change the route or the listener's Delegations, or use a token with "
+               "'mesh:write'",
+               delegated.error().message);
 }
 
 }  // namespace

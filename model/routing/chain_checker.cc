@@ -10,7 +10,8 @@ namespace {
 bool is_stored_in(const Catalog& catalog, const ConfigEntry& entry) {
   const ConfigEntry* stored = catalog.config_entry(entry.kind, entry.name);
   const auto references = [](const ConfigEntry& of) {
-    return std::tie(of.routes, of.splits, of.default_subset, of.subsets, of.redirect, of.failover, of.envoy_extensions, of.rules, of.listeners, of.default_for_failover);
+    return std::tie(of.routes, of.splits, of.default_subset, of.subsets, of.redirect, of.failover,
+                    of.envoy_extensions, of.rules, of.listeners, of.default_for_failover);
   };
   return stored != nullptr && references(*stored) == references(entry);
 }
@@ -34,12 +35,14 @@ Status ChainChecker::check_change(const Catalog& before, const Catalog& after, b
     return error(Code::Invalid, "all routes and splitters together make over {} shares", kSharesOfAllMax);
   }
   for (const ConfigEntry* entry : next.newly_broken(before, after))
-    if (!force || !is_stored_in(before, *entry)) return Error(Code::Invalid, check_entry_chains(after, *entry).fault);
+    if (!force || !is_stored_in(before, *entry))
+      return Error(Code::Invalid, check_entry_chains(after, *entry).fault);
   *this = std::move(next);
   return {};
 }
 
-bool ChainChecker::breaks_only_others(const Catalog& before, const Catalog& after, const Rights& writer) const {
+bool ChainChecker::breaks_only_others(const Catalog& before, const Catalog& after,
+                                      const Rights& writer) const {
   ChainChecker next = *this;
   if (writer.is_unrestricted() || !next.update(after)) return false;
   bool others = false;
@@ -51,11 +54,13 @@ bool ChainChecker::breaks_only_others(const Catalog& before, const Catalog& afte
   return others;
 }
 
-std::vector<const ConfigEntry*> ChainChecker::newly_broken(const Catalog& before, const Catalog& after) const {
+std::vector<const ConfigEntry*> ChainChecker::newly_broken(const Catalog& before,
+                                                           const Catalog& after) const {
   std::vector<const ConfigEntry*> entries;
   for (const auto& [key, unused] : broken_) {
     const ConfigEntry* entry = after.config_entry(config_key_kind(key), config_key_name(key));
-    if (!is_stored_in(before, *entry) || check_entry_chains(before, *before.config_entry(entry->kind, entry->name)).fault.empty())
+    if (!is_stored_in(before, *entry) ||
+        check_entry_chains(before, *before.config_entry(entry->kind, entry->name)).fault.empty())
       entries.push_back(entry);
   }
   return entries;

@@ -26,15 +26,18 @@ std::ptrdiff_t shared_leading_words(std::string a, std::string b) {
 
 // Teams own name prefixes, so a service that two backends lead to belongs to the one with the closer name.
 // An alias that only extends its application's name, like app-admin for app, does not own it.
-bool owns_chain_target(const std::string& front, const std::set<std::string>& reached, const std::string& other, const std::string& target) {
+bool owns_chain_target(const std::string& front, const std::set<std::string>& reached,
+                       const std::string& other, const std::string& target) {
   const auto is_application = [&front](const std::string& name) { return front.starts_with(name + '-'); };
-  return shared_leading_words(front, target) > shared_leading_words(other, target) && std::ranges::none_of(reached, is_application);
+  return shared_leading_words(front, target) > shared_leading_words(other, target) &&
+         std::ranges::none_of(reached, is_application);
 }
 
 }  // namespace
 
 bool is_identity_header(std::string_view name) {
-  constexpr std::string_view kNames[] = {"x-forwarded-user", "x-forwarded-email", "x-forwarded-groups", "x-forwarded-preferred-username", "x-forwarded-client-cert"};
+  constexpr std::string_view kNames[] = {"x-forwarded-user", "x-forwarded-email", "x-forwarded-groups",
+                                         "x-forwarded-preferred-username", "x-forwarded-client-cert"};
   const std::string read = as_programs_read(name);
   return read.starts_with("x-meshd-") || std::ranges::count(kNames, read) != 0;
 }
@@ -69,8 +72,10 @@ void ChainGuard::add_route(const ConfigEntry& route, const ConfigEntry& gateway)
     if (site.gateway == &gateway)
       for (const HostDelegation* one : delegations_of(site)) delegations_[&route].insert(one);
   for (const std::string& name : login_providers_of(route))
-    if (const ConfigEntry* provider = catalog_.config_entry(ConfigKind::JwtProvider, name); provider != nullptr && provider->oidc)
-      for (const auto& [header, claim] : provider->oidc->claim_headers) claim_headers_.insert(as_programs_read(header));
+    if (const ConfigEntry* provider = catalog_.config_entry(ConfigKind::JwtProvider, name);
+        provider != nullptr && provider->oidc)
+      for (const auto& [header, claim] : provider->oidc->claim_headers)
+        claim_headers_.insert(as_programs_read(header));
   for (const GatewayRule& rule : route.rules) {
     for (const GatewayBackend& backend : rule.services) {
       const std::string name = fold_name(backend.name);
@@ -99,7 +104,8 @@ std::string ChainGuard::missing_credentials(const Caller& caller, const std::str
   for (const auto& [match, choices] : backends_[backend]) {
     const auto sibling = caller.rewrites ? siblings.end() : siblings.find(match);
     const auto is_met = [&](const Names& required) {
-      return std::ranges::includes(caller.credentials, required) || (sibling != siblings.end() && sibling->second.contains(required));
+      return std::ranges::includes(caller.credentials, required) ||
+             (sibling != siblings.end() && sibling->second.contains(required));
     };
     if (std::ranges::none_of(choices, is_met)) return fmt::format("{}", fmt::join(*choices.begin(), " and "));
   }
@@ -110,13 +116,16 @@ std::string ChainGuard::refusal(const Caller& caller, const std::string& target)
   const std::string& from = caller.backend;
   for (const HostDelegation* one : delegations_[caller.route])
     if (is_delegated(*one, from) && !is_delegated(*one, target))
-      return fmt::format("{} leads to {}, but {} is delegated to the services {}*", from, target, one->hostname, one->service_prefix);
+      return fmt::format("{} leads to {}, but {} is delegated to the services {}*", from, target,
+                         one->hostname, one->service_prefix);
   const auto fronts = fronts_.find(target);
   if (fronts == fronts_.end()) return {};
   for (const std::string& front : fronts->second) {
     if (front == from) continue;
     const bool enters = reach(from).contains(front);
-    if (!enters && (backends_.contains(target) || reach(front).contains(from) || !owns_chain_target(front, reach(front), from, target))) continue;
+    if (!enters && (backends_.contains(target) || reach(front).contains(from) ||
+                    !owns_chain_target(front, reach(front), from, target)))
+      continue;
     if (const std::string missing = missing_credentials(caller, front); !missing.empty())
       return fmt::format("{} leads to {} without the {} that protects {}", from, target, missing, front);
   }
@@ -125,14 +134,18 @@ std::string ChainGuard::refusal(const Caller& caller, const std::string& target)
 
 void ChainGuard::remove_identity_headers(RouteWay& way, const std::string& backend) const {
   const auto is_own = [&backend](const RouteTarget& target) { return target.service == backend; };
-  if (fronts_.empty() && std::ranges::all_of(way.targets, is_own) && (!way.mirror || std::ranges::all_of(way.mirror->targets, is_own))) return;
+  if (fronts_.empty() && std::ranges::all_of(way.targets, is_own) &&
+      (!way.mirror || std::ranges::all_of(way.mirror->targets, is_own)))
+    return;
   const auto is_withheld = [&](const auto& header) {
-    if (!is_identity_header(header.first) && !claim_headers_.contains(as_programs_read(header.first))) return false;
+    if (!is_identity_header(header.first) && !claim_headers_.contains(as_programs_read(header.first)))
+      return false;
     way.withheld = fmt::format("the chain of {} sets the identity header {}", backend, header.first);
     return true;
   };
   for (auto& changes : way.request_headers) {
-    if (std::ranges::none_of(changes->set, is_withheld) && std::ranges::none_of(changes->add, is_withheld)) continue;
+    if (std::ranges::none_of(changes->set, is_withheld) && std::ranges::none_of(changes->add, is_withheld))
+      continue;
     auto rest = std::make_shared<HeaderChanges>(*changes);
     std::erase_if(rest->set, is_withheld);
     std::erase_if(rest->add, is_withheld);
@@ -140,9 +153,11 @@ void ChainGuard::remove_identity_headers(RouteWay& way, const std::string& backe
   }
 }
 
-std::shared_ptr<const RouteWay> ChainGuard::restricted(std::shared_ptr<const RouteWay> way, std::string_view backend, const ConfigEntry* route) {
+std::shared_ptr<const RouteWay> ChainGuard::restricted(std::shared_ptr<const RouteWay> way,
+                                                       std::string_view backend, const ConfigEntry* route) {
   if (way->acts && answers_itself(*way->acts)) return way;
-  const Caller caller{fold_name(backend), route, required_credentials(way->acts.get()), !way->prefix_rewrite.empty()};
+  const Caller caller{fold_name(backend), route, required_credentials(way->acts.get()),
+                      !way->prefix_rewrite.empty()};
   RouteWay out = *way;
   remove_identity_headers(out, caller.backend);
   const auto is_withheld = [&](const RouteTarget& target) {

@@ -21,9 +21,11 @@ class ChainGuard {
  public:
   ChainGuard(const Catalog& catalog, const ConfigEntry& gateway);
 
-  // `way` comes from the chain of `backend`, and does not have the gateway's own header changes yet. `route` is
-  // null unless it is for an http-route. Returns `way` itself if all of it is permitted.
-  [[nodiscard]] std::shared_ptr<const RouteWay> restricted(std::shared_ptr<const RouteWay> way, std::string_view backend, const ConfigEntry* route = nullptr);
+  // `way` comes from the chain of `backend`, and does not have the gateway's own header changes yet. `route`
+  // is null unless it is for an http-route. Returns `way` itself if all of it is permitted.
+  [[nodiscard]] std::shared_ptr<const RouteWay> restricted(std::shared_ptr<const RouteWay> way,
+                                                           std::string_view backend,
+                                                           const ConfigEntry* route = nullptr);
   // Why a TCP listener for this backend must stay closed. Empty if it may open.
   [[nodiscard]] std::string tcp_refusal(std::string_view backend);
 
@@ -58,6 +60,7 @@ class ChainGuard {
 // What ChainGuard withholds at this gateway, one sentence each.
 [[nodiscard]] std::set<std::string> withheld_chains(const Catalog& catalog, std::string_view gateway);
 inline constexpr std::string_view kWithheldChainFix =
-    "correct that service's splitter, resolver or router; if the access is intended, name the target or set the header in the gateway's route";
+    "correct that service's splitter, resolver or router; if the access is intended, name the target or set "
+    "the header in the gateway's route";
 
 }  // namespace mesh::model

@@ -38,7 +38,11 @@ class EntryClaimList {
   void add_chain(const ConfigEntry& entry) {
     for (const ServiceRoute& route : entry.routes) {
       const RouteDestination& to = route.destination;
-      const Bytes use = encode(ServiceRoute{route.match, {.service_subset = to.service_subset, .prefix_rewrite = to.prefix_rewrite, .request_headers = to.request_headers, .request_mirror = to.request_mirror}});
+      const Bytes use = encode(ServiceRoute{route.match,
+                                            {.service_subset = to.service_subset,
+                                             .prefix_rewrite = to.prefix_rewrite,
+                                             .request_headers = to.request_headers,
+                                             .request_mirror = to.request_mirror}});
       add(Kind::Target, to.service, use);
       add(Kind::Target, to.request_mirror.service, use);
       if (to.openapi) add(Kind::Contract, to.openapi->name);

@@ -31,6 +31,7 @@ struct EntryClaim {
 [[nodiscard]] std::set<std::string> claimed_names(const ConfigEntry& entry, EntryClaim::Kind kind);
 
 // These folded names, and every service that their splitters and resolvers may lead to.
-[[nodiscard]] std::set<std::string> reachable_services(const Catalog& catalog, std::set<std::string> services);
+[[nodiscard]] std::set<std::string> reachable_services(const Catalog& catalog,
+                                                       std::set<std::string> services);
 
 }  // namespace mesh::model

@@ -8,8 +8,9 @@
 
 namespace mesh::server {
 
-// Sets Force if only other teams' references would block the write. Makes a delegated write conditional, because
-// its permission depends on the stored route. REQUIRES a valid, permitted command; ignores other kinds.
+// Sets Force if only other teams' references would block the write. Makes a delegated write conditional,
+// because its permission depends on the stored route. REQUIRES a valid, permitted command; ignores other
+// kinds.
 void prepare_entry_write(const State& state, const model::Rights& writer, model::Command& command);
 
 }  // namespace mesh::server

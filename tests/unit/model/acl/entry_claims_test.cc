@@ -9,10 +9,11 @@ namespace mesh::model::entry_claims_test {
 // Fields, with all that they contain, that claim nothing. "Message.*" stands for all fields of a message.
 constexpr std::string_view kUnclaimed[] = {
     // Only in kinds that need mesh:write. This includes every file path.
-    "ConfigEntry.issuer", "ConfigEntry.audiences", "ConfigEntry.json_web_key_set", "ConfigEntry.locations", "ConfigEntry.forwarding",
-    "ConfigEntry.consumers", "ConfigEntry.listeners", "ConfigEntry.tls", "ConfigEntry.services", "ConfigEntry.certificate",
-    "ConfigEntry.private_key", "ConfigEntry.members", "ConfigEntry.contract", "ConfigEntry.acme", "ConfigEntry.oidc",
-    "GatewayBackend.ca_file", "GatewayBackend.cert_file", "GatewayBackend.key_file", "GatewayBackend.sni", "GatewayBackend.consumers",
+    "ConfigEntry.issuer", "ConfigEntry.audiences", "ConfigEntry.json_web_key_set", "ConfigEntry.locations",
+    "ConfigEntry.forwarding", "ConfigEntry.consumers", "ConfigEntry.listeners", "ConfigEntry.tls",
+    "ConfigEntry.services", "ConfigEntry.certificate", "ConfigEntry.private_key", "ConfigEntry.members",
+    "ConfigEntry.contract", "ConfigEntry.acme", "ConfigEntry.oidc", "GatewayBackend.ca_file",
+    "GatewayBackend.cert_file", "GatewayBackend.key_file", "GatewayBackend.sni", "GatewayBackend.consumers",
     // Rejected in a router.
     "RouteDestination.login", "RouteDestination.api_key",
     // Checked with the right to the entry itself.
@@ -21,17 +22,21 @@ constexpr std::string_view kUnclaimed[] = {
     "ConfigEntry.meta", "ConfigEntry.updated_by", "ConfigEntry.written", "ConfigEntry.canary_status",
     "EnvoyExtension.name", "ExtAuthzArguments.proxy_type", "ExtAuthzArguments.listener_type",
     // They affect only the entry's own instances, requests or responses.
-    "ConfigEntry.default_subset", "ServiceSubset.filter", "HashPolicy.field", "HashPolicy.field_value", "CookieConfig.path",
-    "UpstreamSettings.name", "UpstreamSettings.peer", "RateLimitLevel.routes", "Canary.service", "Canary.service_subset",
-    "RouteDestination.retry_on", "RetryFilter.retry_on", "RouteDestination.response_headers", "ServiceSplit.response_headers",
-    "ResponseFilters.headers", "HeaderChanges.remove", "RequestRedirect.*", "DirectResponse.body", "CorsPolicy.*", "Compression.*",
-    "RouteContract.base_path", "HttpAuthorizer.authorization_response", "GatewayRule.matches", "UrlRewrite.path"};
+    "ConfigEntry.default_subset", "ServiceSubset.filter", "HashPolicy.field", "HashPolicy.field_value",
+    "CookieConfig.path", "UpstreamSettings.name", "UpstreamSettings.peer", "RateLimitLevel.routes",
+    "Canary.service", "Canary.service_subset", "RouteDestination.retry_on", "RetryFilter.retry_on",
+    "RouteDestination.response_headers", "ServiceSplit.response_headers", "ResponseFilters.headers",
+    "HeaderChanges.remove", "RequestRedirect.*", "DirectResponse.body", "CorsPolicy.*", "Compression.*",
+    "RouteContract.base_path", "HttpAuthorizer.authorization_response", "GatewayRule.matches",
+    "UrlRewrite.path"};
 
 using Path = std::vector<const FieldRow*>;
 
 void collect_text_fields(const MessageTable& table, Path& path, std::vector<Path>& out) {
   for (const FieldRow& row : table.rows) {
-    const auto is_listed = [&](std::string_view field) { return std::ranges::count(kUnclaimed, fmt::format("{}.{}", table.name, field)) != 0; };
+    const auto is_listed = [&](std::string_view field) {
+      return std::ranges::count(kUnclaimed, fmt::format("{}.{}", table.name, field)) != 0;
+    };
     if (is_listed(row.name) || is_listed("*")) continue;
     path.push_back(&row);
     if (row.kind == FieldKind::Text) out.push_back(path);
@@ -68,7 +73,8 @@ TEST_CASE("every text field of an entry changes a claim or is listed as harmless
   std::string unclassified;
   for (const Path& field : fields)
     if (claims_with(field) == unchanged)
-      for (const FieldRow* row : field) unclassified += fmt::format("{}{}", row->name, row == field.back() ? ' ' : '.');
+      for (const FieldRow* row : field)
+        unclassified += fmt::format("{}{}", row->name, row == field.back() ? ' ' : '.');
   EXPECT_EQ(unclassified, "");
 }
 

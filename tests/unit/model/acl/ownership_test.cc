@@ -15,8 +15,11 @@ ConfigEntry entry(std::string_view kind, std::string_view name, std::string_view
   return out;
 }
 
-ConfigEntry route(std::string_view name, std::string_view host, std::string_view backend, std::string_view filters = {}) {
-  return entry("http-route", name, fmt::format("parents: [edge], hostnames: ['{}'], rules: [{{services: [{}], filters: {{{}}}}}]", host, backend, filters));
+ConfigEntry route(std::string_view name, std::string_view host, std::string_view backend,
+                  std::string_view filters = {}) {
+  return entry("http-route", name,
+               fmt::format("parents: [edge], hostnames: ['{}'], rules: [{{services: [{}], filters: {{{}}}}}]",
+                           host, backend, filters));
 }
 
 ConfigEntry split(std::string_view name, std::string_view to) {
@@ -28,7 +31,10 @@ ConfigEntry redirect(std::string_view name, std::string_view to) {
 }
 
 ConfigEntry authorized(std::string_view name, const std::string& by) {
-  return entry("service-defaults", name, "envoy_extensions: [{name: builtin/ext-authz, arguments: {config: {http_service: {target: {service: {name: " + by + "}}}}}}]");
+  return entry("service-defaults", name,
+               "envoy_extensions: [{name: builtin/ext-authz, arguments: {config: {http_service: {target: "
+               "{service: {name: " +
+                   by + "}}}}}}]");
 }
 
 Catalog with(Catalog catalog, const std::vector<ConfigEntry>& entries) {
@@ -49,13 +55,17 @@ Rights team(const std::string& prefix, bool reads_all = false) {
   return Rights::of_rules(std::move(rules));
 }
 
-bool may_put(Rights rights, const Catalog& catalog, const ConfigEntry& one) { return permit_entry_put(rights, catalog, one).ok(); }
+bool may_put(Rights rights, const Catalog& catalog, const ConfigEntry& one) {
+  return permit_entry_put(rights, catalog, one).ok();
+}
 
 Catalog shared_gateway() {
-  return with({}, {entry("api-gateway", "edge", "listeners: [{name: web, port: 80, protocol: http, delegations: ["
-                         "{hostname: '*.ant.test', service_prefix: ant-, providers: [ant-keys]}, "
-                         "{hostname: lent.ant.test, service_prefix: pay-}]}, {name: raw, port: 81}]"),
-                   route("open", "open.test", "ant-web"), route("admin", "admin.test", "pay-admin", "login: corp")});
+  return with(
+      {}, {entry("api-gateway", "edge",
+                 "listeners: [{name: web, port: 80, protocol: http, delegations: ["
+                 "{hostname: '*.ant.test', service_prefix: ant-, providers: [ant-keys]}, "
+                 "{hostname: lent.ant.test, service_prefix: pay-}]}, {name: raw, port: 81}]"),
+           route("open", "open.test", "ant-web"), route("admin", "admin.test", "pay-admin", "login: corp")});
 }
 
 RouteWay way_at(const Catalog& catalog, const std::string& host) {
@@ -65,15 +75,19 @@ RouteWay way_at(const Catalog& catalog, const std::string& host) {
 }
 
 TEST_CASE("a new or changed reference needs read access, and a stored one does not") {
-  for (const ConfigEntry& one : {split("ant-web", "PAY-api"), redirect("ant-web", "pay-api"), authorized("ant-web", "pay-api"),
+  for (const ConfigEntry& one :
+       {split("ant-web", "PAY-api"), redirect("ant-web", "pay-api"), authorized("ant-web", "pay-api"),
         entry("service-resolver", "ant-web", "failover: {'*': {targets: [{service: pay-api}]}}"),
-        entry("service-router", "ant-web", "routes: [{destination: {request_mirror: {service: pay-api}}}]")}) {
+        entry("service-router", "ant-web",
+              "routes: [{destination: {request_mirror: {service: pay-api}}}]")}) {
     EXPECT_FALSE(may_put(team("ant-"), {}, one));
     EXPECT(may_put(team("ant-", true), {}, one));
     EXPECT(may_put(team("ant-"), with({}, {one}), one));
   }
-  EXPECT_FALSE(may_put(team("ant-"), with({}, {split("ant-web", "pay-api")}), split("ant-web", "pay-api, request_headers: {set: {a: b}}")));
-  EXPECT_FALSE(may_put(team("ant-", true), with(shared_gateway(), {split("pay-admin", "blue")}), split("ant-web", "blue")));
+  EXPECT_FALSE(may_put(team("ant-"), with({}, {split("ant-web", "pay-api")}),
+                       split("ant-web", "pay-api, request_headers: {set: {a: b}}")));
+  EXPECT_FALSE(may_put(team("ant-", true), with(shared_gateway(), {split("pay-admin", "blue")}),
+                       split("ant-web", "blue")));
 }
 
 TEST_CASE("a gateway does not follow a chain past a login") {
@@ -90,8 +104,10 @@ TEST_CASE("a gateway does not follow a chain past a login") {
     EXPECT_FALSE(way_at(catalog, "admin.test").denied);
     EXPECT_EQ(withheld_chains(catalog, "edge").size(), 1U);
   }
-  const Catalog tcp = with(shared_gateway(), {entry("tcp-route", "raw", "parents: [edge], services: [ant-web]")});
-  const Catalog failover = with(tcp, {entry("service-resolver", "ant-web", "failover: {'*': {service: pay-admin}}")});
+  const Catalog tcp =
+      with(shared_gateway(), {entry("tcp-route", "raw", "parents: [edge], services: [ant-web]")});
+  const Catalog failover =
+      with(tcp, {entry("service-resolver", "ant-web", "failover: {'*': {service: pay-admin}}")});
   EXPECT_FALSE(way_at(failover, "open.test").denied);
   EXPECT_EQ(way_at(failover, "open.test").targets.size(), 1U);
   EXPECT_EQ(gateway_ports(tcp, "edge").size(), 2U);
@@ -100,8 +116,11 @@ TEST_CASE("a gateway does not follow a chain past a login") {
 
 TEST_CASE("aliases, canaries and equal logins pass a gateway") {
   const auto partly_open = [](const std::string& name) {
-    return entry("http-route", name, fmt::format("parents: [edge], hostnames: [{0}.test], rules: [{{services: [{0}]}}, "
-        "{{matches: [{{path: {{match: prefix, value: /admin}}}}], filters: {{login: corp}}, services: [{0}]}}]", name));
+    return entry("http-route", name,
+                 fmt::format("parents: [edge], hostnames: [{0}.test], rules: [{{services: [{0}]}}, "
+                             "{{matches: [{{path: {{match: prefix, value: /admin}}}}], filters: {{login: "
+                             "corp}}, services: [{0}]}}]",
+                             name));
   };
   const std::vector<ConfigEntry> cases[] = {
       {split("ant-web", "pay-admin"), route("open", "open.test", "ant-web", "login: CORP")},
@@ -114,10 +133,11 @@ TEST_CASE("aliases, canaries and equal logins pass a gateway") {
 }
 
 TEST_CASE("only a gateway's own route sets identity headers") {
-  const Catalog catalog = with(shared_gateway(), {
-      entry("jwt-provider", "corp", "oidc: {claim_headers: {X-Role: role}}"),
-      route("open", "open.test", "ant-web", "headers: [{set: {x-forwarded-user: guest}}]"),
-      split("ant-web", "ant-web, request_headers: {set: {X_Forwarded_User: a, b: c}, add: {x-role: a}}")});
+  const Catalog catalog = with(
+      shared_gateway(),
+      {entry("jwt-provider", "corp", "oidc: {claim_headers: {X-Role: role}}"),
+       route("open", "open.test", "ant-web", "headers: [{set: {x-forwarded-user: guest}}]"),
+       split("ant-web", "ant-web, request_headers: {set: {X_Forwarded_User: a, b: c}, add: {x-role: a}}")});
   std::vector<std::pair<std::string, std::string>> headers;
   change(headers, way_at(catalog, "open.test").request_headers);
   EXPECT((headers == decltype(headers){{"x-forwarded-user", "guest"}, {"b", "c"}}));
@@ -125,15 +145,20 @@ TEST_CASE("only a gateway's own route sets identity headers") {
 
 TEST_CASE("a delegation covers only its hosts, backends and providers") {
   const ConfigEntry own = route("shop", "a.ant.test", "ant-web", "api_key: ant-keys");
-  const Catalog catalog = with(shared_gateway(), {route("wide", "*.test", "pay-api"), route("old", "*.old.ant.test", "pay-api"), route("locked", "locked.ant.test", "ant-web", "login: corp")});
+  const Catalog catalog =
+      with(shared_gateway(), {route("wide", "*.test", "pay-api"), route("old", "*.old.ant.test", "pay-api"),
+                              route("locked", "locked.ant.test", "ant-web", "login: corp")});
   Rights ant = team("ant-", true);
   EXPECT(may_put(ant, catalog, own));
-  for (const char* host : {"admin.test", "ant.test", "*.test", "*.ant.test", "LENT.ant.test", "x.old.ant.test", "locked.ant.test", ""}) {
+  for (const char* host : {"admin.test", "ant.test", "*.test", "*.ant.test", "LENT.ant.test",
+                           "x.old.ant.test", "locked.ant.test", ""}) {
     CAPTURE(host);
     EXPECT_FALSE(may_put(ant, catalog, route("shop", host, "ant-web")));
   }
-  for (const char* name : {"admin", "locked", "pay-next"}) EXPECT_FALSE(may_put(ant, catalog, route(name, "a.ant.test", "ant-web")));
-  for (const char* filters : {"login: corp", "api_key: pay-keys", "openapi: pay", "headers: [{add: {x-forwarded-user: a}}]"})
+  for (const char* name : {"admin", "locked", "pay-next"})
+    EXPECT_FALSE(may_put(ant, catalog, route(name, "a.ant.test", "ant-web")));
+  for (const char* filters :
+       {"login: corp", "api_key: pay-keys", "openapi: pay", "headers: [{add: {x-forwarded-user: a}}]"})
     EXPECT_FALSE(may_put(ant, catalog, route("shop", "a.ant.test", "ant-web", filters)));
   EXPECT_FALSE(may_put(ant, catalog, route("shop", "a.ant.test", "ant-web, pay-api")));
   ConfigEntry waiting = own;
@@ -150,9 +175,12 @@ TEST_CASE("a delegation covers only its hosts, backends and providers") {
 
 TEST_CASE("a reader's reference does not block the owner") {
   std::vector<ConfigEntry> deep{redirect("ant-0", "pay-api")};
-  for (int i = 1; i < 16; ++i) deep.push_back(redirect(fmt::format("ant-{}", i), fmt::format("ant-{}", i - 1)));
+  for (int i = 1; i < 16; ++i)
+    deep.push_back(redirect(fmt::format("ant-{}", i), fmt::format("ant-{}", i - 1)));
   const std::pair<std::vector<ConfigEntry>, ConfigEntry> cases[] = {
-      {{entry("service-resolver", "pay-api", "subsets: {v1: {only_passing: true}}"), split("ant-15", "pay-api, service_subset: v1")}, entry("service-resolver", "pay-api", "request_timeout: 1s")},
+      {{entry("service-resolver", "pay-api", "subsets: {v1: {only_passing: true}}"),
+        split("ant-15", "pay-api, service_subset: v1")},
+       entry("service-resolver", "pay-api", "request_timeout: 1s")},
       {{authorized("ant-15", "pay-api")}, authorized("pay-api", "pay-auth")},
       {deep, redirect("pay-api", "pay-v2")}};
   for (const auto& [stored, written] : cases) {
@@ -165,7 +193,8 @@ TEST_CASE("a reader's reference does not block the owner") {
     EXPECT(chains.check_change(before, after, true).ok());
     EXPECT(RouteChain::of(after, "ant-15").ok());
     EXPECT(chains.check_change(after, with(after, {split("other", "other")})).ok());
-    EXPECT_FALSE(chains.check_change(after, with(after, {split("other", "other, service_subset: v9")}), true).ok());
+    EXPECT_FALSE(
+        chains.check_change(after, with(after, {split("other", "other, service_subset: v9")}), true).ok());
   }
 }
 
