@@ -89,7 +89,8 @@ class Teams:
         for team in ("ant", "pay"):
             rules = f'service_prefix "{team}-" {{ policy = "write" }} service_prefix "" {{ policy = "read" }}'
             self.call(None, "PUT", "/v1/acl/policy", {"Name": team, "Rules": rules})
-            self.tokens[team] = self.agent.ctl_json("acl", "token", "create", "--policy", team)["SecretID"]
+            token = self.call(None, "PUT", "/v1/acl/token", {"Policies": [{"Name": team}]})
+            self.tokens[team] = json.loads(token)["SecretID"]
         listener = {"Name": "web", "Port": 8080, "Protocol": "http",
                     "Delegations": [{"Hostname": "ant.test", "ServicePrefix": "ant-"}]}
         self.put(None, {"Kind": "api-gateway", "Name": "edge", "Listeners": [listener]})

@@ -24,11 +24,11 @@ constexpr std::string_view kUnclaimed[] = {
     // They affect only the entry's own instances, requests or responses.
     "ConfigEntry.default_subset", "ServiceSubset.filter", "HashPolicy.field", "HashPolicy.field_value",
     "CookieConfig.path", "UpstreamSettings.name", "UpstreamSettings.peer", "RateLimitLevel.routes",
-    "Canary.service", "Canary.service_subset", "RouteDestination.retry_on", "RetryFilter.retry_on",
-    "RouteDestination.response_headers", "ServiceSplit.response_headers", "ResponseFilters.headers",
-    "HeaderChanges.remove", "RequestRedirect.*", "DirectResponse.body", "CorsPolicy.*", "Compression.*",
-    "RouteContract.base_path", "HttpAuthorizer.authorization_response", "GatewayRule.matches",
-    "UrlRewrite.path"};
+    "Canary.version", "Canary.service", "Canary.service_subset", "RouteDestination.retry_on",
+    "RetryFilter.retry_on", "RouteDestination.response_headers", "ServiceSplit.response_headers",
+    "ResponseFilters.headers", "HeaderChanges.remove", "RequestRedirect.*", "DirectResponse.body",
+    "CorsPolicy.*", "Compression.*", "RouteContract.base_path", "HttpAuthorizer.authorization_response",
+    "GatewayRule.matches", "UrlRewrite.path"};
 
 using Path = std::vector<const FieldRow*>;
 
