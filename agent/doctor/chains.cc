@@ -1,6 +1,6 @@
 #include "agent/doctor/chains.h"
 
-#include "model/routing/chain_guard.h"
+#include "model/acl/chain_guard.h"
 
 namespace mesh::agent::doctor {
 

@@ -10,7 +10,7 @@
 #include "base/telemetry/log.h"
 #include "model/acl/credentials.h"
 #include "model/policy/login_routes.h"
-#include "model/routing/entry_claims.h"
+#include "model/acl/entry_claims.h"
 #include "net/loop/loop.h"
 #include "net/tls/identity.h"
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <span>
 
+#include "model/acl/entry_claims.h"
 #include "model/names.h"
 #include "model/policy/rule_source.h"
-#include "model/routing/entry_claims.h"
 #include "model/routing/gateway.h"
 
 namespace mesh::agent {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "model/acl/chain_guard.h"
+#include "model/acl/entry_claims.h"
 #include "model/acl/permit.h"
-#include "model/routing/chain_guard.h"
-#include "model/routing/entry_claims.h"
 
 namespace mesh::model {
 namespace {

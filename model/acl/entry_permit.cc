@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
+#include "model/acl/chain_guard.h"
 #include "model/acl/delegation.h"
+#include "model/acl/entry_claims.h"
 #include "model/acl/permit.h"
 #include "model/policy/login_routes.h"
-#include "model/routing/chain_guard.h"
-#include "model/routing/entry_claims.h"
 
 namespace mesh::model {
 namespace {

@@ -9,7 +9,7 @@
 #include "model/names.h"
 #include "model/identity/spiffe.h"
 #include "model/policy/login_routes.h"
-#include "model/routing/chain_guard.h"
+#include "model/acl/chain_guard.h"
 #include "model/routing/gateway_secrets.h"
 
 namespace mesh::model {

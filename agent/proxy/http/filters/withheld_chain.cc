@@ -1,6 +1,6 @@
-// Rejects a request whose service's chain the gateway does not follow (model/routing/chain_guard.h).
+// Rejects a request whose service's chain the gateway does not follow (model/acl/chain_guard.h).
 #include "agent/proxy/http/filters/filter.h"
-#include "model/routing/chain_guard.h"
+#include "model/acl/chain_guard.h"
 
 namespace mesh::proxy {
 namespace {

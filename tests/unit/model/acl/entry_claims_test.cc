@@ -1,4 +1,4 @@
-#include "model/routing/entry_claims.h"
+#include "model/acl/entry_claims.h"
 
 #include <algorithm>
 

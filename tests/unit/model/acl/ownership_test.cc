@@ -1,8 +1,8 @@
 #include "base/schema/message_yaml.h"
+#include "model/acl/chain_guard.h"
 #include "model/acl/delegation.h"
 #include "model/acl/entry_permit.h"
 #include "model/routing/chain_checker.h"
-#include "model/routing/chain_guard.h"
 #include "tests/test.h"
 
 namespace mesh::model::ownership_test {

@@ -1,11 +1,11 @@
-#include "model/routing/chain_guard.h"
+#include "model/acl/chain_guard.h"
 
 #include <fmt/ranges.h>
 
 #include <algorithm>
 
+#include "model/acl/entry_claims.h"
 #include "model/policy/login_routes.h"
-#include "model/routing/entry_claims.h"
 
 namespace mesh::model {
 namespace {
