@@ -7,7 +7,7 @@
 #include <string>
 
 #include "agent/http_api/call.h"
-#include "agent/http_api/current_rights.h"
+#include "agent/http_api/mesh/current_rights.h"
 #include "agent/http_api/transfers.h"
 #include "base/function.h"
 #include "net/loop/timer.h"

@@ -23,6 +23,10 @@ test('contract_peer_history', requires, args: [needs_tools, '--', files('peer_hi
 test('contract_secrets_slow', requires, args: [needs_tools, '--', files('secrets_test.py'), meson.project_build_root(), '--slow'],
   depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
 
+# Slow: it waits until a failing check becomes a problem.
+test('contract_readers_slow', requires, args: [needs_tools, '--', files('readers_test.py'), meson.project_build_root(), '--slow'],
+  depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
+
 # The API's HTTP version makes no difference to these.
 foreach name : ['apply', 'check_peers', 'explain', 'node_names', 'saved_tokens', 'proxy_peers', 'readers', 'recursors']
   test('contract_' + name, requires, args: [needs_tools, '--', files(name + '_test.py'), meson.project_build_root()],

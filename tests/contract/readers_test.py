@@ -2,6 +2,7 @@
 """What readers get: masked credentials, the history of their services, and streams that end with a token."""
 
 import contextlib
+import sys
 
 from cases import Case, Suite, ask, delete, get, post, put, soon, story
 from loopback_site import Host
@@ -120,9 +121,8 @@ STREAMS = [
     put("", "agent/token/default", {"Token": "@kept"}),
     ends("the default token changes", ALL, "", put("", "agent/token/default", {"Token": ""})),
 ]
+PROBLEMS = [soon(get("", "mesh/problems", masked, token=""), 60)] if "--slow" in sys.argv else []
 
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("deny")
-    suite.run(server.holding("@root"), [
-        *credentials(server.address), *HISTORY, *STREAMS,
-        soon(get("", "mesh/problems?service=ant-web", masked, token=""), 60)])
+    suite.run(server.holding("@root"), [*credentials(server.address), *HISTORY, *STREAMS, *PROBLEMS])

@@ -3,7 +3,7 @@
 #include <deque>
 
 #include "agent/http_api/call.h"
-#include "agent/http_api/current_rights.h"
+#include "agent/http_api/mesh/current_rights.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/snapshot_archive.h"

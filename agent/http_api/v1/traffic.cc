@@ -1,7 +1,7 @@
 // Handlers for /v1/mesh/traffic and /v1/mesh/tax, which summarize how the proxy's metrics change over a
 // period.
 #include "model/telemetry/traffic.h"
-#include "agent/http_api/current_rights.h"
+#include "agent/http_api/mesh/current_rights.h"
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/mesh/parts.h"
