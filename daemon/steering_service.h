@@ -29,7 +29,9 @@ class SteeringService final : public agent::SnapshotSource {
     parts.registered = registered_.addresses();
   }
   void reload(const model::Config& config) override { registered_.configure(config.services); }
-  void add_facts(agent::DoctorFacts& facts) const override { facts.captures = helper_has_rules_ || containers_capture_; }
+  void add_facts(agent::DoctorFacts& facts) const override {
+    facts.captures = helper_has_rules_ || containers_capture_;
+  }
 
   // Call this before the listeners close, so that a restarted helper does not get their reused descriptors.
   void withdraw_listeners() {

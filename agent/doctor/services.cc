@@ -194,7 +194,9 @@ Findings capture_findings(const model::Catalog& catalog) {
   if (skipped.empty()) return {};
   const auto shown = std::ranges::next(skipped.begin(), 5, skipped.end());
   return {warning({"services", "capture"},
-                  fmt::format("capture skips host names of other machines, so direct calls to them bypass the mesh ({} in total): {}", skipped.size(), fmt::join(skipped.begin(), shown, ", ")),
+                  fmt::format("capture skips host names of other machines, so direct calls to them bypass "
+                              "the mesh ({} in total): {}",
+                              skipped.size(), fmt::join(skipped.begin(), shown, ", ")),
                   "register these instances with IP addresses, or call their mesh names")};
 }
 

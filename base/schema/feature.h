@@ -20,7 +20,7 @@ struct Feature {
   // For a feature that only some values use. `message` contains the field and is part of `root`.
   bool (*applies)(const void* root, const void* message) = nullptr;
   const Feature* fallback = nullptr;  // if `applies` returns false
-  bool security = false;  // its fields have the flag kSecurity
+  bool security = false;              // its fields have the flag kSecurity
 };
 
 inline constexpr Feature kUnversioned;
@@ -28,7 +28,8 @@ template <std::uint32_t Level>
 inline constexpr Feature kSince{Level};
 template <std::uint32_t Level>
   requires(Level > 3)  // the checks of the earlier levels are frozen
-inline constexpr Feature kSecuritySince{.level = Level, .older_agents = OlderAgents::Excluded, .security = true};
+inline constexpr Feature kSecuritySince{
+    .level = Level, .older_agents = OlderAgents::Excluded, .security = true};
 inline constexpr Feature kOptionalSince4{4, OlderAgents::FieldDropped};
 inline constexpr Feature kLimitSince4{4, OlderAgents::FieldDropped};  // the writer is warned if it is dropped
 

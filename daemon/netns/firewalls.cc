@@ -78,7 +78,8 @@ void Firewalls::close_ports(const std::vector<Outsider>& outsiders, bool check) 
     const agent::containers::Firewall firewall{.closed = true, .open_ports = *outsider.open_ports};
     sync(rules, *target, agent::containers::workload_chains(firewall, {}), {}, check);
     if (!had_failed && !rules.failure.empty())
-      LOG_WARN("inbound ports will open if both meshd and meshd-netns stop", {"what", outsider.name}, {"why", rules.failure}, {"try", "install nftables"});
+      LOG_WARN("inbound ports will open if both meshd and meshd-netns stop", {"what", outsider.name},
+               {"why", rules.failure}, {"try", "install nftables"});
   }
 }
 

@@ -28,7 +28,8 @@ class Firewalls {
 
   // Sets `firewall_failure`. In a shared namespace, the first container that needs rules gets them.
   // Also closes the ports of outsiders with `open_ports`, whose BPF guards last only while a daemon runs.
-  void apply(const std::vector<agent::containers::Container*>& containers, const std::vector<Outsider>& outsiders);
+  void apply(const std::vector<agent::containers::Container*>& containers,
+             const std::vector<Outsider>& outsiders);
   // For a container that is about to start. apply() reports any error later.
   void apply_early(const Namespace& target, const agent::containers::Container& container);
   // Deletes the rules in a namespace that has left the mesh.
@@ -56,7 +57,7 @@ class Firewalls {
   const Attachment::Context& context_;
   std::map<ino_t, Rules> namespaces_;
   std::map<ino_t, Rules> closed_;  // a separate table, because capture depends on the agent's requests
-  std::optional<Rules> host_;  // once there has been a probe port
+  std::optional<Rules> host_;      // once there has been a probe port
   steer::AddressSet probes_ = steer::make_address_set({});
   steer::AddressSet frontends_ = probes_;
   steer::AddressSet registered_ = probes_;

@@ -31,11 +31,12 @@ struct AcmeExternalAccount {
   MESH_VERSIONED_MESSAGE(AcmeExternalAccount, MESH_ACME_EXTERNAL_ACCOUNT_FIELDS)
 };
 
-#define MESH_ACME_ISSUER_FIELDS(F)                                                                         \
-  F(1, std::string, directory, "Directory", "URL", kShorthand, kSince<4>)                                  \
-  F(2, std::string, email, "Email", "the account's contact", kOmitEmpty, kSince<4>)                        \
-  F(3, std::string, ca_certificates, "CACertificates", "PEM; verify the directory", kOmitEmpty | kSecurity, kSince<4>) \
-  F(4, AcmeChallengeType, challenge, "Challenge", "empty: automatic", kOmitEmpty, kSince<4>)               \
+#define MESH_ACME_ISSUER_FIELDS(F)                                                                          \
+  F(1, std::string, directory, "Directory", "URL", kShorthand, kSince<4>)                                   \
+  F(2, std::string, email, "Email", "the account's contact", kOmitEmpty, kSince<4>)                         \
+  F(3, std::string, ca_certificates, "CACertificates", "PEM; verify the directory", kOmitEmpty | kSecurity, \
+    kSince<4>)                                                                                              \
+  F(4, AcmeChallengeType, challenge, "Challenge", "empty: automatic", kOmitEmpty, kSince<4>)                \
   F(5, std::optional<AcmeExternalAccount>, external_account, "ExternalAccount", "", kOmitEmpty, kSince<4>)
 struct AcmeIssuer {
   MESH_VERSIONED_MESSAGE(AcmeIssuer, MESH_ACME_ISSUER_FIELDS)

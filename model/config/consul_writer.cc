@@ -48,7 +48,8 @@ void ConsulWriter::put(std::string_view path, const YamlNode& value) {
     const FieldRow& row = *row_named(*table, name);
     // Consul reads these as unset. The translation would be rejected if it kept them.
     const bool is_text = row.kind == FieldKind::Text && row.shape != FieldShape::List;
-    if (row.has(kConsulSecurity) && (is_text ? is_unset_value(value) : value.kind == YamlNode::Kind::Null)) return;
+    if (row.has(kConsulSecurity) && (is_text ? is_unset_value(value) : value.kind == YamlNode::Kind::Null))
+      return;
     place = &entry_in(*place, name, value.mark);
     if (name == rest) return field(*place, row, value, std::string(name));
     table = &row.element->message();
@@ -92,7 +93,8 @@ void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode&
     else if (inner->name == "token")
       warn(entry.mark, inner_path + " has no effect", "the agent authenticates with its certificate");
     else if (inner->has(kSecurity) && is_blank_value(entry.value))
-      reject(entry.mark, inner_path + ": a security setting cannot be blank", "give it a value, or remove it");
+      reject(entry.mark, inner_path + ": a security setting cannot be blank",
+             "give it a value, or remove it");
     else if (is_unset_value(entry.value))
       continue;
     else if (const std::string why = ignorable_error(row.element->message(), *inner, entry); !why.empty())
@@ -122,7 +124,9 @@ void ConsulWriter::unknown_field(const MessageTable& table, const YamlNode::Entr
                                  const std::string& path) {
   const YamlNode& value = entry.value;
   const bool empty = value.scalar.empty() && value.items.empty() && value.entries.empty();
-  const std::string why = empty && !resembles_field(table, entry.name, kSecurity) ? "" : unsafe_to_ignore(table, {entry.name, value.scalar});
+  const std::string why = empty && !resembles_field(table, entry.name, kSecurity)
+                              ? ""
+                              : unsafe_to_ignore(table, {entry.name, value.scalar});
   if (why.empty())
     warn(entry.mark, path + " has no effect", {});
   else

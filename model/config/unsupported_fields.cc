@@ -17,7 +17,8 @@ constexpr std::string_view kPeerFields[] = {
     "Peer", "PeerName", "SourcePeer", "DestinationPeer", "SamenessGroup", "SourceSamenessGroup"};
 
 // Fields of otherwise lenient types that must not be lost to a typo, besides those with a security flag.
-constexpr std::string_view kRestrictingFields[] = {"Datacenter", "DestinationPeer", "DestinationNamespace", "DestinationPartition"};
+constexpr std::string_view kRestrictingFields[] = {"Datacenter", "DestinationPeer", "DestinationNamespace",
+                                                   "DestinationPartition"};
 
 constexpr std::string_view kSecurityTypes[] = {
     "AclLink",       "AclNodeIdentity", "AclObject",   "AclServiceIdentity", "AclTemplatedPolicy",
@@ -118,7 +119,8 @@ std::string unsafe_to_ignore(const MessageTable& table, const UnknownField& fiel
   std::string compact(field.name);
   std::erase(compact, '_');
   const auto meant = near_miss(compact, kRestrictingFields);
-  const bool misspelled = (meant && row_named(table, *meant) != nullptr) || resembles_field(table, field.name, kSecurity | kConsulSecurity);
+  const bool misspelled = (meant && row_named(table, *meant) != nullptr) ||
+                          resembles_field(table, field.name, kSecurity | kConsulSecurity);
   if (!misspelled && (!lists_field(kSecurityTypes, table.name) || lists_field(kHarmlessFields, field.name)))
     return {};
   const std::string hint = unknown_name_hint(table, field.name, false);

@@ -20,12 +20,13 @@ using OidcPairs = std::map<std::string, std::string>;
   F(4, bool, public_client, "PublicClient", "the client has no secret", kOmitEmpty, kSince<4>)               \
   F(5, ListOf<std::string>, scopes, "Scopes", "besides openid; none: email, profile", kOmitEmpty, kSince<4>) \
   F(6, OidcPairs, parameters, "AuthorizationParameters", "added to the login URL", kOmitEmpty, kSince<4>)    \
-  F(7, std::optional<JwksTrustedCa>, trusted_ca, "TrustedCA", "replaces the system's CAs", kOmitEmpty | kSecurity, \
+  F(7, std::optional<JwksTrustedCa>, trusted_ca, "TrustedCA", "replaces the system's CAs",                   \
+    kOmitEmpty | kSecurity, kSince<4>)                                                                       \
+  F(8, Duration, session_lifetime, "SessionLifetime", "from the login; 0: 24h", kOmitEmpty | kSecurity,      \
     kSince<4>)                                                                                               \
-  F(8, Duration, session_lifetime, "SessionLifetime", "from the login; 0: 24h", kOmitEmpty | kSecurity, kSince<4>) \
   F(9, std::string, cookie_domain, "CookieDomain", "shares sessions among its hosts", kOmitEmpty, kSince<4>) \
-  F(10, std::uint32_t, cookie_key_version, "CookieKeyVersion", "a change ends all sessions", kOmitEmpty | kSecurity, \
-    kSince<4>)                                                                                               \
+  F(10, std::uint32_t, cookie_key_version, "CookieKeyVersion", "a change ends all sessions",                 \
+    kOmitEmpty | kSecurity, kSince<4>)                                                                       \
   F(11, OidcPairs, claim_headers, "ClaimHeaders", "claims by request header name", kOmitEmpty, kSince<4>)    \
   F(12, std::string, post_logout_url, "PostLogoutURL", "the page after a logout", kOmitEmpty, kSince<4>)
 struct OidcClient {

@@ -15,7 +15,8 @@ class Faults;
   F(1, std::uint32_t, requests_per_second, "RequestsPerSecond", "", kOmitEmpty | kSecurity, kSince<4>)       \
   F(2, std::uint32_t, requests_max_burst, "RequestsMaxBurst", "0: RequestsPerSecond", kOmitEmpty, kSince<4>) \
   F(3, std::uint64_t, daily_quota, "DailyQuota", "requests per UTC day", kOmitEmpty | kSecurity, kSince<4>)  \
-  F(4, std::uint64_t, monthly_quota, "MonthlyQuota", "requests per UTC month", kOmitEmpty | kSecurity, kSince<4>) \
+  F(4, std::uint64_t, monthly_quota, "MonthlyQuota", "requests per UTC month", kOmitEmpty | kSecurity,       \
+    kSince<4>)                                                                                               \
   F(5, std::uint64_t, allowance, "Allowance", "unrecorded requests per gateway host; 0: 1% of the quota",    \
     kOmitEmpty, kSince<4>)
 struct ConsumerLimits {

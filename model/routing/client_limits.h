@@ -13,13 +13,15 @@ class Faults;
 
 inline constexpr std::uint32_t kClientLimitMax = 1'000'000;
 
-#define MESH_CLIENT_LIMITS_FIELDS(F)                                                                        \
-  F(1, std::uint32_t, max_connections, "MaxConnections", "open connections; 0: no limit", kOmitEmpty | kSecurity, \
-    kSince<4>)                                                                                              \
-  F(2, std::uint32_t, connections_per_second, "ConnectionsPerSecond", "0: no limit", kOmitEmpty | kSecurity, kSince<4>) \
-  F(3, std::uint32_t, connections_max_burst, "ConnectionsMaxBurst", "0: ConnectionsPerSecond", kOmitEmpty,  \
-    kSince<4>)                                                                                              \
-  F(4, std::uint32_t, requests_per_second, "RequestsPerSecond", "0: no limit", kOmitEmpty | kSecurity, kSince<4>) \
+#define MESH_CLIENT_LIMITS_FIELDS(F)                                                                         \
+  F(1, std::uint32_t, max_connections, "MaxConnections", "open connections; 0: no limit",                    \
+    kOmitEmpty | kSecurity, kSince<4>)                                                                       \
+  F(2, std::uint32_t, connections_per_second, "ConnectionsPerSecond", "0: no limit", kOmitEmpty | kSecurity, \
+    kSince<4>)                                                                                               \
+  F(3, std::uint32_t, connections_max_burst, "ConnectionsMaxBurst", "0: ConnectionsPerSecond", kOmitEmpty,   \
+    kSince<4>)                                                                                               \
+  F(4, std::uint32_t, requests_per_second, "RequestsPerSecond", "0: no limit", kOmitEmpty | kSecurity,       \
+    kSince<4>)                                                                                               \
   F(5, std::uint32_t, requests_max_burst, "RequestsMaxBurst", "0: RequestsPerSecond", kOmitEmpty, kSince<4>)
 struct ClientLimits {
   MESH_VERSIONED_MESSAGE(ClientLimits, MESH_CLIENT_LIMITS_FIELDS)

@@ -27,10 +27,11 @@ struct TransparentProxy {
   E(0, Auto, "TLS_AUTO") E(1, V10, "TLSv1_0") E(2, V11, "TLSv1_1") E(3, V12, "TLSv1_2") E(4, V13, "TLSv1_3")
 MESH_ENUM(EntryTlsVersion, std::uint8_t, MESH_ENTRY_TLS_VERSION_VALUES)
 
-#define MESH_DIRECTIONAL_TLS_FIELDS(F)                                             \
+#define MESH_DIRECTIONAL_TLS_FIELDS(F)                                                               \
   F(1, EntryTlsVersion, min_version, "TLSMinVersion", "", kOmitEmpty | kConsulSecurity, kWithLevel3) \
-  F(2, EntryTlsVersion, max_version, "TLSMaxVersion", "", kOmitEmpty, kWithLevel3) \
-  F(3, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty | kConsulSecurity, kWithLevel3)
+  F(2, EntryTlsVersion, max_version, "TLSMaxVersion", "", kOmitEmpty, kWithLevel3)                   \
+  F(3, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2",                   \
+    kOmitEmpty | kConsulSecurity, kWithLevel3)
 struct DirectionalTls {
   MESH_VERSIONED_MESSAGE(DirectionalTls, MESH_DIRECTIONAL_TLS_FIELDS)
 };
@@ -47,26 +48,29 @@ MESH_ENUM(EscapedSlashes, std::uint8_t, MESH_ESCAPED_SLASHES_VALUES)
   E(0, Allow, "ALLOW") E(1, Reject, "REJECT_REQUEST") E(2, Drop, "DROP_HEADER")
 MESH_ENUM(UnderscoreHeaders, std::uint8_t, MESH_UNDERSCORE_HEADERS_VALUES)
 
-#define MESH_REQUEST_NORMALIZATION_FIELDS(F)                                                           \
-  F(1, bool, keep_dot_segments, "InsecureDisablePathNormalization", "", kOmitEmpty, kWithLevel3)       \
-  F(2, bool, merge_slashes, "MergeSlashes", "", kOmitEmpty | kConsulSecurity, kWithLevel3)             \
-  F(3, EscapedSlashes, escaped_slashes, "PathWithEscapedSlashesAction", "for %2F and %5C", kOmitEmpty | kConsulSecurity, \
-    kWithLevel3)                                                                                       \
-  F(4, UnderscoreHeaders, underscore_headers, "HeadersWithUnderscoresAction", "", kOmitEmpty | kConsulSecurity, kWithLevel3)
+#define MESH_REQUEST_NORMALIZATION_FIELDS(F)                                                     \
+  F(1, bool, keep_dot_segments, "InsecureDisablePathNormalization", "", kOmitEmpty, kWithLevel3) \
+  F(2, bool, merge_slashes, "MergeSlashes", "", kOmitEmpty | kConsulSecurity, kWithLevel3)       \
+  F(3, EscapedSlashes, escaped_slashes, "PathWithEscapedSlashesAction", "for %2F and %5C",       \
+    kOmitEmpty | kConsulSecurity, kWithLevel3)                                                   \
+  F(4, UnderscoreHeaders, underscore_headers, "HeadersWithUnderscoresAction", "",                \
+    kOmitEmpty | kConsulSecurity, kWithLevel3)
 struct RequestNormalization {
   MESH_VERSIONED_MESSAGE(RequestNormalization, MESH_REQUEST_NORMALIZATION_FIELDS)
 };
 
-#define MESH_INCOMING_HTTP_FIELDS(F) \
-  F(1, RequestNormalization, normalization, "RequestNormalization", "", kOmitEmpty | kConsulSecurity, kWithLevel3)
+#define MESH_INCOMING_HTTP_FIELDS(F)                                                                  \
+  F(1, RequestNormalization, normalization, "RequestNormalization", "", kOmitEmpty | kConsulSecurity, \
+    kWithLevel3)
 struct IncomingHttp {
   MESH_VERSIONED_MESSAGE(IncomingHttp, MESH_INCOMING_HTTP_FIELDS)
 };
 
-#define MESH_MESH_HTTP_FIELDS(F)                                                                      \
-  F(1, bool, sanitize_client_cert, "SanitizeXForwardedClientCert", "overrides client_cert_header", kConsulSecurity, \
-    kWithLevel3)                                                                                      \
-  F(2, IncomingHttp, incoming, "Incoming", "applied on the destination host", kOmitEmpty | kConsulSecurity, kWithLevel3)
+#define MESH_MESH_HTTP_FIELDS(F)                                                                            \
+  F(1, bool, sanitize_client_cert, "SanitizeXForwardedClientCert", "overrides client_cert_header",          \
+    kConsulSecurity, kWithLevel3)                                                                           \
+  F(2, IncomingHttp, incoming, "Incoming", "applied on the destination host", kOmitEmpty | kConsulSecurity, \
+    kWithLevel3)
 struct MeshHttp {
   MESH_VERSIONED_MESSAGE(MeshHttp, MESH_MESH_HTTP_FIELDS)
 };

@@ -77,7 +77,8 @@ std::string file(const std::string& text) {
 }
 
 std::string policy_file(std::string_view kind, const std::string& text) {
-  const std::string whole = looks_like_json(text) ? fmt::format(R"({{"Kind":"{}",{})", kind, text.substr(1))
+  const std::string whole =
+      looks_like_json(text) ? fmt::format(R"({{"Kind":"{}",{})", kind, text.substr(1))
                             : fmt::format("kind{} \"{}\"\n{}", looks_like_hcl(text) ? " =" : ":", kind, text);
   std::vector<YamlFinding> findings;
   return errors_of(model::read_policy_file(whole, "f", findings));
@@ -92,7 +93,8 @@ void check_fields(const MessageTable& table, Reader read, Syntax syntax, bool fr
     const FieldRow& row = *path.back();
     if (!row.has(kEither)) continue;
     ++checked;
-    const auto expect = [&](const std::string& key, std::string_view value, std::string_view part, bool wanted) {
+    const auto expect = [&](const std::string& key, std::string_view value, std::string_view part,
+                            bool wanted) {
       const std::string text = document(syntax, path, key, value), errors = read(text);
       INFO(text, " -> ", errors);
       EXPECT_EQ(mentions(errors, part), wanted);
@@ -100,7 +102,8 @@ void check_fields(const MessageTable& table, Reader read, Syntax syntax, bool fr
     const FieldRow& parent = *path[path.size() - std::min<std::size_t>(2, path.size())];
     const bool blanks_parent = parent.has(kSecurity) && parent.shape == FieldShape::One;
     const bool strict = !from_consul || row.has(kSecurity) || blanks_parent;
-    const bool is_text = (row.kind == FieldKind::Text || row.kind == FieldKind::Enum) && row.shape != FieldShape::List;
+    const bool is_text =
+        (row.kind == FieldKind::Text || row.kind == FieldKind::Enum) && row.shape != FieldShape::List;
     const std::string name = name_of(row), typo = name + name.back();
     expect(name, "null", kBlank, strict);
     expect(name, R"("")", kBlank, strict || !is_text);
@@ -118,7 +121,8 @@ void check_requests() {
 
 TEST_CASE("security fields: requests") {
   check_fields(model::ConfigEntry::table(), entry_request, Syntax::Json, true);
-  check_requests<model::Intention, model::ServiceDefinition, model::AclObject, CatalogRegistration, JoinTokenBody>();
+  check_requests<model::Intention, model::ServiceDefinition, model::AclObject, CatalogRegistration,
+                 JoinTokenBody>();
 }
 
 TEST_CASE("security fields: files") {
@@ -131,8 +135,12 @@ TEST_CASE("security fields: files") {
 }
 
 TEST_CASE("security fields: a field with a telling name has a flag") {
-  const std::set<std::string> names{"APIKey", "Allow", "Audiences", "CORS", "ClientLimits", "EnvoyExtensions", "Exposure", "Issuer", "JWT", "Login", "OpenAPI", "Permissions", "Process", "TLS", "TrustedCA", "VerifyClaims"};
-  for (const MessageTable* table : {&model::ConfigEntry::table(), &model::ServiceIntentions::table(), &model::Intention::table(), &model::ServiceDefinition::table()})
+  const std::set<std::string> names{"APIKey",          "Allow",       "Audiences", "CORS", "ClientLimits",
+                                    "EnvoyExtensions", "Exposure",    "Issuer",    "JWT",  "Login",
+                                    "OpenAPI",         "Permissions", "Process",   "TLS",  "TrustedCA",
+                                    "VerifyClaims"};
+  for (const MessageTable* table : {&model::ConfigEntry::table(), &model::ServiceIntentions::table(),
+                                    &model::Intention::table(), &model::ServiceDefinition::table()})
     for (const Path& path : paths_in(*table)) {
       const FieldRow& row = *path.back();
       INFO(name_of(row));
@@ -150,9 +158,11 @@ TEST_CASE("security fields: blocks") {
 
 TEST_CASE("security fields: the zero values of Consul's Go client") {
   EXPECT_EQ(entry_request(R"({"Kind":"api-gateway","Name":"a","Listeners":[{"Hostname":"","Port":80,
-      "TLS":{"Certificates":null,"MinVersion":""},"Override":null,"Default":null}]})"), "");
+      "TLS":{"Certificates":null,"MinVersion":""},"Override":null,"Default":null}]})"),
+            "");
   EXPECT_EQ(entry_request(R"({"Kind":"http-route","Name":"a","Hostnames":null,"Rules":[{"Matches":null,
-      "Filters":{"Headers":null,"URLRewrite":null,"RetryFilter":null,"TimeoutFilter":null,"JWT":null}}]})"), "");
+      "Filters":{"Headers":null,"URLRewrite":null,"RetryFilter":null,"TimeoutFilter":null,"JWT":null}}]})"),
+            "");
 }
 
 }  // namespace mesh::agent::security_fields_test
