@@ -104,7 +104,8 @@ class Client;
 [[nodiscard]] std::string trouble_cell(const JsonValue& server);
 
 // Who called whom, as the leader knows it, of the time that --since says; service: that calls or is called, empty: all.
-[[nodiscard]] Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service);
+// Sets `hidden` if ACLs hide a caller of that service or, without one, any flow.
+[[nodiscard]] Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service, bool* hidden = nullptr);
 [[nodiscard]] Flag since_flag();
 // Invocation::client() sends all of the command's requests to that datacenter.
 [[nodiscard]] Flag dc_flag();

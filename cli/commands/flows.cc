@@ -26,10 +26,13 @@ JsonValue flows_json(const std::vector<model::Flow>& flows) {
   return JsonValue(std::move(list));
 }
 
-Result<model::FlowsResponse> fetch_flows(Invocation& run, std::string_view service) {
+Result<model::FlowsResponse> fetch_flows(Invocation& run, std::string_view service, bool* filtered = nullptr) {
   MESH_TRY(time, since(run));
   MESH_TRY(response, run.call(net::HttpMethod::Get, fmt::format("/v1/mesh/flows?service={}&since={}", url_escape(service), format_duration(time))));
-  if (response.headers.get("X-Consul-Results-Filtered-By-ACLs")) print_warnings({"ACLs hide some of the recorded flows from this token"});
+  if (response.headers.get("X-Consul-Results-Filtered-By-ACLs")) {
+    print_warnings({"ACLs hide some of the recorded flows from this token"});
+    if (filtered != nullptr) *filtered = true;
+  }
   MESH_TRY(json, parse_json(response.body, {.size_max = response.body.size()}));
   return read_response<model::FlowsResponse>(json);
 }
@@ -93,8 +96,10 @@ Status graph(Invocation& run) {
 
 Flag since_flag() { return {.name = "since", .value = "TIME", .help = "only traffic in this period, such as 90m, 24h or 7d (default: 30d)"}; }
 
-Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service) {
-  MESH_TRY(seen, fetch_flows(run, service));
+Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service, bool* hidden) {
+  MESH_TRY(seen, fetch_flows(run, service, service.empty() ? hidden : nullptr));
+  for (const model::Flow& flow : seen.flows)
+    if (hidden != nullptr && flow.source == model::kHiddenEndpoint) *hidden = true;
   // No rule can be tested against a hidden name, or written for one.
   std::erase_if(seen.flows, [](const model::Flow& flow) { return flow.source == model::kHiddenEndpoint || flow.destination == model::kHiddenEndpoint; });
   return seen;

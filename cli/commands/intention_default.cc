@@ -18,9 +18,10 @@ struct DefaultPreview {
 
 Result<DefaultPreview> preview_default(Invocation& run, Client& client, model::IntentionAction action) {
   DefaultPreview preview;
-  const auto recorded = read_flows(run, {});
+  bool hidden = false;
+  const auto recorded = read_flows(run, {}, &hidden);
   if (!recorded.ok() && recorded.error().code == Code::Invalid) return recorded.error();
-  if (!recorded.ok() || recorded->flows.empty()) {
+  if (!recorded.ok() || (recorded->flows.empty() && !hidden)) {
     preview.text = fmt::format("No preview: {}.\n",
                                recorded.ok() ? "no traffic has been recorded yet" : recorded.error().message);
     return preview;
@@ -38,8 +39,10 @@ Result<DefaultPreview> preview_default(Invocation& run, Client& client, model::I
   preview.text = fmt::format("{}Default {} affects {} of {} recorded flows.\n",
                              preview.flows.empty() ? "" : table.text(), enum_text(action),
                              preview.flows.size(), recorded->flows.size());
-  preview.complete = recorded->left_out == 0;
-  if (!preview.complete) preview.text += fmt::format("{} more flows were not checked.\n", recorded->left_out);
+  preview.complete = recorded->left_out == 0 && !hidden;
+  if (hidden) preview.text += "The flows that ACLs hide were not checked.\n";
+  if (recorded->left_out != 0)
+    preview.text += fmt::format("{} more flows were not checked.\n", recorded->left_out);
   if (action == model::IntentionAction::Deny && !preview.flows.empty())
     preview.text += "'meshctl intentions suggest' prints intentions that would allow them.\n";
   return preview;

@@ -17,7 +17,10 @@ namespace {
 // Rules are not made of a part of the record.
 Result<std::vector<model::Flow>> calls_of(Invocation& run) {
   const std::string service = run.flag("service");
-  MESH_TRY(answer, read_flows(run, service));
+  bool hidden = false;
+  MESH_TRY(answer, read_flows(run, service, &hidden));
+  if (hidden) return error(Code::Denied, "the result would omit callers that ACLs hide; use a token with 'service:read' and 'node:read' on every caller{}",
+                           service.empty() ? ", or select one service with --service NAME" : "");
   if (answer.left_out != 0) return error(Code::Overloaded, "the recorded flows exceed the response limit by {} rows; select one "
                                                            "service with --service NAME", answer.left_out);
   std::vector<model::Flow> flows = std::move(answer.flows);

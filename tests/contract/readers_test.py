@@ -83,6 +83,11 @@ def credentials(address):
     ]
 
 
+def route(team, name):
+    return put("", "config", {"Kind": "http-route", "Name": name, "Parents": [{"Name": "edge"}],
+                              "Hostnames": [f"{team}.test"], "Rules": [{"Services": [{"Name": "ant-web"}]}]})
+
+
 READ_ALL = 'service_prefix "" { policy = "read" } '
 HISTORY = [
     token("wide", READ_ALL + TEAM),
@@ -94,6 +99,12 @@ HISTORY = [
     get("", "mesh/history?kind=service-router&limit=1", {"Entries": Has({"Index": Keep("change")})}),
     post("an owner undoes a change", "mesh/history/rollback?change=@change&undo&reason=x", token="@ant"),
     only_for_writers("config/service-router/ant-web"),
+    put("", "config", {"Kind": "api-gateway", "Name": "edge", "Listeners": [{
+        "Name": "web", "Port": 8080, "Protocol": "http",
+        "Delegations": [{"Hostname": "ant.test", "ServicePrefix": "ant-"}]}]}),
+    route("ant", "ant-site"), route("pay", "moved"), route("ant", "moved"),
+    get("a delegate sees only its own versions of routes", "mesh/history?kind=http-route",
+        {"Entries": [{"Name": "ant-site"}]}, token="@ant"),
 ]
 
 

@@ -352,6 +352,12 @@ class MeshApi:
         for command in ("flows", "history"):
             shown = self.b.ctl(command, *owner)
             expect("api" in shown and "vault" not in shown, shown)
+        status, _, denied = self.b.host.run([self.b.programs.meshctl, "intentions", "suggest", "--service",
+                                             "api", *owner, "--address", self.b.socket], check=False)
+        expect(status == 4 and "callers that ACLs hide" in denied, denied)
+        previews = [self.b.ctl("intentions", "default", action, "--dry-run", *owner)
+                    for action in ("allow", "deny")]
+        expect("ACLs hide were not checked" in "".join(previews), previews)
         return "taps, flows and history of one service"
 
     def slow_tap_reader(self):

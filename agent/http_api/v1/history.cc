@@ -2,6 +2,7 @@
 // time, is this agent's work, so that it delays no leader.
 #include "base/clock.h"
 #include "model/acl/attribution.h"
+#include "model/acl/delegation.h"
 #include "model/acl/visible_traffic.h"
 #include "model/catalog/history.h"
 
@@ -131,8 +132,18 @@ bool concerns_own_service(const model::Rights& rights, const HistoryEntry& entry
   return std::ranges::any_of(model::routed_services(entry).backends, owns);
 }
 
+// Both versions count, because a route can change its owner.
+bool changes_delegated_route(const model::Rights& rights, const model::Catalog& catalog, const HistoryEntry& entry) {
+  const auto is_own = [&](const std::optional<Bytes>& row) {
+    if (!row) return true;
+    const auto route = decode<model::ConfigEntry>(*row);
+    return route.ok() && check_route_owner(rights, catalog, *route).ok();
+  };
+  return is_own(entry.before) && is_own(entry.after);
+}
+
 // None: the request does not ask for it, or may not see it.
-std::optional<model::HistorySubject> subject_wanted(const Target& target, model::Rights& rights, const HistoryEntry& entry) {
+std::optional<model::HistorySubject> subject_wanted(const Target& target, model::Rights& rights, const model::Catalog& catalog, const HistoryEntry& entry) {
   const auto subject = model::subject_of(entry);
   if (!subject.ok()) return std::nullopt;  // of a later release
   if (target.flag("undoable") && !is_undoable(entry, subject->kind)) return std::nullopt;
@@ -145,6 +156,7 @@ std::optional<model::HistorySubject> subject_wanted(const Target& target, model:
                           (subject->kind == "exported-services" && changes_export_of(entry, service));
   const bool wanted = of_service && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
                       fits("name", {subject->name}) && fits("change", {std::to_string(entry.index)});
+  if (wanted && subject->kind == "http-route" && changes_delegated_route(rights, catalog, entry)) return *subject;
   if (wanted && !rights.allows(to_read(model::AclResource::Operator)) && !concerns_own_service(rights, entry, *subject)) return std::nullopt;
   return wanted && shows(rights, entry, *subject) ? std::optional(*subject) : std::nullopt;
 }
@@ -168,10 +180,10 @@ void write_history_change(JsonWriter& out, model::Rights& rights, const HistoryE
 }
 
 // The last `most` of those that are wanted.
-void write_history(JsonWriter& out, const Target& target, model::Rights& rights, const History& history, std::size_t most) {
+void write_history(JsonWriter& out, const Target& target, model::Rights& rights, const model::Catalog& catalog, const History& history, std::size_t most) {
   std::vector<std::pair<const HistoryEntry*, model::HistorySubject>> shown;
   for (auto entry = history.entries.rbegin(); entry != history.entries.rend() && shown.size() < most; ++entry)
-    if (auto subject = subject_wanted(target, rights, *entry)) shown.emplace_back(&*entry, std::move(*subject));
+    if (auto subject = subject_wanted(target, rights, catalog, *entry)) shown.emplace_back(&*entry, std::move(*subject));
   out.begin_object();
   write_text(out, "Start", format_time(history.start));
   out.key("Entries");
@@ -198,10 +210,10 @@ void write_history(JsonWriter& out, const Target& target, model::Rights& rights,
 void reply_history(std::unique_ptr<Call> call, WallTime since, std::size_t most, const std::function<Status(History&)>& select) {
   HistoryRead::begin(std::move(call), since, [most, select](std::unique_ptr<Call> done, History read) {
     auto job = [most, select, target = done->target(), rights = rights_of(done->view(), done->target().bearer),
-                input = std::move(read)](JsonWriter& out) mutable -> Status {
+                catalog = done->view().catalog, input = std::move(read)](JsonWriter& out) mutable -> Status {
       History history = std::move(input);  // releases its place before the response is sent
       MESH_TRY_STATUS(select(history));
-      write_history(out, target, rights, history, most);
+      write_history(out, target, rights, catalog, history, most);
       log_refusal(rights, target.bearer);
       return {};
     };
@@ -286,7 +298,7 @@ Result<const HistoryEntry*> change_to_roll_back(Call& call, const History& histo
   const HistoryEntry* found = nullptr;
   std::size_t undoable = 0;
   for (const HistoryEntry& entry : history.entries) {
-    const auto subject = entry.index == index ? subject_wanted(call.target(), call.rights(), entry) : std::nullopt;
+    const auto subject = entry.index == index ? subject_wanted(call.target(), call.rights(), call.view().catalog, entry) : std::nullopt;
     const bool can_undo = subject && is_undoable(entry, subject->kind);
     if (can_undo || (subject && found == nullptr)) found = &entry;
     undoable += can_undo ? 1 : 0;
