@@ -395,11 +395,21 @@ class Checker {
   std::vector<YamlFinding>& findings_;
 };
 
+// "" withdraws the token of an earlier file, so it is not a blank setting. merge_tokens() applies it.
+YamlNode without_withdrawn_tokens(YamlNode root) {
+  for (YamlNode::Entry& section : root.entries)
+    if (same_spelling(section.name, "tokens"))
+      std::erase_if(section.value.entries, [](const YamlNode::Entry& entry) {
+        return entry.value.kind == YamlNode::Kind::Scalar && entry.value.scalar.empty() && row_named(AgentTokens::table(), entry.name) != nullptr;
+      });
+  return root;
+}
+
 Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& findings) {
   join_address_lists(root);
   Source source{std::move(name), std::move(root), {}};
   const std::size_t before = findings.size();
-  source.file = from_yaml<ConfigFile>(source.root, source.name, findings);
+  source.file = from_yaml<ConfigFile>(without_withdrawn_tokens(source.root), source.name, findings);
   for (YamlFinding& finding : std::span(findings).subspan(before))
     for (const std::string_view key : {"route", "split", "subsets", "failover", "allow", "deny"})
       if (finding.message.ends_with(fmt::format("].{}: unknown name", key))) finding.hint = "this is a mesh-wide setting: put it in a separate file and run 'meshctl apply'";

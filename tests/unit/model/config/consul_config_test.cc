@@ -266,6 +266,10 @@ TEST_CASE("stronger sources can withdraw a token and confine the listeners of me
   EXPECT_EQ(config.http_address(), "127.0.0.2");
   EXPECT_EQ(config_after_reload(config, config).http_address(), "127.0.0.2");
   EXPECT_EQ(decode_config(encode_config(config)).value().http_address(), "127.0.0.2");
+  REQUIRE(write_file_atomic(folder.file("c.yaml"), "tokens: {dns: ''}").ok());
+  EXPECT_EQ(load_config(sources).value().tokens.for_dns, "");
+  REQUIRE(write_file_atomic(folder.file("c.yaml"), "tokens: {dns: null}").ok());
+  EXPECT_FALSE(load_config(sources).ok());
 }
 
 TEST_CASE("a wrong value in Consul's files is a fault with its place") {
