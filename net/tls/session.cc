@@ -664,7 +664,7 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
   return *flags != 0 && optional ? MBEDTLS_ERR_X509_FATAL_ERROR : 0;
 }
 
-// A root's key may stand in several certificates: as its predecessor signed it, which ends with that one, and its own.
+// A root's key may stand in several certificates: as its predecessor signed it, which may have ended with that one, and its own.
 std::uint32_t HandshakeSession::Machine::judge_pinned(const mbedtls_x509_crt& leaf) const {
   std::uint32_t verdict = MBEDTLS_X509_BADCERT_NOT_TRUSTED;
   for (const mbedtls_x509_crt* one = leaf.next; one != nullptr; one = one->next) {

@@ -334,7 +334,8 @@ Result<Bytes> Signer::cross_sign(ByteView root_pem) const {
   MESH_TRY_STATUS(set_subject_like(writer, *other.get()));
   mbedtls_x509write_crt_set_issuer_key(writer.get(), parts_->key->get());
   MESH_TRY_STATUS(writer.set_issuer(parts_->root.get()->subject));
-  MESH_TRY_STATUS(set_root(writer, info.uris[0], {info.not_before, std::min(info.not_after, parts_->info.not_after)}));
+  // Not cut to this root's expiry, which limits the chain anyway: mbedTLS would skip an expired link, even with accepts_expired_ca.
+  MESH_TRY_STATUS(set_root(writer, info.uris[0], {info.not_before, info.not_after}));
   writer.set_authority_key_identifier(parts_->key_identifier);
   return writer.pem();
 }

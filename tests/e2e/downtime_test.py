@@ -15,7 +15,7 @@ from harness import Failed, expect, run, waiter
 from mesh import Servers, run_steps
 from sites import await_active, peer
 
-eventually = waiter(90, tolerate=(Failed, OSError))
+eventually = waiter(45, tolerate=(Failed, OSError))
 
 # python3 -c PRESENT ADDRESS NAME CERTIFICATE KEY: fails if the RPC port rejects the certificate.
 PRESENT = """
@@ -92,7 +92,7 @@ class Week(Site):
 
     def await_recovery(self):
         self.await_writes(*self.hosts)
-        eventually("a call succeeds", lambda: "web.yaml" in self.servers[0].curl("http://web.mesh/")[1])
+        eventually("a call succeeds", lambda: "web.yaml" in self.servers[0].curl("http://web.mesh:8080/")[1])
         self.voters(3)
         for host in self.hosts:
             for words in ("host reaped", "leave --force"):
@@ -176,6 +176,7 @@ class Removed(Site):
         self.await_writes(self.first)
         self.add_server(self.new)
         eventually("the new server votes", lambda: self.roles(self.first)[self.new.name] == "voter")
+        self.removed.daemon.allow_exit(4)
         self.first.ctl("cluster", "remove", self.removed.name, "--yes")
         self.await_writes(self.first, self.new)
         self.first.daemon.stop(seconds=40)

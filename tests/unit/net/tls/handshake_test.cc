@@ -201,6 +201,20 @@ TEST_CASE("exceptions for expired certificates are narrow") {
     EXPECT_FALSE(passes(peers.authority, later, true));
     EXPECT_FALSE(passes(Authority("another"), valid_now(), true));
   }
+  SUBCASE("an expired root introduces its successor only on request") {
+    const auto old = Signer::make_root({.common_name = "expired", .trust_domain = "test.mesh", .validity = over}).value();
+    const Authority& next = peers.authority;
+    const Bytes crossed = Signer::from_pem(old.certificate_pem, old.key_pem)->cross_sign(next.root.certificate_pem).value();
+    const Bytes key = make_key_pem();
+    const auto shown = *TlsIdentity::from_pem(next.sign(key, kServerUri, {kServerName}, valid_now()) + crossed + next.root.certificate_pem, key);
+    for (const bool requested : {false, true}) {
+      auto client = client_options(peers.client, *TrustBundle::from_pem({old.certificate_pem}));
+      client.accepts_expired_ca = requested;
+      TlsAttempt attempt(loop, pool, std::move(client), server_options(shown, next.trust));
+      REQUIRE(attempt.finish(loop));
+      EXPECT_EQ(attempt.a != nullptr, requested);
+    }
+  }
   SUBCASE("accepting an expired CA does not extend to the leaf") {
     auto client = client_options(peers.client, peers.authority.trust);
     client.accepts_expired_ca = true;
