@@ -16,7 +16,8 @@ inline constexpr std::size_t kConfigFilesMax = 1024;
 // Errors: NotFound if the main file is missing; Invalid, with one line per validation error; Io.
 [[nodiscard]] Result<model::Config> load_config(const model::ConfigSources& sources);
 // The same, if the main file has already been read.
-[[nodiscard]] Result<model::Config> load_config(const model::ConfigSources& sources, model::ConfigTexts texts);
+[[nodiscard]] Result<model::Config> load_config(const model::ConfigSources& sources,
+                                                model::ConfigTexts texts);
 
 // The path itself if it is a file, otherwise the folder's *.hcl and *.json files, sorted by name.
 [[nodiscard]] Result<std::vector<std::string>> consul_files(const std::string& path);

@@ -23,6 +23,7 @@ struct Claim {
   std::string route{};  // of an upstream
 
   [[nodiscard]] std::string text() const;
+  // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the generated comparison with 0
   friend auto operator<=>(const Claim&, const Claim&) = default;
 };
 

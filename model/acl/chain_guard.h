@@ -38,6 +38,7 @@ class ChainGuard {
     const ConfigEntry* route;
     Names credentials;
     bool rewrites;
+    // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the generated comparison with 0
     friend auto operator<=>(const Caller&, const Caller&) = default;
   };
 

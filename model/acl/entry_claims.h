@@ -23,6 +23,7 @@ struct EntryClaim {
   Kind kind;
   std::string name;  // folded
   Bytes use{};       // a claim has changed if this has: the subset, paths and headers
+  // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the generated comparison with 0
   friend auto operator<=>(const EntryClaim&, const EntryClaim&) = default;
 };
 
