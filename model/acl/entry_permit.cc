@@ -24,9 +24,10 @@ bool directs_keys(const ConfigEntry& entry) {
   return enables_tls(entry) || has_trait(entry.kind, kDirectsKeys);
 }
 
-// The services that no route names, but that a backend with a login or key leads to. A gateway cannot always
-// tell whether a second chain to one of them is the owner's.
-std::set<std::string> indirectly_protected(const Catalog& catalog) {
+// Guards the services that no route names, but that a backend with a login or key leads to. A gateway cannot
+// always tell whether a second chain to one of them is the owner's.
+Status permit_chain_targets(Rights& rights, const Catalog& catalog, std::set<std::string> targets) {
+  if (targets.empty()) return {};
   const auto protects = [](const GatewayFilters& filters) { return filters.login || filters.api_key; };
   std::set<std::string> named, services;
   for (const ConfigEntry* route : catalog.config_entries(ConfigKind::HttpRoute)) {
@@ -38,8 +39,11 @@ std::set<std::string> indirectly_protected(const Catalog& catalog) {
     }
   }
   services = reachable_services(catalog, std::move(services));
-  for (const std::string& name : named) services.erase(name);
-  return services;
+  for (const std::string& name : named) targets.erase(name);
+  for (const std::string& name : reachable_services(catalog, std::move(targets)))
+    if (services.contains(name) && !named.contains(name))
+      MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, name)));
+  return {};
 }
 
 // Requests to a local authorizer bypass intentions. A service without instances may start on any host.
@@ -61,7 +65,7 @@ Status permit_authorizer_ports(Rights& rights, const Catalog& catalog, const std
 Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEntry& entry,
                          const ConfigEntry* stored) {
   const std::set<EntryClaim> held = stored == nullptr ? std::set<EntryClaim>() : claims_of(*stored);
-  std::optional<std::set<std::string>> guarded;
+  std::set<std::string> targets;
   std::set<std::uint16_t> ports;
   for (const EntryClaim& claim : claims_of(entry)) {
     const Need read = to_read(AclResource::Service, claim.name),
@@ -75,8 +79,7 @@ Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEnt
         if (rights.allows(write) ||
             (entry.kind != ConfigKind::ServiceSplitter && entry.kind != ConfigKind::ServiceResolver))
           break;
-        if (!guarded) guarded = indirectly_protected(catalog);
-        if (guarded->contains(claim.name)) return rights.require(write);
+        targets.insert(claim.name);
         break;
       case EntryClaim::Kind::LocalPort:
         if (const auto port = authorizer_port(claim.name); port.ok()) ports.insert(*port);
@@ -94,6 +97,7 @@ Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEnt
         break;  // check_route_owner() covers them, new or not
     }
   }
+  MESH_TRY_STATUS(permit_chain_targets(rights, catalog, std::move(targets)));
   return permit_authorizer_ports(rights, catalog, entry.name, ports);
 }
 

@@ -90,6 +90,13 @@ TEST_CASE("a new or changed reference needs read access, and a stored one does n
                        split("ant-web", "blue")));
 }
 
+TEST_CASE("an unpublished alias does not open a protected backend's target") {
+  const Catalog catalog = with(shared_gateway(), {split("pay-admin", "blue"), redirect("pay-old", "blue")});
+  const ConfigEntry through_alias = split("ant-web", "pay-old");
+  EXPECT_FALSE(may_put(team("ant-", true), catalog, through_alias));
+  EXPECT(may_put(team("ant-", true), with(catalog, {route("old", "old.test", "pay-old")}), through_alias));
+}
+
 TEST_CASE("a gateway does not follow a chain past a login") {
   const std::vector<ConfigEntry> cases[] = {
       {split("ant-web", "pay-admin")},
