@@ -12,6 +12,7 @@
 #include "agent/doctor/peering.h"
 #include "agent/doctor/services.h"
 #include "agent/doctor/traffic.h"
+#include "model/acl/token_secrets.h"
 
 namespace mesh::daemon {
 namespace {
@@ -134,7 +135,8 @@ void Doctor::run_checks() {
     report->set(Outdated, {});
   } else {
     input.servers->ask<model::Rollout>(
-        {model::kRolloutPath}, {}, now + kLeaderStatusTimeout,
+        {model::kRolloutPath}, encode(model::RolloutReport{.level = model::kTokenSecretsLevel}),
+        now + kLeaderStatusTimeout,
         [report, has_peers, readable_secrets](const Result<model::Rollout>& result) {
           doctor::Findings findings;
           if (result.ok() && has_peers) findings = doctor::outdated_host_findings(result->outdated);

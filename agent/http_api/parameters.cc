@@ -50,6 +50,7 @@ constexpr std::array kParameters = {
     Parameter{"loglevel", "trace, debug, info, warn or error; default info"},
     Parameter{"merge-central-config", "no effect"},
     Parameter{"method", "an HTTP method, such as GET"},
+    Parameter{"min-level", "hosts that have reached this command level are not listed as outdated"},
     Parameter{"name", "an event name; for the history, an object's name; for intentions, a service name, which may be repeated"},
     Parameter{"nanoseconds",
               "return entry durations [as Consul's Go client reads them](consul-configuration.md#reading-entries-back)"},

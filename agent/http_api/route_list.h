@@ -361,7 +361,7 @@
       "Ends the request's UI session")                                                                                 \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since",                                                \
       "Lists the mesh's traffic flows of the last 30 days, by method and path")                                        \
-  ACT(Named, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                                \
+  ACT(Named, Get, "/v1/mesh/rollout", mesh_rollout, "min-level",                                                       \
       "Lists nodes that have not applied the latest intentions, entries and policies")                                 \
   ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind name change limit undoable",       \
       "Lists recent changes, 100 by default ([change history](../observability.md#change-history))")                   \

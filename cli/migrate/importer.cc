@@ -122,7 +122,8 @@ Status Importer::compare(const ConsulData& data) {
   catalog_ = std::move(current);
   MESH_TRY_STATUS(check_source(data));
   if (!mesh_keys_) MESH_TRY_STATUS(read_mesh_keys());
-  const auto rollout = mesh_.get_json("/v1/mesh/rollout");
+  // Nothing that is imported needs a higher level.
+  const auto rollout = mesh_.get_json(fmt::format("/v1/mesh/rollout?min-level={}", model::kLongKeysLevel));
   std::string too_old = too_old_for_long_keys(*catalog_.cluster(), rollout.ok() ? *rollout : JsonValue());
   if (planned_keys_ != data.keys || too_old != too_old_) keys_ = plan_keys(*data.keys, *mesh_keys_, too_old);
   planned_keys_ = data.keys;

@@ -12,8 +12,8 @@ namespace mesh::server {
 void RolloutService::serve(RpcService& rpc) {
   rpc.add<model::RolloutReport>({model::kRolloutReportPath, Wish::ReadCatalog, retry_safe, rpc.leader()},
                                 this, &RolloutService::take);
-  rpc.add<NoMessage>({model::kRolloutPath, Wish::ReadCatalog, retry_safe, rpc.leader()},
-                     this, &RolloutService::read);
+  rpc.add<model::RolloutReport>({model::kRolloutPath, Wish::ReadCatalog, retry_safe, rpc.leader()},
+                                this, &RolloutService::read);
 }
 
 void RolloutService::take(const Request<model::RolloutReport>& request, net::RpcReply reply) {
@@ -35,8 +35,10 @@ void RolloutService::record_level(const std::string& node_id, std::uint32_t leve
                  [reply = std::move(reply)](Result<Bytes> result) mutable { reply.finish(std::move(result)); });
 }
 
-Result<model::Rollout> RolloutService::read(const Request<NoMessage>& /*request*/) const {
+Result<model::Rollout> RolloutService::read(const Request<model::RolloutReport>& request) const {
   const State& state = parts_.state();
+  std::uint32_t needed = level_in_force(state);
+  if (request.message.level != 0) needed = std::min(needed, request.message.level);
   const std::uint64_t hash = policy_hash(state.catalog());
   // Release 0.1 does not receive this table. rule_beyond() finds the entries that it would have to enforce.
   const std::uint64_t older_hash = hash - state.catalog().table_hash(model::kTableExtendedConfig);
@@ -49,7 +51,7 @@ Result<model::Rollout> RolloutService::read(const Request<NoMessage>& /*request*
     if (member.revoked_at) return;
     ++rollout.nodes;
     const std::uint32_t level = agent_level(state, member);
-    if (level < level_in_force(state)) rollout.outdated.push_back(member.name);
+    if (level < needed) rollout.outdated.push_back(member.name);
     const auto [known, first] = enforces.try_emplace(level);
     if (first) known->second = rule_beyond(state, level, state.time()).empty();
     const auto told = told_.find(id);

@@ -31,7 +31,8 @@ class RolloutService final : public Service {
 
   void take(const Request<model::RolloutReport>& request, net::RpcReply reply);
   void record_level(const std::string& node_id, std::uint32_t level, net::RpcReply reply);
-  [[nodiscard]] Result<model::Rollout> read(const Request<NoMessage>& request) const;
+  // If the request has a level, hosts that have reached it are not outdated. Older leaders ignore it.
+  [[nodiscard]] Result<model::Rollout> read(const Request<model::RolloutReport>& request) const;
 
   ServiceParts parts_;
   std::map<std::string, Told, std::less<>> told_;  // by node id; what is of an earlier leadership is true still, if not the latest

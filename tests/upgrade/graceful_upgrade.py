@@ -90,6 +90,8 @@ class GracefulUpgrade(MixedMesh):
         """A released host is outdated only if its command level is lower."""
         names = released if self.raises_level else []
         eventually(f"the outdated hosts are {names}", lambda: self.outdated() == names)
+        rollout = self.server.http.json(f"/v1/mesh/rollout?min-level={self.released_level}")
+        expect("Outdated" not in rollout, f"hosts are too old for their own release's features: {rollout}")
 
     def start_streams_and_peer_load(self):
         self.streams = long_streams.Streams(self.server.host, self.agent.host)

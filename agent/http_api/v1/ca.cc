@@ -219,7 +219,8 @@ void handlers::connect_ca_configuration_put(std::unique_ptr<Call> call) {
     if (!rollout.outdated.empty()) return done->fail(leaf_ttl_needs_upgrade(std::move(rollout.outdated)));
     adopt_and_store_ca(std::move(done), adoption, update);
   };
-  ask_servers<model::Rollout>(std::move(call), model::kRolloutPath, {}, kReadTime, proceed);
+  ask_servers<model::Rollout>(std::move(call), model::kRolloutPath,
+                              encode(model::RolloutReport{.level = model::kCaConfigLevel}), kReadTime, proceed);
 }
 
 }  // namespace mesh::agent
