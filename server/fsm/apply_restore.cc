@@ -17,6 +17,7 @@ namespace {
 constexpr std::size_t kPieceBytes = 1024 * 1024;  // of the present state at a time
 constexpr std::uint32_t kFormerNodesLevel = 4;
 constexpr std::uint32_t kEndedCredentialsLevel = 5;
+constexpr std::uint64_t kRecoveryGenerationsMin = 1000;  // a restore adds 1, and a recovery jumps to the Unix time
 
 // What a restore brings back. The rest says who is in the mesh now, and stays.
 bool is_restored(model::TableId table) {
@@ -67,7 +68,7 @@ Status stage(Transaction& tx, const model::RestoreCommand& body) {
 }
 
 // What was staged and is to come back, in order of place; checked against the hashes of the file's end.
-Result<std::vector<model::RowChange>> staged_rows(const Transaction& tx, const model::RestoreCommand& body) {
+Result<std::vector<model::RowChange>> staged_rows(const Transaction& tx, const model::RestoreCommand& body, Bytes& cluster_row) {
   std::vector<model::RowChange> out;
   model::SnapshotTally tally;
   Status status;
@@ -78,6 +79,7 @@ Result<std::vector<model::RowChange>> staged_rows(const Transaction& tx, const m
     for (model::RowChange& row : changes->rows) {
       if (!row.value || (!out.empty() && place_of(row) <= place_of(out.back()))) status = error(Code::Corrupt, "rows of a saved state are out of order");
       if (!status.ok()) return false;
+      if (row.table_id == model::kTableCluster) cluster_row = *row.value;
       if (!is_restored(row.table_id)) continue;
       tally.add(row);
       out.push_back(std::move(row));
@@ -138,13 +140,13 @@ void keep_locks(const State& now, std::vector<model::RowChange>& saved) {
 }
 
 // Retains a provider's present cookie key. If the provider was deleted or has another client, it gets a new key.
-Status keep_cookie_key(const Transaction& tx, model::RowChange& row) {
+Status keep_cookie_key(const Transaction& tx, bool recovered, model::RowChange& row) {
   MESH_TRY(saved, decode<model::ConfigEntry>(*row.value));
   if (!saved.oidc || saved.sealed_key.empty()) return {};
   const model::ConfigEntry* present = tx.catalog().config_entry(saved.kind, saved.name);
   if (present != nullptr && present->sealed_key == saved.sealed_key) return {};
   model::CookieKeyOverride key{.restore_index = tx.index()};
-  if (present != nullptr && present->oidc && !present->sealed_key.empty() && present->issuer == saved.issuer &&
+  if (!recovered && present != nullptr && present->oidc && !present->sealed_key.empty() && present->issuer == saved.issuer &&
       present->oidc->client_id == saved.oidc->client_id) {
     MESH_TRY(earlier, decode<model::CookieKeyOverride>(present->sealed_key));
     key = earlier == model::CookieKeyOverride{} ? model::CookieKeyOverride{.source = present->sealed_key} : earlier;
@@ -157,15 +159,20 @@ Status keep_cookie_key(const Transaction& tx, model::RowChange& row) {
 }
 
 // Browser sessions, logins and uses of join tokens do not return. Their rightful holders can obtain new ones.
-Status drop_ended_credentials(const Transaction& tx, std::vector<model::RowChange>& saved) {
+Status drop_ended_credentials(const Transaction& tx, ByteView cluster_row, std::vector<model::RowChange>& saved) {
   if (level_in_force(tx.state()) < kEndedCredentialsLevel) return {};
+  // After a recovery the present state may be the older one: its cookie key may have ended, and a missing token may not have.
+  MESH_TRY(cluster, decode<model::Cluster>(cluster_row));
+  const bool recovered = tx.catalog().cluster()->generation > cluster.generation + kRecoveryGenerationsMin;
   for (model::RowChange& row : saved) {
     if (model::is_config_table(row.table_id) && model::config_key_kind(row.key) == model::ConfigKind::JwtProvider) {
-      MESH_TRY_STATUS(keep_cookie_key(tx, row));
+      MESH_TRY_STATUS(keep_cookie_key(tx, recovered, row));
     } else if (row.table_id == model::kTableJoinTokens) {
       const model::JoinToken* present = tx.state().join_token(row.key);
-      row.value = present == nullptr ? std::nullopt : std::optional(encode(*present));
-    } else if (row.table_id == model::kTableAcl) {
+      MESH_TRY(token, decode<model::JoinToken>(*row.value));
+      if (present == nullptr && !recovered) row.value.reset();
+      if (present != nullptr && present->uses_left < token.uses_left) row.value = encode(*present);
+    } else if (row.table_id == model::kTableAcl && !recovered) {
       MESH_TRY(object, decode<model::AclObject>(*row.value));
       const bool is_login = object.kind == model::AclKind::Token && !object.auth_method.empty();
       if (is_login && tx.catalog().acl_object(object.kind, object.id) == nullptr) row.value.reset();
@@ -208,9 +215,10 @@ Status commit(Transaction& tx, const model::RestoreCommand& body) {
   const std::shared_ptr<const RestoreChunk> last = last_chunk(tx, body.restore_id);
   if (last == nullptr || last->sequence + 1 != body.sequence)
     return error(Code::Conflict, "this restore was overtaken by another one, or took too long: begin again");
-  MESH_TRY(saved, staged_rows(tx, body));
+  Bytes cluster_row;
+  MESH_TRY(saved, staged_rows(tx, body, cluster_row));
   keep_locks(tx.state(), saved);
-  MESH_TRY_STATUS(drop_ended_credentials(tx, saved));
+  MESH_TRY_STATUS(drop_ended_credentials(tx, cluster_row, saved));
   const model::Catalog before = tx.catalog();
   MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
   MESH_TRY_STATUS(check_restored_rules(tx.state()));

@@ -298,6 +298,17 @@ TEST_CASE("from level 5, a restore returns no ended login, deleted join token or
   }
 }
 
+TEST_CASE("a cluster that was rebuilt from an older backup gets the join tokens of a snapshot") {
+  WithMembers lost;
+  Applier rebuilt;
+  rebuilt.run(init_command());
+  rebuilt.run(model::LevelRaiseCommand{.level = model::kCommandLevel});
+  Transaction tx(rebuilt.state(), {rebuilt.index + 10, rebuilt.time, {}});
+  REQUIRE(change_cluster(tx, [](model::Cluster& cluster) { cluster.generation = 1'800'000'000; }).ok());
+  for (const model::RestoreCommand& command : commands_of(save(lost.state()))) REQUIRE(server::apply(tx, command).ok());
+  EXPECT_EQ(tx.state().join_tokens().size(), 1);
+}
+
 TEST_CASE("a restore does not bring back a forgotten host, or a node whose name another host has taken") {
   WithMembers earlier;
   earlier.run(model::LevelRaiseCommand{.level = model::kCommandLevel});
