@@ -161,21 +161,28 @@ class Applying {
       if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
       tell(pair_name(one), change, effects(change, one, all));
     }
-    // A destination that loses all its rules keeps them until no route leads there.
+    // A destination that loses all its rules keeps them until the routes are rewritten.
     std::set<std::string, model::NameLess> remaining;
     for (const model::Intention& one : rules) remaining.insert(one.destination);
     const auto last = std::stable_partition(omitted.begin(), omitted.end(), [&](const model::Intention& one) { return !run_.has("prune") || remaining.contains(one.destination); });
     MESH_TRY_STATUS(delete_rules({omitted.begin(), last}, all));
-    MESH_TRY_STATUS(write_entries({others, changes.end()}, after));
-    return delete_rules({last, omitted.end()}, all);
+    const auto deletions = std::find_if(others, changes.end(), is_deletion);
+    MESH_TRY_STATUS(write_entries({others, deletions}, after));
+    // Allowed callers go before the entries that guard their requests, and restrictions after the routes.
+    const auto restrictions = std::stable_partition(last, omitted.end(), only_allows);
+    MESH_TRY_STATUS(delete_rules({last, restrictions}, all));
+    MESH_TRY_STATUS(write_entries({deletions, changes.end()}, after));
+    return delete_rules({restrictions, omitted.end()}, all);
   }
+
+  static bool only_allows(const model::Intention& one) { return one.action != model::IntentionAction::Deny && one.permissions.empty() && !one.jwt; }
 
   Status delete_rules(std::span<const model::Intention> rules, const std::vector<model::Intention>& after) {
     for (const model::Intention& one : rules) {
       const model::PolicyChange change = deletion_of(one);
       if (is_written(change)) MESH_TRY_STATUS(delete_stored_intention(client_, one));
       tell(pair_name(one), change, effects(change, one, after));
-      if (one.action == model::IntentionAction::Deny || !one.permissions.empty() || one.jwt)
+      if (!only_allows(one))
         print_warnings({pair_name(one) + " restricted this caller; without it, a wildcard or the default action decides"});
     }
     return {};

@@ -111,6 +111,12 @@ EntryChange change_of(const model::ConfigEntry* present, model::ConfigEntry want
   return {{kind, std::move(lines), {gone.begin(), gone.end()}, std::move(revocations)}, std::move(wanted)};
 }
 
+// Such a route is deleted first, or it would briefly receive the requests of a protected one.
+bool has_only_open_rules(const ConfigEntry& entry) {
+  const auto is_guarded = [](const auto& part) { return part.filters.login || part.filters.api_key; };
+  return std::ranges::none_of(entry.rules, [&](const GatewayRule& rule) { return is_guarded(rule) || std::ranges::any_of(rule.services, is_guarded); });
+}
+
 EntryChange deletion_of_entry(ConfigEntry entry) {
   return {{PolicyChange::Kind::Deleted, differences(json_text(entry_json(without_formatting(entry))), "{}"), {}, key_revocations(entry, {})}, std::move(entry)};
 }
@@ -164,6 +170,7 @@ Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<mo
   std::stable_partition(wanted.begin(), wanted.end(), [](const ConfigEntry& entry) { return entry.kind == ConfigKind::OpenApi; });
   std::vector<EntryChange> out;
   model::ChainChecker chains;
+  std::stable_partition(deleted.begin(), deleted.end(), has_only_open_rules);
   std::ranges::stable_sort(deleted, std::greater(), &ConfigEntry::kind);
   const auto is_unused = [&](const ConfigEntry& entry) {
     Catalog tried = now;

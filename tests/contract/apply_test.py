@@ -144,7 +144,7 @@ def export_and_prune():
         on_terminal(f"apply -f {rest} --prune ant-", "n", "service-resolver/ant-api.*Delete"),
         ctl("mesh-wide entries are not pruned", f"apply -f {rest} --prune g --diff --exit-code"),
         ant("pruning follows the dependencies", f"apply -f {rest} --prune ANT-",
-            Text("(?s)ant-site: deleted.*splitter.*resolver.*a -> ant-api: deleted")),
+            Text("(?s)a -> ant-api: deleted.*ant-site: deleted.*splitter.*resolver")),
         ctl("", "config export ant- --json", [{"Name": "ant-web"}]), has_callers("pay-db", "ant-api"),
     ]
 
