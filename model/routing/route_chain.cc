@@ -68,6 +68,9 @@ class Walk {
     const auto splitter = entry(ConfigKind::ServiceSplitter, service);
     if (splitter == nullptr) return end(RouteTarget{service}, std::move(so_far), out);
     for (const ServiceSplit& share : splitter->splits) {
+      // No write can store a cycle, so it is not worth expanding.
+      const auto is_this_share = [&share](const auto& changes) { return changes.get() == &share.request_headers; };
+      if (!strict_ && std::ranges::any_of(so_far.request_headers, is_this_share)) return error(Code::Invalid, "the splitters of {} lead in a circle", service);
       Part part = so_far;
       const double weight = weight_now(*splitter, share);
       part.percent *= weight / 100;
