@@ -261,11 +261,21 @@ Result<std::vector<std::string>> datacenters_to_apply(const Invocation& run) {
   return names;
 }
 
+// With a mistyped prefix, drift would go unnoticed, or another team's configuration would be deleted.
+Status check_prune_prefix(const model::PolicyFile& file, const std::string& prefix) {
+  const auto matches = [&prefix](const std::string& name) { return model::is_under_prefix(name, prefix); };
+  if (std::ranges::any_of(file.entries, matches, &model::ConfigEntry::name) || std::ranges::any_of(file.parts, matches, &model::ConfigEntry::name) ||
+      std::ranges::any_of(file.intentions, matches, &model::Intention::destination) || std::ranges::any_of(file.complete, matches))
+    return {};
+  return error(Code::Invalid, "--prune: no name in the files starts with '{}'; correct the prefix, or use 'meshctl config delete' to remove its last entries", prefix);
+}
+
 Status apply_file(Invocation& run) {
   if (!run.has("file")) return error(Code::Invalid, "'apply' needs --file FILE, or --file - for standard input");
   if (run.has("exit-code") && !run.has("diff")) return error(Code::Invalid, "--exit-code needs --diff");
   if (run.has("prune")) MESH_TRY_STATUS(check_name_prefix("--prune", run.flag("prune")));
   MESH_TRY(file, policy_file_at(run.flag("file")));
+  if (run.has("prune")) MESH_TRY_STATUS(check_prune_prefix(file, run.flag("prune")));
   return apply_policy(run, file);
 }
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <set>
 
+#include "model/acl/chain_guard.h"
+#include "model/acl/entry_claims.h"
 #include "model/names.h"
 #include "model/openapi/uses.h"
 #include "model/plan/open_rules.h"
@@ -14,12 +16,11 @@ namespace {
 
 void warn_of_missing_providers(const Catalog& catalog, const ConfigEntry& route,
                                std::set<std::string>& warnings) {
-  std::set<std::string> providers = login_providers_of(route);
-  for (const GatewayRule& rule : route.rules) {
-    if (rule.filters.api_key) providers.insert(fold_name(rule.filters.api_key->provider));
-    for (const GatewayBackend& backend : rule.services)
-      if (backend.filters.api_key) providers.insert(fold_name(backend.filters.api_key->provider));
-  }
+  std::set<std::string> providers = claimed_names(route, EntryClaim::Kind::Provider);
+  // A team may use the providers of its delegation, but cannot read them.
+  for (const RouteSite& site : route_sites(catalog, route))
+    for (const HostDelegation* delegation : delegations_of(site))
+      for (const std::string& provider : delegation->providers) providers.erase(fold_name(provider));
   for (const std::string& provider : providers)
     if (catalog.config_entry(ConfigKind::JwtProvider, provider) == nullptr)
       warnings.insert(

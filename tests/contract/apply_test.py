@@ -137,12 +137,14 @@ def export_and_prune():
         *(does(f"config export {words} reapplies", round_trip, user, words)
           for user, words in ((ant, "ant-"), (ctl, ""), (ctl, "--json"))),
         reader("a mask is not exported", "config export ant-", Text("service-router/ant-api"), DENIED),
-        *(ctl("", f"apply -f {rest} --prune {prefix}", str, INVALID) for prefix in ("''", "'*'", "--diff")),
+        *(ctl("", f"apply -f {rest} --prune {prefix}", str, INVALID)
+          for prefix in ("''", "'*'", "--diff", "pay-")),
         *(ctl("", f"apply -f {folder} --prune ant-", str, INVALID)
           for folder in (files("empty", a_txt=""), files("comments", a_yaml="# none"),
                          files("truncated", a_yaml="", b_yaml=RESOLVER), files("needy", a_yaml=SPLITTER))),
         on_terminal(f"apply -f {rest} --prune ant-", "n", "service-resolver/ant-api.*Delete"),
-        ctl("mesh-wide entries are not pruned", f"apply -f {rest} --prune g --diff --exit-code"),
+        ctl("mesh-wide entries are not pruned",
+            f"apply -f {files('g', a_json=callers('geo'))} --prune g --diff --exit-code"),
         ant("pruning follows the dependencies", f"apply -f {rest} --prune ANT-",
             Text("(?s)a -> ant-api: deleted.*ant-site: deleted.*splitter.*resolver")),
         ctl("", "config export ant- --json", [{"Name": "ant-web"}]), has_callers("pay-db", "ant-api"),
