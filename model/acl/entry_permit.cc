@@ -24,19 +24,53 @@ bool directs_keys(const ConfigEntry& entry) {
   return enables_tls(entry) || has_trait(entry.kind, kDirectsKeys);
 }
 
+std::set<std::string> protected_backends(const ConfigEntry& route) {
+  const auto protects = [](const GatewayFilters& filters) { return filters.login || filters.api_key; };
+  std::set<std::string> names;
+  for (const GatewayRule& rule : route.rules)
+    for (const GatewayBackend& backend : rule.services)
+      if (protects(rule.filters) || protects(backend.filters)) names.insert(fold_name(backend.name));
+  return names;
+}
+
+bool has_ingress_to_writer(const Rights& rights, const Catalog& catalog, std::string_view gateway) {
+  std::set<std::string> services;
+  for (const InstanceView& view : catalog.instances_of(gateway)) {
+    for (const Ingress& ingress : view.instance->ingress) {
+      if (!ingress.service.empty()) services.insert(fold_name(ingress.service));
+      for (const auto& [host, service] : ingress.sni) services.insert(fold_name(service));
+    }
+  }
+  return std::ranges::any_of(reachable_services(catalog, std::move(services)), [&](const std::string& name) {
+    return rights.allows(to_write(AclResource::Service, name));
+  });
+}
+
+// A gateway's service may also have a host-defined ingress. That follows its service's whole chain with the
+// gateway's identity, but without the filters of any route.
+Status permit_ingress_targets(Rights& rights, const Catalog& catalog, const std::set<std::string>& targets) {
+  if (targets.empty() || catalog.is_partial()) return {};  // the leader has every instance
+  std::set<std::string> gateways, guarded;
+  for (const ConfigEntry* gateway : catalog.config_entries(ConfigKind::ApiGateway))
+    if (has_ingress_to_writer(rights, catalog, gateway->name)) gateways.insert(fold_name(gateway->name));
+  if (gateways.empty()) return {};
+  for (const ConfigEntry* route : catalog.config_entries(ConfigKind::HttpRoute))
+    for (const EntryReference& parent : route->parents)
+      if (gateways.contains(fold_name(parent.name))) guarded.merge(protected_backends(*route));
+  guarded = reachable_services(catalog, std::move(guarded));
+  for (const std::string& name : reachable_services(catalog, targets))
+    if (guarded.contains(name)) MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, name)));
+  return {};
+}
+
 // Guards the services that no route names, but that a backend with a login or key leads to. A gateway cannot
 // always tell whether a second chain to one of them is the owner's.
 Status permit_chain_targets(Rights& rights, const Catalog& catalog, std::set<std::string> targets) {
   if (targets.empty()) return {};
-  const auto protects = [](const GatewayFilters& filters) { return filters.login || filters.api_key; };
   std::set<std::string> named, services;
   for (const ConfigEntry* route : catalog.config_entries(ConfigKind::HttpRoute)) {
-    for (const GatewayRule& rule : route->rules) {
-      for (const GatewayBackend& backend : rule.services) {
-        named.insert(fold_name(backend.name));
-        if (protects(rule.filters) || protects(backend.filters)) services.insert(fold_name(backend.name));
-      }
-    }
+    named.merge(claimed_names(*route, EntryClaim::Kind::Backend));
+    services.merge(protected_backends(*route));
   }
   services = reachable_services(catalog, std::move(services));
   for (const std::string& name : named) targets.erase(name);
@@ -44,6 +78,13 @@ Status permit_chain_targets(Rights& rights, const Catalog& catalog, std::set<std
     if (services.contains(name) && !named.contains(name))
       MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, name)));
   return {};
+}
+
+bool uses_port(const ServiceInstance& instance, std::uint16_t port) {
+  const auto has_port = [port](const std::string& bind) { return bind.ends_with(fmt::format(":{}", port)); };
+  return std::ranges::count(instance.ports, port, &ServicePort::port) != 0 ||
+         std::ranges::any_of(instance.upstreams, has_port, &Upstream::bind) ||
+         std::ranges::any_of(instance.ingress, has_port, &Ingress::bind);
 }
 
 // Requests to a local authorizer bypass intentions. A service without instances may start on any host.
@@ -55,8 +96,8 @@ Status permit_authorizer_ports(Rights& rights, const Catalog& catalog, const std
   for (const Node* node : catalog.nodes()) {
     if (!hosts.empty() && !hosts.contains(node)) continue;
     for (const ServiceInstance* instance : catalog.instances_on(node->id))
-      for (const ServicePort& port : instance->ports)
-        if (ports.contains(port.port))
+      for (const std::uint16_t port : ports)
+        if (uses_port(*instance, port))
           MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, instance->name)));
   }
   return {};
@@ -65,7 +106,7 @@ Status permit_authorizer_ports(Rights& rights, const Catalog& catalog, const std
 Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEntry& entry,
                          const ConfigEntry* stored) {
   const std::set<EntryClaim> held = stored == nullptr ? std::set<EntryClaim>() : claims_of(*stored);
-  std::set<std::string> targets;
+  std::set<std::string> targets, routed;
   std::set<std::uint16_t> ports;
   for (const EntryClaim& claim : claims_of(entry)) {
     const Need read = to_read(AclResource::Service, claim.name),
@@ -76,6 +117,7 @@ Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEnt
     switch (claim.kind) {
       case EntryClaim::Kind::Target:
         MESH_TRY_STATUS(rights.require(read));
+        if (entry.kind != ConfigKind::ServiceDefaults) routed.insert(claim.name);
         if (rights.allows(write) ||
             (entry.kind != ConfigKind::ServiceSplitter && entry.kind != ConfigKind::ServiceResolver))
           break;
@@ -97,6 +139,7 @@ Status permit_new_claims(Rights& rights, const Catalog& catalog, const ConfigEnt
         break;  // check_route_owner() covers them, new or not
     }
   }
+  MESH_TRY_STATUS(permit_ingress_targets(rights, catalog, routed));
   MESH_TRY_STATUS(permit_chain_targets(rights, catalog, std::move(targets)));
   return permit_authorizer_ports(rights, catalog, entry.name, ports);
 }

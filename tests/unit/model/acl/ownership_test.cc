@@ -97,6 +97,25 @@ TEST_CASE("an unpublished alias does not open a protected backend's target") {
   EXPECT(may_put(team("ant-", true), with(catalog, {route("old", "old.test", "pay-old")}), through_alias));
 }
 
+TEST_CASE("a gateway's host-defined ingress gets no new way past a login") {
+  Node node;
+  node.id = NodeId("00000000-0000-0000-0000-000000000001");
+  node.name = "a";
+  ServiceInstance edge;
+  edge.node_id = node.id;
+  edge.id = edge.name = "edge";
+  edge.ingress = {{.bind = "0.0.0.0:82", .service = "ant-web"}};
+  Catalog catalog = shared_gateway();
+  REQUIRE(catalog.change({kTableNodes, node.id.text(), encode(node)}, 1).ok());
+  REQUIRE(catalog.change({kTableInstances, key_on_node(node.id, edge.id), encode(edge)}, 1).ok());
+  const ConfigEntry router =
+      entry("service-router", "ant-web", "routes: [{destination: {service: pay-admin}}]");
+  EXPECT(may_put(team("ant-", true), shared_gateway(), router));
+  EXPECT_FALSE(may_put(team("ant-", true), catalog, router));
+  EXPECT_FALSE(may_put(team("ant-", true), catalog, redirect("ant-hop", "pay-admin")));
+  EXPECT(may_put(team("ant-", true), catalog, split("ant-web", "pay-api")));
+}
+
 TEST_CASE("a gateway does not follow a chain past a login") {
   const std::vector<ConfigEntry> cases[] = {
       {split("ant-web", "pay-admin")},
