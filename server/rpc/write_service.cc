@@ -182,8 +182,6 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
 void WriteService::check_regexes(Write write, const Caller& caller) {
   auto change = regex_change(parts_.state().catalog(), write.message.command, write.regexes);
   if (!change.ok()) return write.reply.finish(change.error());
-  auto ticket = compiler_.reserve(write_client(caller));
-  if (!ticket.ok()) return write.reply.finish(ticket.error());
   const bool is_cheap = total_cost(change->added) <= kInlineRegexCost;
   const auto catalog = std::make_shared<model::Catalog>();
   auto on_turn = [this, catalog, deadline = write.deadline] {
@@ -203,6 +201,8 @@ void WriteService::check_regexes(Write write, const Caller& caller) {
     admit(std::move(held), *current);
   };
   if (is_cheap) return then(job());
+  auto ticket = compiler_.reserve(write_client(caller));
+  if (!ticket.ok()) return then(ticket.error());
   compiler_.submit(std::move(*ticket), std::move(job), std::move(then), std::move(on_turn));
 }
 
