@@ -15,7 +15,7 @@ ListenerClaim tcp_listener_of(const Claim& claim) {
 
 // Only claims with the same slot can collide.
 std::string claim_slot(const Claim& claim) {
-  return claim.port != 0 ? std::to_string(claim.port) : claim.host.substr(claim.host.rfind('/'));
+  return claim.port != 0 ? std::to_string(claim.port) : "/" + claim.host.substr(claim.host.rfind('/') + 1);
 }
 
 std::filesystem::path resolved_socket(const std::filesystem::path& path) {
@@ -29,11 +29,15 @@ Error listener_taken(const Claim& claim, std::string_view holder) {
                claim.text(), holder);
 }
 
+bool has_logged_in(const model::Rights& writer) {
+  return writer.token() != nullptr && !writer.token()->auth_method.empty();
+}
+
 // Nomad logs in separately for each service of an allocation. Other tokens could forge the ID.
 bool in_same_allocation(const model::Rights& writer, const LocalService& a, const LocalService& b) {
   constexpr std::size_t kPrefixAndId = 48;
-  return writer.token() != nullptr && !writer.token()->auth_method.empty() && a.is_nomad_job() &&
-         b.is_nomad_job() && a.instance.id.compare(0, kPrefixAndId, b.instance.id, 0, kPrefixAndId) == 0;
+  return has_logged_in(writer) && a.is_nomad_job() && b.is_nomad_job() &&
+         a.instance.id.compare(0, kPrefixAndId, b.instance.id, 0, kPrefixAndId) == 0;
 }
 
 struct ProcessClaim {
@@ -205,8 +209,8 @@ Status ClaimAdmission::check_listener(const Claim& wanted, const Claim& held, co
 
 Status ClaimAdmission::check_port(const Claim& wanted, Claim held, const LocalService& holder) {
   // Nomad gives no address for a port number that it has not allocated, so bridge jobs can repeat it.
-  if (!restricted_ ||
-      (service_.is_nomad_job() && holder.is_nomad_job() && wanted.host.empty() && held.host.empty()))
+  if (!restricted_ || (has_logged_in(writer_) && service_.is_nomad_job() && holder.is_nomad_job() &&
+                       wanted.host.empty() && held.host.empty()))
     return {};
   const model::Node& node = view_.local.node();
   const auto is_other_name = [&node](const Claim& claim) {

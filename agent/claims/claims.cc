@@ -105,7 +105,8 @@ std::optional<Claim> claim_of(const model::CheckDefinition& check) {
     const std::size_t at = text.substr(0, text.find_first_of("/?#", begin)).rfind('@');
     if (at != std::string::npos && at >= begin) text.erase(begin, at + 1 - begin);
     const auto url = parse_check_url(text);
-    if (url.ok()) return Claim{Claim::Kind::Check, model::canonical_host(url->host), url->port};
+    if (url.ok() && url->port != 0)
+      return Claim{Claim::Kind::Check, model::canonical_host(url->host), url->port};
   }
   for (const std::string& text :
        {check.tcp, check.udp, check.h2ping, check.grpc.substr(0, check.grpc.find('/'))})
@@ -170,7 +171,9 @@ Status check_probe_target(const AgentView& view, std::string_view check_id, cons
   if (declared && declared->port == target.port &&
       (declared->host == reached.host || local_ip_of(declared->host, node) == net::IpAddress()))
     return {};  // checked at registration
+  const bool on_host = local_ip_of(reached.host, node).has_value();
   const auto holds = [&](const LocalService& service) {
+    if (!on_host && (!service.in_namespace || service.instance.address != reached.host)) return false;
     return std::ranges::any_of(claims_of(service, view), [&](const Claim& held) {
       return held.port == target.port && claims_overlap(reached, held, service, node);
     });

@@ -99,6 +99,10 @@ struct Host {
   }
 };
 
+TEST_CASE("a check of port 0 claims nothing") {
+  EXPECT_FALSE(claim_of(model::CheckDefinition{.http = "http://127.0.0.1:0/"}).has_value());
+}
+
 TEST_CASE("a cgroup rule takes no process from another service") {
   Host host;
   host.store("pay", R"("Process":{"Unit":"pay.service"})");
