@@ -145,7 +145,6 @@ class WorkerContext {
   virtual void remove(Connection& connection) = 0;
 
  protected:
-
   net::Loop& loop_;
   WorkerOptions options_;
   WorkerMetrics metrics_;

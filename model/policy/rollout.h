@@ -11,7 +11,7 @@
 namespace mesh::model {
 
 inline constexpr std::string_view kRolloutReportPath = "/mesh.Server/RolloutReport";  // RolloutReport -> nothing
-inline constexpr std::string_view kRolloutPath = "/mesh.Server/Rollout";              // nothing -> Rollout
+inline constexpr std::string_view kRolloutPath = "/mesh.Server/Rollout";              // RolloutReport (the Level needed, or 0) -> Rollout
 
 #define MESH_ROLLOUT_REPORT_FIELDS(F)                           \
   F(1, std::uint64_t, index, "Index", "of the agent's catalog") \

@@ -43,7 +43,8 @@ class ChainChecker {
  private:
   [[nodiscard]] bool update(const Catalog& catalog);
   [[nodiscard]] std::set<Bytes> affected_entries(const Catalog& catalog);
-  [[nodiscard]] std::vector<const ConfigEntry*> newly_broken(const Catalog& before, const Catalog& after) const;
+  [[nodiscard]] std::vector<const ConfigEntry*> newly_broken(const Catalog& before,
+                                                             const Catalog& after) const;
   void forget(const Bytes& key);
   void remember(const Bytes& key, EntryCheck result);
 
