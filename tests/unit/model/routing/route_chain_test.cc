@@ -171,7 +171,9 @@ TEST_CASE("circles and subsets that there are not are refused") {
   for (const auto& entries : bad) {
     const Catalog catalog = with(entries);
     EXPECT_EQ(check_chains(catalog).error().code, Code::Invalid);
-    EXPECT_FALSE(RouteChain::compile(catalog, "web").value()->rules().front().shares.front().way->targets.front().subset.empty());
+    const auto chain = RouteChain::compile(catalog, "web");
+    REQUIRE_EQ(chain.ok(), entries.front().kind != ConfigKind::ServiceSplitter);
+    if (chain.ok()) EXPECT_FALSE((*chain)->rules().front().shares.front().way->targets.front().subset.empty());
   }
 }
 
