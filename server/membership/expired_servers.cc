@@ -53,7 +53,9 @@ Result<WitnessMessage> ExpiredServers::respond(const Request<WitnessMessage>& re
 }
 
 void ExpiredServers::on_role() {
-  if (make_dialer_) timer_.start_at(std::min(timer_.deadline(), parts_.loop.now() + kWitnessInterval));
+  // An ordinary election must not cause handshakes, which would prolong it on an overloaded host.
+  const Duration delay = wall_now() < own_expiry_ ? kWitnessIdleInterval : kWitnessInterval;
+  if (make_dialer_) timer_.start_at(std::min(timer_.deadline(), parts_.loop.now() + delay));
 }
 
 void ExpiredServers::on_timer() {
