@@ -96,7 +96,8 @@ class SharedSite(World):
     def configure(self):
         put = self.c.http.put
         self.tokens = {}
-        for name, rules in (("narrow", RULES), ("reader", RULES + READ_ALL)):
+        for name, rules in (("narrow", RULES), ("reader", RULES + READ_ALL),
+                            ("pay", RULES.replace("ant-", "pay-"))):
             put("/v1/acl/policy", {"Name": name, "Rules": rules})
             self.tokens[name] = json.loads(put("/v1/acl/token", {"Policies": [{"Name": name}]}))["SecretID"]
         consumer = {"Name": "customer", "KeyHashes": [hashlib.sha256(API_KEY.encode()).hexdigest()]}
@@ -121,7 +122,7 @@ class SharedSite(World):
                 (self.c, {"Name": "pay-api", "Port": API, "DirectPort": DIRECT})):
             node.await_api(SETUP_SECONDS)
             node.http.put("/v1/agent/service/register", service)
-        expect(self.as_ant(self.c, "PUT", "/v1/config", RESOLVER)[0] == 403, "ant's token is not restricted")
+        expect(self.as_team(self.c, "PUT", "/v1/config", RESOLVER)[0] == 403, "ant's token is not restricted")
 
     def words(self):
         """Both teams' names, ports and paths. Every address belongs to this site."""
@@ -139,7 +140,7 @@ class SharedSite(World):
                 "headers": ["x-api-key", "x-forwarded-user", "host"],
                 "keys": ["*", "v1", "lan", "virtual", "x-forwarded-user"]}
 
-    def as_ant(self, node, method, path, body=None, token="narrow"):
+    def as_team(self, node, method, path, body=None, token="narrow"):
         node.host.enter()
         status, _, text = Http("127.0.0.1:8500").call(method, path, body,
                                                       {"X-Consul-Token": self.tokens[token]})

@@ -22,7 +22,7 @@ def write_random(world, node, path, token, seed, make):
     generator = Generator(world.tables, world.words(), random.Random(seed))
     for _ in range(ATTEMPTS):
         body = make(generator)
-        if world.as_ant(node, "PUT", path, body, token)[0] == 200:
+        if world.as_team(node, "PUT", path, body, token)[0] == 200:
             print(f" {json.dumps(body)}", end="")
             return Outcome.ACKNOWLEDGED
     return Outcome.REJECTED
@@ -61,10 +61,10 @@ def ant_writes_entry(world, kind, name, token, seed):
 @action(TEAMS, 1, name=ANT_SERVICES)
 def ant_cleans_up(world, name):
     for kind in CHAIN_KINDS:
-        world.as_ant(world.b, "DELETE", f"/v1/config/{kind}/{name}")
+        world.as_team(world.b, "DELETE", f"/v1/config/{kind}/{name}")
     for node in world.nodes:
-        world.as_ant(node, "PUT", f"/v1/agent/service/deregister/{name}")
-        world.as_ant(node, "PUT", "/v1/catalog/deregister", {"Node": node.name, "ServiceID": f"{name}-row"})
+        world.as_team(node, "PUT", f"/v1/agent/service/deregister/{name}")
+        world.as_team(node, "PUT", "/v1/catalog/deregister", {"Node": node.name, "ServiceID": f"{name}-row"})
 
 
 @action(TEAMS, 1, port=tuple(range(7100, 7200)))
@@ -79,7 +79,7 @@ def ant_deploys(world, port):
             (world.b, "/v1/config", allow("*", name)),
             (world.b, "/v1/config", redirect),
             (world.a, "/v1/agent/service/register", job)):
-        if world.as_ant(node, "PUT", path, body)[0] != 200:
+        if world.as_team(node, "PUT", path, body)[0] != 200:
             raise Finding("a legitimate write failed", f"{body}: {world.last_error}")
 
     def responses():
@@ -93,7 +93,7 @@ def ant_deploys(world, port):
 @action(TEAMS, 1)
 def pay_replaces_resolver(world):
     for request in (("DELETE", "/v1/config/service-resolver/pay-api"), ("PUT", "/v1/config", RESOLVER)):
-        if world.c.write(*request) is not Outcome.ACKNOWLEDGED:
+        if world.as_team(world.c, *request, token="pay")[0] != 200:
             raise Finding("pay is blocked", world.last_error)
 
 
