@@ -152,7 +152,8 @@ class SharedSite(World):
 
     def read_rules(self):
         paths = [f"/v1/config/{entry['Kind']}/{entry['Name']}" for entry in self.entries]
-        rules = {path: {**self.c.read(path, absent={}), "CreateIndex": 0, "ModifyIndex": 0} for path in paths}
+        ignored = dict.fromkeys(("CreateIndex", "ModifyIndex", "UpdatedBy"))  # pay rewrites its resolver
+        rules = {path: {**self.c.read(path, absent={}), **ignored} for path in paths}
         for name in ("pay-api", "pay-admin", "pay-web", "edge"):
             rules[name] = [(row["Node"], row["Address"], row["ServiceAddress"], row["ServicePort"])
                            for row in self.c.read(f"/v1/catalog/service/{name}")]
