@@ -67,6 +67,7 @@ class Site(Clocks, Servers):
             eventually(f"{host.name} writes", lambda at=host: at.http.call("PUT", "/v1/kv/k", b"v")[0] == 200)
 
     def expect_no_leader(self, *hosts):
+        eventually("the certificates are loaded", lambda: all(map(certificate_ages, hosts)))
         end = time.monotonic() + 8
         while time.monotonic() < end:
             for host in hosts:
