@@ -88,7 +88,8 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
     return warning(
         place, "the peer's certificate has expired or its CA is unknown" + detail,
         fmt::format("if 'meshctl doctor' finds that cluster's certificates valid, its CA was replaced: run "
-                    "'meshctl peer join {} --token-file FILE' with a new token from it",
+                    "'meshctl peer update {} --root-file FILE' with the active RootCert from its "
+                    "/v1/connect/ca/roots",
                     peering.name));
   if (!catalog.peer_reachable(peering.name)) return missing_link_finding(peering, detail);
   if (status.over_quota) return peering_quota_finding(peering);

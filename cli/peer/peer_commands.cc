@@ -221,8 +221,32 @@ Status show_peer(Invocation& run) {
   return {};
 }
 
+// Normalizes line endings, so that the text equals the peer's own copy.
+Result<std::string> read_peer_root(const std::string& path) {
+  MESH_TRY(pem, read_input_file(path == "-" ? "/dev/stdin" : path, kPeerTokenFileBytesMax));
+  std::erase(pem, '\r');
+  pem.erase(pem.find_last_not_of(" \n") + 1);
+  if (pem.starts_with("-----BEGIN CERTIFICATE-----")) return pem + '\n';
+  return error(Code::Invalid,
+               "--root-file: '{}' is not a PEM certificate; use the active RootCert from the peer's "
+               "/v1/connect/ca/roots",
+               path);
+}
+
+// An agent of release 0.3 or earlier ignores the field.
+Status check_peer_root_stored(Invocation& run, const std::string& root) {
+  MESH_TRY(json, read_peering(run));
+  MESH_TRY(peer, from_json<model::PeeringInfo>(json));
+  if (std::ranges::count(peer.roots, root) != 0) return {};
+  return error(Code::Unsupported,
+               "the root was not stored; if the agent runs an older release, upgrade it and retry");
+}
+
 Status update_peer(Invocation& run) {
   MESH_TRY(body, peering_settings(run));
+  MESH_TRY(root,
+           run.has("root-file") ? read_peer_root(run.flag("root-file")) : Result<std::string>(std::string()));
+  if (!root.empty()) body.emplace_back("RootCert", JsonValue(root));
   if (body.empty())
     return error(Code::Invalid, "specify a setting to change; see 'meshctl peer update --help'");
   MESH_TRY_STATUS(read_peering(run));
@@ -230,6 +254,7 @@ Status update_peer(Invocation& run) {
   MESH_TRY_STATUS(
       client->call(net::HttpMethod::Put, peering_path(run), json_text(JsonValue(std::move(body)))));
   MESH_TRY_STATUS(check_capture_networks_stored(run));
+  if (!root.empty()) MESH_TRY_STATUS(check_peer_root_stored(run, root));
   warn_of_missing_role(run);
   return show_peer(run);
 }
@@ -325,7 +350,9 @@ std::vector<Command> peer_setup_commands() {
        .summary = "Change this cluster's settings for a peer",
        .details = "Omitted settings are unchanged. An empty value clears a role or address list.",
        .arguments = {kPeerNameArgument},
-       .flags = with_peering_flags({}),
+       .flags = with_peering_flags({{.name = "root-file",
+                                     .value = "FILE",
+                                     .help = "replace the peer's trusted roots with this PEM certificate"}}),
        .examples = {{"meshctl peer update west --mode sibling", "share all services with west"}},
        .run = update_peer},
       {.path = "peer delete",

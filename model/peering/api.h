@@ -19,7 +19,8 @@ namespace mesh::model {
   F(9, std::optional<std::uint32_t>, rows_max, "MaxImportedRows", "", kOmitEmpty)          \
   F(10, ListOf<std::string>, remote_addresses, "RemoteAddresses", "", kOmitEmpty)          \
   F(11, std::optional<Duration>, ttl, "TTL", "token only", kOmitEmpty)                     \
-  F(12, ListOf<std::string>, capture_networks, "CaptureNetworks", "", kOmitEmpty)
+  F(12, ListOf<std::string>, capture_networks, "CaptureNetworks", "", kOmitEmpty)          \
+  F(13, std::string, root, "RootCert", "PUT only", kOmitEmpty)
 struct PeeringBody {
   MESH_MESSAGE(PeeringBody, MESH_PEERING_BODY_FIELDS)
 };

@@ -169,6 +169,11 @@ void PeeringAdmin::update(Write& request, net::RpcReply reply) {
   auto body = prepare_put(request.message);
   if (!body.ok()) return reply.finish(body.error());
   if (body->id.empty()) return reply.finish(error(Code::NotFound, "peering {} does not exist", body->name));
+  if (!request.message.root.empty()) {
+    auto remote = site_with_root(catalog(), *catalog().peering(body->name), request.message.root, wall_now());
+    if (!remote.ok()) return reply.finish(remote.error());
+    body->remote = std::move(*remote);
+  }
   write(model::make_command(std::move(*body)), author_of(request), std::move(reply));
 }
 

@@ -82,6 +82,25 @@ Result<model::KeyedPeerSite> keyed_site(const model::Catalog& catalog, model::Pe
   return keyed;
 }
 
+Result<model::KeyedPeerSite> site_with_root(const model::Catalog& catalog, const model::Peering& peering,
+                                            const std::string& root, WallTime now) {
+  if (!peering.is_trusted())
+    return error(Code::Precondition, "peering {} is not established; run 'meshctl peer join'", peering.name);
+  if (root.find("PRIVATE KEY") != std::string::npos)
+    return error(Code::Invalid, "the root contains a private key; specify only the certificate");
+  model::PeerSite site = *peering.remote;
+  site.roots = {root};
+  site.root_expiries.clear();
+  MESH_TRY(keyed, keyed_site(catalog, std::move(site)));
+  MESH_TRY(certificates, net::read_certificates(root));
+  if (std::ranges::count(certificates.front().uris, "spiffe://" + keyed.site.trust_domain) == 0)
+    return error(Code::Invalid, "the root does not belong to {}; use the active root of peer {}",
+                 keyed.site.trust_domain, peering.name);
+  if (certificates.front().not_after <= now)
+    return error(Code::Invalid, "the root has expired; use the active root of peer {}", peering.name);
+  return keyed;
+}
+
 Result<model::PeeringEstablishCommand> establish_command(const model::Catalog& catalog,
                                                          const model::Peering& peering, ByteView request) {
   MESH_TRY(message, decode<model::PeerEstablishRequest>(request, model::kPeerDecodeLimits));

@@ -16,6 +16,11 @@ namespace mesh::server {
 // Validates a peer's site and identifies its root keys and ours, for a command.
 [[nodiscard]] Result<model::KeyedPeerSite> keyed_site(const model::Catalog& catalog, model::PeerSite site);
 
+// The peer's stored site with `root` (PEM) as its only root, because the peer may have revoked the others.
+[[nodiscard]] Result<model::KeyedPeerSite> site_with_root(const model::Catalog& catalog,
+                                                          const model::Peering& peering,
+                                                          const std::string& root, WallTime now);
+
 // The command for a joining cluster's encoded PeerEstablishRequest. The secret is checked first, so a caller
 // without the token causes neither certificate parsing nor a write.
 [[nodiscard]] Result<model::PeeringEstablishCommand> establish_command(const model::Catalog& catalog,

@@ -32,6 +32,10 @@ def doctor_text(host):
     return str(host.http.json("/v1/mesh/doctor")["Findings"])
 
 
+def active_root(host):
+    return next(row["RootCert"] for row in host.http.json("/v1/connect/ca/roots")["Roots"] if row["Active"])
+
+
 def start(*hosts):
     for host in hosts:
         host.start_daemon(host.verb)
@@ -205,17 +209,17 @@ class Removed(Site):
 
 class Peer(Site):
     def steps(self):
-        return [self.start_servers, self.start_peer, self.peer_rotates_once, self.peer_rotates_four_times,
-                self.both_roots_expire]
+        return [self.start_servers, self.start_peer, self.peer_rotates_three_times_in_400_days,
+                self.peer_rotates_four_times, self.both_roots_expire]
 
     def start_peer(self):
         self.east, self.west = self.hosts[3], self.hosts[0]
         self.east.be_first(default="allow")
         peer(self.east, self.west, [])
 
-    def miss_rotations(self, count):
+    def miss_rotations(self, count, days):
         for remaining in range(count, -1, -1):
-            self.power_off(10)
+            self.power_off(days)
             start(self.east)
             self.await_writes(self.east)
             if remaining:
@@ -224,25 +228,27 @@ class Peer(Site):
         self.await_writes(*self.servers)
 
     def await_new_root(self):
-        root = next(row for row in self.east.http.json("/v1/connect/ca/roots")["Roots"] if row["Active"])
+        root = active_root(self.east)
         eventually("the peer's root arrives",
-                   lambda: root["RootCert"] in self.west.http.json("/v1/peering/east")["PeerCAPems"])
+                   lambda: root in self.west.http.json("/v1/peering/east")["PeerCAPems"])
         await_active(self.east, self.west)
 
-    def follow_doctor(self):
+    def await_advice(self):
         eventually("doctor names the command",
-                   lambda: expect("meshctl peer join east" in doctor_text(self.west),
+                   lambda: expect("meshctl peer update east --root-file" in doctor_text(self.west),
                                   problems(self.west, "peering")) or True)
-        peer(self.east, self.west, [])
-        self.await_new_root()
 
-    def peer_rotates_once(self):
-        self.miss_rotations(1)
+    def peer_rotates_three_times_in_400_days(self):
+        self.miss_rotations(3, days=100)
         self.await_new_root()
 
     def peer_rotates_four_times(self):
-        self.miss_rotations(4)
-        self.follow_doctor()
+        self.miss_rotations(4, days=10)
+        self.await_advice()
+        path = self.west.host.path("east.pem")
+        Path(path).write_text(active_root(self.east))
+        self.west.ctl("peer", "update", "east", "--root-file", path)
+        self.await_new_root()
 
     def both_roots_expire(self):
         self.power_off(11 * 365)
@@ -251,7 +257,9 @@ class Peer(Site):
         for host in (self.east, self.west):
             host.ctl("ca", "rotate")
         self.await_writes(*self.hosts)
-        self.follow_doctor()
+        self.await_advice()
+        peer(self.east, self.west, [])  # replaces the roots at both sites
+        self.await_new_root()
 
 
 if __name__ == "__main__":

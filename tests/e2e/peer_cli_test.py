@@ -62,6 +62,7 @@ class PeerCli:
                 (("peer", "join", "west", "--token-file", "-"), "token is empty"),
                 (("peer", "join", "west", "--token-file", policy), "token"),
                 (("peer", "update", "west"), "specify a setting"),
+                (("peer", "update", "west", "--root-file", policy), "not a PEM certificate"),
                 (("peer", "export", "west", "db"), "no peer 'west'"),
                 (("peer", "delete", "west", "--yes"), "no peer 'west'"),
                 (("kv", "put", "key", "value", "--dc", ""), "--dc is empty"),

@@ -49,6 +49,13 @@ Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string
         Code::Unsupported,
         "CaptureNetworks needs command level {}; upgrade every server (see 'meshctl cluster status')",
         model::kCaptureNetworksLevel);
+  if (!body.root.empty() && method != model::kPeeringUpdatePath)
+    return error(Code::Invalid, "RootCert is valid only in PUT /v1/peering/NAME");
+  if (!body.root.empty() && !has_level(call, model::kPeerRootUpdateLevel))
+    return error(Code::Unsupported,
+                 "RootCert needs command level {}; upgrade every server (see 'meshctl cluster status')",
+                 model::kPeerRootUpdateLevel);
+  request.root = body.root;
   request.peering_token = body.peering_token;
   request.ttl = body.ttl;
 

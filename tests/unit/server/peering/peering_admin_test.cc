@@ -2,6 +2,7 @@
 #include "model/peering/protocol.h"
 #include "model/peering/site_validation.h"
 #include "model/peering/token.h"
+#include "server/ca/root.h"
 #include "server/peering/site.h"
 #include "tests/sim/peering/test_site.h"
 #include "tests/unit/server/server_rig.h"
@@ -19,6 +20,28 @@ TEST_CASE("peering: a token survives line wrapping but not corruption") {
     EXPECT(!model::parse_peering_token(text.substr(0, size)).ok());
   text[100] = text[100] == 'A' ? 'B' : 'A';
   EXPECT(!model::parse_peering_token(text).ok());
+}
+
+TEST_CASE("peering: only a valid root of the peer replaces its roots") {
+  sim::TestSite local(1);
+  model::PeerSite site = local_site(sim::TestSite(2).catalog(), {});
+  site.removed_nodes.emplace_back(kCluster);
+  const NewRoot next = make_root(site.cluster_id, site.trust_domain, sim::kSiteEpoch).value();
+  const NewRoot foreign = make_root(site.cluster_id, "other.mesh", sim::kSiteEpoch).value();
+  const std::string& pem = next.row.certificate;
+  model::Peering peering;
+  const auto replace = [&](const std::string& root, Duration later = {}) {
+    return site_with_root(local.catalog(), peering, root, sim::kSiteEpoch + later);
+  };
+  EXPECT(!replace(pem).ok());
+  peering.remote = site;
+  site.roots = {pem};
+  EXPECT(replace(pem).value().site == site);
+  for (const std::string& bad : {std::string("text"), pem + pem, pem + next.key_pem, foreign.row.certificate})
+    EXPECT(!replace(bad).ok());
+  EXPECT(!replace(pem, kRootLife + hours(1)).ok());
+  peering.status.state = model::PeeringState::Terminated;
+  EXPECT(!replace(pem).ok());
 }
 
 TEST_CASE("peering: gateway addresses") {
