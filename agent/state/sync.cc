@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "model/acl/address_claims.h"
 #include "model/catalog/address_index.h"
 
 namespace mesh::agent {
@@ -95,14 +96,15 @@ class Differ {
       wanted.tagged_addresses.erase(std::string(model::kHostAddressTag));  // a registration cannot set it
       if (std::string ip = local_.host_address(wanted.address, present); !ip.empty() && !service.claims.remote_only)
         wanted.tagged_addresses[std::string(model::kHostAddressTag)] = {.address = std::move(ip), .port = wanted.port};
-      compare_instance(wanted, present);
+      compare_instance(service.source, std::move(wanted), present);
       if (!service.lists_sidecar()) continue;
       if (full()) return;
-      compare_instance(service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
+      compare_instance(service.source, service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
     }
   }
 
-  void compare_instance(const model::ServiceInstance& wanted, const model::ServiceInstance* present) {
+  void compare_instance(Source source, model::ServiceInstance wanted, const model::ServiceInstance* present) {
+    if (source == Source::Api) model::disclaim_external_address(local_.node(), wanted);
     if (present != nullptr && same_instance(wanted, *present)) return;
     bytes_ += encode(wanted).size();
     registration().services.push_back(wanted);

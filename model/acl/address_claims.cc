@@ -28,8 +28,13 @@ AddressClaims named_addresses(const Node& node, const ServiceInstance& row) {
   return claims;
 }
 
+// An agent reports that the meta keys came from an API client. Like kHostAddressTag, it needs no command
+// level.
+constexpr const char* kExternalAddressTag = "meshd_external";
+
 bool has_own_address(const ServiceInstance& row) {
-  return row.owner == Owner::Agent && (row.meta.contains("container") || row.meta.contains("pod"));
+  return row.owner == Owner::Agent && (row.meta.contains("container") || row.meta.contains("pod")) &&
+         !row.tagged_addresses.contains(kExternalAddressTag);
 }
 
 // An address that is neither the node's nor a container's is external, and any service may name it.
@@ -173,6 +178,11 @@ bool is_host_of(const Node& node, const std::string& host) {
   if (host == "127.0.0.1" || host == "::1" || host == "0.0.0.0" || host == "::") return true;
   if (host == canonical_host(node.address)) return true;
   return !is_ip(host) && names_node(node, host);
+}
+
+void disclaim_external_address(const Node& node, ServiceInstance& row) {
+  if (has_own_address(row) && !is_host_of(node, canonical_host(row.address)))
+    row.tagged_addresses[kExternalAddressTag] = {.address = row.address, .port = row.port};
 }
 
 std::vector<std::uint16_t> gateway_listener_ports(const Catalog& catalog, std::string_view name) {

@@ -21,6 +21,8 @@ using AddressClaims = std::set<std::pair<std::uint16_t, std::string>>;  // port 
 [[nodiscard]] std::string canonical_host(const std::string& host);
 // Whether a canonical host stands for the node on which it is registered.
 [[nodiscard]] bool is_host_of(const Node& node, const std::string& host);
+// Marks a row whose meta keys would otherwise let it hold its address as a container does.
+void disclaim_external_address(const Node& node, ServiceInstance& row);
 // Includes listeners that have no route yet.
 [[nodiscard]] std::vector<std::uint16_t> gateway_listener_ports(const Catalog& catalog,
                                                                 std::string_view name);

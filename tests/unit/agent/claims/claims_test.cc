@@ -1,5 +1,6 @@
 #include "agent/claims/admission.h"
 #include "agent/state/local_store.h"
+#include "agent/state/sync.h"
 #include "base/schema/message_json.h"
 #include "model/catalog/address_index.h"
 #include "tests/test.h"
@@ -99,6 +100,10 @@ struct Host {
   }
 };
 
+ListOf<model::ServiceInstance> published(const LocalState& local, const model::Catalog& catalog) {
+  return diff(local, catalog).registration.value_or(model::RegisterCommand{}).services;
+}
+
 TEST_CASE("a check of port 0 claims nothing") {
   EXPECT_FALSE(claim_of(model::CheckDefinition{.http = "http://127.0.0.1:0/"}).has_value());
 }
@@ -154,6 +159,26 @@ TEST_CASE("capture treats a catalog registration on an agent's node as foreign")
   row.owner = model::Owner::Catalog;
   REQUIRE(catalog.change({model::kTableInstances, model::key_on_node(kNode.id, "ant"), encode(row)}, 2).ok());
   EXPECT_EQ(model::addresses_on(catalog, kNode.id).ports.at(0).address, kNode.address);
+}
+
+TEST_CASE("meta keys give an API registration no hold on an external address") {
+  const auto writer =
+      model::Rights::of_rules({{model::AclResource::Service, model::AclAccess::Write, "pay"}});
+  const model::Node other{
+      .id = model::NodeId("bbbbbbbb-0000-4000-8000-000000000002"), .name = "b", .address = "198.51.100.2"};
+  for (const std::string key : {"pod", "container"})
+    for (const Source source : {Source::Api, Source::File}) {
+      LocalState local(kNode);
+      const std::string fields = R"("Address":"203.0.113.9","Port":80,"Meta":{")" + key + R"(":"x"})";
+      REQUIRE(local.add_service(Host::define("ant", fields), {.source = source}).ok());
+      model::Catalog catalog;
+      const Bytes row = encode(published(local, catalog).at(0));
+      REQUIRE(catalog.change({model::kTableNodes, kNode.id.text(), encode(kNode)}, 1).ok());
+      REQUIRE(catalog.change({model::kTableInstances, model::key_on_node(kNode.id, "ant"), row}, 2).ok());
+      EXPECT(published(local, catalog).empty());
+      const Status checked = model::check_addresses(writer, catalog, other, {{80, "203.0.113.9"}});
+      EXPECT_EQ(checked.ok(), source == Source::Api);
+    }
 }
 
 }  // namespace mesh::agent::claims_test
