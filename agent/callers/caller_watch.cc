@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "agent/claims/closed_ports.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
@@ -36,6 +37,7 @@ std::optional<net::IpAddress> listening_ip(const LocalState& local, const std::s
 
 std::vector<ServiceProcess> processes_of(const LocalState& local, const model::Catalog& catalog) {
   const std::set<std::uint16_t> declared = declared_ipv6_ports(local);
+  const ClosedPorts closed(local, catalog);
   std::vector<ServiceProcess> all;
   for (const auto& [id, service] : local.services()) {
     if (service.in_namespace) continue;  // a host process on the same port must not get its identity
@@ -57,6 +59,10 @@ std::vector<ServiceProcess> processes_of(const LocalState& local, const model::C
     if (service.is_nomad_job())
       for (net::Address& at : one.listens) at.ip = nomad_job_ip(at.ip, local.node());
     if (service.claims.remote_only) one.listens.clear();
+    if (!closed.winners_over(service).empty()) {
+      one.listens.clear();
+      one.ipv6_ports.clear();
+    }
     one.except_uids = service.claims.except_users;
     // Equal rules from files and operators stay ambiguous.
     if (service.source == Source::Api && one.rule != model::ProcessMatch{} && std::ranges::count(service.claims.approved, model::kAnyService) == 0)
@@ -84,7 +90,8 @@ CallerWatch::CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, Metric
       worker_(loop.ref(), net::WorkerPool::blocking()) {}
 
 void CallerWatch::update(const LocalState& local, const model::Catalog& catalog) {
-  if (revision_ == local.revision()) return;
+  if (revision_ == local.revision() && acl_mode_ == catalog.acl_mode()) return;
+  acl_mode_ = catalog.acl_mode();
   revision_ = local.revision();
   auto services = processes_of(local, catalog);
   for (ServiceProcess& service : services) {

@@ -55,6 +55,7 @@ class CallerWatch final : public SnapshotSource {
   std::shared_ptr<RuleFinder> finder_;  // used on the worker's thread alone
   UniqueFunction<void()> on_change_;
   std::uint64_t revision_ = ~std::uint64_t{0};
+  model::AclMode acl_mode_ = model::AclMode::Deny;  // see ClosedPorts
   std::vector<ServiceProcess> services_;
   std::shared_ptr<const proxy::ProcessRules> rules_ = std::make_shared<const proxy::ProcessRules>();
   std::map<std::string, CallerNote> notes_;

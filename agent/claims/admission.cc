@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "agent/callers/host_view.h"
+#include "agent/claims/closed_ports.h"
 #include "base/text/integer.h"
 
 namespace mesh::agent {
@@ -112,6 +113,9 @@ Result<ClaimRecord> ClaimAdmission::admit_service(const std::vector<model::Check
   for (const model::CheckDefinition& check : checks) add_check(check, claims);
   MESH_TRY_STATUS(check_claims(claims));
   if (!restricted_) return record_;
+  // Repeating a stored alias approves it, if the writer has access to the holder.
+  for (const LocalService* holder : ClosedPorts(view_.local, view_.catalog).winners_over(service_))
+    may_share(*holder);
   if (old_ == nullptr || old_->in_namespace || old_->instance.process != service_.instance.process)
     MESH_TRY_STATUS(check_process(names));
   MESH_TRY_STATUS(

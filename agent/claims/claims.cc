@@ -5,6 +5,7 @@
 #include <array>
 
 #include "agent/checks/target.h"
+#include "agent/claims/closed_ports.h"
 #include "base/clock.h"
 #include "net/host/own_address.h"
 
@@ -54,18 +55,6 @@ bool is_interface_address(const net::IpAddress& ip) {
 bool is_kernel_host_name(const std::string& host) {
   std::array<char, 256> name{};
   return gethostname(name.data(), name.size() - 1) == 0 && model::same_name(host, name.data());
-}
-
-bool approves_sharing(const LocalService& service, const LocalService& other) {
-  const auto& names = service.claims.approved;
-  return names.size() == kClaimListMax || std::ranges::count(names, model::kAnyService) != 0 ||
-         std::ranges::count(names, model::fold_name(other.instance.name)) != 0;
-}
-
-bool share_deliberately(const LocalService& a, const LocalService& b) {
-  return model::same_name(a.instance.name, b.instance.name) ||
-         (a.source == Source::File && b.source == Source::File) || approves_sharing(a, b) ||
-         approves_sharing(b, a);
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "agent/claims/closed_ports.h"
 #include "agent/claims/listeners.h"
 #include "agent/proxy_config/dev_listeners.h"
 #include "agent/proxy_config/site_feed.h"
@@ -81,7 +82,7 @@ std::optional<ServiceBind> direct_bind_of(const LocalService& service, const Pro
   return ServiceBind{.at = net::Endpoint(*ip, service.direct->bind_port), .owner = model::fold_name(service.instance.name), .to = {}, .instance = service.instance.id};
 }
 
-LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input) {
+LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input, const ClosedPorts& closed) {
   const model::ServiceInstance row = service.dialled();
   LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
   if (!row.ports.empty()) instance.main_port = row.ports.front().name;
@@ -103,7 +104,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   if (service.is_nomad_job())
     for (net::IpAddress& ip : ips) ip = nomad_job_ip(ip, input.local.node());
   if (service.claims.remote_only) std::erase_if(ips, net::is_assigned);
-  if (ips.empty()) return instance;
+  if (ips.empty() || !closed.winners_over(service).empty()) return instance;
   if (service.direct) instance.exposed = exposed_paths_of(*service.direct, ips.front());
   const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
   for (const model::ServicePort& port : row.ports) {
@@ -340,6 +341,7 @@ void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& 
 
 void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
   if (last_ != nullptr && local_revision_ == input.local.revision() && names_ == input.names && files_ == input.files &&
+      previous_.acl_mode() == input.catalog.acl_mode() &&
       accounts_ == input.accounts && domains_ == input.domains && (gateways_.empty() || identities_ == input.identities))
     return;
   local_revision_ = input.local.revision();
@@ -355,8 +357,9 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
     bind->from_api = service.source == Source::Api && !bind->is_public();
     binds.push_back({std::move(*bind), service.source == Source::File && !service.container, service.held_since(key)});
   };
+  const ClosedPorts closed(input.local, input.catalog);
   for (const auto& [id, service] : input.local.services()) {
-    instances.emplace(id, instance_of(service, input));
+    instances.emplace(id, instance_of(service, input, closed));
     if (service.link) apply_link(service, input, instances.at(id));
     if (service.direct) declare(service, service.direct_key(), direct_bind_of(service, input));
     if (service.in_namespace) continue;  // meshd-netns opens its listeners

@@ -1,4 +1,5 @@
 #include "agent/claims/admission.h"
+#include "agent/proxy_config/proxy_feed.h"
 #include "agent/state/local_store.h"
 #include "agent/state/sync.h"
 #include "base/schema/message_json.h"
@@ -179,6 +180,50 @@ TEST_CASE("meta keys give an API registration no hold on an external address") {
       const Status checked = model::check_addresses(writer, catalog, other, {{80, "203.0.113.9"}});
       EXPECT_EQ(checked.ok(), source == Source::Api);
     }
+}
+
+TEST_CASE("a file with exposure mesh wins its port until the alias is approved") {
+  Host host;
+  LocalState& local = host.view.local;
+  model::Catalog& catalog = host.view.catalog;
+  ProxyFeed feed;
+  const auto is_reached = [&](const std::string& id) {
+    const auto snapshot = feed.update({catalog, local, "dc1", "uuid.mesh"});
+    const bool dialled = !snapshot->instances->at(id).dial.empty();
+    for (const model::ServiceInstance& row : published(local, catalog))
+      if (row.id == id) EXPECT_EQ(row.ports.empty(), !dialled);
+    return dialled;
+  };
+  std::uint64_t index = 0;
+  const auto set_mode = [&](model::AclMode mode) {
+    model::Cluster cluster;
+    cluster.acl_mode = mode;
+    REQUIRE(catalog.change({model::kTableCluster, {}, encode(cluster)}, ++index).ok());
+  };
+  const auto register_again = [&](const std::string& also_writes) {
+    host.store("ant", R"("Port":80)");
+    const auto writer =
+        model::Rights::of_rules({{model::AclResource::Service, model::AclAccess::Write, "ant"},
+                                 {model::AclResource::Service, model::AclAccess::Write, also_writes}});
+    local.set_claims("ant", ClaimAdmission(host.view, writer, nullptr, *local.services().find("ant"))
+                                .admit_service({}, {}, {})
+                                .value());
+  };
+  host.store("ant", R"("Port":80)");
+  host.store("remote", R"("Port":80,"Address":"203.0.113.9")");
+  host.store("alias", R"("Port":81)");
+  REQUIRE(local.add_service(Host::define("open", R"("Port":81)"), {.source = Source::File}).ok());
+  REQUIRE(local.add_service(Host::define("pay", R"("Port":80,"Exposure":"mesh")"), {.source = Source::File})
+              .ok());
+  set_mode(model::AclMode::Allow);
+  EXPECT(is_reached("ant"));
+  set_mode(model::AclMode::Deny);
+  EXPECT_FALSE(is_reached("ant"));
+  for (const char* id : {"pay", "remote", "alias"}) EXPECT(is_reached(id));
+  register_again("open");
+  EXPECT_FALSE(is_reached("ant"));
+  register_again("pay");
+  EXPECT(is_reached("ant"));
 }
 
 }  // namespace mesh::agent::claims_test
