@@ -34,7 +34,7 @@ Status show_rollout(Invocation& run) {
   MESH_TRY(client, run.client());
   const MonoTime end = mono_now() + client->timeout();
   for (;; client->pause(kRolloutLookAgain)) {
-    MESH_TRY(json, client->get_json("/v1/mesh/rollout"));
+    MESH_TRY(json, client->get_json(fmt::format("/v1/mesh/rollout?min-level={}", UINT32_MAX)));
     MESH_TRY(rollout, from_json<model::Rollout>(json));
     const bool waits = run.has("wait") && std::any_of(rollout.behind.begin(), rollout.behind.end(), [](const model::RolloutNode& node) { return node.alive; });
     if (waits && mono_now() < end) continue;

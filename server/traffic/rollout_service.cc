@@ -37,8 +37,9 @@ void RolloutService::record_level(const std::string& node_id, std::uint32_t leve
 
 Result<model::Rollout> RolloutService::read(const Request<model::RolloutReport>& request) const {
   const State& state = parts_.state();
-  std::uint32_t needed = level_in_force(state);
-  if (request.message.level != 0) needed = std::min(needed, request.message.level);
+  // Release 0.3.0 sends no level, and withholds its own features while any host is listed.
+  constexpr std::uint32_t kDefaultLevel = 4;
+  const std::uint32_t needed = std::min(level_in_force(state), request.message.level == 0 ? kDefaultLevel : request.message.level);
   const std::uint64_t hash = policy_hash(state.catalog());
   // Release 0.1 does not receive this table. rule_beyond() finds the entries that it would have to enforce.
   const std::uint64_t older_hash = hash - state.catalog().table_hash(model::kTableExtendedConfig);

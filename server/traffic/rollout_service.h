@@ -31,7 +31,7 @@ class RolloutService final : public Service {
 
   void take(const Request<model::RolloutReport>& request, net::RpcReply reply);
   void record_level(const std::string& node_id, std::uint32_t level, net::RpcReply reply);
-  // If the request has a level, hosts that have reached it are not outdated. Older leaders ignore it.
+  // Hosts that have reached the request's level are not outdated. Older leaders ignore that level.
   [[nodiscard]] Result<model::Rollout> read(const Request<model::RolloutReport>& request) const;
 
   ServiceParts parts_;

@@ -92,6 +92,10 @@ class GracefulUpgrade(MixedMesh):
         eventually(f"the outdated hosts are {names}", lambda: self.outdated() == names)
         rollout = self.server.http.json(f"/v1/mesh/rollout?min-level={self.released_level}")
         expect("Outdated" not in rollout, f"hosts are too old for their own release's features: {rollout}")
+        if self.released_level >= 4:
+            for host in (self.server, self.agent):
+                rollout = host.http.json("/v1/mesh/rollout")
+                expect("Outdated" not in rollout, f"0.3.0 would withhold its own features: {rollout}")
 
     def start_streams_and_peer_load(self):
         self.streams = long_streams.Streams(self.server.host, self.agent.host)
