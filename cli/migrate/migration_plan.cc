@@ -12,6 +12,7 @@
 #include "cli/migrate/plan_findings.h"
 #include "model/acl/oidc_login.h"
 #include "model/names.h"
+#include "model/routing/chain_checker.h"
 #include "model/routing/entry_json.h"
 #include "model/routing/gateway.h"
 #include "model/routing/route_chain.h"
@@ -181,7 +182,8 @@ void check_query_collision(const model::PreparedQuery& query, const model::Catal
 }
 
 // Applies the changes to a copy of the catalog, to find what the servers would reject halfway.
-Status check_result(model::Catalog mesh, const std::vector<MigrationItem>& changes) {
+Status check_result(const model::Catalog& before, const std::vector<MigrationItem>& changes) {
+  model::Catalog mesh = before;
   bool entries_change = false;
   for (MigrationItem item : changes) {
     const auto change = [&](model::TableId table, Bytes key, const auto& row) {
@@ -205,9 +207,11 @@ Status check_result(model::Catalog mesh, const std::vector<MigrationItem>& chang
     return error(Code::Invalid, "prepared queries are limited to {}", model::kQueriesMax);
   if (mesh.config_entries().size() > model::kConfigEntriesMax)
     return error(Code::Invalid, "configuration entries are limited to {}", model::kConfigEntriesMax);
-  if (entries_change && mesh.cluster()->level < model::kWaitingRoutesLevel)
+  if (!entries_change) return {};
+  if (mesh.cluster()->level < model::kWaitingRoutesLevel)
     MESH_TRY_STATUS(check_gateways(mesh, model::WaitingRoutes::Rejected));
-  return entries_change ? model::check_chains(mesh) : Status();
+  if (mesh.cluster()->level < model::kBrokenEntriesLevel) return model::check_chains(mesh);
+  return model::ChainChecker().check_change(before, mesh, false);
 }
 
 // Envoy cannot connect to the mesh, so services that are linked by upstreams or intentions move together.
