@@ -6,6 +6,7 @@
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
 #include "cli/hints.h"
+#include "model/acl/entry_claims.h"
 #include "model/acl/rights.h"
 #include "model/names.h"
 #include "model/plan/config_entries.h"
@@ -25,13 +26,20 @@ constexpr std::size_t kCheckedTargetsMax = 32;  // each costs a query
 
 // The services that the changed entries send traffic to, except those that the file itself describes.
 std::set<std::string> route_targets_of(const std::vector<model::EntryChange>& changes, const model::Catalog& after) {
+  const auto is_route = [](const model::ConfigEntry& entry) { return entry.kind == model::ConfigKind::HttpRoute || entry.kind == model::ConfigKind::TcpRoute; };
   std::set<std::string> targets;
   for (const model::EntryChange& change : changes) {
-    if (change.kind == model::PolicyChange::Kind::Same || !has_trait(change.entry.kind, model::kPerService)) continue;
+    if (change.kind == model::PolicyChange::Kind::Same) continue;
+    if (is_route(change.entry) && change.kind != model::PolicyChange::Kind::Deleted) {
+      targets.merge(claimed_names(change.entry, model::EntryClaim::Kind::Backend));
+      for (const model::GatewayBackend& backend : change.entry.services) targets.insert(model::fold_name(backend.name));
+    }
+    if (!has_trait(change.entry.kind, model::kPerService)) continue;
     const auto chain = model::RouteChain::of(after, model::fold_name(change.entry.name));
     if (chain.ok()) (*chain)->collect_services(targets);
   }
-  for (const model::EntryChange& change : changes) targets.erase(model::fold_name(change.entry.name));
+  for (const model::EntryChange& change : changes)
+    if (!is_route(change.entry)) targets.erase(model::fold_name(change.entry.name));
   return targets;
 }
 

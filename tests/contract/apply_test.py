@@ -120,6 +120,7 @@ def export_and_prune():
                    b_hcl='Kind = "proxy-defaults"\nName = "global"\nConfig { protocol = "http" }',
                    c_yaml="{kind: openapi, name: pay-spec, file: spec/doc.yaml}")
     rest = files("rest", a_json=callers("ant-web", "edge"))
+    typo = files("typo", a_yaml=SITE.replace("[ant-web]", "[ant-apii]"))
 
     def round_trip(user, words):
         out = user("", f"config export {words}")(server.socket)
@@ -130,6 +131,8 @@ def export_and_prune():
         ant("", f"apply -f {api}"), ctl("", f"apply -f {others}"),
         ant("", "routes show ant-api", Text("v1.ant-api")), ant("", "routes show pay-db", str, DENIED),
         put("", "agent/service/register", {"Name": "ant-api", "Port": 9}),
+        ant("a misspelled backend is reported", f"apply -f {typo} --diff --exit-code",
+            Text("route target: no service named 'ant-apii'"), DRIFT),
         ant("", "routes test GET /v1/ --to ant-api", Text("v1.ant-api")),
         soon(get("a team sees only the route's findings",
                  "mesh/explain/route?source=a&destination=ant-api&method=GET&path=/v1/",
