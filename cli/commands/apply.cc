@@ -6,6 +6,7 @@
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
 #include "cli/hints.h"
+#include "model/acl/credentials.h"
 #include "model/acl/entry_claims.h"
 #include "model/acl/rights.h"
 #include "model/names.h"
@@ -65,6 +66,7 @@ class Applying {
     model::Catalog after;
     std::vector<model::EntryChange> changes;
     std::vector<model::Intention> intentions, rules, omitted;
+    model::Catalog before;
   };
 
   // Validates the file against every datacenter before writing to any. An empty name is the local one.
@@ -83,6 +85,7 @@ class Applying {
     }
     for (std::size_t i = 0; i < plans.size(); ++i) {
       client_.set_datacenter(datacenters[i]);
+      if (run_.has("exit-code")) MESH_TRY_STATUS(in_datacenter(limit_to_readable(plans[i])));
       MESH_TRY_STATUS(in_datacenter(write(std::move(plans[i]))));
     }
     return permitted;
@@ -109,7 +112,7 @@ class Applying {
     MESH_TRY(intentions, no_rules ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
     MESH_TRY(rules, prepared_rules(file.intentions, intentions));
-    Plan planned{std::move(after), std::move(changes), intentions, to_write(std::move(rules), intentions), omitted_rules(file, intentions, prefix)};
+    Plan planned{std::move(after), std::move(changes), intentions, to_write(std::move(rules), intentions), omitted_rules(file, intentions, prefix), present.catalog};
     if (present.is_local) MESH_TRY_STATUS(collect_denials(file, planned));  // only a sibling knows what it permits
     return planned;
   }
@@ -143,6 +146,45 @@ class Applying {
     return {};
   }
 
+  // What the token cannot read is not drift. Masks are compared with masks, so the result reveals no stored value.
+  // The plan can no longer be written afterwards.
+  Status limit_to_readable(Plan& planned) {
+    masked_.clear();
+    for (model::Intention& rule : planned.rules) {
+      const auto stored = std::ranges::find_if(planned.intentions, [&rule](const model::Intention& one) {
+        return model::same_name(one.source, rule.source) && model::same_name(one.destination, rule.destination);
+      });
+      if (stored == planned.intentions.end() || !has_mask(*stored)) continue;
+      rule = model::masked(rule);
+      masked_.insert(pair_name(rule));
+    }
+    std::vector<model::EntryChange> readable;
+    for (const model::EntryChange& change : planned.changes) {
+      const std::string name = model::config_name(change.entry.kind, change.entry.name);
+      const model::ConfigEntry* stored = planned.before.config_entry(change.entry.kind, change.entry.name);
+      if (stored == nullptr && is_unreadable(change.entry)) {
+        report(name, "unknown", {}, {}, "the token cannot read this entry");
+      } else if (stored != nullptr && !is_deletion(change) && has_mask(*stored)) {
+        readable.push_back(masked_change(*stored, change.entry));
+        masked_.insert(name);
+      } else {
+        readable.push_back(change);
+      }
+    }
+    if (readable.empty() && !planned.changes.empty() && planned.rules.empty() && planned.omitted.empty())
+      return error(Code::Denied, "nothing was compared; use a token that can read these entries");
+    planned.changes = std::move(readable);
+    return {};
+  }
+
+  template <Message M>
+  static bool has_mask(const M& stored) { return !model::check_unmasked(M::table(), &stored).ok(); }
+
+  bool is_unreadable(const model::ConfigEntry& entry) {
+    const auto read = client_.get_json(fmt::format("/v1/config/{}/{}", enum_text(entry.kind), url_escape(entry.name)));
+    return !read.ok() && read.error().code == Code::Denied;
+  }
+
   Status confirm_pruning(const std::vector<Plan>& plans) const {
     std::string names;
     for (const Plan& planned : plans) {
@@ -157,7 +199,7 @@ class Applying {
 
   // Intentions before all that may open a way, but after the providers that they name.
   Status write(Plan planned) {
-    auto& [after, changes, intentions, rules, omitted] = planned;
+    auto& [after, changes, intentions, rules, omitted, before] = planned;
     std::fputs(inactive_rule_notes(rules).c_str(), stderr);
     warn_of_unknown_targets(route_targets_of(changes, after));
     print_warnings(model::route_warnings(after, changes));
@@ -231,16 +273,21 @@ class Applying {
 
   void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
     if (run_.has("exit-code") && change.kind != model::PolicyChange::Kind::Same) run_.set_exit(Exit::Drift);
-    const std::string_view what = change.word();
+    report(name, change.word(), change, effects, masked_.contains(name) ? "masked credentials" : "");
+  }
+
+  void report(const std::string& name, std::string_view what, const model::PolicyChange& change, const std::vector<std::string>& effects, const std::string& not_compared) {
     const std::vector<std::string>& lines = change.lines;
     JsonMembers row{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", json_list(lines)},
                     {"Effects", json_list(effects)}};
     if (run_.has("dc")) row.emplace_back("Datacenter", JsonValue(client_.datacenter()));
+    if (!not_compared.empty()) row.emplace_back("NotCompared", JsonValue(not_compared));
     told_.emplace_back(std::move(row));
     if (run_.json()) return;
     if (run_.has("dc")) run_.print(client_.datacenter() + ": ");
     const std::vector<std::string>& gone = change.fields_gone;
     run_.print(fmt::format("{}: {}{}\n", printable(name), what, gone.empty() ? "" : fmt::format(", removing {}", fmt::join(gone, ", "))));
+    if (!not_compared.empty()) run_.print(fmt::format("  not compared: {}\n", not_compared));
     for (const std::string& line : lines)
       if (is_preview()) run_.print(fmt::format("  {}\n", printable(line)));
     for (const std::string& line : effects) run_.print(fmt::format("  > {}\n", printable(line)));
@@ -250,6 +297,7 @@ class Applying {
   Client& client_;
   JsonList told_;
   std::vector<std::string> denials_;
+  std::set<std::string> masked_;  // objects of the current datacenter whose credentials were not compared
   bool tests_permissions_ = true;
   std::optional<Result<model::FlowsResponse>> seen_;
 };

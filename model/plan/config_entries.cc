@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/text/regex_scope.h"
+#include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/openapi/operations.h"
 #include "model/openapi/uses.h"
@@ -136,6 +137,8 @@ std::vector<std::string> differences(std::string_view json_before, std::string_v
   }
   return out;
 }
+
+EntryChange masked_change(const ConfigEntry& present, const ConfigEntry& wanted) { return change_of(&present, masked(wanted)); }
 
 model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const std::string& datacenter) {
   model::Catalog catalog;

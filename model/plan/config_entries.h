@@ -29,6 +29,9 @@ struct EntryChange : PolicyChange {
 // Such lines, of two objects in JSON.
 [[nodiscard]] std::vector<std::string> differences(std::string_view json_before, std::string_view json_after);
 
+// Compares with an entry that was read with masked credentials, ignoring their values.
+[[nodiscard]] EntryChange masked_change(const ConfigEntry& present, const ConfigEntry& wanted);
+
 // As much of a catalog as routes need. datacenter: the mesh's own.
 [[nodiscard]] model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const std::string& datacenter);
 // Once these are written. Error Invalid: one of them has a fault, or it would lead nowhere or in a circle.

@@ -113,6 +113,26 @@ def sources():
     ]
 
 
+def read_only_drift():
+    def drift(user, name, text, want, status=0):
+        return user(f"drift: {name}", f"apply -f {files(name, a_yaml=text)} --diff --exit-code",
+                    Text(want), status)
+
+    same, guess = "same\n  not compared: masked credentials", ROUTER.replace("hush", "guess")
+    rule = ("{kind: service-intentions, name: ant-key, sources: [{name: a, permissions: "
+            "[{action: allow, http: {header: [{name: x-token, exact: hush}]}}]}]}")
+    return [
+        drift(reader, "right-secret", ROUTER, same), drift(reader, "wrong-secret", guess, same),
+        drift(ant, "readable-secret", guess, "changed", DRIFT),
+        drift(reader, "other-field", ROUTER.replace("/v1/", "/v2/"), "/v2/", DRIFT),
+        drift(reader, "missing-entry", RESOLVER.replace("ant-api", "ant-new"), "ant-new: new", DRIFT),
+        drift(reader, "hidden-route", SITE, "ant-site: unknown\n  not compared"),
+        drift(reader, "all-hidden", RESOLVER.replace("ant-", "pay-"), "nothing was compared", DENIED),
+        ant("", f"apply -f {files('rule', a_yaml=rule)}"), drift(reader, "masked-rule", rule, same),
+        ant("", "config delete service-intentions ant-key"),
+    ]
+
+
 def export_and_prune():
     api = files("api", a_yaml=SPLITTER, deep__b_YML=RESOLVER, c_yaml=ROUTER, d_json=callers("ant-api", "a"),
                 e_yaml="# retired", README_md="not YAML: [", _git__x_yaml="[")
@@ -139,6 +159,7 @@ def export_and_prune():
                  {"Findings": [{"Check": "routes"}]}, token=Path(suite.path("ant.token")).read_text())),
         *(does(f"config export {words} reapplies", round_trip, user, words)
           for user, words in ((ant, "ant-"), (ctl, ""), (ctl, "--json"))),
+        *read_only_drift(),
         reader("a mask is not exported", "config export ant-", Text("service-router/ant-api"), DENIED),
         *(ctl("", f"apply -f {rest} --prune {prefix}", str, INVALID)
           for prefix in ("''", "'*'", "--diff", "pay-")),
