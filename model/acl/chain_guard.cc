@@ -24,15 +24,6 @@ std::ptrdiff_t shared_leading_words(std::string a, std::string b) {
   return std::count(a.begin(), std::ranges::mismatch(a, b).in1, '-');
 }
 
-// Teams own name prefixes, so a service that two backends lead to belongs to the one with the closer name.
-// An alias that only extends its application's name, like app-admin for app, does not own it.
-bool owns_chain_target(const std::string& front, const std::set<std::string>& reached,
-                       const std::string& other, const std::string& target) {
-  const auto is_application = [&front](const std::string& name) { return front.starts_with(name + '-'); };
-  return shared_leading_words(front, target) > shared_leading_words(other, target) &&
-         std::ranges::none_of(reached, is_application);
-}
-
 }  // namespace
 
 bool is_identity_header(std::string_view name) {
@@ -59,6 +50,8 @@ bool is_delegated(const HostDelegation& delegation, std::string_view service) {
 
 ChainGuard::ChainGuard(const Catalog& catalog, const ConfigEntry& gateway) : catalog_(catalog) {
   if (gateway.kind != ConfigKind::ApiGateway) return;
+  for (const GatewayListener& listener : gateway.listeners)
+    for (const HostDelegation& one : listener.delegations) prefixes_.insert(fold_name(one.service_prefix));
   const auto is_gateway = [&](const EntryReference& parent) { return same_name(parent.name, gateway.name); };
   for (const ConfigEntry* route : catalog.config_entries(ConfigKind::HttpRoute))
     if (std::ranges::any_of(route->parents, is_gateway)) add_route(*route, gateway);
@@ -112,6 +105,21 @@ std::string ChainGuard::missing_credentials(const Caller& caller, const std::str
   return {};
 }
 
+// Whether a service that two backends lead to belongs to `front`. The operator's delegations decide between
+// teams. Otherwise the closer name does, but an alias like app-admin does not own app or app-v2.
+bool ChainGuard::owns(const std::string& front, const std::string& other, const std::string& target) {
+  std::string_view team;  // the longest prefix sorts last
+  for (const std::string& prefix : prefixes_)
+    if ((target + '-').starts_with(prefix)) team = prefix;
+  if (!(front + '-').starts_with(team)) return false;
+  if (!(other + '-').starts_with(team)) return true;
+  const auto shared = shared_leading_words(front, target);
+  const auto is_application = [&](const std::string& name) {
+    return front.starts_with(name + '-') && shared_leading_words(front, name) >= shared;
+  };
+  return shared > shared_leading_words(other, target) && std::ranges::none_of(reach(front), is_application);
+}
+
 std::string ChainGuard::refusal(const Caller& caller, const std::string& target) {
   const std::string& from = caller.backend;
   for (const HostDelegation* one : delegations_[caller.route])
@@ -123,8 +131,7 @@ std::string ChainGuard::refusal(const Caller& caller, const std::string& target)
   for (const std::string& front : fronts->second) {
     if (front == from) continue;
     const bool enters = reach(from).contains(front);
-    if (!enters && (backends_.contains(target) || reach(front).contains(from) ||
-                    !owns_chain_target(front, reach(front), from, target)))
+    if (!enters && (backends_.contains(target) || reach(front).contains(from) || !owns(front, from, target)))
       continue;
     if (const std::string missing = missing_credentials(caller, front); !missing.empty())
       return fmt::format("{} leads to {} without the {} that protects {}", from, target, missing, front);

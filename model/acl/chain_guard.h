@@ -44,6 +44,7 @@ class ChainGuard {
 
   void add_route(const ConfigEntry& route, const ConfigEntry& gateway);
   [[nodiscard]] const Names& reach(const std::string& service);
+  [[nodiscard]] bool owns(const std::string& front, const std::string& other, const std::string& target);
   [[nodiscard]] std::string refusal(const Caller& caller, const std::string& target);
   [[nodiscard]] std::string missing_credentials(const Caller& caller, const std::string& backend);
   void remove_identity_headers(RouteWay& way, const std::string& backend) const;
@@ -56,6 +57,7 @@ class ChainGuard {
   std::map<std::string, Names> reach_;
   std::map<std::pair<Caller, std::string>, std::string> refusals_;
   Names claim_headers_;
+  Names prefixes_;  // of all delegations
 };
 
 // What ChainGuard withholds at this gateway, one sentence each.

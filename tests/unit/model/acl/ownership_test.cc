@@ -121,6 +121,10 @@ TEST_CASE("a gateway does not follow a chain past a login") {
       {split("ant-web", "pay-admin")},
       {split("ant-web", "ant-hop"), redirect("ant-hop", "Pay-Admin")},
       {redirect("ant-web", "pay-admin"), redirect("pay-admin", "blue")},
+      {split("ant-web", "pay"), split("pay-admin", "pay")},
+      {route("admin", "admin.test", "app-admin", "login: corp"), split("ant-web", "app-admin-v2"),
+       split("app-admin", "app-admin-v2"),
+       entry("service-resolver", "app-admin", "failover: {'*': {service: app}}")},
       {split("ant-web", "pay-canary"), split("pay-admin", "pay-canary")},
       {split("ant-web", "pay-admin"), route("open", "open.test", "ant-web", "login: other")},
       {split("ant-web", "pay-admin"), route("health", "health.test", "pay-admin")}};
@@ -151,11 +155,23 @@ TEST_CASE("aliases, canaries and equal logins pass a gateway") {
   const std::vector<ConfigEntry> cases[] = {
       {split("ant-web", "pay-admin"), route("open", "open.test", "ant-web", "login: CORP")},
       {redirect("ant-web", "app"), redirect("pay-admin", "app")},
-      {split("ant-web", "pay"), split("pay-admin", "pay"), split("pay", "pay-v2")},
+      {route("app", "app.test", "app-admin", "login: corp"), split("ant-web", "app"),
+       split("app-admin", "app"), split("app", "app-v2")},
+      {route("open", "open.test", "pay-public"), split("pay-public", "pay"), split("pay-admin", "pay")},
       {split("pay-admin", "pay-admin-v2"), route("health", "health.test", "pay-admin")},
       {split("ant-web", "ant-v2"), split("pay-admin", "ant-v2")},
       {partly_open("shop"), partly_open("shop-v2"), split("shop", "shop-v2")}};
   for (const auto& entries : cases) EXPECT(withheld_chains(with(shared_gateway(), entries), "edge").empty());
+}
+
+TEST_CASE("a similar name does not claim a service that is delegated to another team") {
+  const Catalog catalog = with(
+      {}, {entry("api-gateway", "edge",
+                 "listeners: [{name: web, port: 80, protocol: http, delegations: ["
+                 "{hostname: pay.test, service_prefix: team-pay-}]}]"),
+           route("open", "open.test", "shop"), split("shop", "team-pay-v2"),
+           route("ant", "ant.test", "team-ant-web", "login: corp"), split("team-ant-web", "team-pay-v2")});
+  EXPECT_FALSE(way_at(catalog, "open.test").denied);
 }
 
 TEST_CASE("only a gateway's own route sets identity headers") {
