@@ -87,7 +87,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
     doctor::append(out, doctor::public_server_findings(*input.view, *input.snapshot));
   }
   doctor::append(out, doctor::peering_findings(input.view->catalog, server_time));
-  doctor::append(out, doctor::chain_findings(input.view->catalog));
+  doctor::append(out, doctor::chain_findings(input.view->catalog, input.view->local));
   doctor::append(out, doctor::peer_reference_findings(input.view->catalog));
   return out;
 }

@@ -3,13 +3,29 @@
 #include "model/acl/chain_guard.h"
 
 namespace mesh::agent::doctor {
+namespace {
 
-Findings chain_findings(const model::Catalog& catalog) {
+std::set<std::string> known_ingress_services(const model::Catalog& catalog, const LocalState& local,
+                                             const std::string& gateway) {
+  std::set<std::string> services;
+  for (const auto& [id, service] : local.services())
+    if (model::same_name(service.instance.name, gateway))
+      services.merge(host_ingress_services(service.instance));
+  if (!catalog.is_partial())
+    for (const model::InstanceView& view : catalog.instances_of(gateway))
+      services.merge(host_ingress_services(*view.instance));
+  return services;
+}
+
+}  // namespace
+
+Findings chain_findings(const model::Catalog& catalog, const LocalState& local) {
   constexpr std::size_t kChainFindingsShown = 32;
   Findings out;
   for (const auto kind : {model::ConfigKind::ApiGateway, model::ConfigKind::IngressGateway})
     for (const model::ConfigEntry* gateway : catalog.config_entries(kind))
-      for (const std::string& text : withheld_chains(catalog, gateway->name))
+      for (const std::string& text :
+           withheld_chains(catalog, gateway->name, known_ingress_services(catalog, local, gateway->name)))
         out.push_back(warning({"routes", gateway->name}, "blocked by the gateway: " + text,
                               std::string(model::kWithheldChainFix)));
   for (const model::ConfigEntry* entry : catalog.config_entries())

@@ -11,6 +11,7 @@
 #include "agent/proxy/explain_instance.h"
 #include "agent/proxy/http/filters/filter.h"
 #include "base/text/time_text.h"
+#include "model/acl/chain_guard.h"
 #include "model/plan/default_host.h"
 #include "model/routing/route_text.h"
 #include "model/routing/routed_path.h"
@@ -417,9 +418,19 @@ class Explanation {
     return host.ok();
   }
 
+  // Null unless the source is a gateway, and has an ingress to the destination on this host.
+  [[nodiscard]] const model::GuardedChain* guarded_chain() const {
+    const auto is_destination = [this](const auto& name) { return name.second == destination_; };
+    for (const ServiceBind& bind : *snapshot_.binds)
+      if (bind.ingress != nullptr && bind.owner == source_ && (bind.to.service == destination_ || std::ranges::any_of(bind.ingress->names, is_destination)))
+        return find_guarded_chain(snapshot_, source_, destination_);
+    return nullptr;
+  }
+
   // To whom it goes, by all that is written of the service; each target once.
   std::vector<model::RouteTarget> chain_targets() {
-    const auto chain = find_chain(snapshot_, destination_);
+    auto chain = find_chain(snapshot_, destination_);
+    const model::GuardedChain* guarded = guarded_chain();
     if (chain != nullptr && !choose_host(*chain)) return {};
     if (const auto last = method_.empty() ? std::nullopt : prepare_outbound(from_, request_.head)) {
       add(FindingLevel::Ok, model::kResponseCheck, destination_, fmt::format("{} gets status {} from the proxy, because Max-Forwards is 0", question_.path, last->status));
@@ -436,12 +447,18 @@ class Explanation {
         for (const model::RouteChain::Rule& rule : site.chain->rules()) rule_targets(rule, out, site.host);
       return out;
     }
-    if (method_.empty() && (known == nullptr || known->http_ports.empty())) {
+    const bool is_opaque = known == nullptr || known->http_ports.empty();
+    if (is_opaque && guarded != nullptr && !guarded->tcp_refusal.empty()) {
+      add(FindingLevel::Error, "routes", destination_, "blocked by the gateway: " + guarded->tcp_refusal, std::string(model::kWithheldChainFix));
+      return out;
+    }
+    if (method_.empty() && is_opaque) {
       out = chain->targets();
       choose_among(out);
       if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + describe(out));
       return out;
     }
+    if (guarded != nullptr && guarded->http) chain = guarded->http;
     if (method_.empty()) {
       for (const model::RouteChain::Rule& rule : chain->rules())
         if (rule.is_for(source_)) rule_targets(rule, out);

@@ -94,6 +94,7 @@ void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::Instanc
       chain != nullptr && !service.http_ports.empty())
     chains->set(service.service, pinned_chain(*chain, service.service));
   snapshot.chains = std::move(chains);
+  snapshot.guarded_chains = std::make_shared<GuardedChains>();  // an ingress cannot address an instance
   auto table = std::make_shared<EndpointTable>(*snapshot.endpoints);
   const std::string key = service.service;
   table->set(key, std::make_shared<const ServiceEndpoints>(std::move(service)));

@@ -127,6 +127,13 @@ std::shared_ptr<const model::RouteChain> find_chain(const ProxySnapshot& snapsho
   return found == nullptr ? nullptr : *found;
 }
 
+const model::GuardedChain* find_guarded_chain(const ProxySnapshot& snapshot, const std::string& source, const std::string& service) {
+  const auto* chains = snapshot.guarded_chains->find(source);
+  if (chains == nullptr) return nullptr;
+  const auto found = chains->find(service);
+  return found == chains->end() ? nullptr : &found->second;
+}
+
 bool has_limits_by_path(const RequestLimitTable& limits, const std::string& service) {
   const RequestLimits* found = limits.find(service);
   return found != nullptr && found->has_routes();

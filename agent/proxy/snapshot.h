@@ -112,6 +112,7 @@ struct ServiceDemand {
 };
 // What service-defaults of a local or other service say of the services that it calls; by its name. Most say nothing.
 using UpstreamTable = PersistentMap<std::string, std::shared_ptr<const model::UpstreamConfig>>;
+using GuardedChains = PersistentMap<std::string, std::map<std::string, model::GuardedChain>>;  // by gateway, then by service
 using ChainTable = PersistentMap<std::string, std::shared_ptr<const model::RouteChain>>;  // by service, most have none; by GatewayPort::leads_to
 
 using RequestLimitTable = PersistentMap<std::string, RequestLimits>;  // by service; most have none
@@ -281,6 +282,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const UnloadedServices> unloaded;
   std::shared_ptr<const ServiceDemand> demand;
   std::shared_ptr<const ChainTable> chains;
+  std::shared_ptr<const GuardedChains> guarded_chains = std::make_shared<GuardedChains>();
   std::shared_ptr<const RequestLimitTable> request_limits;  // of each instance
   std::shared_ptr<const RequestLimitTable> cluster_limits;  // of all of a service together
   std::shared_ptr<const AuthorizerTable> authorizers;
@@ -330,6 +332,8 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] bool speaks_grpc(const ServiceEndpoints& service, const std::string& port);
 // Null: requests to the service go to it as they are.
 [[nodiscard]] std::shared_ptr<const model::RouteChain> find_chain(const ProxySnapshot& snapshot, const std::string& service);
+// What restricts that chain for outside clients that call as `source`. May be null.
+[[nodiscard]] const model::GuardedChain* find_guarded_chain(const ProxySnapshot& snapshot, const std::string& source, const std::string& service);
 // Null: none is for this path.
 [[nodiscard]] const RequestLimits::Limit* find_limit(const RequestLimitTable& limits, const std::string& service, std::string_view path);
 [[nodiscard]] bool has_limits_by_path(const RequestLimitTable& limits, const std::string& service);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/text/regex_scope.h"
+#include "model/acl/chain_guard.h"
 #include "model/peering/exports.h"
 
 namespace mesh::agent {
@@ -69,7 +70,9 @@ bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string
     names_ = catalog.name_rows();
   }
   for (const std::string& service : stale.services) update_chain(catalog, service);
+  update_guarded(catalog, stale);
 
+  share_table(guarded_, next.guarded_chains);
   share_table(request_limits_, next.request_limits);
   share_table(cluster_limits_, next.cluster_limits);
   share_table(authorizers_, next.authorizers);
@@ -120,6 +123,34 @@ bool ChainFeed::update_gateways(const model::Catalog& catalog, const std::set<st
       if (port.chain != nullptr) chains_.set(port.leads_to, port.chain);
   }
   return removed != 0 || gateways_.size() != retained;
+}
+
+// Connections outlive their listener, so a service stays guarded for as long as the gateway's entry exists.
+void ChainFeed::update_guarded(const model::Catalog& catalog, const ChainCache::Stale& stale) {
+  Ingresses all = ingresses_;
+  for (const auto& [name, gateway] : gateways_)
+    for (const model::GatewayPort& port : gateway.ports)
+      if (port.chain == nullptr) all[name].insert(port.leads_to);  // the service may still speak HTTP
+  for (const auto& [name, chains] : guarded_)
+    for (const auto& [service, chain] : chains) all[name].insert(service);
+  for (const auto& [name, services] : all) {
+    const model::ConfigEntry* entry = model::guarding_gateway(catalog, name);
+    if (entry == nullptr) {
+      guarded_.erase(name);
+      continue;
+    }
+    const auto* present = guarded_.find(name);
+    if (present != nullptr && present->size() == services.size() && !stale.affects_gateway(services) &&
+        (stale.services.empty() || !stale.affects_gateway(model::gateway_backends(catalog, name))))
+      continue;
+    model::ChainGuard guard(catalog, *entry);
+    std::map<std::string, model::GuardedChain> chains;
+    for (const std::string& service : services) {
+      const auto* chain = chains_.find(service);
+      chains[service] = chain == nullptr ? model::GuardedChain() : guard.guarded(**chain, service);
+    }
+    guarded_.set(name, std::move(chains));
+  }
 }
 
 void ChainFeed::update_chain(const model::Catalog& catalog, const std::string& service) {

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "agent/proxy/snapshot.h"
@@ -17,6 +18,11 @@ namespace mesh::agent {
 
 class ChainFeed {
  public:
+  // By local service, the services that its host-defined listeners lead to. All names are folded.
+  using Ingresses = std::map<std::string, std::set<std::string>>;
+  // Takes effect with the next update().
+  void set_ingresses(Ingresses ingresses) { ingresses_ = std::move(ingresses); }
+
   // `gateways` are the folded names of this host's gateways. Returns whether the host's listeners or
   // instances may have to change. The catalog need not descend from the previous one.
   [[nodiscard]] bool update(const model::Catalog& catalog, const std::set<std::string>& gateways,
@@ -38,6 +44,7 @@ class ChainFeed {
 
   [[nodiscard]] bool update_gateways(const model::Catalog& catalog, const std::set<std::string>& names,
                                      const ChainCache::Stale& stale);
+  void update_guarded(const model::Catalog& catalog, const ChainCache::Stale& stale);
   void update_chain(const model::Catalog& catalog, const std::string& service);
   void update_defaults(const model::ConfigChange& change);
   void update_connect_timeout(const model::ConfigChange& change);
@@ -52,7 +59,9 @@ class ChainFeed {
   std::map<std::string, Gateway> gateways_;
   std::uint64_t names_hash_ = 0;  // of the mesh names, on which a gateway with the service * depends
 
+  Ingresses ingresses_;
   proxy::ChainTable chains_;
+  proxy::GuardedChains guarded_;
   proxy::RequestLimitTable request_limits_;
   proxy::RequestLimitTable cluster_limits_;
   proxy::AuthorizerTable authorizers_;

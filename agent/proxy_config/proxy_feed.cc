@@ -11,6 +11,7 @@
 #include "base/text/filter.h"
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
+#include "model/acl/chain_guard.h"
 #include "model/names.h"
 #include "model/peering/exports.h"
 #include "model/routing/http_match.h"
@@ -308,6 +309,10 @@ void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& n
     for (const auto& [id, service] : input.local.services())
       for (const model::Ingress& one : service.instance.ingress)
         if (!one.gateway.empty()) gateways_.insert(model::fold_name(service.instance.name));
+    ChainFeed::Ingresses ingresses;
+    for (const auto& [id, service] : input.local.services())
+      for (const std::string& to : model::host_ingress_services(service.instance)) ingresses[model::fold_name(service.instance.name)].insert(to);
+    chains_.set_ingresses(std::move(ingresses));
   }
   if (chains_.update(input.catalog, gateways_, next)) local_revision_.reset();  // protocols and ports may be others
   const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {});

@@ -130,7 +130,7 @@ std::string ChainGuard::refusal(const Caller& caller, const std::string& target)
   if (fronts == fronts_.end()) return {};
   for (const std::string& front : fronts->second) {
     if (front == from) continue;
-    const bool enters = reach(from).contains(front);
+    const bool enters = reach(caller.via).contains(front);
     if (!enters && (backends_.contains(target) || reach(front).contains(from) || !owns(front, from, target)))
       continue;
     if (const std::string missing = missing_credentials(caller, front); !missing.empty())
@@ -162,9 +162,14 @@ void ChainGuard::remove_identity_headers(RouteWay& way, const std::string& backe
 
 std::shared_ptr<const RouteWay> ChainGuard::restricted(std::shared_ptr<const RouteWay> way,
                                                        std::string_view backend, const ConfigEntry* route) {
-  if (way->acts && answers_itself(*way->acts)) return way;
   const Caller caller{fold_name(backend), route, required_credentials(way->acts.get()),
-                      !way->prefix_rewrite.empty()};
+                      !way->prefix_rewrite.empty(), fold_name(backend)};
+  return restricted_for(std::move(way), caller);
+}
+
+std::shared_ptr<const RouteWay> ChainGuard::restricted_for(std::shared_ptr<const RouteWay> way,
+                                                           const Caller& caller) {
+  if (way->acts && answers_itself(*way->acts)) return way;
   RouteWay out = *way;
   remove_identity_headers(out, caller.backend);
   const auto is_withheld = [&](const RouteTarget& target) {
@@ -190,19 +195,75 @@ std::string ChainGuard::tcp_refusal(std::string_view backend) {
   if (fronts_.empty()) return {};
   const auto chain = RouteChain::of(catalog_, backend);
   if (!chain.ok()) return {};
-  return restricted(std::make_shared<const RouteWay>(RouteWay{(*chain)->targets(), {}}), backend)->withheld;
+  return guarded(**chain, fold_name(backend)).tcp_refusal;
 }
 
-std::set<std::string> withheld_chains(const Catalog& catalog, std::string_view gateway) {
-  std::set<std::string> texts;
-  for (const GatewayPort& port : gateway_ports(catalog, gateway)) {
-    if (!port.chain) continue;
-    for (const RouteChain::Site& site : port.chain->sites())
-      for (const RouteChain::Rule& rule : site.chain->rules())
-        for (const RouteChain::Share& share : rule.shares) texts.insert(share.way->withheld);
+// The service's team writes the router, so credentials that it requires do not count.
+GuardedChain ChainGuard::guarded(const RouteChain& chain, const std::string& service) {
+  GuardedChain out;
+  if (chain.targets().empty()) return out;  // a gateway's port, which is guarded already
+  out.tcp_refusal =
+      restricted(std::make_shared<const RouteWay>(RouteWay{chain.targets(), {}}), service)->withheld;
+  std::vector<RouteChain::Rule> rules = chain.rules();
+  bool withholds = false;
+  for (RouteChain::Rule& rule : rules) {
+    const RouteDestination& to = rule.route->destination;
+    const Caller caller{service, nullptr, {}, false, to.service.empty() ? service : fold_name(to.service)};
+    Caller mirroring = caller;
+    if (!to.request_mirror.service.empty()) mirroring.via = fold_name(to.request_mirror.service);
+    for (RouteChain::Share& share : rule.shares) {
+      if (const auto mirror = share.way->mirror ? restricted_for(share.way->mirror, mirroring) : nullptr;
+          mirror != share.way->mirror) {
+        auto rest = std::make_shared<RouteWay>(*share.way);
+        rest->withheld = mirror->withheld;
+        rest->mirror = mirror->denied ? nullptr : mirror;
+        share.way = std::move(rest);
+      }
+      share.way = restricted_for(share.way, caller);
+      withholds = withholds || !share.way->withheld.empty();
+    }
   }
-  if (const ConfigEntry* entry = catalog.config_entry(ConfigKind::ApiGateway, gateway)) {
+  if (withholds) out.http = std::make_shared<const RouteChain>(std::move(rules), chain.sticky_by());
+  return out;
+}
+
+const ConfigEntry* guarding_gateway(const Catalog& catalog, std::string_view name) {
+  const ConfigEntry* entry = catalog.config_entry(ConfigKind::ApiGateway, name);
+  return entry != nullptr ? entry : catalog.config_entry(ConfigKind::IngressGateway, name);
+}
+
+std::set<std::string> host_ingress_services(const ServiceInstance& instance) {
+  std::set<std::string> services;
+  for (const Ingress& ingress : instance.ingress) {
+    if (!ingress.service.empty()) services.insert(fold_name(ingress.service));
+    for (const auto& [host, service] : ingress.sni) services.insert(fold_name(service));
+  }
+  return services;
+}
+
+std::set<std::string> withheld_chains(const Catalog& catalog, std::string_view gateway,
+                                      std::set<std::string> services) {
+  std::set<std::string> texts;
+  const auto add = [&texts](const RouteChain& chain) {
+    for (const RouteChain::Rule& rule : chain.rules())
+      for (const RouteChain::Share& share : rule.shares) texts.insert(share.way->withheld);
+  };
+  for (const GatewayPort& port : gateway_ports(catalog, gateway)) {
+    if (port.chain) {
+      for (const RouteChain::Site& site : port.chain->sites()) add(*site.chain);
+    } else {
+      services.insert(port.leads_to);
+    }
+  }
+  if (const ConfigEntry* entry = guarding_gateway(catalog, gateway)) {
     ChainGuard guard(catalog, *entry);
+    for (const std::string& service : services) {
+      const auto chain = RouteChain::compile(catalog, service);
+      if (!chain.ok() || *chain == nullptr) continue;
+      const GuardedChain guarded = guard.guarded(**chain, service);
+      texts.insert(guarded.tcp_refusal);
+      if (guarded.http) add(*guarded.http);
+    }
     for (const ConfigEntry* route : catalog.config_entries(ConfigKind::TcpRoute))
       for (const EntryReference& parent : route->parents)
         if (same_name(parent.name, gateway)) texts.insert(guard.tcp_refusal(route->services.front().name));

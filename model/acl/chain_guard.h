@@ -28,6 +28,8 @@ class ChainGuard {
                                                            const ConfigEntry* route = nullptr);
   // Why a TCP listener for this backend must stay closed. Empty if it may open.
   [[nodiscard]] std::string tcp_refusal(std::string_view backend);
+  // For a listener that leads to one service, and so also follows its router. `service` is folded.
+  [[nodiscard]] GuardedChain guarded(const RouteChain& chain, const std::string& service);
 
  private:
   using Names = std::set<std::string>;
@@ -38,10 +40,13 @@ class ChainGuard {
     const ConfigEntry* route;
     Names credentials;
     bool rewrites;
+    std::string via;  // the backend, or the service that its router chose
     // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the generated comparison with 0
     friend auto operator<=>(const Caller&, const Caller&) = default;
   };
 
+  [[nodiscard]] std::shared_ptr<const RouteWay> restricted_for(std::shared_ptr<const RouteWay> way,
+                                                               const Caller& caller);
   void add_route(const ConfigEntry& route, const ConfigEntry& gateway);
   [[nodiscard]] const Names& reach(const std::string& service);
   [[nodiscard]] bool owns(const std::string& front, const std::string& other, const std::string& target);
@@ -60,8 +65,14 @@ class ChainGuard {
   Names prefixes_;  // of all delegations
 };
 
-// What ChainGuard withholds at this gateway, one sentence each.
-[[nodiscard]] std::set<std::string> withheld_chains(const Catalog& catalog, std::string_view gateway);
+// The api-gateway or ingress-gateway of this name. May be null.
+[[nodiscard]] const ConfigEntry* guarding_gateway(const Catalog& catalog, std::string_view name);
+// The folded names of the services that the instance's host-defined listeners lead to.
+[[nodiscard]] std::set<std::string> host_ingress_services(const ServiceInstance& instance);
+
+// What ChainGuard withholds at this gateway, one sentence each. `services`: see host_ingress_services().
+[[nodiscard]] std::set<std::string> withheld_chains(const Catalog& catalog, std::string_view gateway,
+                                                    std::set<std::string> services = {});
 inline constexpr std::string_view kWithheldChainFix =
     "correct that service's splitter, resolver or router; if the access is intended, name the target or set "
     "the header in the gateway's route";

@@ -35,19 +35,15 @@ std::set<std::string> protected_backends(const ConfigEntry& route) {
 
 bool has_ingress_to_writer(const Rights& rights, const Catalog& catalog, std::string_view gateway) {
   std::set<std::string> services;
-  for (const InstanceView& view : catalog.instances_of(gateway)) {
-    for (const Ingress& ingress : view.instance->ingress) {
-      if (!ingress.service.empty()) services.insert(fold_name(ingress.service));
-      for (const auto& [host, service] : ingress.sni) services.insert(fold_name(service));
-    }
-  }
+  for (const InstanceView& view : catalog.instances_of(gateway))
+    services.merge(host_ingress_services(*view.instance));
   return std::ranges::any_of(reachable_services(catalog, std::move(services)), [&](const std::string& name) {
     return rights.allows(to_write(AclResource::Service, name));
   });
 }
 
-// A gateway's service may also have a host-defined ingress. That follows its service's whole chain with the
-// gateway's identity, but without the filters of any route.
+// A gateway's service may also have a host-defined ingress. Agents up to 0.3.0 follow its service's whole
+// chain with the gateway's identity, but without the filters of any route.
 Status permit_ingress_targets(Rights& rights, const Catalog& catalog, const std::set<std::string>& targets) {
   if (targets.empty() || catalog.is_partial()) return {};  // the leader has every instance
   std::set<std::string> gateways, guarded;

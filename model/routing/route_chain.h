@@ -150,6 +150,12 @@ class RouteChain {
   std::size_t first_pattern_ = 0;
 };
 
+// A service's chain as the outside clients of a gateway get it (model/acl/chain_guard.h).
+struct GuardedChain {
+  std::shared_ptr<const RouteChain> http{};  // null if nothing is withheld from requests
+  std::string tcp_refusal{};                 // why other connections are rejected; empty if they are not
+};
+
 // Whether every chain of the catalog can be compiled: for the state machine, before an entry is written or deleted. The same on every
 // server: no regular expression is looked at.
 [[nodiscard]] Status check_chains(const Catalog& catalog);

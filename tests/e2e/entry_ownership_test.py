@@ -51,8 +51,8 @@ class Teams:
         self.tokens = {}
 
     def steps(self):
-        return [self.start, self.delegation, self.provider_headers, self.protected_backend, self.subsets,
-                self.authorizers]
+        return [self.start, self.delegation, self.provider_headers, self.fixed_listeners,
+                self.protected_backend, self.subsets, self.authorizers]
 
     def call(self, team, method, path, body=None, status=200):
         headers = {"X-Consul-Token": self.tokens[team]} if team else {}
@@ -72,10 +72,11 @@ class Teams:
         secret.write_text(self.tokens[team])
         return self.agent.ctl("apply", "-f", str(file), "--secret-file", str(secret))
 
-    def await_response(self, host, text, header="Accept: */*"):
+    def await_response(self, host, text, header="Accept: */*", port=8080):
+        url = f"http://127.0.0.1:{port}/"
         options = ["-H", f"Host: {host}", "-H", "X-User: client", "-H", header]
         wait_until(f"{host} responds with {text}",
-                   lambda: text in self.agent.curl("http://127.0.0.1:8080/", *options, check=False)[1], 20)
+                   lambda: text in self.agent.curl(url, *options, check=False)[1], 20)
 
     def expect_output(self, text, *command):
         out = self.agent.ctl(*command, "--json", check=False, timeout=90)
@@ -93,7 +94,8 @@ class Teams:
             self.tokens[team] = json.loads(token)["SecretID"]
         listener = {"Name": "web", "Port": 8080, "Protocol": "http",
                     "Delegations": [{"Hostname": "ant.test", "ServicePrefix": "ant-"}]}
-        self.put(None, {"Kind": "api-gateway", "Name": "edge", "Listeners": [listener]})
+        self.put(None, {"Kind": "api-gateway", "Name": "edge",
+                        "Listeners": [listener, {"Name": "raw", "Port": 8081, "Protocol": "tcp"}]})
         self.key = self.agent.ctl("config", "key", "partners", "acme").strip()
         self.put(None, route("paid", "pay.test", "pay-api", APIKey={"Provider": "partners"}))
         self.put(None, route("open", "open.test", "ant-web"))
@@ -114,6 +116,26 @@ class Teams:
         self.put(None, {**provider, "Forwarding": {"HeaderName": "x-user"}})
         self.await_response("pay.test", "port=9002 user=None", f"X-API-Key: {self.key}")
         self.await_response("open.test", "port=9001 user=client")
+
+    def fixed_listeners(self):
+        self.put("ant", {"Kind": "service-router", "Name": "ant-web",
+                         "Routes": [{"Destination": {"Service": "pay-api"}}]})
+        door = "{id: door, name: edge, ingress: [{bind: '127.0.0.1:8082', service: ant-web}]}"
+        self.agent.add_service_file("door", f"services: [{door}]")
+        self.agent.ctl("reload")
+        self.await_response("any.test", "CALLER_NOT_ALLOWED", port=8082)
+        for command in (["doctor", *self.agent.place], ["explain", "edge", "ant-web"]):
+            self.expect_output("ant-web leads to pay-api without the APIKey partners", *command)
+        self.agent.remove_service_file("door")
+        self.agent.ctl("reload")
+        wait_until("the catalog drops the ingress",
+                   lambda: b'"door"' not in self.call(None, "GET", "/v1/catalog/service/edge"), 20)
+        self.put(None, {"Kind": "tcp-route", "Name": "raw", "Parents": [{"Name": "edge"}],
+                        "Services": [{"Name": "ant-web"}]})
+        self.await_response("any.test", "CALLER_NOT_ALLOWED", port=8081)
+        self.delete("ant", "service-router/ant-web")
+        self.await_response("any.test", "port=9001", port=8081)
+        self.delete(None, "tcp-route/raw")
 
     def protected_backend(self):
         self.put("ant", split(Service="pay-api"))

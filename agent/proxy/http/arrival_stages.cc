@@ -111,7 +111,12 @@ Step TraceStage::operator()(StageContext& context) {
 }
 
 Step RouteStage::operator()(StageContext& context) {
-  const auto found = find_chain(*context.worker.snapshot(), context.from.destination);
+  const ProxySnapshot& snapshot = *context.worker.snapshot();
+  const HttpOrigin& from = context.from;
+  const auto* guarded =
+      from.outsider ? find_guarded_chain(snapshot, from.source.text(), from.destination) : nullptr;
+  const auto found =
+      guarded != nullptr && guarded->http ? guarded->http : find_chain(snapshot, from.destination);
   if (found == nullptr) return Step::Continue;
   ProxiedRequest& request = context.request;
   const model::HttpFacts facts = request.facts(context.from.source.text());

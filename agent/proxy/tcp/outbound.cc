@@ -102,6 +102,9 @@ void OutboundConnection::call(const std::string& client) {
     snapshot_.reset();
     return serve_http(port_, std::move(client_), std::move(early_));
   }
+  const auto* guarded = place.ok() && outsider_ ? find_guarded_chain(*snapshot_, source_.text(), destination_) : nullptr;
+  if (guarded != nullptr && !guarded->tcp_refusal.empty())
+    return refuse({ReasonCode::CallerNotAllowed, "this listener may not reach its service's target; run 'meshctl doctor' on the gateway", {}});
   tries_ = std::make_unique<Tries>();
   tries_->service = destination_;
   tries_->upstream = has_gateway_limits() ? bind_->ingress->upstream : find_upstream(*snapshot_, source_, destination_);

@@ -144,6 +144,26 @@ TEST_CASE("a gateway does not follow a chain past a login") {
   EXPECT_EQ(gateway_ports(failover, "edge").size(), 1U);
 }
 
+TEST_CASE("a listener for one service does not follow its router or mirror past a login") {
+  const auto guarded = [](const ConfigEntry& one) {
+    const Catalog catalog = with(shared_gateway(), {one, redirect("pay-admin", "blue")});
+    return ChainGuard(catalog, *guarding_gateway(catalog, "edge"))
+        .guarded(**RouteChain::of(catalog, "ant-web"), "ant-web");
+  };
+  const auto routed = [&](const std::string& to) {
+    const GuardedChain chain =
+        guarded(entry("service-router", "ant-web", "routes: [{destination: {" + to + "}}]"));
+    EXPECT(chain.tcp_refusal.empty());
+    REQUIRE((chain.http != nullptr));
+    return *chain.http->rules().front().shares.front().way;
+  };
+  EXPECT(routed("service: Pay-Admin").denied);
+  const RouteWay mirrored = routed("request_mirror: {service: pay-admin}");
+  EXPECT((!mirrored.denied && mirrored.mirror == nullptr));
+  EXPECT_FALSE(guarded(redirect("ant-web", "pay-admin")).tcp_refusal.empty());
+  EXPECT((guarded(split("ant-web", "pay-api")).http == nullptr));
+}
+
 TEST_CASE("aliases, canaries and equal logins pass a gateway") {
   const auto partly_open = [](const std::string& name) {
     return entry("http-route", name,
