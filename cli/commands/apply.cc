@@ -85,7 +85,7 @@ class Applying {
     }
     for (std::size_t i = 0; i < plans.size(); ++i) {
       client_.set_datacenter(datacenters[i]);
-      if (run_.has("exit-code")) MESH_TRY_STATUS(in_datacenter(limit_to_readable(plans[i])));
+      if (run_.has("exit-code")) MESH_TRY_STATUS(in_datacenter(ignore_masked_values(plans[i])));
       MESH_TRY_STATUS(in_datacenter(write(std::move(plans[i]))));
     }
     return permitted;
@@ -146,9 +146,9 @@ class Applying {
     return {};
   }
 
-  // What the token cannot read is not drift. Masks are compared with masks, so the result reveals no stored value.
+  // Masks are compared with masks, so the result reveals no stored value.
   // The plan can no longer be written afterwards.
-  Status limit_to_readable(Plan& planned) {
+  Status ignore_masked_values(Plan& planned) {
     masked_.clear();
     for (model::Intention& rule : planned.rules) {
       const auto stored = std::ranges::find_if(planned.intentions, [&rule](const model::Intention& one) {
@@ -158,22 +158,15 @@ class Applying {
       rule = model::masked(rule);
       masked_.insert(pair_name(rule));
     }
-    std::vector<model::EntryChange> readable;
-    for (const model::EntryChange& change : planned.changes) {
+    for (model::EntryChange& change : planned.changes) {
       const std::string name = model::config_name(change.entry.kind, change.entry.name);
       const model::ConfigEntry* stored = planned.before.config_entry(change.entry.kind, change.entry.name);
-      if (stored == nullptr && is_unreadable(change.entry)) {
-        report(name, "unknown", {}, {}, "the token cannot read this entry");
-      } else if (stored != nullptr && !is_deletion(change) && has_mask(*stored)) {
-        readable.push_back(masked_change(*stored, change.entry));
-        masked_.insert(name);
-      } else {
-        readable.push_back(change);
-      }
+      if (stored == nullptr && is_unreadable(change.entry))
+        return error(Code::Denied, "cannot compare {}; use a token that can read it (a delegated route needs mesh:read)", name);
+      if (stored == nullptr || is_deletion(change) || !has_mask(*stored)) continue;
+      change = masked_change(*stored, change.entry);
+      masked_.insert(name);
     }
-    if (readable.empty() && !planned.changes.empty() && planned.rules.empty() && planned.omitted.empty())
-      return error(Code::Denied, "nothing was compared; use a token that can read these entries");
-    planned.changes = std::move(readable);
     return {};
   }
 
@@ -273,10 +266,8 @@ class Applying {
 
   void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
     if (run_.has("exit-code") && change.kind != model::PolicyChange::Kind::Same) run_.set_exit(Exit::Drift);
-    report(name, change.word(), change, effects, masked_.contains(name) ? "masked credentials" : "");
-  }
-
-  void report(const std::string& name, std::string_view what, const model::PolicyChange& change, const std::vector<std::string>& effects, const std::string& not_compared) {
+    const std::string_view what = change.word();
+    const std::string not_compared = masked_.contains(name) ? "masked credentials" : "";
     const std::vector<std::string>& lines = change.lines;
     JsonMembers row{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", json_list(lines)},
                     {"Effects", json_list(effects)}};

@@ -126,8 +126,9 @@ def read_only_drift():
         drift(ant, "readable-secret", guess, "changed", DRIFT),
         drift(reader, "other-field", ROUTER.replace("/v1/", "/v2/"), "/v2/", DRIFT),
         drift(reader, "missing-entry", RESOLVER.replace("ant-api", "ant-new"), "ant-new: new", DRIFT),
-        drift(reader, "hidden-route", SITE, "ant-site: unknown\n  not compared"),
-        drift(reader, "all-hidden", RESOLVER.replace("ant-", "pay-"), "nothing was compared", DENIED),
+        drift(reader, "hidden-route", SITE, "cannot compare http-route/ant-site", DENIED),
+        drift(ant, "new-route", SITE.replace("ant-site", "ant-next"), "ant-next: new", DRIFT),
+        drift(reader, "all-hidden", RESOLVER.replace("ant-", "pay-"), "cannot compare", DENIED),
         ant("", f"apply -f {files('rule', a_yaml=rule)}"), drift(reader, "masked-rule", rule, same),
         ant("", "config delete service-intentions ant-key"),
     ]
