@@ -105,9 +105,11 @@ void Connection::recheck() {
   if (auto rejection = worker_.admission().recheck_export(source_, destination_)) return cut(std::move(*rejection));
   if (http_) return http_->recheck();
   if (instance_.empty()) return;
-  const model::Decision decision = authorize_now();
-  if (auto rejection = Admission::recheck(decision)) return cut(std::move(*rejection));
-  note_audit(decision);
+  if (!request_ || !worker_.admission().awaits_regexes(source_, destination_)) {
+    const model::Decision decision = authorize_now();
+    if (auto rejection = Admission::recheck(decision)) return cut(std::move(*rejection));
+    note_audit(decision);
+  }
   if (auto rejection = worker_.admission().recheck_instance(instance_, destination_)) return cut(std::move(*rejection));
   // The connection may be older than the limit, or come from the previous process.
   const LocalInstance* instance = relay_ && !inbound_slot_ ? find_instance(*worker_.snapshot(), instance_) : nullptr;

@@ -62,7 +62,8 @@ void Worker::take(ProxySnapshotPtr snapshot) {
   }
   if (phase_ == Phase::Serving && before->binds != snapshot_->binds) update_binds();
   if (phase_ != Phase::Closed && before->containers != snapshot_->containers) update_container_listeners();
-  if (before->rules != snapshot_->rules || before->instances != snapshot_->instances || before->tokens != snapshot_->tokens) recheck_all();
+  const bool compiled = before->compiling != nullptr && before->compiling != snapshot_->compiling;
+  if (compiled || before->rules != snapshot_->rules || before->instances != snapshot_->instances || before->tokens != snapshot_->tokens) recheck_all();
   if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed || before->revoked != snapshot_->revoked ||
       before->sites != snapshot_->sites)
     recheck_peers(*before);

@@ -297,6 +297,14 @@ Decision IntentionRules::decide(std::string_view source, std::string_view destin
   return {false, ReasonCode::DeniedByDefault, {}};
 }
 
+bool IntentionRules::is_compiled_for(std::string_view source, std::string_view destination) const {
+  if (!decide(source, destination).by_request) return true;
+  const Rule* rule = match_rule(source, destination);
+  if (rule == nullptr) rule = match_rule(RuleSource::parse(source).name, destination);  // a sibling's service
+  const auto is_compiled = [](const CompiledPermission& one) { return !one.match || one.match->is_compiled(); };
+  return rule == nullptr || std::ranges::all_of(rule->permissions, is_compiled);
+}
+
 bool IntentionRules::allows_any(std::string_view source, std::string_view destination) const {
   const Decision decision = decide(source, destination);
   const Rule* rule = decision.by_request ? match_rule(source, destination) : nullptr;

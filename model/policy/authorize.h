@@ -97,6 +97,9 @@ class IntentionRules {
   // For a whole connection, or for one request on it. source and destination: a name, not "*".
   [[nodiscard]] Decision decide(std::string_view source, std::string_view destination, const HttpFacts* request = nullptr) const;
 
+  // False if decide() for a request could have to compile a regular expression.
+  [[nodiscard]] bool is_compiled_for(std::string_view source, std::string_view destination) const;
+
   // Whether a connection, or at least some request, from this local source can be allowed.
   [[nodiscard]] bool allows_any(std::string_view source, std::string_view destination) const;
 

@@ -96,6 +96,10 @@ model::Decision Admission::authorize(const CallerName& source, const ServiceName
   return decision;
 }
 
+bool Admission::awaits_regexes(const CallerName& source, const ServiceName& service) const {
+  return snapshot_->compiling != nullptr && !snapshot_->rules->is_compiled_for(source.text(), service.text());
+}
+
 // A token cannot be verified without keys. Their arrival triggers another recheck.
 std::optional<EndReport> Admission::recheck(const model::Decision& latest) {
   if (latest.allowed || latest.reason == ReasonCode::NoTokenKeys) return std::nullopt;

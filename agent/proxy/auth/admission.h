@@ -77,6 +77,8 @@ class Admission {
                                                       std::span<const Bytes> removed_roots) const;
   [[nodiscard]] std::optional<EndReport> recheck_export(const CallerName& source,
                                                         const ServiceName& service) const;
+  // Whether an open request's recheck must be skipped. The end of the compilation triggers another one.
+  [[nodiscard]] bool awaits_regexes(const CallerName& source, const ServiceName& service) const;
 
  private:
   const ProxySnapshotPtr& snapshot_;

@@ -123,13 +123,15 @@ const LocalInstance* HttpCall::local_instance() const { return find_instance(*ca
 
 StageContext HttpCall::stage_context() { return {calls_.worker_, calls_, calls_.from_, *this, request_, current_, instances_}; }
 
+bool HttpCall::awaits_regexes() const { return calls_.worker_.admission().awaits_regexes(calls_.from_.source, service()); }
+
 model::Decision HttpCall::reauthorize() {
   StageContext context = stage_context();
   return stages_.policy.decide(context, server_ != nullptr);
 }
 
 void HttpCall::recheck() {
-  if (current_.instance.empty()) return;
+  if (current_.instance.empty() || awaits_regexes()) return;
   if (auto rejection = Admission::recheck(reauthorize())) cut(*rejection);
 }
 

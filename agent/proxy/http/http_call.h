@@ -149,6 +149,7 @@ class HttpCall : public Recycled {
 
   [[nodiscard]] const model::ServiceHttp* settings() const { return stages_.settings.get().http.get(); }
   [[nodiscard]] StageContext stage_context();
+  [[nodiscard]] bool awaits_regexes() const;
   [[nodiscard]] model::Decision reauthorize();
   void arrive(StageContext& context, Duration waited);
   void routed(StageContext& context, Duration waited);

@@ -56,7 +56,7 @@ void HttpHedge::change_places() {
 }
 
 // Policy may have changed since it was asked: HttpCalls::recheck() looks at the call's own instance.
-bool HttpHedge::other_may_answer() { return server_ != nullptr && (now_.instance.empty() || call_.reauthorize().allowed); }
+bool HttpHedge::other_may_answer() { return server_ != nullptr && (now_.instance.empty() || (!call_.awaits_regexes() && call_.reauthorize().allowed)); }
 
 void HttpHedge::on_answer(net::HttpResponse answer, bool ends) {
   if (answer.status < 200) return;

@@ -121,6 +121,27 @@ TEST_CASE("admission reports an audit once and counts flows to known instances o
   EXPECT_EQ(flows[0].audited, 1U);
 }
 
+TEST_CASE("a recheck waits only for the regular expressions of the intention that decides it") {
+  AdmissionHost host;
+  model::Intention by_path, denial;
+  by_path.source = "*";
+  denial.source = "batch";
+  by_path.destination = denial.destination = "db";
+  by_path.permissions.emplace_back().http.path_regex = "/rechecked/.+";
+  denial.action = IntentionAction::Deny;
+  host.state->rules = std::make_shared<model::IntentionRules>(
+      std::vector<const model::Intention*>{&by_path, &denial}, IntentionAction::Deny);
+  EXPECT_FALSE(host.admission.awaits_regexes("web", "db"));  // no other recheck would follow
+  CompilingServices compiling;
+  compiling.set("db", 1);
+  host.state->compiling = std::make_shared<const CompilingServices>(compiling);
+  EXPECT(host.admission.awaits_regexes("web", "db"));
+  EXPECT_FALSE(host.admission.awaits_regexes("batch", "db"));
+  EXPECT_FALSE(host.admission.awaits_regexes("web", "cache"));
+  REQUIRE(Regex::compile("/rechecked/.+").ok());
+  EXPECT_FALSE(host.admission.awaits_regexes("web", "db"));
+}
+
 TEST_CASE("admission rechecks policy, instances and peers against the latest snapshot") {
   AdmissionHost host;
   host.set_intention(IntentionAction::Allow);
