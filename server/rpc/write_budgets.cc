@@ -121,19 +121,34 @@ Result<RegexChange> regex_change(const model::Catalog& catalog, const model::Com
   return RegexChange{std::move(wanted), cost - std::min(cost, total_cost(stored))};
 }
 
-Status check_regex_reserve(const model::Catalog& catalog, const model::Rights& rights, std::size_t growth) {
-  if (growth == 0 || may_use_reserve(rights)) return {};
-  RegexPrograms all, held;
-  const auto add = [&](RegexPrograms programs, bool is_held) {
-    if (is_held) held.insert(programs.begin(), programs.end());
-    all.merge(programs);
+// Each object counts in full. If copies were free, edits without growth could then make them all differ.
+Result<std::size_t> check_regex_reserve(const model::Catalog& catalog, const model::Rights& rights,
+                                        std::size_t growth, std::size_t pending) {
+  std::size_t all = pending, held = 0;
+  const auto add = [&](const RegexPrograms& programs, bool is_held) {
+    const std::size_t cost = total_cost(programs);
+    all += cost;
+    if (is_held) held += cost;
   };
   for (const model::ConfigEntry* entry : catalog.config_entries())
     add(regexes_of(entry, model::config_entry_faults), holds_entry(rights, *entry));
   for (const model::Intention* rule : catalog.intentions())
     add(regexes_of(rule, model::check_rule), holds_rules_for(rights, rule->destination));
-  return check_reserve("units of regular expression compile cost", kClusterRegexCostMax, total_cost(all),
-                       total_cost(all) + growth, [&held] { return total_cost(held); });
+  MESH_TRY_STATUS(check_reserve("units of regular expression compile cost", kClusterRegexCostMax, all,
+                                all + growth, [held] { return held; }));
+  return all + growth;
+}
+
+bool RegexHeadroom::take(const model::Rights& rights, std::size_t growth) {
+  const bool fits = growth <= left_;
+  left_ -= std::min(left_, growth);
+  return fits || may_use_reserve(rights);
+}
+
+void RegexHeadroom::refill(std::size_t cluster_cost) {
+  constexpr std::size_t kUnreserved = kClusterRegexCostMax / (kHeldPerFreeMax + 1) * kHeldPerFreeMax;
+  constexpr std::size_t kRefillMax = 100'000;  // bounds the error after a restore or another leader's writes
+  left_ = std::min(kRefillMax, kUnreserved - std::min(kUnreserved, cluster_cost));
 }
 
 }  // namespace mesh::server

@@ -25,8 +25,21 @@ struct RegexChange {
 // Invalid if `wanted`, the command's expressions, exceed its budget. Compiles nothing.
 [[nodiscard]] Result<RegexChange> regex_change(const model::Catalog& catalog, const model::Command& command,
                                                RegexPrograms wanted);
-// Overloaded. It reads every entry and intention, so do not call it on a loop.
-[[nodiscard]] Status check_regex_reserve(const model::Catalog& catalog, const model::Rights& rights,
-                                         std::size_t growth);
+// Returns the cluster's cost after the write, or Overloaded. `pending` is the growth of accepted writes that
+// the catalog lacks. It reads every entry and intention, so do not call it on a loop.
+[[nodiscard]] Result<std::size_t> check_regex_reserve(const model::Catalog& catalog,
+                                                      const model::Rights& rights, std::size_t growth,
+                                                      std::size_t pending = 0);
+
+// The growth that cannot reach the reserve. It spares most writes the call of check_regex_reserve().
+class RegexHeadroom {
+ public:
+  // Returns false if the write needs that check.
+  [[nodiscard]] bool take(const model::Rights& rights, std::size_t growth);
+  void refill(std::size_t cluster_cost);
+
+ private:
+  std::size_t left_ = 0;
+};
 
 }  // namespace mesh::server

@@ -182,19 +182,30 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
 void WriteService::check_regexes(Write write, const Caller& caller) {
   auto change = regex_change(parts_.state().catalog(), write.message.command, write.regexes);
   if (!change.ok()) return write.reply.finish(change.error());
-  const bool is_cheap = total_cost(change->added) <= kInlineRegexCost;
-  const auto catalog = std::make_shared<model::Catalog>();
-  auto on_turn = [this, catalog, deadline = write.deadline] {
-    *catalog = parts_.state().catalog();
+  write.regex_growth = change->growth;
+  const bool must_count = !regex_headroom_.take(caller.rights, change->growth);
+  const bool is_cheap = !must_count && total_cost(change->added) <= kInlineRegexCost;
+  struct Usage {
+    model::Catalog catalog;
+    std::size_t pending = 0;
+  };
+  const auto usage = std::make_shared<Usage>();
+  auto on_turn = [this, usage, deadline = write.deadline] {
+    usage->catalog = parts_.state().catalog();
+    for (const Write& waiting : limited_) usage->pending += waiting.regex_growth;
     return parts_.loop.now() < deadline;
   };
-  auto job = [catalog, is_cheap, rights = caller.rights, wanted = std::move(*change)]() -> Status {
-    if (!is_cheap) MESH_TRY_STATUS(check_regex_reserve(*catalog, rights, wanted.growth));
-    for (const auto& program : wanted.added) program->compile();
-    return {};
+  auto job = [usage, must_count, rights = caller.rights, wanted = std::move(*change)] {
+    Result<std::size_t> cluster_cost = std::size_t{0};
+    if (must_count) cluster_cost = check_regex_reserve(usage->catalog, rights, wanted.growth, usage->pending);
+    if (cluster_cost.ok())
+      for (const auto& program : wanted.added) program->compile();
+    return cluster_cost;
   };
-  auto then = [this, held = std::move(write)](Status status) mutable {
-    if (status.ok()) status = validate_collecting(held.message.command, held.regexes);
+  auto then = [this, must_count, held = std::move(write)](const Result<std::size_t>& cluster_cost) mutable {
+    if (!cluster_cost.ok()) return held.reply.finish(final_rejection(cluster_cost.error()));
+    if (must_count) regex_headroom_.refill(*cluster_cost);
+    const Status status = validate_collecting(held.message.command, held.regexes);
     if (!status.ok()) return held.reply.finish(final_rejection(status.error()));
     const auto current = authorize_write(parts_.state(), held.peer, held.message);
     if (!current.ok()) return held.reply.finish(current.error());

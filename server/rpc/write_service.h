@@ -12,6 +12,7 @@
 #include "server/membership/membership_duty.h"
 #include "server/rpc/retry_window.h"
 #include "server/rpc/watch_hub.h"
+#include "server/rpc/write_budgets.h"
 
 namespace mesh::server {
 
@@ -38,6 +39,7 @@ class WriteService final : public Service {
     net::RpcReply reply;
     RegexPrograms regexes{};  // stay compiled until the write is applied
     FairQuota::Slot slot{};   // set if it must leave a reserve
+    std::size_t regex_growth = 0;
   };
 
   void check_regexes(Write write, const Caller& caller);
@@ -54,6 +56,7 @@ class WriteService final : public Service {
   MembershipDuty& duty_;
   KvLimit kv_limit_;
   RetryWindow retries_;
+  RegexHeadroom regex_headroom_;
   // Writes that must leave a reserve go one at a time, because each check must see the previous write.
   std::deque<Write> limited_;
   FairQuota limited_slots_{kWaitingWritesMax};

@@ -42,7 +42,39 @@ TEST_CASE("the cluster's compile budget has a reserve") {
   EXPECT_EQ(outcome_of(check_regex_reserve(catalog, team("ant"), kEntryRegexCostMax)), Code::Overloaded);
   EXPECT(check_regex_reserve(catalog, team("ant"), 0).ok());
   EXPECT(check_regex_reserve(catalog, team("pay"), kEntryRegexCostMax).ok());
-  EXPECT(check_regex_reserve(catalog, {}, kEntryRegexCostMax).ok());
+  EXPECT_EQ(outcome_of(check_regex_reserve(catalog, team("pay"), 1, kClusterRegexCostMax)), Code::Overloaded);
+}
+
+TEST_CASE("small writes and copies of one expression stop at the compile budget's reserve") {
+  const auto team =
+      model::Rights::of_rules({{model::AclResource::Service, model::AclAccess::Write, "ant", true}});
+  model::Catalog catalog;
+  model::ConfigEntry entry = costly_router("ant", 0, 100);
+  const auto cost = [&entry] { return total_cost(regexes_of(&entry, model::config_entry_faults)); };
+  std::size_t used = 0, writes = 0, counts = 0;
+  const auto store_copy = [&] {
+    entry.name = fmt::format("ant{}", writes++);
+    store(catalog, entry);
+    used += cost();
+  };
+  constexpr std::size_t kShare = kClusterRegexCostMax / 8 * 7;
+  while (used + cost() < kShare) store_copy();
+  entry.routes.resize(1);
+  entry.routes.front().match.http.path_regex = R"([\w.-]{1,255})";
+  REQUIRE(cost() <= kInlineRegexCost);
+  RegexHeadroom headroom;
+  for (; used <= kShare; store_copy()) {
+    if (headroom.take(team, cost())) continue;
+    ++counts;
+    const auto total = check_regex_reserve(catalog, team, cost());
+    if (!total.ok()) break;
+    headroom.refill(*total);
+  }
+  EXPECT(used <= kShare);
+  EXPECT(used + cost() > kShare);
+  EXPECT(counts < 20);
+  EXPECT(headroom.take(team, 0));
+  EXPECT(headroom.take({}, kEntryRegexCostMax));  // an operator
 }
 
 }  // namespace mesh::server::write_budgets_test
