@@ -11,7 +11,7 @@ namespace {
 constinit thread_local RegexScope* innermost_regex_scope = nullptr;
 
 // RE2's time is linear in the instructions after repeats are expanded, and quadratic in the optional copies
-// of x{n,m}. It also builds each Unicode class anew. Invalid syntax is left for RE2 to report.
+// of x{n,m}. It also rebuilds a Unicode class at each use. Invalid syntax is left for RE2 to report.
 class RegexCostEstimator {
  public:
   explicit RegexCostEstimator(std::string_view expression) : rest_(expression) {}
@@ -60,9 +60,10 @@ class RegexCostEstimator {
     const double most = take(",") ? std::max(least, number()) : least;
     if (!take("}") || most > 1000) return add_operand(1);
     const double extra = std::max(most - 1, 0.0);
-    for (const auto part : {&Size::instructions, &Size::optional_copies})
-      total_.*part =
-          std::min(total_.*part + (total_.*part - before_operand_.*part) * extra + most - least, 1e9);
+    for (const auto part : {&Size::instructions, &Size::optional_copies}) {
+      const double operand = std::max(total_.*part - before_operand_.*part, 0.0);  // the cap can lower total_
+      total_.*part = std::min(total_.*part + operand * extra + most - least, 1e9);
+    }
   }
 
   double class_ranges() {

@@ -46,4 +46,9 @@ TEST_CASE("a scope defers expressions, and equal ones are compiled once") {
   EXPECT(!Regex::compile("third(").ok());
 }
 
+TEST_CASE("further repeats do not lower a cost that has reached its cap") {
+  EXPECT_EQ(regex_cost("a{1000}{1000}{1000}bc{2}{1000}{1000}{1000}{1000}"),
+            regex_cost("a{1000}{1000}{1000}"));
+}
+
 }  // namespace mesh::regex_scope_test
