@@ -5,11 +5,14 @@
 
 #include "base/check.h"
 #include "base/text/filter.h"
+#include "base/text/regex_scope.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   static const mesh::JsonValue value =
       mesh::parse_json(R"({"A": "text", "B": [1, "b", {"C": null}], "C": {"A": true, "b": 0.5}, "D": [[{"A": []}]]})").value();
   const std::string_view text(reinterpret_cast<const char*>(data), size);
+  const std::size_t cost = mesh::regex_cost(text);  // of the same text, read as a regular expression
+  CHECK(cost > 0 && cost <= mesh::kEntryRegexCostMax);
   const auto filter = mesh::Filter::compile(text);
   if (!filter.ok()) {
     CHECK(!filter.error().message.empty());

@@ -8,6 +8,7 @@
 #include "base/schema/message_json.h"
 #include "model/policy/intention.h"
 #include "model/kv/kv.h"
+#include "model/routing/config_entry.h"
 #include "model/service/service.h"
 
 namespace {
@@ -41,5 +42,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   run<mesh::model::ServiceDefinition>(*value);
   run<mesh::model::Intention>(*value);
   run<mesh::model::KvEntry>(*value);
+  (void)mesh::from_json<mesh::model::ConfigEntry>(*value, {.refuse_unknown = true, .allow_idle = true});
   return 0;
 }

@@ -1,7 +1,9 @@
 // Three lines: a request target, a Cookie header and a user's claims. Nothing but the gateway's own cookies
-// yields a session or a callback, and no claim or cookie breaks out of a header.
+// yields a session or a callback, and no claim or cookie breaks out of a header. The second line also
+// serves as a Cache-Control header.
 #include <cstdint>
 
+#include "agent/proxy/http/cache_control.h"
 #include "agent/proxy/http/local_response.h"
 #include "agent/proxy/login/flow.h"
 #include "base/check.h"
@@ -41,12 +43,36 @@ void check_fields(const net::HttpHeaders& headers) {
     CHECK(value.find_first_of(std::string_view("\r\n\0", 3)) == value.npos);
 }
 
+void check_cache_control(std::string_view value) {
+  net::HttpResponse response;
+  response.headers.add("cache-control", value);
+  make_private(response);
+  check_fields(response.headers);
+}
+
+// A session reads back after its login and after a refresh.
+void check_session(const LoginFlow& flow, LoginSession session, SessionWrite write) {
+  std::string header;
+  const auto receive = [&](const Result<SetCookies>& cookies) {
+    if (!cookies.ok()) return false;
+    for (const std::string& cookie : *cookies)
+      if (cookie.find("; Max-Age=0;") == cookie.npos) header += cookie + "; ";
+    CHECK(flow_for("/", header).cookies().session(kNow) == session);
+    return true;
+  };
+  if (!receive(flow.cookies().store(session, kNow, write))) return;
+  ++session.generation;
+  receive(flow_for("/", header).cookies().store(session, kNow, SessionWrite::Refresh));
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   std::string_view text(reinterpret_cast<const char*>(data), size);
   const std::string target = take_line(text);
-  const LoginFlow flow = flow_for(target, take_line(text));
+  const std::string header = take_line(text);
+  check_cache_control(header);
+  const LoginFlow flow = flow_for(target, header);
   CHECK(!flow.cookies().session(kNow) && !flow.read_callback(kNow).ok());
   check_fields(flow.logout(kNow).answer->headers);
 
@@ -61,12 +87,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     CHECK(done.get("location")->starts_with("https://shop.test/"));
   }
 
-  const LoginSession session{.id_token = std::string(text), .logged_in_at = kNow};
-  if (const auto cookies = flow.cookies().store(session, kNow); cookies.ok()) {
-    std::string header;
-    for (const std::string& cookie : *cookies) header += cookie + "; ";
-    CHECK(flow_for("/", header).cookies().session(kNow) == session);
-  }
+  for (const SessionWrite write : {SessionWrite::Inline, SessionWrite::Login})
+    check_session(flow, {.id_token = std::string(text), .logged_in_at = kNow}, write);
   if (const auto claims = parse_json(text); claims.ok()) {
     net::HttpHeaders headers;
     set_identity_headers({.claim_headers = {{"x-role", "realm.roles"}}}, *claims, headers);

@@ -7,7 +7,7 @@ fuzz_targets = {
   'check_target': [agent],
   'client_hello': [net],
   'command': [server],
-  'config': [model],
+  'config': [cli],
   'consul_snapshot': [cli],
   'container_labels': [agent],
   'cors': [model],
