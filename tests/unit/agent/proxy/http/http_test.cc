@@ -1,6 +1,7 @@
 // HTTP through the data plane: each request to an instance of its own, and policy for each.
 #include "agent/proxy/handed_connection.h"
 #include "base/telemetry/log.h"
+#include "base/text/regex_scope.h"
 #include "agent/proxy/http/http_call.h"
 #include "net/http/websocket.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
@@ -538,6 +539,25 @@ TEST_CASE("the agent closes an idle HTTP/2 connection to a web server, which wou
   EXPECT_EQ(site.get("/"), "200 GET / ");
   REQUIRE(site.two.until([&] { return site.server.closed.has_value(); }));
   EXPECT_EQ(site.get("/again"), "200 GET /again ");
+}
+
+TEST_CASE("an open request is rechecked once its intention is compiled, and not before") {
+  Site site;
+  site.server.handle = [](net::HttpRecord&) {};
+  const auto held = site.ask(net::http_request("GET", "/held/1"));
+  REQUIRE(site.two.until([&] { return !site.server.requests.empty(); }));
+  model::Intention rule = intention("rule-2", "web", "db", model::IntentionAction::Deny);
+  rule.permissions.emplace_back().http.path_regex = "/not-held/.+";
+  Host& host = site.two.b;
+  const RegexPrograms programs = regexes_of(&rule, [&](const auto& one) { host.rules({one}, model::IntentionAction::Deny); });
+  host.next.compiling = table_of<CompilingServices>({{"db", 1}});
+  host.publish();
+  EXPECT_FALSE(are_compiled(programs));
+  EXPECT_FALSE(held->over());
+  for (const auto& program : programs) program->compile();
+  host.next.compiling = nullptr;
+  host.publish();
+  EXPECT(site.two.until([&] { return held->over(); }));
 }
 
 }  // namespace mesh::proxy::http_test

@@ -118,6 +118,19 @@ TEST_CASE("intentions hold for clients from outside, also while they are connect
   EXPECT_EQ(edge.a.closed("outbound", "DENIED_BY_INTENTION"), 1);
 }
 
+TEST_CASE("a blocked chain rejects only the TCP connections of outside clients") {
+  Edge edge;
+  const std::map<std::string, model::GuardedChain> blocked{{"db", {.tcp_refusal = "db leads to admin"}}};
+  edge.a.next.guarded_chains = table_of<GuardedChains>({{"edge", blocked}, {"web", blocked}});
+  edge.publish();
+  edge.b.allow_all();
+  edge.b.publish();
+  EXPECT(edge.refused("question", "CALLER_NOT_ALLOWED"));
+  CallingProgram web(edge.loop, edge.a.mesh_address());
+  web.write("question");
+  EXPECT(edge.until([&] { return edge.program.received() == "question"; }));
+}
+
 TEST_CASE("without instances, an HTTP client gets a response and other clients are reset") {
   Edge edge;
   edge.bind.to.service = "nothing";
