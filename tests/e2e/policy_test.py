@@ -100,7 +100,8 @@ class Policy:
     def upstream_of_its_user(self):
         self.a.ctl("intentions", "allow", "web", "db")
         wait_until("web reaches db", lambda: self.call("127.0.0.1", 15432, WEB) == "ping")
-        program = self.a.host.start(["sleep", "60"], "web-program", user=WEB)
+        program = self.a.host.start(["sh", "-c", "echo ready; exec sleep 60"], "web-program", user=WEB)
+        expect(program.process.stdout.readline() == b"ready\n", "the program did not start")  # it begins as root
         who = self.a.ctl_json("whoami", "--pid", str(program.process.pid))
         expect(who["Identity"] == "web" and f"uid {WEB}" in who["Reason"], f"{who}")
         program.stop(signal.SIGTERM)
