@@ -91,6 +91,10 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
                     "'meshctl peer update {} --root-file FILE' with the active RootCert from its "
                     "/v1/connect/ca/roots",
                     peering.name));
+  if (status.error.find("our certificate: unknown CA") != std::string::npos)
+    return warning(place, "the peer does not trust this cluster's CA" + detail,
+                   "when 'meshctl ca status' shows no rotation in progress, run 'meshctl peer update NAME "
+                   "--root-file FILE' at the peer, with this cluster's active root");
   if (!catalog.peer_reachable(peering.name)) return missing_link_finding(peering, detail);
   if (status.over_quota) return peering_quota_finding(peering);
   if (status.state == PeeringState::Active) return ok(place, "linked, and imports are current");

@@ -141,7 +141,7 @@ class Applying {
     // 404 and 501 come from an older agent. After 403, the caller may preview, and its first write is denied.
     const int status = client_.last_status();
     if (status != 403 && status != 404 && status != 501) return Status(result.error()).context("while checking {}", name);
-    if (status == 403 && is_preview()) print_warnings({"you can preview these changes, but not apply them: " + result.error().message});
+    if (status == 403 && is_preview() && !run_.has("exit-code")) print_warnings({"you can preview these changes, but not apply them: " + result.error().message});
     tests_permissions_ = false;
     return {};
   }

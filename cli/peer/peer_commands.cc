@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
+#include "base/text/encoding.h"
 #include "base/text/secret_text.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
@@ -224,7 +225,9 @@ Status show_peer(Invocation& run) {
 // Normalizes line endings, so that the text equals the peer's own copy.
 Result<std::string> read_peer_root(const std::string& path) {
   MESH_TRY(pem, read_input_file(path == "-" ? "/dev/stdin" : path, kPeerTokenFileBytesMax));
+  pem = decode_text(pem);
   std::erase(pem, '\r');
+  pem.erase(0, pem.find_first_not_of(" \n"));
   pem.erase(pem.find_last_not_of(" \n") + 1);
   if (pem.starts_with("-----BEGIN CERTIFICATE-----")) return pem + '\n';
   return error(Code::Invalid,

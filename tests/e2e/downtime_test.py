@@ -246,7 +246,8 @@ class Peer(Site):
         self.miss_rotations(4, days=10)
         self.await_advice()
         path = self.west.host.path("east.pem")
-        Path(path).write_text(active_root(self.east))
+        eventually("the peer's doctor names it too", lambda: "--root-file" in doctor_text(self.east))
+        Path(path).write_text(active_root(self.east), encoding="utf-16", newline="\r\n")  # as PowerShell does
         self.west.ctl("peer", "update", "east", "--root-file", path)
         self.await_new_root()
 
