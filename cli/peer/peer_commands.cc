@@ -16,6 +16,7 @@
 #include "model/names.h"
 #include "model/peering/api.h"
 #include "model/peering/token.h"
+#include "model/policy/intention.h"
 
 namespace mesh::cli {
 namespace {
