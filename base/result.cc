@@ -37,6 +37,17 @@ void Error::prepend(fmt::string_view format, fmt::format_args args) {
   message = fmt::vformat(format, args) + ": " + message;
 }
 
+Error Error::because(ErrorCause why) && {
+  cause = why;
+  return std::move(*this);
+}
+
+Error Error::with_message(fmt::string_view format, fmt::format_args args) const {
+  Error copy = *this;
+  copy.message = fmt::vformat(format, args);
+  return copy;
+}
+
 namespace result_detail {
 
 Error make_error(Code code, fmt::string_view format, fmt::format_args args) {
@@ -54,7 +65,9 @@ void no_error() {
 }  // namespace result_detail
 
 Error io_error(std::string_view what, int errno_value) {
-  return error(Code::Io, "{}: {}", what, std::generic_category().message(errno_value));
+  Error failure = error(Code::Io, "{}: {}", what, std::generic_category().message(errno_value));
+  failure.errno_value = errno_value;
+  return failure;
 }
 
 }  // namespace mesh

@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/error_cause.h"
 
 namespace mesh {
 
@@ -44,6 +45,8 @@ enum class Code : std::uint8_t {
 // few functions were a quarter of the code of some files.
 struct Error {
   Code code = Code::Internal;
+  ErrorCause cause = ErrorCause::None;  // decide by this or errno_value, never by the message
+  int errno_value = 0;                  // of a failed system call in this process
   std::string message;  // "while doing X: while doing Y: cause", outermost first
 
   Error();
@@ -61,9 +64,19 @@ struct Error {
     return std::move(*this);
   }
 
+  [[nodiscard]] Error because(ErrorCause why) &&;
+
+  // The same code, cause and errno with another message.
+  template <class... Args>
+  [[nodiscard]] Error reworded(fmt::format_string<Args...> format, Args&&... args) const {
+    return with_message(format, fmt::make_format_args(args...));
+  }
+
  private:
   void prepend(fmt::string_view format, fmt::format_args args);
+  [[nodiscard]] Error with_message(fmt::string_view format, fmt::format_args args) const;
 };
+static_assert(sizeof(Error) == sizeof(std::string) + 8, "every Result is at least this large");
 
 namespace result_detail {
 [[nodiscard]] Error make_error(Code code, fmt::string_view format, fmt::format_args args);
@@ -76,7 +89,7 @@ template <class... Args>
   return result_detail::make_error(code, format, fmt::make_format_args(args...));
 }
 
-// "what: strerror(errno_value)" with Code::Io.
+// "what: strerror(errno_value)" with Code::Io and Error::errno_value.
 [[nodiscard]] Error io_error(std::string_view what, int errno_value);
 
 // Copied if T can be. A Result that was moved from still says what it was, of a moved-from value or error.

@@ -1,0 +1,37 @@
+// The specific reason for an error or a finding, where some caller acts on it. Plain values; any thread.
+//
+// The names travel in RPC trailers, HTTP headers and JSON, and must not change. The numbers are local.
+#pragma once
+
+#include <cstdint>
+
+namespace mesh {
+
+#define MESH_ERROR_CAUSES(E)                             \
+  E(None, "none")                                        \
+  E(NodeRemoved, "node-removed")                         \
+  E(ServerLeftBehind, "server-left-behind")              \
+  E(UndecodableRequest, "undecodable-request")           \
+  E(UnknownToken, "unknown-token")                       \
+  E(MissingPermission, "missing-permission")             \
+  E(NotLoginToken, "not-login-token")                    \
+  E(InvalidDuration, "invalid-duration")                 \
+  E(MissingSession, "missing-session")                   \
+  E(GossipKeyPending, "gossip-key-pending")              \
+  E(PeerUnreachable, "peer-unreachable")                 \
+  E(UnknownPeering, "unknown-peering")                   \
+  E(UntrustedIssuer, "untrusted-issuer")                 \
+  E(CertificateExpired, "certificate-expired")           \
+  E(CertificateNotYetValid, "certificate-not-yet-valid") \
+  E(OwnCaRejected, "own-ca-rejected")                    \
+  E(UnexpectedProxyHeader, "unexpected-proxy-header")    \
+  E(DescriptorLimit, "descriptor-limit")                 \
+  E(ResourceShortage, "resource-shortage")               \
+  E(NoInstances, "no-instances")                         \
+  E(NoSourceCertificate, "no-source-certificate")        \
+  E(DuplicateKey, "duplicate-key")
+
+#define MESH_ERROR_CAUSE_MEMBER(member, name) member,
+enum class ErrorCause : std::uint8_t { MESH_ERROR_CAUSES(MESH_ERROR_CAUSE_MEMBER) };
+
+}  // namespace mesh
