@@ -191,7 +191,7 @@ class Completer {
     const Result<JsonValue> response = run.get_json(path);
     if (!response.ok()) return;
     for (const auto& member : response->members()) offer_value(member.first);
-    for (const JsonValue& item : response->items()) offer_value(string_at(item, field));
+    for (const JsonValue& item : response->items()) offer_value(item.string_at(field));
   }
 
   std::string current_;

@@ -53,7 +53,7 @@ std::string unknown_node_warning(Client& client, std::string_view name) {
   const auto nodes = query_for_hint(client, "/v1/catalog/nodes?stale");
   if (!nodes.ok()) return {};
   std::vector<std::string> names;
-  for (const JsonValue& node : nodes->items()) names.push_back(string_at(node, "Node"));
+  for (const JsonValue& node : nodes->items()) names.push_back(node.string_at("Node"));
   return unknown_name_warning("node", name, std::vector<std::string_view>(names.begin(), names.end()));
 }
 
@@ -77,7 +77,7 @@ std::string unknown_endpoint_warning(Client& client, const model::RuleSource& en
   return unknown_node_warning(client, endpoint.name.substr(model::kNodeSourcePrefix.size()));
 }
 
-double rate_at(const JsonValue& row, std::string_view name) { return json_at(row, name).real().value_or(0); }
+double rate_at(const JsonValue& row, std::string_view name) { return row.at(name).real().value_or(0); }
 
 Result<JsonValue> last_minute_by(Client& client, const CallPair& pair, std::string_view dimension) {
   return query_for_hint(client,
@@ -110,7 +110,7 @@ std::string unknown_target_warning(Client& client, std::string_view service) {
 
 bool has_unreported_hosts(Client& client) {
   const auto problems = query_for_hint(client, "/v1/mesh/problems");
-  return !problems.ok() || !json_at(*problems, "UnreportedNodes").items().empty();
+  return !problems.ok() || !problems->at("UnreportedNodes").items().empty();
 }
 
 std::string unknown_name_warning(std::string_view kind, std::string_view name,
@@ -128,11 +128,11 @@ std::string recent_failures(Client& client, const CallPair& pair) {
 }
 
 std::string describe_failures(const JsonValue& history) {
-  const double percent = 100 * rate_at(json_at(history, "Total"), "Errors");
+  const double percent = 100 * rate_at(history.at("Total"), "Errors");
   if (percent <= 0) return {};
   std::vector<std::string> reasons;
-  for (const JsonValue& group : json_at(history, "Groups").items()) {
-    const std::string name = string_at(group, "Name");
+  for (const JsonValue& group : history.at("Groups").items()) {
+    const std::string name = group.string_at("Name");
     if (rate_at(group, "Errors") <= 0 || name.empty() || reasons.size() == kHintReasonsMax) continue;
     reasons.push_back(name == "CONNECTED" ? "error responses from the application" : printable(name));
   }
@@ -148,9 +148,9 @@ std::vector<FailingInstance> failing_instances(Client& client, const CallPair& p
 
 std::vector<FailingInstance> find_failing_instances(const JsonValue& history) {
   std::vector<FailingInstance> found;
-  const double all_calls = rate_at(json_at(history, "Total"), "Calls");
-  for (const JsonValue& group : json_at(history, "Groups").items()) {
-    const std::string name = string_at(group, "Name");
+  const double all_calls = rate_at(history.at("Total"), "Calls");
+  for (const JsonValue& group : history.at("Groups").items()) {
+    const std::string name = group.string_at("Name");
     const std::size_t slash = name.rfind('/');
     const double calls = rate_at(group, "Calls");
     const double retried = rate_at(group, "Retried");

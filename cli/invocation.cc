@@ -116,20 +116,6 @@ bool can_prompt(const Invocation& run) { return !run.has("yes") && isatty(STDIN_
 
 Status confirm_on_terminal(const Invocation& run, std::string_view question) { return can_prompt(run) ? confirm(run, question) : Status(); }
 
-const JsonValue& json_at(const JsonValue& object, std::string_view name) {
-  static const JsonValue missing;
-  const JsonValue* found = object.find(name);
-  return found == nullptr ? missing : *found;
-}
-
-std::string string_at(const JsonValue& object, std::string_view name) {
-  return std::string(json_at(object, name).string().value_or(""));
-}
-
-std::uint64_t number_at(const JsonValue& object, std::string_view name) {
-  return json_at(object, name).unsigned_integer().value_or(0);
-}
-
 JsonValue json_list(const std::vector<std::string>& strings) {
   return JsonValue(JsonList(strings.begin(), strings.end()));
 }

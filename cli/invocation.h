@@ -81,11 +81,6 @@ class Invocation {
 // The ACL token in a file. `flag` names the file's option in errors.
 [[nodiscard]] Result<std::string> read_token_file(const std::string& path, std::string_view flag);
 
-// A member of a JSON object. A missing one is null, empty or zero.
-[[nodiscard]] const JsonValue& json_at(const JsonValue& object, std::string_view name);
-[[nodiscard]] std::string string_at(const JsonValue& object, std::string_view name);
-[[nodiscard]] std::uint64_t number_at(const JsonValue& object, std::string_view name);
-
 [[nodiscard]] JsonValue json_list(const std::vector<std::string>& strings);
 // The strings of a JSON list as a table cell.
 [[nodiscard]] std::string joined(const JsonValue& list, std::string_view separator);

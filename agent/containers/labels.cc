@@ -27,8 +27,8 @@ class LabelReader {
       : details_(details), container_(container), service_(container.service) {}
 
   Status read(const JsonValue& image, std::string_view cgroups) {
-    const bool host_network = text_at(details_, {"HostConfig", "NetworkMode"}) == "host";
-    if (!host_network) service_.netns = text_at(details_, {"NetworkSettings", "SandboxKey"});
+    const bool host_network = details_.string_at({"HostConfig", "NetworkMode"}) == "host";
+    if (!host_network) service_.netns = details_.string_at({"NetworkSettings", "SandboxKey"});
     const Status listeners = read_listeners();  // first, so that an invalid container's ports are closed too
     MESH_TRY_STATUS(check_open_ports(image));
     MESH_TRY_STATUS(read_name(image));
@@ -50,17 +50,17 @@ class LabelReader {
 
  private:
   [[nodiscard]] std::string label(std::string_view key) const {
-    return text_at(details_, {"Config", "Labels", key});
+    return details_.string_at({"Config", "Labels", key});
   }
 
   // An unset variable in a Compose file must not turn a protection off.
   [[nodiscard]] bool is_blank(std::string_view key) const {
-    return json_at(details_, {"Config", "Labels", key}).string() == "";
+    return details_.at({"Config", "Labels", key}).string() == "";
   }
 
   [[nodiscard]] Error invalid(std::string_view key, std::string_view expected) const {
     return error(Code::Invalid, "label {}: expected {}, got {}", key, expected,
-                 json_at(details_, {"Config", "Labels", key}).describe());
+                 details_.at({"Config", "Labels", key}).describe());
   }
 
   // Containers inherit the labels of their image, whose author must not be able to choose an identity.
@@ -68,15 +68,15 @@ class LabelReader {
     if (!model::is_mesh_name(label(kServiceLabel)))
       return invalid(kServiceLabel, "a service name of letters, digits and hyphens");
     service_.name = label(kServiceLabel);
-    service_.id = service_.name + "-" + text_at(details_, {"Id"}).substr(0, kShortIdLength);
-    if (text_at(image, {"Config", "Labels", kServiceLabel}) != service_.name) return {};
+    service_.id = service_.name + "-" + details_.string_at("Id").substr(0, kShortIdLength);
+    if (image.string_at({"Config", "Labels", kServiceLabel}) != service_.name) return {};
     return error(Code::Denied, "its image sets mesh.service; set that label only on the container");
   }
 
   // Tags select traffic, as in primary.db.service.mesh, so an image must not choose them either.
   Status read_tags(const JsonValue& image) {
     const std::string tags = label("mesh.tags");
-    if (!tags.empty() && tags == text_at(image, {"Config", "Labels", "mesh.tags"}))
+    if (!tags.empty() && tags == image.string_at({"Config", "Labels", "mesh.tags"}))
       return error(Code::Denied,
                    "its image sets mesh.tags; give the container a different value, which may be empty");
     service_.tags = split_items(tags, ',');
@@ -85,14 +85,14 @@ class LabelReader {
 
   Status check_open_ports(const JsonValue& image) {
     const std::string ports = label("mesh.open-ports");
-    if (ports.empty() || ports != text_at(image, {"Config", "Labels", "mesh.open-ports"})) return {};
+    if (ports.empty() || ports != image.string_at({"Config", "Labels", "mesh.open-ports"})) return {};
     container_.firewall.open_ports.clear();
     return error(Code::Denied,
                  "its image sets mesh.open-ports; give the container a different value, which may be empty");
   }
 
   [[nodiscard]] Status check_labels() const {
-    for (const auto& [key, value] : json_at(details_, {"Config", "Labels"}).members()) {
+    for (const auto& [key, value] : details_.at({"Config", "Labels"}).members()) {
       if (!key.starts_with("mesh.")) continue;
       if (std::find(kKnownLabels.begin(), kKnownLabels.end(), key) == kKnownLabels.end())
         return error(Code::Invalid, "unknown label {:?}; the labels are {}",
@@ -157,7 +157,7 @@ class LabelReader {
                    "mesh.exposure and mesh.capture cannot apply on the host's network; use a bridge");
     constexpr std::string_view kUnified = "0::/";
     for (const std::string& line : split_items(cgroups, '\n')) {
-      const auto id = line.find(text_at(details_, {"Id"}), kUnified.size());
+      const auto id = line.find(details_.string_at("Id"), kUnified.size());
       if (!line.starts_with(kUnified) || id == std::string::npos) continue;
       service_.process.cgroup = line.substr(0, line.find('/', id)).substr(kUnified.size());
       return {};
@@ -173,10 +173,10 @@ class LabelReader {
     MESH_TRY(loopback, switch_label("mesh.loopback"));
     if (loopback || service_.port == 0) return {};
     const std::string wanted = label("mesh.network");
-    for (const auto& [name, network] : json_at(details_, {"NetworkSettings", "Networks"}).members())
+    for (const auto& [name, network] : details_.at({"NetworkSettings", "Networks"}).members())
       for (const std::string_view family : {"IPAddress", "GlobalIPv6Address"})
         if (service_.address.empty() && (wanted.empty() || wanted == name))
-          service_.address = text_at(network, {family});
+          service_.address = network.string_at(family);
     if (service_.address.empty() && !wanted.empty())
       return invalid("mesh.network", "a network in which the container has an address");
     if (!container_.firewall.closed) return {};
@@ -255,20 +255,6 @@ Status redirect_check(model::CheckDefinition& check, const net::IpAddress& alias
 
 }  // namespace
 
-const JsonValue& json_at(const JsonValue& root, std::initializer_list<std::string_view> path) {
-  static const JsonValue kNull;
-  const JsonValue* value = &root;
-  for (const std::string_view name : path) {
-    value = value->find(name);
-    if (value == nullptr) return kNull;
-  }
-  return *value;
-}
-
-std::string text_at(const JsonValue& root, std::initializer_list<std::string_view> path) {
-  return std::string(json_at(root, path).string().value_or(""));
-}
-
 std::vector<std::string> split_items(std::string_view text, char separator) {
   std::vector<std::string> items;
   while (!text.empty()) {
@@ -288,14 +274,14 @@ std::optional<model::Protocol> parse_protocol(std::string_view text) {
 }
 
 Container labelled_container(const JsonValue& details, const JsonValue& image, std::string_view cgroups) {
-  std::string name = text_at(details, {"Name"});
+  std::string name = details.string_at("Name");
   if (name.starts_with('/')) name.erase(0, 1);
   Container container;
   container.name = "container " + name;
   container.service.meta["container"] = name;
   const Status valid = LabelReader(details, container).read(image, cgroups);
   if (!valid.ok()) container.failure = valid.error().message;
-  const JsonList resolvers = json_at(details, {"HostConfig", "Dns"}).items();
+  const JsonList resolvers = details.at({"HostConfig", "Dns"}).items();
   container.other_resolver = resolvers.empty() || resolvers[0].string() != net::kMeshDnsAddress.to_string();
   return container;
 }
@@ -305,8 +291,8 @@ bool is_nomad_task(const JsonValue& details) {
   const auto names_allocation = [](const JsonValue& variable) {
     return variable.string().value_or("").starts_with("NOMAD_ALLOC_ID=");
   };
-  return !json_at(details, {"Config", "Labels", "com.hashicorp.nomad.alloc_id"}).is_null() ||
-         std::ranges::any_of(json_at(details, {"Config", "Env"}).items(), names_allocation);
+  return !details.at({"Config", "Labels", "com.hashicorp.nomad.alloc_id"}).is_null() ||
+         std::ranges::any_of(details.at({"Config", "Env"}).items(), names_allocation);
 }
 
 Container announced_container(const JsonValue& labels) {
@@ -320,14 +306,14 @@ JsonValue image_summary(const JsonValue& image) {
   JsonMembers labels;
   for (const std::string_view key :
        {kServiceLabel, std::string_view("mesh.tags"), std::string_view("mesh.open-ports")})
-    labels.emplace_back(key, JsonValue(text_at(image, {"Config", "Labels", key})));
+    labels.emplace_back(key, JsonValue(image.string_at({"Config", "Labels", key})));
   return JsonValue(JsonMembers{{"Config", JsonValue(JsonMembers{{"Labels", JsonValue(std::move(labels))}})}});
 }
 
 std::optional<model::CheckDefinition> engine_check(const JsonValue& details) {
-  const bool paused = json_at(details, {"State", "Paused"}).boolean().value_or(false);
-  std::string health = text_at(details, {"State", "Health", "Status"});
-  if (health.empty()) health = text_at(details, {"State", "Healthcheck", "Status"});  // before Podman 4.3
+  const bool paused = details.at({"State", "Paused"}).boolean().value_or(false);
+  std::string health = details.string_at({"State", "Health", "Status"});
+  if (health.empty()) health = details.string_at({"State", "Healthcheck", "Status"});  // before Podman 4.3
   if (!paused && health != "starting" && health != "healthy" && health != "unhealthy") return std::nullopt;
   return reported_check(
       "Container health", !paused && health == "healthy",
@@ -352,10 +338,10 @@ void add_engine_check(model::ServiceDefinition& service, model::CheckDefinition 
 std::vector<std::string> network_resolvers(const JsonValue& details, const JsonValue& networks) {
   std::vector<std::string> resolvers;
   for (const JsonValue& network : networks.items()) {
-    if (!json_at(network, {"dns_enabled"}).boolean().value_or(false)) continue;
-    const JsonValue& joined = json_at(details, {"NetworkSettings", "Networks", text_at(network, {"name"})});
-    std::string gateway = text_at(joined, {"Gateway"});
-    if (gateway.empty()) gateway = text_at(joined, {"IPv6Gateway"});
+    if (!network.at("dns_enabled").boolean().value_or(false)) continue;
+    const JsonValue& joined = details.at({"NetworkSettings", "Networks", network.string_at("name")});
+    std::string gateway = joined.string_at("Gateway");
+    if (gateway.empty()) gateway = joined.string_at("IPv6Gateway");
     if (!gateway.empty()) resolvers.push_back(std::move(gateway));
   }
   return resolvers;

@@ -12,11 +12,6 @@ namespace mesh::agent::containers {
 inline constexpr std::string_view kServiceLabel = "mesh.service";
 inline constexpr std::string_view kGuardLabel = "mesh.guard";
 
-// The value at a path of member names, or null.
-[[nodiscard]] const JsonValue& json_at(const JsonValue& root, std::initializer_list<std::string_view> path);
-// Empty unless that value is a string.
-[[nodiscard]] std::string text_at(const JsonValue& root, std::initializer_list<std::string_view> path);
-
 // Trims spaces and omits empty items.
 [[nodiscard]] std::vector<std::string> split_items(std::string_view text, char separator);
 // Accepts tcp, http, http2 and grpc, in any case.

@@ -293,6 +293,35 @@ const JsonValue* JsonValue::find(std::string_view name) const {
   return nullptr;
 }
 
+const JsonValue& JsonValue::at(std::string_view name) const {
+  const JsonValue* member = find(name);
+  return member != nullptr ? *member : null();
+}
+
+const JsonValue& JsonValue::at(Path path) const {
+  const JsonValue* value = this;
+  for (const std::string_view name : path) value = &value->at(name);
+  return *value;
+}
+
+const JsonValue& JsonValue::at(std::string_view name, SameName same) const {
+  for (const auto& [key, value] : members())
+    if (same(key, name)) return value;
+  return null();
+}
+
+const JsonValue& JsonValue::item(std::size_t index) const { return index < items().size() ? items()[index] : null(); }
+
+const JsonValue& JsonValue::null() {
+  static const JsonValue kNull;
+  return kNull;
+}
+
+std::string_view JsonValue::view_at(std::string_view name) const { return at(name).string().value_or(""); }
+std::string JsonValue::string_at(std::string_view name) const { return std::string(view_at(name)); }
+std::string JsonValue::string_at(Path path) const { return std::string(at(path).string().value_or("")); }
+std::uint64_t JsonValue::unsigned_at(std::string_view name) const { return at(name).unsigned_integer().value_or(0); }
+
 std::string JsonValue::describe() const {
   if (is_list()) return "a list";
   if (is_object()) return "an object";

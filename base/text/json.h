@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -50,6 +51,21 @@ class JsonValue {
 
   // The member of exactly this name; null if there is none or this is no object.
   [[nodiscard]] const JsonValue* find(std::string_view name) const;
+
+  // Lookups that can be chained: a missing member or item is null(). The result is borrowed from this value.
+  using Path = std::initializer_list<std::string_view>;  // member names, outermost first
+  using SameName = bool (*)(std::string_view, std::string_view);
+  [[nodiscard]] const JsonValue& at(std::string_view name) const;
+  [[nodiscard]] const JsonValue& at(Path path) const;
+  [[nodiscard]] const JsonValue& at(std::string_view name, SameName same) const;  // the first match
+  [[nodiscard]] const JsonValue& item(std::size_t index) const;
+  [[nodiscard]] static const JsonValue& null();
+
+  // Empty or zero if the member is missing or has another type.
+  [[nodiscard]] std::string_view view_at(std::string_view name) const;  // borrowed from this value
+  [[nodiscard]] std::string string_at(std::string_view name) const;
+  [[nodiscard]] std::string string_at(Path path) const;
+  [[nodiscard]] std::uint64_t unsigned_at(std::string_view name) const;
 
   // For messages: `text "abc"`, `number 7`, `a list`, ...; long text is cut.
   [[nodiscard]] std::string describe() const;

@@ -19,7 +19,7 @@ const std::vector<std::string>& cni_versions() {
 }
 
 JsonValue requested_cni_version(const JsonValue& network_config) {
-  const std::string version = string_at(network_config, "cniVersion");
+  const std::string version = network_config.string_at("cniVersion");
   return JsonValue(version.empty() ? cni_versions().back() : version);
 }
 
@@ -67,7 +67,7 @@ JsonValue with_member(const JsonValue& object, std::string_view name, JsonValue 
 }
 
 Result<JsonValue> cni_previous_result(const JsonValue& network_config) {
-  const JsonValue& previous = json_at(network_config, "prevResult");
+  const JsonValue& previous = network_config.at("prevResult");
   if (!previous.is_object())
     return error(Code::Invalid, "the configuration has no prevResult; chain this plugin after another one");
   return with_member(previous, "cniVersion", requested_cni_version(network_config));
@@ -91,10 +91,10 @@ Status send_helper_request(const std::string& path, const JsonValue& request, st
   MESH_TRY_STATUS((*socket)->send(json_text(request)));
   MESH_TRY(packet, (*socket)->wait(kHelperReplyTimeMax).context("while waiting for meshd-netns"));
   MESH_TRY(reply, parse_json(packet.bytes).context("in the reply of meshd-netns"));
-  const std::string status = string_at(reply, "Status");
+  const std::string status = reply.string_at("Status");
   if (status == "ok") return {};
   return error(status == "pending" ? Code::Unavailable : Code::Precondition, "meshd-netns: {}",
-               string_at(reply, "Message"));
+               reply.string_at("Message"));
 }
 
 }  // namespace mesh::cli

@@ -162,7 +162,7 @@ Status show_acl_token(Invocation& run) {
   MESH_TRY(token, from_json<AclObject>(json));
   std::string text = fmt::format("{}  {}\nhas: {}\n", token.id, printable(described(json)), rights_cell(token));
   if (with_secret) text += fmt::format("secret: {}\n", printable(cell(json, "SecretID")));
-  for (const JsonValue& policy : json_at(json, "ExpandedPolicies").items())
+  for (const JsonValue& policy : json.at("ExpandedPolicies").items())
     text += fmt::format("\n# {}\n{}\n", cell(policy, "Name"), cell(policy, "Rules"));
   run.show(json, text);
   return {};

@@ -52,7 +52,7 @@ std::optional<model::Rights> writable_services(Client& client, const std::vector
   for (const auto& [resource, name] : subjects) {
     const auto rights = client.get_json(fmt::format("/v1/mesh/rights?check={}:write:{}", enum_text(resource), url_escape(name)));
     if (!rights.ok()) return std::nullopt;
-    for (const JsonValue& check : json_at(*rights, "Checks").items())
+    for (const JsonValue& check : rights->at("Checks").items())
       if (cell(check, "Allowed") == "true") rules.push_back({resource, model::AclAccess::Write, name});
   }
   return rules.empty() ? std::nullopt : std::optional(model::Rights::of_rules(std::move(rules)));

@@ -18,7 +18,7 @@ std::string rounded(Duration time) {
 }
 
 void print_servers(Invocation& run, const JsonValue& cluster) {
-  const JsonList& servers = json_at(cluster, "Servers").items();
+  const JsonList& servers = cluster.at("Servers").items();
   if (servers.empty()) return;
   Table table({"SERVER", "NAME", "ADDRESS", "ROLE", "HEARD", "LAG", "TROUBLE"});
   for (const JsonValue& server : servers) {
@@ -30,7 +30,7 @@ void print_servers(Invocation& run, const JsonValue& cluster) {
 
 // Empty: a server of an older release does not tell.
 std::string size_of_keys(const JsonValue& cluster) {
-  const std::uint64_t bytes = number_at(cluster, "KVBytes"), bytes_max = number_at(cluster, "KVBytesMax");
+  const std::uint64_t bytes = cluster.unsigned_at("KVBytes"), bytes_max = cluster.unsigned_at("KVBytesMax");
   if (bytes_max == 0) return {};
   return fmt::format("keys             {} of {} MiB{}\n", bytes >> 20, bytes_max >> 20,
                      model::is_nearly_full(bytes, bytes_max) ? ": nearly full; run 'meshctl doctor'" : "");
@@ -56,11 +56,11 @@ Status cluster_status(Invocation& run) {
   run.print(fmt::format("cluster          {}\ndatacenter       {}\ndefault action   {}\nleader           {}\n"
                         "voters           {}\n{}term             {}\ncommitted        {}\ncommand level    {}\n{}",
                         cell(cluster, "ClusterID"), cell(cluster, "Datacenter"), cell(cluster, "DefaultAction"),
-                        leader.empty() ? "unknown" : leader, joined(json_at(cluster, "Voters"), ", "),
+                        leader.empty() ? "unknown" : leader, joined(cluster.at("Voters"), ", "),
                         leader.empty() ? std::string() : failures_left(*client), cell(cluster, "Term"), cell(cluster, "CommitIndex"),
                         cell(cluster, "CommandLevel"),
                         size_of_keys(cluster)));
-  const bool is_partial = json_at(cluster, "PartialCatalog").boolean().value_or(false);
+  const bool is_partial = cluster.at("PartialCatalog").boolean().value_or(false);
   run.print(is_partial ? fmt::format("local catalog    partial, {} subscriptions\n", cell(cluster, "Subscriptions")) : "local catalog    complete\n");
   print_servers(run, cluster);
   return {};
@@ -69,7 +69,7 @@ Status cluster_status(Invocation& run) {
 // Who leads now: the answer waits until somebody does.
 Result<std::string> leader_name(Invocation& run) {
   MESH_TRY(cluster, run.get_json("/v1/mesh/cluster"));
-  for (const JsonValue& server : json_at(cluster, "Servers").items())
+  for (const JsonValue& server : cluster.at("Servers").items())
     if (cell(server, "Role") == "leader") return cell(server, "Name");
   return error(Code::Unavailable, "the leader stepped down, but no new leader has been elected yet; check 'meshctl cluster status'");
 }
@@ -91,10 +91,10 @@ Status confirm_removal(Invocation& run, const std::string& node) {
     return json.ok() ? std::move(*json) : JsonValue();
   };
   const JsonValue host = read("/v1/catalog/node/" + url_escape(node));
-  const std::string name = host.is_object() ? cell(json_at(host, "Node"), "Node") : node;
+  const std::string name = host.is_object() ? cell(host.at("Node"), "Node") : node;
   const JsonValue checks = read("/v1/health/node/" + url_escape(name));
   std::string text;
-  for (const auto& [id, service] : json_at(host, "Services").members()) text += printable(fmt::format("{} will be deregistered.", id)) + '\n';
+  for (const auto& [id, service] : host.at("Services").members()) text += printable(fmt::format("{} will be deregistered.", id)) + '\n';
   for (const JsonValue& check : checks.items())
     if (cell(check, "CheckID") == "serfHealth" && cell(check, "Status") == "passing") text += "The host is still running.\n";
   return confirm(run, fmt::format("{}Remove {} and revoke its certificate? It needs a new join token to return.", text, printable(name)));
@@ -152,7 +152,7 @@ Status cluster_reset_time(Invocation& run) {
 Status token_join(Invocation& run) {
   MESH_TRY(uses, uses_of(run));
   MESH_TRY(made, run.call_json(net::HttpMethod::Post, "/v1/mesh/join-tokens", join_token_body(run, uses)));
-  if (run.has("ephemeral") && cell(json_at(made, "Token"), "Ephemeral") != "true")
+  if (run.has("ephemeral") && cell(made.at("Token"), "Ephemeral") != "true")
     return error(Code::Unsupported, "--ephemeral is not supported by this agent or the servers; upgrade them first");
   run.show(made, cell(made, "Text") + "\n");
   return {};

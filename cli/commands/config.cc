@@ -48,7 +48,7 @@ Status show_entry(Invocation& run) {
     run.print((interactive ? printable(line) : std::string(line)) + '\n');
     rest.remove_prefix(std::min(rest.size(), line.size() + 1));
   }
-  if (const JsonValue& canary = json_at(entry, "CanaryStatus"); canary.is_object())
+  if (const JsonValue& canary = entry.at("CanaryStatus"); canary.is_object())
     run.print(paint(Tone::Dim, printable(fmt::format("# canary: {}, weight {}; --json has its history", cell(canary, "State"), cell(canary, "Weight")))) + '\n');
   return {};
 }
@@ -110,7 +110,7 @@ Status export_entries(Invocation& run) {
 Status remove_entry(Invocation& run) {
   MESH_TRY(entry, run.get_json(entry_path(run)));
   if (cell(entry, "Kind") == model::kServiceIntentions)
-    MESH_TRY_STATUS(confirm_on_terminal(run, printable(fmt::format("Delete every intention to {} ({} in all)?", run.argument(1), json_at(entry, "Sources").items().size()))));
+    MESH_TRY_STATUS(confirm_on_terminal(run, printable(fmt::format("Delete every intention to {} ({} in all)?", run.argument(1), entry.at("Sources").items().size()))));
   if (cell(entry, "Kind") == "jwt-provider" || cell(entry, "Kind") == "inline-certificate")
     MESH_TRY_STATUS(confirm_on_terminal(run, printable(fmt::format("Delete {}/{} with its keys and secrets?", run.argument(0), run.argument(1)))));
   MESH_TRY(answer, run.call(net::HttpMethod::Delete, entry_path(run)));

@@ -256,10 +256,10 @@ std::vector<std::string> probe_hosts(Invocation& run) {
   std::vector<std::string> hosts;
   for (const bool healthy_only : {true, false}) {
     for (const JsonValue& instance : instances->items()) {
-      const bool excluded = std::ranges::any_of(json_at(instance, "Checks").items(), [healthy_only](const JsonValue& check) {
-        return string_at(check, "Status") == "critical" && (healthy_only || string_at(check, "CheckID") == "serfHealth");
+      const bool excluded = std::ranges::any_of(instance.at("Checks").items(), [healthy_only](const JsonValue& check) {
+        return check.string_at("Status") == "critical" && (healthy_only || check.string_at("CheckID") == "serfHealth");
       });
-      const std::string node = string_at(json_at(instance, "Node"), "Node");
+      const std::string node = instance.at("Node").string_at("Node");
       if (!excluded && hosts.size() < kProbeHostsTriedMax && std::ranges::count(hosts, node) == 0) hosts.push_back(node);
     }
   }

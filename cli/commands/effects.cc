@@ -13,7 +13,7 @@ namespace {
 
 bool takes_calls(const JsonValue& instance, const model::ServiceSubset& subset) {
   const auto bars = [&subset](const JsonValue& check) { return subset.only_passing ? cell(check, "Status") != "passing" : cell(check, "Status") == "critical"; };
-  return std::ranges::none_of(json_at(instance, "Checks").items(), bars);
+  return std::ranges::none_of(instance.at("Checks").items(), bars);
 }
 
 Result<model::SubsetHealth> subset_health(Client& client, const std::string& service, const model::ServiceSubset& subset) {

@@ -33,7 +33,7 @@ void collect_leaves(const JsonValue& value, const std::string& path, Leaves& lea
 // One leaf per service and consumer. By list position, a withdrawn export would seem to rename all later ones.
 void collect_exports(const JsonValue& services, Leaves& leaves) {
   for (const JsonValue& service : services.items()) {
-    for (const JsonValue& consumer : json_at(service, "Consumers").items()) {
+    for (const JsonValue& consumer : service.at("Consumers").items()) {
       const std::string peer = cell(consumer, "Peer");
       leaves[fmt::format("{} to {}", cell(service, "Name"), peer.empty() ? "group " + cell(consumer, "SamenessGroup") : peer)] = "exported";
     }
@@ -41,11 +41,11 @@ void collect_exports(const JsonValue& services, Leaves& leaves) {
 }
 
 // With permissions, an intention's stored action does not decide requests.
-bool has_http_rules(const JsonValue& row) { return !json_at(row, "Permissions").items().empty() && row.find("Audit") == nullptr; }
+bool has_http_rules(const JsonValue& row) { return !row.at("Permissions").items().empty() && row.find("Audit") == nullptr; }
 
 Leaves leaves_of(const JsonValue& entry, std::string_view side) {
   Leaves leaves;
-  const JsonValue& row = json_at(entry, side);
+  const JsonValue& row = entry.at(side);
   collect_leaves(row, {}, leaves);
   std::erase_if(leaves, [](const auto& leaf) { return leaf.first.starts_with("CanaryStatus.History"); });
   if (has_http_rules(row)) leaves["Action"] = "HTTP rules";

@@ -117,7 +117,7 @@ Status check_no_leader(Invocation& run) {
 std::string text_of_plan(const JsonValue& plan) {
   std::string out = fmt::format("cluster       {}\nkeep server   {}\nstate         up to {} (entry {}{})\n", cell(plan, "ClusterID"), cell(plan, "Server"),
                                 cell(plan, "LastTime"), cell(plan, "LastIndex"), cell(plan, "Damaged") == "true" ? "; the log is corrupt, so later entries are lost" : "");
-  for (const JsonValue& server : json_at(plan, "Lost").items())
+  for (const JsonValue& server : plan.at("Lost").items())
     out += fmt::format("drop server   {} at {}\n", cell(server, "Name"), cell(server, "Address"));
   return out + peering_lines(plan, "keep peer     ");
 }
@@ -229,7 +229,7 @@ Result<JsonValue> run_host_verb(Invocation& run, std::string_view verb,
 
 std::string peering_lines(const JsonValue& report, std::string_view label) {
   std::string text;
-  for (const JsonValue& peering : json_at(report, "Peerings").items()) {
+  for (const JsonValue& peering : report.at("Peerings").items()) {
     const std::string role = cell(peering, "Role"), cluster = cell(peering, "PeerID"), expiry = cell(peering, "TokenExpiresAt");
     text += fmt::format("{}{}: {}, {}", label, cell(peering, "Name"), cell(peering, "Mode"), cell(peering, "State"));
     if (!role.empty()) text += ", role " + role;

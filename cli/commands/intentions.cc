@@ -231,7 +231,7 @@ Status remove_intention(Invocation& run) {
 // The exit status tells too: scripts ask by it.
 Status check(Invocation& run) {
   MESH_TRY(decision, run.get_json("/v1/connect/intentions/check?" + pair_query(run)));
-  const bool yes = json_at(decision, "Allowed").boolean().value_or(false);
+  const bool yes = decision.at("Allowed").boolean().value_or(false);
   const std::string rule = cell(decision, "Rule");
   const std::string_view word = !yes ? "denied" : decision.find("Audited") == nullptr ? "allowed" : "allowed in audit mode; it would be denied";
   run.show(decision, fmt::format("{} -> {}: {} ({})\n", run.argument(0), run.argument(1), word, rule.empty() ? "the default" : "rule " + rule));

@@ -26,7 +26,7 @@ Result<JsonValue> change_pool(Invocation& run, net::HttpMethod method, const std
 }
 
 std::string count_of(const JsonValue& pool, std::string_view list, const std::string& key) {
-  const std::string count = cell(json_at(pool, list), key);
+  const std::string count = cell(pool.at(list), key);
   return (count.empty() ? "0" : count) + " of " + cell(pool, "NumNodes");
 }
 
@@ -34,12 +34,12 @@ Status show_pool(Invocation& run, const Result<JsonValue>& response) {
   MESH_TRY(pool, response);
   Table table({"KEY", "ON", "USED BY", ""});
   const std::string primary = cell(pool, "PrimaryKeyID");
-  for (const auto& [key, id] : json_at(pool, "KeyIDs").members()) {
+  for (const auto& [key, id] : pool.at("KeyIDs").members()) {
     const std::string name(id.string().value_or(""));
     table.add({name, count_of(pool, "Keys", key), count_of(pool, "PrimaryKeys", key), name == primary ? "in use" : ""});
   }
   std::string text = table.text();
-  for (const auto& [node, message] : json_at(pool, "Messages").members())
+  for (const auto& [node, message] : pool.at("Messages").members())
     text += printable(fmt::format("{} {}", node, message.string().value_or(""))) + "\n";
   run.show(pool, text);
   return {};
@@ -73,7 +73,7 @@ Result<JsonValue> remove_old_key(Invocation& run, const std::string& key) {
   auto removed = rotation_step(run, net::HttpMethod::Delete, key);
   if (removed.ok() || removed.error().code != Code::NotFound) return removed;
   MESH_TRY(pool, request_pool(run, net::HttpMethod::Get, kKeyringPath));
-  const JsonValue& keys = json_at(pool, "Keys");
+  const JsonValue& keys = pool.at("Keys");
   if (keys.members().empty() || keys.find(key) != nullptr) return removed;
   return pool;
 }
@@ -84,7 +84,7 @@ Status rotate_gossip_key(Invocation& run) {
   MESH_TRY(installed, rotation_step(run, net::HttpMethod::Post, key).context("while installing a new key"));
   MESH_TRY(pool, rotation_step(run, net::HttpMethod::Put, key).context("while activating the new key; check 'meshctl keyring list' and resume "
                                                                      "with 'keyring use'"));
-  for (const auto& [old, nodes] : json_at(installed, "Keys").members()) {
+  for (const auto& [old, nodes] : installed.at("Keys").members()) {
     if (old == key) continue;
     MESH_TRY(left, remove_old_key(run, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
     pool = std::move(left);

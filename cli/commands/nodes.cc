@@ -17,7 +17,7 @@ Status nodes(Invocation& run) {
 // serf's member states, which Consul's API shows as numbers.
 std::string member_status(const JsonValue& member) {
   static constexpr std::string_view kNames[] = {"none", "alive", "leaving", "left", "failed"};
-  const auto number = json_at(member, "Status").unsigned_integer();
+  const auto number = member.at("Status").unsigned_integer();
   return std::string(number && *number < std::size(kNames) ? kNames[*number] : "unknown");
 }
 
@@ -33,7 +33,7 @@ Status list_members(Invocation& run) {
   Table table({"NAME", "ADDRESS", "STATUS", "TYPE", "DC"});
   table.order_on_terminal(RowOrder::WorstFirst);
   for (const JsonValue& member : list.items()) {
-    const JsonValue& tags = json_at(member, "Tags");
+    const JsonValue& tags = member.at("Tags");
     const std::string type = cell(tags, "role") == "consul" ? "server" : "agent";
     table.add({cell(member, "Name"), member_address(member), member_status(member), type,
                cell(tags, "dc")});

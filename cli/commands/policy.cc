@@ -27,8 +27,8 @@ Result<model::ConfigEntry> read_back(const JsonValue& entry) {
   MESH_TRY(read, read_response<model::ConfigEntry>(entry));
   (void)normalize_entry(read);  // the response has hosts as they were written, with their ports
   keep_written_form(read, entry);
-  read.create_index = number_at(entry, "CreateIndex");
-  read.modify_index = number_at(entry, "ModifyIndex");
+  read.create_index = entry.unsigned_at("CreateIndex");
+  read.modify_index = entry.unsigned_at("ModifyIndex");
   if (const JsonValue* status = entry.find("CanaryStatus")) {
     MESH_TRY(canary, read_response<model::CanaryStatus>(*status));
     read.canary_status = std::move(canary);

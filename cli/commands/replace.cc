@@ -23,7 +23,7 @@ struct Look {
 };
 
 const JsonValue* find_server(const JsonValue& cluster, std::string_view wanted) {
-  for (const JsonValue& server : json_at(cluster, "Servers").items())
+  for (const JsonValue& server : cluster.at("Servers").items())
     if (cell(server, "Name") == wanted || cell(server, "NodeID") == wanted || cell(server, "ID") == wanted) return &server;
   return nullptr;
 }
@@ -46,7 +46,7 @@ Status check_was_member(Client& client, const JsonValue& cluster, const std::str
   if (find_server(cluster, before) != nullptr) return {};
   MESH_TRY(members, client.get_json("/v1/agent/members"));
   for (const JsonValue& member : members.items())
-    if (cell(member, "Name") == before || cell(json_at(member, "Tags"), "id") == before) return {};
+    if (cell(member, "Name") == before || cell(member.at("Tags"), "id") == before) return {};
   return error(Code::NotFound, "{} is not a current or recently removed server; see 'meshctl cluster status'", before);
 }
 

@@ -27,9 +27,9 @@ std::string_view worst_of(const JsonValue& checks) {
 // Explains what the STATUS column does not reflect. Empty if it is complete and current.
 std::string service_health_caveat(const Result<JsonValue>& summary) {
   if (!summary.ok()) return "Health is unknown: " + summary.error().message;
-  if (json_at(*summary, "Stale").boolean().value_or(false))
-    return fmt::format("STATUS is {} s old: {}", number_at(*summary, "AgeSeconds"), string_at(*summary, "StaleReason"));
-  if (json_at(*summary, "TrafficKnown").boolean().value_or(false)) return {};
+  if (summary->at("Stale").boolean().value_or(false))
+    return fmt::format("STATUS is {} s old: {}", summary->unsigned_at("AgeSeconds"), summary->string_at("StaleReason"));
+  if (summary->at("TrafficKnown").boolean().value_or(false)) return {};
   return "STATUS may miss failing calls; traffic data is unavailable or incomplete.";
 }
 
@@ -37,18 +37,18 @@ std::string services_with_health(Invocation& run, const JsonValue& services) {
   const Result<JsonValue> summary = run.get_json("/v1/mesh/summary?only=services");
   std::map<std::string, const JsonValue*> by_name;
   if (summary.ok())
-    for (const JsonValue& row : json_at(*summary, "Services").items()) by_name[model::fold_name(string_at(row, "Name"))] = &row;
+    for (const JsonValue& row : summary->at("Services").items()) by_name[model::fold_name(row.string_at("Name"))] = &row;
   Table table({"NAME", "STATUS", "PASSING", "TAGS", "PROBLEM"});
   table.order_on_terminal(RowOrder::WorstFirst);
   for (const auto& [name, tags] : services.members()) {
     const auto found = by_name.find(model::fold_name(name));
-    if (found == by_name.end() || string_at(*found->second, "Status").empty()) {
+    if (found == by_name.end() || found->second->string_at("Status").empty()) {
       table.add({name, "unknown", "-", joined(tags, ","), ""});
       continue;
     }
     const JsonValue& row = *found->second;
-    table.add({name, string_at(row, "Status"), fmt::format("{}/{}", number_at(row, "Passing"), number_at(row, "Instances")),
-               joined(tags, ","), string_at(row, "Problem")});
+    table.add({name, row.string_at("Status"), fmt::format("{}/{}", row.unsigned_at("Passing"), row.unsigned_at("Instances")),
+               joined(tags, ","), row.string_at("Problem")});
   }
   return table.text() + layout_note(service_health_caveat(summary), Tone::Warning, terminal());
 }
@@ -71,13 +71,13 @@ Status list_services(Invocation& run) {
 
 std::string instance_address(const JsonValue& entry, const JsonValue& service) {
   const std::string own = cell(service, "Address");
-  return own.empty() ? cell(json_at(entry, "Node"), "Address") : own;
+  return own.empty() ? cell(entry.at("Node"), "Address") : own;
 }
 
 // Empty if the instance has none.
 std::string direct_port_cell(const JsonValue& entry) {
-  const JsonValue& addresses = json_at(json_at(entry, "Service"), "TaggedAddresses");
-  return cell(json_at(addresses, model::kDirectAddressTag), "Port");
+  const JsonValue& addresses = entry.at("Service").at("TaggedAddresses");
+  return cell(addresses.at(model::kDirectAddressTag), "Port");
 }
 
 Status show_service(Invocation& run) {
@@ -102,7 +102,7 @@ Status show_service(Invocation& run) {
     const JsonValue* node = entry.find("Node");
     if (service == nullptr || node == nullptr) return error(Code::Internal, "the agent's response has no Service or Node");
     std::vector<std::string> cells{cell(*service, "ID"), cell(*node, "Node"), instance_address(entry, *service), cell(*service, "Port"),
-                                   std::string(worst_of(json_at(entry, "Checks"))), cell(*service, "Owner"), joined(json_at(*service, "Tags"), ",")};
+                                   std::string(worst_of(entry.at("Checks"))), cell(*service, "Owner"), joined(service->at("Tags"), ",")};
     if (has_direct_ports) cells.push_back(direct_port_cell(entry));
     table.add(std::move(cells));
   }

@@ -54,9 +54,9 @@ class Lines {
     MESH_TRY(json, parse_json(line));  // a refusal is none, and told by who asked
     if (json.find("Error") != nullptr) {
       has_failures_ = true;
-      const std::string node = string_at(json, "Node");
+      const std::string node = json.string_at("Node");
       if (json_) fmt::print("{}", line);
-      else print_warnings({fmt::format("cannot tap {}: {}", node.empty() ? "a host" : node, string_at(json, "Error"))});
+      else print_warnings({fmt::format("cannot tap {}: {}", node.empty() ? "a host" : node, json.string_at("Error"))});
       return {};
     }
     MESH_TRY(one, read_response<model::Tapped>(json));

@@ -67,7 +67,7 @@ Status export_keys(Invocation& run) {
 
 // Tools that store numbers as doubles quote 64-bit flags.
 JsonValue unquote_flags(const JsonValue& item) {
-  const auto flags = parse_json(string_at(item, "flags"));
+  const auto flags = parse_json(item.string_at("flags"));
   return flags.ok() ? json_with(item, "flags", *flags) : item;
 }
 

@@ -47,9 +47,9 @@ Result<ConsulRecords> read_consul_records(const std::string& folder) {
 
 // Consul stores a sidecar as a separate service.
 bool is_sidecar_record(const JsonValue& record) {
-  const JsonValue& service = json_at(record, "Service");
+  const JsonValue& service = record.at("Service");
   return cell(service, "Kind") == "connect-proxy" &&
-         cell(service, "ID") == cell(json_at(service, "Proxy"), "DestinationServiceID") + "-sidecar-proxy";
+         cell(service, "ID") == cell(service.at("Proxy"), "DestinationServiceID") + "-sidecar-proxy";
 }
 
 void warn_of_ignored_fields(const std::string& label, const std::vector<std::string>& paths) {
@@ -71,7 +71,7 @@ class ImportPlan {
     MESH_TRY(states, read_consul_records(data_dir + "/checks/state"));
     for (const auto& [path, state] : states) states_[cell(state, "CheckID")] = state;
     for (const auto& [path, record] : services) {
-      const JsonValue& service = json_at(record, "Service");
+      const JsonValue& service = record.at("Service");
       if (cell(service, "ID").empty()) return error(Code::Invalid, "{} is not a Consul service record", path);
       (is_sidecar_record(record) ? sidecars_ : services_)[cell(service, "ID")] = service;
     }
@@ -95,7 +95,7 @@ class ImportPlan {
       }
     }
     for (const auto& [id, sidecar] : sidecars_) {
-      const std::string parent = cell(json_at(sidecar, "Proxy"), "DestinationServiceID");
+      const std::string parent = cell(sidecar.at("Proxy"), "DestinationServiceID");
       if (services_.contains(parent)) continue;
       print_warnings(
           {fmt::format("service {} is skipped, because {} was not registered through the API; "
@@ -105,10 +105,9 @@ class ImportPlan {
   }
 
   Status add_check(const JsonValue& record) {
-    const JsonValue& row = json_at(record, "Check");
+    const JsonValue& row = record.at("Check");
     std::vector<std::string> ignored;
-    MESH_TRY(check,
-             from_json<model::CheckDefinition>(json_at(record, "ChkType"), collecting_ignored(ignored)));
+    MESH_TRY(check, from_json<model::CheckDefinition>(record.at("ChkType"), collecting_ignored(ignored)));
     check.check_id = cell(row, "CheckID");
     check.name = cell(row, "Name");
     check.notes = cell(row, "Notes");
@@ -136,7 +135,7 @@ class ImportPlan {
   std::optional<model::CheckStatus> saved_status(const std::string& check_id) {
     const JsonValue& state = states_[check_id];
     const auto now = duration_cast<seconds>(wall_now().time_since_epoch()).count();
-    if (json_at(state, "Expires").integer().value_or(0) <= now) return std::nullopt;
+    if (state.at("Expires").integer().value_or(0) <= now) return std::nullopt;
     return enum_from_text<model::CheckStatus>(cell(state, "Status"));
   }
 

@@ -60,7 +60,7 @@ Status put_cluster_method(Invocation& run, const std::string& method, JsonValue 
                                            kKubernetesNamespace, kKubernetesAccount);
   MESH_TRY(rules, run.get_json("/v1/acl/binding-rules?authmethod=" + method));
   for (const JsonValue& rule : rules.items())
-    if (string_at(rule, "Selector") == selector && string_at(rule, "BindType") == "node") return {};
+    if (rule.string_at("Selector") == selector && rule.string_at("BindType") == "node") return {};
   const JsonValue rule(JsonMembers{{"AuthMethod", JsonValue(method)},
                                    {"Selector", JsonValue(selector)},
                                    {"BindType", JsonValue(std::string("node"))},
@@ -90,12 +90,12 @@ Status trust_kubernetes(Invocation& run) {
       run.call_json(net::HttpMethod::Post, "/v1/mesh/join-tokens", json_text(JsonValue(std::move(body))))
           .context("while creating the join token, which needs this release on the agent and the servers"));
   run.show(made, cell(made, "Text") + "\n");
-  for (const JsonValue& token : json_at(earlier, "Tokens").items())
-    if (string_at(token, "AuthMethod") == method)
+  for (const JsonValue& token : earlier.at("Tokens").items())
+    if (token.string_at("AuthMethod") == method)
       print_warnings(
           {fmt::format("an earlier token for the services {} still admits nodes; after applying the new "
                        "manifest, run 'meshctl token revoke {}'",
-                       joined(json_at(token, "Services"), ","), string_at(token, "ID"))});
+                       joined(token.at("Services"), ","), token.string_at("ID"))});
   return {};
 }
 

@@ -56,7 +56,7 @@ class AclCaseCheck {
     for (const auto& [name, node] : data.nodes) {
       add_name(AclResource::Node, name);
       for (const JsonValue& service : node.services)
-        add_name(AclResource::Service, string_at(service, "Service"));
+        add_name(AclResource::Service, service.string_at("Service"));
     }
     add_mesh_names(mesh);
     for (const model::AclObjectPtr& object : model::built_in_acl())

@@ -20,24 +20,24 @@ JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue va
 }
 
 std::string consul_leaf_ttl(const JsonValue& ca) {
-  if (string_at(ca, "Provider").empty()) return {};
-  const JsonValue& config = json_at(ca, "Config");
-  if (const std::uint64_t ns = number_at(config, "LeafCertTTL"); ns != 0 && ns <= INT64_MAX)
+  if (ca.string_at("Provider").empty()) return {};
+  const JsonValue& config = ca.at("Config");
+  if (const std::uint64_t ns = config.unsigned_at("LeafCertTTL"); ns != 0 && ns <= INT64_MAX)
     return format_duration(
         std::chrono::duration_cast<Duration>(std::chrono::nanoseconds(static_cast<std::int64_t>(ns))));
-  const std::string text = string_at(config, "LeafCertTTL");
+  const std::string text = config.string_at("LeafCertTTL");
   return text.empty() ? "72h" : text;
 }
 
 void add_consul_key(KeyMap& keys, const JsonValue& entry, Bytes value) {
-  const std::string key = string_at(entry, "Key");
+  const std::string key = entry.string_at("Key");
   keys[key] = {.key = key,
                .value = std::move(value),
-               .flags = number_at(entry, "Flags"),
-               .lock_index = number_at(entry, "LockIndex"),
-               .session = string_at(entry, "Session"),
-               .create_index = number_at(entry, "CreateIndex"),
-               .modify_index = number_at(entry, "ModifyIndex")};
+               .flags = entry.unsigned_at("Flags"),
+               .lock_index = entry.unsigned_at("LockIndex"),
+               .session = entry.string_at("Session"),
+               .create_index = entry.unsigned_at("CreateIndex"),
+               .modify_index = entry.unsigned_at("ModifyIndex")};
 }
 
 }  // namespace mesh::cli

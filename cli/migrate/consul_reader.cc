@@ -17,7 +17,7 @@ bool lacks_endpoint(const Result<ConsulResponse>& response) {
 constexpr std::string_view kReplacementCharacter = "\xef\xbf\xbd";  // U+FFFD
 
 Status add_listed_key(KeyMap& keys, const JsonValue& entry) {
-  MESH_TRY(value, base64_decode(string_at(entry, "Value")));
+  MESH_TRY(value, base64_decode(entry.string_at("Value")));
   add_consul_key(keys, entry, std::move(value));
   return {};
 }
@@ -32,39 +32,39 @@ bool is_unusable_path(const Result<ConsulResponse>& response) {
 
 Status ConsulReader::read_settings() {
   MESH_TRY(self, consul_.get("agent/self"));
-  const JsonValue& config = json_at(self.body, "DebugConfig");
+  const JsonValue& config = self.body.at("DebugConfig");
   const JsonValue& resolver =
-      config.find("ACLResolverSettings") != nullptr ? json_at(config, "ACLResolverSettings") : config;
+      config.find("ACLResolverSettings") != nullptr ? config.at("ACLResolverSettings") : config;
   if (config.find("RaftProtocol") == nullptr || config.find("ACLsEnabled") == nullptr)
     return error(Code::Invalid, "{} is not an agent of Consul 1.5 or later; check --consul", consul_.name());
   ConsulPolicy policy;
-  policy.acls_enabled = json_at(config, "ACLsEnabled").boolean() != false;
+  policy.acls_enabled = config.at("ACLsEnabled").boolean() != false;
   // A client's ACL settings can differ from those that the servers enforce.
-  if (json_at(json_at(self.body, "Config"), "Server").boolean() != true)
+  if (self.body.at("Config").at("Server").boolean() != true)
     return error(Code::Invalid, "{} is a Consul client; specify the address of a Consul server",
                  consul_.name());
-  policy.api_denies = policy.acls_enabled && string_at(resolver, "ACLDefaultPolicy") != "allow";
-  const std::string traffic = string_at(config, "DefaultIntentionPolicy");
+  policy.api_denies = policy.acls_enabled && resolver.string_at("ACLDefaultPolicy") != "allow";
+  const std::string traffic = config.string_at("DefaultIntentionPolicy");
   policy.traffic_denies = traffic.empty() ? policy.api_denies : traffic != "allow";
-  policy.key_list_policy = policy.acls_enabled && json_at(config, "ACLEnableKeyListPolicy").boolean() == true;
+  policy.key_list_policy = policy.acls_enabled && config.at("ACLEnableKeyListPolicy").boolean() == true;
   data_.policy = policy;
   data_.source = consul_.name();
-  data_.datacenter = string_at(json_at(self.body, "Config"), "Datacenter");
-  primary_ = string_at(config, "PrimaryDatacenter");
-  if (version_ != string_at(config, "Version")) {
+  data_.datacenter = self.body.at("Config").string_at("Datacenter");
+  primary_ = config.string_at("PrimaryDatacenter");
+  if (version_ != config.string_at("Version")) {
     unknown_kinds_.clear();
     has_read_templates_ = false;
   }
-  version_ = string_at(config, "Version");
+  version_ = config.string_at("Version");
   return policy.acls_enabled ? check_token() : Status();
 }
 
 // Consul silently omits what a token cannot read, and a second policy could deny something.
 Status ConsulReader::check_token() {
   MESH_TRY(token, consul_.get("acl/token/self"));
-  const JsonList& policies = json_at(token.body, "Policies").items();
-  if (policies.size() == 1 && string_at(policies[0], "ID") == model::kManagementPolicyId &&
-      json_at(token.body, "Roles").items().empty())
+  const JsonList& policies = token.body.at("Policies").items();
+  if (policies.size() == 1 && policies[0].string_at("ID") == model::kManagementPolicyId &&
+      token.body.at("Roles").items().empty())
     return {};
   return error(
       Code::Denied,
@@ -78,7 +78,7 @@ Status ConsulReader::read_keys() {
   KeyMap keys;
   std::map<std::string, std::size_t> ambiguous;
   for (const JsonValue& entry : all.body.items()) {
-    if (const std::string name = string_at(entry, "Key");
+    if (const std::string name = entry.string_at("Key");
         name.find(kReplacementCharacter) != std::string::npos)
       ++ambiguous[name];
     else
@@ -124,12 +124,12 @@ Status ConsulReader::read_acl(model::AclKind kind, std::string_view list_path, s
   }
   MESH_TRY(list, std::move(listed));
   std::map<std::string, const JsonValue*> known;
-  for (const JsonValue& object : data_.acl[kind]) known[string_at(object, id_field)] = &object;
+  for (const JsonValue& object : data_.acl[kind]) known[object.string_at(id_field)] = &object;
   JsonList objects;
   for (const JsonValue& stub : list.body.items()) {
-    const std::string id = string_at(stub, id_field);
+    const std::string id = stub.string_at(id_field);
     if (const JsonValue* cached = known[id];
-        cached != nullptr && number_at(*cached, "ModifyIndex") == number_at(stub, "ModifyIndex")) {
+        cached != nullptr && cached->unsigned_at("ModifyIndex") == stub.unsigned_at("ModifyIndex")) {
       objects.push_back(*cached);
       continue;
     }
@@ -148,7 +148,7 @@ Status ConsulReader::read_templates() {
   if (lacks_endpoint(listed)) listed = ConsulResponse();
   MESH_TRY(list, std::move(listed));
   data_.templates.clear();
-  for (const auto& [name, one] : list.body.members()) data_.templates[name] = string_at(one, "Template");
+  for (const auto& [name, one] : list.body.members()) data_.templates[name] = one.string_at("Template");
   has_read_templates_ = true;
   return {};
 }
@@ -202,12 +202,11 @@ Status ConsulReader::read_nodes() {
   if (const std::pair indexes(nodes.index, services.index); indexes != catalog_indexes_) {
     std::map<std::string, ConsulNode> fresh;
     for (const JsonValue& listed : nodes.body.items()) {
-      MESH_TRY(full, consul_.get("catalog/node/" + url_escape(string_at(listed, "Node"))));
+      MESH_TRY(full, consul_.get("catalog/node/" + url_escape(listed.string_at("Node"))));
       if (full.body.is_null()) continue;
-      ConsulNode& node = fresh[string_at(listed, "Node")];
-      node.node = json_at(full.body, "Node");
-      for (const auto& [id, service] : json_at(full.body, "Services").members())
-        node.services.push_back(service);
+      ConsulNode& node = fresh[listed.string_at("Node")];
+      node.node = full.body.at("Node");
+      for (const auto& [id, service] : full.body.at("Services").members()) node.services.push_back(service);
     }
     data_.nodes = std::move(fresh);
     catalog_indexes_ = indexes;
@@ -216,14 +215,14 @@ Status ConsulReader::read_nodes() {
   MESH_TRY(checks, consul_.get("health/state/any"));
   for (auto& [name, node] : data_.nodes) node.checks.clear();
   for (const JsonValue& check : checks.body.items())
-    if (const auto node = data_.nodes.find(string_at(check, "Node")); node != data_.nodes.end())
+    if (const auto node = data_.nodes.find(check.string_at("Node")); node != data_.nodes.end())
       node->second.checks.push_back(check);
   // An agent that left during these reads has no checks, and would pass for a healthy external node.
   if (std::ranges::none_of(data_.nodes, [](const auto& node) { return node.second.checks.empty(); }))
     return {};
   MESH_TRY(remaining, consul_.get("catalog/nodes"));
   std::set<std::string> names;
-  for (const JsonValue& listed : remaining.body.items()) names.insert(string_at(listed, "Node"));
+  for (const JsonValue& listed : remaining.body.items()) names.insert(listed.string_at("Node"));
   std::erase_if(data_.nodes, [&names](const auto& node) { return !names.contains(node.first); });
   return {};
 }
@@ -258,16 +257,16 @@ void ConsulReader::read_inventory() {
   const JsonValue datacenters = read("catalog/datacenters");
   for (const JsonValue& name : datacenters.items()) found.datacenters.emplace(name.string().value_or(""));
   const JsonValue peerings = read("peerings");
-  for (const JsonValue& peering : peerings.items()) found.peerings.insert(string_at(peering, "Name"));
+  for (const JsonValue& peering : peerings.items()) found.peerings.insert(peering.string_at("Name"));
   for (const char* kind : {"namespace", "partition"}) {
     const JsonValue tenants = read(fmt::format("{}s", kind));
     for (const JsonValue& tenant : tenants.items())
-      if (const std::string name = string_at(tenant, "Name"); name != "default")
+      if (const std::string name = tenant.string_at("Name"); name != "default")
         found.tenants.insert(fmt::format("{} {}", kind, name));
   }
   found.sessions = read("session/list").items().size();
   const JsonValue ca = read("connect/ca/configuration");
-  found.ca_provider = string_at(ca, "Provider");
+  found.ca_provider = ca.string_at("Provider");
   found.leaf_ttl = consul_leaf_ttl(ca);
   data_.inventory = std::move(found);
 }

@@ -76,7 +76,7 @@ Result<ByteView> verified_state(ByteView archive) {
       return error(Code::Corrupt, "{} is missing or does not match its checksum", name);
   }
   MESH_TRY(meta, parse_json(files["meta.json"]).context("meta.json"));
-  if (number_at(meta, "Version") != 1)
+  if (meta.unsigned_at("Version") != 1)
     return error(Code::Unsupported, "unknown snapshot version; import from the running cluster instead");
   return files["state.bin"];
 }
@@ -85,7 +85,7 @@ Result<ByteView> verified_state(ByteView archive) {
 // other form stays as it is, and fails validation later.
 JsonValue with_text_time(const JsonValue& record, std::string_view name) {
   constexpr std::uint64_t kUnixEpoch = 62'135'596'800, kSecondsMax = 9'000'000'000;
-  const Bytes raw = string_at(record, name);
+  const Bytes raw = record.string_at(name);
   if (raw.size() < 15 || (raw[0] != 1 && raw[0] != 2)) return record;
   const std::uint64_t since_year_one = read_be64(ByteView(raw).substr(1));
   if (since_year_one == 0) return json_without(record, {name});
@@ -99,7 +99,7 @@ Result<JsonValue> snapshot_entry(const JsonValue& record, std::size_t& budget) {
   ByteView nested = record.string().value_or("");
   MESH_TRY(kind, read_msgpack(nested, budget));
   MESH_TRY(request, read_msgpack(nested, budget));
-  const JsonValue& entry = json_at(request, "Entry");
+  const JsonValue& entry = request.at("Entry");
   if (entry.is_object()) return json_with(entry, "Kind", std::move(kind));
   nested = entry.string().value_or("");
   MESH_TRY(inner, read_msgpack(nested, budget));
@@ -108,7 +108,7 @@ Result<JsonValue> snapshot_entry(const JsonValue& record, std::size_t& budget) {
 
 // Consul derives the Protocol of a proxy-defaults from its Config, and hides it only from the API.
 JsonValue without_computed_fields(const JsonValue& entry) {
-  return string_at(entry, "Kind") == "proxy-defaults" ? json_without(entry, {"Protocol"}) : entry;
+  return entry.string_at("Kind") == "proxy-defaults" ? json_without(entry, {"Protocol"}) : entry;
 }
 
 const char* skipped_kind(ConsulRecord type) {
@@ -133,14 +133,14 @@ const char* skipped_kind(ConsulRecord type) {
 }
 
 void add_registration(ConsulData& data, const JsonValue& record) {
-  if (!string_at(record, "PeerName").empty()) {
+  if (!record.string_at("PeerName").empty()) {
     ++data.skipped["peering"];
     return;
   }
-  if (data.datacenter.empty()) data.datacenter = string_at(record, "Datacenter");
-  ConsulNode& node = data.nodes[string_at(record, "Node")];
-  if (json_at(record, "Service").is_object()) node.services.push_back(json_at(record, "Service"));
-  if (json_at(record, "Check").is_object()) node.checks.push_back(json_at(record, "Check"));
+  if (data.datacenter.empty()) data.datacenter = record.string_at("Datacenter");
+  ConsulNode& node = data.nodes[record.string_at("Node")];
+  if (record.at("Service").is_object()) node.services.push_back(record.at("Service"));
+  if (record.at("Check").is_object()) node.checks.push_back(record.at("Check"));
   if (node.node.is_null()) node.node = json_without(record, {"Service", "Check"});
 }
 
@@ -149,16 +149,16 @@ Status add_snapshot_record(ConsulData& data, KeyMap& keys, ByteView& state, std:
   const auto type = static_cast<ConsulRecord>(state.front());
   state.remove_prefix(1);
   MESH_TRY(record, read_msgpack(state, budget));
-  for (const JsonValue* object : {&std::as_const(record), &json_at(record, "Service")})
+  for (const JsonValue* object : {&std::as_const(record), &record.at("Service")})
     for (const char* field : {"Namespace", "Partition"})
-      if (const std::string tenant = string_at(*object, field); !tenant.empty() && tenant != "default")
+      if (const std::string tenant = object->string_at(field); !tenant.empty() && tenant != "default")
         return error(Code::Unsupported, "namespaces and admin partitions are not supported");
   switch (type) {
     case ConsulRecord::Register:
       add_registration(data, record);
       break;
     case ConsulRecord::Key:
-      add_consul_key(keys, record, string_at(record, "Value"));
+      add_consul_key(keys, record, record.string_at("Value"));
       break;
     case ConsulRecord::Query:
       data.queries.push_back(std::move(record));
@@ -188,13 +188,13 @@ Status add_snapshot_record(ConsulData& data, KeyMap& keys, ByteView& state, std:
       break;
     }
     case ConsulRecord::Index:
-      if (string_at(record, "Key") == "kvs" || string_at(record, "Key") == "tombstones")
-        data.key_index = std::max(data.key_index, number_at(record, "Value"));
+      if (record.string_at("Key") == "kvs" || record.string_at("Key") == "tombstones")
+        data.key_index = std::max(data.key_index, record.unsigned_at("Value"));
       break;
     case ConsulRecord::LegacyAcl:
       return error(Code::Unsupported, "ACLs from before Consul 1.4 are not supported; upgrade Consul first");
     case ConsulRecord::Federation:
-      data.inventory->datacenters.insert(string_at(json_at(record, "State"), "Datacenter"));
+      data.inventory->datacenters.insert(record.at("State").string_at("Datacenter"));
       break;
     case ConsulRecord::CaConfig:
       data.inventory->leaf_ttl = consul_leaf_ttl(record);
@@ -211,7 +211,7 @@ Result<ConsulData> read_consul_state(ByteView state) {
   const std::size_t size = state.size();
   std::size_t budget = kConsulRecordValuesMax;
   MESH_TRY(header, read_msgpack(state, budget));
-  if (number_at(header, "LastIndex") == 0) return error(Code::Corrupt, "state.bin has no header");
+  if (header.unsigned_at("LastIndex") == 0) return error(Code::Corrupt, "state.bin has no header");
   ConsulData data;
   data.inventory = ConsulInventory();
   KeyMap keys;

@@ -49,50 +49,50 @@ bool is_built_in_policy(std::string_view id) {
 // Reads a token, policy or role without the fields that only tokens have.
 Result<model::AclObject> convert_permissions(const JsonValue& json) {
   JsonList templated;
-  for (const JsonValue& one : json_at(json, "TemplatedPolicies").items())
+  for (const JsonValue& one : json.at("TemplatedPolicies").items())
     templated.push_back(json_without(one, {"TemplateID"}));
   return read_strictly<model::AclObject>(
       json_with(json, "TemplatedPolicies", JsonValue(std::move(templated))));
 }
 
 Result<model::AclObject> convert_token(const JsonValue& json) {
-  if (!string_at(json, "Rules").empty())
+  if (!json.string_at("Rules").empty())
     return error(
         Code::Invalid,
         "a legacy token with embedded rules; upgrade it with 'consul acl token update -upgrade-legacy'");
-  const std::string secret = string_at(json, "SecretID");
+  const std::string secret = json.string_at("SecretID");
   if (secret.empty() || secret == "<hidden>")
     return error(Code::Invalid, "Consul did not disclose the secret");
   MESH_TRY(token, convert_permissions(json_without(json, {"SecretID", "Type", "Legacy", "ExpirationTTL"})));
   if (token.id != model::kAnonymousAccessor) token.secret_hash = net::sha256(secret);
-  token.created_at = parse_time(string_at(json, "CreateTime")).value_or(WallTime());
+  token.created_at = parse_time(json.string_at("CreateTime")).value_or(WallTime());
   return token;
 }
 
 Result<model::AclObject> convert_login(AclKind kind, const JsonValue& json, const Converted& out) {
-  model::AclObject object{.description = string_at(json, "Description")};
+  model::AclObject object{.description = json.string_at("Description")};
   if (kind == AclKind::BindingRule) {
     MESH_TRY(binding,
              read_strictly<model::BindingRule>(json_without(json, {"ID", "Description", "AuthMethod"})));
-    object.id = string_at(json, "ID");
-    object.auth_method = string_at(json, "AuthMethod");
+    object.id = json.string_at("ID");
+    object.auth_method = json.string_at("AuthMethod");
     object.binding = std::move(binding);
     return object;
   }
-  const bool is_oidc = string_at(json, "Type") == "oidc";
-  if (string_at(json, "Type") != "jwt" && !is_oidc)
+  const bool is_oidc = json.string_at("Type") == "oidc";
+  if (json.string_at("Type") != "jwt" && !is_oidc)
     return error(Code::Invalid, "only auth methods of type jwt and oidc are supported");
   if (is_oidc && !out.accepts_oidc) return error(Code::Invalid, "to copy type oidc, first upgrade all hosts");
-  const JsonValue config = json_without(json_at(json, "Config"), {"ExpirationLeeway", "NotBeforeLeeway",
-                                                                  "VerboseOIDCLogging", "OIDCClientUsePKCE"});
+  const JsonValue config = json_without(
+      json.at("Config"), {"ExpirationLeeway", "NotBeforeLeeway", "VerboseOIDCLogging", "OIDCClientUsePKCE"});
   if (is_oidc)
-    MESH_TRY_STATUS(net::oidc_url(string_at(config, "OIDCDiscoveryURL")).context("OIDCDiscoveryURL"));
-  for (const JsonValue& uri : json_at(config, "AllowedRedirectURIs").items())
+    MESH_TRY_STATUS(net::oidc_url(config.string_at("OIDCDiscoveryURL")).context("OIDCDiscoveryURL"));
+  for (const JsonValue& uri : config.at("AllowedRedirectURIs").items())
     MESH_TRY_STATUS(net::HttpUrl::parse(uri.string().value_or(""), net::HttpUrl::Schemes::HttpAndHttps)
                         .context("AllowedRedirectURIs"));
   MESH_TRY(method, read_strictly<model::AuthMethod>(json_with(
                        json_without(json, {"Name", "Description", "TokenNameFormat"}), "Config", config)));
-  object.name = string_at(json, "Name");
+  object.name = json.string_at("Name");
   object.id = derived_id(object.name);
   object.method = std::move(method);
   return object;
@@ -128,28 +128,28 @@ Result<model::AclObject> convert_acl(AclKind kind, const JsonValue& json, const 
 }
 
 void add_acl(const ConsulData& data, AclKind kind, const JsonValue& json, WallTime now, Converted& out) {
-  const std::string id = string_at(json, kind == AclKind::Token ? "AccessorID" : "ID");
+  const std::string id = json.string_at(kind == AclKind::Token ? "AccessorID" : "ID");
   if (kind == AclKind::Policy && is_built_in_policy(id)) return;
-  if (kind == AclKind::BindingRule && converted_method(out, string_at(json, "AuthMethod")) == nullptr) return;
+  if (kind == AclKind::BindingRule && converted_method(out, json.string_at("AuthMethod")) == nullptr) return;
   const bool anonymous = kind == AclKind::Token && id == model::kAnonymousAccessor;
   auto object = convert_acl(kind, json, out);
   if (!object.ok()) {
     const bool only_grants = kind == AclKind::AuthMethod || (kind == AclKind::Token && !anonymous);
-    const std::string name = string_at(json, "Name");
+    const std::string name = json.string_at("Name");
     return out.report(only_grants ? MigrationSeverity::Unsupported : MigrationSeverity::Blocker,
                       fmt::format("{} {}", enum_text(kind), name.empty() ? id : name),
                       object.error().message);
   }
   constexpr std::size_t kStrongSecretLength = 22;  // 128 bits in base64
   if (kind == AclKind::Token && !anonymous && !object->has_expired(now) &&
-      string_at(json, "SecretID").size() < kStrongSecretLength)
+      json.string_at("SecretID").size() < kStrongSecretLength)
     out.report(MigrationSeverity::Note, "token " + id,
                "its secret is weak, and every agent holds its hash; replace the token");
   // In an open Consul the anonymous token needs no policy, and copying it would disable DNS in a closed mesh.
   const bool unrestricted = anonymous && data.policy && !data.policy->api_denies &&
                             object->policies.empty() && object->roles.empty();
   if (!unrestricted && !object->has_expired(now))
-    out.add({.acl = std::move(*object), .secret = anonymous ? "" : string_at(json, "SecretID")});
+    out.add({.acl = std::move(*object), .secret = anonymous ? "" : json.string_at("SecretID")});
 }
 
 void add_intention(const std::string& source, const std::string& destination, Result<model::Intention> rule,
@@ -167,9 +167,8 @@ void add_intention(const std::string& source, const std::string& destination, Re
 }
 
 Result<model::Intention> convert_legacy_intention(const JsonValue& json) {
-  MESH_TRY(site, read_strictly<model::IntentionSource>(
-                     JsonValue(JsonMembers{{"Peer", json_at(json, "SourcePeer")},
-                                           {"SamenessGroup", json_at(json, "SourceSamenessGroup")}})));
+  MESH_TRY(site, read_strictly<model::IntentionSource>(JsonValue(JsonMembers{
+                     {"Peer", json.at("SourcePeer")}, {"SamenessGroup", json.at("SourceSamenessGroup")}})));
   MESH_TRY(rule, read_strictly<model::Intention>(json_without(
                      json, {"DefaultAddr", "DefaultPort", "SourcePeer", "SourceSamenessGroup"})));
   const model::RuleSource source{rule.source, site.peer, site.sameness_group};
@@ -179,26 +178,24 @@ Result<model::Intention> convert_legacy_intention(const JsonValue& json) {
 }
 
 void add_legacy_intention(JsonValue json, Converted& out) {
-  const std::string source = string_at(json, "SourceName"), destination = string_at(json, "DestinationName");
+  const std::string source = json.string_at("SourceName"), destination = json.string_at("DestinationName");
   for (const char* name : {"SourceNS", "DestinationNS", "SourcePartition", "DestinationPartition"})
-    if (string_at(json, name) == "default" || string_at(json, name) == "*") json = json_without(json, {name});
-  if (string_at(json, "SourceType") == "consul") json = json_without(json, {"SourceType"});
+    if (json.string_at(name) == "default" || json.string_at(name) == "*") json = json_without(json, {name});
+  if (json.string_at("SourceType") == "consul") json = json_without(json, {"SourceType"});
   add_intention(source, destination, convert_legacy_intention(json), out);
 }
 
 // Consul ranks `* -> default/*` above `web -> */*`. Without namespaces, their order would be reversed.
 void check_namespace_precedence(const JsonList& intentions, Converted& out) {
   const auto is_catch_all = [](const JsonValue& rule) {
-    return string_at(rule, "SourceName") == "*" && string_at(rule, "DestinationName") == "*" &&
-           string_at(rule, "DestinationNS") != "*";
+    return rule.string_at("SourceName") == "*" && rule.string_at("DestinationName") == "*" &&
+           rule.string_at("DestinationNS") != "*";
   };
   const auto catch_all = std::find_if(intentions.begin(), intentions.end(), is_catch_all);
   if (catch_all == intentions.end()) return;
   for (const JsonValue& rule : intentions)
-    if (string_at(rule, "DestinationNS") == "*" &&
-        string_at(rule, "Action") != string_at(*catch_all, "Action"))
-      out.report(MigrationSeverity::Blocker,
-                 fmt::format("intention {} -> */*", string_at(rule, "SourceName")),
+    if (rule.string_at("DestinationNS") == "*" && rule.string_at("Action") != catch_all->string_at("Action"))
+      out.report(MigrationSeverity::Blocker, fmt::format("intention {} -> */*", rule.string_at("SourceName")),
                  "* -> * overrides it in Consul, but would not in the mesh; delete it");
 }
 
@@ -206,29 +203,29 @@ Result<model::Intention> convert_source(const JsonValue& entry_json, const JsonV
   MESH_TRY(entry, read_strictly<model::ServiceIntentions>(entry_json));
   MESH_TRY(source, read_strictly<model::IntentionSource>(json));
   MESH_TRY(rule, model::intention_of(entry, source));
-  rule.id = string_at(json, "LegacyID");
-  for (const auto& [key, value] : json_at(json, "LegacyMeta").members())
+  rule.id = json.string_at("LegacyID");
+  for (const auto& [key, value] : json.at("LegacyMeta").members())
     rule.meta[key] = value.string().value_or("");
   return rule;
 }
 
 void add_service_intentions(const JsonValue& json, Converted& out) {
   const JsonValue entry = json_without(json, {"Sources"});
-  const std::string destination = string_at(json, "Name");
+  const std::string destination = json.string_at("Name");
   std::uint64_t position = 0;
-  for (const JsonValue& source : json_at(json, "Sources").items()) {
+  for (const JsonValue& source : json.at("Sources").items()) {
     Result<model::Intention> rule = convert_source(entry, source);
     if (rule.ok()) rule->position = position += model::kSourcePositionGap;
-    add_intention(string_at(source, "Name"), destination, std::move(rule), out);
+    add_intention(source.string_at("Name"), destination, std::move(rule), out);
   }
 }
 
 // Without these fields, a route or a plaintext listener is lost but nobody gains access. The rest of the
 // entry is copied, because it may have restrictions.
 JsonValue without_skippable_fields(JsonValue json, const std::string& name, Converted& out) {
-  const bool permissive = string_at(json, "MutualTLSMode") == "permissive";
-  const bool external = !string_at(json, "ExternalSNI").empty();
-  const bool destination = json_at(json, "Destination").is_object();
+  const bool permissive = json.string_at("MutualTLSMode") == "permissive";
+  const bool external = !json.string_at("ExternalSNI").empty();
+  const bool destination = json.at("Destination").is_object();
   for (const auto& [field, is_set] :
        {std::pair("MutualTLSMode", permissive), std::pair("ExternalSNI", external),
         std::pair("Destination", destination)}) {
@@ -242,14 +239,14 @@ JsonValue without_skippable_fields(JsonValue json, const std::string& name, Conv
 }
 
 void add_config_entry(const JsonValue& json, Converted& out) {
-  const std::string kind = string_at(json, "Kind");
+  const std::string kind = json.string_at("Kind");
   if (kind == model::kServiceIntentions) return add_service_intentions(json, out);
   if (kind == "bound-api-gateway") return;  // Consul derives it from the other entries
-  const std::string name = fmt::format("entry {}/{}", kind, string_at(json, "Name"));
+  const std::string name = fmt::format("entry {}/{}", kind, json.string_at("Name"));
   if (kind == enum_text(model::ConfigKind::InlineCertificate)) {
     // The leader would reject the whole batch for one unusable pair.
-    const auto pair = net::TlsIdentity::from_pem(string_at(json, "Certificate"),
-                                                 string_at(json, "PrivateKey"), net::TlsWorld::Outside);
+    const auto pair = net::TlsIdentity::from_pem(json.string_at("Certificate"), json.string_at("PrivateKey"),
+                                                 net::TlsWorld::Outside);
     if (!pair.ok())
       return out.report(MigrationSeverity::Unsupported, name,
                         "Certificate and PrivateKey are not a usable pair: " + pair.error().message);
@@ -279,10 +276,10 @@ std::set<std::string> services_without_connect(const ConsulData& data) {
   std::set<std::string> plain, connected;
   for (const auto& [node_name, node] : data.nodes) {
     for (const JsonValue& service : node.services) {
-      const std::string name = model::fold_name(string_at(service, "Service"));
-      if (json_at(json_at(service, "Connect"), "Native").boolean() == true) connected.insert(name);
-      connected.insert(model::fold_name(string_at(json_at(service, "Proxy"), "DestinationServiceName")));
-      if (string_at(service, "Kind").empty()) plain.insert(name);
+      const std::string name = model::fold_name(service.string_at("Service"));
+      if (service.at("Connect").at("Native").boolean() == true) connected.insert(name);
+      connected.insert(model::fold_name(service.at("Proxy").string_at("DestinationServiceName")));
+      if (service.string_at("Kind").empty()) plain.insert(name);
     }
   }
   std::erase_if(plain, [&connected](const std::string& name) { return connected.contains(name); });
@@ -313,17 +310,17 @@ void skip_widening_wildcards(const ConsulData& data, Converted& out) {
 }
 
 void add_prepared_query(const JsonValue& json, Converted& out) {
-  const std::string name = "query " + string_at(json, string_at(json, "Name").empty() ? "ID" : "Name");
-  if (!string_at(json, "Session").empty())
+  const std::string name = "query " + json.string_at(json.string_at("Name").empty() ? "ID" : "Name");
+  if (!json.string_at("Session").empty())
     return out.report(MigrationSeverity::Note, name, "not copied, because it ends with its session");
   auto query = read_strictly<model::PreparedQuery>(json_without(json, {"Token"}));
   const Status valid = query.ok() ? model::check_query(*query) : query.error();
   if (!valid.ok()) return out.report(MigrationSeverity::Unsupported, name, valid.error().message);
-  if (const std::string token = string_at(json, "Token"); !token.empty())
+  if (const std::string token = json.string_at("Token"); !token.empty())
     query->token_hash = net::sha256(token);
   if (query->selection.failover != model::QueryFailover{})
     out.report(MigrationSeverity::Note, name, "it fails over once peerings with those names exist");
-  out.add({.query = std::move(*query), .secret = string_at(json, "Token")});
+  out.add({.query = std::move(*query), .secret = json.string_at("Token")});
 }
 
 }  // namespace

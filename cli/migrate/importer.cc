@@ -48,7 +48,7 @@ std::string too_old_for_long_keys(const model::Cluster& cluster, const JsonValue
   constexpr std::size_t kNamesBytes = 200;
   if (cluster.level < model::kLongKeysLevel)
     return fmt::format("all servers to command level {}", model::kLongKeysLevel);
-  const std::string hosts = joined(json_at(rollout, "Outdated"), ", ");
+  const std::string hosts = joined(rollout.at("Outdated"), ", ");
   if (hosts.size() <= kNamesBytes) return hosts;
   return fmt::format("{}... (see 'meshctl rollout')", cut_text(hosts, kNamesBytes));
 }

@@ -206,7 +206,7 @@ Status MigrateRun::sync() {
   for (bool first = true;; first = false, mesh_.pause(interval)) {
     const auto state = mesh_.get_json("/v1/mesh/migration");
     if (!state.ok() && first) return state.error();
-    const std::string phase = state.ok() ? string_at(*state, "Phase") : "";
+    const std::string phase = state.ok() ? state->string_at("Phase") : "";
     if (phase == enum_text(MigrationPhase::Complete)) return status();
     if (phase == enum_text(MigrationPhase::None))
       return error(Code::Precondition, "run 'meshctl migrate import' first");
@@ -276,8 +276,8 @@ Result<std::set<std::string>> MigrateRun::find_differences() {
     if (failed_with(verdict, kConnectDisabled)) break;
     MESH_TRY(theirs, std::move(verdict));
     MESH_TRY(ours, mesh_.get_json("/v1/" + path));
-    if (const bool allowed = json_at(ours, "Allowed").boolean() == true;
-        json_at(theirs.body, "Allowed").boolean() != allowed)
+    if (const bool allowed = ours.at("Allowed").boolean() == true;
+        theirs.body.at("Allowed").boolean() != allowed)
       found.insert(fmt::format("{} only in the mesh: {} -> {}", allowed ? "allowed" : "denied", rule->source,
                                rule->destination));
   }

@@ -223,14 +223,14 @@ void report_connect_groups(const ConsulData& data, Converted& out) {
   };
   for (const auto& [name, node] : data.nodes) {
     for (const JsonValue& service : node.services) {
-      const std::string kind = string_at(service, "Kind");
-      if (kind.empty() && json_at(json_at(service, "Connect"), "Native").boolean() != true) continue;
-      const JsonValue& proxy = json_at(service, "Proxy");
-      const std::string own = kind == "connect-proxy" ? string_at(proxy, "DestinationServiceName")
-                                                      : string_at(service, "Service");
+      const std::string kind = service.string_at("Kind");
+      if (kind.empty() && service.at("Connect").at("Native").boolean() != true) continue;
+      const JsonValue& proxy = service.at("Proxy");
+      const std::string own =
+          kind == "connect-proxy" ? proxy.string_at("DestinationServiceName") : service.string_at("Service");
       link(own, own);
-      for (const JsonValue& upstream : json_at(proxy, "Upstreams").items())
-        link(own, string_at(upstream, "DestinationName"));
+      for (const JsonValue& upstream : proxy.at("Upstreams").items())
+        link(own, upstream.string_at("DestinationName"));
     }
   }
   for (const auto& [name, item] : out.items)

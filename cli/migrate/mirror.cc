@@ -66,16 +66,16 @@ Result<model::ServiceInstance> convert_instance(const JsonValue& json) {
 }
 
 model::Check convert_check(const JsonValue& json, bool external) {
-  model::Check check{.check_id = string_at(json, "CheckID"),
-                     .name = string_at(json, "Name"),
-                     .status = enum_from_text<model::CheckStatus>(string_at(json, "Status"))
-                                   .value_or(model::CheckStatus::Critical),
-                     .notes = string_at(json, "Notes"),
-                     .output = std::string(cut_text(string_at(json, "Output"), model::kCheckOutputMax)),
-                     .service_id = string_at(json, "ServiceID")};
+  model::Check check{
+      .check_id = json.string_at("CheckID"),
+      .name = json.string_at("Name"),
+      .status =
+          enum_from_text<model::CheckStatus>(json.string_at("Status")).value_or(model::CheckStatus::Critical),
+      .notes = json.string_at("Notes"),
+      .output = std::string(cut_text(json.string_at("Output"), model::kCheckOutputMax)),
+      .service_id = json.string_at("ServiceID")};
   if (!is_utf8(check.output)) check.output.clear();
-  const auto definition =
-      from_json<model::CheckDefinition>(json_at(json, "Definition"), {.allow_idle = true});
+  const auto definition = from_json<model::CheckDefinition>(json.at("Definition"), {.allow_idle = true});
   if (external && definition.ok()) check.definition = *definition;
   return check;
 }
@@ -92,13 +92,13 @@ Result<RegisterCommand> convert_node(const ConsulNode& source, Converted& out) {
   if (agent) node.id = {};  // the host may join the mesh with it
   RegisterCommand body{.node = std::move(node)};
   for (const JsonValue& json : source.services) {
-    if (string_at(json, "Service") == "consul" || !string_at(json, "Kind").empty()) continue;
+    if (json.string_at("Service") == "consul" || !json.string_at("Kind").empty()) continue;
     auto instance = convert_instance(json);
     if (instance.ok())
       body.services.push_back(std::move(*instance));
     else
       out.report(MigrationSeverity::Unsupported,
-                 fmt::format("instance {} on {}", string_at(json, "ID"), body.node.name),
+                 fmt::format("instance {} on {}", json.string_at("ID"), body.node.name),
                  instance.error().message);
   }
   for (const JsonValue& json : source.checks) body.checks.push_back(convert_check(json, !agent));
@@ -244,8 +244,8 @@ std::string successor_of(const ConsulData& data, const model::Node& hold) {
   std::string found;
   for (const auto& [name, source] : data.nodes) {
     if (model::same_name(name, expected)) return name;
-    if (by_address && string_at(source.node, "Address") == hold.address &&
-        string_at(json_at(source.node, "Meta"), model::kMigrationMeta) == model::kFromMesh)
+    if (by_address && source.node.string_at("Address") == hold.address &&
+        source.node.at("Meta").string_at(model::kMigrationMeta) == model::kFromMesh)
       found = name;
   }
   return found;
@@ -263,7 +263,7 @@ bool hold_has_ended(const ConsulData& data, RegisterCommand hold, WallTime now) 
 
 bool has_consul_agent(const ConsulNode& node) {
   return std::ranges::any_of(
-      node.checks, [](const JsonValue& check) { return string_at(check, "CheckID") == model::kSerfHealth; });
+      node.checks, [](const JsonValue& check) { return check.string_at("CheckID") == model::kSerfHealth; });
 }
 
 std::vector<std::string> copy_names(const std::string& host) {
@@ -328,7 +328,7 @@ std::vector<ConsulWrite> mirror_to_consul(const ConsulData& data, const model::C
     update_in_consul(present, wanted, writes);
   }
   for (const auto& [name, source] : data.nodes) {
-    const std::string origin = string_at(json_at(source.node, "Meta"), model::kMigrationMeta);
+    const std::string origin = source.node.at("Meta").string_at(model::kMigrationMeta);
     if ((origin == model::kFromMesh && !copies.contains(name)) ||
         (origin == model::kFromHold && hold_has_ended(data, node_in_consul(data, name), now)))
       writes.push_back(consul_removal(name));

@@ -13,7 +13,7 @@ namespace {
 
 // Whether Consul's JSON gives the field a value.
 bool is_given(const JsonValue& object, std::string_view name) {
-  const JsonValue& value = json_at(object, name);
+  const JsonValue& value = object.at(name);
   return value.boolean().value_or(false) || value.real().value_or(0) != 0 ||
          !value.string().value_or("").empty() || !value.items().empty() || !value.members().empty();
 }
@@ -155,12 +155,12 @@ void ChangeReport::dropped_fields(const std::string& object, const JsonValue& js
 
 void ChangeReport::dropped_acl_fields(model::AclKind kind, const JsonValue& json) {
   using model::AclKind;
-  const std::string name = string_at(json, "Name");
+  const std::string name = json.string_at("Name");
   const std::string id = kind == AclKind::AuthMethod ? derived_id(name)
-                         : kind == AclKind::Token    ? string_at(json, "AccessorID")
-                                                     : string_at(json, "ID");
+                         : kind == AclKind::Token    ? json.string_at("AccessorID")
+                                                     : json.string_at("ID");
   const std::string label = fmt::format("{} {}", enum_text(kind), name.empty() ? id : name);
-  const std::string method = string_at(json, "AuthMethod");
+  const std::string method = json.string_at("AuthMethod");
   const bool lost_method = !method.empty() && !out_.items.contains("auth-method " + derived_id(method));
   if (lost_method && kind == AclKind::BindingRule)
     note(label, fmt::format("not copied, because the auth method {} is not", method));
@@ -170,10 +170,10 @@ void ChangeReport::dropped_acl_fields(model::AclKind kind, const JsonValue& json
     note(label, fmt::format("the auth method {} is not copied, so this token cannot log out; delete it when "
                             "it is no longer used",
                             method));
-  if (copy->second.acl->description != string_at(json, "Description"))
+  if (copy->second.acl->description != json.string_at("Description"))
     note(label, "its Description is truncated, or its control characters are replaced");
   dropped_fields(label, json, {"TokenNameFormat"});
-  dropped_fields(label, json_at(json, "Config"), {"ExpirationLeeway", "NotBeforeLeeway"});
+  dropped_fields(label, json.at("Config"), {"ExpirationLeeway", "NotBeforeLeeway"});
 }
 
 void ChangeReport::dropped_rule_fields() {
@@ -181,7 +181,7 @@ void ChangeReport::dropped_rule_fields() {
     for (const JsonValue& json : objects) dropped_acl_fields(kind, json);
   for (const JsonValue& json : data_.intentions)
     dropped_fields(
-        fmt::format("intention {} -> {}", string_at(json, "SourceName"), string_at(json, "DestinationName")),
+        fmt::format("intention {} -> {}", json.string_at("SourceName"), json.string_at("DestinationName")),
         json, {"DefaultAddr", "DefaultPort"});
   for (const auto& [name, item] : out_.items)
     if (item.query && item.query->selection.near == "_ip")
@@ -223,16 +223,15 @@ void ChangeReport::agent(const std::string& name, const std::vector<model::AclRu
 void ChangeReport::external_node(const std::string& name, const ConsulNode& node) {
   dropped_fields("node " + name, node.node, {"Locality"});
   for (const JsonValue& service : node.services) {
-    const std::string label = fmt::format("instance {} on {}", string_at(service, "ID"), name);
+    const std::string label = fmt::format("instance {} on {}", service.string_at("ID"), name);
     dropped_fields(label, service, {"SocketPath", "Locality"});
-    dropped_fields(label, json_at(service, "Connect"), {"Native"});
+    dropped_fields(label, service.at("Connect"), {"Native"});
   }
   for (const JsonValue& check : node.checks) {
     if (!is_given(check, "Definition")) continue;
-    const auto definition =
-        from_json<model::CheckDefinition>(json_at(check, "Definition"), {.allow_idle = true});
+    const auto definition = from_json<model::CheckDefinition>(check.at("Definition"), {.allow_idle = true});
     if (!definition.ok())
-      note(fmt::format("check {} on {}", string_at(check, "CheckID"), name),
+      note(fmt::format("check {} on {}", check.string_at("CheckID"), name),
            "its Definition is not copied: " + definition.error().message);
   }
 }
@@ -241,7 +240,7 @@ void ChangeReport::nodes() {
   const std::vector<model::AclRule> rules = restrictions_on_nodes();
   bool has_agents = false;
   for (const auto& [name, node] : data_.nodes) {
-    if (is_given(json_at(node.node, "Meta"), model::kMigrationMeta)) continue;
+    if (is_given(node.node.at("Meta"), model::kMigrationMeta)) continue;
     const bool is_agent = has_consul_agent(node);
     has_agents = has_agents || is_agent;
     is_agent ? agent(name, rules) : external_node(name, node);
@@ -281,8 +280,8 @@ void ChangeReport::proxies() {
   std::map<std::string, std::set<std::string>> by_kind;
   for (const auto& [name, node] : data_.nodes)
     for (const JsonValue& service : node.services)
-      if (const std::string kind = string_at(service, "Kind"); !kind.empty())
-        by_kind[kind].insert(string_at(service, "Service"));
+      if (const std::string kind = service.string_at("Kind"); !kind.empty())
+        by_kind[kind].insert(service.string_at("Service"));
   for (const auto& [kind, services] : by_kind) {
     const char* replacement = kind == "connect-proxy"
                                   ? "the agent proxies every service and opens its upstreams"

@@ -65,14 +65,14 @@ bool is_ambiguous_proxy_id(std::string_view proxy_id, std::string_view allocatio
 
 Result<JsonList> cni_open_ports(std::string_view cni_args) {
   MESH_TRY(config, iptables_config(cni_args));
-  const std::string name_server = string_at(config, "ConsulDNSIP");
+  const std::string name_server = config.string_at("ConsulDNSIP");
   if (!name_server.empty() && name_server != net::kMeshDnsAddress.to_string())
     return error(Code::Invalid,
                  "Nomad would give the tasks the name server {}, which is not redirected to the agent; "
                  "set 'no_dns = true' in transparent_proxy, and mesh names will still resolve",
                  name_server);
   std::vector<std::string> texts{cell(config, "ProxyInboundPort")};
-  for (const JsonValue& port : json_at(config, "ExcludeInboundPorts").items())
+  for (const JsonValue& port : config.at("ExcludeInboundPorts").items())
     texts.emplace_back(port.string().value_or(""));
   JsonList ports;
   for (const std::string& text : texts) {
@@ -90,7 +90,7 @@ Result<JsonList> cni_open_ports(std::string_view cni_args) {
 Result<JsonValue> cni_add_result(const JsonValue& network_config) {
   MESH_TRY(previous, cni_previous_result(network_config));
   JsonValue dns =
-      with_member(json_at(previous, "dns"), "nameservers", json_list({net::kMeshDnsAddress.to_string()}));
+      with_member(previous.at("dns"), "nameservers", json_list({net::kMeshDnsAddress.to_string()}));
   return with_member(previous, "dns", std::move(dns));
 }
 

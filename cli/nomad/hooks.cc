@@ -52,7 +52,7 @@ Result<std::string> registered_service_of(const Invocation& run, const std::stri
   std::string service;
   MESH_TRY_STATUS(retry_hook(run, [&]() -> Status {
     const auto proxy = agent->get_json("/v1/agent/service/" + url_escape(proxy_id));
-    if (proxy.ok()) service = string_at(json_at(*proxy, "Proxy"), "DestinationServiceName");
+    if (proxy.ok()) service = proxy->at("Proxy").string_at("DestinationServiceName");
     if (!service.empty()) return {};
     if (!proxy.ok() && proxy.error().code != Code::NotFound) return proxy.error();
     return error(Code::Unavailable,
@@ -71,8 +71,8 @@ Status check_task_token(const Invocation& run, const std::string& token, const s
     const auto services = agent->get_json("/v1/agent/services");
     return self.error().code == Code::Denied && services.ok() ? Status() : Status(self.error());
   }
-  const JsonList& identities = json_at(*self, "ServiceIdentities").items();
-  const auto is_service = [&](const JsonValue& each) { return string_at(each, "ServiceName") == service; };
+  const JsonList& identities = self->at("ServiceIdentities").items();
+  const auto is_service = [&](const JsonValue& each) { return each.string_at("ServiceName") == service; };
   if (std::ranges::any_of(identities, is_service)) return {};
   const auto leaf = agent->get_json("/v1/agent/connect/ca/leaf/" + url_escape(service));
   if (leaf.ok()) return {};

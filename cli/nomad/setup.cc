@@ -125,7 +125,7 @@ std::string agent_problem(Invocation& run) {
   if (!client.ok()) return client.error().message;
   const auto self = (*client)->get_json("/v1/agent/self");
   if (!self.ok()) return self.error().message;
-  if (json_at(json_at(*self, "DebugConfig"), "ConnectEnabled").boolean().value_or(false)) return {};
+  if (self->at("DebugConfig").at("ConnectEnabled").boolean().value_or(false)) return {};
   return "sidecars are not enabled; run 'meshctl restart' after the setup";
 }
 

@@ -96,15 +96,15 @@ Result<JsonList> preview_draft(Invocation& run, const EditedEntry& entry, const 
   if (!current.ok() || model::entry_yaml(*current) != entry.original) return edit_conflict(entry);
 
   std::string errors;
-  for (const JsonValue& one : json_at(preview, "Errors").items())
-    errors += (errors.empty() ? "" : "\n") + printable(string_at(one, "Message"));
+  for (const JsonValue& one : preview.at("Errors").items())
+    errors += (errors.empty() ? "" : "\n") + printable(one.string_at("Message"));
   if (!errors.empty()) return Error{Code::Invalid, std::move(errors)};
-  for (const JsonValue& warning : json_at(preview, "Warnings").items())
+  for (const JsonValue& warning : preview.at("Warnings").items())
     print_warnings({std::string(warning.string().value_or(""))});
   JsonList changes;
-  for (const JsonValue& change : json_at(preview, "Changes").items()) {
-    if (string_at(change, "Change") == "same") continue;
-    if (const std::string denied = string_at(change, "Denied"); !denied.empty())
+  for (const JsonValue& change : preview.at("Changes").items()) {
+    if (change.string_at("Change") == "same") continue;
+    if (const std::string denied = change.string_at("Denied"); !denied.empty())
       return Error{Code::Denied, printable(denied)};
     changes.push_back(change);
   }
@@ -116,13 +116,13 @@ void print_edit_preview(const Invocation& run, const JsonList& changes) {
   const Terminal target = run.json() ? Terminal{} : terminal();
   std::string out;
   for (const JsonValue& change : changes) {
-    const std::string title = fmt::format("{}: {}", string_at(change, "Name"), string_at(change, "Change"));
+    const std::string title = fmt::format("{}: {}", change.string_at("Name"), change.string_at("Change"));
     out += paint(Tone::Strong, printable(title), target) + '\n';
-    for (const JsonValue& item : json_at(change, "Lines").items()) {
+    for (const JsonValue& item : change.at("Lines").items()) {
       const std::string line = printable(item.string().value_or(""));
       out += fmt::format("  {}\n", paint(line.starts_with('-') ? Tone::Bad : Tone::Good, line, target));
     }
-    for (const JsonValue& effect : json_at(change, "Effects").items())
+    for (const JsonValue& effect : change.at("Effects").items())
       out += fmt::format("  > {}\n", printable(effect.string().value_or("")));
   }
   std::FILE* const stream = run.json() ? stderr : stdout;
@@ -131,9 +131,8 @@ void print_edit_preview(const Invocation& run, const JsonList& changes) {
 }
 
 Status save_change(Invocation& run, const EditedEntry& entry, const JsonValue& change) {
-  const auto method =
-      string_at(change, "Method") == "DELETE" ? net::HttpMethod::Delete : net::HttpMethod::Put;
-  MESH_TRY(response, run.call(method, string_at(change, "Path"), string_at(change, "Body")));
+  const auto method = change.string_at("Method") == "DELETE" ? net::HttpMethod::Delete : net::HttpMethod::Put;
+  MESH_TRY(response, run.call(method, change.string_at("Path"), change.string_at("Body")));
   if (const auto warning = response.headers.get("X-Mesh-Warning")) print_warnings({std::string(*warning)});
   if (response.body.starts_with("false")) return edit_conflict(entry);
   return {};
@@ -164,7 +163,7 @@ Status edit_config_entry(Invocation& run) {
   const std::string api_path =
       fmt::format("/v1/config/{}/{}", url_escape(run.argument(0)), url_escape(run.argument(1)));
   MESH_TRY(stored, run.get_json(api_path));
-  const EditedEntry entry{string_at(stored, "Kind"), string_at(stored, "Name"), api_path,
+  const EditedEntry entry{stored.string_at("Kind"), stored.string_at("Name"), api_path,
                           model::entry_yaml(stored)};
   MESH_TRY(path, create_draft(entry.original));
   const Status edited = run_editor(path);

@@ -1,7 +1,7 @@
 #include "daemon/kubernetes/api_client.h"
 
-#include "agent/containers/labels.h"
 #include "base/os/file.h"
+#include "base/text/json.h"
 #include "daemon/kubernetes/reflector.h"
 #include "net/loop/loop.h"
 #include "net/tls/identity.h"
@@ -20,7 +20,7 @@ Result<ApiAccess> read_api_access(const std::string& url, const std::string& sec
 
 Error api_error(const net::HttpResponse& response) {
   const auto status = parse_json(response.body);
-  const std::string message = status.ok() ? agent::containers::text_at(*status, {"message"}) : "";
+  const std::string message = status.ok() ? status->string_at("message") : "";
   return error(response.status == 410 ? Code::Conflict : Code::Unavailable, "status {}: {:?}",
                response.status, message.substr(0, 300));
 }

@@ -1,12 +1,9 @@
 #include "daemon/kubernetes/cni_messages.h"
 
-#include "agent/containers/labels.h"
+#include "base/text/json.h"
 #include "cli/cni/protocol.h"
 
 namespace mesh::kubernetes {
-
-using agent::containers::json_at;
-using agent::containers::text_at;
 
 MESH_MESSAGE_TABLE(Sandbox, MESH_SANDBOX_FIELDS)
 MESH_MESSAGE_TABLE(Sandboxes, MESH_SANDBOXES_FIELDS)
@@ -22,24 +19,23 @@ Result<std::string> chained_config(std::string_view primary, const std::string& 
                  kChainedConfigName);
   MESH_TRY(config, parse_json(primary));
   const bool is_list = config.find("plugins") != nullptr;
-  JsonList plugins = is_list ? json_at(config, {"plugins"}).items() : JsonList{config};
-  if (plugins.empty() || text_at(plugins.front(), {"type"}).empty())
+  JsonList plugins = is_list ? config.at("plugins").items() : JsonList{config};
+  if (plugins.empty() || plugins.front().string_at("type").empty())
     return error(Code::Invalid, "it names no plugin");
-  if (const std::string version = text_at(config, {"cniVersion"}); version < "0.3")
+  if (const std::string version = config.string_at("cniVersion"); version < "0.3")
     return error(Code::Invalid, "its cniVersion is {:?}, but chaining needs 0.3.0 or later", version);
   const JsonMembers capabilities{{"io.kubernetes.cri.pod-annotations", JsonValue(true)}};
   plugins.emplace_back(JsonMembers{{"type", JsonValue(std::string(kPluginName))},
                                    {"stateDir", JsonValue(state_dir)},
                                    {"capabilities", JsonValue(capabilities)}});
-  const JsonValue header(
-      JsonMembers{{"cniVersion", json_at(config, {"cniVersion"})}, {"name", json_at(config, {"name"})}});
+  const JsonValue header(JsonMembers{{"cniVersion", config.at("cniVersion")}, {"name", config.at("name")}});
   return json_text(cli::with_member(is_list ? config : header, "plugins", JsonValue(std::move(plugins)))) +
          "\n";
 }
 
 std::string ipv4_of_result(const JsonValue& result) {
-  for (const JsonValue& entry : json_at(result, {"ips"}).items()) {
-    const std::string address = text_at(entry, {"address"});
+  for (const JsonValue& entry : result.at("ips").items()) {
+    const std::string address = entry.string_at("address");
     const auto ip = net::IpAddress::parse(address.substr(0, address.find('/')));
     if (ip.ok() && ip->is_v4() && !ip->is_loopback()) return ip->to_string();
   }
@@ -48,16 +44,16 @@ std::string ipv4_of_result(const JsonValue& result) {
 
 std::optional<Sandbox> cached_sandbox(std::string_view text) {
   const auto entry = parse_json(text);
-  if (!entry.ok() || text_at(*entry, {"ifName"}) != "eth0") return std::nullopt;
+  if (!entry.ok() || entry->string_at("ifName") != "eth0") return std::nullopt;
   MapOf<std::string> arguments;
-  for (const JsonValue& pair : json_at(*entry, {"cniArgs"}).items())
+  for (const JsonValue& pair : entry->at("cniArgs").items())
     if (pair.items().size() == 2)
       arguments[std::string(pair.items()[0].string().value_or(""))] = pair.items()[1].string().value_or("");
   Sandbox sandbox{arguments["K8S_POD_NAMESPACE"] + "/" + arguments["K8S_POD_NAME"], arguments["K8S_POD_UID"],
-                  text_at(*entry, {"netns"}), ipv4_of_result(json_at(*entry, {"result"}))};
+                  entry->string_at("netns"), ipv4_of_result(entry->at("result"))};
   // Older runtimes record the namespace only in the result.
-  for (const JsonValue& interface : json_at(*entry, {"result", "interfaces"}).items())
-    if (sandbox.netns.empty()) sandbox.netns = text_at(interface, {"sandbox"});
+  for (const JsonValue& interface : entry->at({"result", "interfaces"}).items())
+    if (sandbox.netns.empty()) sandbox.netns = interface.string_at("sandbox");
   if (sandbox.uid.empty() || !sandbox.netns.starts_with('/')) return std::nullopt;
   return sandbox;
 }

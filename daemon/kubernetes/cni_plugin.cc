@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "agent/containers/labels.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
+#include "base/text/json.h"
 #include "cli/cni/protocol.h"
 #include "daemon/kubernetes/cni_messages.h"
 #include "daemon/kubernetes/objects.h"
@@ -49,7 +49,6 @@ Status await_attachment(net::Loop& loop, const std::string& state_dir, const Plu
 }
 
 Result<JsonValue> add_pod(const JsonValue& config) {
-  using agent::containers::text_at;
   MESH_TRY(result, cli::cni_previous_result(config));
   const std::string arguments = cli::environment_value("CNI_ARGS");
   const auto argument = [&](std::string_view key) {
@@ -57,12 +56,12 @@ Result<JsonValue> add_pod(const JsonValue& config) {
   };
   const std::string ns = argument("K8S_POD_NAMESPACE");
   const auto annotation = [&](std::string_view key) {
-    return text_at(config, {"runtimeConfig", "io.kubernetes.cri.pod-annotations", key});
+    return config.string_at({"runtimeConfig", "io.kubernetes.cri.pod-annotations", key});
   };
   const std::string source = annotation("kubernetes.io/config.source");  // the kubelet sets it
   const bool is_static = source == "file" || source == "http";
   if (ns.empty() || is_static || annotation(kEnabledKey) == "false") return result;
-  const std::string state_dir = text_at(config, {"stateDir"});
+  const std::string state_dir = config.string_at("stateDir");
   if (!state_dir.starts_with('/')) return error(Code::Invalid, "the plugin's configuration has no stateDir");
   const auto bytes = read_file(plugin_state_path(state_dir), kPluginStateBytesMax);
   const auto state = bytes.ok() ? decode<PluginState>(*bytes) : bytes.error();

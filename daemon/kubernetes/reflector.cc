@@ -1,12 +1,9 @@
 #include "daemon/kubernetes/reflector.h"
 
-#include "agent/containers/labels.h"
+#include "base/text/json.h"
 #include "net/url.h"
 
 namespace mesh::kubernetes {
-
-using agent::containers::json_at;
-using agent::containers::text_at;
 
 namespace {
 
@@ -92,11 +89,11 @@ Status Reflector::on_page(std::string_view body) {
 
 Status Reflector::read_page(std::string_view body) {
   MESH_TRY(page, parse_objects(body, kListPageBytesMax));
-  const std::string version = text_at(page, {"metadata", "resourceVersion"});
+  const std::string version = page.string_at({"metadata", "resourceVersion"});
   if (version.empty() || page.find("items") == nullptr)
     return error(Code::Corrupt, "the response is not a list");
-  for (const JsonValue& object : json_at(page, {"items"}).items()) MESH_TRY_STATUS(put(object));
-  next_page_ = text_at(page, {"metadata", "continue"});
+  for (const JsonValue& object : page.at("items").items()) MESH_TRY_STATUS(put(object));
+  next_page_ = page.string_at({"metadata", "continue"});
   if (!next_page_.empty()) return {};
   erase_unlisted();
   if (!std::exchange(repeats_list_, false)) version_ = version;
@@ -119,12 +116,12 @@ Status Reflector::on_watch_data(std::string_view data) {
 
 Status Reflector::on_event(std::string_view line) {
   MESH_TRY(event, parse_objects(line, kWatchEventBytesMax));
-  const std::string type = text_at(event, {"type"});
-  const JsonValue& object = json_at(event, {"object"});
+  const std::string type = event.string_at("type");
+  const JsonValue& object = event.at("object");
   if (type == "ERROR")
-    return error(json_at(object, {"code"}).integer() == 410 ? Code::Conflict : Code::Unavailable,
-                 "the watch ended: {:?}", text_at(object, {"message"}));
-  const std::string version = text_at(object, {"metadata", "resourceVersion"});
+    return error(object.at("code").integer() == 410 ? Code::Conflict : Code::Unavailable,
+                 "the watch ended: {:?}", object.string_at("message"));
+  const std::string version = object.string_at({"metadata", "resourceVersion"});
   if (version.empty()) return error(Code::Corrupt, "an event has no resourceVersion");
   if (type == "ADDED" || type == "MODIFIED") MESH_TRY_STATUS(put(object));
   if (type == "DELETED") erase(key_of(object));
@@ -144,7 +141,7 @@ Status Reflector::put(const JsonValue& object) {
   MESH_TRY(changed, kind_ == Kind::Pods ? assign_object(cluster.pods, key, pod_of(object))
                     : kind_ == Kind::Services
                         ? assign_object(cluster.services, key, service_of(object))
-                        : assign_object(cluster.namespaces, key, text_at(object, {"metadata", "uid"})));
+                        : assign_object(cluster.namespaces, key, object.string_at({"metadata", "uid"})));
   if (is_listing()) listed_.insert(key);
   mirror_.changed |= changed;
   mirror_.namespaces_changed |= changed && kind_ == Kind::Namespaces;

@@ -12,9 +12,6 @@
 namespace mesh::netns {
 namespace {
 
-using agent::containers::json_at;
-using agent::containers::text_at;
-
 constexpr Duration kScanInterval = seconds(5);  // covers lost events
 constexpr Duration kResubscribeInterval = minutes(5);
 constexpr Duration kRecentEventsAge = seconds(2);
@@ -104,8 +101,8 @@ std::string_view Engine::on_event_lines(std::string_view text) {
 // Podman delays even the list of containers while one starts, so only the event has its labels in time.
 void Engine::on_event(std::string_view line) {
   const auto event = parse_json(line, {.size_max = kEventBytesMax});
-  if (event.ok() && text_at(*event, {"Action"}) == "create")
-    announce(text_at(*event, {"Actor", "ID"}), json_at(*event, {"Actor", "Attributes"}));
+  if (event.ok() && event->string_at("Action") == "create")
+    announce(event->string_at({"Actor", "ID"}), event->at({"Actor", "Attributes"}));
 }
 
 void Engine::announce(const std::string& id, const JsonValue& labels) {
@@ -137,10 +134,10 @@ void Engine::on_list(const JsonValue& list) {
   std::set<std::string> listed;
   std::map<std::string, std::string> running;
   for (const JsonValue& item : list.items()) {
-    const std::string id = text_at(item, {"Id"});
-    const std::string state = text_at(item, {"State"});
+    const std::string id = item.string_at("Id");
+    const std::string state = item.string_at("State");
     listed.insert(id);
-    announce(id, json_at(item, {"Labels"}));
+    announce(id, item.at("Labels"));
     if (state == "running" || state == "paused" || state == "stopping") running[id] = state;
   }
   images_.keep_only(listed);
@@ -173,7 +170,7 @@ void Engine::inspect_next() {
 
 void Engine::on_details(const JsonValue& details) {
   details_ = details;
-  const std::string image = text_at(details, {"Image"});
+  const std::string image = details.string_at("Image");
   if (image.empty() || image == "sha256:") return on_image({JsonValue(), true});  // podman run --rootfs
   requests_.get(fmt::format("/images/{}/json", escaped(image)),
                 [this](const auto& response) { on_image(response); });
@@ -194,22 +191,22 @@ void Engine::on_image(const EngineClient::Response& response) {
   entry.container.failure = fmt::format(
       "its image is gone, so the origin of its labels is unknown; if you set mesh.service={:?} and "
       "mesh.tags={:?} on the container, run 'meshd-netns admit {}'",
-      text_at(details_, {"Config", "Labels", agent::containers::kServiceLabel}),
-      text_at(details_, {"Config", "Labels", "mesh.tags"}), inspecting_);
+      details_.string_at({"Config", "Labels", agent::containers::kServiceLabel}),
+      details_.string_at({"Config", "Labels", "mesh.tags"}), inspecting_);
   containers_[inspecting_] = std::move(entry);
   current_.erase(inspecting_);
   inspect_next();
 }
 
 void Engine::on_image_known(const JsonValue& image) {
-  const std::int64_t pid = json_at(details_, {"State", "Pid"}).integer().value_or(0);
+  const std::int64_t pid = details_.at({"State", "Pid"}).integer().value_or(0);
   if (pid == 0) {  // it has exited since it was listed
     containers_.erase(inspecting_);
     current_.erase(inspecting_);
     return inspect_next();
   }
   const auto cgroups = read_file(fmt::format("/proc/{}/cgroup", pid), ByteCount(kEngineResponseBytesMax));
-  inspected_ = {parse_time(text_at(details_, {"Created"})).value_or(WallTime{}),
+  inspected_ = {parse_time(details_.string_at("Created")).value_or(WallTime{}),
                 agent::containers::labelled_container(details_, image, cgroups.ok() ? *cgroups : ""),
                 agent::containers::engine_check(details_), Outsider::of(details_)};
   inspected_.labelled_by_job = agent::containers::is_nomad_task(details_);

@@ -4,9 +4,9 @@
 
 #include <filesystem>
 
-#include "agent/containers/labels.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
+#include "base/text/json.h"
 #include "model/service/sidecar.h"
 #include "net/loop/loop.h"
 
@@ -33,8 +33,7 @@ Error no_namespace(const std::string& allocation) {
 Result<std::string> sandbox_of(const std::string& allocation, const Result<JsonValue>& details) {
   if (!details.ok() && details.error().code != Code::NotFound)
     return error(Code::Io, "cannot query Docker for allocation {}: {}", allocation, details.error().message);
-  std::string path =
-      details.ok() ? agent::containers::text_at(*details, {"NetworkSettings", "SandboxKey"}) : "";
+  std::string path = details.ok() ? details->string_at({"NetworkSettings", "SandboxKey"}) : "";
   if (path.empty()) return no_namespace(allocation);
   return path;
 }

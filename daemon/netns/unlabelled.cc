@@ -4,14 +4,11 @@
 
 namespace mesh::netns {
 
-using agent::containers::json_at;
-using agent::containers::text_at;
-
 Outsider Outsider::of(const JsonValue& details) {
-  const std::string name = text_at(details, {"Name"});
-  const bool exempt = text_at(details, {"Config", "Labels", agent::containers::kGuardLabel}) == "false";
+  const std::string name = details.string_at("Name");
+  const bool exempt = details.string_at({"Config", "Labels", agent::containers::kGuardLabel}) == "false";
   return {"container " + name.substr(name.starts_with('/') ? 1 : 0),
-          text_at(details, {"NetworkSettings", "SandboxKey"}), exempt};
+          details.string_at({"NetworkSettings", "SandboxKey"}), exempt};
 }
 
 void UnlabelledContainers::forget_mentioned(const std::string& events) {
@@ -28,8 +25,7 @@ void UnlabelledContainers::on_list(const Result<JsonValue>& list) {
   if (!list.ok()) return client_.cancel();
   std::set<std::string> running;
   for (const JsonValue& item : list->items())
-    if (json_at(item, {"Labels", agent::containers::kServiceLabel}).is_null())
-      running.insert(text_at(item, {"Id"}));
+    if (item.at({"Labels", agent::containers::kServiceLabel}).is_null()) running.insert(item.string_at("Id"));
   std::erase_if(current_, [&](const std::string& id) { return !running.contains(id); });
   std::erase_if(containers_, [&](const auto& entry) { return !running.contains(entry.first); });
   for (const std::string& id : running)

@@ -119,7 +119,7 @@ Result<bool> selector_matches(const AclObject& rule, const JsonValue& mapped) {
 
 // `missing` describes the first role or policy that a rule names and that does not exist.
 void bind_rule(const Catalog& catalog, const BindingRule& rule, const JsonValue& values, AclObject& token, std::string& missing) {
-  const auto value_of = [&values](std::string_view name) { return values.find(name) == nullptr ? std::string_view() : values.find(name)->string().value_or(""); };
+  const auto value_of = [&values](std::string_view name) { return values.view_at(name); };
   const auto name = with_values(rule.name, value_of), variable = with_values(rule.variables.name, value_of);
   if (!name || !variable) return;
   const auto link = [&](AclKind kind, std::vector<AclLink>& links) {

@@ -51,8 +51,7 @@ std::string user_name_of(const JsonValue& claims) {
   const bool unverified =
       verified != nullptr && (verified->boolean() == false || verified->string() == "false");
   for (const std::string_view name : {"email", "preferred_username", "sub"}) {
-    const JsonValue* claim = claims.find(name);
-    const std::string_view text = claim == nullptr ? "" : claim->string().value_or("");
+    const std::string_view text = claims.view_at(name);
     if (unverified && name != "sub" && text.find('@') != std::string_view::npos) continue;
     if (!text.empty() && text_fault(text, kUserNameBytesMax).empty()) return std::string(text);
   }

@@ -63,11 +63,6 @@ std::string decode_pointer_token(std::string_view token) {
   return out;
 }
 
-std::string_view text_member(const JsonValue& object, std::string_view name) {
-  const JsonValue* member = object.find(name);
-  return member != nullptr ? member->string().value_or("") : "";
-}
-
 }  // namespace
 
 void append_pointer_token(std::string& pointer, std::string_view name) {
@@ -147,7 +142,7 @@ SchemaDocument::Place SchemaDocument::child(Place parent, std::size_t position) 
 void SchemaDocument::identify(Place place) {
   if (!has_identifiers_) return;
   Entry& entry = places_[place];
-  std::string_view id = text_member(*entry.value, "$id");
+  std::string_view id = entry.value->view_at("$id");
   id = id.substr(0, id.find('#'));
   if (!id.empty() && !overflowed_) {
     std::string uri = resolve_uri(resources_[entry.resource].uri, id);
@@ -157,9 +152,9 @@ void SchemaDocument::identify(Place place) {
     resources_.push_back({std::move(uri), place, {}, {}});
   }
   Resource& resource = resources_[entry.resource];
-  if (const std::string_view name = text_member(*entry.value, "$anchor"); !name.empty())
+  if (const std::string_view name = entry.value->view_at("$anchor"); !name.empty())
     resource.anchors.try_emplace(name, place);
-  if (const std::string_view name = text_member(*entry.value, "$dynamicAnchor"); !name.empty()) {
+  if (const std::string_view name = entry.value->view_at("$dynamicAnchor"); !name.empty()) {
     resource.anchors.try_emplace(name, place);
     resource.dynamic_anchors.try_emplace(name, place);
   }

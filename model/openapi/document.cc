@@ -18,11 +18,6 @@ constexpr std::string_view kFilesKey = "x-meshd-files";  // the other files, by 
 constexpr YamlLimits kDocumentLimits{.size_max = kDocumentBytesMax, .depth_max = kDocumentDepthMax};
 constexpr std::size_t kSyntaxErrorsMax = 20;
 
-const JsonValue& missing_value() {
-  static const JsonValue kNull;
-  return kNull;
-}
-
 std::string child_pointer(std::string pointer, std::string_view name) {
   pointer += '/';
   for (const char c : name) {
@@ -99,8 +94,7 @@ bool is_relative_path(std::string_view reference) {
 }  // namespace
 
 Place Place::operator[](std::string_view name) const {
-  const JsonValue* member = value->find(name);
-  return {member == nullptr ? &missing_value() : member, child_pointer(pointer, name)};
+  return {&value->at(name), child_pointer(pointer, name)};
 }
 
 std::vector<Place> Place::items() const {
@@ -224,12 +218,11 @@ std::string Document::local_ref(std::string_view ref, std::size_t file, const Fi
 
 Place Document::at(std::string_view pointer) const {
   Place place{&root_, std::string(pointer)};
-  if (!pointer.empty() && !pointer.starts_with('/')) place.value = &missing_value();
+  if (!pointer.empty() && !pointer.starts_with('/')) place.value = &JsonValue::null();
   while (!pointer.empty()) {
     const std::string name = take_token(pointer);
     const std::size_t index = parse_integer<std::size_t>(name).value_or(SIZE_MAX);
-    const JsonValue* next = index < place->items().size() ? &place->items()[index] : place->find(name);
-    place.value = next == nullptr ? &missing_value() : next;
+    place.value = place->is_list() ? &place->item(index) : &place->at(name);
   }
   return place;
 }

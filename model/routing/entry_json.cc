@@ -163,17 +163,6 @@ std::optional<JsonMember> inert_field(const MessageTable& table, const std::stri
 
 // --- fields with a row
 
-const JsonValue& member_or_null(const JsonValue& object, std::string_view name) {
-  static const JsonValue kNull;
-  const JsonValue* member = object.find(name);
-  return member == nullptr ? kNull : *member;
-}
-
-const JsonValue& item_or_null(const JsonValue& list, std::size_t index) {
-  static const JsonValue kNull;
-  return index < list.items().size() ? list.items()[index] : kNull;
-}
-
 std::string_view first_json_name(const FieldRow& row) { return row.json.substr(0, row.json.find('|')); }
 
 bool is_empty_object(const JsonValue& value) { return value.is_object() && value.members().empty(); }
@@ -231,7 +220,7 @@ struct WrittenFormFinder {
         if (const auto field = inert_field(table, name, value)) kept[field->first] = field->second;
       } else if (!row->has(kOutput) && value.string() != "") {
         const std::string_view key = first_json_name(*row);
-        JsonValue lost = in_field(table, *row, value, member_or_null(stored, key));
+        JsonValue lost = in_field(table, *row, value, stored.at(key));
         if (!lost.is_null()) kept[std::string(key)] = std::move(lost);
       }
     }
@@ -255,14 +244,14 @@ struct WrittenFormFinder {
     if (row.shape == FieldShape::List) {
       JsonList items;
       for (const JsonValue& item : written.items())
-        items.push_back(in_message(table, item, item_or_null(stored, items.size())));
+        items.push_back(in_message(table, item, stored.item(items.size())));
       return trimmed_list(std::move(items));
     }
     if (row.shape != FieldShape::Map) return in_message(table, written, stored);
     SortedMembers kept;
     if (written.members().size() > kSubsetsMax + 1) return {};  // fails validation
     for (const auto& [key, value] : written.members())
-      if (JsonValue lost = in_message(table, value, member_or_null(stored, key)); !lost.is_null())
+      if (JsonValue lost = in_message(table, value, stored.at(key)); !lost.is_null())
         kept[key] = std::move(lost);
     return kept.empty() ? JsonValue() : object_from(kept);
   }
@@ -284,8 +273,7 @@ struct EntryRenderer {
           implied == ImpliedMembers::Removed ? implied_member(kind, table, name) : nullptr;
       if (member != nullptr && member->json == json_text(value)) continue;
       const FieldRow* row = row_named(table, name);
-      out.push_back(row == nullptr ? JsonMember(name, value)
-                                   : field(table, *row, value, member_or_null(kept, name)));
+      out.push_back(row == nullptr ? JsonMember(name, value) : field(table, *row, value, kept.at(name)));
     }
     for (const auto& [name, value] : kept.members()) {
       const FieldRow* row = row_named(table, name);
@@ -324,13 +312,13 @@ struct EntryRenderer {
     if (row.shape == FieldShape::List && stored.is_list()) {
       JsonList items;
       for (const JsonValue& item : stored.items())
-        items.push_back(message(table, item, item_or_null(kept, items.size())));
+        items.push_back(message(table, item, kept.item(items.size())));
       return JsonValue(std::move(items));
     }
     if (row.shape != FieldShape::Map || !stored.is_object()) return message(table, stored, kept);
     JsonMembers members;
     for (const auto& [key, value] : stored.members())
-      members.emplace_back(key, message(table, value, member_or_null(kept, key)));
+      members.emplace_back(key, message(table, value, kept.at(key)));
     return JsonValue(std::move(members));
   }
 
@@ -402,7 +390,7 @@ JsonValue entry_json(const ConfigEntry& entry) { return render_entry(entry, Impl
 JsonValue consul_entry_json(const ConfigEntry& entry) { return render_entry(entry, ImpliedMembers::Added); }
 
 JsonValue editable_entry_json(const JsonValue& json) {
-  const auto kind = enum_from_text<ConfigKind>(member_or_null(json, "Kind").string().value_or(""));
+  const auto kind = enum_from_text<ConfigKind>(json.view_at("Kind"));
   const EntryRenderer renderer{kind.value_or(ConfigKind::None), ImpliedMembers::Removed};
   return renderer.message(ConfigEntry::table(), json, {});
 }

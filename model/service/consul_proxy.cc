@@ -46,13 +46,6 @@ constexpr std::string_view kProxyFieldNames[] = {"AccessLogs",
                                                  "Type",
                                                  "Upstreams"};
 
-const JsonValue& member_spelled(const JsonValue& object, std::string_view name) {
-  static const JsonValue none;
-  for (const auto& [key, value] : object.members())
-    if (same_spelling(key, name)) return value;
-  return none;
-}
-
 // Clients decode into typed structures, so one mistyped value would break every reader of the service.
 bool has_proxy_field_type(std::string_view name, const JsonValue& value) {
   const auto is_one_of = [name](std::initializer_list<std::string_view> names) {
@@ -71,9 +64,9 @@ bool has_proxy_field_type(std::string_view name, const JsonValue& value) {
 JsonValue canonical_proxy(const JsonValue& object, const std::string& upstream_type = {}) {
   JsonMembers out;
   for (const std::string_view name : kProxyFieldNames) {
-    const JsonValue& value = member_spelled(object, name);
+    const JsonValue& value = object.at(name, same_spelling);
     if (!has_proxy_field_type(name, value)) {
-      const bool is_upstream = member_spelled(object, "DestinationName").is_string();
+      const bool is_upstream = object.at("DestinationName", same_spelling).is_string();
       if (name == "DestinationType" && is_upstream) out.emplace_back(name, JsonValue(upstream_type));
     } else if (value.is_list()) {
       JsonList items;
@@ -115,18 +108,18 @@ ServiceDefinition inherit_from(const ServiceDefinition& parent, const ServiceDef
 
 void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition, Owner owner) {
   const std::string upstream_type = owner == Owner::Agent ? "service" : "";
-  definition.proxy.json = object_text(canonical_proxy(member_spelled(service, "Proxy"), upstream_type));
+  definition.proxy.json = object_text(canonical_proxy(service.at("Proxy", same_spelling), upstream_type));
   // The definition is saved to disk, where a downgraded agent may read it.
   for (Upstream& one : definition.upstreams) one.datacenter = stored_datacenter(one.datacenter, one.peer);
   if (!definition.connect.sidecar) return;
   for (ProxyUpstream& one : definition.connect.sidecar->proxy.upstreams)
     one.datacenter = stored_datacenter(one.datacenter, one.peer);
-  const JsonValue& sidecar = member_spelled(member_spelled(service, "Connect"), "SidecarService");
+  const JsonValue& sidecar = service.at("Connect", same_spelling).at("SidecarService", same_spelling);
   definition.connect.sidecar->json = object_text(sidecar);
   // Nomad registers a service again at every sync if an upstream reads back with a type that it did not send.
   const bool is_nomad_job = !nomad_allocation_of(definition.id).empty();
   definition.connect.sidecar->proxy.json =
-      object_text(canonical_proxy(member_spelled(sidecar, "Proxy"), is_nomad_job ? "" : upstream_type));
+      object_text(canonical_proxy(sidecar.at("Proxy", same_spelling), is_nomad_job ? "" : upstream_type));
 }
 
 void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {
@@ -153,7 +146,7 @@ Result<ServiceDefinition> sidecar_definition_of(const ServiceDefinition& definit
   const JsonValue registered = parsed_or_null(definition.connect.sidecar->json);
   JsonMembers untyped;  // the other fields were read into Sidecar, which ignores mistyped values
   for (const std::string_view name : {"Check", "Checks", "Weights"})
-    untyped.emplace_back(name, member_spelled(registered, name));
+    untyped.emplace_back(name, registered.at(name, same_spelling));
   MESH_TRY(given, from_json<ServiceDefinition>(JsonValue(std::move(untyped)), {.allow_idle = true}));
   return inherit_from(definition, given);
 }

@@ -20,30 +20,18 @@ JsonValue registered_proxy(const ServiceProxy& proxy) {
   return value.ok() ? std::move(*value) : JsonValue();
 }
 
-const JsonValue& proxy_field(const JsonValue& object, std::string_view name) {
-  static const JsonValue kAbsent;
-  const JsonValue* value = object.find(name);
-  return value != nullptr ? *value : kAbsent;
-}
-
-std::string_view proxy_text(const JsonValue& object, std::string_view name) {
-  return proxy_field(object, name).string().value_or("");
-}
-
 std::uint16_t proxy_port(const JsonValue& object, std::string_view name) {
-  return static_cast<std::uint16_t>(proxy_field(object, name).integer().value_or(0));
+  return static_cast<std::uint16_t>(object.at(name).integer().value_or(0));
 }
 
-const JsonList& registered_paths(const JsonValue& proxy) {
-  return proxy_field(proxy_field(proxy, "Expose"), "Paths").items();
-}
+const JsonList& registered_paths(const JsonValue& proxy) { return proxy.at("Expose").at("Paths").items(); }
 
 bool names_service(const ProxyUpstream& upstream) {
   return upstream.type.empty() || upstream.type == "service";
 }
 
 void envoy_faults(const std::string& field, const JsonValue& object, Faults& faults) {
-  for (const auto& [key, value] : proxy_field(object, "Config").members()) {
+  for (const auto& [key, value] : object.at("Config").members()) {
     if (is_envoy_override(key) && !value.string().value_or("").empty())
       faults.add("{}.Config.{} is not supported, because the proxy is not Envoy; use configuration entries",
                  field, key);
@@ -67,8 +55,8 @@ void sidecar_upstream_faults(const ProxyUpstream& upstream, bool in_allocation, 
 void exposed_path_faults(const JsonList& paths, Faults& faults) {
   faults.at_most("Proxy.Expose.Paths", paths.size(), kExposedPathsMax);
   for (std::size_t i = 0; i < paths.size() && i < kExposedPathsMax; ++i) {
-    const std::string_view path = proxy_text(paths[i], "Path");
-    const std::string protocol = fold_name(proxy_text(paths[i], "Protocol"));
+    const std::string_view path = paths[i].view_at("Path");
+    const std::string protocol = fold_name(paths[i].view_at("Protocol"));
     if (!path.starts_with('/') || !text_fault(path, kExposedPathBytesMax).empty())
       faults.add("Proxy.Expose.Paths[{}].Path must start with a slash and have at most {} bytes", i,
                  kExposedPathBytesMax);
@@ -117,14 +105,14 @@ DirectListener direct_listener_of(const ServiceInstance& sidecar, std::string_vi
   if (listener.bind_address.empty()) listener.bind_address = "0.0.0.0";
   const JsonValue proxy = registered_proxy(sidecar.proxy);
   for (const JsonValue& path : registered_paths(proxy)) {
-    const bool http2 = same_name(proxy_text(path, "Protocol"), "http2");
-    listener.exposed.push_back({.path = std::string(proxy_text(path, "Path")),
+    const bool http2 = same_name(path.view_at("Protocol"), "http2");
+    listener.exposed.push_back({.path = path.string_at("Path"),
                                 .listener_port = proxy_port(path, "ListenerPort"),
                                 .local_port = proxy_port(path, "LocalPathPort"),
                                 .protocol = http2 ? Protocol::Http2 : Protocol::Http});
   }
-  listener.transparent = proxy_text(proxy, "Mode") == "transparent";
-  const std::uint16_t outbound = proxy_port(proxy_field(proxy, "TransparentProxy"), "OutboundListenerPort");
+  listener.transparent = proxy.view_at("Mode") == "transparent";
+  const std::uint16_t outbound = proxy_port(proxy.at("TransparentProxy"), "OutboundListenerPort");
   if (listener.transparent) listener.outbound_port = outbound != 0 ? outbound : kTransparentOutboundPort;
   return listener;
 }
@@ -177,12 +165,12 @@ Status check_connect_support(const ServiceDefinition& definition) {
   const JsonValue proxy = registered_proxy(typed);
   Faults faults;
   envoy_faults("Proxy", proxy, faults);
-  const JsonList& upstreams = proxy_field(proxy, "Upstreams").items();
+  const JsonList& upstreams = proxy.at("Upstreams").items();
   for (std::size_t i = 0; i < upstreams.size() && i < kServiceUpstreamsMax; ++i)
     envoy_faults(fmt::format("Proxy.Upstreams[{}]", i), upstreams[i], faults);
   for (std::size_t i = 0; i < typed.upstreams.size() && i < kServiceUpstreamsMax; ++i)
     sidecar_upstream_faults(typed.upstreams[i], in_allocation, faults);
-  if (!proxy_text(proxy, "LocalServiceSocketPath").empty())
+  if (!proxy.view_at("LocalServiceSocketPath").empty())
     faults.add("Proxy.LocalServiceSocketPath is not supported; have the application listen on a TCP port");
   if (in_allocation && !typed.address.empty() && typed.address != "127.0.0.1" && typed.address != "localhost")
     faults.add("Proxy.LocalServiceAddress must be 127.0.0.1 in an allocation");
@@ -197,11 +185,11 @@ std::string_view sidecar_warning(const ServiceDefinition& definition) {
   if (!std::ranges::all_of(typed.upstreams, names_service))
     return "prepared query upstreams stay closed: use a service-resolver instead";
   const JsonValue proxy = registered_proxy(typed);
-  if (proxy_field(proxy, "Expose").find("Checks") != nullptr)
+  if (proxy.at("Expose").find("Checks") != nullptr)
     return "Expose.Checks has no effect: checks connect to the application directly";
   if (!nomad_allocation_of(definition.id).empty()) return {};
   if (!registered_paths(proxy).empty()) return "Expose.Paths has no effect outside a Nomad allocation";
-  if (proxy_text(proxy, "Mode") == "transparent")
+  if (proxy.view_at("Mode") == "transparent")
     return "transparent mode has no effect outside a Nomad allocation: call the service's mesh name";
   return {};
 }

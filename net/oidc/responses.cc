@@ -12,11 +12,6 @@ constexpr Duration kOidcPollIntervalDefault = seconds(5);  // RFC 8628 section 3
 
 bool is_oidc_printable(char c) { return c >= ' ' && c <= '~'; }
 
-std::string oidc_member(const JsonValue& body, std::string_view name) {
-  const JsonValue* value = body.find(name);
-  return std::string(value == nullptr ? "" : value->string().value_or(""));
-}
-
 // Some providers send the number as a string.
 Duration oidc_seconds(const JsonValue& body, std::string_view name) {
   const JsonValue* value = body.find(name);
@@ -27,13 +22,13 @@ Duration oidc_seconds(const JsonValue& body, std::string_view name) {
 
 Result<JsonValue> oidc_body(const HttpResponse& response) {
   auto body = parse_json(response.body, {.size_max = kOidcResponseBytesMax});
-  const std::string code = body.ok() ? oidc_member(*body, "error") : "";
+  const std::string code = body.ok() ? body->string_at("error") : "";
   const bool busy = response.status == 429 || response.status >= 500;
   if (!code.empty()) {
     const bool of_grant = code == "invalid_grant" || code == "access_denied" || code == "expired_token";
     const Code rejected = of_grant ? Code::Unauthenticated : Code::Precondition;
     return error(busy ? Code::Unavailable : rejected, "the OIDC provider returned {}",
-                 oidc_error_text(code, oidc_member(*body, "error_description")));
+                 oidc_error_text(code, body->string_at("error_description")));
   }
   if (response.status != 200)
     return error(busy ? Code::Unavailable : Code::Precondition, "the OIDC provider returned status {}",
@@ -47,9 +42,9 @@ Result<JsonValue> oidc_body(const HttpResponse& response) {
 
 Result<OidcTokens> parse_oidc_tokens(const HttpResponse& response) {
   MESH_TRY(body, oidc_body(response));
-  OidcTokens tokens{.id_token = oidc_member(body, "id_token"),
-                    .access_token = oidc_member(body, "access_token"),
-                    .refresh_token = oidc_member(body, "refresh_token"),
+  OidcTokens tokens{.id_token = body.string_at("id_token"),
+                    .access_token = body.string_at("access_token"),
+                    .refresh_token = body.string_at("refresh_token"),
                     .lifetime = oidc_seconds(body, "expires_in")};
   if (tokens.id_token.empty() && tokens.access_token.empty())
     return error(Code::Invalid, "the OIDC provider's response has no token");
@@ -61,14 +56,14 @@ Result<OidcTokens> parse_oidc_tokens(const HttpResponse& response) {
 
 Result<OidcDeviceCode> parse_oidc_device_code(const HttpResponse& response) {
   MESH_TRY(body, oidc_body(response));
-  OidcDeviceCode code{.device_code = oidc_member(body, "device_code"),
-                      .user_code = oidc_member(body, "user_code"),
-                      .verification_url = oidc_member(body, "verification_uri"),
-                      .complete_url = oidc_member(body, "verification_uri_complete"),
+  OidcDeviceCode code{.device_code = body.string_at("device_code"),
+                      .user_code = body.string_at("user_code"),
+                      .verification_url = body.string_at("verification_uri"),
+                      .complete_url = body.string_at("verification_uri_complete"),
                       .lifetime = oidc_seconds(body, "expires_in"),
                       .interval = oidc_seconds(body, "interval")};
   // Google uses this name.
-  if (code.verification_url.empty()) code.verification_url = oidc_member(body, "verification_url");
+  if (code.verification_url.empty()) code.verification_url = body.string_at("verification_url");
   if (code.interval == Duration{}) code.interval = kOidcPollIntervalDefault;
   if (code.device_code.empty() || code.user_code.empty() || code.lifetime == Duration{} ||
       !std::all_of(code.user_code.begin(), code.user_code.end(), is_oidc_printable))
@@ -85,7 +80,7 @@ Result<JsonValue> add_oidc_userinfo(const JsonValue& claims, const HttpResponse&
   if (!body.ok() && body.error().code == Code::Precondition) return claims;
   if (!body.ok()) return body.error();
   // OpenID Connect Core section 5.3.2.
-  if (oidc_member(*body, "sub") != oidc_member(claims, "sub"))
+  if (body->string_at("sub") != claims.string_at("sub"))
     return error(Code::Unauthenticated, "the UserInfo response is for another subject");
   JsonMembers members = claims.members();
   for (const auto& member : body->members())
@@ -95,7 +90,7 @@ Result<JsonValue> add_oidc_userinfo(const JsonValue& claims, const HttpResponse&
 
 std::string oidc_error_code(const HttpResponse& response) {
   const auto body = parse_json(response.body, {.size_max = kOidcResponseBytesMax});
-  return body.ok() ? oidc_member(*body, "error") : "";
+  return body.ok() ? body->string_at("error") : "";
 }
 
 std::string oidc_error_text(std::string_view code, std::string_view description) {

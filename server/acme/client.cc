@@ -18,23 +18,13 @@ constexpr std::size_t kAcmeBadNoncesMax = 10;
 constexpr Duration kAcmePollMin = milliseconds(250);
 constexpr Duration kAcmePollDefaultMax = seconds(10);
 
-const JsonValue& acme_member(const JsonValue& object, std::string_view name) {
-  static const JsonValue kNull;
-  const JsonValue* member = object.find(name);
-  return member == nullptr ? kNull : *member;
-}
-
-std::string acme_text(const JsonValue& object, std::string_view name) {
-  return std::string(acme_member(object, name).string().value_or(""));
-}
-
 bool is_acme_token(std::string_view text) {
   const auto allowed = [](char c) { return is_letter(c) || is_digit(c) || c == '-' || c == '_'; };
   return !text.empty() && text.size() <= model::kAcmeTextBytesMax && std::ranges::all_of(text, allowed);
 }
 
 std::string acme_problem_type(const JsonValue& problem) {
-  const std::string type = acme_text(problem, "type");
+  const std::string type = problem.string_at("type");
   return type.substr(type.rfind(':') + 1);
 }
 
@@ -42,9 +32,8 @@ std::string acme_problem_type(const JsonValue& problem) {
 std::string describe_acme_problem(const JsonValue& problem) {
   std::string text = acme_problem_type(problem);
   if (text.empty()) return text;
-  text += ": " + acme_text(problem, "detail");
-  for (const JsonValue& part : acme_member(problem, "subproblems").items())
-    text += "; " + acme_text(part, "detail");
+  text += ": " + problem.string_at("detail");
+  for (const JsonValue& part : problem.at("subproblems").items()) text += "; " + part.string_at("detail");
   return text;
 }
 
@@ -81,7 +70,7 @@ struct AcmeClient::Reply {
   JsonValue json;  // null if the body is not JSON
   WallTime now;
 
-  [[nodiscard]] std::string text(std::string_view name) const { return acme_text(json, name); }
+  [[nodiscard]] std::string text(std::string_view name) const { return json.string_at(name); }
   [[nodiscard]] std::string location() const {
     return std::string(http.headers.get("location").value_or(""));
   }
@@ -93,7 +82,7 @@ AcmeClient::Action AcmeClient::proceed() {
     return failure(fmt::format("gave up after {} requests", kAcmeRequestsMax));
   const bool is_signed = step_ != Step::Directory && step_ != Step::Advice;
   fetching_nonce_ = is_signed && nonce_.empty();
-  auto url = parse_acme_url(fetching_nonce_ ? acme_text(directory_, "newNonce") : url_);
+  auto url = parse_acme_url(fetching_nonce_ ? directory_.string_at("newNonce") : url_);
   if (!url.ok()) return failure(url.error().message);
   if (fetching_nonce_) return Send{std::move(*url), {.method = net::HttpMethod::Head, .method_text = "HEAD"}};
   if (!is_signed) return Send{std::move(*url), {}};
@@ -207,8 +196,8 @@ AcmeClient::Action AcmeClient::on_directory(const Reply& reply) {
 }
 
 AcmeClient::Action AcmeClient::on_advice(const Reply& reply) const {
-  const JsonValue& window = acme_member(reply.json, "suggestedWindow");
-  const auto start = parse_time(acme_text(window, "start")), end = parse_time(acme_text(window, "end"));
+  const JsonValue& window = reply.json.at("suggestedWindow");
+  const auto start = parse_time(window.string_at("start")), end = parse_time(window.string_at("end"));
   if (!start || !end || *end <= *start) return failure("the suggested window is invalid");
   return Advised{Window{*start, *end}, reply.retry_after()};
 }
@@ -224,9 +213,7 @@ AcmeClient::Action AcmeClient::create_account() {
     if (options_.hmac_key.empty()) return failure("cannot decrypt ExternalAccount.HMACKey; write it again");
     payload += R"(,"externalAccountBinding":)" +
                options_.account.bind({url_, issuer.external_account->key_id, options_.hmac_key});
-  } else if (acme_member(acme_member(directory_, "meta"), "externalAccountRequired")
-                 .boolean()
-                 .value_or(false)) {
+  } else if (directory_.at("meta").at("externalAccountRequired").boolean().value_or(false)) {
     return failure("the CA requires an external account; set ExternalAccount.KeyID and HMACKey");
   }
   return request(Step::CreateAccount, url_, payload + "}");
@@ -241,7 +228,7 @@ AcmeClient::Action AcmeClient::on_account(const Reply& reply) {
 
 AcmeClient::Action AcmeClient::new_order() {
   resuming_ = false;
-  return request(Step::NewOrder, acme_text(directory_, "newOrder"), acme_order_payload(options_));
+  return request(Step::NewOrder, directory_.string_at("newOrder"), acme_order_payload(options_));
 }
 
 AcmeClient::Action AcmeClient::on_new_order(const Reply& reply) {
@@ -252,7 +239,7 @@ AcmeClient::Action AcmeClient::on_new_order(const Reply& reply) {
 
 AcmeClient::Action AcmeClient::on_order(const Reply& reply) {
   const std::string status = reply.text("status");
-  const JsonList& authorizations = acme_member(reply.json, "authorizations").items();
+  const JsonList& authorizations = reply.json.at("authorizations").items();
   resuming_ = false;
   if (status == "valid") return request(Step::Download, reply.text("certificate"));
   if (status == "ready" && !std::exchange(finalized_, true)) {
@@ -269,7 +256,7 @@ AcmeClient::Action AcmeClient::on_order(const Reply& reply) {
   if (status == "pending" || status == "ready" || status == "processing")
     return poll(reply, Step::Order, order().url);
   return failure(
-      fmt::format("the order is \"{}\" {}", status, describe_acme_problem(acme_member(reply.json, "error"))));
+      fmt::format("the order is \"{}\" {}", status, describe_acme_problem(reply.json.at("error"))));
 }
 
 AcmeClient::Action AcmeClient::on_authorization(const Reply& reply) {
@@ -282,11 +269,11 @@ AcmeClient::Action AcmeClient::on_authorization(const Reply& reply) {
   if (pending && !announced_) return answer_challenge(reply);
   // After a failed validation, step-ca leaves the authorization pending until the client announces the
   // challenge again (RFC 8555, section 8.2).
-  for (const JsonValue& challenge : acme_member(reply.json, "challenges").items()) {
-    const std::string type = acme_text(challenge, "type");
-    if (pending && (type != enum_text(order().challenge) || acme_text(challenge, "status") == "valid"))
+  for (const JsonValue& challenge : reply.json.at("challenges").items()) {
+    const std::string type = challenge.string_at("type");
+    if (pending && (type != enum_text(order().challenge) || challenge.string_at("status") == "valid"))
       continue;
-    if (const std::string problem = describe_acme_problem(acme_member(challenge, "error")); !problem.empty())
+    if (const std::string problem = describe_acme_problem(challenge.at("error")); !problem.empty())
       return Failed{fmt::format("the {} challenge failed: {}", type, problem)};
   }
   if (pending) return poll(reply, Step::Authorization, authorization_url_);
@@ -297,19 +284,19 @@ AcmeClient::Action AcmeClient::answer_challenge(const Reply& reply) {
   std::vector<model::AcmeChallengeType> types = options_.challenges;
   if (order().challenge != model::AcmeChallengeType::Auto) types.insert(types.begin(), order().challenge);
   for (const model::AcmeChallengeType type : types) {
-    for (const JsonValue& challenge : acme_member(reply.json, "challenges").items()) {
-      if (acme_text(challenge, "type") != enum_text(type)) continue;
-      const std::string token = acme_text(challenge, "token");
+    for (const JsonValue& challenge : reply.json.at("challenges").items()) {
+      if (challenge.string_at("type") != enum_text(type)) continue;
+      const std::string token = challenge.string_at("token");
       if (!is_acme_token(token)) return failure("the challenge has an invalid token");
       options_.order.challenge = type;
       options_.order.key_authorization = options_.account.key_authorization(token);
       announced_ = true;
       // The previous leader may have announced it. If that validation failed, request another.
-      const std::string status = acme_text(challenge, "status");
-      const bool retry = status == "processing" && acme_member(challenge, "error").is_object();
+      const std::string status = challenge.string_at("status");
+      const bool retry = status == "processing" && challenge.at("error").is_object();
       if (status != "pending" && !retry)
         return request_after(PublishChallenge{}, Step::Authorization, authorization_url_);
-      return request_after(PublishChallenge{}, Step::Challenge, acme_text(challenge, "url"), "{}");
+      return request_after(PublishChallenge{}, Step::Challenge, challenge.string_at("url"), "{}");
     }
   }
   return failure("the CA offers no challenge that this gateway can answer; check Challenge");

@@ -32,7 +32,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const auto details = parse_json(text);
   if (!details.ok()) return 0;
   auto container = agent::containers::labelled_container(*details, {}, "0::/a/0123456789abcdef/b\n");
-  (void)agent::containers::announced_container(agent::containers::json_at(*details, {"Config", "Labels"}));
+  (void)agent::containers::announced_container(details->at({"Config", "Labels"}));
   (void)agent::containers::network_resolvers(*details, *details);
   if (!container.failure.empty()) return 0;
   model::ServiceDefinition& service = container.service;

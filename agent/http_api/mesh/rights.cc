@@ -91,14 +91,11 @@ std::vector<std::string> readable_key_prefixes(const model::Catalog& catalog, co
 // Of service-intentions and deletions, only Kind and Name are read.
 Result<model::Command> command_to_test(const Call& call) {
   MESH_TRY(json, call.json_body());
-  const auto text = [&json](std::string_view field) {
-    return std::string(json.find(field) == nullptr ? "" : json.find(field)->string().value_or(""));
-  };
-  if (text("Kind") == model::kServiceIntentions)
-    return model::make_command(model::IntentionDeleteCommand{.destination = text("Name")});
-  MESH_TRY(kind, model::config_kind(text("Kind")));
+  if (json.string_at("Kind") == model::kServiceIntentions)
+    return model::make_command(model::IntentionDeleteCommand{.destination = json.string_at("Name")});
+  MESH_TRY(kind, model::config_kind(json.string_at("Kind")));
   if (call.target().flag("delete"))
-    return model::make_command(model::ConfigDeleteCommand{.kind = kind, .name = text("Name")});
+    return model::make_command(model::ConfigDeleteCommand{.kind = kind, .name = json.string_at("Name")});
   std::vector<std::string> ignored;
   MESH_TRY(entry, model::read_entry(json, ignored));
   return model::make_command(model::ConfigPutCommand{std::move(entry)});

@@ -33,8 +33,7 @@ bool may_keep_query_token(Call& call, const model::PreparedQuery& present, const
 Result<model::Command> query_command(Call& call, std::string id) {
   MESH_TRY(json, call.json_body());
   MESH_TRY(query, from_request_json<model::PreparedQuery>(json));
-  const JsonValue* given = json.find("Token") != nullptr ? json.find("Token") : json.find("token");
-  const std::string_view token = given == nullptr ? "" : given->string().value_or("");
+  const std::string_view token = json.view_at(json.find("Token") != nullptr ? "Token" : "token");
   const model::PreparedQuery* present = call.view().catalog.queries().find(id);
   const bool keeps = token == model::kHiddenSecret;
   if (keeps && (present == nullptr || !may_keep_query_token(call, *present, query)))

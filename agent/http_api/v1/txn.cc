@@ -12,14 +12,6 @@
 namespace mesh::agent {
 namespace {
 
-// Names are read without case, as Consul reads them. Null if it is not there.
-const JsonValue& txn_member(const JsonValue& object, std::string_view name) {
-  static const JsonValue none;
-  for (const auto& [key, value] : object.members())
-    if (same_text(key, name)) return value;
-  return none;
-}
-
 Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVerb verb) {
   MESH_TRY(definition, from_request_json<model::ServiceDefinition>(json, {.allow_idle = true}));
   const auto faults = verb == model::TxnVerb::Set || verb == model::TxnVerb::Cas ? model::service_definition_faults(definition) : std::vector<std::string>();
@@ -30,11 +22,11 @@ Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVer
 
 // kind: KV, Node, Service or Check, which is also the name of the row inside.
 Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
-  const auto verb = enum_from_text<model::TxnVerb>(txn_member(json, "Verb").string().value_or(""));
-  if (!verb) return error(Code::Invalid, "Verb: {} is not a known verb; see docs/reference/api.md", txn_member(json, "Verb").describe());
-  const JsonValue& inner = kind == "KV" ? json : txn_member(json, kind);
+  const auto verb = enum_from_text<model::TxnVerb>(json.at("Verb", same_text).string().value_or(""));
+  if (!verb) return error(Code::Invalid, "Verb: {} is not a known verb; see docs/reference/api.md", json.at("Verb", same_text).describe());
+  const JsonValue& inner = kind == "KV" ? json : json.at(kind, same_text);
   const std::string_view index_name = kind == "KV" ? "Index" : "ModifyIndex";
-  const JsonValue& index = txn_member(inner, index_name);
+  const JsonValue& index = inner.at(index_name, same_text);
   // Reading it as 0 would turn an update into a creation.
   if (!index.is_null() && !index.unsigned_integer())
     return error(Code::Invalid, "{}: {} is not a whole number from 0 to 2^64-1", index_name, index.describe());
@@ -54,7 +46,7 @@ Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
     MESH_TRY(check, from_request_json<model::Check>(inner, {.allow_idle = true}));
     op.row.check = std::move(check);
   }
-  if (op.row.service || op.row.check) op.row.node = model::Node{.name = std::string(txn_member(op.row.check ? inner : json, "Node").string().value_or(""))};
+  if (op.row.service || op.row.check) op.row.node = model::Node{.name = std::string((op.row.check ? inner : json).at("Node", same_text).string().value_or(""))};
   return op;
 }
 
@@ -66,8 +58,8 @@ Result<model::TxnCommand> txn_of(const Call& call) {
   for (const JsonValue& item : json.items()) {
     const std::size_t index = txn.ops.size();
     for (const std::string_view kind : {"KV", "Node", "Service", "Check"}) {
-      if (txn_member(item, kind).is_null()) continue;
-      MESH_TRY(op, txn_op_of(kind, txn_member(item, kind)).context("operation {}", index));
+      if (item.at(kind, same_text).is_null()) continue;
+      MESH_TRY(op, txn_op_of(kind, item.at(kind, same_text)).context("operation {}", index));
       txn.ops.push_back(std::move(op));
     }
     if (txn.ops.size() != index + 1) return error(Code::Invalid, "operation {} needs one of KV, Node, Service and Check", index);

@@ -1,5 +1,6 @@
 #include "base/text/json.h"
 
+#include "base/ascii.h"
 #include "tests/test.h"
 
 namespace mesh::json_test {
@@ -27,6 +28,22 @@ TEST_CASE("JSON read and written again is the same but for white space") {
 TEST_CASE("half a surrogate pair does not make a text that is no UTF-8") {
   EXPECT_EQ(*parse_json(R"("a\udeec\ud7ff")").value().string(), "a\xef\xbf\xbd\xed\x9f\xbf");
   EXPECT_EQ(round_trip(R"({"\udc00":1,"\udc01":2})"), "{\"\xef\xbf\xbd\":2}");
+}
+
+TEST_CASE("lookups return null, empty or zero for a missing or mistyped member") {
+  const JsonValue json = parse_json(R"({"a":{"b":"x"},"n":7,"minus":-1,"list":["y"]})").value();
+  EXPECT_EQ(json.at("a").view_at("b"), "x");
+  EXPECT_EQ(json.string_at({"a", "b"}), "x");
+  EXPECT(json.at({"a", "b", "c"}).is_null());
+  EXPECT(json.at("A").at("b").is_null());
+  EXPECT_EQ(json.at("A", same_text).string_at("b"), "x");
+  EXPECT(json.at("B", same_text).is_null());
+  EXPECT_EQ(json.string_at("n"), "");
+  EXPECT_EQ(json.unsigned_at("n"), 7U);
+  EXPECT_EQ(json.unsigned_at("minus"), 0U);
+  EXPECT(json.at("list").item(0).string() == "y");
+  EXPECT(json.at("list").item(1).is_null());
+  EXPECT(json.item(0).is_null());
 }
 
 TEST_CASE("of names that come twice the last wins") {
