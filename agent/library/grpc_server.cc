@@ -11,6 +11,7 @@
 #include "agent/library/access.h"
 #include "agent/library/unix_peer.h"
 #include "base/telemetry/log.h"
+#include "base/token_bucket.h"
 #include "model/config/config.h"
 #include "net/host/cgroup_tree.h"
 #include "net/host/socket_owner.h"
@@ -31,16 +32,10 @@ class Call;
 struct Quota {
   std::size_t connections = 0;
   std::set<const Call*> calls;
-  double tokens = kGrpcRequestBurst;
-  MonoTime refilled_at{};
+  TokenBucket requests{TokenBucket::cost(kGrpcRequestBurst, kGrpcRequestsPerSecond)};
 
   bool take_token(MonoTime now) {
-    const double elapsed = std::chrono::duration<double>(now - refilled_at).count();
-    tokens = std::min(kGrpcRequestBurst, tokens + elapsed * kGrpcRequestsPerSecond);
-    refilled_at = now;
-    if (tokens < 1) return false;
-    tokens -= 1;
-    return true;
+    return requests.try_take(now, TokenBucket::cost(1, kGrpcRequestsPerSecond));
   }
 };
 
@@ -404,9 +399,8 @@ class Server final : public GrpcServer {
     connections_.remove_if([](const Connection& each) { return each.closed(); });
     for (Connection& connection : connections_) connection.remove_finished_calls();
     context_.metrics.connections.set(static_cast<double>(connections_.size()));
-    const MonoTime refilled = context_.loop.now() - seconds(10);
-    std::erase_if(context_.quotas, [refilled](const auto& entry) {
-      return entry.second.use_count() == 1 && entry.second->refilled_at < refilled;
+    std::erase_if(context_.quotas, [now = context_.loop.now()](const auto& entry) {
+      return entry.second.use_count() == 1 && entry.second->requests.is_full(now);
     });
   }
 

@@ -35,8 +35,8 @@ inline constexpr std::uint32_t kGrpcCallsPerConnection = 32;
 inline constexpr std::size_t kGrpcCallsPerService = 512;
 inline constexpr std::size_t kGrpcRequestBytesMax = std::size_t{256} * 1024;
 inline constexpr std::size_t kGrpcQueuedBytesPerService = std::size_t{16} * 1024 * 1024;
-inline constexpr double kGrpcRequestsPerSecond = 500;  // calls and messages of one caller
-inline constexpr double kGrpcRequestBurst = 2000;
+inline constexpr std::size_t kGrpcRequestsPerSecond = 500;  // calls and messages of one caller
+inline constexpr std::size_t kGrpcRequestBurst = 2000;
 
 enum class GrpcStatus : std::uint8_t {
   Ok = 0,

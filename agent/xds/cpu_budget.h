@@ -1,9 +1,7 @@
 // Limits the share of the agent loop that the xDS streams of one service use. No I/O.
 #pragma once
 
-#include <algorithm>
-
-#include "base/time.h"
+#include "base/token_bucket.h"
 
 namespace mesh::agent::xds {
 
@@ -13,18 +11,16 @@ inline constexpr Duration kCpuDebtMax = seconds(1);
 
 class CpuBudget {
  public:
-  void charge(Duration used, MonoTime now) {
-    repaid_at_ = std::max(repaid_at_, now) + used * kCpuShareDivisor;
-  }
+  void charge(Duration used, MonoTime now) { bucket_.charge(now, used * kCpuShareDivisor); }
   // Updates wait until this time.
-  [[nodiscard]] MonoTime available_at() const { return repaid_at_ - kCpuBurst * kCpuShareDivisor; }
+  [[nodiscard]] MonoTime available_at() const { return bucket_.ready_at(); }
   // Requests are parsed even while updates wait. If they alone exceed the share, they must be rejected.
   [[nodiscard]] bool is_exhausted(MonoTime now) const {
-    return repaid_at_ > now + kCpuDebtMax * kCpuShareDivisor;
+    return bucket_.used(now) > kCpuDebtMax * kCpuShareDivisor;
   }
 
  private:
-  MonoTime repaid_at_{};
+  TokenBucket bucket_{kCpuBurst * kCpuShareDivisor};
 };
 
 }  // namespace mesh::agent::xds

@@ -8,6 +8,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/token_bucket.h"
 #include "net/http2/output.h"
 #include "net/http2/session.h"
 #include "net/loop/timer.h"
@@ -174,8 +175,8 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   bool peer_has_extensions = false;
   std::optional<Error> failure;      // why nghttp2 is ending the session
   std::string peer_reason;           // of its GOAWAY
-  double tokens;                     // for frames that carry nothing
-  MonoTime tokens_at;
+  TokenBucket tokens;                // for frames that carry nothing
+  MonoTime tokens_at;                // advances only when the tokens run out, which saves clock reads
 };
 
 // Makes the nghttp2 session with its callbacks (callbacks.cc).

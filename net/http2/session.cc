@@ -19,15 +19,14 @@ namespace {
 constexpr Duration kLingerMax = seconds(2);             // for the peer's end after ours
 constexpr Duration kDeclineDelay = seconds(2);          // for a client to read an error and stop its upload
 constexpr Duration kLate = milliseconds(500);           // a timer this late: the loop stood still, not the peer
-constexpr double kEmptyFramesBurst = 4096;              // frames that carry nothing
-constexpr double kEmptyFramesPerSecond = 2000;
+constexpr std::size_t kEmptyFramesBurst = 4096;         // frames that carry nothing
+constexpr std::size_t kEmptyFramesPerSecond = 2000;
+constexpr Duration kEmptyFrameCost = TokenBucket::cost(1, kEmptyFramesPerSecond);
 constexpr std::size_t kUnsentFramesMax = 4096;          // beside those of open streams: resets for a peer that does not read (CVE-2019-9514)
 constexpr std::size_t kFramesPerStream = 4;
 constexpr std::uint32_t kHeadsPerNameRefresh = 32;        // the HPACK table holds about 60 headers
 constexpr std::size_t kWaitingBytesWhenFull = 16 * 1024;  // of a stream, while options.share is full
 constexpr Duration kStalledStreamTime = seconds(3);       // without a WINDOW_UPDATE
-
-double seconds_of(Duration d) { return std::chrono::duration<double>(d).count(); }
 
 }  // namespace
 
@@ -45,7 +44,7 @@ Http2Core::Http2Core(std::unique_ptr<ByteStream> over_stream, Http2Session::Role
       timer(loop, [this] { on_timer(); }),
       last_received(loop.now()),
       idle_since(last_received),
-      tokens(kEmptyFramesBurst),
+      tokens(TokenBucket::cost(kEmptyFramesBurst, kEmptyFramesPerSecond)),
       tokens_at(last_received) {}
 
 Http2Core::~Http2Core() { nghttp2_session_del(nghttp2); }
@@ -362,17 +361,12 @@ void Http2Core::end_if_done() {
 // ---- time and floods ----
 
 bool Http2Core::afford_frame() {
-  if (tokens < 1) {
-    const MonoTime now = loop.now();
-    earn_frames(seconds_of(now - tokens_at) * kEmptyFramesPerSecond);
-    tokens_at = now;
-  }
-  if (tokens < 1) return false;
-  tokens -= 1;
-  return true;
+  if (tokens.try_take(tokens_at, kEmptyFrameCost)) return true;
+  tokens_at = loop.now();
+  return tokens.try_take(tokens_at, kEmptyFrameCost);
 }
 
-void Http2Core::earn_frames(double count) { tokens = std::min(tokens + count, kEmptyFramesBurst); }
+void Http2Core::earn_frames(double count) { tokens.refund(duration_cast<Duration>(count * kEmptyFrameCost)); }
 
 void Http2Core::on_timer() {
   const auto keep = shared_from_this();

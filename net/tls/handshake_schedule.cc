@@ -167,8 +167,8 @@ std::optional<HandshakeSchedule::Id> HandshakeSchedule::next_waiting(HandshakeSi
   Id oldest = 0, newest = 0;  // of the parties that were served then: one, or all that were not yet
   for (const auto& [name, party] : parties_[index(side)]) {
     if (party.waiting.empty() || party.served > served) continue;
-    if (party.standing != nullptr && now < party.standing->rests_until) {
-      pick.again = std::min(pick.again, party.standing->rests_until);
+    if (party.standing != nullptr && now < party.standing->cpu.ready_at()) {
+      pick.again = std::min(pick.again, party.standing->cpu.ready_at());
       continue;
     }
     for (const auto& [peer, queue] : party.peers) {
@@ -219,7 +219,8 @@ void HandshakeSchedule::ran(Id id, Step result, Duration took, MonoTime now) {
 void HandshakeSchedule::Standing::charge(Step result, Duration took, MonoTime now) {
   proven = proven || result == Step::Done;
   constexpr Duration kSpan = kUnprovenRestFactor * kUnprovenCredit;
-  rests_until = proven ? MonoTime::min() : std::min(std::max(rests_until, now - kSpan) + kUnprovenRestFactor * took, now + kSpan);
+  if (proven) cpu = TokenBucket(kSpan);
+  else cpu.charge(now, std::min<Duration>(kUnprovenRestFactor * took, 2 * kSpan - cpu.used(now)));
 }
 
 void HandshakeSchedule::measure(const Handshake& handshake, MonoTime now) {

@@ -42,6 +42,7 @@
 #include <vector>
 
 #include "base/time.h"
+#include "base/token_bucket.h"
 
 namespace mesh::net {
 
@@ -110,7 +111,7 @@ class HandshakeSchedule {
   struct Standing {
     void charge(Step result, Duration took, MonoTime now);
     bool proven = false;
-    MonoTime rests_until = MonoTime::min();  // none of its handshakes begins before
+    TokenBucket cpu{kUnprovenRestFactor * kUnprovenCredit};  // none of its handshakes begins while this is in debt
   };
   struct PeerQueue {
     std::set<Id> waiting{};

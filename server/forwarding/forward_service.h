@@ -2,9 +2,9 @@
 #pragma once
 
 #include "base/byte_quota.h"
+#include "base/token_bucket.h"
 #include "model/peering/forwarding.h"
 #include "server/peering/peer_channels.h"
-#include "server/peering/throttle.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
@@ -29,7 +29,7 @@ class ForwardService final : public Service {
     std::unique_ptr<net::RpcCall> call = nullptr;
   };
   struct Limits {
-    Throttle inbound{seconds(1)};
+    TokenBucket inbound{seconds(1)};
     // Outbound, shared among our nodes. The remainder of the channel is reserved for barriers.
     FairQuota requests{kPeerRequestsPendingMax * 3 / 4};
     ByteQuota bytes{kPeerRequestBytesPendingMax * 3 / 4};

@@ -1,11 +1,11 @@
 #include "server/forwarding/requests.h"
 
 #include "base/text/base64.h"
+#include "base/token_bucket.h"
 #include "model/acl/permit.h"
 #include "model/rpc/txn.h"
 #include "net/crypto/crypto.h"
 #include "server/forwarding/policy_rows.h"
-#include "server/peering/throttle.h"
 
 namespace mesh::server {
 namespace {
@@ -87,7 +87,7 @@ Status admit_sibling_write(const model::Catalog& catalog, const model::Peering& 
     operations += registration->services.size() + registration->checks.size();
   }
   if (command.deregistration()) command.deregistration()->withdraw = true;
-  request.cost += Throttle::cost(std::max<std::size_t>(operations, 1), kSiblingWritesPerSecondMax);
+  request.cost += TokenBucket::cost(std::max<std::size_t>(operations, 1), kSiblingWritesPerSecondMax);
   request.body = encode(write);
   return {};
 }
@@ -97,7 +97,7 @@ Status admit_sibling_read(InboundRequest& request) {
   MESH_TRY(read, decode<model::KvReadRequest>(request.body, model::kSiblingDecodeLimits));
   if (read.txn.ops.empty()) return {};
   if (read.min_index != 0) return error(Code::Invalid, "a transaction cannot be a blocking query");
-  request.cost += Throttle::cost(read.txn.ops.size(), kSiblingWritesPerSecondMax);
+  request.cost += TokenBucket::cost(read.txn.ops.size(), kSiblingWritesPerSecondMax);
   return model::check_shape(read.txn);
 }
 
@@ -122,13 +122,13 @@ Result<InboundRequest> inbound_request(const model::Catalog& catalog, const mode
   MESH_TRY(outer, decode<model::SiblingRequest>(encoded, model::kSiblingDecodeLimits));
   if (!outer.peer.empty()) return error(Code::Denied, "requests are not forwarded to a third cluster");
   InboundRequest request{std::move(outer.path), std::move(outer.body),
-                         Throttle::cost(encoded.size(), kSiblingBytesPerSecondMax)};
+                         TokenBucket::cost(encoded.size(), kSiblingBytesPerSecondMax)};
   if (request.path == model::kApplyPath) {
     MESH_TRY_STATUS(admit_sibling_write(catalog, peering, request));
   } else if (request.path == model::kKvReadPath) {
     MESH_TRY_STATUS(admit_sibling_read(request));
   } else if (request.path == model::kFireEventPath) {
-    request.cost += Throttle::cost(1, kSiblingEventsPerSecondMax);
+    request.cost += TokenBucket::cost(1, kSiblingEventsPerSecondMax);
   } else if (request.path != model::kSessionRenewPath && request.path != model::kPolicyReadPath) {
     return method_not_forwarded();
   }

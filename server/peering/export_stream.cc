@@ -32,7 +32,8 @@ void ExportStream::on_writable() {
 
 void ExportStream::start_read() {
   const MonoTime now = context_.loop.now();
-  if (probe_ == 0 || read_ != nullptr || !reads_.try_charge(now, Throttle::cost(1, kPeerProbesPerSecondMax)))
+  if (probe_ == 0 || read_ != nullptr ||
+      !reads_.try_charge(now, TokenBucket::cost(1, kPeerProbesPerSecondMax)))
     return;
   read_ = raft_.call({kPeeringReadPath}, {}, now + kPeerCallTimeout, [this](const Result<Bytes>& read) {
     const auto finished = std::move(read_);

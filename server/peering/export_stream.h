@@ -1,9 +1,9 @@
 // ExportStream: runs an Exporter on a peer's watch stream. Thread: peering.
 #pragma once
 
+#include "base/token_bucket.h"
 #include "server/peering/context.h"
 #include "server/peering/exporter.h"
-#include "server/peering/throttle.h"
 
 namespace mesh::server {
 
@@ -29,7 +29,7 @@ class ExportStream final : private net::RpcServerStreamObserver {
   Exporter exporter_;
   std::uint64_t probe_ = 0;  // received and not yet confirmed
   bool writable_ = true;
-  Throttle reads_{seconds(1)};
+  TokenBucket reads_{seconds(1)};
   std::unique_ptr<net::RpcCall> read_;
   std::unique_ptr<net::RpcServerStream> stream_;
 };

@@ -12,9 +12,9 @@ constexpr Duration kImportPauseMax = milliseconds(500);
 Duration import_cost(const model::Command& command) {
   std::size_t rows = command.peering_delete() ? model::kImportBatchRowsMax : 0;
   if (command.peer_import()) rows = command.peer_import()->rows.size();
-  return std::max({Throttle::cost(1, kImportWritesPerSecondMax),
-                   Throttle::cost(rows, kImportRowsPerSecondMax),
-                   Throttle::cost(encode(command).size(), kImportBytesPerSecondMax)});
+  return std::max({TokenBucket::cost(1, kImportWritesPerSecondMax),
+                   TokenBucket::cost(rows, kImportRowsPerSecondMax),
+                   TokenBucket::cost(encode(command).size(), kImportBytesPerSecondMax)});
 }
 
 }  // namespace

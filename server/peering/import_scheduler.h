@@ -2,8 +2,8 @@
 // writes. At most one command is in flight, and peers take turns. It also finishes deletions. No I/O.
 #pragma once
 
+#include "base/token_bucket.h"
 #include "server/peering/importer.h"
-#include "server/peering/throttle.h"
 
 namespace mesh::server {
 
@@ -29,13 +29,13 @@ class ImportScheduler {
   struct Entry {
     std::string alias;
     std::unique_ptr<Importer> importer;  // null while the peering is being deleted
-    Throttle throttle;
+    TokenBucket throttle;
   };
 
   std::map<std::string, Entry, std::less<>> entries_;  // by peering ID
   std::string last_;                                   // the peering of the last command
   std::optional<MonoTime> proposed_at_;
-  Throttle throttle_;
+  TokenBucket throttle_;
 };
 
 }  // namespace mesh::server

@@ -27,7 +27,7 @@ bool is_transient_write_error(const Error& why) {
 }
 
 Duration site_write_cost(const model::PeerSite& site) {
-  return Throttle::cost(encode(site).size(), kPeerSiteBytesPerSecondMax);
+  return TokenBucket::cost(encode(site).size(), kPeerSiteBytesPerSecondMax);
 }
 
 }  // namespace

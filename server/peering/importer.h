@@ -5,12 +5,12 @@
 #include <deque>
 
 #include "base/backoff.h"
+#include "base/token_bucket.h"
 #include "model/peering/peer_messages.h"
 #include "model/rpc/command.h"
 #include "server/peering/import_expansion.h"
 #include "server/peering/import_steps.h"
 #include "server/peering/site_rows.h"
-#include "server/peering/throttle.h"
 
 namespace mesh::server {
 
@@ -99,8 +99,8 @@ class Importer {
   MonoTime site_at_{};  // the earliest time for the next write of each kind
   MonoTime rows_at_{};
   MonoTime status_at_{};
-  Throttle site_throttle_{kPeerSiteBurst};  // separate, so that neither kind of write starves the other
-  Throttle status_throttle_{kPeerSiteBurst};
+  TokenBucket site_throttle_{kPeerSiteBurst};  // separate, so that neither kind of write starves the other
+  TokenBucket status_throttle_{kPeerSiteBurst};
 
   std::string stream_error_;
   std::string quota_error_;

@@ -2,12 +2,12 @@
 // Importer. Thread: peering.
 #pragma once
 
+#include "base/token_bucket.h"
 #include "net/loop/timer.h"
 #include "server/peering/call_relay.h"
 #include "server/peering/importer.h"
 #include "server/peering/peer_connection.h"
 #include "server/peering/peer_metrics.h"
-#include "server/peering/throttle.h"
 
 namespace mesh::server {
 
@@ -46,8 +46,8 @@ class PeerClient final : private net::RpcStreamObserver {
   bool failed_ = false;  // the next stream uses a new connection
   std::unique_ptr<net::RpcStream> stream_;
   std::deque<Barrier> barriers_;
-  Throttle reading_{milliseconds(200)};
-  Throttle logging_;
+  TokenBucket reading_{milliseconds(200)};
+  TokenBucket logging_;
   net::Timer resume_;
 };
 

@@ -31,7 +31,8 @@ void PeerListener::accept(std::unique_ptr<net::Stream> stream, bool joining) {
   const PeeringView& view = context_.view;
   const MonoTime now = context_.loop.now();
   if (view.identity == nullptr || view.trust == nullptr || (!joining && trust_ == nullptr)) return;
-  if (!(joining ? joins_ : accepts_).try_charge(now, Throttle::cost(1, kPeerHandshakesPerSecondMax))) return;
+  if (!(joining ? joins_ : accepts_).try_charge(now, TokenBucket::cost(1, kPeerHandshakesPerSecondMax)))
+    return;
   net::TlsServerOptions tls;
   tls.select = [identity = view.identity](std::string_view) { return identity; };
   tls.alpn = {"h2"};
@@ -74,11 +75,11 @@ void PeerListener::set_trust(federation::PeerTrustPtr trust) {
 // The raft loop sees the identity of `raft_`, never that of the remote server.
 void PeerListener::relay(std::string_view path, net::RpcRequest request, net::RpcReply reply) {
   const MonoTime now = context_.loop.now();
-  const bool allowed =
-      request.peer.kind == net::RpcPeer::Kind::Joining
-          ? joins_.try_charge(now, Throttle::cost(1, kPeerHandshakesPerSecondMax))
-          : requests_.try_charge(now, Throttle::cost(1, kPeerRequestsPerSecondMax) +
-                                          Throttle::cost(request.body.size(), kPeerRequestBytesPendingMax));
+  const bool allowed = request.peer.kind == net::RpcPeer::Kind::Joining
+                           ? joins_.try_charge(now, TokenBucket::cost(1, kPeerHandshakesPerSecondMax))
+                           : requests_.try_charge(now, TokenBucket::cost(1, kPeerRequestsPerSecondMax) +
+                                                           TokenBucket::cost(request.body.size(),
+                                                                             kPeerRequestBytesPendingMax));
   if (!allowed || !reply.room())
     return reply.finish(error(Code::Overloaded, "the peer's request rate limit was reached; retry later"));
   relay_.send(relay_.add(path, std::move(request), std::move(reply)), *raft_);

@@ -39,10 +39,10 @@ class PeerListener {
   net::RpcHttp2Listener connections_;
   net::RpcHttp2Listener join_connections_;
   std::list<std::unique_ptr<net::TlsHandshake>> handshakes_;
-  Throttle accepts_{seconds(1)};
-  Throttle joins_{seconds(2)};
-  Throttle requests_{seconds(1)};
-  Throttle watches_{seconds(3)};
+  TokenBucket accepts_{seconds(1)};
+  TokenBucket joins_{seconds(2)};
+  TokenBucket requests_{seconds(1)};
+  TokenBucket watches_{seconds(3)};
   CallRelay relay_;
   Projection projection_;  // outlives a stream, so that reconnecting is cheap
   MonoTime projection_expires_at_ = kNever;

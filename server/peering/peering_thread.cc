@@ -65,7 +65,7 @@ class PeeringThread::Worker {
 
   PeeringContext context_;
   Monitor<std::optional<PeeringView>>& next_view_;
-  Throttle steps_{milliseconds(50)};
+  TokenBucket steps_{milliseconds(50)};
   net::Timer timer_;
   net::RpcServer methods_;
   net::LocalRpcListener listener_;

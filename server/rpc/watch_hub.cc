@@ -6,6 +6,7 @@
 
 #include "base/telemetry/log.h"
 #include "base/mutant.h"
+#include "base/token_bucket.h"
 
 namespace mesh::server {
 
@@ -77,7 +78,7 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   const Feed feed;
   const bool has_topics;
   const std::string node_id;
-  MonoTime charged_until{};
+  TokenBucket update_budget{kWatchUpdateBurst};
 
  private:
   struct Item {
@@ -371,8 +372,7 @@ Status WatchHub::update(Subscriber& subscriber, ByteView bytes) {
   if (subscriber.feed != Feed::Topics) return {};
   MESH_TRY(request, decode<model::WatchUpdate>(bytes, kWatchUpdateLimits));
   MESH_TRY_STATUS(check_topics(request.topics));
-  subscriber.charged_until = std::max(subscriber.charged_until, loop_.now()) + cost_of_update(request.topics.size(), bytes.size());
-  if (subscriber.charged_until > loop_.now() + kWatchUpdateBurst)
+  if (!subscriber.update_budget.try_take(loop_.now(), cost_of_update(request.topics.size(), bytes.size())))
     return error(Code::Overloaded, "subscription updates are too frequent: subscribe again");
   bool room = true;
   if (!request.topics.empty() && deferred_.contains(subscriber.id)) {

@@ -26,6 +26,7 @@ unit_base = executable('unit_base',
   'base/rng_test.cc',
   'base/text/text_forms_test.cc',
   'base/text/time_text_test.cc',
+  'base/token_bucket_test.cc',
   'base/text/yaml_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [base, unit_test_dep])
 test('unit_base', unit_base)

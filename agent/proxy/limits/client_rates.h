@@ -1,8 +1,8 @@
 // Rate limits per client address, in a table of fixed size that all workers share. Any thread; no I/O.
 //
-// Each client has a token bucket, stored as the time at which it is full again (GCRA). A hash with a secret
-// seed selects a set of kClientRateWays entries. A new client replaces the entry that has used the smallest
-// part of its burst. So a new client is never rejected, and a client at its limit is forgotten last.
+// Each client has a token bucket. A hash with a secret seed selects a set of kClientRateWays entries. A new
+// client replaces the entry that has used the smallest part of its burst. So a new client is never rejected,
+// and a client at its limit is forgotten last.
 //
 // Cost: one of kClientRateShards locks per call. The table is allocated as it is used, up to 2 MiB.
 #pragma once
@@ -17,7 +17,7 @@
 #include "agent/proxy/limits/client_key.h"
 #include "agent/proxy/limits/request_rates.h"
 #include "base/monitor.h"
-#include "base/time.h"
+#include "base/token_bucket.h"
 
 namespace mesh::proxy {
 
@@ -38,10 +38,7 @@ class ClientRates {
   struct Bucket {
     std::uint64_t scope = 0;  // a hash, which includes the address family
     std::uint64_t client = 0;
-    MonoTime full_at{};
-    Duration refill_time{1};  // from empty to full
-
-    [[nodiscard]] double used(MonoTime now) const;
+    TokenBucket tokens{};
   };
   using Shard = Monitor<std::vector<Bucket>>;
 

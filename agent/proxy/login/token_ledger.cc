@@ -1,6 +1,5 @@
 #include "agent/proxy/login/token_ledger.h"
 
-#include <algorithm>
 #include <utility>
 
 namespace mesh::proxy {
@@ -8,10 +7,6 @@ namespace mesh::proxy {
 MESH_MESSAGE_TABLE(GrantedTokens, MESH_GRANTED_TOKENS_FIELDS)
 
 namespace {
-
-bool has_grant_token(MonoTime full_at, const GrantRate& rate, MonoTime now) {
-  return full_at + rate.interval <= now + rate.burst * rate.interval;
-}
 
 std::size_t remembered_bytes(const Result<GrantedTokens>& result) {
   constexpr std::size_t kOverheadBytes = 512;
@@ -43,14 +38,14 @@ TokenLedger::Begun TokenLedger::begin(const TokenGrant& grant, Waiter& waiter, M
 Status TokenLedger::admit(const TokenGrant& grant, MonoTime now) {
   Limits& limits = limits_[{grant.provider, grant.type}];
   const auto known = limits.clients.find(grant.client);
-  if (known != limits.clients.end() && !has_grant_token(known->second, kClientGrantRate, now))
+  if (known != limits.clients.end() && now < known->second.ready_at(kClientGrantRate.interval))
     return error(Code::Overloaded, "too many failed logins from {}; retry later", grant.client.to_string());
-  if (limits.in_flight >= kGrantsInFlightMax || !has_grant_token(limits.total, kTotalGrantRate, now))
+  if (limits.in_flight >= kGrantsInFlightMax || now < limits.total.ready_at(kTotalGrantRate.interval))
     return error(Code::Overloaded, "too many logins are failing or in flight; retry later");
-  std::erase_if(limits.clients, [now](const auto& client) { return client.second <= now; });
-  MonoTime& full_at = limits.clients[grant.client];
-  full_at = std::max(full_at, now) + kClientGrantRate.interval;
-  limits.total = std::max(limits.total, now) + kTotalGrantRate.interval;
+  std::erase_if(limits.clients, [now](const auto& client) { return client.second.is_full(now); });
+  const Duration capacity = kClientGrantRate.burst * kClientGrantRate.interval;
+  limits.clients.try_emplace(grant.client, capacity).first->second.charge(now, kClientGrantRate.interval);
+  limits.total.charge(now, kTotalGrantRate.interval);
   ++limits.in_flight;
   return {};
 }
@@ -62,9 +57,9 @@ std::vector<TokenLedger::Waiter> TokenLedger::finish(const TokenGrant& grant, co
   Limits& limits = limits_[{grant.provider, grant.type}];
   --limits.in_flight;
   if (result->ok()) {
-    limits.total -= kTotalGrantRate.interval;
+    limits.total.refund(kTotalGrantRate.interval);
     if (const auto known = limits.clients.find(grant.client); known != limits.clients.end())
-      known->second -= kClientGrantRate.interval;
+      known->second.refund(kClientGrantRate.interval);
   }
   if (grant.type == GrantType::Refresh) {
     const bool decided = result->ok() || result->error().code == Code::Unauthenticated;

@@ -18,6 +18,7 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "base/schema/message.h"
+#include "base/token_bucket.h"
 
 namespace mesh::proxy {
 
@@ -65,10 +66,9 @@ class TokenLedger {
   [[nodiscard]] std::vector<Waiter> finish(const TokenGrant& grant, const GrantResult& result, MonoTime now);
 
  private:
-  // A bucket is stored as the time at which it is full again (GCRA).
   struct Limits {
-    std::map<ClientKey, MonoTime> clients;  // bounded, because each entry took a token from the total
-    MonoTime total{};
+    std::map<ClientKey, TokenBucket> clients;  // bounded, because each entry took a token from the total
+    TokenBucket total{kTotalGrantRate.burst * kTotalGrantRate.interval};
     std::size_t in_flight = 0;
   };
   struct Remembered {

@@ -78,7 +78,7 @@ void PeerNetwork::step_log(std::size_t number) {
   host.log_free_at = now_;
   while (auto command = host.scheduler.next(host.site.catalog(), now_, wall())) {
     const std::size_t rows = command->peer_import() ? command->peer_import()->rows.size() : 0;
-    if (!host.row_budget.try_charge(now_, server::Throttle::cost(rows, server::kImportRowsPerSecondMax)))
+    if (!host.row_budget.try_charge(now_, TokenBucket::cost(rows, server::kImportRowsPerSecondMax)))
       violation("site {} imports more than {} rows per second", number, server::kImportRowsPerSecondMax);
     host.log_free_at += site_write_time(rows);
     longest_local_wait_ = std::max(longest_local_wait_, host.log_free_at - now_);

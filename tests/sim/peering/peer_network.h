@@ -58,7 +58,7 @@ class PeerNetwork {
     server::ImportScheduler scheduler;
     std::optional<model::Command> proposal;
     MonoTime log_free_at{};
-    server::Throttle row_budget{milliseconds(100)};
+    TokenBucket row_budget{milliseconds(100)};
     std::set<std::uint64_t> history{0};  // digests of all that it has exported
   };
 

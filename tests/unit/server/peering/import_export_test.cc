@@ -357,7 +357,7 @@ TEST_CASE("peering: rewrites of a large site row are limited by bytes, and the l
     if (update < 3) EXPECT(rig.east.peering(rig.west).remote == site);
   }
   EXPECT(rig.east.peering(rig.west).remote != site);
-  rig.now += Throttle::cost(encode(site).size(), kPeerSiteBytesPerSecondMax);
+  rig.now += TokenBucket::cost(encode(site).size(), kPeerSiteBytesPerSecondMax);
   rig.store();
   EXPECT(rig.east.peering(rig.west).remote == site);
 }
