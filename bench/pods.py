@@ -50,7 +50,7 @@ def memory_mib(node: Any) -> dict[str, float]:
         return sum(map(int, re.findall(rf"^(?:{fields}):\s+(\d+)", text, re.MULTILINE))) / 1024
 
     use = {}
-    for name in ("meshd", "meshd-netns"):
+    for name in ("meshd", "meshd-netns", "meshd-watch"):
         process = Path(f"/proc/{node.pids(name)[0]}")
         use[name] = total((process / "smaps_rollup").read_text() + (process / "status").read_text(),
                           "Pss|VmPTE")
@@ -104,7 +104,8 @@ def cpu_ratio(site: Any, build: str, seconds: float) -> float:
     client = SimpleNamespace(path=caller.host.path,
                              run=lambda command, timeout: run([*inside, *command], timeout))
     agents = [
-        SimpleNamespace(pid=node.pids(name)[0]) for node in site.nodes for name in ("meshd", "meshd-netns")]
+        SimpleNamespace(pid=node.pids(name)[0]) for node in site.nodes
+        for name in ("meshd", "meshd-netns", "meshd-watch")]
     cluster_ip = site.get("service", "shop/web")["spec"]["clusterIP"]
     wait_until("the VM's service", lambda: not caller.curl("vm.mesh:8080", check=False)[0], 60)
     address = caller.dig("vm.mesh")[0]

@@ -44,6 +44,23 @@ bool belongs_to_root(const std::string& path) {
 
 }  // namespace
 
+Result<pid_t> spawn_as(uid_t user, std::vector<std::string> arguments, int channel,
+                       std::vector<std::string> variables) {
+  for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
+  const std::vector<char*> words = daemon::null_terminated(arguments);
+  const std::vector<char*> environment = daemon::null_terminated(variables);
+  const pid_t child = fork();
+  if (child < 0) return io_error("fork", errno);
+  if (child == 0) exec_child(words.data(), environment.data(), user, channel);
+  setpgid(child, child);  // the group must exist before it gets a signal
+  return child;
+}
+
+bool has_children(pid_t group) {
+  siginfo_t child{};
+  return waitid(P_PGID, static_cast<id_t>(group), &child, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
 AgentSupervisor::AgentSupervisor(net::Loop& loop, Options options, UniqueFunction<void()> on_idle)
     : loop_(loop),
       options_(std::move(options)),
@@ -133,14 +150,8 @@ Status AgentSupervisor::spawn(std::vector<std::string> arguments, uid_t user, in
   arguments.insert(arguments.begin(), options_.program);
   arguments.insert(arguments.end(), options_.config_flags.begin(), options_.config_flags.end());
   std::vector<std::string> variables;
-  for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
   if (predecessor >= 0) variables.push_back(fmt::format("{}=1", daemon::kSuccessorVariable));
-  const std::vector<char*> words = daemon::null_terminated(arguments);
-  const std::vector<char*> environment = daemon::null_terminated(variables);
-  const pid_t child = fork();
-  if (child < 0) return io_error("fork", errno);
-  if (child == 0) exec_child(words.data(), environment.data(), user, predecessor);
-  setpgid(child, child);  // the group must exist before it gets a signal
+  MESH_TRY(child, spawn_as(user, std::move(arguments), predecessor, std::move(variables)));
   group_ = child;
   return {};
 }
@@ -166,11 +177,17 @@ void AgentSupervisor::report_ready() const {
 }
 
 void AgentSupervisor::reap() {
-  int status = 0;
-  pid_t child = 0;
-  while ((child = waitpid(-1, &status, WNOHANG)) > 0)
-    exit_status_ = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
-  if (child == 0 || is_idle()) return;
+  for (siginfo_t child{}; waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0;
+       child = {}) {
+    const bool killed = child.si_code != CLD_EXITED;
+    if (!is_idle() && getpgid(child.si_pid) == group_)
+      exit_status_ = child.si_status + (killed ? 128 : 0);
+    else if (killed)
+      LOG_WARN("a child process has exited", {"pid", child.si_pid},
+               {"why", fmt::format("it was killed by signal {}", child.si_status)});
+    waitpid(child.si_pid, nullptr, 0);
+  }
+  if (is_idle() || has_children(group_)) return;
   group_ = 0;
   if (step_ == Step::Agent) was_removed_ = exit_status_ == kExitRemoved;
   if (step_ == Step::Reset && exit_status_ == 0) was_removed_ = false;

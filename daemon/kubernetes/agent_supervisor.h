@@ -18,6 +18,13 @@ namespace mesh::kubernetes {
 
 inline constexpr Duration kAgentRestartMax = seconds(30);
 
+// Starts a program in a new process group, without capabilities unless `user` is root. It receives the socket
+// `channel`, unless that is negative, as kPredecessorDescriptor. `variables` extend the environment.
+[[nodiscard]] Result<pid_t> spawn_as(uid_t user, std::vector<std::string> arguments, int channel,
+                                     std::vector<std::string> variables = {});
+// Whether the process group has a child of this process that has not been reaped.
+[[nodiscard]] bool has_children(pid_t group);
+
 class AgentSupervisor {
  public:
   struct Options {
@@ -30,7 +37,8 @@ class AgentSupervisor {
     uid_t user = 0;          // also the group
   };
 
-  // `on_idle` runs whenever the last child has exited.
+  // `on_idle` runs whenever the last child in the agent's process group has exited. Reaps all other children
+  // too.
   AgentSupervisor(net::Loop& loop, Options options, UniqueFunction<void()> on_idle);
 
   // Starts an agent unless one of the children serves, and again whenever all have exited.

@@ -13,11 +13,10 @@ namespace mesh::kubernetes {
 ClusterWatch::Source::Source(ClusterWatch& watch, Kind kind)
     : reflector(kind, watch.mirror_), timer(watch.loop_, [this, &watch] { watch.send(*this); }) {}
 
-ClusterWatch::ClusterWatch(net::Loop& loop, std::string url, std::string secrets_dir, Mirror& mirror,
+ClusterWatch::ClusterWatch(net::Loop& loop, const Result<ApiAccess>& access, Mirror& mirror,
                            UniqueFunction<void()> on_event)
     : loop_(loop),
-      url_(std::move(url)),
-      secrets_dir_(std::move(secrets_dir)),
+      access_(access),
       mirror_(mirror),
       rng_(daemon::random_rng()),
       event_timer_(loop, std::move(on_event)),
@@ -52,12 +51,11 @@ void ClusterWatch::send(Source& source) {
       if (status.ok()) on_working(source);
       return status;
     };
-  const auto access = read_api_access(url_, secrets_dir_, "api-token");
-  if (!access.ok()) return on_failure(source, access.error());
+  if (!access_.ok()) return on_failure(source, access_.error());
   // Only a response shows that a failure is over, and an idle watch sends nothing for a while.
   const bool probes = !is_list && !source.failure.empty();
   auto request = client_.get(
-      *access, source.reflector.begin_request(probes ? seconds(1) : kWatchTime),
+      *access_, source.reflector.begin_request(probes ? seconds(1) : kWatchTime),
       kApiRequestTimeMax + (is_list || probes ? Duration{} : kWatchTime),
       [this, &source, is_list](const Result<net::HttpResponse>& response) {
         on_response(source, response, is_list);

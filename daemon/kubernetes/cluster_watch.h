@@ -20,8 +20,8 @@ inline constexpr Duration kApiRetryMax = seconds(5);
 class ClusterWatch {
  public:
   // `on_event` runs from the loop after a change of the mirror or of the states below. It may destroy
-  // this object.
-  ClusterWatch(net::Loop& loop, std::string url, std::string secrets_dir, Mirror& mirror,
+  // this object. `access` outlives it, and is read for each request.
+  ClusterWatch(net::Loop& loop, const Result<ApiAccess>& access, Mirror& mirror,
                UniqueFunction<void()> on_event);
 
   // Whether each kind has been listed.
@@ -49,8 +49,7 @@ class ClusterWatch {
   void on_failure(Source& source, const Error& reason);
 
   net::Loop& loop_;
-  std::string url_;
-  std::string secrets_dir_;
+  const Result<ApiAccess>& access_;
   Mirror& mirror_;
   ApiClient client_{loop_};
   Rng rng_;

@@ -113,18 +113,17 @@ Result<Node::Options> node_options(const cli::Parsed& parsed, const model::Confi
     return error(Code::Unsupported, "the node's address is {}; the cluster's primary family must be IPv4",
                  config.bind);
   MESH_TRY(url, api_server_url());
-  const auto mappings = parsed.flags.find("service");
-  MESH_TRY(identities, cli::PodIdentities::parse(mappings == parsed.flags.end() ? std::vector<std::string>()
-                                                                                : mappings->second));
+  std::vector<std::string> mappings;
+  if (const auto given = parsed.flags.find("service"); given != parsed.flags.end()) mappings = given->second;
+  MESH_TRY(identities, cli::PodIdentities::parse(mappings));
   MESH_TRY(resolv_conf, read_file(net::kResolvConf, net::kResolvConfBytesMax));
   const std::string state_dir = flag_of(parsed, "state-dir", "/var/lib/meshd-kubernetes");
   return Node::Options{
-      .api_url = std::move(url),
-      .secrets_dir = flag_of(parsed, "secrets-dir", "/run/secrets/meshd"),
+      .watch = {std::move(url), flag_of(parsed, "secrets-dir", "/run/secrets/meshd"), config.node,
+                std::move(mappings), std::move(identities)},
       .cni = {flag_of(parsed, "cni-conf-dir", cli::kCniConfigDir),
               flag_of(parsed, "cni-bin-dir", cli::kCniProgramDir), state_dir},
-      .pods = {config.node, std::move(identities), state_dir,
-               flag_of(parsed, "cni-cache-dir", "/var/lib/cni"), net::nameservers_of(resolv_conf)},
+      .pods = {state_dir, flag_of(parsed, "cni-cache-dir", "/var/lib/cni"), net::nameservers_of(resolv_conf)},
       .config = {}};
 }
 
@@ -174,12 +173,12 @@ Status run_daemon_set(const cli::Parsed& parsed, model::ConfigSources sources, u
                                  .config_flags = {"--config", sources.file, "--conf-dir", sources.directory},
                                  .data_dir = config.data_dir,
                                  .run_dir = config.run_dir,
-                                 .secrets_dir = options.secrets_dir,
+                                 .secrets_dir = options.watch.secrets_dir,
                                  .ready_link = flag_of(parsed, "ready-link", "/run/meshd-ready/agent.sock"),
                                  .user = user};
   (void)remove_tree(agent.ready_link);  // from before a restart of the container
   options.config = std::move(sources);
-  options.user = user;
+  options.user = options.watch.agent_user = user;
   options.data_dir = config.data_dir;
 
   (void)daemon::allow_descriptors();

@@ -4,5 +4,6 @@ kubernetes_core_lib = static_library('kubernetes_core', 'api_client.cc', 'cni_me
 kubernetes_core = declare_dependency(link_with: kubernetes_core_lib, dependencies: [agent, cli])
 
 kubernetes_lib = static_library('kubernetes', 'agent_supervisor.cc', 'cluster_watch.cc', 'cni_install.cc', 'cni_plugin.cc',
-  'daemon_set.cc', 'node.cc', 'pods.cc', cpp_pch: pch, dependencies: [kubernetes_core, shared_pch], kwargs: cold)
+  'daemon_set.cc', 'node.cc', 'pods.cc', 'watch_child.cc', 'watch_supervisor.cc',
+  cpp_pch: pch, dependencies: [kubernetes_core, shared_pch], kwargs: cold)
 kubernetes = declare_dependency(link_with: kubernetes_lib, dependencies: kubernetes_core)

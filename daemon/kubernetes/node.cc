@@ -11,9 +11,6 @@
 namespace mesh::kubernetes {
 namespace {
 
-constexpr std::size_t kClusterCacheBytesMax = std::size_t{1} << 29;
-constexpr int kUpdateRestFactor = 9;  // so that updates take at most a tenth of the time
-
 std::string cluster_cache_path(const std::string& state_dir) { return state_dir + "/cluster"; }
 
 }  // namespace
@@ -25,51 +22,47 @@ bool is_node_served(const std::string& state_dir) {
 Node::Node(net::Loop& loop, const Options& options, UniqueFunction<void(Event)> on_event,
            UniqueFunction<void(const Error&)> on_failure)
     : loop_(loop), options_(options), on_event_(std::move(on_event)), on_failure_(std::move(on_failure)) {
-  mirror_.own_namespace = cli::kKubernetesNamespace;
-  watch_.emplace(loop, options.api_url, options.secrets_dir, mirror_, [this] { on_watch_event(); });
+  watch_.emplace(
+      loop, options.watch, [this] { return stored_cluster(); },
+      [this](ClusterReport report) { on_report(std::move(report)); });
 }
 
-void Node::on_watch_event() {
-  if (!watch_) return;
-  if (mirror_.uninstalling && helper_) return uninstall();
-  if (std::exchange(mirror_.namespaces_changed, false)) {
-    watch_->relist_objects();
-    if (helper_) {
+void Node::on_report(ClusterReport report) {
+  uninstalling_ |= report.uninstalling;
+  if (uninstalling_ && helper_) return uninstall();
+  if (report.plan) {
+    next_plan_ = std::move(report.plan);
+    cluster_ = std::move(report.cluster);
+    if (std::exchange(namespaces_, next_plan_->namespaces) != next_plan_->namespaces && helper_) {
       store_cluster();
       maintain();
     }
   }
-  if (mirror_.changed || !helper_) update_timer_.start_at(next_update_);
+  if (next_plan_) update_timer_.start_at(next_update_);
 }
 
 void Node::update() {
   if (!helper_) {
-    if (const Status active = knows_cluster() ? activate() : Status(); !active.ok())
-      on_failure_(active.error());
+    if (!next_plan_ || (!watch_->is_synced() && is_node_served(options_.cni.state))) return;
+    if (const Status active = activate(); !active.ok()) on_failure_(active.error());
     return;
   }
   const MonoTime began = mono_now();
-  if (std::exchange(mirror_.changed, false)) {
-    pods_->replan();
+  if (next_plan_) {
+    pods_->set_plan(std::move(*next_plan_));
+    next_plan_.reset();
     if (cache_timer_.deadline() == kNever) cache_timer_.start_after(kClusterCacheInterval);
   }
   helper_->reconcile();
   next_update_ = mono_now() + kUpdateRestFactor * (mono_now() - began);
 }
 
-// Starting without the cluster's objects would deregister every pod.
-bool Node::knows_cluster() {
-  if (watch_->is_synced()) return true;
+std::optional<Bytes> Node::stored_cluster() const {
   // A running pod serves better than a stored copy, and this one may be misconfigured.
-  if (watch_->failure().empty() || is_node_served(options_.cni.state)) return false;
-  const auto bytes = read_file(cluster_cache_path(options_.cni.state), ByteCount{kClusterCacheBytesMax});
-  const DecodeLimits limits{.size_max = kClusterCacheBytesMax, .memory_max = 4 * kClusterCacheBytesMax};
-  auto cached = bytes.ok() ? decode<Cluster>(*bytes, limits) : bytes.error();
-  if (!cached.ok()) return false;
-  LOG_WARN("using the stored copy of the cluster until the API server responds");
-  mirror_.cluster = std::move(*cached);
-  watch_.emplace(loop_, options_.api_url, options_.secrets_dir, mirror_, [this] { on_watch_event(); });
-  return true;
+  if (is_node_served(options_.cni.state)) return std::nullopt;
+  auto bytes = read_file(cluster_cache_path(options_.cni.state), ByteCount{kClusterCacheBytesMax});
+  if (!bytes.ok()) return std::nullopt;
+  return std::move(*bytes);
 }
 
 Status Node::activate() {
@@ -85,13 +78,14 @@ Status Node::activate() {
   }
   MESH_TRY_STATUS(socket_.listen(socket_path));
   MESH_TRY(host, netns::Namespace::open("/proc/self/ns/net"));
-  pods_.emplace(options_.pods, mirror_.cluster);
+  pods_.emplace(options_.pods).set_plan(std::move(*next_plan_));
+  next_plan_.reset();
   helper_.emplace(loop_, std::move(host), options_.config, options_.user, options_.cni.state, &*pods_);
   MESH_TRY_STATUS(helper_->start());
   store_cluster();
   maintain();
   on_event_(Event::Active);
-  if (mirror_.uninstalling) uninstall();
+  if (uninstalling_) uninstall();
   return {};
 }
 
@@ -105,11 +99,11 @@ void Node::retire() {
 
 void Node::maintain() {
   maintenance_timer_.start_after(seconds(1));
-  auto access = read_api_access(options_.api_url, options_.secrets_dir, "cni-token");
+  auto access = read_api_access(options_.watch.api_url, options_.watch.secrets_dir, "cni-token");
   // Without its token, the plugin uses the stored list.
   PluginState state{.api = access.ok() ? std::move(*access) : ApiAccess(),
                     .config_path = options_.cni.chained_config_path()};
-  for (const auto& [name, uid] : mirror_.cluster.namespaces) state.namespaces.push_back(name);
+  for (const auto& [name, uid] : namespaces_) state.namespaces.push_back(name);
   const Status installed = update_plugin_config(options_.cni, state);
   const std::string failure = installed.ok() ? "" : installed.error().message;
   if (std::exchange(install_failure_, failure) != failure && !installed.ok())
@@ -130,21 +124,20 @@ void Node::maintain() {
 
 void Node::store_cluster() {
   cache_timer_.stop();
-  const Status stored =
-      write_file_atomic(cluster_cache_path(options_.cni.state), encode(mirror_.cluster), {.mode = 0600});
+  const Status stored = write_file_atomic(cluster_cache_path(options_.cni.state), cluster_, {.mode = 0600});
   if (!stored.ok()) LOG_WARN("cannot store the copy of the cluster", {"error", stored.error()});
 }
 
 void Node::uninstall() {
   LOG_INFO("the namespace is being deleted; removing the mesh from this node",
-           {"namespace", mirror_.own_namespace});
+           {"namespace", cli::kKubernetesNamespace});
   watch_.reset();
   maintenance_timer_.stop();
   cache_timer_.stop();
   if (const Status removed = remove_plugin_config(options_.cni); !removed.ok())
     LOG_ERROR("cannot remove the CNI plugin's configuration", {"error", removed.error()});
-  mirror_.cluster = {};
-  pods_->replan();
+  next_plan_.reset();
+  pods_->set_plan({});
   helper_->reconcile();
   helper_->remove_host_rules();
   on_event_(Event::Uninstalled);
@@ -168,7 +161,7 @@ Status Node::on_request(std::string_view json) {
 
 Status Node::attach(const Sandbox& sandbox) {
   if (!watch_) return {};  // uninstalled
-  if (mirror_.changed) update();
+  if (next_plan_) update();
   // The agent and the servers enforce the patterns. Here they give the pod an event that explains it.
   const auto record = agent::NodeFiles(options_.data_dir).read_record();
   const auto in_mesh = pods_->add(sandbox, record.ok() ? record->services : std::vector<std::string>());

@@ -1,14 +1,14 @@
-// What `meshd-netns kubernetes` does while it is in charge of a node: it follows the cluster, serves the CNI
-// plugin and attaches pods. Loop thread.
+// What `meshd-netns kubernetes` does while it is in charge of a node: it applies the watch's plans, serves
+// the CNI plugin and attaches pods. Loop thread.
 #pragma once
 
 #include <memory>
 #include <optional>
 #include <string>
 
-#include "daemon/kubernetes/cluster_watch.h"
 #include "daemon/kubernetes/cni_install.h"
 #include "daemon/kubernetes/pods.h"
+#include "daemon/kubernetes/watch_supervisor.h"
 #include "daemon/netns/helper.h"
 #include "daemon/netns/request_socket.h"
 
@@ -22,8 +22,7 @@ inline constexpr Duration kClusterCacheInterval = seconds(10);
 class Node {
  public:
   struct Options {
-    std::string api_url;
-    std::string secrets_dir;
+    WatchSupervisor::Options watch;
     CniDirs cni;
     Pods::Options pods;
     model::ConfigSources config;
@@ -46,9 +45,9 @@ class Node {
   void stop();
 
  private:
-  void on_watch_event();
+  void on_report(ClusterReport report);
   void update();
-  [[nodiscard]] bool knows_cluster();
+  [[nodiscard]] std::optional<Bytes> stored_cluster() const;
   [[nodiscard]] Status activate();
   void retire();
   void maintain();
@@ -61,9 +60,12 @@ class Node {
   const Options& options_;
   UniqueFunction<void(Event)> on_event_;
   UniqueFunction<void(const Error&)> on_failure_;
-  Mirror mirror_;
+  std::optional<Plan> next_plan_;  // not applied yet
+  MapOf<std::string> namespaces_;
+  Bytes cluster_;  // only the watch process decodes it
+  bool uninstalling_ = false;
   std::string install_failure_;
-  std::optional<ClusterWatch> watch_;  // empty once it has retired or uninstalled
+  std::optional<WatchSupervisor> watch_;  // empty once it has retired or uninstalled
   std::optional<Pods> pods_;
   std::optional<netns::Helper> helper_;  // set while it is active
   netns::RequestSocket socket_{loop_, [this](std::string_view json) { return on_request(json); }};

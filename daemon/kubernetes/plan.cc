@@ -10,6 +10,10 @@
 #include "net/address.h"
 
 namespace mesh::kubernetes {
+
+MESH_MESSAGE_TABLE(LocalPod, MESH_LOCAL_POD_FIELDS)
+MESH_MESSAGE_TABLE(Plan, MESH_NODE_PLAN_FIELDS)
+
 namespace {
 
 using agent::containers::Container;
@@ -95,16 +99,23 @@ void add_ports(const PlannedPod& planned, model::ServiceDefinition& service) {
     if (service.ports.size() < model::kServicePortsMax) add(number);
 }
 
+Container closed_workload(const std::string& key, const Result<std::string>& service_name) {
+  Container container;
+  container.name = "pod " + key;
+  container.firewall = {.closed = true, .scheduled = true};
+  container.service.id = name_of(key) + "." + namespace_of(key);
+  container.service.meta["pod"] = key;
+  if (service_name.ok()) container.service.name = *service_name;
+  return container;
+}
+
 Status define_workload(PlannedPod& planned, const cli::PodIdentities& identities) {
   const Pod& pod = planned.pod;
   Container& container = planned.container;
-  container.name = "pod " + planned.key;
-  container.firewall = {.closed = true, .probe_ports = pod.probe_ports, .scheduled = true};
-  model::ServiceDefinition& service = container.service;
-  service.id = name_of(planned.key) + "." + namespace_of(planned.key);
-  service.meta["pod"] = planned.key;
   const auto name = identities.service_of(namespace_of(planned.key), pod.account);
-  if (name.ok()) service.name = *name;
+  container = closed_workload(planned.key, name);
+  container.firewall.probe_ports = pod.probe_ports;
+  model::ServiceDefinition& service = container.service;
   add_ports(planned, service);
   Status annotated;
   for (const auto& setting : pod.settings)
@@ -193,6 +204,23 @@ void add_pod_frontends(const PlannedPod& planned, proxy::FrontendTable& table) {
   }
 }
 
+// Copies the fields that a pod may choose, so any other field, including a future one, must have its default.
+bool is_valid_pod(const std::string& key, const LocalPod& pod, const cli::PodIdentities& identities) {
+  const Container& given = pod.container;
+  Container allowed = closed_workload(key, identities.service_of(namespace_of(key), pod.account));
+  allowed.failure = given.failure;
+  allowed.service.ports = given.service.ports;
+  allowed.firewall.open_ports = given.firewall.open_ports;
+  allowed.firewall.probe_ports = given.firewall.probe_ports;
+  allowed.firewall.capture = given.firewall.capture;
+  const auto is_port = [](std::uint32_t port) { return port != 0 && port <= UINT16_MAX; };
+  return given == allowed && std::ranges::all_of(given.firewall.open_ports, is_port) &&
+         std::ranges::all_of(given.firewall.probe_ports, is_port) &&
+         (!given.failure.empty() || model::service_definition_faults(given.service).empty()) &&
+         (pod.health == readiness_check({}) || pod.health == readiness_check({.ready = true}) ||
+          pod.health == readiness_check({.deleting = true}));
+}
+
 }  // namespace
 
 Plan make_plan(const Cluster& cluster, const cli::PodIdentities& identities, const std::string& node) {
@@ -200,16 +228,18 @@ Plan make_plan(const Cluster& cluster, const cli::PodIdentities& identities, con
   pods.reserve(cluster.pods.size());
   for (const auto& [key, pod] : cluster.pods) pods.push_back({key, pod});
   const auto selections = select_pods(cluster, pods);
-  Plan plan;
+  Plan plan{.namespaces = cluster.namespaces};
   for (PlannedPod& planned : pods) {
     const Pod& pod = planned.pod;
+    if (pod.opted_out && pod.node == node)
+      plan.opted_out[planned.key] = {.uid = pod.uid, .account = pod.account};
     if (pod.opted_out) continue;
     if (const Status defined = define_workload(planned, identities); !defined.ok())
       planned.container.failure = defined.error().message;
     add_pod_frontends(planned, plan.frontends);
     if (pod.node == node)
       plan.pods[planned.key] = {pod.uid, planned.container, readiness_check(pod),
-                                !pod.ip.empty() && !pod.deleting};
+                                !pod.ip.empty() && !pod.deleting, pod.account};
   }
   for (const auto& [key, selected] : selections) {
     const Service& service = cluster.services.at(key);
@@ -221,6 +251,17 @@ Plan make_plan(const Cluster& cluster, const cli::PodIdentities& identities, con
     }
   }
   return plan;
+}
+
+Status validate_plan(const Plan& plan, const cli::PodIdentities& identities) {
+  for (const auto& [key, pod] : plan.pods)
+    if (!is_valid_pod(key, pod, identities))
+      return error(Code::Invalid, "the plan for pod {:?} is invalid", key.substr(0, 320));
+  for (const auto& [text, frontend] : plan.frontends.by_address)
+    if (const auto address = net::Address::parse(text);
+        !address.ok() || !address->ip.is_v4() || frontend.service.empty())
+      return error(Code::Invalid, "the plan for frontend {:?} is invalid", text.substr(0, 64));
+  return {};
 }
 
 }  // namespace mesh::kubernetes

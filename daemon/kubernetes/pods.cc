@@ -19,28 +19,27 @@ constexpr Duration kSandboxSearchInterval = seconds(5);
 
 }  // namespace
 
-Pods::Pods(const Options& options, const Cluster& cluster) : options_(options), cluster_(cluster) {
+Pods::Pods(const Options& options) : options_(options) {
   // If the file is lost, find_running_pods() recovers.
   const auto bytes = read_file(options.state_dir + "/sandboxes", kSandboxFileBytesMax);
   if (auto stored = bytes.ok() ? decode<Sandboxes>(*bytes) : bytes.error(); stored.ok())
     sandboxes_ = std::move(*stored);
-  replan();
 }
 
-void Pods::replan() {
-  Plan plan = make_plan(cluster_, options_.identities, options_.node);
+void Pods::set_plan(Plan plan) {
   for (const auto& [key, pod] : plan.pods)
     if (pod.runs && !pods_.contains(key)) next_search_ = {};
+  namespaces_ = std::move(plan.namespaces);
+  opted_out_ = std::move(plan.opted_out);
   pods_ = std::move(plan.pods);
   if (frontends_ == nullptr || *frontends_ != plan.frontends)
     frontends_ = std::make_shared<const proxy::FrontendTable>(std::move(plan.frontends));
 }
 
 Result<bool> Pods::add(const Sandbox& sandbox, const std::vector<std::string>& allowed_services) {
-  const auto known = cluster_.pods.find(sandbox.pod);
+  const auto known = opted_out_.find(sandbox.pod);
   // The API server knows a static pod under another UID.
-  if (known != cluster_.pods.end() && known->second.opted_out &&
-      (known->second.uid == sandbox.uid || known->second.account.empty()))
+  if (known != opted_out_.end() && (known->second.uid == sandbox.uid || known->second.account.empty()))
     return false;
   const auto pod = pods_.find(sandbox.pod);
   if (pod == pods_.end() || pod->second.uid != sandbox.uid)
@@ -66,14 +65,11 @@ Status Pods::outcome(const std::string& pod) const {
 
 // A pod that is merely unknown keeps its rules: its containers can outlive a forced deletion.
 bool Pods::has_left_mesh(const std::string& key, const std::string& uid) const {
-  const auto pod = cluster_.pods.find(key);
-  return !cluster_.namespaces.contains(namespace_of(key)) ||
-         (pod != cluster_.pods.end() && pod->second.uid == uid && pod->second.opted_out);
+  const auto pod = opted_out_.find(key);
+  return !namespaces_.contains(namespace_of(key)) || (pod != opted_out_.end() && pod->second.uid == uid);
 }
 
 void Pods::collect(netns::Inventory& inventory) {
-  // A poll can come between a change in the cluster and the next replan().
-  std::erase_if(pods_, [this](const auto& entry) { return has_left_mesh(entry.first, entry.second.uid); });
   const std::size_t removed = std::erase_if(sandboxes_.by_uid, [&](const auto& entry) {
     const bool left = has_left_mesh(entry.second.pod, entry.second.uid);
     if (left) inventory.released.push_back(entry.second.netns);

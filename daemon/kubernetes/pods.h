@@ -15,18 +15,16 @@ namespace mesh::kubernetes {
 class Pods final : public netns::Runtime {
  public:
   struct Options {
-    std::string node;
-    cli::PodIdentities identities;
     std::string state_dir;
     std::string cni_cache_dir;
     std::vector<std::string> resolvers;  // the cluster's
   };
 
-  // Loads the stored sandboxes. Both arguments outlive this object.
-  Pods(const Options& options, const Cluster& cluster);
+  // Loads the stored sandboxes. `options` outlives this object.
+  explicit Pods(const Options& options);
 
-  // Call after the cluster has changed.
-  void replan();
+  // Call before the first collect().
+  void set_plan(Plan plan);
   void set_findings(std::vector<model::Finding> findings) { findings_ = std::move(findings); }
   // Records the sandbox for the next collect(). Returns false if the pod has opted out. Error Unavailable if
   // the watch has not delivered the pod yet.
@@ -43,8 +41,9 @@ class Pods final : public netns::Runtime {
   [[nodiscard]] Status store() const;
 
   const Options& options_;
-  const Cluster& cluster_;
-  std::map<std::string, LocalPod> pods_;
+  MapOf<std::string> namespaces_;
+  MapOf<Pod> opted_out_;
+  MapOf<LocalPod> pods_;
   std::shared_ptr<const proxy::FrontendTable> frontends_;
   Sandboxes sandboxes_;
   std::vector<model::Finding> findings_;

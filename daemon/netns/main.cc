@@ -12,6 +12,7 @@
 #include "cli/program.h"
 #include "daemon/kubernetes/cni_plugin.h"
 #include "daemon/kubernetes/daemon_set.h"
+#include "daemon/kubernetes/watch_child.h"
 #include "daemon/netns/helper.h"
 #include "daemon/process/notify.h"
 #include "net/loop/loop.h"
@@ -99,6 +100,8 @@ Status serve(const cli::Parsed& parsed) {
 }
 
 Status run(const std::vector<std::string>& arguments) {
+  if (arguments.size() >= 2 && arguments[0] == kubernetes::kWatchChildArgument)
+    return kubernetes::run_watch_child(arguments[1], {arguments.begin() + 2, arguments.end()});
   MESH_TRY(parsed, cli::parse(arguments, program()));
   if (const auto text = cli::builtin_text(program(), parsed, version())) {
     (void)std::fputs(text->c_str(), stdout);

@@ -68,7 +68,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 return self.fail(406, "not acceptable")
             return self.respond(200, {"keys": [api.public_key]})
         kind, _, name = path.removeprefix("/api/v1/").partition("/")
-        if self.headers["Authorization"] != f"Bearer {PLUGIN_TOKEN if name else WATCH_TOKEN}":
+        if self.headers["Authorization"] != f"Bearer {PLUGIN_TOKEN if name else api.watch_token}":
             return self.fail(403, "forbidden")
         query = dict(urllib.parse.parse_qsl(query))
         if "watch" in query:
@@ -151,6 +151,7 @@ class ApiServer:
         self.holding = self.expires_by_event = False
         self.snapshots = []
         self.lists, self.watches, self.lookups = [], [], []  # the requests so far
+        self.watch_token = WATCH_TOKEN
         self.listener = None
 
     @property

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -54,6 +55,7 @@ class Node(MeshHost):
         for name, text in (("ca.crt", Path(api.ca).read_text()), ("join-token", join_token),
                            ("api-token", WATCH_TOKEN), ("cni-token", PLUGIN_TOKEN)):
             (self.folders["secrets"] / name).write_text(text)
+        (self.folders["secrets"] / "api-token").chmod(0o400)  # as in the manifest
         self.give_jwt(self.name)
         Path(host.path("passwd")).write_text(IMAGE_USERS)
         host.set_resolver(api.host.address)
@@ -89,6 +91,11 @@ class Node(MeshHost):
             eventually(f"{self.name} is ready", is_ready)
         except Failed as failure:
             raise Failed(f"{failure}; its log ends:\n{self.daemon.log_tail()}") from None
+
+    def api_clients(self):
+        """The IDs of the processes that are connected to the API server."""
+        sockets = run(self.host.inside(["ss", "-Htnp", f"dport {PORT}"]))[1]
+        return set(map(int, re.findall(r"pid=(\d+)", sockets)))
 
     def terminate(self):
         """unshare forwards no signal. The second one ends the wait for a successor."""

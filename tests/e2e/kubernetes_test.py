@@ -20,7 +20,7 @@ from kubernetes_node import NETWORK, Node, Pod, eventually, install, parse_yaml,
 from mesh import ECHO, MeshHost, run_steps
 
 WEB, STORE, REMOTE = "10.96.0.20", "10.96.0.21", "10.96.0.22"  # ClusterIPs
-NEW, LATE = "10.96.0.23", "10.96.0.24"
+NEW, LATE, RESUMED = "10.96.0.23", "10.96.0.24", "10.96.0.25"
 CLUSTER_NAME = "web.shop.svc.cluster.local"
 FRONTEND_WAIT = 3  # seconds
 # Connects as soon as the address is redirected, and prints the response's body and the time that it took.
@@ -81,7 +81,8 @@ class Kubernetes:
         return [self.trust, self.manifest, self.bad_manifest_input, self.joining, self.running_pod,
                 self.cni_commands, self.add_waits_for_the_watch, self.cluster_ip, self.closed_ports,
                 self.capture, self.routing, self.new_destinations, self.bookmarks, self.expired_watch,
-                self.partial_catalog, self.removed_node, self.takeover, self.retaking,
+                self.partial_catalog, self.removed_node, self.killed_watch, self.rotated_token,
+                self.takeover, self.retaking,
                 self.plugin_without_daemon, self.restart_without_api_server, self.uninstall]
 
     def allow(self, source, destination):
@@ -363,6 +364,39 @@ class Kubernetes:
         serves(self.remote.inside, WEB, "web")
         eventually(f"the instances are still {before}", lambda: registrations() == before)
 
+    def reports_outage(self):
+        report = self.vm.ctl("doctor", "--node", self.node.name, "--json", check=False, timeout=60)
+        has(report, "Kubernetes API")
+        return "cannot be watched" in report
+
+    def killed_watch(self):
+        """The API server stops too, so the next watch process has no plan to send."""
+        def call_until_restarted():
+            same((fetch(self.client.inside, WEB), fetch(self.remote.inside, WEB)), ("web", "web"))
+            expect(is_refused(self.outsider.inside, f"{self.web.address}:8080"), "the port has opened")
+            return "cannot watch" in self.node.daemon.log_text().partition("the watch process has failed")[2]
+        pid, = eventually("the node watches", self.node.api_clients)
+        status = Path(f"/proc/{pid}/status").read_text()
+        for line in ("Uid:" + "\t65533" * 4, "NoNewPrivs:\t1",
+                     *(f"Cap{kind}:\t{0:016}" for kind in ("Prm", "Eff", "Amb"))):
+            has(status, line)
+        with self.undisturbed():
+            self.api.stop()
+            os.kill(pid, signal.SIGKILL)
+            eventually("the watch process restarts", call_until_restarted)
+            eventually("the doctor reports the outage", self.reports_outage)
+            call_until_restarted()
+
+    def rotated_token(self):
+        self.api.watch_token = "rotated"
+        for node in (self.node, self.second):
+            (node.folders["secrets"] / "api-token").write_text(self.api.watch_token)
+        self.api.start()
+        self.put_service("resumed", RESUMED, "web")
+        for pod, restarts in ((self.client, 1), (self.remote, 0)):
+            serves(pod.inside, RESUMED, "web")
+            same(pod.node.daemon.log_text().count("the watch process has failed;"), restarts)
+
     def takeover(self):
         def echo():
             stream.first_line = b""
@@ -413,20 +447,16 @@ class Kubernetes:
             has(failure["msg"], "cannot reach meshd-netns")
 
     def restart_without_api_server(self):
-        def reports_outage():
-            report = self.vm.ctl("doctor", "--node", self.node.name, "--json", check=False, timeout=60)
-            has(report, "Kubernetes API")
-            return "cannot be watched" in report
         self.node.start()
         self.node.await_ready()
         serves(self.client.inside, WEB, "web")
         serves(self.remote.inside, WEB, "web")
-        eventually("the doctor reports the outage", reports_outage)
+        eventually("the doctor reports the outage", self.reports_outage)
         same((self.instances("shop--client"), self.instances("shop--default")), self.registered)
         self.api.delete("pods", "shop/next")
         self.api.start()
         eventually("the deletion is noticed", lambda: list(self.instances("shop--client")) == ["client.shop"])
-        eventually("the doctor reports no outage", lambda: not reports_outage())
+        eventually("the doctor reports no outage", lambda: not self.reports_outage())
 
     def uninstall(self):
         self.put_namespace("meshd", enabled=False, deletionTimestamp="2026-01-01T00:00:00Z")

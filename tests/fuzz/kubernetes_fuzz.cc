@@ -1,5 +1,5 @@
-// The input as a list, as a watch, as CNI files and as a request on the node's socket. No cluster may yield
-// an invalid service, an open pod, or a backend that its node does not register.
+// The input as a list, as a watch, as a plan, as CNI files and as a request on the node's socket. No cluster
+// may yield an invalid service, an open pod, or a backend that its node does not register.
 #include <algorithm>
 #include <cstdint>
 #include <string_view>
@@ -31,6 +31,8 @@ static kubernetes::Cluster reflect(std::string_view text, std::size_t split) {
 static void check_plan(const kubernetes::Cluster& cluster) {
   const auto identities = cli::PodIdentities::parse({"shop/web=web"});
   const kubernetes::Plan plan = kubernetes::make_plan(cluster, *identities, "n1");
+  const auto received = decode<kubernetes::Plan>(encode(plan));
+  CHECK(received.ok() && *received == plan && kubernetes::validate_plan(plan, *identities).ok());
   for (const auto& [key, pod] : plan.pods) {
     CHECK(pod.container.firewall.closed);
     if (!pod.container.failure.empty()) continue;
@@ -70,6 +72,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const auto stored = decode<kubernetes::Cluster>(encode(cluster));
   CHECK(stored.ok() && *stored == cluster);
   check_plan(cluster);
+  if (const auto plan = decode<kubernetes::Plan>(text); plan.ok()) (void)kubernetes::validate_plan(*plan, {});
   fuzz_cni_input(text);
   return 0;
 }

@@ -32,7 +32,10 @@ struct Shop {
   }
 
   [[nodiscard]] Plan plan() const {
-    return make_plan(cluster, cli::PodIdentities::parse(mappings).value(), "n1");
+    const auto identities = cli::PodIdentities::parse(mappings).value();
+    Plan received = decode<Plan>(encode(make_plan(cluster, identities, "n1"))).value();
+    EXPECT(validate_plan(received, identities).ok());
+    return received;
   }
 
   [[nodiscard]] agent::containers::Container workload(const std::string& key) const {
@@ -258,6 +261,27 @@ TEST_CASE("an identity that is not a DNS label needs a mapping") {
     EXPECT_FALSE(cli::PodIdentities::parse({mapping}).ok());
   }
   EXPECT_FALSE(cli::PodIdentities::parse({"shop/a=web", "shop/a=db"}).ok());
+}
+
+TEST_CASE("a plan with a setting that no object can cause is rejected") {
+  Shop shop;
+  shop.add_pod("a");
+  const std::vector<void (*)(LocalPod&)> changes{
+      [](LocalPod& pod) { pod.container.service.netns = "/run/netns/other"; },
+      [](LocalPod& pod) { pod.container.service.name = "db"; },
+      [](LocalPod& pod) { pod.container.service.checks.emplace_back(); },
+      [](LocalPod& pod) { pod.container.sidecar.emplace(); },
+      [](LocalPod& pod) { pod.container.firewall.closed = false; },
+      [](LocalPod& pod) { pod.container.firewall.open_ports.push_back(65536); },
+      [](LocalPod& pod) { pod.health.name = "other"; }};
+  for (const auto change : changes) {
+    Plan plan = shop.plan();
+    change(plan.pods.at("shop/a"));
+    EXPECT_FALSE(validate_plan(plan, {}).ok());
+  }
+  Plan plan = shop.plan();
+  plan.frontends.by_address["[fd00::1]:80"].service = "web";
+  EXPECT_FALSE(validate_plan(plan, {}).ok());
 }
 
 }  // namespace mesh::kubernetes::plan_test
