@@ -13,6 +13,7 @@ namespace mesh {
   E(ServerLeftBehind, "server-left-behind")              \
   E(UndecodableRequest, "undecodable-request")           \
   E(UnknownToken, "unknown-token")                       \
+  E(TokenGone, "token-gone")                             \
   E(MissingPermission, "missing-permission")             \
   E(NotLoginToken, "not-login-token")                    \
   E(InvalidDuration, "invalid-duration")                 \
@@ -26,12 +27,21 @@ namespace mesh {
   E(OwnCaRejected, "own-ca-rejected")                    \
   E(UnexpectedProxyHeader, "unexpected-proxy-header")    \
   E(DescriptorLimit, "descriptor-limit")                 \
+  E(TaskLimit, "task-limit")                             \
   E(ResourceShortage, "resource-shortage")               \
   E(NoInstances, "no-instances")                         \
   E(NoSourceCertificate, "no-source-certificate")        \
+  E(MissingEntry, "missing-entry")                       \
+  E(JsonSyntax, "json-syntax")                           \
+  E(UnknownField, "unknown-field")                       \
   E(DuplicateKey, "duplicate-key")
 
 #define MESH_ERROR_CAUSE_MEMBER(member, name) member,
 enum class ErrorCause : std::uint8_t { MESH_ERROR_CAUSES(MESH_ERROR_CAUSE_MEMBER) };
+
+// Whether a permission check failed. TokenGone: the token was accepted, but is not in the checked catalog.
+[[nodiscard]] constexpr bool is_permission_denial(ErrorCause cause) {
+  return cause == ErrorCause::MissingPermission || cause == ErrorCause::TokenGone;
+}
 
 }  // namespace mesh

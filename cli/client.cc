@@ -9,6 +9,7 @@
 
 #include "base/ascii.h"
 #include "base/os/fd.h"
+#include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 #include "cli/output.h"
 #include "model/rpc/protocol.h"
@@ -61,10 +62,23 @@ Code code_beside(const net::HttpResponse& answer) {
   return Code::Internal;
 }
 
+Code code_of_response(const net::HttpResponse& answer) {
+  switch (answer.status) {
+    case 400: return Code::Invalid;
+    case 401:
+    case 403: return Code::Denied;
+    case 404: return Code::NotFound;
+    case 429:
+    case 503: return Code::Unavailable;
+    case 504: return Code::Timeout;
+    default: return code_beside(answer);
+  }
+}
+
 // As in Consul, a listing that the token cannot read is empty. Its hint tells it from one that has no items.
 std::string_view hidden_listing_reason(const net::HttpResponse& answer) {
   const std::string_view hint = answer.headers.get("X-Mesh-Hint").value_or("");
-  return (answer.status == 200 || answer.status == 404) && hint.starts_with("Permission denied") ? hint : std::string_view();
+  return (answer.status == 200 || answer.status == 404) && is_permission_denial(received_cause(answer.headers.get(kCauseHeader), Code::Denied, hint)) ? hint : std::string_view();
 }
 
 bool is_successful_response(const net::HttpResponse& answer) { return answer.status / 100 == 2 && hidden_listing_reason(answer).empty(); }
@@ -74,17 +88,11 @@ Error refusal(const net::HttpResponse& answer, std::string_view path, std::strin
   std::string text = first_line(answer.body);
   if (text.empty()) text = fmt::format("{} ({})", net::reason_phrase(answer.status), answer.status);
   if (const auto hint = answer.headers.get("X-Mesh-Hint")) text += ": " + printable(*hint);
-  if (!unknown_token_remedy.empty() && answer.body.starts_with("ACL not found")) text += fmt::format("; {}", unknown_token_remedy);
-  switch (answer.status) {
-    case 400: return error(Code::Invalid, "{}", text);
-    case 401:
-    case 403: return error(Code::Denied, "{}", text);
-    case 404: return error(Code::NotFound, "{}{}", answer.body.empty() ? fmt::format("{}: ", path) : std::string(), text);
-    case 429:
-    case 503: return error(Code::Unavailable, "{}", text);
-    case 504: return error(Code::Timeout, "{}", text);
-    default: return error(code_beside(answer), "{}", text);
-  }
+  if (answer.status == 404 && answer.body.empty()) text = fmt::format("{}: {}", path, text);
+  const Code code = code_of_response(answer);
+  const ErrorCause cause = received_cause(answer.headers.get(kCauseHeader), code, answer.body);
+  if (!unknown_token_remedy.empty() && cause == ErrorCause::UnknownToken) text += fmt::format("; {}", unknown_token_remedy);
+  return Error(code, std::move(text)).because(cause);
 }
 
 // Connection errors say where the agent was looked for and what to try.

@@ -96,7 +96,7 @@ Status check_startable(const FileCheck& check, const model::Config& next) {
 model::Finding config_finding(const FileCheck& check) {
   const auto next = check.read_config();
   const Status valid = next.ok() ? check_startable(check, *next) : Status(next.error());
-  if (!valid.ok() && is_resource_shortage(valid.error().message))
+  if (!valid.ok() && is_resource_shortage(valid.error()))
     return model::not_checked("configuration", config_place().where,
                               first_config_error(valid.error().message));
   if (!valid.ok())
@@ -121,8 +121,8 @@ model::Finding tls_file_finding(const cli::TlsPaths& paths) {
       paths.certificate.empty() ? std::string(agent::kSystemRoots) : paths.certificate, paths.key};
   const doctor::Place place{"certificates", names.certificate};
   const auto content = agent::TlsFiles::read(names);
-  if (!content.ok() && is_resource_shortage(content.error().message))
-    return model::not_checked(place.check, place.where, content.error().message);
+  if (!content.ok() && is_resource_shortage(content.error()))
+    return model::not_checked(place.check, place.where, content.error());
   if (!content.ok())
     return doctor::fault(place, content.error().message,
                          "install a valid PEM file that the agent can read; it is loaded automatically");
@@ -144,7 +144,8 @@ doctor::Findings identity_findings(const model::Config& config) {
   const auto identity = files.read();
   if (!identity.ok()) {
     const std::string& message = identity.error().message;  // "CAUSE" or "CAUSE; REMEDY"
-    if (is_resource_shortage(message)) return {model::not_checked(place.check, place.where, message)};
+    if (is_resource_shortage(identity.error()))
+      return {model::not_checked(place.check, place.where, identity.error())};
     if (identity.error().code == Code::Io)  // the files may be intact
       return {doctor::fault(place, "the next start would fail: " + message,
                             "check the disk, and that the daemon's user can read the file")};
@@ -172,7 +173,8 @@ doctor::Findings saved_token_findings(const model::Config& config) {
   const doctor::Place place{"configuration", "saved tokens"};
   if (const auto saved = agent::read_saved_tokens(config.data_dir); !saved.ok()) {
     const std::string& message = saved.error().message;
-    if (is_resource_shortage(message)) return {model::not_checked(place.check, place.where, message)};
+    if (is_resource_shortage(saved.error()))
+      return {model::not_checked(place.check, place.where, saved.error())};
     return {doctor::fault(place, "the next start would fail: " + message,
                           "repair the file, or delete it and set the tokens again")};
   }

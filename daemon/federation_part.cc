@@ -62,7 +62,7 @@ void FederationPart::reconcile() {
     gateway_->update(view_->catalog, identity_);
   } else if (start_retry_.deadline() == kNever) {
     if (const Status started = start_gateway(); !started.ok()) {
-      if (is_resource_shortage(started.error().message))
+      if (is_resource_shortage(started.error()))
         LOG_ERROR("cannot start the mesh gateway; retrying", {"error", started.error()});
       else
         LOG_ERROR("cannot start the mesh gateway; free its port or change ports.gateway",

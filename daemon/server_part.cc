@@ -57,7 +57,7 @@ net::TlsServerOptions ServerPart::tls_options(const model::ClusterName& cluster)
   options.verify = [cluster](const net::CertificateInfo& peer) -> Status {
     MESH_TRY(who, server::peer_of(cluster, &peer));
     if (who.kind == net::RpcPeer::Kind::Server || peer.not_before <= wall_now()) return {};
-    return error(Code::Unauthenticated, "it is not valid yet (not before {}): check the clocks", format_time(peer.not_before));
+    return error(Code::Unauthenticated, "it is not valid yet (not before {}): check the clocks", format_time(peer.not_before)).because(ErrorCause::CertificateNotYetValid);
   };
   return options;
 }

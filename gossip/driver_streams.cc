@@ -1,8 +1,8 @@
 #include "gossip/driver_streams.h"
 
+#include <cerrno>
 #include <utility>
 
-#include "net/socket/connect_error.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -74,7 +74,7 @@ class DriverStreams::Outbound final : public net::StreamObserver {
 
  private:
   void connected(Result<std::unique_ptr<net::Stream>> result) {
-    if (!result.ok()) return fail(net::connection_refused(result.error()));
+    if (!result.ok()) return fail(result.error().errno_value == ECONNREFUSED);
     stream_ = std::move(*result);
     stream_->set_observer(this);
     stream_->write_owned(std::move(call_.data));

@@ -27,8 +27,7 @@ Status decode_request_body(const Method& method, ByteView body, AnyRequest& requ
   if (!method.permission.unauthenticated && request.peer.kind == net::RpcPeer::Kind::Joining)
     return not_joined();
   const Status decoded = request.decode(body, method.limits);
-  // Agents match the start of this message.
-  if (!decoded.ok()) return error(Code::Invalid, "a bad request: {}", decoded.error().message);
+  if (!decoded.ok()) return error(Code::Invalid, "a bad request: {}", decoded.error().message).because(ErrorCause::UndecodableRequest);
   return {};
 }
 

@@ -205,7 +205,7 @@ RpcTransport::Parts Server::transport_parts(const ServerOptions& options) {
   };
   parts.on_removed = [this](const Error& why) {
     if (cluster_ != nullptr) cluster_->told_removed();
-    if (model::says_left_behind(why) && on_left_behind_) on_left_behind_(why);
+    if (why.cause == ErrorCause::ServerLeftBehind && on_left_behind_) on_left_behind_(why);
   };
   return parts;
 }

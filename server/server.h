@@ -102,7 +102,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   // fn hears which agents' watch streams end by themselves: a sign, sooner than any probe, that the agent is gone.
   void set_on_stream_end(UniqueFunction<void(const std::string& node_id)> fn) { on_stream_end_ = std::move(fn); }
 
-  // fn hears that the cluster was recovered without this server (says_left_behind): it should end.
+  // fn hears that the cluster was recovered without this server (server_left_behind): it should end.
   void set_on_left_behind(UniqueFunction<void(const Error&)> fn) { on_left_behind_ = std::move(fn); }
 
   // Calls that have no answer yet.

@@ -10,6 +10,7 @@
 
 #include "base/os/resources.h"
 #include "base/os/thread.h"
+#include "base/text/message_decoder.h"
 
 namespace mesh::storage {
 namespace {
@@ -24,7 +25,7 @@ IOStatus open_when_possible(Open open) {
   IOStatus status;
   retry_until_descriptor_free([&] {
     status = open();
-    return status.IsIOError() && is_resource_shortage(status.ToString());
+    return status.IsIOError() && message_reports(status.ToString(), ErrorCause::ResourceShortage);
   });
   return status;
 }

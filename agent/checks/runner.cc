@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/os/resources.h"
 #include "base/os/thread.h"
+#include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
@@ -30,7 +31,7 @@ bool is_scheduled(const model::CheckDefinition& definition) {
 // The output alone proves nothing, because it can quote the application.
 bool lacked_descriptors(const CheckResult& result) {
   constexpr std::size_t kRunDescriptorsMax = 8;
-  if (result.status != model::CheckStatus::Critical || !is_resource_shortage(result.output)) return false;
+  if (result.status != model::CheckStatus::Critical || !message_reports(result.output, ErrorCause::ResourceShortage)) return false;
   const DescriptorUsage usage = own_descriptor_usage();
   return usage.open + kRunDescriptorsMax > usage.limit;
 }
@@ -39,8 +40,7 @@ bool lacked_descriptors(const CheckResult& result) {
 bool lacked_tasks(const model::CheckDefinition& definition, const CheckResult& result) {
   constexpr int kRunTasksMax = 8;
   if (result.status == model::CheckStatus::Passing || (definition.args.empty() && definition.os_service.empty())) return false;
-  const std::string program = !definition.os_service.empty() ? "systemctl" : !definition.container.empty() ? "docker" : definition.args.front();
-  if (result.output == io_error(fmt::format("while starting '{}'", program), EAGAIN).message) return true;
+  if (message_reports(result.output, ErrorCause::TaskLimit)) return true;
   const auto mentions = [&result](std::string_view text) { return result.output.find(text) != std::string::npos; };
   // EAGAIN in either case, and the messages of dash and Python, which omit it.
   return (mentions("esource temporarily unavailable") || mentions("Cannot fork") || mentions("can't start new thread")) &&

@@ -99,14 +99,17 @@ void explain_source(const RegistrationFacts& facts, const std::string& source, F
 void explain_missing_instances(const RegistrationFacts& facts, Findings& steps) {
   std::string explained;
   for (auto step = steps.begin(); step != steps.end();) {
-    const bool no_instances = step->check == "instances" && step->what.starts_with("has no instances");
+    const bool no_instances = step->check == "instances" && has_cause(*step, ErrorCause::NoInstances);
     if (no_instances && step->where == explained) {
       step = steps.erase(step);
       continue;
     }
     const bool no_address = step->check == "address" && step->level == model::FindingLevel::Error;
     if (auto cause = no_address || no_instances ? destination_cause(facts, step->where) : std::nullopt) {
-      if (no_instances) step->what = "is not in the mesh (NO_HEALTHY_INSTANCE)";
+      if (no_instances) {
+        step->what = "is not in the mesh (NO_HEALTHY_INSTANCE)";
+        step->cause.clear();
+      }
       add_cause(*step, std::move(*cause));
       explained = step->where;
     }

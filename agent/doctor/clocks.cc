@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 
 namespace mesh::agent::doctor {
@@ -37,10 +38,8 @@ Findings cluster_time_findings(const model::StatusResponse& status) {
 std::optional<model::Finding> clock_blocks_connection(const DoctorFacts& facts) {
   if (!facts.servers || facts.servers->connected) return std::nullopt;
   const std::string& link = facts.servers->link;
-  const auto mentions = [&link](std::string_view words) { return link.find(words) != std::string::npos; };
-  const bool expired = mentions("has expired");
-  if (!mentions("this host rejected the certificate") || !(expired || mentions("not valid yet")))
-    return std::nullopt;
+  const bool expired = message_reports(link, ErrorCause::CertificateExpired);
+  if (!expired && !message_reports(link, ErrorCause::CertificateNotYetValid)) return std::nullopt;
   return fault({"clock", "this host"},
                fmt::format("the servers' certificates {} by this host's clock, which shows {} ({})",
                            expired ? "have expired" : "are not valid yet", to_the_second(facts.now), link),

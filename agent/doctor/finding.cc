@@ -3,11 +3,10 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
 #include <iterator>
 
 #include "base/os/thread.h"
+#include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 
 namespace mesh::agent::doctor {
@@ -39,9 +38,7 @@ const Finding* first_error(const Findings& findings) {
 }
 
 void account_for_shortage(Findings& findings, const DescriptorUsage& before, bool server) {
-  const auto ran_out = [](const Finding& finding) {
-    return finding.what.starts_with("not checked") && finding.what.ends_with(std::strerror(EMFILE));
-  };
+  const auto ran_out = [](const Finding& finding) { return has_cause(finding, ErrorCause::DescriptorLimit); };
   const auto limit = model::descriptor_finding({.open = before.open,
                                                 .limit = before.limit,
                                                 .pid = getpid(),
@@ -51,7 +48,9 @@ void account_for_shortage(Findings& findings, const DescriptorUsage& before, boo
   for (Finding& finding : findings) {
     // These quote an application or another host, whose shortage is the fault that they report.
     const bool quotes = finding.check == "health" || finding.check == "agent";
-    const bool caused = finding.check == "traffic" ? at_limit : !quotes && is_resource_shortage(finding.what);
+    const bool caused = finding.check == "traffic"
+                            ? at_limit
+                            : !quotes && message_reports(finding.what, ErrorCause::ResourceShortage);
     if (caused) finding.fix.clear();
   }
   if (limit) findings.insert(findings.begin(), *limit);

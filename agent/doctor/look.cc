@@ -38,7 +38,7 @@ Status look_for_listeners(std::vector<Fact>& services) {
   for (Fact& service : services) {
     if (kernel.ok()) {
       const auto listener = kernel->listener_at(service.where);
-      if (!listener.ok() && is_resource_shortage(listener.error().message)) return listener.error();
+      if (!listener.ok() && is_resource_shortage(listener.error())) return listener.error();
       service.listens = listener.ok();
     } else {
       MESH_TRY(holder, net::find_port_holder(net::PortProtocol::Tcp, service.where));
@@ -105,7 +105,7 @@ std::vector<std::string> addresses_in(const unsigned char* answer, int size) {
 // By the C library's resolver, which is what programs here use; /etc/resolv.conf is read anew.
 Status ask_resolver(DnsFact& dns) {
   const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax);
-  if (!text.ok() && is_resource_shortage(text.error().message)) return text.error();
+  if (!text.ok() && is_resource_shortage(text.error())) return text.error();
   if (text.ok()) dns.resolvers = net::nameservers_of(*text);
   const auto state = std::make_unique<struct __res_state>();
   if (res_ninit(state.get()) != 0) {
@@ -131,7 +131,7 @@ Status ask_resolver(DnsFact& dns) {
 doctor::Findings look_at_host(DoctorFacts& facts) {
   doctor::Findings skipped;
   const auto skips = [&skipped](std::string_view check, const Status& looked) {
-    if (!looked.ok()) skipped.push_back(model::not_checked(check, "this host", looked.error().message));
+    if (!looked.ok()) skipped.push_back(model::not_checked(check, "this host", looked.error()));
     return !looked.ok();
   };
   facts.now = wall_now();

@@ -9,6 +9,7 @@
 #include "agent/proxy/explain.h"
 #include "agent/proxy/explain_instance.h"
 #include "agent/proxy/probe/application_check.h"
+#include "base/text/message_decoder.h"
 #include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent::doctor {
@@ -195,7 +196,7 @@ Finding application_finding(const ProbeResult& result, proxy::ApplicationReport 
   const ReasonCode reason = model::reason_code_of(report.reason);
   const std::string cause = fmt::format("{} ({})", report.text, enum_text(reason));
   // By the text, because older agents report their own shortage as CONNECT_REFUSED.
-  if (is_resource_shortage(report.text))
+  if (message_reports(report.text, ErrorCause::ResourceShortage))
     return fault({"agent", probed_instance(result)},
                  fmt::format("the agent on {} is out of resources, so the application was not tested: {}",
                              node, report.text),
@@ -232,6 +233,7 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
     plan.findings.push_back(fault(
         {"probe", question.source}, "not probed: this host has no certificate for the source",
         fmt::format("run the command on a host of {}, or use the source {}", question.source, own_node)));
+    plan.findings.back().cause = cause_name(ErrorCause::NoSourceCertificate);
     return plan;
   }
   const auto instance = proxy::about_instance(snapshot, question);
@@ -257,7 +259,7 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
 }
 
 Findings hop_findings(const ProbeResult& result, std::string_view interface) {
-  if (result.step == ProbeStep::Connect && is_resource_shortage(result.text))
+  if (result.step == ProbeStep::Connect && message_reports(result.text, ErrorCause::ResourceShortage))
     return {model::not_checked("network", probed_instance(result), result.text)};
   if (result.step == ProbeStep::Connect) return {connect_failure(result)};
   if (result.tunnel && result.tunnel->fault != proxy::TunnelFault::None) return {tunnel_failure(result)};

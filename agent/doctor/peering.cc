@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <span>
 
+#include "base/text/message_decoder.h"
 #include "model/peering/commands.h"
 #include "model/peering/exports.h"
 #include "model/policy/rule_source.h"
@@ -52,9 +53,7 @@ model::Finding missing_link_finding(const model::Peering& peering, const std::st
   const std::string if_moved = fmt::format(
       "if the peer's gateways have moved, run 'meshctl peer update {} --remote-address HOST:PORT'",
       peering.name);
-  // The local gateway quotes the remote gateway's rejection in parentheses.
-  const std::string& last_error = peering.status.error;
-  if (last_error.find("does not know this peering", last_error.find("(mesh gateway ")) != std::string::npos)
+  if (message_reports(peering.status.error, ErrorCause::UnknownPeering))
     return warning(place, what + ", because the cluster at its address does not know this peering" + detail,
                    fmt::format("{}; if the peer was rebuilt as a new cluster or deleted the peering, run "
                                "'meshctl peer delete {}' and join again with a new token",
@@ -80,18 +79,18 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
   if (status.stale_since)
     detail += "; imports have been stale for " + rounded(std::max(now - *status.stale_since, Duration{}));
   if (!status.error.empty()) detail += "; last error: " + status.error;
-  if (status.error.find("is not valid yet") != std::string::npos)
+  if (message_reports(status.error, ErrorCause::CertificateNotYetValid))
     return warning(place, "the peer's certificate is dated in the future" + detail,
                    "correct that site's clocks, or this site's if they are behind; the peering then resumes");
-  if (status.error.find("its issuer is not trusted") != std::string::npos ||
-      status.error.find("in the chain has expired") != std::string::npos)
+  if (message_reports(status.error, ErrorCause::UntrustedIssuer) ||
+      message_reports(status.error, ErrorCause::CertificateExpired))
     return warning(
         place, "the peer's certificate has expired or its CA is unknown" + detail,
         fmt::format("if 'meshctl doctor' finds that cluster's certificates valid, its CA was replaced: run "
                     "'meshctl peer update {} --root-file FILE' with the active RootCert from its "
                     "/v1/connect/ca/roots",
                     peering.name));
-  if (status.error.find("our certificate: unknown CA") != std::string::npos)
+  if (message_reports(status.error, ErrorCause::OwnCaRejected))
     return warning(place, "the peer does not trust this cluster's CA" + detail,
                    "when 'meshctl ca status' shows no rotation in progress, run 'meshctl peer update NAME "
                    "--root-file FILE' at the peer, with this cluster's active root");

@@ -200,7 +200,7 @@ void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>&
                                     rejected_token_hint(*view_, request.caller.token), parts_.loop.now());
     audit_.follow(request.route, request.http, request.target, request.caller, view_.get(), *request.exchange);
     net::HttpResponse response = error_response(known.error());
-    if (known.error().message == model::acl_not_found().message)
+    if (known.error().cause == ErrorCause::UnknownToken)
       response.headers.add("X-Mesh-Hint", rejected_token_hint(*view_, request.caller.token));
     return request.exchange->reply(std::move(response));
   }

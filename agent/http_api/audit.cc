@@ -2,6 +2,7 @@
 
 #include "agent/http_api/token_secrets.h"
 #include "base/clock.h"
+#include "base/text/message_decoder.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::agent {
@@ -56,7 +57,7 @@ std::string audited_user(const AgentView* view, const Bearer& bearer, const ApiC
 std::string_view denial_reason(const net::HttpResponse& response) {
   if (response.status == 403) return response.body;
   const std::string_view hint = response.headers.get("X-Mesh-Hint").value_or("");
-  return hint.starts_with("Permission denied") ? hint : std::string_view();
+  return is_permission_denial(received_cause(response.headers.get(kCauseHeader), Code::Denied, hint)) ? hint : std::string_view();
 }
 
 // Strangers who fail cannot turn the files over: they have kLogBurst lines a second.

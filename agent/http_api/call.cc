@@ -6,6 +6,7 @@
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/read_headers.h"
 #include "base/telemetry/log.h"
+#include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 #include "base/text/utf8.h"
 #include "model/acl/permit.h"
@@ -42,6 +43,12 @@ int status_of(Code code) {
   return 500;
 }
 
+void add_denial_hint(net::HttpResponse& response, const std::string& hint) {
+  if (hint.empty()) return;
+  response.headers.add("X-Mesh-Hint", hint);
+  if (!response.headers.get(kCauseHeader)) response.headers.add(std::string(kCauseHeader), std::string(cause_name(ErrorCause::MissingPermission)));
+}
+
 }  // namespace
 
 net::HttpResponse plain_text(int status, std::string_view text) {
@@ -53,8 +60,9 @@ net::HttpResponse plain_text(int status, std::string_view text) {
 net::HttpResponse error_response(const Error& error) {
   net::HttpResponse response = plain_text(status_of(error.code), std::string_view(error.message).substr(0, kErrorBytesMax));
   // Consul's clients match Go's wording.
-  if (error.code == Code::Invalid && response.body.find(" is not a duration") != Bytes::npos) response.body += " (invalid duration)";
+  if (error.code == Code::Invalid && error.cause == ErrorCause::InvalidDuration) response.body += " (invalid duration)";
   response.headers.set("X-Mesh-Error", std::string(code_name(error.code)));
+  response.headers.set(std::string(kCauseHeader), std::string(cause_name(error.cause)));
   return response;
 }
 
@@ -121,7 +129,7 @@ MonoTime Call::deadline(Duration from_now) const { return std::min(parts_.loop.n
 void Call::reply(net::HttpResponse response) {
   CHECK(exchange_ != nullptr, "a call answered twice");
   if (!is_forwarded()) add_policy_header(response, view_->catalog);
-  if (!hint_.empty()) response.headers.add("X-Mesh-Hint", hint_);
+  add_denial_hint(response, hint_);
   responder_ != nullptr ? responder_->reply(std::move(response)) : exchange_->reply(std::move(response));
   exchange_.reset();
 }
@@ -129,7 +137,7 @@ void Call::reply(net::HttpResponse response) {
 void Call::send(net::HttpResponse headers, net::SharedBytes body) {
   CHECK(exchange_ != nullptr, "a call answered twice");
   if (!is_forwarded()) add_policy_header(headers, view_->catalog);
-  if (!hint_.empty()) headers.headers.add("X-Mesh-Hint", hint_);
+  add_denial_hint(headers, hint_);
   if (responder_ == nullptr) return send_body(parts_.loop, parts_.responses, take_exchange(), std::move(headers), std::move(body));
   responder_->send(std::move(headers), body);
   exchange_.reset();
@@ -176,9 +184,7 @@ namespace {
 // A leader of an older release cannot decode a newer command, and does not say what to do about it.
 Error with_level_hint(const Call& call, std::uint32_t level, const Error& failure) {
   const model::Cluster* cluster = call.view().catalog.cluster();
-  const bool undecoded = failure.message.starts_with("a bad request") || failure.message.starts_with("a command of level") ||
-                         failure.message.ends_with("has a key that is too long");
-  if (!undecoded || cluster == nullptr || level <= std::max(cluster->level, std::uint32_t{1})) return failure;
+  if (failure.cause != ErrorCause::UndecodableRequest || cluster == nullptr || level <= std::max(cluster->level, std::uint32_t{1})) return failure;
   return error(Code::Unsupported, "this needs command level {}; upgrade every server first (see 'meshctl cluster status')", level);
 }
 
@@ -357,7 +363,7 @@ void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request
   };
   run_server_read(std::move(call), wait, start, [then = std::move(then), render, listing, hidden_until](
                                                     std::unique_ptr<Call> done, Result<Bytes>&& outcome, const FairQuota::Slot& slot) mutable {
-    if (!outcome.ok() && listing && lacks_permission(outcome.error())) {
+    if (!outcome.ok() && listing && outcome.error().cause == ErrorCause::MissingPermission) {
       done->set_hint(outcome.error().message);
       return respond_with_hidden_listing(std::move(done), hidden_until, slot, std::move(then));
     }

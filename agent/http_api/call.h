@@ -96,7 +96,7 @@ struct ApiParts {
 
 // A line of text without an end of line: there are clients that compare it as a whole.
 [[nodiscard]] net::HttpResponse plain_text(int status, std::string_view text);
-// The HTTP answer to an error: its status by the code, its text, X-Mesh-Error.
+// The HTTP answer to an error: its status by the code, its text, X-Mesh-Error and X-Mesh-Cause.
 [[nodiscard]] net::HttpResponse error_response(const Error& error);
 // With the newline behind it that Consul puts there for ?pretty.
 [[nodiscard]] net::HttpResponse json_response(std::string body, const Target& target);
@@ -137,7 +137,7 @@ class Call {
   // False: the caller lacks it and has been told; the call is over.
   [[nodiscard]] bool permits(const model::Need& need);
 
-  // Explains in the header X-Mesh-Hint why the response omits something.
+  // Explains in the header X-Mesh-Hint which missing permission makes the response omit something.
   void set_hint(std::string_view text);
 
   // fn is called if the client goes before it is answered; it may destroy the call.

@@ -46,11 +46,6 @@ bool is_listing(const model::KvReadRequest& request) {
   return request.subject != model::KvSubject::Txn;
 }
 
-// Servers of all releases use these words of Consul's (model::Rights::require).
-bool lacks_permission(const Error& failure) {
-  return failure.code == Code::Denied && failure.message.find(" lacks permission '") != std::string::npos;
-}
-
 void respond_with_hidden_listing(std::unique_ptr<Call> call, MonoTime until, FairQuota::Slot slot,
                                  ThenStored then) {
   ApiParts& parts = call->parts();

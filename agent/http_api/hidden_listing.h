@@ -15,9 +15,6 @@ inline constexpr Duration kHiddenListingWaitMax = seconds(30);
 
 [[nodiscard]] bool is_listing(const model::KvReadRequest& request);
 
-// Whether a rule is missing, as opposed to a token that is unknown or not valid in the datacenter.
-[[nodiscard]] bool lacks_permission(const Error& failure);
-
 // Calls `then` with an empty result at `until`, unless the client leaves first. Holds `slot` meanwhile.
 void respond_with_hidden_listing(std::unique_ptr<Call> call, MonoTime until, FairQuota::Slot slot,
                                  ThenStored then);

@@ -27,7 +27,7 @@ Status check_nested_fields(const FieldRow& row, const JsonValue& value) {
   const auto check = [&tables](const JsonValue& object, const std::string& path) -> Status {
     const Status status = check_ignored_fields(object, tables);
     if (status.ok()) return {};
-    return error(Code::Invalid, "{}.{}", path, status.error().message);
+    return error(Code::Invalid, "{}.{}", path, status.error().message).because(status.error().cause);
   };
   if (row.shape == FieldShape::One || row.shape == FieldShape::Optional) return check(value, "");
   for (std::size_t i = 0; i < value.items().size(); ++i)
@@ -64,7 +64,8 @@ Status check_ignored_fields(const JsonValue& object, std::span<const MessageTabl
       if (row == nullptr) row = row_named(*table, name);
     if (row != nullptr) {
       const Status nested = check_nested_fields(*row, value);
-      if (!nested.ok()) return error(Code::Invalid, "{}{}", name, nested.error().message);
+      if (!nested.ok())
+        return error(Code::Invalid, "{}{}", name, nested.error().message).because(nested.error().cause);
     } else if (!is_zero_value(value) || resembles_field(*tables.front(), name, kSecurity)) {
       const std::string why = model::unsafe_to_ignore(*tables.front(), {name, value.string().value_or("")});
       if (!why.empty()) return error(Code::Invalid, "{}: {}", cut_text(name, kFieldNameShownMax), why);

@@ -159,6 +159,7 @@ std::string api_page() {
       "## Errors\n"
       "\n"
       "An error response is one line of text. The header `X-Mesh-Error` gives its kind.\n"
+      "`X-Mesh-Cause` names a specific cause, such as `unknown-token`, or is `none`.\n"
       "\n"
       "| Status | Meaning |\n"
       "| --- | --- |\n"

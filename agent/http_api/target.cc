@@ -43,7 +43,7 @@ Result<ReadOptions> read_options(const Target& target) {
   if (const auto wait = target.query.get("wait"); wait && !wait->empty()) {
     const auto duration = parse_duration(*wait);
     if (!duration || *duration < Duration{0}) {
-      return error(Code::Invalid, "wait: \"{}\" is not a duration such as 10s or 1m30s", *wait);
+      return error(Code::Invalid, "wait: \"{}\" is not a duration such as 10s or 1m30s", *wait).because(ErrorCause::InvalidDuration);
     }
     if (*duration > Duration{0}) options.wait = std::min<Duration>(*duration, kWaitMax);
   }

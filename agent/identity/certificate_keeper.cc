@@ -90,7 +90,7 @@ class CertificateKeeper::Order {
   // Servers that are down, or have no leader or valid certificate yet, are no reason to delete this host's state.
   [[nodiscard]] bool must_join_again(const Error& why) const {
     if (why.code == Code::Denied) return true;
-    return !keeper_.options_.own_server && why.message.find("its issuer is not trusted") != std::string::npos;
+    return !keeper_.options_.own_server && why.cause == ErrorCause::UntrustedIssuer;
   }
 
   void sign(Result<MadeRequest> made) {

@@ -90,8 +90,8 @@ struct Answered {
 // For the one who holds the token, or the node that was revoked.
 Error refusal(const std::string& server, const Error& why, bool with_token) {
   if (why.code == Code::Denied && with_token)
-    return error(why.code, "{} rejected the join request: {}; create a new token with 'meshctl token join' (add --server for a server)", server, why.message);
-  return error(why.code, "{} rejected the join request: {}", server, why.message);
+    return why.reworded("{} rejected the join request: {}; create a new token with 'meshctl token join' (add --server for a server)", server, why.message);
+  return why.reworded("{} rejected the join request: {}", server, why.message);
 }
 
 struct Patience {
@@ -115,7 +115,7 @@ class Asker {
       if (answered) return std::move(*answered);
       const Duration pause = backoff.next();
       const bool hopeless = strangers_ == asked_ && !patience_.discover;
-      if (hopeless || ways_.caller.now() + pause >= end) return none_reached();
+      if (hopeless || ways_.caller.now() + pause >= end) return none_reached().because(cause_);
       if (patience_.on_retry) patience_.on_retry(reasons_, pause);
       ways_.caller.pause(pause);
     }
@@ -125,6 +125,7 @@ class Asker {
   // Nothing: nobody has decided.
   std::optional<Result<Answered>> round(const model::JoinRequest& request, const Bytes& bytes, MonoTime end) {
     reasons_.clear();
+    cause_ = ErrorCause::None;
     strangers_ = asked_ = 0;
     const std::vector<std::string> servers = candidates(end);
     for (std::size_t i = 0; i < servers.size(); ++i) {
@@ -164,6 +165,7 @@ class Asker {
   }
 
   void note(const std::string& server, const Error& why) {
+    if (why.cause == ErrorCause::UntrustedIssuer) cause_ = why.cause;
     if (!reasons_.empty()) reasons_ += "; ";
     reasons_ += fmt::format("{}: {}", server, why.message);
   }
@@ -182,6 +184,7 @@ class Asker {
   const Patience& patience_;
   const NodeRecord& record_;
   std::string reasons_;  // of the last round, as the numbers
+  ErrorCause cause_ = ErrorCause::None;
   std::size_t strangers_ = 0;
   std::size_t asked_ = 0;
 };

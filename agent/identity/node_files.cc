@@ -61,7 +61,9 @@ Status check_record(const NodeRecord& record, const std::string& path) {
 
 // What stands in a file of ours and cannot be read is damage, not somebody's bad request.
 Error useless(const Error& why, const std::string& remedy) {
-  return error(why.code == Code::Invalid ? Code::Corrupt : why.code, "{}; {}", why.message, remedy);
+  Error failure = why.reworded("{}; {}", why.message, remedy);
+  if (failure.code == Code::Invalid) failure.code = Code::Corrupt;
+  return failure;
 }
 
 Result<NodeRecord> parse_record(const std::string& text, const std::string& path) {

@@ -10,6 +10,7 @@
 #include "agent/proxy/auth/admission.h"
 #include "agent/proxy/explain_instance.h"
 #include "agent/proxy/http/filters/filter.h"
+#include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 #include "model/acl/chain_guard.h"
 #include "model/plan/default_host.h"
@@ -518,9 +519,12 @@ class Explanation {
       return add(level_if_missing(service), "instances", name, "has no imported instances (NO_HEALTHY_INSTANCE)",
                  in_subset ? fmt::format("check the subsets and default_subset in the peer: meshctl config show service-resolver {}", target.service) : std::string(kExportFix));
     }
-    if (known == nullptr || known->ports.empty())
-      return add(level_if_down(name), "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
-                 target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
+    if (known == nullptr || known->ports.empty()) {
+      add(level_if_down(name), "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
+          target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
+      out_.findings.back().cause = cause_name(ErrorCause::NoInstances);
+      return;
+    }
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(service, name, port, all);  // "": the main ones once more
     if (listener_ != nullptr && !known->http_ports.contains(""))

@@ -12,7 +12,6 @@
 #include <charconv>
 #include <cstdio>
 #include <cstdlib>
-#include <system_error>
 
 #include "base/clock.h"
 #include "base/os/file.h"
@@ -69,13 +68,8 @@ bool is_resource_shortage(int errno_value) {
   return std::ranges::find(kShortageErrnos, errno_value) != kShortageErrnos.end();
 }
 
-bool is_resource_shortage(std::string_view message) {
-  const auto mentions = [message](int errno_value) {
-    // Without the first letter, which libuv writes in lower case.
-    return message.find(std::generic_category().message(errno_value).substr(1)) != std::string_view::npos;
-  };
-  return std::ranges::any_of(kShortageErrnos, mentions) ||
-         message.find("cannot start thread") != std::string_view::npos;
+bool is_resource_shortage(const Error& failure) {
+  return is_resource_shortage(failure.errno_value) || failure.cause == ErrorCause::ResourceShortage;
 }
 
 void retry_until_descriptor_free(UniqueFunction<bool()> attempt) {

@@ -26,8 +26,7 @@ struct DescriptorUsage {
 // Whether a call failed because the caller lacks descriptors, kernel memory or threads. Such a failure says
 // nothing about the file or the remote end, and the call can succeed later.
 [[nodiscard]] bool is_resource_shortage(int errno_value);
-// The same for an error message, which may come from another host or an older release.
-[[nodiscard]] bool is_resource_shortage(std::string_view message);
+[[nodiscard]] bool is_resource_shortage(const Error& failure);
 
 inline constexpr Duration kDescriptorWaitMax = seconds(300);
 

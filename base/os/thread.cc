@@ -58,7 +58,7 @@ Result<Thread> Thread::start(const std::string& name, UniqueFunction<void()> bod
   pthread_t id{};
   if (const int rc = pthread_create(&id, nullptr, run_thread, start.get()); rc != 0)
     return error(Code::Overloaded, "cannot start thread {}: {}; raise the task limit (TasksMax in the systemd unit, or ulimit -u)", name,
-                 std::strerror(rc));
+                 std::strerror(rc)).because(ErrorCause::ResourceShortage);
   (void)start.release();  // the new thread owns it
   Thread thread;
   thread.thread_ = id;

@@ -103,14 +103,16 @@ Status read_json_message(const JsonValue& json, const MessageTable& table, void*
     for (const auto& field : reader.ignored()) options.ignored->push_back(field.path);
   if (faults.empty()) return {};
   std::string text;
+  ErrorCause cause = faults.front().cause;
   for (std::size_t i = 0; i < faults.size() && i < kFaultsShown; ++i) {
+    if (faults[i].cause == ErrorCause::InvalidDuration) cause = faults[i].cause;  // the API words it as Consul does
     if (i > 0) text += "; ";
     if (!faults[i].path.empty()) text += faults[i].path + ": ";
     text += faults[i].message;
     if (!faults[i].hint.empty()) text += " (" + faults[i].hint + ")";
   }
   if (faults.size() > kFaultsShown) text += fmt::format("; and {} more", faults.size() - kFaultsShown);
-  return Error{Code::Invalid, std::move(text)};
+  return Error(Code::Invalid, std::move(text)).because(cause);
 }
 
 }  // namespace mesh

@@ -30,6 +30,7 @@ struct TreeFault {
   std::string path;  // "checks[0].interval" in the spelling of the input; empty: the message itself
   std::string message;
   std::string hint;
+  ErrorCause cause{};
 };
 
 inline constexpr std::size_t kTreeFaultsMax = 100;  // further ones are not collected
@@ -115,7 +116,7 @@ class TreeReader {
           if (ignored_.size() < kTreeFaultsMax) ignored_.push_back({view.name_mark(i), path_, {}, {}});
         } else if (options_.strict) {
           const std::string_view remedy = options_.replacement == nullptr ? std::string_view() : options_.replacement(table, name);
-          if (remedy.empty()) fault(view.name_mark(i), "unknown name", unknown_name_hint(table, name, options_.snake_case));
+          if (remedy.empty()) fault(view.name_mark(i), "unknown name", unknown_name_hint(table, name, options_.snake_case), ErrorCause::UnknownField);
           else fault(view.name_mark(i), "not supported", std::string(remedy));
         }
         continue;
@@ -232,7 +233,7 @@ class TreeReader {
     }
     const auto text = view.text();
     const std::string wanted = text ? set_from_text(row, element, *text) : expected(row);
-    if (!wanted.empty()) fault(view.mark(), view.describe() + " is not " + wanted);
+    if (!wanted.empty()) fault(view.mark(), view.describe() + " is not " + wanted, {}, row.kind == FieldKind::Interval ? ErrorCause::InvalidDuration : ErrorCause::None);
   }
 
   template <class Number>
@@ -247,8 +248,8 @@ class TreeReader {
     *static_cast<double*>(element) = *value;
   }
 
-  void fault(typename View::Mark mark, std::string message, std::string hint = {}) {
-    if (faults_.size() < kTreeFaultsMax) faults_.push_back({mark, path_, std::move(message), std::move(hint)});
+  void fault(typename View::Mark mark, std::string message, std::string hint = {}, ErrorCause cause = {}) {
+    if (faults_.size() < kTreeFaultsMax) faults_.push_back({mark, path_, std::move(message), std::move(hint), cause});
   }
 
   TreeOptions options_;

@@ -132,7 +132,7 @@ void read_yaml_message(const YamlNode& node, std::string_view file, const Messag
       options.ignored->push_back(YamlFinding{std::string(file), field.mark, field.path + " has no effect", {}}.to_string());
   for (TreeFault<YamlMark>& fault : faults) {
     std::string text = fault.path.empty() ? std::move(fault.message) : fault.path + ": " + fault.message;
-    findings.push_back({std::string(file), fault.mark, std::move(text), std::move(fault.hint)});
+    findings.push_back({std::string(file), fault.mark, std::move(text), std::move(fault.hint), fault.cause, std::move(fault.path)});
   }
 }
 

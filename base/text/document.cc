@@ -39,7 +39,7 @@ std::string_view first_statement(std::string_view text) {
 
 // yaml-cpp rejects JSON with comments or surrogate pairs. The HCL parser reads both.
 std::optional<YamlNode> reread_as_json(std::string_view text, const std::vector<YamlFinding>& errors) {
-  const auto is_duplicate = [](const YamlFinding& one) { return one.message.ends_with("is given twice"); };
+  const auto is_duplicate = [](const YamlFinding& one) { return one.cause == ErrorCause::DuplicateKey; };
   if (errors.empty() || !first_statement(text).starts_with('{') || std::ranges::any_of(errors, is_duplicate))
     return std::nullopt;
   std::vector<YamlFinding> findings;

@@ -145,7 +145,7 @@ Error at(std::string_view text, std::size_t offset, std::string_view what) {
   const std::string_view before = text.substr(0, std::min(offset, text.size()));
   const auto line = std::count(before.begin(), before.end(), '\n') + 1;
   const std::size_t line_start = before.rfind('\n') + 1;  // npos + 1 == 0
-  return error(Code::Invalid, "JSON line {} column {}: {}", line, before.size() - line_start + 1, what);
+  return error(Code::Invalid, "JSON line {} column {}: {}", line, before.size() - line_start + 1, what).because(ErrorCause::JsonSyntax);
 }
 
 // RapidJSON reports most mistakes as "Invalid value". The text itself is not quoted, as it may be a secret.

@@ -101,8 +101,8 @@ class YamlTreeBuilder final : public YAML::EventHandler {
   void OnSequenceEnd() override { close(); }
   void OnMapEnd() override { close(); }
 
-  void finding(YamlMark mark, std::string message, std::string hint = {}) {
-    findings_.push_back({std::string(file_), mark, std::move(message), std::move(hint)});
+  void finding(YamlMark mark, std::string message, std::string hint = {}, ErrorCause cause = {}) {
+    findings_.push_back({std::string(file_), mark, std::move(message), std::move(hint), cause});
   }
   YamlNode take() { return std::exchange(root_, {}); }
 
@@ -209,7 +209,7 @@ class YamlTreeBuilder final : public YAML::EventHandler {
     // As in Docker Compose, a top-level x-NAME key exists only to hold anchors.
     if (open_.size() == 1 && parent.name.starts_with("x-") && anchors_.size() > parent.anchors_before_value) return;
     if (!parent.names.insert(parent.name).second) {
-      finding(parent.name_mark, fmt::format("{} is given twice", parent.name), "keep one of them");
+      finding(parent.name_mark, fmt::format("{} is given twice", parent.name), "keep one of them", ErrorCause::DuplicateKey);
       return;
     }
     if (value.kind == YamlNode::Kind::Null) value.mark = parent.name_mark;  // yaml-cpp gives the next token's

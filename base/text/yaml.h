@@ -25,6 +25,8 @@ struct YamlFinding {
   YamlMark mark;
   std::string message;
   std::string hint;  // may be empty
+  ErrorCause cause{};
+  std::string path{};  // of the field, if read by a field table: "checks[0].interval"
 
   [[nodiscard]] std::string to_string() const;  // "file:line:column: message (hint)"
 };

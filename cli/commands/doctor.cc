@@ -242,7 +242,7 @@ Result<model::Diagnosis> request_probe(Invocation& run, const std::string& query
 
 bool lacks_source_certificate(const model::Diagnosis& diagnosis) {
   return std::ranges::any_of(diagnosis.findings, [](const Finding& finding) {
-    return finding.check == "probe" && finding.what.starts_with("not probed: this host has no certificate");
+    return finding.check == "probe" && has_cause(finding, ErrorCause::NoSourceCertificate);
   });
 }
 
@@ -326,7 +326,7 @@ std::vector<std::string> mark_failing_instances(Invocation& run, Client& client,
 // Registering and allowing a mistyped service would be the wrong fix.
 void suggest_route_targets(Invocation& run, Client& client, model::Diagnosis& diagnosis) {
   for (const Finding& missing : diagnosis.findings) {
-    if (missing.check != "instances" || !missing.what.starts_with("has no instances") || missing.where == run.argument(1)) continue;
+    if (missing.check != "instances" || !has_cause(missing, ErrorCause::NoInstances) || missing.where == run.argument(1)) continue;
     const std::string warning = unknown_target_warning(client, missing.where);
     if (!warning.ends_with('?')) continue;  // no similar name
     const std::string pair = fmt::format("{} -> {} ", run.argument(0), missing.where);

@@ -63,7 +63,7 @@ Result<JsonValue> rotation_step(Invocation& run, net::HttpMethod method, const s
   const MonoTime end = mono_now() + client->timeout();
   for (;; client->pause(kRotationRetryPause)) {
     auto pool = change_pool(run, method, key);
-    if (pool.ok() || !pool.error().message.starts_with("this would disconnect live hosts") || mono_now() >= end) return pool;
+    if (pool.ok() || pool.error().cause != ErrorCause::GossipKeyPending || mono_now() >= end) return pool;
   }
 }
 

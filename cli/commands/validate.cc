@@ -21,9 +21,8 @@ Status check_file_references(model::PolicyFile& file) {
   for (const model::ConfigEntry& entry : entries) {
     Status found = check_contracts_exist(catalog, entry);
     if (const auto chains = check_entry_chains(catalog, entry); !chains.fault.empty()) {
-      const auto reports = [&chains](std::string_view words) { return chains.fault.find(words) != std::string::npos; };
       found = Error(Code::Invalid, chains.fault);
-      if (!reports("has no subsets") && !reports("there is no sameness-group")) return found;
+      if (chains.cause != ErrorCause::MissingEntry) return found;
     }
     if (!found.ok()) file.warnings.push_back("depends on an entry that is not in these files: " + found.error().message);
   }

@@ -131,8 +131,8 @@ Result<JsonValue> log_in_by_device(Invocation& run, Client& client, OidcLoginReq
 Status revoke_login(Client& client, const SavedLogin& login) {
   client.set_token(login.secret);
   const auto response = client.call(net::HttpMethod::Post, "/v1/acl/logout");
-  return response.ok() || client.error_body().starts_with("ACL not found") ||
-                 client.error_body().find("not created by a login") != std::string::npos
+  return response.ok() || response.error().cause == ErrorCause::UnknownToken ||
+                 response.error().cause == ErrorCause::NotLoginToken
              ? Status()
              : response.error();
 }

@@ -146,7 +146,7 @@ Status join_peer(Invocation& run) {
   body.emplace_back("PeeringToken", JsonValue(std::move(token)));
   if (const auto joined = post_peering(run, "/v1/peering/establish", std::move(body)); !joined.ok()) {
     Error failure = joined.error();
-    if (failure.message.find("cannot connect to peer") != std::string::npos)
+    if (failure.cause == ErrorCause::PeerUnreachable)
       failure.message += "; check the firewall, or give the peer's public address with --remote-address";
     return failure;
   }

@@ -160,7 +160,7 @@ Status permit_route_write(Rights& rights, const Catalog& catalog, const Need& ne
   if (rights.allows(by_rule(need)) || !is_delegate(rights, catalog)) return rights.require(need);
   const Status delegated = check_delegated_write(rights, catalog, stored, next);
   if (delegated.ok() || rights.require(need).ok()) return {};
-  if (delegated.error().message.starts_with("Permission denied")) return delegated.error();
+  if (is_permission_denial(delegated.error().cause)) return delegated.error();
   return error(Code::Denied,
                "Permission denied: {}; change the route or the listener's Delegations, or use a token with "
                "'mesh:write'",

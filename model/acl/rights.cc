@@ -107,7 +107,8 @@ Status Rights::require(const Need& need) {
   refusal_ = explain(need);
   if (allowed) return {};
   refused_ = true;
-  return error(Code::Denied, "Permission denied: {}", refusal_);
+  const Rights& denied = remote_caller_ != nullptr && !remote_caller_->allows(need) ? *remote_caller_ : *this;
+  return error(Code::Denied, "Permission denied: {}", refusal_).because(denied.token() == nullptr ? ErrorCause::TokenGone : ErrorCause::MissingPermission);
 }
 
 bool Rights::shows(const Need& need) {
@@ -195,6 +196,6 @@ bool has_migrated_acls(const Catalog& catalog) {
 
 bool rejects_unknown_tokens(const Catalog& catalog) { return catalog.acl_mode() == AclMode::Deny || has_migrated_acls(catalog); }
 
-Error acl_not_found() { return error(Code::Denied, "ACL not found"); }
+Error acl_not_found() { return error(Code::Denied, "ACL not found").because(ErrorCause::UnknownToken); }
 
 }  // namespace mesh::model

@@ -412,7 +412,7 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
   source.file = from_yaml<ConfigFile>(without_withdrawn_tokens(source.root), source.name, findings);
   for (YamlFinding& finding : std::span(findings).subspan(before))
     for (const std::string_view key : {"route", "split", "subsets", "failover", "allow", "deny"})
-      if (finding.message.ends_with(fmt::format("].{}: unknown name", key))) finding.hint = "this is a mesh-wide setting: put it in a separate file and run 'meshctl apply'";
+      if (finding.cause == ErrorCause::UnknownField && finding.path.ends_with(fmt::format("].{}", key))) finding.hint = "this is a mesh-wide setting: put it in a separate file and run 'meshctl apply'";
   if (findings.size() == before) Checker(source, findings).run();
   return source;
 }

@@ -75,9 +75,10 @@ bool looks_like_json(std::string_view text) {
 }
 
 // Turns "JSON line 3 column 7: cause" into "path:3:7: cause".
-std::string json_finding(const std::string& path, std::string_view message) {
+std::string json_finding(const std::string& path, const Error& failure) {
+  std::string_view message = failure.message;
   YamlFinding finding{path, {}, {}, {}};
-  if (message.starts_with("JSON line ")) {
+  if (failure.cause == ErrorCause::JsonSyntax) {
     std::string_view position = take_until(message, ':');
     std::string_view words[5];
     for (std::string_view& word : words) word = take_until(position, ' ');
@@ -151,12 +152,12 @@ Status Document::add_file(const std::string& path, ByteView bytes) {
     JsonLimits limits{.size_max = text.size(), .depth_max = kDocumentDepthMax, .unique_names = true};
     auto json = parse_json(text, limits);
     if (!json.ok()) {
-      warnings_.push_back(json_finding(path, json.error().message) + "; the last one is used");
+      warnings_.push_back(json_finding(path, json.error()) + "; the last one is used");
       limits.unique_names = false;
       json = parse_json(text, limits);
       if (!json.ok()) warnings_.pop_back();
     }
-    if (!json.ok()) return Error(Code::Invalid, json_finding(path, json.error().message));
+    if (!json.ok()) return Error(Code::Invalid, json_finding(path, json.error()));
     file.json = std::move(*json);
     file.text = std::move(text);
   } else {

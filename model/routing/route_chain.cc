@@ -149,7 +149,7 @@ class Walk {
     note_read(ConfigKind::SamenessGroup, group);
     for (std::string& peer : sameness_members(catalog_, group)) out.push_back({service, subset, {}, std::move(peer)});
     if (out.empty() && !strict_) out.push_back({service, unresolved_target(service).subset});
-    if (out.empty()) return error(Code::Invalid, "there is no sameness-group {}", group);
+    if (out.empty()) return error(Code::Invalid, "there is no sameness-group {}", group).because(ErrorCause::MissingEntry);
     return out;
   }
 
@@ -190,7 +190,7 @@ class Walk {
     const std::string from = target.text();
     for (std::size_t steps = 0; steps <= kStepsMax; ++steps) {
       const auto resolver = target.datacenter.empty() ? entry(ConfigKind::ServiceResolver, target.service) : nullptr;
-      if (strict_ && resolver == nullptr && !target.subset.empty() && target.datacenter.empty()) return error(Code::Invalid, "{} has no subsets, so no {}", target.service, target.subset);
+      if (strict_ && resolver == nullptr && !target.subset.empty() && target.datacenter.empty()) return error(Code::Invalid, "{} has no subsets, so no {}", target.service, target.subset).because(ErrorCause::MissingEntry);
       if (resolver == nullptr) return target;
       if (!resolver->redirect.sameness_group.empty()) return checked(std::move(target), *resolver);
       RouteTarget next = moved(target, resolver->redirect);
@@ -517,6 +517,7 @@ EntryCheck check_entry_chains(const Catalog& catalog, const ConfigEntry& entry) 
   auto shares = checked_shares(catalog, Walk(catalog, OnBroken::Fail, &result), entry);
   if (!shares.ok()) {
     result.fault = shares.error().message;
+    result.cause = shares.error().cause;
     shares = checked_shares(catalog, Walk(catalog, OnBroken::Continue, &result), entry);
   }
   if (shares.ok()) result.shares = *shares;

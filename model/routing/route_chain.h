@@ -166,6 +166,7 @@ struct EntryCheck {
   bool leads_to_peer = false;
   std::set<Bytes> reads{};  // config_key() of every entry that was looked up, whether or not it exists
   std::string fault{};      // why the entry is broken; empty if it is not
+  ErrorCause cause{};       // of `fault`
 };
 // The part of check_chains() for one entry. Besides `reads`, it depends on the datacenter's name and on
 // default_failover_group(). REQUIRES that check_gateways() passes.

@@ -1,5 +1,6 @@
 #include "model/rpc/command.h"
 
+#include "base/text/message_decoder.h"
 #include "model/acl/oidc_login.h"
 #include "model/policy/rule_source.h"
 #include "model/routing/chain_checker.h"
@@ -132,7 +133,8 @@ std::uint32_t content_level(const Command& command) {
 Status status_of(const CommandResult& result) {
   if (result.code == 0) return {};
   const bool known = result.code <= static_cast<std::uint32_t>(Code::Internal);
-  return Error(known ? static_cast<Code>(result.code) : Code::Internal, result.message);
+  const Code code = known ? static_cast<Code>(result.code) : Code::Internal;
+  return Error(code, result.message).because(received_cause(std::nullopt, code, result.message));
 }
 
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
@@ -176,7 +178,7 @@ Result<Command> decode_command(ByteView payload) {
     return error(Code::Unsupported, "command format version {}; this release supports {}", version, kCommandVersion);
   MESH_TRY(command, decode<Command>(payload.substr(1)).context("while decoding a command"));
   if (command.level == 0 || command.level > kCommandLevel)
-    return error(Code::Unsupported, "a command of level {}; this release applies up to {}", command.level, kCommandLevel);
+    return error(Code::Unsupported, "a command of level {}; this release applies up to {}", command.level, kCommandLevel).because(ErrorCause::UndecodableRequest);
   if (!is_whole(command)) return error(Code::Corrupt, "a command of kind '{}' must have exactly one body, of that kind", enum_text(command.kind));
   return command;
 }

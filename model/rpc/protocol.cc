@@ -51,8 +51,11 @@ MESH_MESSAGE_TABLE(KeyringNode, MESH_KEYRING_NODE_FIELDS)
 MESH_MESSAGE_TABLE(KeyringResponse, MESH_KEYRING_RESPONSE_FIELDS)
 MESH_MESSAGE_TABLE(ForwardRequest, MESH_FORWARD_REQUEST_FIELDS)
 
-bool says_removed(const Error& error) { return error.code == Code::Denied && error.message.find(kRemovedWords) != std::string::npos; }
+Error node_removed(std::string_view node) { return error(Code::Denied, "{} was removed from the cluster", node).because(ErrorCause::NodeRemoved); }
 
-bool says_left_behind(const Error& error) { return error.code == Code::Denied && error.message.ends_with(kLeftBehindWords); }
+Error server_left_behind(const Error& rejection) {
+  return error(Code::Denied, "{} while this server was away; the cluster goes on without it: 'meshctl leave --force' there, then join again", rejection.message)
+      .because(rejection.cause == ErrorCause::NodeRemoved ? ErrorCause::ServerLeftBehind : ErrorCause::None);
+}
 
 }  // namespace mesh::model

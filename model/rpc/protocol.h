@@ -475,11 +475,9 @@ inline constexpr std::string_view kPatienceHeader = "X-Mesh-Timeout";
 // Likewise: the name by which its user logged in, for the record of who changes a policy.
 inline constexpr std::string_view kLoginHeader = "X-Mesh-Login";
 
-// How a node is refused that is no member any more: Denied, with a message that has these words.
-inline constexpr std::string_view kRemovedWords = "was removed from the cluster";
-[[nodiscard]] bool says_removed(const Error& error);
-// How a server is refused that the others have lost and gone on without (server/bootstrap/recover.h): Denied, with a message that ends so.
-inline constexpr std::string_view kLeftBehindWords = "the cluster goes on without it: 'meshctl leave --force' there, then join again";
-[[nodiscard]] bool says_left_behind(const Error& error);
+// Rejects a node that is no longer a member. `node` is "node NAME" or "this node".
+[[nodiscard]] Error node_removed(std::string_view node);
+// Rejects a server that missed a recovery (server/bootstrap/recover.h). It stops only if `rejection` is node_removed().
+[[nodiscard]] Error server_left_behind(const Error& rejection);
 
 }  // namespace mesh::model

@@ -74,7 +74,7 @@ Status check_query(const PreparedQuery& query) {
   if (query.selection.service.empty()) return error(Code::Invalid, "Must provide a Service name to query");
   if (query.is_template() && query.pattern.type != "name_prefix_match") return error(Code::Invalid, "Template.Type: only name_prefix_match is supported");
   if (!query.dns.ttl.empty() && parse_go_duration(query.dns.ttl).value_or(Duration(-1)) < Duration{})
-    return error(Code::Invalid, "DNS.TTL: \"{}\" is not a duration such as 10s", query.dns.ttl);
+    return error(Code::Invalid, "DNS.TTL: \"{}\" is not a duration such as 10s", query.dns.ttl).because(ErrorCause::InvalidDuration);
   MESH_TRY_STATUS(render_query(query, query.name));
   return check_query_sites(query);
 }

@@ -1,6 +1,9 @@
 #include "model/telemetry/finding.h"
 
 #include <algorithm>
+#include <cerrno>
+
+#include "base/text/message_decoder.h"
 
 namespace mesh::model {
 
@@ -31,6 +34,16 @@ Finding disk_space_finding(std::string path, std::uint64_t available, std::uint6
 
 Finding not_checked(std::string_view check, std::string where, std::string_view cause) {
   return {FindingLevel::Warning, std::string(check), std::move(where), fmt::format("not checked: {}", cause), {}};
+}
+
+Finding not_checked(std::string_view check, std::string where, const Error& why) {
+  Finding finding = not_checked(check, std::move(where), why.message);
+  if (why.errno_value == EMFILE) finding.cause = cause_name(ErrorCause::DescriptorLimit);
+  return finding;
+}
+
+bool has_cause(const Finding& finding, ErrorCause cause) {
+  return finding.cause.empty() ? message_reports(finding.what, cause) : finding.cause == cause_name(cause);
 }
 
 }  // namespace mesh::model

@@ -18,10 +18,13 @@ MESH_ENUM(FindingLevel, std::uint8_t, MESH_FINDING_LEVEL_VALUES)
   F(2, std::string, check, "Check", "what was looked at: ports, clock, dns, ...")    \
   F(3, std::string, where, "Where", "port, file, server or service")                 \
   F(4, std::string, what, "What", "how it is")                                       \
-  F(5, std::string, fix, "Fix", "what to do; empty if nothing")
+  F(5, std::string, fix, "Fix", "what to do; empty if nothing")                      \
+  F(6, std::string, cause, "Cause", "an ErrorCause by name, for some findings", kOmitEmpty)
 struct Finding {
   MESH_MESSAGE(Finding, MESH_FINDING_FIELDS)
 };
+// A finding that names no cause, as in releases up to 0.3.0, is judged by its text.
+[[nodiscard]] bool has_cause(const Finding& finding, ErrorCause cause);
 
 #define MESH_DIAGNOSIS_FIELDS(F)                                                     \
   F(1, std::string, node, "Node", "of the host")                                     \
@@ -52,5 +55,6 @@ inline constexpr std::uint64_t kDiskFreeError = std::uint64_t{16} << 20;
 
 // For a check that could not run. It has no fix, because nothing is known to be wrong.
 [[nodiscard]] Finding not_checked(std::string_view check, std::string where, std::string_view cause);
+[[nodiscard]] Finding not_checked(std::string_view check, std::string where, const Error& why);
 
 }  // namespace mesh::model

@@ -111,7 +111,7 @@ Status Loop::open() {
   UniqueFd event(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
   if (const int cause = event ? -init_uv_loop(handles->loop) : errno; cause != 0)
     return error(Code::Overloaded, "{}; raise the descriptor limit (LimitNOFILE in the systemd unit, or ulimit -n)",
-                 io_error("cannot create event loop " + name_, cause).message);
+                 io_error("cannot create event loop " + name_, cause).message).because(ErrorCause::ResourceShortage);
   handles_ = std::move(handles);
   slot_ = std::make_shared<Mailslot>(std::move(event));
   ref_ = LoopRef(slot_);

@@ -2,6 +2,7 @@
 #include <charconv>
 #include <set>
 
+#include "base/text/message_decoder.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc_half.h"
 #include "net/rpc/rpc_http2.h"
@@ -145,7 +146,9 @@ std::optional<Status> outcome_of(const Http2Headers& headers) {
   auto status = parse_grpc_status(*text);
   if (!status.ok()) return std::move(status).error();
   if (*status == 0) return Status();
-  return error(code_of_grpc_status(*status), "{}", decode_grpc_message(headers.get("grpc-message").value_or("")));
+  Error failure(code_of_grpc_status(*status), decode_grpc_message(headers.get("grpc-message").value_or("")));
+  failure.cause = received_cause(headers.get(kCauseTrailer), failure.code, failure.message);
+  return failure;
 }
 
 void ClientEnd::on_headers(Http2Headers headers, Headers kind) {

@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "base/text/message_decoder.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc_half.h"
 #include "net/rpc/rpc_http2.h"
@@ -85,19 +86,23 @@ const Http2Header kContentType{"content-type", "application/grpc"};
 class Trailers {
  public:
   explicit Trailers(const Status& status) : code_(std::to_string(status.ok() ? 0 : grpc_status_of(status.error().code))) {
-    if (!status.ok()) text_ = encode_grpc_message(status.error().message, kRpcErrorTextBytesMax);
+    if (status.ok()) return;
+    text_ = encode_grpc_message(status.error().message, kRpcErrorTextBytesMax);
+    cause_ = cause_name(status.error().cause);
   }
   [[nodiscard]] std::vector<Http2Header> headers(bool alone) const {
     std::vector<Http2Header> all;
     if (alone) all = {kStatusOk, kContentType};
     all.push_back({"grpc-status", code_});
     if (!text_.empty()) all.push_back({"grpc-message", text_});
+    if (!cause_.empty()) all.push_back({kCauseTrailer, cause_});
     return all;
   }
 
  private:
   std::string code_;
   std::string text_;
+  std::string_view cause_;
 };
 
 // A call or stream under way. Owned by its connection until it is over, and by the handler's sink.

@@ -1,6 +1,5 @@
 #include <sys/socket.h>
 
-#include "net/socket/connect_error.h"
 #include "net/loop/loop.h"
 #include "net/socket/namespace_sockets.h"
 #include "net/socket/sockets.h"
@@ -128,9 +127,5 @@ StreamConnect::StreamConnect(Loop& loop, const Endpoint& to, const ConnectOption
 }
 
 StreamConnect::~StreamConnect() = default;
-
-bool connection_refused(const Error& failure) {
-  return failure.code == Code::Unavailable && failure.message.ends_with(socket_error("connect", ECONNREFUSED).message);
-}
 
 }  // namespace mesh::net

@@ -41,7 +41,9 @@ bool is_localhost(std::string_view name) {
 Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status, const addrinfo* list) {
   if (status == UV_EAI_NONAME || status == UV_EAI_NODATA)
     return error(Code::NotFound, "the host name {} does not resolve", host);
-  if (status != 0) return error(Code::Unavailable, "while resolving {}: {}", host, uv_strerror(status));
+  if (status != 0)
+    return error(Code::Unavailable, "while resolving {}: {}", host, uv_strerror(status))
+        .because(is_resource_shortage(-status) ? ErrorCause::ResourceShortage : ErrorCause::None);
   std::vector<IpAddress> addresses;
   for (; list != nullptr && addresses.size() < kAddressesMax; list = list->ai_next) {
     const Endpoint endpoint = from_socket_name(list->ai_addr, list->ai_addrlen);

@@ -146,7 +146,7 @@ void TlsHandshake::Operation::read_hello(ByteView data) {
   const auto hello = read_client_hello(early_.append(data));
   if (hello.ok() && hello->wanted != 0) return;
   if (!hello.ok() && server_options_->clients == TlsWorld::Outside && (early_.starts_with("PROXY ") || early_.starts_with(ByteView("\r\n\r\n\0\r\nQUIT\n", 12))))
-    return fail(error(Code::Corrupt, "the client sent a PROXY protocol header"));  // IngressGreeting matches this text
+    return fail(error(Code::Corrupt, "the client sent a PROXY protocol header").because(ErrorCause::UnexpectedProxyHeader));
   if (!stream_->remote().is_unix()) origin_ = host_network(stream_->remote().address().ip);
   if (hello.ok() && server_options_->on_hello) {
     const auto label = server_options_->on_hello(hello->server_name);

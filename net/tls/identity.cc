@@ -67,7 +67,7 @@ Result<CertificateInfo> TrustBundle::verify(ByteView chain_pem, WallTime now) co
   MESH_TRY_STATUS(parse_certificates(chain_pem, chain, world_));
   MESH_TRY(flags, check_chain(*chain.get(), parts_->roots, now));
   if (flags != 0)
-    return error(Code::Unauthenticated, "certificate rejected: {}", describe_verdict(flags, *chain.get()));
+    return error(Code::Unauthenticated, "certificate rejected: {}", describe_verdict(flags, *chain.get())).because(verdict_cause(flags));
   return describe_certificate(*chain.get());
 }
 

@@ -689,7 +689,7 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
     const TrustBundle* trust = (is_client_ ? client_.trust : server_.trust).get();
     if ((flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) != 0 && trust != nullptr && !trust->parts().skipped.empty())
       verdict += fmt::format("; in the trusted CAs, {}", trust->parts().skipped);
-    return reject_certificate(flags, Error(Code::Unauthenticated, std::move(verdict)));
+    return reject_certificate(flags, Error(Code::Unauthenticated, std::move(verdict)).because(verdict_cause(flags)));
   }
   if (!outside() && is_signing_certificate(leaf))
     return reject_certificate(MBEDTLS_X509_BADCERT_KEY_USAGE, error(Code::Unauthenticated, "it is a CA certificate, not a leaf"));
@@ -705,7 +705,7 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
 }
 
 std::uint32_t HandshakeSession::Machine::reject_certificate(std::uint32_t flags, const Error& why) {
-  refusal_ = error(why.code, "this host rejected the certificate of {}: {}", peer(), why.message);
+  refusal_ = why.reworded("this host rejected the certificate of {}: {}", peer(), why.message);
   rejected_flags_ = flags;
   return flags;
 }

@@ -178,6 +178,12 @@ bool is_for_address(const mbedtls_x509_crt& certificate, const std::string& text
   return false;
 }
 
+ErrorCause verdict_cause(std::uint32_t flags) {
+  if ((flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) != 0) return ErrorCause::UntrustedIssuer;
+  if ((flags & MBEDTLS_X509_BADCERT_EXPIRED) != 0) return ErrorCause::CertificateExpired;
+  return (flags & MBEDTLS_X509_BADCERT_FUTURE) != 0 ? ErrorCause::CertificateNotYetValid : ErrorCause::None;
+}
+
 std::string describe_verdict(std::uint32_t flags, const mbedtls_x509_crt& leaf) {
   if ((flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) != 0)
     return fmt::format("its issuer is not trusted ({})", name_text(leaf.issuer));

@@ -76,6 +76,7 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world = TlsWorl
 
 // What is wrong with a chain, by mbedTLS's flags (not 0), in words: "it has expired (not after ...)".
 [[nodiscard]] std::string describe_verdict(std::uint32_t flags, const mbedtls_x509_crt& leaf);
+[[nodiscard]] ErrorCause verdict_cause(std::uint32_t flags);
 
 // mbedTLS's flags for a chain (leaf first) that shall lead to one of `anchors` and be valid at `now`; 0: good.
 [[nodiscard]] Result<std::uint32_t> check_chain(const mbedtls_x509_crt& chain, const X509List& anchors, WallTime now);

@@ -95,7 +95,7 @@ AcmeClient::Action AcmeClient::proceed() {
 AcmeClient::Action AcmeClient::on_response(const Result<net::HttpResponse>& response, WallTime now) {
   if (!response.ok()) {
     std::string cause = response.error().message;
-    if (cause.find("issuer is not trusted") != std::string::npos)
+    if (response.error().cause == ErrorCause::UntrustedIssuer)
       cause += "; for a private CA, put its root certificate in tls.acme.ca_certificates";
     return on_failure({failure(cause).message, true});
   }

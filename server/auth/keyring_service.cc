@@ -191,7 +191,7 @@ void KeyringService::change(Work work) {
     if (work.asked.op != model::KeyringOp::Install && !work.asked.force && !late.empty()) {
       late.resize(std::min(late.size(), kHostsListedMax));
       return error(Code::Precondition, "this would disconnect live hosts: {}; wait and check 'meshctl keyring list', or use --force (the hosts recover when they reach a server)",
-                   fmt::join(late, ", "));
+                   fmt::join(late, ", ")).because(ErrorCause::GossipKeyPending);
     }
     command.made_from = parts_.state().sealed_key(model::kGossipKeyId)->modify_index;
     command.sealed = parts_.ca.seal(model::kGossipKeyId, after);

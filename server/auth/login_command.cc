@@ -30,9 +30,9 @@ Result<model::Command> login_command(const ServiceParts& parts, const model::Acl
 }
 
 Error with_ca_remedy(const model::JwtLogin& config, const Error& why) {
-  if (why.message.find("issuer is not trusted") == std::string::npos) return why;
-  return error(why.code, "{}; for a private CA, put its root certificate in the auth method's {}",
-               why.message, config.jwks_url.empty() ? "OIDCDiscoveryCACert" : "JWKSCACert");
+  if (why.cause != ErrorCause::UntrustedIssuer) return why;
+  return why.reworded("{}; for a private CA, put its root certificate in the auth method's {}", why.message,
+                      config.jwks_url.empty() ? "OIDCDiscoveryCACert" : "JWKSCACert");
 }
 
 Error login_failure(std::string_view method, std::string_view node, const Error& why) {

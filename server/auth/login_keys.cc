@@ -48,7 +48,7 @@ void LoginKeys::check(const JsonWebToken* token, Done done) {
 Status LoginKeys::check_now(const JsonWebToken* token) const {
   if (keys_.ok() && token != nullptr) return keys_->check_signature(*token);
   if (keys_.ok()) return provider_ ? Status() : error(Code::Precondition, "the provider of auth method {} is not known yet", method_->name);
-  return error(Code::Precondition, "cannot fetch the keys of auth method {}: {}", method_->name, keys_.error().message);
+  return error(Code::Precondition, "cannot fetch the keys of auth method {}: {}", method_->name, keys_.error().message).because(keys_.error().cause);
 }
 
 // Off the loop: a host's list takes long to read.

@@ -89,7 +89,7 @@ void RaftInbound::take(const Stream& from, ByteView bytes) {
 void RaftInbound::drop(std::string_view node_id) {
   for (auto next = streams_.begin(); next != streams_.end();) {
     const Stream& stream = **next++;
-    if (stream.node().id == node_id) remove(stream, error(Code::Denied, "this node {}", model::kRemovedWords));
+    if (stream.node().id == node_id) remove(stream, model::node_removed("this node"));
   }
 }
 

@@ -122,7 +122,8 @@ void RaftLaneSender::on_end(Status status) {
     LOG_WARN("another server rejects this server's Raft messages", {"server", opening_.to}, {"lane", enum_text(opening_.lane)}, {"why", why});
     refusal_ = why;
   }
-  if (!status.ok() && model::says_removed(status.error())) parts_.on_removed(status.error());
+  const ErrorCause cause = status.ok() ? ErrorCause::None : status.error().cause;
+  if (cause == ErrorCause::NodeRemoved || cause == ErrorCause::ServerLeftBehind) parts_.on_removed(status.error());
   reopen_timer_.start_after(reopen_backoff_.next());
 }
 

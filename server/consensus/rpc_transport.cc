@@ -114,7 +114,7 @@ Status RpcTransport::admit(const RaftOpening& opening, const net::RpcPeer& node)
   if (!parts_.dialer) return error(Code::Precondition, "this server is standalone and accepts no Raft peers");
   if (Status member = parts_.check_member(node); !member.ok()) {
     if (opening.generation == 0 || opening.generation >= parts_.generation()) return member;
-    return error(Code::Denied, "{} while this server was away; {}", member.error().message, model::kLeftBehindWords);
+    return model::server_left_behind(member.error());
   }
   MESH_TRY(address, net::Address::parse(opening.address));
   const auto known = peers_.find(opening.from);

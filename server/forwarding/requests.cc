@@ -141,7 +141,7 @@ Error sibling_error(std::string_view alias, const Error& failure) {
   // Agents retry Unavailable, which would deliver the request after the partition.
   if (failure.code == Code::Unavailable || failure.code == Code::Cancelled)
     return error(Code::Precondition, "No path to datacenter \"{}\": {}", alias, text);
-  return error(failure.code, "{} (in datacenter \"{}\")", text, alias);
+  return failure.reworded("{} (in datacenter \"{}\")", text, alias);
 }
 
 }  // namespace mesh::server

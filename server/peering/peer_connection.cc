@@ -50,7 +50,8 @@ void PeerConnection::connected(Result<std::unique_ptr<net::TlsStream>> stream) {
     result = channel_.get();
   } else {
     result =
-        error(Code::Unavailable, "cannot connect to peer {}: {}", trust_->alias(), stream.error().message);
+        error(Code::Unavailable, "cannot connect to peer {}: {}", trust_->alias(), stream.error().message)
+            .because(ErrorCause::PeerUnreachable);
   }
   for (OnChannel& use : std::exchange(waiting_, {})) use(result);
 }

@@ -33,7 +33,8 @@ Status PeerJoin::start(ByteView request) {
 
 void PeerJoin::send(const Result<net::RpcChannel*>& channel) {
   // Not Unavailable, which would make the agent retry with another local server.
-  if (!channel.ok()) return finish(Error(Code::Precondition, channel.error().message));
+  if (!channel.ok())
+    return finish(Error(Code::Precondition, channel.error().message).because(channel.error().cause));
   const model::PeerEstablishRequest request{token_.secret,
                                             brief_site(context_.view.catalog, peering_.settings)};
   call_ = (*channel)->call({model::kPeerEstablishPath}, encode(request), deadline_,

@@ -16,9 +16,10 @@ namespace {
 constexpr std::size_t kBlockedLinksMax = 1024;
 constexpr std::string_view kRoutingKinds =
     "service-router service-splitter service-resolver http-route tcp-route";
-constexpr std::string_view kNetworkReasons = "HOST_UNREACHABLE HOST_TIMEOUT HOST_LOST";
+constexpr ReasonSet kNetworkReasons{ReasonCode::HostUnreachable, ReasonCode::HostTimeout,
+                                    ReasonCode::HostLost};
 constexpr Duration kRegistrationLead = seconds(20);  // time for a new instance's first check to pass
-constexpr std::string_view kNoInstanceReasons = "NO_HEALTHY_INSTANCE NO_ROUTE";
+constexpr ReasonSet kNoInstanceReasons{ReasonCode::NoHealthyInstance, ReasonCode::NoRoute};
 
 bool has_name(const std::vector<std::string>& names, std::string_view name) {
   return std::ranges::find(names, name) != names.end();
@@ -53,8 +54,9 @@ class SymptomDiagnosis {
         instance_(factor(model::TrafficDimension::Instance)),
         host_(factor(model::TrafficDimension::Host)),
         caller_host_(factor(model::TrafficDimension::CallerHost)),
-        mistyped_(reason_ == "DENIED_BY_DEFAULT" ? mistyped_intention(context.input, symptom.source, service_)
-                                                 : nullptr) {}
+        mistyped_(reason_.code == ReasonCode::DeniedByDefault
+                      ? mistyped_intention(context.input, symptom.source, service_)
+                      : nullptr) {}
 
   model::Problem run() {
     describe_symptom();
@@ -114,7 +116,7 @@ class SymptomDiagnosis {
   const Symptom& symptom_;
   const CauseContext& context_;
   const std::string& service_;
-  std::string reason_;
+  FailureReason reason_;
   Factor instance_;
   Factor host_;
   Factor caller_host_;
@@ -172,8 +174,8 @@ void SymptomDiagnosis::describe_symptom() {
 }
 
 bool SymptomDiagnosis::blame_peer() {
-  const bool network = is_among(reason_, kNetworkReasons);
-  if (!model::is_peer_key(service_) || !(network || is_among(reason_, kNoInstanceReasons))) return false;
+  const bool network = reason_.in(kNetworkReasons);
+  if (!model::is_peer_key(service_) || !(network || reason_.in(kNoInstanceReasons))) return false;
   const auto [peer, name] = model::ServiceKey::parse(service_);
   const bool known = catalog().peering(peer) != nullptr;
   if (!known) {
@@ -206,18 +208,19 @@ bool SymptomDiagnosis::fails_on(std::string_view host) const {
 }
 
 bool SymptomDiagnosis::blame_finding() {
-  const bool trust = is_among(reason_, kTrustReasons);
-  const bool local = reason_.empty() || is_among(reason_, "OVERLOADED INTERNAL RESET_BY_DESTINATION");
+  const bool trust = reason_.in(kTrustReasons);
+  const bool local = reason_.empty() || reason_.in({ReasonCode::Overloaded, ReasonCode::Internal,
+                                                    ReasonCode::ResetByDestination});
   for (const HostFinding& found : context_.input.findings) {
     const std::string& check = found.finding.check;
-    const bool keys = reason_ == "NO_TOKEN_KEYS" && check == "tokens" && fails_on(found.node);
+    const bool keys = reason_.code == ReasonCode::NoTokenKeys && check == "tokens" && fails_on(found.node);
     if (!keys && found.node != host_.value && (found.node != caller_host_.value || reason_.empty())) continue;
     const bool error = found.finding.level == model::FindingLevel::Error;
     const bool fits =
         (keys && error) ||
         (trust && is_among(check, "clock certificates identity") && (error || check == "clock")) ||
         (error && local && is_among(check, "data descriptors tasks")) ||
-        (error && is_among(reason_, kNetworkReasons) && is_among(check, "ports address descriptors"));
+        (error && reason_.in(kNetworkReasons) && is_among(check, "ports address descriptors"));
     if (!fits) continue;
     const model::Problem cause = finding_problem(found);
     problem_.id = cause.id;
@@ -231,7 +234,7 @@ bool SymptomDiagnosis::blame_finding() {
 }
 
 bool SymptomDiagnosis::blame_check() {
-  const bool none = is_among(reason_, kNoInstanceReasons);
+  const bool none = reason_.in(kNoInstanceReasons);
   if (!none && (host_.value.empty() || is_denial_reason(reason_))) return false;
   const CheckProblem* outage = context_.checks.outage_of(service_, none ? std::string_view() : host_.value);
   if (outage == nullptr) return none && blame_recovered_check();
@@ -298,7 +301,7 @@ std::string SymptomDiagnosis::blocked_zone() const {
 
 // Whether most attempts at the failing host still succeed.
 bool SymptomDiagnosis::loses_packets() const {
-  return reason_ == "HOST_TIMEOUT" && !caller_host_.stands_out &&
+  return reason_.code == ReasonCode::HostTimeout && !caller_host_.stands_out &&
          std::ranges::any_of(symptom_.slices, [this](const SliceTally& slice) {
            return slice.dimension == model::TrafficDimension::Host && slice.value == host_.value &&
                   slice.errors + slice.retried < 0.3F * (slice.calls + slice.retried);
@@ -306,7 +309,7 @@ bool SymptomDiagnosis::loses_packets() const {
 }
 
 bool SymptomDiagnosis::blame_network() {
-  if (!is_among(reason_, kNetworkReasons)) return false;
+  if (!reason_.in(kNetworkReasons)) return false;
   dimension_ = "host";
   const std::string& from = caller_host_.value;
   const std::string& to = host_.value;
@@ -360,7 +363,7 @@ void SymptomDiagnosis::suggest_service(const std::string& missing) {
 }
 
 bool SymptomDiagnosis::blame_missing_instances() {
-  if (!is_among(reason_, kNoInstanceReasons)) return false;
+  if (!reason_.in(kNoInstanceReasons)) return false;
   changes_ = fmt::format("{} service exported-services peering", kRoutingKinds);
   const std::vector<model::InstanceView> instances = catalog().instances_of(service_);
   const Factor subset = factor(model::TrafficDimension::Subset);
@@ -400,7 +403,7 @@ bool SymptomDiagnosis::blame_missing_instances() {
 }
 
 bool SymptomDiagnosis::waits() const {
-  return reason_.empty() ? takes_unusually_long(symptom_) : is_among(reason_, kTimeoutReasons);
+  return reason_.empty() ? takes_unusually_long(symptom_) : reason_.in(kTimeoutReasons);
 }
 
 bool SymptomDiagnosis::coincides_with(const Silence& silence) const {
@@ -410,7 +413,7 @@ bool SymptomDiagnosis::coincides_with(const Silence& silence) const {
 }
 
 bool SymptomDiagnosis::blame_silent_dependency() {
-  if (!reason_.empty() && reason_ != "RESET_BY_DESTINATION" && !waits()) return false;
+  if (!reason_.empty() && reason_.code != ReasonCode::ResetByDestination && !waits()) return false;
   const auto silent = std::ranges::find_if(context_.dependencies, [this](const CalledService& called) {
     return called.silence.unanswered && coincides_with(called.silence);
   });
@@ -479,8 +482,8 @@ std::string SymptomDiagnosis::locate() {
 }
 
 bool SymptomDiagnosis::blame_reason() {
-  const auto* rule = std::ranges::find_if(
-      kReasonRules, [&](const ReasonRule& row) { return is_among(reason_, row.reasons); });
+  const auto* rule =
+      std::ranges::find_if(kReasonRules, [&](const ReasonRule& row) { return reason_.in(row.reasons); });
   if (rule == std::end(kReasonRules)) return false;
   const std::string place = locate();
   conclude(rule->rule, fmt::format(fmt::runtime(rule->cause), service_, name_list(context_.sources)));
@@ -540,7 +543,7 @@ void SymptomDiagnosis::blame_application() {
   if (slow)
     effect = "responds slowly";
   else if (!reason_.empty())
-    effect = "fails with " + reason_;
+    effect = "fails with " + reason_.text;
   else if (symptom_.kind == SymptomKind::Retried)
     effect = "returns errors that retries hide";
   else if (!status.empty())
@@ -582,7 +585,7 @@ bool SymptomDiagnosis::concerns(const model::ProblemEvent& event) const {
     return event.name == instance_.value;
   if (event.kind == "restart")
     return !event.node.empty() && (event.node == problem_.node || event.node == host_.value);
-  if (reason_ == "UPSTREAM_LIMIT" && names(symptom_.source)) return true;
+  if (reason_.code == ReasonCode::UpstreamLimit && names(symptom_.source)) return true;
   // A route of another service that the caller uses may have redirected the calls to a missing service.
   if (is_among(event.kind, kRoutingKinds) && problem_.rule == "no-instance" &&
       !catalog().has_service(service_) &&
@@ -704,7 +707,7 @@ void SymptomDiagnosis::add_hints() {
 
 // The caller's host from which the calls fail, if the source also runs elsewhere.
 std::string SymptomDiagnosis::probe_host() const {
-  if (!caller_host_.stands_out && !is_among(reason_, kNetworkReasons)) return {};
+  if (!caller_host_.stands_out && !reason_.in(kNetworkReasons)) return {};
   const std::vector<model::InstanceView> callers = catalog().instances_of(symptom_.source);
   const auto there = std::ranges::count_if(
       callers, [this](const auto& view) { return view.node->name == caller_host_.value; });
@@ -728,7 +731,7 @@ void SymptomDiagnosis::add_general_actions() {
 }  // namespace
 
 void WorkingHosts::note_blocked(const Symptom& symptom) {
-  if (symptom.ended || !is_among(main_reason(symptom), kNetworkReasons)) return;
+  if (symptom.ended || !main_reason(symptom).in(kNetworkReasons)) return;
   for (const SliceTally& to : symptom.slices) {
     if (to.dimension != model::TrafficDimension::Host || to.errors + to.retried < 1) continue;
     for (const SliceTally& from : symptom.slices) {
@@ -756,10 +759,9 @@ bool precedes_problem(const model::ProblemEvent& event, WallTime since) {
          event.time <= since + model::kTrafficStep + model::kTrafficReportWindow;
 }
 
-bool is_denial_reason(std::string_view reason) {
-  return std::ranges::any_of(kReasonRules, [&](const ReasonRule& row) {
-    return row.rule == "denied" && is_among(reason, row.reasons);
-  });
+bool is_denial_reason(const FailureReason& reason) {
+  return std::ranges::any_of(
+      kReasonRules, [&](const ReasonRule& row) { return row.rule == "denied" && reason.in(row.reasons); });
 }
 
 }  // namespace mesh::server

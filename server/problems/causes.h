@@ -46,6 +46,6 @@ struct CauseContext {
 // Whether the event happened shortly before a problem that began in the step starting at `since`.
 [[nodiscard]] bool precedes_problem(const model::ProblemEvent& event, WallTime since);
 
-[[nodiscard]] bool is_denial_reason(std::string_view reason);
+[[nodiscard]] bool is_denial_reason(const FailureReason& reason);
 
 }  // namespace mesh::server

@@ -8,9 +8,11 @@ namespace {
 
 using LatencyCounts = PairWindow::Buckets;
 
-constexpr std::string_view kRestartReasons =
-    "CONNECT_REFUSED RESET_BY_DESTINATION DRAINING HOST_UNREACHABLE HOST_LOST NO_HEALTHY_INSTANCE NO_ROUTE "
-    "INSTANCE_UNKNOWN INSTANCE_REPLACED NO_IDENTITY PROTOCOL_ERROR";
+constexpr ReasonSet kRestartReasons{
+    ReasonCode::ConnectRefused,  ReasonCode::ResetByDestination, ReasonCode::Draining,
+    ReasonCode::HostUnreachable, ReasonCode::HostLost,           ReasonCode::NoHealthyInstance,
+    ReasonCode::NoRoute,         ReasonCode::InstanceUnknown,    ReasonCode::InstanceReplaced,
+    ReasonCode::NoIdentity,      ReasonCode::ProtocolError};
 constexpr float kRestartSteps = 1.55F;  // an outage of up to 15 s may be a restart
 constexpr float kInstanceRestartSteps = 1.45F;
 constexpr int kEjectionSteps = 8;  // an ejected instance is tried at least once a minute
@@ -83,7 +85,8 @@ SlowSibling slowest_sibling(const model::PairCounts& pair, const LatencyCounts& 
 }
 
 bool is_restart_reason(const model::TrafficSlice& slice) {
-  return slice_is(slice, model::TrafficDimension::Reason) && is_among(slice.value, kRestartReasons);
+  return slice_is(slice, model::TrafficDimension::Reason) &&
+         kRestartReasons.contains(enum_from_text<ReasonCode>(slice.value));
 }
 
 // Released agents report no reasons, so their failures get the benefit of the doubt.

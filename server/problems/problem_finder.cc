@@ -123,10 +123,10 @@ std::vector<SymptomGroup> group_symptoms(const std::vector<Symptom>& symptoms) {
     SymptomGroup*& group = group_of_root[traced[i].root];
     if (group == nullptr) {
       const Symptom& root = symptoms[traced[i].root];
-      const std::string reason = main_reason(root);
-      const bool per_caller = is_denial_reason(reason) || reason == "UPSTREAM_LIMIT";
+      const FailureReason reason = main_reason(root);
+      const bool per_caller = is_denial_reason(reason) || reason.code == ReasonCode::UpstreamLimit;
       const std::string key = fmt::format("{} {} {} {}", root.destination, static_cast<int>(root.kind),
-                                          reason, per_caller ? root.source : "");
+                                          reason.text, per_caller ? root.source : "");
       group = &groups[{key, root.restart_like, outage_instance(root)}];
       group->key = key;
       if (group->callers.empty())
@@ -406,7 +406,8 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
     if (group.critical) problem.severity = model::ProblemSeverity::Critical;
     problem.callers = group.callers;
     problem.services.insert(problem.services.end(), group.services.begin(), group.services.end());
-    if (problem.rule == "unreachable-host" && !problem.node.empty() && main_reason(symptom) == "HOST_TIMEOUT")
+    if (problem.rule == "unreachable-host" && !problem.node.empty() &&
+        main_reason(symptom).code == ReasonCode::HostTimeout)
       silent.push_back({problem.node, symptom.destination, problem.id});
     diagnosed.emplace_back(&symptom, std::move(problem));
   }

@@ -66,11 +66,12 @@ std::string only_bad_instance(const Symptom& symptom) {
   return others ? std::string() : instance;
 }
 
-std::string main_reason(const Symptom& symptom) {
+FailureReason main_reason(const Symptom& symptom) {
   if (symptom.kind == SymptomKind::Slow) return {};
   std::string reason = common_factor(symptom, model::TrafficDimension::Reason).value;
-  if (reason == "FAILURE_ANSWERED") reason.clear();
-  return reason;
+  const auto code = enum_from_text<ReasonCode>(reason);
+  if (code == ReasonCode::FailureAnswered) return {};
+  return {std::move(reason), code};
 }
 
 bool takes_unusually_long(const Symptom& symptom) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "model/telemetry/traffic_slice.h"
+#include "server/problems/failure_reason.h"
 
 namespace mesh::server {
 
@@ -64,7 +65,7 @@ struct Factor {
 // The instance that has most of the bad calls, if no other instance has any. Otherwise empty.
 [[nodiscard]] std::string only_bad_instance(const Symptom& symptom);
 // The reason code of most failures. Empty if the application itself returned them, or if calls are only slow.
-[[nodiscard]] std::string main_reason(const Symptom& symptom);
+[[nodiscard]] FailureReason main_reason(const Symptom& symptom);
 // Whether its slowest calls take at least 1 s and four times as long as usual.
 [[nodiscard]] bool takes_unusually_long(const Symptom& symptom);
 void add_slice(std::vector<SliceTally>& slices, const SliceTally& slice);

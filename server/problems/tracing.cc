@@ -11,7 +11,7 @@ constexpr std::size_t kTraceHopsMax = 32;
 
 // What tracing needs to know about a symptom, computed once.
 struct SymptomTraits {
-  std::string reason;
+  FailureReason reason;
   Factor host;
   Factor caller_host;
 };
@@ -20,8 +20,9 @@ struct SymptomTraits {
 double accounted_calls(const Symptom& caller, const SymptomTraits& above, const Symptom& dependency,
                        const SymptomTraits& below) {
   const bool waits = caller.kind == SymptomKind::Slow ||
-                     is_among(above.reason, "ANSWER_TIMEOUT IDLE_TIMEOUT RESET_BY_SOURCE UPSTREAM_LIMIT");
-  if (!waits && !above.reason.empty() && above.reason != "RESET_BY_DESTINATION") return 0;
+                     above.reason.in({ReasonCode::AnswerTimeout, ReasonCode::IdleTimeout,
+                                      ReasonCode::ResetBySource, ReasonCode::UpstreamLimit});
+  if (!waits && !above.reason.empty() && above.reason.code != ReasonCode::ResetByDestination) return 0;
   if (caller.kind == SymptomKind::Retried && !waits) return 0;
 
   // A cause precedes its effect, although a call that hangs is only counted when it ends.
@@ -44,12 +45,16 @@ double accounted_calls(const Symptom& caller, const SymptomTraits& above, const 
   if (above.host.stands_out && below.caller_host.value != above.host.value) return 0;
 
   const CallTally& calls = dependency.recent;
-  const bool times_out = below.reason.ends_with("_TIMEOUT") || below.reason == "RESET_BY_SOURCE";
+  const bool times_out =
+      below.reason.in({ReasonCode::IdleTimeout, ReasonCode::HalfCloseTimeout, ReasonCode::ConnectTimeout,
+                       ReasonCode::HostTimeout, ReasonCode::AnswerTimeout, ReasonCode::PrefaceTimeout,
+                       ReasonCode::ResetBySource});
   double count = std::max<double>(calls.slow, !waits || times_out || pool_down ? calls.errors : 0);
   if (waits && times_out) count += calls.retried;
   const double needed = bad_calls(caller.kind, caller.recent) * (waits ? 0.2 : 0.4);
   // A circuit breaker or connection limit rejects any number of calls while a few slow ones occupy it.
-  const bool occupied = above.reason == "UPSTREAM_LIMIT" || above.reason == "CONNECTION_LIMIT";
+  const bool occupied =
+      above.reason.code == ReasonCode::UpstreamLimit || above.reason.code == ReasonCode::ConnectionLimit;
   return count >= needed || pool_down || occupied ? count : 0;
 }
 

@@ -30,7 +30,7 @@ Status check_standing(const Caller& caller) {
                                "again", caller.node_id);
   }
   if (caller.member->revoked_at) {
-    return error(Code::Denied, "node {} was removed from the cluster", caller.member->name);
+    return model::node_removed("node " + caller.member->name);
   }
   return {};
 }

@@ -296,7 +296,7 @@ Status validate_body(const model::RestoreCommand& body) {
 
 Status check_ttl(const std::string& text) {
   const auto ttl = text.empty() ? Duration{} : parse_go_duration(text);
-  if (!ttl) return error(Code::Invalid, "TTL: \"{}\" is not a duration such as 30s or 1m30s", text.substr(0, kIdBytesMax));
+  if (!ttl) return error(Code::Invalid, "TTL: \"{}\" is not a duration such as 30s or 1m30s", text.substr(0, kIdBytesMax)).because(ErrorCause::InvalidDuration);
   if (*ttl == Duration{} || (*ttl >= model::kSessionTtlMin && *ttl <= model::kSessionTtlMax)) return {};
   return error(Code::Precondition, "Invalid Session TTL '{}', must be between [{}={}]", text, format_duration(model::kSessionTtlMin),
                format_duration(model::kSessionTtlMax));

@@ -400,7 +400,7 @@ void WatchHub::end_if(const std::function<bool(const Subscriber&)>& matches, con
 }
 
 void WatchHub::drop(std::string_view node_id) {
-  end_if([&](const Subscriber& each) { return each.node_id == node_id; }, error(Code::Denied, "this node was removed from the cluster"));
+  end_if([&](const Subscriber& each) { return each.node_id == node_id; }, model::node_removed("this node"));
 }
 
 void WatchHub::closed(Subscriber& subscriber) {

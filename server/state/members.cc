@@ -86,7 +86,7 @@ Status check_admit(const State& state, const model::AdmitCommand& body, WallTime
   const model::Member* member = state.member(body.member.node_id);
   if (member != nullptr && member->revoked_at) {
     return error(Code::Denied, "node {} was removed from the cluster: join under a new node id",
-                 member->node_id.text());
+                 member->node_id.text()).because(ErrorCause::NodeRemoved);
   }
   if (member != nullptr && member->key_hash != body.member.key_hash) {
     return error(Code::Conflict, "node {} is bound to another key: join under a new node id",
@@ -160,7 +160,7 @@ Status check_key(const model::Member& member, const net::RpcPeer& peer) {
 Status check_speaks_as_server(const State& state, const net::RpcPeer& peer) {
   const model::Member* member = state.member(peer.id);
   if (member == nullptr) return check_newcomer(state, peer);
-  if (member->revoked_at) return error(Code::Denied, "node {} {}", member->name, model::kRemovedWords);
+  if (member->revoked_at) return model::node_removed("node " + member->name);
   if (member->kind != model::JoinKind::Server) return error(Code::Denied, "node {} is not a server", member->name);
   return check_key(*member, peer);
 }
@@ -169,7 +169,7 @@ Status check_may_have_leaf(const State& state, const model::NodeId& node_id, std
   const model::Member* member = state.member(node_id);
   if (member == nullptr) return error(Code::Denied, "node {} is no member of the cluster", node_id.text());
   if (member->revoked_at) {
-    return error(Code::Denied, "node {} {}", member->name, model::kRemovedWords);
+    return model::node_removed("node " + member->name);
   }
   return service.empty() ? Status() : check_service(state, *member, service, on_demand);
 }

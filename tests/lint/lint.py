@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the tree to its rules: layers, limits, calls, texts, unity, patterns, docs, headers.
+"""Holds the tree to its rules: layers, limits, calls, messages, texts, unity, patterns, docs, headers.
 
 usage: lint.py [--root DIR] [--cache DIR] [--build DIR] [--sizes] [RULE...]
 
@@ -15,13 +15,15 @@ import docs
 import headers
 import layers
 import limits
+import messages
 import patterns
 import standard
 import texts
 import unity
 from tree import read_tree
 
-RULES = {"layers": layers.check, "limits": limits.check, "calls": calls.check, "texts": texts.check, "unity": unity.check,
+RULES = {"layers": layers.check, "limits": limits.check, "calls": calls.check, "messages": messages.check,
+         "texts": texts.check, "unity": unity.check,
          "patterns": patterns.check, "docs": docs.check}
 
 

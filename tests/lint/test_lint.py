@@ -9,6 +9,7 @@ import docs
 import headers
 import layers
 import limits
+import messages
 import patterns
 import texts
 import unity
@@ -173,6 +174,12 @@ class Calls(unittest.TestCase):
                 self.assertEqual(lines_found(calls, "agent/proxy/http/a.cc", line), [1])
                 self.assertEqual(lines_found(calls, "agent/doctor/a.cc", line), [])
         self.assertEqual(lines_found(calls, "agent/proxy/explain.cc", "CallerName::parse(s);"), [])
+
+    def test_messages_are_not_searched_or_reworded(self):
+        for line in ['e.message.find("no leader");', 'f->what.starts_with("has no");', 'e.message == "gone";']:
+            self.assertEqual(lines_found(messages, "cli/a.cc", line), [1])
+            self.assertEqual(lines_found(messages, "tests/a.cc", line), [])
+        self.assertTrue(lines_found(messages, messages.DECODER, ""))
 
     def test_good_calls(self):
         good = [("net/a.cc", "static_assert(x);"), ("net/a.cc", "my_assert(x); x.assert(y);"), ("net/a.cc", "// assert(x)"),

@@ -18,7 +18,8 @@ Result<model::ApiUsageQuery> api_usage_query_of(const Call& call) {
   const std::string_view text = query.get("since").value_or("5m");
   const auto since = parse_duration(text);
   if (!since || *since < minutes(1) || *since > model::kApiTrafficPeriodMax)
-    return error(Code::Invalid, "since: \"{}\" is not a duration from 1m to 1h", text);
+    return error(Code::Invalid, "since: \"{}\" is not a duration from 1m to 1h", text)
+        .because(ErrorCause::InvalidDuration);
   return model::ApiUsageQuery{*since, model::fold_name(query.get("api").value_or("")),
                               model::fold_name(query.get("provider").value_or(""))};
 }

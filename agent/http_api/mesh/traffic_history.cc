@@ -29,7 +29,8 @@ Result<model::TrafficQuery> traffic_query_of(const Call& call) {
   const std::string_view text = query.get("since").value_or("5m");
   const auto since = parse_duration(text);
   if (!since || *since < model::kTrafficStep || *since > model::kTrafficPeriodMax)
-    return error(Code::Invalid, "since: \"{}\" is not a duration from 10s to 24h", text);
+    return error(Code::Invalid, "since: \"{}\" is not a duration from 10s to 24h", text)
+        .because(ErrorCause::InvalidDuration);
   MESH_TRY(from, traffic_time_parameter(query, "from"));
   MESH_TRY(to, traffic_time_parameter(query, "to"));
   if (from != WallTime() && to != WallTime() && (to <= from || to - from > model::kTrafficPeriodMax))

@@ -320,7 +320,7 @@ void handlers::acl_login(std::unique_ptr<Call> call) {
 
 void handlers::acl_logout(std::unique_ptr<Call> call) {
   const AclObject* own = call->rights().token();
-  if (own == nullptr || own->auth_method.empty()) return call->fail(error(Code::Denied, "Permission denied: this token was not created by a login"));
+  if (own == nullptr || own->auth_method.empty()) return call->fail(error(Code::Denied, "Permission denied: this token was not created by a login").because(ErrorCause::NotLoginToken));
   model::Command command = model::make_command(model::AclDeleteCommand{AclKind::Token, own->id});
   confirm_acl_write(std::move(call), std::move(command));
 }

@@ -139,7 +139,7 @@ Result<model::FlowsRequest> flows_request(const Call& call) {
   request.service = service_named(call, "service");
   if (const auto since = call.target().query.get("since")) {
     const auto duration = parse_duration(*since);
-    if (!duration || *duration < Duration{}) return error(Code::Invalid, "since: \"{}\" is not a duration such as 24h", *since);
+    if (!duration || *duration < Duration{}) return error(Code::Invalid, "since: \"{}\" is not a duration such as 24h", *since).because(ErrorCause::InvalidDuration);
     request.since = *duration;
   }
   return request;

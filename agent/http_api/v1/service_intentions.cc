@@ -109,7 +109,7 @@ void write_all(std::unique_ptr<Call> call, std::vector<model::Command> commands,
                   const bool gone =
                       !result.ok() && result.error().code == Code::NotFound;  // somebody else has ended it
                   if (!result.ok() && !gone)
-                    return call->fail(error(result.error().code, "{} ({} of {} rules were written)",
+                    return call->fail(result.error().reworded("{} ({} of {} rules were written)",
                                             result.error().message, next, commands.size()));
                   write_all(std::move(call), std::move(commands), next + 1, answer);
                 });

@@ -46,7 +46,7 @@ Result<TapQuestion> tap_question(const Target& target) {
   asked.limit = limit.value_or(UINT64_MAX);
   if (const std::string time = text("for"); !time.empty()) {
     const auto parsed = parse_duration(time);
-    if (!parsed || *parsed <= Duration{} || *parsed > kTapTimeMax) return error(Code::Invalid, "for: \"{}\" is not a duration such as 30s, at most {}", time, format_duration(kTapTimeMax));
+    if (!parsed || *parsed <= Duration{} || *parsed > kTapTimeMax) return error(Code::Invalid, "for: \"{}\" is not a duration such as 30s, at most {}", time, format_duration(kTapTimeMax)).because(ErrorCause::InvalidDuration);
     asked.time = *parsed;
   }
   if (asked.limit == 0) return error(Code::Invalid, "limit: 0 shows nothing");

@@ -61,7 +61,8 @@ void sample_metrics(std::unique_ptr<Call> call, Summarize summarize) {
   const Duration longest = call->caller().origin_node.empty() ? kSamplePeriodMax : kRelayedSamplePeriodMax;
   if (!period || *period < kSamplePeriodMin || *period > longest) {
     return call->fail(error(Code::Invalid, "for: \"{}\" is not a duration from {} to {}", text,
-                            format_duration(kSamplePeriodMin), format_duration(longest)));
+                            format_duration(kSamplePeriodMin), format_duration(longest))
+                          .because(ErrorCause::InvalidDuration));
   }
   Transfers& samples = call->parts().samples;
   const std::string& client = call->caller().client;

@@ -1,4 +1,5 @@
 // The handler of transactions: /v1/txn. One that only reads is a read of the servers, any other a command.
+#include "base/text/message_decoder.h"
 #include "model/acl/credentials.h"
 #include "model/rpc/txn.h"
 
@@ -116,7 +117,7 @@ void write_txn_row(JsonWriter& out, const model::Rights& rights, const model::Ca
 
 // The state machine's messages are replicated and cannot change.
 model::TxnError in_consul_words(model::TxnError failure) {
-  if (failure.what == "invalid session \"\"") failure.what += ": missing session";
+  if (message_reports(failure.what, ErrorCause::MissingSession)) failure.what += ": missing session";
   return failure;
 }
 

@@ -113,7 +113,7 @@ void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   connect_time_ = loop_.now() - asked_at_;
   if (result.ok()) return shake_hands(std::move(*result));
   const auto reason = result.error().code == Code::Timeout           ? ReasonCode::HostTimeout
-                      : is_resource_shortage(result.error().message) ? ReasonCode::Overloaded
+                      : is_resource_shortage(result.error()) ? ReasonCode::Overloaded
                                                                      : ReasonCode::HostUnreachable;
   finish(DialFailure{reason, result.error().message, {}});
 }

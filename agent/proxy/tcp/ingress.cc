@@ -162,7 +162,7 @@ void IngressGreeting::end_tls() {
 }
 
 void IngressGreeting::secured(Result<std::unique_ptr<net::TlsStream>> result) {
-  if (!result.ok() && result.error().message.ends_with("sent a PROXY protocol header"))
+  if (!result.ok() && result.error().cause == ErrorCause::UnexpectedProxyHeader)
     return finish(unexpected_proxy_header(ReasonCode::HandshakeFailed, result.error().message, bind_.at));
   if (!result.ok()) return finish(EndReport{reason_of(result.error()), result.error().message, {}});
   if ((*result)->alpn() == net::kAcmeAlpn) {  // RFC 8737: the handshake is all that the CA needs

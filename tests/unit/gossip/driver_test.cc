@@ -7,7 +7,6 @@
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "gossip/driver.h"
-#include "net/socket/connect_error.h"
 #include "net/loop/loop.h"
 #include "tests/test.h"
 

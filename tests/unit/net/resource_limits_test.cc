@@ -37,10 +37,10 @@ TEST_CASE("a loop or lookup that lacks descriptors fails, and leaks none") {
     const auto loop = Loop::create("second");
     REQUIRE_FALSE(loop.ok());
     EXPECT_EQ(loop.error().code, Code::Overloaded);
-    EXPECT(is_resource_shortage(loop.error().message));
+    EXPECT(is_resource_shortage(loop.error()));
     const auto addresses = system_lookup("localhost");
     REQUIRE_FALSE(addresses.ok());
-    EXPECT(is_resource_shortage(addresses.error().message));
+    EXPECT(is_resource_shortage(addresses.error()));
     EXPECT_EQ(own_descriptor_usage().open, open);
   }
   EXPECT(Loop::create("third").ok());
@@ -57,7 +57,7 @@ TEST_CASE("a thread that cannot start is an error") {
   const TaskShortage shortage;
   const auto thread = Thread::start("test", [] {});
   REQUIRE_FALSE(thread.ok());
-  EXPECT(is_resource_shortage(thread.error().message));
+  EXPECT(is_resource_shortage(thread.error()));
 }
 
 TEST_CASE("a handshake pool without threads rejects handshakes until it can start one") {

@@ -128,6 +128,8 @@ TEST_CASE("a refusal of the servers keeps its kind") {
   const auto response = at.put("/v1/catalog/deregister", R"({"Node":"x","ServiceID":"y"})");
   EXPECT_EQ(line(response), "409 node name host-a is taken");
   EXPECT_EQ(header_of(response, "X-Mesh-Error"), code_name(Code::Conflict));
+  EXPECT_EQ(header_of(response, "X-Mesh-Cause"), "none");
+  EXPECT_EQ(header_of(at.put("/v1/agent/service/register", R"({"Name":"a","Check":{"TTL":"nope"}})"), "X-Mesh-Cause"), "invalid-duration");
 }
 
 TEST_CASE("an entry is read as JSON, raw, by prefix and as keys") {

@@ -80,6 +80,7 @@ TEST_CASE("a rule that lets read forbids writing where the mode is allow; not wh
 
 TEST_CASE("a refusal names who, what, and the command that grants it") {
   Site site;
+  EXPECT(Site().rights({""}).require(to_write(Key, "a")).error().cause == ErrorCause::MissingPermission);
   EXPECT_EQ(error_text(site.rights({""}).require(to_write(Key, "it's"))),
             "Permission denied: token with AccessorID 't' lacks permission 'key:write' on \"it's\"; to grant it: meshctl acl grant t key:write 'it'\\''s'");
 }

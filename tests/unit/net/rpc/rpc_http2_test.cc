@@ -324,6 +324,7 @@ TEST_CASE("rpc over HTTP/2: answers that are not gRPC, or wrong gRPC, become err
   EXPECT_EQ(with_head({{":status", "404"}}).code, Code::Unsupported);
   EXPECT_EQ(with_head({{":status", "200"}, {"content-type", "text/html"}}).code, Code::Internal);
   EXPECT_EQ(with_head({{":status", "200"}, {"grpc-status", "9"}, {"grpc-message", "a%20b%0a"}}).message, "a b\n");
+  EXPECT(with_head({{":status", "200"}, {"grpc-status", "7"}, {"grpc-message", "ACL not found"}}).cause == ErrorCause::UnknownToken);
   EXPECT_EQ(with_head(kGrpcHead).code, Code::Internal);
   EXPECT_EQ(with_body(framed("x"), {}).code, Code::Internal);
   EXPECT_EQ(with_body(framed("x"), {{"grpc-status", "many"}}).code, Code::Corrupt);
@@ -342,12 +343,13 @@ TEST_CASE("rpc over HTTP/2: an error's text arrives as it was, cut when it is lo
   Answer first, second;
   ask(rig, first, kPark, "");
   REQUIRE(wait_for(rig.client, [&] { return rig.service.parked_total == 1; }));
-  rig.service.parked->finish(error(Code::Io, "50 % \xc3\xa4\n"));
+  rig.service.parked->finish(error(Code::Io, "50 % \xc3\xa4\n").because(ErrorCause::PeerUnreachable));
   ask(rig, second, kPark, "");
   REQUIRE(wait_for(rig.client, [&] { return rig.service.parked_total == 2; }));
   rig.service.parked->finish(error(Code::Denied, "{}", std::string(10'000, 'e')));
   REQUIRE(wait_for(rig.client, [&] { return first.done() && second.done(); }));
   EXPECT_EQ(first.result->error().code, Code::Io);
+  EXPECT(first.result->error().cause == ErrorCause::PeerUnreachable);
   EXPECT_EQ(first.result->error().message, "50 % \xc3\xa4\n");
   EXPECT_EQ(second.result->error().message.size(), kRpcErrorTextBytesMax);
 }

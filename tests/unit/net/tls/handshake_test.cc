@@ -107,6 +107,7 @@ TEST_CASE("a certificate of another authority is refused and both sides say so")
     CAPTURE(told(attempt));
     EXPECT(has(attempt.a_failure, "this host rejected the certificate of the server: its issuer is not trusted"));
     EXPECT(has(attempt.b_failure, "the client did not accept our certificate: unknown CA"));
+    EXPECT(attempt.a_failure->cause == ErrorCause::UntrustedIssuer);
     EXPECT_EQ(attempt.a_failure->code, Code::Unauthenticated);
     EXPECT_EQ(attempt.b_failure->code, Code::Unauthenticated);
   }

@@ -132,7 +132,9 @@ TEST_CASE("an ACME request verifies with the key that it carries") {
 
 TEST_CASE("an untrusted directory names the setting for its roots") {
   Conversation c;
-  c.action = c.client.on_response(error(Code::Unauthenticated, "its issuer is not trusted (CN=a)"), kNow);
+  c.action = c.client.on_response(
+      error(Code::Unauthenticated, "its issuer is not trusted (CN=a)").because(ErrorCause::UntrustedIssuer),
+      kNow);
   EXPECT(c.expect<AcmeClient::Failed>().message.ends_with("tls.acme.ca_certificates"));
 }
 
