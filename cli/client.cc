@@ -5,17 +5,19 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 
 #include "base/ascii.h"
 #include "base/os/fd.h"
+#include "base/os/file.h"
 #include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 #include "cli/output.h"
 #include "model/rpc/protocol.h"
-#include "net/http/client.h"
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
+#include "net/tls/system_roots.h"
 
 namespace mesh::cli {
 namespace {
@@ -34,12 +36,23 @@ bool has_default_socket() {
   return stat(std::string(kDefaultSocket).c_str(), &info) == 0 && S_ISSOCK(info.st_mode);
 }
 
-std::string choose_address(const ClientOptions& options) {
-  if (!options.address.empty()) {
-    std::string address = options.address.substr(options.address.starts_with("http://") ? std::strlen("http://") : 0);
-    return address.starts_with("localhost:") ? address.replace(0, address.find(':'), "127.0.0.1") : address;
-  }
-  return has_default_socket() ? fmt::format("unix:{}", kDefaultSocket) : std::string(kDefaultAddress);
+Result<net::HttpDestination> parse_agent_address(std::string address) {
+  if (address.empty()) address = has_default_socket() ? default_socket().to_string() : std::string(kDefaultAddress);
+  const std::string bare = address.substr(address.starts_with("http://") ? std::strlen("http://") : 0);
+  const auto literal = net::Endpoint::parse(bare);
+  if (literal.ok()) return net::HttpDestination(*literal);
+  if (bare.starts_with("unix:")) return literal.error();
+  const bool has_scheme = address.find("://") != address.npos;
+  auto url = net::HttpUrl::parse(has_scheme ? address : "http://" + address, net::HttpUrl::Schemes::HttpAndHttps);
+  if (!url.ok() || url->target != "/" || (!has_scheme && !address.ends_with(fmt::format(":{}", url->port))))
+    return error(Code::Invalid, "\"{}\" is not HOST:PORT, https://HOST:PORT or unix:/PATH", printable(address));
+  const auto ip = net::IpAddress::parse(url->host == "localhost" ? "127.0.0.1" : url->host);
+  if (ip.ok() && !url->tls) return net::HttpDestination(net::Endpoint(*ip, url->port));
+  return net::HttpDestination(std::move(*url));
+}
+
+Result<Bytes> read_pem_setting(const ClientSetting& file) {
+  return read_input_file(file.value, ByteCount{net::kOutsidePemBytesMax}).context("in {}", file.source);
 }
 
 // Who logged in at this terminal or session, also behind sudo.
@@ -96,36 +109,64 @@ Error refusal(const net::HttpResponse& answer, std::string_view path, std::strin
 }
 
 // Connection errors say where the agent was looked for and what to try.
-Error unreachable(Error cause, const net::Endpoint& agent) {
+Error unreachable(Error cause, const std::string& agent) {
+  if (cause.code == Code::Unauthenticated)
+    return error(Code::Unavailable, "cannot establish TLS with the agent at {}: {}; check --ca-file, --tls-server-name and --client-cert", agent, cause.message);
   const Code code = cause.code;
   return error(code, "no response from the agent at {}: {}; is meshd running? Run 'meshctl doctor' for details, or select another agent with --address",
-               agent.to_string(), cause.message);
+               agent, cause.message);
 }
 
 // Where nobody listens the kernel says so at once: what is slow is most often what the agent waits for.
-Error slow(const net::Endpoint& agent, Duration timeout) {
+Error slow(const std::string& agent, Duration timeout) {
   return error(Code::Timeout,
                "no response within {} from the agent at {}: it may be waiting for the servers. "
                "Use a longer --timeout to see its error, 'meshctl doctor' to test the servers, "
                "or 'systemctl status meshd' to check the agent",
-               format_duration(timeout), agent.to_string());
+               format_duration(timeout), agent);
 }
 
 }  // namespace
 
-Client::Client(net::Endpoint agent, const ClientOptions& options)
-    : agent_(std::move(agent)),
+ClientSetting environment_setting(const char* variable) {
+  const char* value = std::getenv(variable);
+  return {variable, value == nullptr ? "" : value};
+}
+
+Result<net::HttpTls> load_https_settings(const HttpsSettings& settings) {
+  const auto& [ca_file, certificate_file, key_file, server_name] = settings;
+  if (server_name.value.size() > net::kServerNameBytesMax) return error(Code::Invalid, "{} exceeds {} bytes", server_name.source, net::kServerNameBytesMax);
+  MESH_TRY(roots, ca_file.value.empty() ? net::read_system_roots() : read_pem_setting(ca_file));
+  MESH_TRY(trust, net::TrustBundle::from_pem({roots}, net::TlsWorld::Outside).context("in {}", ca_file.source));
+  if (certificate_file.value.empty()) return net::HttpTls{trust, nullptr, server_name.value};
+  if (key_file.value.empty()) return error(Code::Invalid, "{} requires {}", certificate_file.source, key_file.source);
+  MESH_TRY(certificate, read_pem_setting(certificate_file));
+  MESH_TRY(key, read_pem_setting(key_file));
+  MESH_TRY(identity, net::TlsIdentity::from_pem(certificate, key, net::TlsWorld::Outside).context("in {} and {}", certificate_file.source, key_file.source));
+  return net::HttpTls{trust, identity, server_name.value};
+}
+
+Client::Client(net::HttpDestination destination, net::HttpTls tls, const ClientOptions& options)
+    : agent_(std::move(destination)),
+      tls_(std::move(tls)),
       timeout_(options.timeout),
       token_(options.token),
-      is_fallback_(options.address.empty() && !agent_.is_unix()),
+      is_fallback_(options.address.empty() && !std::get<net::Endpoint>(agent_).is_unix()),
       loop_(std::make_unique<net::Loop>("meshctl")),
       http_(std::make_unique<net::Http1Client>(*loop_)) {}
 
 Client::~Client() = default;
 
 Result<std::unique_ptr<Client>> Client::make(const ClientOptions& options) {
-  MESH_TRY(agent, net::Endpoint::parse(choose_address(options)).context("in --address"));
-  return std::unique_ptr<Client>(new Client(std::move(agent), options));
+  MESH_TRY(destination, parse_agent_address(options.address).context("in --address"));
+  auto tls = options.address.starts_with("https://") ? load_https_settings(options.https) : net::HttpTls{};
+  if (!tls.ok()) return Error(Code::Invalid, tls.error().message);
+  return std::unique_ptr<Client>(new Client(std::move(destination), std::move(*tls), options));
+}
+
+std::string Client::agent() const {
+  const net::Endpoint* literal = endpoint();
+  return literal != nullptr ? literal->to_string() : std::get<net::HttpUrl>(agent_).origin();
 }
 
 Status Client::identify_agent() {
@@ -141,12 +182,12 @@ Status Client::identify_agent() {
                                 {.to = agent_, .deadline = loop_->now() + timeout_, .body_bytes_max = kAnswerBytesMax},
                                 [&response](Result<net::HttpResponse> result) { response = std::move(result); });
   loop_->run_until([&response] { return response.has_value(); }, timeout_ + seconds(1));
-  if (!response || (!response->ok() && response->error().code == Code::Timeout)) return slow(agent_, timeout_);
-  if (!response->ok()) return unreachable(Error(Code::Unavailable, response->error().message), agent_);
+  if (!response || (!response->ok() && response->error().code == Code::Timeout)) return slow(agent(), timeout_);
+  if (!response->ok()) return unreachable(Error(Code::Unavailable, response->error().message), agent());
   if (!(*response)->headers.get("X-Mesh-Error"))
     return error(Code::Unavailable,
                  "{} does not exist, and the server at {} is not meshd (it may be Consul); start meshd, or select an agent with --address",
-                 kDefaultSocket, agent_.to_string());
+                 kDefaultSocket, agent());
   identified_at_ = loop_->now();
   return {};
 }
@@ -164,6 +205,7 @@ Result<net::HttpResponse> Client::fetch(std::string_view path, UniqueFunction<St
   auto answer = send(net::HttpMethod::Get, path, {}, [&](ByteView piece) {
     if (front.size() < kRefusalBytesMax) front += piece.substr(0, kRefusalBytesMax - front.size());
     if (taken.ok()) taken = take(piece);
+    return Status();
   });
   if (!answer.ok()) return std::move(answer).error();
   if (!is_successful_response(*answer)) {
@@ -182,7 +224,7 @@ std::unique_ptr<net::Http1Call> Client::begin(net::HttpMethod method, std::strin
 }
 
 std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
-                                             UniqueFunction<void(ByteView)> on_body, Done done) {
+                                             std::function<Status(ByteView)> on_body, Done done) {
   net::HttpRequest request{.method = method,
                            .method_text = std::string(net::method_name(method)),
                            .target = std::string(path),
@@ -192,14 +234,18 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
   request.headers.add(model::kPatienceHeader, format_duration(timeout));
   if (std::string login = login_name(); !login.empty()) request.headers.add(model::kLoginHeader, login);
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
-  const net::Endpoint to = is_fallback_ && !identified_at_ ? default_socket() : agent_;
-  net::HttpCallOptions options{.to = to, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax};
-  options.on_body = std::move(on_body);
-  return http_->send(std::move(request), std::move(options), std::move(done));
+  net::HttpCallOptions options{.to = agent_, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax, .tls = tls_, .on_body = std::move(on_body)};
+  if (is_fallback_ && !identified_at_) options.to = default_socket();
+  if (auto* url = std::get_if<net::HttpUrl>(&options.to)) url->target = request.target;
+  return http_->send(std::move(request), std::move(options), [this, next = std::move(done)](Result<net::HttpResponse> response) mutable {
+    // Commands would take an unknown host name for a missing key or entry.
+    if (endpoint() == nullptr && !response.ok() && response.error().code == Code::NotFound) response = Error(Code::Unavailable, response.error().message);
+    next(std::move(response));
+  });
 }
 
 Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view path, Bytes body,
-                                       UniqueFunction<void(ByteView)> on_body) {
+                                       std::function<Status(ByteView)> on_body) {
   if (Status identified = identify_agent(); !identified.ok()) {
     answered_ = false;
     last_status_ = 0;
@@ -213,21 +259,22 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
   answered_ = answer && answer->ok();
   last_status_ = answered_ ? (*answer)->status : 0;
   if (method == net::HttpMethod::Get) ++reads_, last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
-  if (!answer) return slow(agent_, timeout_);
-  if (!answer->ok() && answer->error().code == Code::Timeout) return slow(agent_, timeout_);
-  if (!answer->ok()) return unreachable(std::move(*answer).error(), agent_);
+  if (!answer) return slow(agent(), timeout_);
+  if (!answer->ok() && answer->error().code == Code::Timeout) return slow(agent(), timeout_);
+  if (!answer->ok()) return unreachable(std::move(*answer).error(), agent());
   return std::move(*answer);
 }
 
 Result<pid_t> Client::agent_process() const {
-  if (!agent_.is_unix()) return error(Code::Precondition, "cannot identify the agent's process through {}; use --address unix:/PATH", agent_.to_string());
+  const net::Endpoint* local = endpoint();
+  if (local == nullptr || !local->is_unix()) return error(Code::Precondition, "cannot identify the agent's process through {}; use --address unix:/PATH", agent());
   const UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  const net::SocketName name = net::to_socket_name(agent_);
+  const net::SocketName name = net::to_socket_name(*local);
   ucred who{};
   socklen_t size = sizeof who;
   if (!fd || ::connect(fd.get(), name.get(), name.size) != 0 || getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &who, &size) != 0)
-    return net::socket_error(agent_.to_string(), errno);
-  if (who.pid <= 0) return error(Code::Unavailable, "the agent at {} runs in another process namespace", agent_.to_string());
+    return net::socket_error(agent(), errno);
+  if (who.pid <= 0) return error(Code::Unavailable, "the agent at {} runs in another process namespace", agent());
   return who.pid;
 }
 
@@ -236,7 +283,7 @@ void Client::await_change() {
   std::optional<bool> waited;
   if (std::exchange(reads_, 0) == 1 && !last_index_.empty() && identify_agent().ok()) {
     const std::string path = fmt::format("{}{}index={}&wait={}", last_read_, last_read_.find('?') == std::string::npos ? '?' : '&', last_index_, format_duration(kWait));
-    const auto call = start(net::HttpMethod::Get, path, {}, kWithJitter, [](ByteView) {},
+    const auto call = start(net::HttpMethod::Get, path, {}, kWithJitter, [](ByteView) { return Status(); },
                             [&waited](const Result<net::HttpResponse>& answer) { waited = answer.ok() && answer->headers.get("X-Consul-Index").has_value(); });
     loop_->run_until([&waited] { return waited.has_value(); }, kWithJitter);
   }

@@ -14,29 +14,39 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
-#include "net/http1/message.h"
-
-namespace mesh::net {
-class Http1Call;
-class Loop;
-class Http1Client;
-}  // namespace mesh::net
+#include "net/http/client.h"
 
 namespace mesh::cli {
 
 inline constexpr std::string_view kDefaultSocket = "/run/meshd/agent.sock";
 inline constexpr std::string_view kDefaultAddress = "127.0.0.1:8500";
 
+// A value, and the flag or variable that supplied it.
+struct ClientSetting {
+  std::string source{};
+  std::string value{};
+};
+[[nodiscard]] ClientSetting environment_setting(const char* variable);
+
+struct HttpsSettings {
+  ClientSetting ca_file{};  // empty: the system's CAs
+  ClientSetting certificate_file{};
+  ClientSetting key_file{};
+  ClientSetting server_name{};
+};
+[[nodiscard]] Result<net::HttpTls> load_https_settings(const HttpsSettings& settings);
+
 // What the user said about where the agent is and how long to wait.
 struct ClientOptions {
-  std::string address;   // "HOST:PORT", "unix:/PATH", or empty: the socket if it is there, else a meshd at kDefaultAddress
+  std::string address;   // "[http[s]://]HOST:PORT", "unix:/PATH", or empty: the socket if it is there, else a meshd at kDefaultAddress
   Duration timeout = seconds(10);
   std::string token = {};  // sent along if not empty
+  HttpsSettings https{};   // read only for an https address
 };
 
 class Client {
  public:
-  // Error: Invalid, the address is none.
+  // Error: Invalid, the address is none, or a TLS file is unusable.
   [[nodiscard]] static Result<std::unique_ptr<Client>> make(const ClientOptions& options);
   ~Client();
   Client(const Client&) = delete;
@@ -71,7 +81,10 @@ class Client {
   // The process that listens on the agent's unix socket, by the kernel's word. Precondition: it is asked by TCP; Unavailable:
   // nobody listens, or the process cannot be seen from here.
   [[nodiscard]] Result<pid_t> agent_process() const;
-  [[nodiscard]] const net::Endpoint& agent() const { return agent_; }
+  // The address in canonical form. Different schemes, hosts and ports give different texts.
+  [[nodiscard]] std::string agent() const;
+  // Null for HTTPS and for a host name.
+  [[nodiscard]] const net::Endpoint* endpoint() const { return std::get_if<net::Endpoint>(&agent_); }
 
   // `remedy` is added to the error of call() and fetch() if the agent does not know the token.
   void set_token(std::string secret, std::string remedy = {}) {
@@ -96,13 +109,14 @@ class Client {
   [[nodiscard]] Result<JsonValue> get_json(std::string_view path);
 
  private:
-  Client(net::Endpoint agent, const ClientOptions& options);
+  Client(net::HttpDestination destination, net::HttpTls tls, const ClientOptions& options);
   [[nodiscard]] Result<net::HttpResponse> send(net::HttpMethod method, std::string_view path, Bytes body,
-                                               UniqueFunction<void(ByteView)> on_body);
+                                               std::function<Status(ByteView)> on_body);
   [[nodiscard]] std::unique_ptr<net::Http1Call> start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
-                                                     UniqueFunction<void(ByteView)> on_body, Done done);
+                                                     std::function<Status(ByteView)> on_body, Done done);
 
-  net::Endpoint agent_;
+  net::HttpDestination agent_;
+  net::HttpTls tls_;
   Duration timeout_;
   std::string token_;
   std::string unknown_token_remedy_;

@@ -184,7 +184,8 @@ class Completer {
   // Offers the keys of an object, or `field` of each item of a list.
   void offer_from_agent(const std::string& path, std::string_view field) {
     Parsed parsed;
-    for (const char* name : {"address", "secret-file", "dc"})
+    for (const char* name :
+         {"address", "secret-file", "dc", "ca-file", "client-cert", "client-key", "tls-server-name"})
       if (const auto given = flags_.find(name); given != flags_.end()) parsed.flags.insert(*given);
     parsed.flags["timeout"] = {std::string(kCompletionTimeout)};
     Invocation run(std::move(parsed));

@@ -65,9 +65,12 @@ std::string topic_overview(const Program& program) {
   append_columns(
       out, program.topics, [](const Topic& topic) { return topic.title; },
       [](const Topic& topic) { return fmt::format("{}", fmt::join(topic.nouns, ", ")); });
-  out += "\nCommon flags:";
-  for (const Flag& flag : program.common)
-    if (flag.name != "help") out += fmt::format(" [{}]", flag_usage(flag));
+  std::string flags = "Common flags:";  // as many as fit on one line
+  for (const Flag& flag : program.common) {
+    const std::string item = fmt::format(" [{}]", flag_usage(flag));
+    if (flag.name != "help" && flags.size() + item.size() <= kHelpColumns) flags += item;
+  }
+  out += '\n' + flags;
   return out + fmt::format(
                    "\n\n'{0} COMMAND --help' shows a command's subcommands, flags and examples.\n"
                    "'{0} help {1}' describes every command and the exit codes.\n{2}",

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <tuple>
 
 #include "base/os/file.h"
 #include "base/text/secret_text.h"
@@ -24,6 +25,22 @@ Result<std::string> token_of(const Invocation& run) {
   MESH_TRY_STATUS(reject_empty_flag(run, "secret-file"));
   if (path.empty()) return std::string();
   return read_token_file(path, "--secret-file");
+}
+
+Result<HttpsSettings> https_settings_of(const Invocation& run, const Command* command, std::string_view address) {
+  HttpsSettings settings;
+  for (const auto& [name, variable, setting] : {std::tuple{"ca-file", "MESHD_CACERT", &settings.ca_file},
+                                                {"client-cert", "MESHD_CLIENT_CERT", &settings.certificate_file},
+                                                {"client-key", "MESHD_CLIENT_KEY", &settings.key_file},
+                                                {"tls-server-name", "MESHD_TLS_SERVER_NAME", &settings.server_name}}) {
+    *setting = {fmt::format("--{} ({})", name, variable), environment_setting(variable).value};
+    // A command's own flag of that name has another meaning.
+    if (!run.has(name) || (command != nullptr && std::ranges::count(command->flags, std::string_view(name), &Flag::name) != 0)) continue;
+    MESH_TRY_STATUS(reject_empty_flag(run, name));
+    if (!address.starts_with("https://")) return error(Code::Invalid, "--{} requires an --address that starts with https://", name);
+    setting->value = run.flag(name);
+  }
+  return settings;
 }
 
 }  // namespace
@@ -61,11 +78,12 @@ Result<Duration> Invocation::timeout(Duration otherwise) const {
 
 Result<Client*> Invocation::client(Duration patience) {
   if (client_ != nullptr) return client_.get();
-  const char* address = std::getenv("MESHD_HTTP_ADDR");
+  const std::string address = flag("address", environment_setting("MESHD_HTTP_ADDR").value);
   MESH_TRY(limit, timeout(patience));
   MESH_TRY(token, token_of(*this));
   MESH_TRY_STATUS(reject_empty_flag(*this, "dc"));
-  MESH_TRY(made, Client::make({flag("address", address == nullptr ? "" : address), limit, token}));
+  MESH_TRY(https, https_settings_of(*this, parsed_.command, address));
+  MESH_TRY(made, Client::make({address, limit, token, https}));
   if (token.empty()) {
     MESH_TRY(saved, saved_token(made->agent(), parsed_.command == nullptr ? "" : parsed_.command->path));
     if (!saved.empty())

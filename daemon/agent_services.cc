@@ -101,12 +101,12 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   auto& keys = add<agent::GatewayKeys>(loop_, servers, config.data_dir, [this] { builder_.refresh(); });
   add<agent::LoginSource>(keys);
   add<agent::OutsideNames>(loop_, metrics, publish, std::move(options.on_host_names));
-  add<agent::CredentialSource>(loop_, pool, metrics, rng.fork(), builder_)
+  add<agent::CredentialSource>(loop_, metrics, rng.fork(), builder_)
       .share_refreshes(loop_, servers, rng.fork());
   add<agent::ApiContracts>(loop_, publish);
   add<MeshDomains>(config);
   add<agent::DirectPorts>(loop_, proxy, std::move(options.on_direct_ports));
-  traces_ = &add<agent::TraceExporter>(loop_, pool, metrics, config.node, rng.fork());
+  traces_ = &add<agent::TraceExporter>(loop_, metrics, config.node, rng.fork());
   traces_->reload(config);
   add<agent::doctor::ProxyMismatchCheck>(proxy.failures(), metrics);
   add<SeriesExpiry>(loop_, metrics, proxy);

@@ -50,6 +50,7 @@ Status NodeProcess::prepare() {
   MESH_TRY_STATUS(complete(config_));
   address_.emplace(process_.loop(), configured, config_, [this](const net::IpAddress& next) { follow_address(next); });
   set_tls(config_);
+  MESH_TRY_STATUS(set_forward_proxy(config_));
   const agent::NodeFiles files(config_.data_dir);
   if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)  // told before there is no lock
     return error(Code::Precondition, "{} does not belong to a mesh; create one with 'meshctl cluster init', "

@@ -104,7 +104,7 @@ class NodeProcess {
   std::vector<proxy::HandedConnection> handed_;  // of the process before, until open()
   net::Timer kept_sockets_;
   net::Timer crash_;
-  Replacement replacement_{process_, mesh_pool_};
+  Replacement replacement_{process_};
   std::uint64_t bound_changes_ = 0;  // as the service manager knows them
   bool ending_ = false;
 };

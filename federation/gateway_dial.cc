@@ -19,26 +19,25 @@ class GatewayDial::Attempt final : net::StreamObserver {
         preferred_(position < dial.target_.preferred || dial.target_.preferred == 0) {}
 
   void start() {
-    if (const auto literal = net::Address::parse(address_); literal.ok()) return connect(*literal);
+    const auto done = [this](Result<std::unique_ptr<net::Stream>> stream) {
+      on_connected(std::move(stream));
+    };
+    if (const auto literal = net::Address::parse(address_); literal.ok()) {
+      connect_.emplace(dial_.loop_, *literal, net::ConnectOptions{.deadline = dial_.deadline_}, done);
+      return;
+    }
     const auto url = net::HttpUrl::parse("http://" + address_);
     if (!url.ok()) return fail("is not a valid HOST:PORT");
-    reach_.emplace(
-        dial_.loop_, net::HostPort{url->host, url->port}, dial_.deadline_,
-        [this](const Result<net::Endpoint>& found) {
-          found.ok() ? connect(*found) : on_failed(found.error());
-        },
-        dial_.target_.lookup_group);
+    reach_.emplace(dial_.loop_, net::HostPort{url->host, url->port}, dial_.deadline_, done,
+                   dial_.target_.lookup_group);
   }
 
  private:
-  void connect(const net::Endpoint& to) {
-    connect_.emplace(dial_.loop_, to, net::ConnectOptions{.deadline = dial_.deadline_},
-                     [this](Result<std::unique_ptr<net::Stream>> connected) {
-                       if (!connected.ok()) return on_failed(connected.error());
-                       stream_ = std::move(*connected);
-                       stream_->set_observer(this);
-                       stream_->resume_reading();
-                     });
+  void on_connected(Result<std::unique_ptr<net::Stream>> connected) {
+    if (!connected.ok()) return on_failed(connected.error());
+    stream_ = std::move(*connected);
+    stream_->set_observer(this);
+    stream_->resume_reading();
   }
 
   void on_data(ByteView data) override {

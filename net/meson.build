@@ -41,7 +41,7 @@ net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', kw
 net_crypto_lib = static_library('net_crypto', crypto_sources,
   kwargs: net_kwargs + {'dependencies': net_dependencies + [mbedtls], 'override_options': always_optimized, 'cpp_pch': base_pch})
 net_lib = static_library('net',
-  'address.cc', 'host/cgroup_tree.cc', 'socket/connect.cc', 'http/document_fetch.cc', 'http/fetch.cc', 'http/gunzip.cc', 'http/gzip.cc', 'http/gzip_streams.cc',
+  'address.cc', 'host/cgroup_tree.cc', 'socket/connect.cc', 'http/document_fetch.cc', 'http/forward_proxy.cc', 'http/gunzip.cc', 'http/gzip.cc', 'http/gzip_streams.cc',
   'tar.cc', 'socket/handed_stream.cc', 'ip_network.cc', 'socket/kept_sockets.cc', 'socket/listener.cc',
   'socket/namespace_sockets.cc', 'host/original_destination.cc', 'host/own_address.cc', 'host/port_owner.cc', 'socket/reach.cc', 'loop/readable.cc', 'host/resolv_conf.cc', 'socket/resolver.cc',
   'rpc/rpc.cc', 'rpc/rpc_dial.cc', 'rpc/rpc_grpc.cc', 'rpc/rpc_half.cc', 'rpc/rpc_http2_channel.cc', 'rpc/rpc_http2_listener.cc', 'rpc/rpc_local.cc',

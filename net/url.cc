@@ -4,6 +4,7 @@
 
 #include "base/ascii.h"
 #include "base/text/integer.h"
+#include "base/text/base64.h"
 #include "net/address.h"
 
 namespace mesh::net {
@@ -84,9 +85,29 @@ std::vector<std::string_view> QueryParameters::all(std::string_view name) const 
   return values;
 }
 
+std::string HttpUrl::authority() const {
+  return host.find(':') == std::string::npos ? fmt::format("{}:{}", host, port) : fmt::format("[{}]:{}", host, port);
+}
+
 std::string HttpUrl::host_header() const {
-  const std::string name = host.find(':') == std::string::npos ? host : "[" + host + "]";
-  return port == (tls ? 443 : 80) ? name : fmt::format("{}:{}", name, port);
+  const std::string text = authority();
+  return port == (tls ? 443 : 80) ? text.substr(0, text.rfind(':')) : text;
+}
+
+std::string HttpUrl::origin() const {
+  std::string text = fmt::format("{}://{}", tls ? "https" : "http", authority());
+  for (char& c : text) c = mesh::to_lower(c);
+  return text;
+}
+
+std::string take_basic_credentials(std::string& url) {
+  const std::size_t begin = url.find("://") + 3;
+  const std::size_t at = url.substr(0, url.find_first_of("/?#", begin)).rfind('@');
+  if (at == std::string::npos || at < begin) return {};
+  const std::string written = url.substr(begin, at - begin);
+  const auto user = percent_decode(written.find(':') == written.npos ? written + ':' : written);
+  url.erase(begin, at + 1 - begin);
+  return "Basic " + base64_encode(user.ok() ? *user : written);
 }
 
 Result<HttpUrl> HttpUrl::parse(std::string_view text, Schemes schemes) {

@@ -43,7 +43,12 @@ struct HttpUrl {
   std::string target = "/";
   bool tls = false;
   [[nodiscard]] std::string host_header() const;
+  [[nodiscard]] std::string authority() const;  // HOST:PORT, also for the default port
+  [[nodiscard]] std::string origin() const;     // SCHEME://HOST:PORT in lower case
   static Result<HttpUrl> parse(std::string_view text, Schemes schemes = Schemes::Http);
 };
+
+// Removes USER:PASSWORD@ from a URL and returns it as "Basic ..." (RFC 7617). Empty if the URL has none.
+[[nodiscard]] std::string take_basic_credentials(std::string& url);
 
 }  // namespace mesh::net

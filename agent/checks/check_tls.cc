@@ -6,8 +6,6 @@
 
 namespace mesh::agent {
 
-net::HandshakePool& CheckTls::pool() { return pool_ ? *pool_ : pool_.emplace(net::HandshakePoolOptions{.threads = 1, .thread_name = "check-tls"}); }
-
 void CheckTls::configure(net::Loop& loop, const model::ClientTlsFiles& files) {
   if (files_ != nullptr && files_->files() == files) return;
   files_ = files == model::ClientTlsFiles{} ? nullptr : std::make_shared<ClientTls>(loop, files, ClientTls::SystemRoots::Always);
@@ -24,7 +22,8 @@ Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& ch
   if (name.size() > net::kServerNameBytesMax) return error(Code::Invalid, "the server name exceeds {} bytes", net::kServerNameBytesMax);
   const auto& trusted = own.ca.roots != nullptr ? own.ca.roots : roots_;
   return net::TlsClientOptions{.identity = client_certificate ? own.certificate.identity : nullptr,
-                               .trust = check.tls_skip_verify ? nullptr : trusted, .unchecked = check.tls_skip_verify, .server_name = name};
+                               .trust = check.tls_skip_verify ? nullptr : trusted, .unchecked = check.tls_skip_verify, .server_name = name,
+                               .party = "health checks"};
 }
 
 Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOptions options) {
@@ -34,7 +33,7 @@ Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOpti
   if (options.tls == nullptr) return net::DialTarget{*where, options.deadline};
   MESH_TRY(tls, options.tls->options(options.check, where->host, options.client_certificate));
   tls.alpn = std::move(options.alpn);
-  return net::DialTarget{*where, options.deadline, &options.tls->pool(), std::move(tls)};
+  return net::DialTarget{*where, options.deadline, std::move(tls)};
 }
 
 }  // namespace mesh::agent

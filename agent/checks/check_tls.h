@@ -14,17 +14,15 @@ namespace mesh::agent {
 
 class ClientTls;
 
-// What all checks by TLS share; a thread and this host's roots, from the first such check on.
+// What all checks by TLS share: this host's roots, from the first such check on.
 class CheckTls {
  public:
   // Takes effect with the next run.
   void configure(net::Loop& loop, const model::ClientTlsFiles& files);
-  [[nodiscard]] net::HandshakePool& pool();
   // For a server that is known as `host`, unless the check says otherwise. Errors: the roots cannot be read.
   [[nodiscard]] Result<net::TlsClientOptions> options(const model::CheckDefinition& check, const std::string& host, bool client_certificate);
 
  private:
-  std::optional<net::HandshakePool> pool_;
   std::shared_ptr<const net::TrustBundle> roots_;
   std::shared_ptr<ClientTls> files_;  // null if none are configured
 };
@@ -32,7 +30,7 @@ class CheckTls {
 struct DialOptions {
   const model::CheckDefinition& check;  // read during the call
   MonoTime deadline;                    // REQUIRES a real time
-  CheckTls* tls = nullptr;              // null: without; else it outlives the dial
+  CheckTls* tls = nullptr;              // null: without
   std::vector<std::string> alpn{};
   bool client_certificate = false;
   std::optional<net::IpAddress> own_namespace{};  // as in RunParts

@@ -28,34 +28,14 @@ class HttpRun final : public CheckRun {
   HttpRun(const RunParts& parts, OnDone on_done);
 
  private:
-  void visit(Result<net::HttpUrl> url);
-  void send(Result<std::unique_ptr<net::ByteStream>> connected);
-  [[nodiscard]] net::HttpRequest request() const;
-  [[nodiscard]] std::string host() const;
-  [[nodiscard]] bool at_own_host() const;
   void keep(ByteView piece);
-  void answered(Result<net::HttpResponse> response);
-  void redirected(int status, std::string_view location);
-  void fail(const Error& why);
+  void answered(const Result<net::HttpResponse>& response);
   void finish(model::CheckStatus status, std::string_view what);
 
-  net::Loop& loop_;
-  net::Http1Client& client_;
-  CheckTls& tls_;
   const model::CheckDefinition definition_;
-  const MonoTime deadline_;
-  const bool client_certificate_;
-  const std::optional<net::IpAddress> own_namespace_;
-  const MayProbe may_probe_;
   OnDone on_done_;
-  std::string method_;
-  std::string body_;    // to be sent
   std::string output_;  // the start of the answer's body
-  net::HttpUrl own_;    // the definition's URL
-  net::HttpUrl url_;    // the one in hand
-  std::optional<net::HttpResponse> head_;  // of the current response, once it has arrived
-  int redirects_ = 0;
-  std::unique_ptr<net::Dial> dial_;
+  std::optional<net::HttpResponse> head_;  // of the final response, once it has arrived
   std::unique_ptr<net::Http1Call> call_;
 };
 

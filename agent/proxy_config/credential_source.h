@@ -13,15 +13,15 @@ namespace mesh::agent {
 class CredentialSource final : public SnapshotSource {
  public:
   // `previous`, if set, is used until the key sets have been fetched for the first time.
-  CredentialSource(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng,
-                   SnapshotBuilder& builder, std::shared_ptr<const proxy::TokenProviders> previous = nullptr)
+  CredentialSource(net::Loop& loop, MetricRegistry& metrics, Rng rng, SnapshotBuilder& builder,
+                   std::shared_ptr<const proxy::TokenProviders> previous = nullptr)
       : previous_(std::move(previous)),
         files_(loop, metrics,
                [this, &builder] {
                  if (builder.view() != nullptr) update_keys(*builder.view());
                  builder.publish();
                }),
-        keys_(loop, pool, metrics, rng, [&builder] { builder.publish(); }),
+        keys_(loop, metrics, rng, [&builder] { builder.publish(); }),
         token_client_(loop, metrics) {}
 
   void share_refreshes(net::Loop& loop, net::RpcChannel& servers, Rng rng) {

@@ -125,9 +125,8 @@ std::set<std::string> wanted_providers(const model::Catalog& catalog, const Loca
   return out;
 }
 
-TokenKeys::TokenKeys(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change)
+TokenKeys::TokenKeys(net::Loop& loop, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change)
     : loop_(loop),
-      pool_(pool),
       disk_(loop.ref(), net::WorkerPool::blocking()),
       rng_(std::move(rng)),
       on_change_(std::move(on_change)),
@@ -156,11 +155,7 @@ Result<std::shared_ptr<const net::TrustBundle>> TokenKeys::roots_for(const model
 }
 
 std::shared_ptr<proxy::KeyRefresh> TokenKeys::make_refresh(const std::string& name) {
-  return std::make_shared<proxy::KeyRefresh>([this, name, loop = loop_.ref(), alive = std::weak_ptr(alive_)] {
-    loop.post([this, name, alive] {
-      if (!alive.expired()) refresh(name);
-    });
-  });
+  return std::make_shared<proxy::KeyRefresh>([loop = loop_.ref(), run = callbacks_.bind([this, name] { refresh(name); })] { loop.post(run); });
 }
 
 void TokenKeys::refresh(const std::string& name) {
@@ -273,9 +268,7 @@ void TokenKeys::begin(const std::string& name, Source& source) {
 }
 
 void TokenKeys::fail(const std::string& name, std::uint64_t number, const Error& why) {
-  loop_.defer([this, name, number, why, alive = std::weak_ptr(alive_)] {
-    if (!alive.expired()) got(name, number, why);
-  });
+  loop_.defer(callbacks_.bind([this, name, number, why] { got(name, number, why); }));
 }
 
 void TokenKeys::fetch(const std::string& name, Source& source, net::HttpUrl url, OnFetched then) {
@@ -288,8 +281,8 @@ void TokenKeys::fetch(const std::string& name, Source& source, net::HttpUrl url,
   if (url.tls && !roots.ok()) return fail(name, source.busy, roots.error());
   const std::uint32_t timeout_ms = remote_of(*source.declared)->request_timeout_ms;
   const MonoTime deadline = loop_.now() + (timeout_ms == 0 ? model::kKeySetTimeDefault : Duration(milliseconds(timeout_ms)));
-  net::DocumentFetchOptions options{.url = std::move(url), .roots = roots.ok() ? *roots : nullptr, .deadline = deadline, .bytes_max = kJwksBytesMax};
-  source.fetch = std::make_unique<net::DocumentFetch>(loop_, pool_, std::move(options), [this, name, number = source.busy, then](Result<std::string> text) { (this->*then)(name, number, std::move(text)); });
+  auto options = net::provider_call(std::move(url), roots.ok() ? *roots : nullptr, deadline, kJwksBytesMax);
+  source.fetch = std::make_unique<net::DocumentFetch>(loop_, std::move(options), [this, name, number = source.busy, then](Result<std::string> text) { (this->*then)(name, number, std::move(text)); });
 }
 
 // A source that is changed or removed cancels its fetch.

@@ -22,6 +22,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "model/catalog/catalog.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/work_queue.h"
 #include "net/http/document_fetch.h"
 #include "net/loop/timer.h"
@@ -37,8 +38,8 @@ inline constexpr std::size_t kKeyFetchesMax = 8;            // at a time
 
 class TokenKeys {
  public:
-  // on_change: after providers() has changed or first_look() is over; never from inside update(). pool outlives this.
-  TokenKeys(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change);
+  // on_change: after providers() has changed or first_look() is over; never from inside update().
+  TokenKeys(net::Loop& loop, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change);
   TokenKeys(const TokenKeys&) = delete;
   TokenKeys& operator=(const TokenKeys&) = delete;
 
@@ -90,7 +91,6 @@ class TokenKeys {
   void rebuild();
 
   net::Loop& loop_;
-  net::HandshakePool& pool_;
   net::WorkQueue disk_;
   Rng rng_;
   UniqueFunction<void()> on_change_;
@@ -108,7 +108,7 @@ class TokenKeys {
   bool waited_ = false;
   net::Timer timer_;
   net::Timer patience_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
 };
 
 }  // namespace mesh::agent

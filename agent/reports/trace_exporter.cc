@@ -33,9 +33,8 @@ Result<net::HttpUrl> collector_at(const std::string& to) {
 
 }  // namespace
 
-TraceExporter::TraceExporter(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, std::string node, Rng rng)
+TraceExporter::TraceExporter(net::Loop& loop, MetricRegistry& metrics, std::string node, Rng rng)
     : loop_(loop),
-      pool_(pool),
       node_(std::move(node)),
       rng_(std::move(rng)),
       delivered_(metrics.counter({.name = "meshd_spans_delivered_total", .help = "Trace spans accepted by the collector."})),
@@ -54,7 +53,7 @@ Status TraceExporter::configure(const model::Config::Traces& settings) {
   if (settings.to != settings_.to || settings.tls != settings_.tls) {
     MESH_TRY(url, collector_at(settings.to));
     url_ = std::move(url);
-    reset_client();
+    call_.reset();
     tls_.emplace(loop_, settings.tls, ClientTls::SystemRoots::UnlessCaIsSet);
     timer_.start_after(kExportInterval);
   }
@@ -74,24 +73,6 @@ void TraceExporter::add_facts(DoctorFacts& facts) const {
   if (tracing_ != nullptr) facts.traces = {.to = settings_.to, .trouble = fault_};
 }
 
-void TraceExporter::reset_client() {
-  reach_.reset();
-  call_.reset();
-  net::Http1Client::Connector connector;
-  if (url_->tls)
-    connector = [this](const net::Endpoint& endpoint, net::HttpClientPool::OnConnected done) -> std::shared_ptr<void> {
-      return std::make_shared<net::Dial>(loop_, tls_target(endpoint.address()), std::move(done));
-    };
-  http_.emplace(loop_, std::move(connector));
-}
-
-Result<net::DialTarget> TraceExporter::tls_target(const net::Address& address) {
-  const auto& [ca, certificate, failure] = tls_->credentials();
-  if (ca.roots == nullptr || (certificate.identity == nullptr && !settings_.tls.key.empty())) return error(Code::Unavailable, "{}", failure);
-  return net::DialTarget{{address.ip.to_string(), address.port}, loop_.now() + kExportTimeMax, &pool_,
-                         {.identity = certificate.identity, .trust = ca.roots, .server_name = url_->host}};
-}
-
 void TraceExporter::work() {
   if (delivery_.empty()) {
     std::vector<proxy::EndedSpan> spans;
@@ -103,29 +84,24 @@ void TraceExporter::work() {
     if (tracing_ != nullptr) timer_.start_after(kExportInterval);
     return;
   }
-  reach_ = std::make_unique<net::Reach>(loop_, net::HostPort{url_->host, url_->port}, loop_.now() + kExportTimeMax,
-                                   [this](Result<net::Endpoint> reached) {
-                                     if (reached.ok()) send(std::move(*reached));
-                                     else take_outcome({}, reached.error().message);
-                                   });
+  if (!url_->tls) return send({});
+  const auto& [ca, certificate, failure] = tls_->credentials();
+  if (ca.roots == nullptr || (certificate.identity == nullptr && !settings_.tls.key.empty())) return take_outcome({}, failure);
+  send({.trust = ca.roots, .identity = certificate.identity});
 }
 
-void TraceExporter::send(net::Endpoint to) {
-  net::HttpRequest request;
-  request.method = net::HttpMethod::Post;
-  request.method_text = "POST";
-  request.target = url_->target;
-  request.headers.add("Content-Type", "application/x-protobuf");
+void TraceExporter::send(net::HttpTls tls) {
+  net::HttpRequest request = net::post_request("application/x-protobuf", proxy::encode_export(delivery_.batch(), node_));
   request.headers.add("User-Agent", "meshd");
   request.headers.add("b3", "0");  // where it goes through the mesh itself: no spans about spans
-  request.body = proxy::encode_export(delivery_.batch(), node_);
   for (const auto& [name, value] : settings_.headers) request.headers.set(name, value);
   if (settings_.compression == model::TraceCompression::Gzip) {
     request.headers.add("Content-Encoding", "gzip");
     request.body = gzip_.compress(std::move(request.body));
   }
-  net::HttpCallOptions options{.to = std::move(to), .host = url_->host_header(), .deadline = loop_.now() + kExportTimeMax, .body_bytes_max = kExportAnswerBytesMax};
-  call_ = http_->send(std::move(request), std::move(options), [this](const Result<net::HttpResponse>& response) { answered(response); });
+  net::HttpCallOptions options{.to = *url_, .deadline = loop_.now() + kExportTimeMax, .body_bytes_max = kExportAnswerBytesMax,
+                               .tls = std::move(tls), .may_enter_namespace = true};
+  call_ = http_.send(std::move(request), std::move(options), [this](const Result<net::HttpResponse>& response) { answered(response); });
 }
 
 void TraceExporter::answered(const Result<net::HttpResponse>& response) {
@@ -170,7 +146,6 @@ void TraceExporter::finish(MonoTime deadline, UniqueFunction<void()> done) {
 void TraceExporter::end() {
   timer_.stop();
   ending_.stop();
-  reach_.reset();
   call_.reset();
   refused_.add(delivery_.drop());
   if (on_finished_) std::exchange(on_finished_, {})();

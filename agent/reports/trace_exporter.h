@@ -19,9 +19,7 @@
 #include "base/rng.h"
 #include "net/http/client.h"
 #include "net/http/gzip.h"
-#include "net/socket/reach.h"
 #include "net/loop/timer.h"
-#include "net/tls/dial.h"
 #include "net/url.h"
 
 namespace mesh::agent {
@@ -32,8 +30,8 @@ inline constexpr std::size_t kExportAnswerBytesMax = 64 * 1024;
 
 class TraceExporter final : public SnapshotSource {
  public:
-  // node: its name, for the spans' resource. pool outlives this.
-  TraceExporter(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, std::string node, Rng rng);
+  // node: its name, for the spans' resource.
+  TraceExporter(net::Loop& loop, MetricRegistry& metrics, std::string node, Rng rng);
   TraceExporter(const TraceExporter&) = delete;
   TraceExporter& operator=(const TraceExporter&) = delete;
 
@@ -54,17 +52,14 @@ class TraceExporter final : public SnapshotSource {
   [[nodiscard]] const std::string& fault() const { return fault_; }
 
  private:
-  void reset_client();
-  [[nodiscard]] Result<net::DialTarget> tls_target(const net::Address& address);
   void work();
-  void send(net::Endpoint to);
+  void send(net::HttpTls tls);
   void answered(const Result<net::HttpResponse>& response);
   void take_outcome(const SpanDelivery::Answer& answer, const std::string& fault);
   void note_fault(const std::string& fault);
   void end();
 
   net::Loop& loop_;
-  net::HandshakePool& pool_;
   const std::string node_;
   Rng rng_;
   Counter delivered_;
@@ -80,8 +75,7 @@ class TraceExporter final : public SnapshotSource {
   UniqueFunction<void()> on_finished_;
   net::Timer timer_;     // the next look into the box, or the next try
   net::Timer ending_;    // the deadline of finish()
-  std::optional<net::Http1Client> http_;
-  std::unique_ptr<net::Reach> reach_;
+  net::Http1Client http_{loop_};
   std::unique_ptr<net::Http1Call> call_;
 };
 

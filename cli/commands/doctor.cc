@@ -138,11 +138,13 @@ void add_last_crash(std::vector<Finding>& findings, const std::string& run_dir) 
 
 // The process that holds the agent's address, if it is a meshd. Its ID is 0 if this user may not see it.
 std::optional<pid_t> listening_agent(const Client& client, const std::string& data_dir) {
-  if (client.agent().is_unix()) {
+  const net::Endpoint* endpoint = client.endpoint();
+  if (endpoint == nullptr) return std::nullopt;
+  if (endpoint->is_unix()) {
     const auto pid = client.agent_process();
     return pid.ok() && (kill(*pid, 0) == 0 || errno == EPERM) ? std::optional(*pid) : std::nullopt;
   }
-  const net::Address& address = client.agent().address();
+  const net::Address& address = endpoint->address();
   if (!net::is_own_address(address.ip)) return std::nullopt;
   const auto holder = net::find_port_holder(net::PortProtocol::Tcp, address);
   if (!holder.ok() || !*holder) return std::nullopt;

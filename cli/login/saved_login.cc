@@ -27,22 +27,22 @@ constexpr std::string_view kHostNouns[] = {"debug", "dns",    "doctor",  "identi
 
 }  // namespace
 
-Result<std::string> saved_login_path(const net::Endpoint& agent) {
+Result<std::string> saved_login_path(std::string_view agent) {
   for (const auto& [variable, below] : {std::pair{"XDG_CONFIG_HOME", ""}, {"HOME", "/.config"}}) {
     const char* folder = std::getenv(variable);
     if (folder != nullptr && folder[0] == '/')
-      return fmt::format("{}{}/meshd/logins/{}", folder, below, url_escape(agent.to_string(), ":"));
+      return fmt::format("{}{}/meshd/logins/{}", folder, below, url_escape(agent, ":"));
   }
   return error(Code::Precondition, "cannot save the login, because HOME is not set; use --token-sink-file");
 }
 
-Status save_login(const net::Endpoint& agent, const SavedLogin& login) {
+Status save_login(std::string_view agent, const SavedLogin& login) {
   MESH_TRY(path, saved_login_path(agent));
   MESH_TRY_STATUS(make_dirs(path.substr(0, path.rfind('/')), 0700));
   return write_file_atomic(path, to_json(login) + "\n", {.mode = 0600});
 }
 
-Result<std::optional<SavedLogin>> read_saved_login(const net::Endpoint& agent) {
+Result<std::optional<SavedLogin>> read_saved_login(std::string_view agent) {
   const auto path = saved_login_path(agent);
   struct stat info{};
   if (!path.ok() || stat(path->c_str(), &info) != 0 || info.st_uid != geteuid())
@@ -56,7 +56,7 @@ Result<std::optional<SavedLogin>> read_saved_login(const net::Endpoint& agent) {
                *path);
 }
 
-Result<std::string> saved_token(const net::Endpoint& agent, std::string_view command) {
+Result<std::string> saved_token(std::string_view agent, std::string_view command) {
   const std::string_view noun = command.substr(0, command.find(' '));
   if (noun == "login" || noun == "logout" || (geteuid() == 0 && std::ranges::count(kHostNouns, noun) != 0))
     return std::string();

@@ -1,5 +1,5 @@
 // The token of `meshctl login`, in $XDG_CONFIG_HOME/meshd/logins. Each agent address has its own file, so a
-// token is sent only to the agent that issued it. Main thread.
+// token is sent only to the agent that issued it. `agent` is Client::agent(). Main thread.
 #pragma once
 
 #include <optional>
@@ -7,7 +7,6 @@
 
 #include "base/result.h"
 #include "base/schema/message.h"
-#include "net/address.h"
 
 namespace mesh::cli {
 
@@ -20,13 +19,13 @@ struct SavedLogin {
 };
 
 // Errors: Precondition if the user has no home directory.
-[[nodiscard]] Result<std::string> saved_login_path(const net::Endpoint& agent);
-[[nodiscard]] Status save_login(const net::Endpoint& agent, const SavedLogin& login);
+[[nodiscard]] Result<std::string> saved_login_path(std::string_view agent);
+[[nodiscard]] Status save_login(std::string_view agent, const SavedLogin& login);
 // Ignores another user's file, which sudo can expose.
-[[nodiscard]] Result<std::optional<SavedLogin>> read_saved_login(const net::Endpoint& agent);
+[[nodiscard]] Result<std::optional<SavedLogin>> read_saved_login(std::string_view agent);
 
 // The secret to send with a command such as "kv put"; empty if there is none. An expired login is an error,
 // because the command would run under another name. Root only gets a warning, so that its cron jobs continue.
-[[nodiscard]] Result<std::string> saved_token(const net::Endpoint& agent, std::string_view command);
+[[nodiscard]] Result<std::string> saved_token(std::string_view agent, std::string_view command);
 
 }  // namespace mesh::cli

@@ -1,26 +1,16 @@
 #include "cli/migrate/consul_client.h"
 
 #include <charconv>
-#include <cstdlib>
 
-#include "base/os/file.h"
 #include "base/text/utf8.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "net/loop/loop.h"
-#include "net/tls/system_roots.h"
 
 namespace mesh::cli {
 namespace {
 
-std::string consul_variable(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
-
-Result<Bytes> consul_pem(const char* variable) {
-  return read_input_file(consul_variable(variable), ByteCount(1 << 20)).context("in {}", variable);
-}
+std::string consul_variable(const char* name) { return environment_setting(name).value; }
 
 }  // namespace
 
@@ -40,8 +30,7 @@ Status ConsulClient::configure(std::string address, std::string token_file) {
   token_ = std::move(token);
   if (constexpr std::string_view kUnix = "unix://"; address_.starts_with(kUnix)) {
     MESH_TRY(socket, net::Endpoint::parse("unix:" + address_.substr(kUnix.size())));
-    direct_ = socket;
-    url_.host = "localhost";
+    socket_ = socket;
     return {};
   }
   const std::string ssl = consul_variable("CONSUL_HTTP_SSL");
@@ -51,39 +40,13 @@ Status ConsulClient::configure(std::string address, std::string token_file) {
            net::HttpUrl::parse(address_, net::HttpUrl::Schemes::HttpAndHttps).context("in Consul's address"));
   url_ = std::move(url);
   if (!url_.target.ends_with('/')) url_.target += '/';
-  if (url_.tls) return configure_tls();
-  if (const auto endpoint = net::Endpoint::parse(url_.host_header()); endpoint.ok()) direct_ = *endpoint;
+  if (!url_.tls) return {};
+  MESH_TRY(tls,
+           load_https_settings(
+               {environment_setting("CONSUL_CACERT"), environment_setting("CONSUL_CLIENT_CERT"),
+                environment_setting("CONSUL_CLIENT_KEY"), environment_setting("CONSUL_TLS_SERVER_NAME")}));
+  tls_ = std::move(tls);
   return {};
-}
-
-Status ConsulClient::configure_tls() {
-  MESH_TRY(roots,
-           consul_variable("CONSUL_CACERT").empty() ? net::read_system_roots() : consul_pem("CONSUL_CACERT"));
-  MESH_TRY(trust, net::TrustBundle::from_pem({roots}, net::TlsWorld::Outside));
-  tls_.trust = std::move(trust);
-  tls_.server_name = consul_variable("CONSUL_TLS_SERVER_NAME");
-  if (tls_.server_name.empty()) tls_.server_name = url_.host;
-  if (tls_.server_name.size() > net::kServerNameBytesMax)
-    return error(Code::Invalid, "Consul's TLS server name is too long");
-  pool_.reset(new net::HandshakePool({.threads = 1, .thread_name = "consul-tls"}));
-  if (consul_variable("CONSUL_CLIENT_CERT").empty()) return {};
-  MESH_TRY(certificate, consul_pem("CONSUL_CLIENT_CERT"));
-  MESH_TRY(key, consul_pem("CONSUL_CLIENT_KEY"));
-  MESH_TRY(identity, net::TlsIdentity::from_pem(certificate, key, net::TlsWorld::Outside));
-  tls_.identity = std::move(identity);
-  return {};
-}
-
-Result<std::unique_ptr<net::ByteStream>> ConsulClient::connect() {
-  std::optional<Result<std::unique_ptr<net::ByteStream>>> stream;
-  net::DialTarget target{{url_.host, url_.port},
-                         loop_.now() + timeout_,
-                         pool_.get(),
-                         {.identity = tls_.identity, .trust = tls_.trust, .server_name = tls_.server_name}};
-  net::Dial dial(loop_, std::move(target), [&stream](auto result) { stream = std::move(result); });
-  loop_.run_until([&stream] { return stream.has_value(); }, timeout_);
-  if (!stream) return error(Code::Timeout, "the connection timed out");
-  return std::move(*stream);
 }
 
 Result<net::HttpResponse> ConsulClient::send(net::HttpMethod method, std::string_view path, Bytes body) {
@@ -92,15 +55,11 @@ Result<net::HttpResponse> ConsulClient::send(net::HttpMethod method, std::string
                            .target = fmt::format("{}v1/{}", url_.target, path),
                            .body = std::move(body)};
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
-  net::HttpCallOptions options{.to = direct_.value_or(net::Endpoint()),
-                               .host = url_.host_header(),
+  net::HttpCallOptions options{.to = net::HttpUrl{url_.host, url_.port, request.target, url_.tls},
                                .deadline = loop_.now() + timeout_,
                                .body_bytes_max = kConsulResponseBytesMax,
-                               .keep_alive = direct_.has_value()};
-  if (!direct_) {
-    MESH_TRY(stream, connect());
-    options.connected = std::move(stream);
-  }
+                               .tls = tls_};
+  if (socket_) options.to = *socket_;
   std::optional<Result<net::HttpResponse>> result;
   const auto call =
       http_.send(std::move(request), std::move(options), [&result](auto done) { result = std::move(done); });

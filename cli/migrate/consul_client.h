@@ -7,8 +7,6 @@
 
 #include "base/text/json.h"
 #include "net/http/client.h"
-#include "net/tls/dial.h"
-#include "net/tls/handshake_pool.h"
 #include "net/url.h"
 
 namespace mesh::cli {
@@ -38,8 +36,6 @@ class ConsulClient {
   [[nodiscard]] const std::string& name() const { return address_; }
 
  private:
-  Status configure_tls();
-  Result<std::unique_ptr<net::ByteStream>> connect();
   Result<net::HttpResponse> send(net::HttpMethod method, std::string_view path, Bytes body);
 
   net::Loop& loop_;
@@ -47,9 +43,8 @@ class ConsulClient {
   std::string address_;
   std::string token_;
   net::HttpUrl url_;
-  std::optional<net::Endpoint> direct_;  // set if no DNS lookup or TLS is needed
-  net::TlsClientOptions tls_;
-  std::unique_ptr<net::HandshakePool> pool_;
+  std::optional<net::Endpoint> socket_;
+  net::HttpTls tls_;
   net::Http1Client http_;
 };
 

@@ -168,6 +168,7 @@ Status run_dev(const model::Config& config) {
   MESH_TRY_STATUS(check_loopback(config));
   MESH_TRY_STATUS(set_log(config));
   set_tls(config);
+  MESH_TRY_STATUS(set_forward_proxy(config));
   const LogWriter log_writer;  // outlives the threads that log
   const auto request_log = request_log_of(config);
   Dev dev(config);

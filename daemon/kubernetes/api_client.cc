@@ -25,9 +25,9 @@ Error api_error(const net::HttpResponse& response) {
                response.status, message.substr(0, 300));
 }
 
-Result<std::unique_ptr<net::HttpFetch>> ApiClient::get(const ApiAccess& access, std::string target,
-                                                       Duration timeout, net::HttpFetch::OnDone on_done,
-                                                       net::HttpFetch::OnBody on_body) {
+Result<std::unique_ptr<net::Http1Call>> ApiClient::get(const ApiAccess& access, std::string target,
+                                                       Duration timeout, net::Http1Call::OnDone on_done,
+                                                       OnBody on_body) {
   MESH_TRY(url, net::HttpUrl::parse(access.url, net::HttpUrl::Schemes::HttpAndHttps));
   url.target = std::move(target);
   if (roots_ == nullptr || access.roots != roots_text_) {
@@ -40,9 +40,14 @@ Result<std::unique_ptr<net::HttpFetch>> ApiClient::get(const ApiAccess& access, 
   net::HttpRequest request;
   request.headers.add("accept", "application/json");
   request.headers.add("authorization", "Bearer " + access.token);
-  const net::FetchOptions options{std::move(url), roots_, loop_.now() + timeout, kListPageBytesMax};
-  return std::make_unique<net::HttpFetch>(loop_, pool_, options, std::move(request), std::move(on_done),
-                                          std::move(on_body));
+  request.headers.add("user-agent", "meshd");
+  net::HttpCallOptions options{.to = std::move(url),
+                               .deadline = loop_.now() + timeout,
+                               .body_bytes_max = kListPageBytesMax,
+                               .tls = {.trust = roots_},
+                               .buffer_errors = true,
+                               .on_body = std::move(on_body)};
+  return http_.send(std::move(request), std::move(options), std::move(on_done));
 }
 
 }  // namespace mesh::kubernetes

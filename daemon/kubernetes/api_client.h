@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/schema/message.h"
-#include "net/http/fetch.h"
+#include "net/http/client.h"
 
 namespace mesh::kubernetes {
 
@@ -26,16 +26,19 @@ struct ApiAccess {
 
 class ApiClient {
  public:
+  // Receives the body of a response with status 200 in pieces. An error ends the request.
+  using OnBody = std::function<Status(ByteView)>;
+
   explicit ApiClient(net::Loop& loop) : loop_(loop) {}
 
   // The result must not outlive this object.
-  [[nodiscard]] Result<std::unique_ptr<net::HttpFetch>> get(const ApiAccess& access, std::string target,
-                                                            Duration timeout, net::HttpFetch::OnDone on_done,
-                                                            net::HttpFetch::OnBody on_body = {});
+  [[nodiscard]] Result<std::unique_ptr<net::Http1Call>> get(const ApiAccess& access, std::string target,
+                                                            Duration timeout, net::Http1Call::OnDone on_done,
+                                                            OnBody on_body = {});
 
  private:
   net::Loop& loop_;
-  net::HandshakePool pool_{{.threads = 1}};
+  net::Http1Client http_{loop_};
   std::string roots_text_;
   std::shared_ptr<const net::TrustBundle> roots_;
 };

@@ -44,7 +44,7 @@ void ClusterWatch::relist_objects() {
 
 void ClusterWatch::send(Source& source) {
   const bool is_list = source.reflector.is_listing();
-  net::HttpFetch::OnBody on_body;
+  ApiClient::OnBody on_body;
   if (!is_list)
     on_body = [this, &source](ByteView data) {
       Status status = source.reflector.on_watch_data(data);

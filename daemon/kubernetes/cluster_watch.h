@@ -35,7 +35,7 @@ class ClusterWatch {
   struct Source {
     Source(ClusterWatch& watch, Kind kind);
     Reflector reflector;
-    std::unique_ptr<net::HttpFetch> request;
+    std::unique_ptr<net::Http1Call> request;
     net::Timer timer;
     MonoTime sent_at{};
     Backoff retry{milliseconds(250), kApiRetryMax};

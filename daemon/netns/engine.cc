@@ -50,7 +50,11 @@ void Engine::subscribe() {
                          {.to = net::UnixPath{socket_path_},
                           .deadline = loop_.now() + kResubscribeInterval,
                           .keep_alive = false,
-                          .on_body = [this](ByteView data) { on_events(data); }},
+                          .on_body =
+                              [this](ByteView data) {
+                                on_events(data);
+                                return Status();
+                              }},
                          [this](const Result<net::HttpResponse>& end) {
                            // A pause after the routine timeout could miss a container's creation.
                            const bool routine = !end.ok() && end.error().code == Code::Timeout;

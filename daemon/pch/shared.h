@@ -20,7 +20,7 @@
 #include "model/problems/problem_list.h"
 #include "model/routing/gateway.h"
 #include "model/rpc/protocol.h"
-#include "net/http/fetch.h"
+#include "net/http/client.h"
 #include "net/http/pool.h"
 #include "net/rpc/rpc_redial.h"
 #include "raft/core.h"

@@ -8,6 +8,7 @@
 #include "daemon/process/descriptors.h"
 #include "daemon/process/process_metrics.h"
 #include "net/crypto/p256.h"
+#include "net/http/forward_proxy.h"
 #include "net/tls/version.h"
 
 namespace mesh::daemon {
@@ -63,6 +64,15 @@ void Process::feed_watchdog() {
 void set_tls(const model::Config& config) {
   if (!config.tls_nettle) (void)net::choose_p256(net::P256Code::Mbedtls);
   net::set_minimum_tls_version(config.tls_min_version == "1.3" ? net::TlsVersion::Tls13 : net::TlsVersion::Tls12);
+}
+
+Status set_forward_proxy(const model::Config& config) {
+  if (config.forward_proxy.url.value_or("").empty()) return {};
+  MESH_TRY(parsed, net::ForwardProxy::parse(*config.forward_proxy.url).context("forward_proxy.url"));
+  parsed.no_proxy = config.forward_proxy.no_proxy;
+  parsed.no_proxy.push_back(config.domain);
+  net::set_configured_proxy(std::make_shared<const net::ForwardProxy>(std::move(parsed)));
+  return {};
 }
 
 Status set_log(const model::Config& config) {

@@ -62,6 +62,7 @@ class Process {
 
 // Level, format and contained faults, as configured. Errors: Invalid.
 [[nodiscard]] Status set_log(const model::Config& config);
+[[nodiscard]] Status set_forward_proxy(const model::Config& config);
 // Applies tls.nettle and tls.min_version to the whole process.
 void set_tls(const model::Config& config);
 

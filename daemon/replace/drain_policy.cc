@@ -25,7 +25,7 @@ Status check_rules_understood(const model::Catalog& catalog, const PolicyUpdate&
 
 }  // namespace
 
-DrainPolicy::DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy& proxy, PolicyState last,
+DrainPolicy::DrainPolicy(net::Loop& loop, proxy::Proxy& proxy, PolicyState last,
                          const model::Config::Traces& traces)
     : proxy_(proxy),
       last_(std::move(last)),
@@ -36,10 +36,10 @@ DrainPolicy::DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy
                       .on_snapshot = std::bind_front(&DrainPolicy::on_snapshot, this),
                       .parts = *last_.snapshot,
                       .immediate = true}),
-      credentials_(loop, pool, metrics_, random_rng(), builder_, last_.snapshot->tokens),
+      credentials_(loop, metrics_, random_rng(), builder_, last_.snapshot->tokens),
       contracts_(
           loop, [this] { publish(); }, last_.snapshot->contracts),
-      traces_(loop, pool, metrics_, last_.snapshot->node_name, random_rng()) {
+      traces_(loop, metrics_, last_.snapshot->node_name, random_rng()) {
   (void)traces_.configure(traces);  // an invalid address was logged when it was configured
   builder_.add(*this);
   builder_.add(credentials_);

@@ -16,9 +16,8 @@ namespace mesh::daemon {
 
 class DrainPolicy final : private agent::SnapshotSource {
  public:
-  // REQUIRES last.snapshot. The pool and the proxy must outlive this object.
-  DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy& proxy, PolicyState last,
-              const model::Config::Traces& traces);
+  // REQUIRES last.snapshot. The proxy must outlive this object.
+  DrainPolicy(net::Loop& loop, proxy::Proxy& proxy, PolicyState last, const model::Config::Traces& traces);
 
   // After an error the policy cannot be enforced, and the caller must close all connections.
   [[nodiscard]] Status apply(const PolicyUpdate& update);

@@ -27,10 +27,9 @@ std::string own_process_name() {
 }  // namespace
 
 // Signals are queued from here on, so none is lost while neither loop runs.
-Handover::Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool,
+Handover::Handover(Process& process, std::unique_ptr<net::Loop> drain_loop,
                    std::unique_ptr<net::PacketSocket> client)
     : process_(process),
-      pool_(pool),
       drain_loop_(std::move(drain_loop)),
       watchdog_(loop_, [this] { feed_watchdog(); }),
       client_(std::move(client)) {
@@ -93,7 +92,7 @@ void Handover::keep(Remains remains, const ApiLoop::DnsState& dns) {
   start_standby_gossip();
   feed_watchdog();
   if (remains_.policy.snapshot != nullptr)
-    policy_ = std::make_unique<DrainPolicy>(loop_, pool_, *remains_.data_plane->proxy, remains_.policy,
+    policy_ = std::make_unique<DrainPolicy>(loop_, *remains_.data_plane->proxy, remains_.policy,
                                             remains_.config.traces);
 }
 

@@ -21,7 +21,7 @@ namespace mesh::daemon {
 class Handover {
  public:
   // `client` gets the result.
-  Handover(Process& process, std::unique_ptr<net::Loop> drain_loop, net::HandshakePool& pool,
+  Handover(Process& process, std::unique_ptr<net::Loop> drain_loop,
            std::unique_ptr<net::PacketSocket> client);
   ~Handover();
   Handover(const Handover&) = delete;
@@ -62,7 +62,6 @@ class Handover {
   void feed_watchdog();
 
   Process& process_;
-  net::HandshakePool& pool_;
   const std::unique_ptr<net::Loop> drain_loop_;
   net::Loop& loop_ = *drain_loop_;
   std::vector<std::unique_ptr<net::SignalWatcher>> signals_;

@@ -19,8 +19,8 @@ constexpr std::size_t kReplacementDescriptors = 32;  // three event loops, and t
 
 }  // namespace
 
-Replacement::Replacement(Process& process, net::HandshakePool& pool)
-    : process_(process), pool_(pool), serving_timer_(process.loop(), [this] {
+Replacement::Replacement(Process& process)
+    : process_(process), serving_timer_(process.loop(), [this] {
         if (const Status status = report_when_serving(); !status.ok()) process_.fail(status.error());
       }) {}
 
@@ -118,7 +118,7 @@ void Replacement::on_restart(std::unique_ptr<net::PacketSocket> client, UniqueFd
     (void)client->send(encode(model::restart_message(model::RestartKind::Failed, loop.error().message)));
     return;
   }
-  handover_ = std::make_unique<Handover>(process_, std::move(*loop), pool_, std::move(client));
+  handover_ = std::make_unique<Handover>(process_, std::move(*loop), std::move(client));
   handover_->prepare(config_, mesh_->snapshot() != nullptr, std::move(successor), [this] { on_prepared(); });
 }
 

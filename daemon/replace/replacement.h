@@ -10,7 +10,6 @@
 #include "daemon/replace/policy_export.h"
 
 namespace mesh::net {
-class HandshakePool;
 class PacketSocket;
 }  // namespace mesh::net
 
@@ -24,7 +23,7 @@ class Predecessor;
 
 class Replacement {
  public:
-  Replacement(Process& process, net::HandshakePool& pool);
+  explicit Replacement(Process& process);
   ~Replacement();
   Replacement(const Replacement&) = delete;
   Replacement& operator=(const Replacement&) = delete;
@@ -56,7 +55,6 @@ class Replacement {
   [[nodiscard]] PolicyState policy() const;
 
   Process& process_;
-  net::HandshakePool& pool_;
   AgentServices* mesh_ = nullptr;  // from serve() to release_agent()
   model::Config config_;           // in effect
   PolicyState last_policy_;        // after release_agent()

@@ -37,6 +37,7 @@ MESH_ENUM_TABLE(TraceCompression, MESH_TRACE_COMPRESSION_VALUES)
 MESH_MESSAGE_TABLE(ConfigTraces, MESH_CONFIG_TRACES_FIELDS)
 MESH_MESSAGE_TABLE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigSnapshots, MESH_CONFIG_SNAPSHOTS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigForwardProxy, MESH_CONFIG_FORWARD_PROXY_FIELDS)
 MESH_MESSAGE_TABLE(ConfigAcme, MESH_CONFIG_ACME_FIELDS)
 MESH_MESSAGE_TABLE(ConfigAutopilot, MESH_CONFIG_AUTOPILOT_FIELDS)
 MESH_MESSAGE_TABLE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
@@ -117,6 +118,14 @@ bool is_collector(std::string_view url) {
   return port.empty() || (port.front() == ':' && is_port_to_dial(port.substr(1)));
 }
 
+bool is_forward_proxy_url(std::string_view url) {
+  constexpr std::string_view kScheme = "http://";
+  if (!url.starts_with(kScheme)) return false;
+  url.remove_prefix(kScheme.size());
+  if (url.ends_with('/')) url.remove_suffix(1);
+  return url.find_first_of("/?#") == url.npos && is_collector(fmt::format("{}{}", kScheme, url.substr(url.rfind('@') + 1)));
+}
+
 // Checks of single values, with the place of each.
 class Checker {
  public:
@@ -151,6 +160,7 @@ class Checker {
     if (file.limits) limits(*file.limits);
     restart(file.restart);
     peering(file.peering);
+    forward_proxy(file.forward_proxy);
     library_mode(file.library_mode);
     if (file.snapshots) snapshots(*file.snapshots);
     if (file.acme.dns_hook && !file.acme.dns_hook->starts_with('/'))
@@ -247,6 +257,15 @@ class Checker {
       if (!is_peer_address(entry))
         find(at("peering", "advertise"), fmt::format("peering.advertise: \"{}\" is not a valid HOST:PORT", entry),
              "write it as gateway.example.com:8304");
+  }
+
+  void forward_proxy(const ConfigForwardProxy& wanted) {
+    // The URL may hold a password, so it is not quoted.
+    if (!wanted.url.value_or("").empty() && !is_forward_proxy_url(*wanted.url))
+      find(at("forward_proxy", "url"), "forward_proxy.url: is not http://[USER:PASSWORD@]HOST:PORT", "write it as http://proxy.example.com:3128, and percent-encode the password");
+    for (const std::string& entry : wanted.no_proxy)
+      if (!is_network(entry) && !is_dns_name(entry.substr(entry.starts_with('.') ? 1 : 0)))
+        find(at("forward_proxy", "no_proxy"), fmt::format("forward_proxy.no_proxy: \"{}\" is not a domain or network", entry), "write it as example.com or 10.0.0.0/8");
   }
 
   void library_mode(const ConfigLibraryMode& wanted) {
@@ -458,7 +477,10 @@ const Setting* setting_of_environment(std::string_view name) {
 }
 
 // MESHD_* variables that are meant for meshctl or the service manager.
-bool is_foreign(std::string_view name) { return name == "MESHD_HTTP_ADDR" || name == "MESHD_TOKEN_FILE"; }
+bool is_foreign(std::string_view name) {
+  constexpr std::string_view kForeign[] = {"MESHD_HTTP_ADDR", "MESHD_TOKEN_FILE", "MESHD_CACERT", "MESHD_CLIENT_CERT", "MESHD_CLIENT_KEY", "MESHD_TLS_SERVER_NAME"};
+  return std::ranges::count(kForeign, name) != 0;
+}
 
 void find_unknown_variable(const std::string& name, std::vector<YamlFinding>& findings) {
   std::vector<std::string> known;
@@ -627,6 +649,7 @@ Config effective_config(const ConfigFile& file) {
   config.services = file.services;
   config.container_engines = file.container_engines;
   config.snapshots = effective_snapshots(file.snapshots.value_or(ConfigSnapshots{}));
+  config.forward_proxy = file.forward_proxy;
   take(config.acme_dns_hook, file.acme.dns_hook);
   const ConfigAutopilot autopilot = file.autopilot.value_or(ConfigAutopilot{});
   take(config.autopilot.cleanup_dead_servers, autopilot.cleanup_dead_servers);

@@ -217,6 +217,13 @@ struct ConfigAcme {
   MESH_MESSAGE(ConfigAcme, MESH_CONFIG_ACME_FIELDS)
 };
 
+#define MESH_CONFIG_FORWARD_PROXY_FIELDS(F)                                        \
+  F(1, std::optional<std::string>, url, "URL", "http://[USER:PASSWORD@]HOST:PORT") \
+  F(2, ListOf<std::string>, no_proxy, "NoProxy", "domains and networks that are reached directly")
+struct ConfigForwardProxy {
+  MESH_MESSAGE(ConfigForwardProxy, MESH_CONFIG_FORWARD_PROXY_FIELDS)
+};
+
 #define MESH_CONFIG_TOKEN_PERSISTENCE_FIELDS(F)                                                          \
   F(1, std::optional<bool>, enabled, "Enabled", "save tokens that are set through the API; default false") \
   F(2, std::optional<std::string>, import_from, "ImportFrom", "a Consul agent's data directory")
@@ -260,6 +267,7 @@ struct ConfigTokenPersistence {
   F(110, ConfigCheckTls, check_tls, "CheckTLS", "TLS files for health checks", kReloadable) \
   F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable) \
   F(130, ConfigAcme, acme, "ACME", "automatic HTTPS; servers only") \
+  F(131, ConfigForwardProxy, forward_proxy, "ForwardProxy", "for ACME, OIDC and JWKS requests") \
   F(135, ConfigUi, ui, "UI", "the web UI") \
   F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable) \
   F(141, std::optional<bool>, containers_only, "ContainersOnly", "all workloads come from meshd-netns; meshd-steer is not used") \
@@ -393,6 +401,7 @@ struct Config {
   };
   Snapshots snapshots{};
   std::string acme_dns_hook{};  // empty: none
+  ConfigForwardProxy forward_proxy{};
   Autopilot autopilot = kDefaultAutopilot;
   Duration remove_dead_servers_after{};
   ReapTimeouts reap{};

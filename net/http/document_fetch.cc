@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/ascii.h"
-#include "net/http/redirect.h"
 
 namespace mesh::net {
 namespace {
@@ -21,39 +20,18 @@ Duration max_age_of(const HttpHeaders& headers) {
 
 }  // namespace
 
-DocumentFetch::DocumentFetch(Loop& loop, HandshakePool& pool, DocumentFetchOptions options, OnDone on_done)
-    : loop_(loop), pool_(pool), options_(std::move(options)), on_done_(std::move(on_done)) {
-  connect();
+DocumentFetch::DocumentFetch(Loop& loop, HttpCallOptions options, OnDone on_done) : client_(loop) {
+  options.default_headers.add("accept", "application/json, application/jwk-set+json");
+  options.redirects_max = kDocumentRedirectsMax;
+  call_ = client_.send({}, std::move(options),
+                       [this, done = std::move(on_done)](Result<HttpResponse> response) mutable { done(document_of(std::move(response))); });
 }
 
-void DocumentFetch::connect() {
-  HttpRequest request;
-  request.headers.add("accept", "application/json, application/jwk-set+json");
-  fetch_ = std::make_unique<HttpFetch>(loop_, pool_, options_, std::move(request),
-                                       [this](Result<HttpResponse> response) { received(std::move(response)); });
-}
-
-void DocumentFetch::follow(std::string_view location) {
-  if (++redirects_ > kDocumentRedirectsMax) return finish(error(Code::Unavailable, "more than {} redirects", kDocumentRedirectsMax));
-  auto next = redirect_target(options_.url, location);
-  if (!next.ok()) return finish(std::move(next).error().context("redirected"));
-  if (!next->tls && (options_.url.tls || !equals_ignore_case(next->host, options_.url.host)))
-    return finish(error(Code::Unavailable, "the redirect to http://{} was not followed, because it does not use https", next->host_header()));
-  options_.url = std::move(*next);
-  connect();
-}
-
-void DocumentFetch::received(Result<HttpResponse> response) {
-  if (!response.ok()) return finish(std::move(response).error());
-  if (const auto location = response->headers.get("location"); location && is_redirect(response->status)) return follow(*location);
+Result<std::string> DocumentFetch::document_of(Result<HttpResponse> response) {
+  if (!response.ok()) return std::move(response).error();
   max_age_ = max_age_of(response->headers);
-  if (response->status != 200) return finish(error(Code::Unavailable, "it answers with status {}", response->status));
-  finish(std::move(response->body));
-}
-
-void DocumentFetch::finish(Result<std::string> result) {
-  OnDone done = std::move(on_done_);
-  done(std::move(result));
+  if (response->status != 200) return error(Code::Unavailable, "it answers with status {}", response->status);
+  return std::move(response->body);
 }
 
 }  // namespace mesh::net

@@ -11,20 +11,17 @@
 
 #include "base/function.h"
 #include "base/result.h"
-#include "net/http/fetch.h"
+#include "net/http/client.h"
 
 namespace mesh::net {
 
 inline constexpr int kDocumentRedirectsMax = 5;
 
-using DocumentFetchOptions = FetchOptions;
-
 class DocumentFetch {
  public:
   using OnDone = UniqueFunction<void(Result<std::string>)>;
 
-  // pool outlives this.
-  DocumentFetch(Loop& loop, HandshakePool& pool, DocumentFetchOptions options, OnDone on_done);
+  DocumentFetch(Loop& loop, HttpCallOptions options, OnDone on_done);
   DocumentFetch(const DocumentFetch&) = delete;
   DocumentFetch& operator=(const DocumentFetch&) = delete;
 
@@ -32,18 +29,11 @@ class DocumentFetch {
   [[nodiscard]] Duration max_age() const { return max_age_; }
 
  private:
-  void connect();
-  void follow(std::string_view location);
-  void received(Result<HttpResponse> response);
-  void finish(Result<std::string> result);
+  [[nodiscard]] Result<std::string> document_of(Result<HttpResponse> response);
 
-  Loop& loop_;
-  HandshakePool& pool_;
-  DocumentFetchOptions options_;
-  OnDone on_done_;
   Duration max_age_{};
-  int redirects_ = 0;
-  std::unique_ptr<HttpFetch> fetch_;
+  Http1Client client_;
+  std::unique_ptr<Http1Call> call_;
 };
 
 }  // namespace mesh::net

@@ -9,7 +9,7 @@
 
 namespace mesh::net {
 
-inline constexpr std::size_t kOidcResponseBytesMax = 128 * 1024;  // for FetchOptions::bytes_max
+inline constexpr std::size_t kOidcResponseBytesMax = 128 * 1024;
 inline constexpr std::size_t kOidcUrlBytesMax = 2048;
 
 // Each URL has passed oidc_url(), or is empty if it is optional and the provider lacks it.

@@ -30,22 +30,21 @@ bool rejects_oidc_client(const HttpResponse& response, bool unencoded) {
 
 }  // namespace
 
-OidcFetch::OidcFetch(Loop& loop, HandshakePool& pool, FetchOptions options, HttpRequest request,
-                     bool& unencoded, HttpFetch::OnDone on_done)
-    : loop_(loop),
-      pool_(pool),
+OidcFetch::OidcFetch(Loop& loop, HttpCallOptions options, HttpRequest request, bool& unencoded,
+                     Http1Call::OnDone on_done)
+    : client_(loop),
       options_(std::move(options)),
       request_(std::move(request)),
       unencoded_header_(unencoded_basic_header(request_)),
       prefers_unencoded_(unencoded),
       on_done_(std::move(on_done)) {
-  send(first_, unencoded && !unencoded_header_.empty());
+  send(unencoded && !unencoded_header_.empty());
 }
 
-void OidcFetch::send(std::optional<HttpFetch>& fetch, bool unencoded) {
+void OidcFetch::send(bool unencoded) {
   HttpRequest request = request_;
   if (unencoded) request.headers.set("authorization", unencoded_header_);
-  fetch.emplace(loop_, pool_, options_, std::move(request), [this, unencoded](Result<HttpResponse> response) {
+  call_ = client_.send(std::move(request), options_, [this, unencoded](Result<HttpResponse> response) {
     on_response(std::move(response), unencoded);
   });
 }
@@ -58,7 +57,7 @@ void OidcFetch::on_response(Result<HttpResponse> response, bool unencoded) {
       response = std::move(*first_rejection_);
     } else {
       first_rejection_ = std::move(*response);
-      return send(second_, !unencoded);
+      return send(!unencoded);
     }
   }
   std::exchange(on_done_, nullptr)(std::move(response));

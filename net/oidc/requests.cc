@@ -6,7 +6,7 @@
 
 #include "base/text/base64.h"
 #include "net/crypto/crypto.h"
-#include "net/http/fetch.h"
+#include "net/http/client.h"
 
 namespace mesh::net {
 namespace {

@@ -16,7 +16,6 @@ Reach::Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_don
 void Reach::resolved(Result<std::vector<IpAddress>> addresses) {
   if (!addresses.ok()) return finish(std::move(addresses).error());
   addresses_ = std::move(*addresses);
-  if (addresses_.size() == 1) return finish(Endpoint(addresses_[0], port_));
   try_next();
 }
 
@@ -26,16 +25,15 @@ void Reach::try_next() {
   const MonoTime deadline = deadline_ > now ? now + (deadline_ - now) / left : now;
   attempt_ = std::make_unique<StreamConnect>(
       loop_, Endpoint(addresses_[next_], port_), ConnectOptions{.deadline = deadline},
-      [this](const Result<std::unique_ptr<Stream>>& stream) { connected(stream); });
+      [this](Result<std::unique_ptr<Stream>> stream) { connected(std::move(stream)); });
 }
 
-void Reach::connected(const Result<std::unique_ptr<Stream>>& stream) {
-  if (stream.ok()) return finish(Endpoint(addresses_[next_], port_));
-  if (++next_ == addresses_.size()) return finish(stream.error());
+void Reach::connected(Result<std::unique_ptr<Stream>> stream) {
+  if (stream.ok() || ++next_ == addresses_.size()) return finish(std::move(stream));
   try_next();
 }
 
-void Reach::finish(Result<Endpoint> result) {
+void Reach::finish(Result<std::unique_ptr<Stream>> result) {
   OnDone fn = std::exchange(on_done_, nullptr);
   fn(std::move(result));
 }

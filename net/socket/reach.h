@@ -1,7 +1,7 @@
-// Finds an address of a host that takes connections. A name such as localhost often has two addresses of which a service
+// Connects to a host by name. A name such as localhost often has two addresses of which a service
 // listens on one only, so all are tried, in the resolver's order, each with an equal share of the time that is left.
 //
-// One loop. on_done: the endpoint, or the resolver's error, or that of the last attempt. It is called once, never from
+// One loop. on_done: the stream, or the resolver's error, or that of the last attempt. It is called once, never from
 // inside the constructor, and may destroy the object. Destroying cancels.
 #pragma once
 
@@ -28,9 +28,9 @@ struct HostPort {
 
 class Reach {
  public:
-  using OnDone = UniqueFunction<void(Result<Endpoint>)>;
+  using OnDone = UniqueFunction<void(Result<std::unique_ptr<Stream>>)>;
 
-  // A single address is handed out untried: the caller connects anyway. REQUIRES a real deadline.
+  // REQUIRES a real deadline.
   Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_done, std::string lookup_group = {});
   Reach(const Reach&) = delete;
   Reach& operator=(const Reach&) = delete;
@@ -38,8 +38,8 @@ class Reach {
  private:
   void resolved(Result<std::vector<IpAddress>> addresses);
   void try_next();
-  void connected(const Result<std::unique_ptr<Stream>>& stream);
-  void finish(Result<Endpoint> result);
+  void connected(Result<std::unique_ptr<Stream>> stream);
+  void finish(Result<std::unique_ptr<Stream>> result);
 
   Loop& loop_;
   std::uint16_t port_;

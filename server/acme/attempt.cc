@@ -24,12 +24,12 @@ AcmeAttempt::AcmeAttempt(Parts parts, AcmeClient::Options options)
 
 void AcmeAttempt::perform(AcmeClient::Action action) {
   if (auto* send = std::get_if<AcmeClient::Send>(&action)) {
-    const net::FetchOptions options{send->url, roots_, parts_.loop.now() + kRequestTimeout,
-                                    kAcmeResponseBytesMax};
-    fetch_ = std::make_unique<net::HttpFetch>(parts_.loop, parts_.pool, options, std::move(send->request),
-                                              [this](const Result<net::HttpResponse>& response) {
-                                                perform(client_.on_response(response, wall_now()));
-                                              });
+    auto options =
+        net::provider_call(send->url, roots_, parts_.loop.now() + kRequestTimeout, kAcmeResponseBytesMax);
+    fetch_ = http_.send(std::move(send->request), std::move(options),
+                        [this](const Result<net::HttpResponse>& response) {
+                          perform(client_.on_response(response, wall_now()));
+                        });
     return;
   }
   fetch_.reset();

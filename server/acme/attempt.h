@@ -5,7 +5,7 @@
 #include <memory>
 #include <optional>
 
-#include "net/http/fetch.h"
+#include "net/http/client.h"
 #include "net/loop/work_queue.h"
 #include "server/acme/client.h"
 #include "server/acme/dns_hook.h"
@@ -20,7 +20,6 @@ class AcmeAttempt {
 
   struct Parts {
     net::Loop& loop;
-    net::HandshakePool& pool;
     std::string dns_hook;               // may be empty
     UniqueFunction<void()> save;        // stores client().order(), then calls saved()
     UniqueFunction<bool()> replicated;  // whether every live gateway has the stored order
@@ -51,7 +50,8 @@ class AcmeAttempt {
   bool has_outcome_ = false;
   bool finished_ = false;
   MonoTime replication_deadline_{};
-  std::unique_ptr<net::HttpFetch> fetch_;
+  net::Http1Client http_{parts_.loop};
+  std::unique_ptr<net::Http1Call> fetch_;
   std::unique_ptr<DnsHookRun> hook_;
   void (AcmeAttempt::*next_)() = nullptr;
   net::Timer timer_;

@@ -7,7 +7,7 @@
 #include "base/text/base64.h"
 #include "base/text/integer.h"
 #include "base/text/time_text.h"
-#include "net/http/fetch.h"
+#include "net/http/client.h"
 #include "net/http1/writer.h"
 #include "net/tls/identity.h"
 

@@ -228,18 +228,11 @@ void AcmeDuty::start(const std::string& name, const model::AcmeHost& host, bool 
     work.paused_until = parts_.loop.now() + kAcmeIdleLook;
     return;
   }
-  if (pool_ == nullptr)
-    pool_ = std::make_unique<net::HandshakePool>(
-        net::HandshakePoolOptions{.threads = 1, .thread_name = "mesh-acme"});
   auto on_done = [this, name, advice_only](const AcmeClient::Action& outcome) {
     advice_only ? on_advice(name, outcome) : on_outcome(name, outcome);
   };
-  AcmeAttempt::Parts parts{parts_.loop,
-                           *pool_,
-                           dns_hook_,
-                           [this, name] { save_order(name); },
-                           [this, name] { return is_replicated(name); },
-                           std::move(on_done)};
+  AcmeAttempt::Parts parts{parts_.loop, dns_hook_, [this, name] { save_order(name); },
+                           [this, name] { return is_replicated(name); }, std::move(on_done)};
   work.attempt = std::make_unique<AcmeAttempt>(std::move(parts), std::move(*options));
 }
 

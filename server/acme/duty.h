@@ -67,8 +67,7 @@ class AcmeDuty final : public Service {
   GaugeFamily expires_;
   GaugeFamily failures_;
   Counter issued_;
-  std::unique_ptr<net::HandshakePool> pool_;  // created for the first attempt
-  std::map<std::string, Work> work_;          // by host
+  std::map<std::string, Work> work_;  // by host
   net::Timer timer_;
 };
 

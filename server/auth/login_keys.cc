@@ -27,10 +27,8 @@ Status check_key_source(const model::JwtLogin& config) {
   return {};
 }
 
-LoginFetching::LoginFetching(net::Loop& loop) : pool({.threads = 1, .thread_name = "login-tls"}), disk(loop.ref(), net::WorkerPool::blocking()) {}
-
-LoginKeys::LoginKeys(net::Loop& loop, std::optional<LoginFetching>& fetching, model::AclObjectPtr method)
-    : loop_(loop), fetching_(fetching), method_(std::move(method)), keys_(net::KeySet::from_pems(config().public_keys)) {}
+LoginKeys::LoginKeys(net::Loop& loop, std::optional<net::WorkQueue>& disk, model::AclObjectPtr method)
+    : loop_(loop), disk_(disk), method_(std::move(method)), keys_(net::KeySet::from_pems(config().public_keys)) {}
 
 void LoginKeys::check_signature(const JsonWebToken& token, Done done) { check(&token, std::move(done)); }
 
@@ -54,21 +52,20 @@ Status LoginKeys::check_now(const JsonWebToken* token) const {
 // Off the loop: a host's list takes long to read.
 void LoginKeys::find_roots() {
   const auto begin = [this] { fetch(first_url(config()), config().jwks_url.empty() ? &LoginKeys::on_discovery : &LoginKeys::on_key_set); };
-  if (!fetching_) fetching_.emplace(loop_);
+  if (!disk_) disk_.emplace(loop_.ref(), net::WorkerPool::blocking());
   if (roots_ != nullptr) return begin();
-  fetching_->disk.run([pem = own_roots(config())] { return pem.empty() ? net::load_system_roots() : net::TrustBundle::from_pem({pem}, net::TlsWorld::Outside); },
-                      [this, begin, alive = std::weak_ptr(alive_)](const Result<std::shared_ptr<const net::TrustBundle>>& roots) {
-                        if (alive.expired()) return;
-                        roots_ = roots.ok() ? *roots : nullptr;  // the fetch says so, if it needs them
-                        begin();
-                      });
+  disk_->run([pem = own_roots(config())] { return pem.empty() ? net::load_system_roots() : net::TrustBundle::from_pem({pem}, net::TlsWorld::Outside); },
+             callbacks_.bind([this, begin](const Result<std::shared_ptr<const net::TrustBundle>>& roots) {
+               roots_ = roots.ok() ? *roots : nullptr;  // the fetch says so, if it needs them
+               begin();
+             }));
 }
 
 void LoginKeys::fetch(std::string_view url, void (LoginKeys::*then)(const std::string&)) {
   auto parsed = net::HttpUrl::parse(url, net::HttpUrl::Schemes::HttpAndHttps);
   if (!parsed.ok()) return finish(parsed.error());
-  net::DocumentFetchOptions options{.url = std::move(*parsed), .roots = roots_, .deadline = loop_.now() + kLoginFetchTime, .bytes_max = kJwksBytesMax};
-  fetch_ = std::make_unique<net::DocumentFetch>(loop_, fetching_->pool, std::move(options), [this, then](const Result<std::string>& text) {
+  auto options = net::provider_call(std::move(*parsed), roots_, loop_.now() + kLoginFetchTime, kJwksBytesMax);
+  fetch_ = std::make_unique<net::DocumentFetch>(loop_, std::move(options), [this, then](const Result<std::string>& text) {
     loop_.destroy_later(std::move(fetch_));
     text.ok() ? (this->*then)(*text) : finish(with_ca_remedy(config(), text.error()));
   });
@@ -101,7 +98,7 @@ void LoginKeys::finish(Result<net::KeySet> keys) {
 std::shared_ptr<LoginKeys> LoginKeyCache::of(const model::Catalog& catalog, const model::AclObjectPtr& method) {
   std::erase_if(keys_, [&catalog](const auto& one) { return catalog.acl_object(model::AclKind::AuthMethod, one.first) != one.second->method(); });
   std::shared_ptr<LoginKeys>& keys = keys_[method->id];
-  if (keys == nullptr) keys = std::make_shared<LoginKeys>(loop_, fetching_, method);
+  if (keys == nullptr) keys = std::make_shared<LoginKeys>(loop_, disk_, method);
   return keys;
 }
 

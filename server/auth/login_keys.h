@@ -11,6 +11,7 @@
 
 #include "model/acl/acl.h"
 #include "model/catalog/catalog.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/work_queue.h"
 #include "net/http/document_fetch.h"
 #include "net/crypto/key_set.h"
@@ -26,20 +27,12 @@ inline constexpr std::size_t kLoginsWaitingMax = 256;
 // Invalid: keys, roots or a URL cannot be read.
 [[nodiscard]] Status check_key_source(const model::JwtLogin& config);
 
-// What all fetches share, from the first one on.
-struct LoginFetching {
-  explicit LoginFetching(net::Loop& loop);
-
-  net::HandshakePool pool;
-  net::WorkQueue disk;
-};
-
 class LoginKeys {
  public:
   using Done = UniqueFunction<void(Status)>;
 
-  // `fetching` outlives this, and is filled when it is needed. REQUIRES an auth method. Destroying it drops who waits.
-  LoginKeys(net::Loop& loop, std::optional<LoginFetching>& fetching, model::AclObjectPtr method);
+  // `disk` outlives this, and is filled when it is needed. REQUIRES an auth method. Destroying it drops who waits.
+  LoginKeys(net::Loop& loop, std::optional<net::WorkQueue>& disk, model::AclObjectPtr method);
 
   [[nodiscard]] const model::AclObjectPtr& method() const { return method_; }
   // `done` fires once, at once where the keys are there (an RPC may be answered so); the token lives until then. Unauthenticated; Precondition: there are no keys.
@@ -48,7 +41,6 @@ class LoginKeys {
   void discover(Done done);
   [[nodiscard]] const net::OidcProvider& provider() const { return *provider_; }
   [[nodiscard]] const std::shared_ptr<const net::TrustBundle>& roots() const { return roots_; }
-  [[nodiscard]] net::HandshakePool& pool() const { return fetching_->pool; }
   [[nodiscard]] bool& unencoded_secret() { return unencoded_secret_; }  // for net::OidcFetch
 
  private:
@@ -62,7 +54,7 @@ class LoginKeys {
   void finish(Result<net::KeySet> keys);
 
   net::Loop& loop_;
-  std::optional<LoginFetching>& fetching_;
+  std::optional<net::WorkQueue>& disk_;
   model::AclObjectPtr method_;
   Result<net::KeySet> keys_;
   std::optional<net::OidcProvider> provider_;
@@ -71,7 +63,7 @@ class LoginKeys {
   std::shared_ptr<const net::TrustBundle> roots_;
   std::unique_ptr<net::DocumentFetch> fetch_;
   std::vector<std::pair<const JsonWebToken*, Done>> waiting_;  // not empty while a fetch is under way
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
 };
 
 // The keys of each auth method's current version.
@@ -84,7 +76,7 @@ class LoginKeyCache {
 
  private:
   net::Loop& loop_;
-  std::optional<LoginFetching> fetching_;
+  std::optional<net::WorkQueue> disk_;
   std::map<std::string, std::shared_ptr<LoginKeys>> keys_;  // by id of the method
 };
 

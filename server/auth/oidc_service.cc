@@ -182,15 +182,15 @@ class OidcService::Step {
   }
 
   void send(const std::string& url, net::HttpRequest request, OnResponse then) {
-    const net::FetchOptions options{net::oidc_url(url).value(), keys_->roots(),
-                                    parts_.loop.now() + kLoginFetchTime, net::kOidcResponseBytesMax};
-    fetch_ = std::make_unique<net::OidcFetch>(
-        parts_.loop, keys_->pool(), options, std::move(request), keys_->unencoded_secret(),
-        [this, then, url](const Result<net::HttpResponse>& response) {
-          if (response.ok()) return (this->*then)(*response);
-          fail(error(Code::Precondition, "the request to {} failed: {}", url,
-                     with_ca_remedy(config(), response.error()).message));
-        });
+    const auto options = net::provider_call(net::oidc_url(url).value(), keys_->roots(),
+                                            parts_.loop.now() + kLoginFetchTime, net::kOidcResponseBytesMax);
+    fetch_ =
+        std::make_unique<net::OidcFetch>(parts_.loop, options, std::move(request), keys_->unencoded_secret(),
+                                         [this, then, url](const Result<net::HttpResponse>& response) {
+                                           if (response.ok()) return (this->*then)(*response);
+                                           fail(error(Code::Precondition, "the request to {} failed: {}", url,
+                                                      with_ca_remedy(config(), response.error()).message));
+                                         });
   }
 
   void on_device_code(const net::HttpResponse& response) {

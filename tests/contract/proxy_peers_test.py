@@ -3,6 +3,8 @@
 
 import gzip
 import json
+import select
+import socket
 import time
 from pathlib import Path
 
@@ -57,6 +59,23 @@ class Collector(Peer):
         self.exports.append((time.monotonic(), self.client_address, self.path, self.headers, self.body()))
         busy = [("Date", "Sun, 06 Nov 1994 08:49:37 GMT"), ("Retry-After", "Sun, 06 Nov 1994 08:49:39 GMT")]
         self.respond(*((503, "", busy) if len(self.exports) == 1 else (200,)))
+
+
+class ForwardProxy(Peer):
+    """Tunnels to this test's servers, whose names only the proxy knows."""
+    origins = {}
+
+    def do_CONNECT(self):
+        if self.headers["Proxy-Authorization"] != "Basic " + b64("mesh:p@ss"):
+            return self.respond(407)
+        if self.path not in self.origins:
+            return self.respond(403)
+        self.close_connection = True
+        with socket.create_connection(tuple(self.origins[self.path].split(":"))) as origin:
+            self.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
+            other = {origin: self.connection, self.connection: origin}
+            while data := (source := select.select(list(other), [], [])[0][0]).recv(65536):
+                other[source].sendall(data)
 
 
 def call(*options):
@@ -126,7 +145,11 @@ with Suite() as suite:
               "ca": root[0], "certificate": pair[0], "key": pair[1]}
     rule = {"Kind": "service-intentions", "Name": "api", "JWT": {"Providers": [{"Name": "idp"}]},
             "Sources": [{"Name": "node/s", "Action": "allow"}]}
-    suite.run(Host(suite, "s", 1, services=services, traces=traces).be_first("allow").socket, [
+    hidden = targets.serve(KeyServer, targets.certificate(suite, "idp", root, "idp.invalid"))
+    ForwardProxy.origins["idp.invalid:443"] = hidden
+    forward_proxy = {"url": "http://mesh:p%40ss@" + targets.serve(ForwardProxy)}
+    host = Host(suite, "s", 1, services=services, traces=traces, forward_proxy=forward_proxy)
+    suite.run(host.be_first("allow").socket, [
         soon(returns("the application responds", "|200")),
         *[returns(method, f"{method} / x|200", "-X", method, "-d", "x")
           for method in ("QUERY", "VERSION-CONTROL")],
@@ -143,6 +166,8 @@ with Suite() as suite:
         loads("a CA file", secure + "/redirect?/keys", Filename=root[0]),
         loads("an inline CA", secure + "/a", InlineString=pem),
         loads("a CA in base64", secure + "/b", InlineBytes=b64(pem)),
+        loads("a forward proxy", "https://idp.invalid/redirect?/keys", InlineString=pem),
+        fails("a host that the proxy denies", "https://other.invalid/", "it returned 403", InlineString=pem),
         fails("another CA", secure + "/c", "not trusted", Filename=other[0]),
         fails("a missing CA file", secure + "/d", "not a readable PEM file", Filename=suite.path("missing")),
         fails("a redirect to http", f"{secure}/redirect?{plain}", "does not use https", InlineString=pem),

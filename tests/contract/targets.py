@@ -15,11 +15,11 @@ END_HEADERS = 4
 PREFACE_BYTES = 24
 
 
-def certificate(suite, name, issuer=None):
+def certificate(suite, name, issuer=None, host="localhost"):
     """Returns the paths of certificate and key; without an issuer it is a root."""
     paths = suite.path(f"{name}.crt"), suite.path(f"{name}.key")
     leaf = ["-CA", issuer[0], "-CAkey", issuer[1], "-addext", "basicConstraints=CA:FALSE",
-            "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1"] if issuer else ["-addext", "keyUsage=keyCertSign,digitalSignature"]
+            "-addext", f"subjectAltName=DNS:{host},IP:127.0.0.1"] if issuer else ["-addext", "keyUsage=keyCertSign,digitalSignature"]
     run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", f"/CN={name}",
          "-out", paths[0], "-keyout", paths[1], *leaf])
     return paths

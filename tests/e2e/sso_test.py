@@ -17,10 +17,11 @@ import urllib.parse
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "contract"))
 from cases import MESHCTL, Suite, get, post, put, soon, write  # noqa: E402
 from harness import Http, as_user, expect, run, wait_until  # noqa: E402
-from loopback_site import Host  # noqa: E402
+from loopback_site import PORTS, Host  # noqa: E402
 from oidc_provider import USERS, Provider, client  # noqa: E402
 from patterns import ABSENT, Has, Not, Text  # noqa: E402
 from processes import Process  # noqa: E402
+from targets import certificate  # noqa: E402
 
 SECRET = "s3cret: with+odd/characters%"
 CALLBACK = "http://localhost:8550/oidc/callback"
@@ -58,7 +59,15 @@ class Sso:
         self.provider = Provider(suite.folder, clients, users, tls=True, literal_clients=["literal"])
         suite.callback(self.provider.stop)
         self.server = Host(suite, "s", 1).be_first("deny")
-        self.host = Host(suite, "a", 2, log={"audit_to": self.audit}).join(self.server)
+        self.ca = certificate(suite, "ca")
+        self.pair = certificate(suite, "api", self.ca)
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            self.https_port = free.getsockname()[1]
+        https = {"certificate": self.pair[0], "key": self.pair[1], "ca": self.ca[0], "verify_clients": True}
+        self.host = Host(
+            suite, "a", 2, log={"audit_to": self.audit}, https=https,
+            addresses={"https": "127.0.0.1"}, ports={**PORTS, "https": self.https_port},
+        ).join(self.server)
         self.root, self.anyone = self.host.holding("@root"), self.host.tcp
         self.env = {
             "PATH": os.environ["PATH"],
@@ -235,6 +244,27 @@ class Sso:
         self.ctl("logout", "--secret-file", sink)
         self.ctl("kv", "get", "a", "--secret-file", sink, status=4)
 
+    def a_login_over_https_is_sent_only_to_its_address(self):
+        address = f"https://localhost:{self.https_port}"
+        identity = ["--client-cert", self.pair[0], "--client-key", self.pair[1]]
+        flags = ["--callback-port", "0", *identity]
+        with self.login(*flags, MESHD_HTTP_ADDR=address, MESHD_CACERT=self.ca[0]) as (url, outcome):
+            visit(self.provider.log_in(url, "alice"))
+            self.anyone.require([0, Text("signed in as alice@example.com")], list(outcome()))
+
+        def remote(*words, to=address, ca=self.ca[0], status=0):
+            return self.ctl(*words, "--address", to, "--ca-file", ca, *identity, status=status)
+
+        change = ("kv", "put", "remote", "1")
+        remote(*change)
+        remote(*change, to=f"https://127.0.0.1:{self.https_port}", status=4)
+        self.ctl(*change, status=4)
+        expect("--ca-file" in remote(*change, ca=self.provider.ca_file, status=5), "no remedy for the CA")
+        remote(*change, "--tls-server-name", "other.invalid", status=5)
+        remote(*change, to=self.anyone.http.address, status=2)
+        remote("logout")
+        expect(not self.saved(), "the login remains")
+
     def users_without_access_are_told_why(self):
         for user, reason in (("eve", "eve@example.com: no binding rule"), ("stranger", "access_denied")):
             with self.login("--callback-port", "0") as (url, outcome):
@@ -381,6 +411,7 @@ with Suite() as suite:
         sso.records_name_the_user_after_the_token_is_gone,
         sso.logout_revokes_even_a_login_that_seems_expired,
         sso.a_sink_file_replaces_the_saved_login,
+        sso.a_login_over_https_is_sent_only_to_its_address,
         sso.users_without_access_are_told_why,
         sso.a_wrong_state_or_nonce_fails,
         sso.a_state_works_once_and_outlives_the_leader,

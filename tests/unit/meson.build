@@ -242,6 +242,7 @@ unit_daemon = executable('unit_daemon',
 test('unit_daemon', unit_daemon)
 
 unit_kubernetes = executable('unit_kubernetes',
+  'daemon/kubernetes/api_client_test.cc',
   'daemon/kubernetes/cni_messages_test.cc',
   'daemon/kubernetes/plan_test.cc',
   'daemon/kubernetes/reflector_test.cc',

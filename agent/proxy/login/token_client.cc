@@ -39,7 +39,8 @@ void TokenRequests::send(TokenRequest request, MonoTime now, TokenLedger::Waiter
   if (begun.result) return done(std::move(begun.result));
   if (!begun.send) return;
   loop_.post([pending = std::make_unique<Pending>(shared_from_this(), std::move(request))]() mutable {
-    if (TokenClient* client = pending->owner->client_) client->start(std::move(pending));
+    const std::shared_ptr<TokenRequests> owner = pending->owner;
+    owner->start_(std::move(pending));
   });
 }
 
@@ -49,9 +50,11 @@ TokenClient::TokenClient(net::Loop& loop, MetricRegistry& metrics)
                               .help = "Requests of a gateway to an OIDC provider's token endpoint, by grant "
                                       "(code or refresh) and result: ok, rejected or failed.",
                               .labels = {"provider", "grant", "result"}})),
-      requests_(std::make_shared<TokenRequests>(loop.ref(), *this)) {}
+      requests_(std::make_shared<TokenRequests>(
+          loop.ref(),
+          callbacks_.bind([this](std::unique_ptr<Pending> pending) { start(std::move(pending)); }))) {}
 
-TokenClient::~TokenClient() { requests_->client_ = nullptr; }
+TokenClient::~TokenClient() = default;
 
 void TokenClient::start(std::unique_ptr<Pending> pending) {
   Pending& started = *pending;
@@ -99,17 +102,11 @@ void TokenClient::recall_or_fetch(Pending& pending, ByteView sealed) {
 }
 
 void TokenClient::fetch(Pending& pending) {
-  if (pool_ == nullptr)
-    pool_ = std::make_unique<net::HandshakePool>(
-        net::HandshakePoolOptions{.threads = 1, .thread_name = "oidc-tls"});
   const OidcEndpoints& endpoints = *pending.request.endpoints;
-  const net::FetchOptions options{.url = endpoints.token_url,
-                                  .roots = endpoints.roots,
-                                  .deadline = loop_.now() + kTokenRequestTimeout,
-                                  .bytes_max = net::kOidcResponseBytesMax};
+  const auto options = net::provider_call(endpoints.token_url, endpoints.roots,
+                                          loop_.now() + kTokenRequestTimeout, net::kOidcResponseBytesMax);
   pending.fetch = std::make_unique<net::OidcFetch>(
-      loop_, *pool_, options, std::move(pending.request.http),
-      unencoded_secret_[pending.request.grant.provider],
+      loop_, options, std::move(pending.request.http), unencoded_secret_[pending.request.grant.provider],
       [this, &pending](const Result<net::HttpResponse>& response) {
         Result<GrantedTokens> tokens = record(pending.request.grant, response);
         if (pending.request.grant.type == GrantType::Refresh) publish(pending.request, tokens);

@@ -1,5 +1,5 @@
 // Sends the workers' requests to token endpoints. They run on the agent loop, so that a refresh survives the
-// request that started it, and on a separate TLS thread, so that they delay no other handshake. A worker
+// request that started it, and on the client TLS thread, so that they delay no mesh handshake. A worker
 // consults the TokenLedger first, so a flood does not reach the agent loop.
 //
 // A refresh first takes a lease from the leader, so that only one gateway sends the token. If the leader does
@@ -17,7 +17,8 @@
 #include "base/telemetry/metrics.h"
 #include "model/policy/shared_refresh.h"
 #include "model/telemetry/finding.h"
-#include "net/http/fetch.h"
+#include "net/http1/message.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/loop.h"
 
 namespace mesh::proxy {
@@ -29,8 +30,6 @@ inline constexpr Duration kRefreshLeaderPause = seconds(5);
 inline constexpr Duration kRefreshPublishTime = seconds(60);
 inline constexpr Duration kRefreshLeasePoll = milliseconds(100);
 static_assert(kRefreshLeaderWait + kTokenRequestTimeout < model::kRefreshLease);
-
-class TokenClient;
 
 struct TokenRequest {
   TokenGrant grant;
@@ -45,18 +44,18 @@ struct TokenRequest {
 // The workers' side of a TokenClient, which it may outlive. Any thread.
 class TokenRequests : public std::enable_shared_from_this<TokenRequests> {
  public:
-  TokenRequests(net::LoopRef loop, TokenClient& client) : loop_(std::move(loop)), client_(&client) {}
+  class Pending;
+  using Start = UniqueFunction<void(std::unique_ptr<Pending>)>;
+
+  TokenRequests(net::LoopRef loop, Start start) : loop_(std::move(loop)), start_(std::move(start)) {}
 
   // Calls `done` once, on any thread, possibly before it returns. Errors: Unauthenticated if the provider
   // rejected the grant; Overloaded; otherwise Unavailable.
   void send(TokenRequest request, MonoTime now, TokenLedger::Waiter done);
 
  private:
-  friend class TokenClient;
-  class Pending;
-
   const net::LoopRef loop_;
-  TokenClient* client_;  // agent loop only; null once it is destroyed
+  Start start_;  // agent loop only
   Monitor<TokenLedger> ledger_;
 };
 
@@ -78,7 +77,6 @@ class TokenClient {
   void add_findings(std::vector<model::Finding>& findings) const;
 
  private:
-  friend class TokenRequests;
   using Pending = TokenRequests::Pending;
   struct Fault {
     std::string text;
@@ -97,8 +95,8 @@ class TokenClient {
 
   net::Loop& loop_;
   CounterFamily sent_;
+  net::CallbackScope callbacks_;
   std::shared_ptr<TokenRequests> requests_;
-  std::unique_ptr<net::HandshakePool> pool_;      // created on first use
   std::map<std::string, bool> unencoded_secret_;  // by provider, for net::OidcFetch
   std::map<const Pending*, std::unique_ptr<Pending>> pending_;
   std::map<std::string, Fault> faults_;         // by provider

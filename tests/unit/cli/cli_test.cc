@@ -219,7 +219,13 @@ TEST_CASE("a path segment is escaped") {
 }
 
 TEST_CASE("an address that is none is refused before anything is sent") {
-  EXPECT_EQ(outcome_of(Client::make({.address = "nonsense"})), Code::Invalid);
+  for (const char* address : {"nonsense", "ftp://a:1", "https://a/v1", "https://user@a", "a:x", "unix:80"})
+    EXPECT_EQ(outcome_of(Client::make({.address = address})), Code::Invalid);
+}
+
+TEST_CASE("an address has one canonical form, which names its saved login") {
+  for (const char* address : {"127.0.0.1:1", "localhost:1", "http://localhost:1/"}) EXPECT_EQ(Client::make({.address = address}).value()->agent(), "127.0.0.1:1");
+  for (const char* address : {"Mesh.invalid:80", "http://mesh.invalid"}) EXPECT_EQ(Client::make({.address = address}).value()->agent(), "http://mesh.invalid:80");
 }
 
 }  // namespace mesh::cli::cli_test

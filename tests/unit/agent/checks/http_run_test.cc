@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "net/http/server.h"
+#include "tests/unit/net/http/http_fixture.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::http_run_test {
@@ -195,6 +196,16 @@ TEST_CASE("http check: a name with several addresses is tried until one takes th
   model::CheckDefinition definition;
   definition.http = fmt::format("http://localhost:{}/status/200", f.server.endpoints()[0].address().port);
   EXPECT_EQ(f.run(definition).status, CheckStatus::Passing);  // ::1, where nobody listens, is often the first
+}
+
+TEST_CASE("http check: a name with two addresses takes one connection per check") {
+  Fixture f;
+  net::HttpServer origin;
+  net::HttpProgram program(f.loop, origin);
+  model::CheckDefinition definition;
+  definition.http = fmt::format("http://localhost:{}/", program.where().address().port);
+  for (int n = 0; n < 6; ++n) EXPECT_EQ(f.run(definition).status, CheckStatus::Passing);
+  EXPECT_EQ(program.sessions.size(), 6u);
 }
 
 TEST_CASE("http check: a destroyed run is silent") {

@@ -2,14 +2,10 @@
 #include "agent/proxy_config/token_keys.h"
 
 #include "base/text/base64.h"
-#include "base/clock.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
-#include "net/crypto/crypto.h"
-#include "net/tls/certificate.h"
-#include "net/tls/identity.h"
 #include "tests/unit/agent/state/catalog_rows.h"
-#include "tests/unit/net/http/http_fixture.h"
+#include "tests/unit/net/http/secure_program.h"
 
 namespace mesh::agent::token_keys_test {
 
@@ -66,7 +62,6 @@ struct World {
   bool until(auto condition) { return net::wait_for(loop, condition); }
 
   net::Loop loop{"test"};
-  net::HandshakePool pool{{.threads = 1}};
   MetricRegistry metrics;
   LocalState local{model::Node{}};
   model::Catalog catalog;
@@ -76,7 +71,7 @@ struct World {
   std::string answer{kKeys};
   int status = 200;
   int changes = 0;
-  TokenKeys keys{loop, pool, metrics, Rng(1), [this] { ++changes; }};
+  TokenKeys keys{loop, metrics, Rng(1), [this] { ++changes; }};
 };
 
 TEST_CASE("keys that stand in the entry are there at once, those of a file when it is") {
@@ -151,38 +146,9 @@ TEST_CASE("nobody is asked for keys that no service of this host needs") {
   EXPECT_EQ(wanted_providers(world.catalog, world.local).size(), 0u);
 }
 
-// "localhost" by TLS, as a root of its own vouches.
-struct SecureProgram {
-  SecureProgram(net::Loop& loop, net::HandshakePool& pool, net::HttpServer& server) {
-    const auto root = *net::Signer::make_root({"test", "test.mesh", {wall_now() - hours(1), wall_now() + hours(1)}});
-    const Bytes key = net::make_key_pem();
-    const auto signer = net::Signer::from_pem(root.certificate_pem, root.key_pem);
-    const auto request = net::read_csr(*net::make_csr(key));
-    const auto leaf = signer->sign_leaf({.public_key = request->public_key, .uri = {}, .dns_names = {"localhost"}, .serial = Bytes("\x01"), .validity = {wall_now() - hours(1), wall_now() + hours(1)}});
-    REQUIRE(leaf.ok());
-    const auto identity = net::TlsIdentity::from_pem(*leaf, key, net::TlsWorld::Outside);
-    REQUIRE(identity.ok());
-    roots = *net::TrustBundle::from_pem({root.certificate_pem}, net::TlsWorld::Outside);
-    auto made = net::StreamListener::listen(loop, net::any_loopback_port(), {}, [this, &pool, &server, identity = *identity](std::unique_ptr<net::Stream> stream) {
-      net::TlsServerOptions options;
-      options.clients = net::TlsWorld::Outside;
-      options.select = [identity](std::string_view) { return identity; };
-      handshakes.push_back(std::make_unique<net::TlsHandshake>(pool, std::move(stream), std::move(options), [this, &server](Result<std::unique_ptr<net::TlsStream>> secured) {
-        if (secured.ok()) sessions.push_back(net::serve_http1(std::move(*secured), {}, server));
-      }));
-    });
-    REQUIRE(made.ok());
-    listener = std::move(*made);
-  }
-  std::shared_ptr<const net::TrustBundle> roots;
-  std::vector<std::unique_ptr<net::TlsHandshake>> handshakes;
-  std::vector<std::unique_ptr<net::HttpServerSession>> sessions;
-  std::unique_ptr<net::StreamListener> listener;
-};
-
 TEST_CASE("by https keys come from a host that the system's roots vouch for, and from no other") {
   World world;
-  const SecureProgram program(world.loop, world.pool, world.server), stranger(world.loop, world.pool, world.server);
+  net::SecureProgram program(world.loop, world.server), stranger(world.loop, world.server);
   world.declare("okta", world.remote("https", program.listener->local()));
   EXPECT(world.keys.ca_files().contains({std::string(kSystemRoots), {}}));
   world.files = std::make_shared<const OutsideTls>(OutsideTls{{{std::string(kSystemRoots), {}}, {{}, nullptr, program.roots}}});

@@ -48,8 +48,7 @@ struct Fixture {
   MetricRegistry metrics;
   Collector collector;
   net::HttpOriginServer server{loop, collector};
-  net::HandshakePool pool{{.threads = 1}};
-  TraceExporter exporter{loop, pool, metrics, "host-a", Rng(1)};
+  TraceExporter exporter{loop, metrics, "host-a", Rng(1)};
 };
 
 TEST_CASE("spans go to the collector as one request, and are counted") {

@@ -31,6 +31,19 @@ TEST_CASE("without any source all defaults hold") {
   EXPECT(config.services.empty());
 }
 
+TEST_CASE("only the configuration selects a forward proxy, and errors omit its password") {
+  Folder folder;
+  folder.write("meshd.yaml", "node: one");
+  ConfigSources sources = folder.sources();
+  sources.environment = {{"https_proxy", "http://proxy:1"}, {"MESHD_CACERT", "/ca.pem"}};
+  EXPECT_FALSE(load_config(sources)->forward_proxy.url.has_value());
+  folder.write("meshd.yaml", "forward_proxy: {url: 'http://a:hunter2@proxy:1/', no_proxy: [.corp.test, 10.0.0.0/8]}");
+  EXPECT_EQ(load_config(sources)->forward_proxy.no_proxy.size(), 2u);
+  folder.write("meshd.yaml", "forward_proxy: {url: 'socks5://a:hunter2@proxy:1', no_proxy: ['a,b']}");
+  const std::string message = load_config(sources).error().message;
+  EXPECT((has(message, "forward_proxy.url") && has(message, "forward_proxy.no_proxy") && !has(message, "hunter2")));
+}
+
 TEST_CASE("later sources are stronger: file, conf.d in order, environment, flags; lists are appended") {
   Folder folder;
   folder.write("meshd.yaml", "node: one\ndomain: one\ndata_dir: /one\nports: {http: 1, dns: 1}\njoin: [10.0.0.1]\n"

@@ -1,6 +1,9 @@
 #include "net/http/client.h"
 
+#include "net/http/forward_proxy.h"
 #include "net/http/server.h"
+#include "net/oidc/fetch.h"
+#include "tests/unit/net/http/secure_program.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::net::http1_client_test {
@@ -36,7 +39,8 @@ struct FixedPeer final : StreamObserver {
     REQUIRE(made.ok());
     listener = std::move(*made);
   }
-  void on_data(ByteView) override {
+  void on_data(ByteView data) override {
+    received += data;
     stream->write(answer);
     if (close) stream.reset();
   }
@@ -45,6 +49,7 @@ struct FixedPeer final : StreamObserver {
 
   std::string answer;
   bool close;
+  std::string received;
   std::unique_ptr<StreamListener> listener;
   std::unique_ptr<Stream> stream;
 };
@@ -58,7 +63,7 @@ struct ClientFixture {
     return run(std::move(request), std::move(options));
   }
   Result<HttpResponse> run(HttpRequest request, HttpCallOptions options) {
-    if (options.to == Endpoint()) options.to = server.endpoints().front();
+    if (const auto* to = std::get_if<Endpoint>(&options.to); to != nullptr && *to == Endpoint()) options.to = server.endpoints().front();
     if (options.deadline == kNever) options.deadline = loop.now() + kTestPatience;
     std::optional<Result<HttpResponse>> result;
     auto call = client.send(std::move(request), std::move(options), [&](Result<HttpResponse> answer) {
@@ -108,7 +113,7 @@ TEST_CASE("http client: HEAD has no body, a body may be taken in pieces") {
   REQUIRE(answer.ok());
   EXPECT_EQ(answer->body, "");
   std::string pieces;
-  const auto streamed = f.get("/chunks", {.on_body = [&](ByteView piece) { pieces += piece; }});
+  const auto streamed = f.get("/chunks", {.on_body = [&](ByteView piece) { pieces += piece; return Status(); }});
   REQUIRE(streamed.ok());
   EXPECT_EQ(streamed->body, "");
   EXPECT_EQ(pieces, "piecepiecepiece");
@@ -174,6 +179,63 @@ TEST_CASE("http client: a destroyed call is silent and closes its connection") {
   f.handler.kept->set_on_closed([&] { closed = true; });
   call.reset();
   REQUIRE(wait_for(f.loop, [&] { return closed; }));
+}
+
+TEST_CASE("http client: an error from on_body ends the call, and error responses can be buffered") {
+  ClientFixture f;
+  const HttpCallOptions options{.buffer_errors = true, .on_body = [](ByteView) { return Status(error(Code::Conflict, "enough")); }};
+  EXPECT_EQ(f.get("/chunks", options).error().code, Code::Conflict);
+  EXPECT_EQ(f.get("/missing", options)->body, "\n");
+}
+
+TEST_CASE("http client: a TLS connection is reused only with the same credentials") {
+  ClientFixture f;
+  HttpServer origin;
+  SecureProgram program(f.loop, origin), other(f.loop, origin);
+  const HttpUrl url{"localhost", program.listener->local().address().port, "/a", true};
+  for (int n = 0; n < 2; ++n) EXPECT_EQ(f.run({}, {.to = url, .tls = {.trust = program.roots}})->body, "GET /a ");
+  EXPECT_EQ(program.handshakes.size(), 1u);
+  EXPECT_EQ(f.run({}, {.to = url, .tls = {.trust = other.roots}}).error().code, Code::Unauthenticated);
+  EXPECT_EQ(f.run({}, {.to = url, .tls = {.trust = program.roots, .server_name = "other"}}).error().code, Code::Unauthenticated);
+  EXPECT_EQ(f.run({}, {.to = url}).error().code, Code::Unauthenticated);
+}
+
+std::shared_ptr<const ForwardProxy> proxy_at(const FixedPeer& peer) {
+  return std::make_shared<const ForwardProxy>(ForwardProxy::parse("http://a:%40@" + peer.listener->local().to_string()).value());
+}
+
+TEST_CASE("http client: a forward proxy gets the absolute URL, and its credentials reach no origin") {
+  ClientFixture f;
+  FixedPeer squid(f.loop, fmt::format("HTTP/1.1 302 Found\r\nLocation: http://{}/b\r\nContent-Length: 0\r\n\r\n", f.server.endpoints().front().to_string()), false);
+  EXPECT_EQ(f.run({}, {.to = HttpUrl{"idp.invalid", 80, "/a"}, .proxy = proxy_at(squid), .redirects_max = 1, .insecure_redirects = true})->status, 200);
+  EXPECT(squid.received.starts_with("GET http://idp.invalid/a HTTP/1.1\r\nHost: idp.invalid\r\n"));
+  EXPECT_NE(squid.received.find("Basic YTpA\r\n"), std::string::npos);
+  EXPECT_EQ(f.handler.last.target, "/b");
+  EXPECT_FALSE(f.handler.last.headers.get("Proxy-Authorization").has_value());
+}
+
+TEST_CASE("http client: an OIDC request reports why the configured proxy opened no tunnel") {
+  for (const auto& [reply, reason] : {std::pair{"HTTP/1.1 407 No\r\n\r\n", "it returned 407"}, {"SSH-2.0\r\n\r\n", "not valid HTTP"}, {"HTTP/1.1 200 OK\r\n", "closed"}}) {
+    Loop loop("test");
+    FixedPeer squid(loop, reply, true);
+    set_configured_proxy(proxy_at(squid));
+    HttpCallOptions options = provider_call({"idp.invalid", 443, "/token", true}, nullptr, loop.now() + kTestPatience, 100);
+    set_configured_proxy(nullptr);
+    options.tls.unchecked = true;
+    bool unencoded = false;
+    std::string failure;
+    OidcFetch fetch(loop, options, post_request("text/plain", "code"), unencoded, [&failure](const Result<HttpResponse>& response) { failure = response.error().message; });
+    REQUIRE(wait_for(loop, [&failure] { return !failure.empty(); }));
+    const bool explained = failure.find(reason) != std::string::npos;
+    EXPECT(explained);
+    EXPECT_EQ(squid.received, "CONNECT idp.invalid:443 HTTP/1.1\r\nHost: idp.invalid:443\r\nProxy-Authorization: Basic YTpA\r\n\r\n");
+  }
+}
+
+TEST_CASE("http client: loopback and no_proxy bypass a forward proxy") {
+  const ForwardProxy squid{.no_proxy = {"corp.test", ".lab.test", "10.0.0.0/8"}};
+  for (const char* host : {"localhost", "127.0.0.2", "::1", "corp.test", "id.CORP.test.", "a.lab.test", "10.1.2.3"}) EXPECT_FALSE(squid.serves(host));
+  for (const char* host : {"xcorp.test", "corp.test.example", "test", "192.0.2.1"}) EXPECT(squid.serves(host));
 }
 
 }  // namespace mesh::net::http1_client_test

@@ -1,11 +1,15 @@
 #include "server/acme/client.h"
 
+#include "base/clock.h"
 #include "base/text/base64.h"
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/signature.h"
+#include "net/http/forward_proxy.h"
+#include "server/acme/attempt.h"
 #include "server/acme/schedule.h"
 #include "tests/test.h"
+#include "tests/unit/net/net_fixture.h"
 
 namespace mesh::server::acme_client_test {
 
@@ -326,6 +330,30 @@ TEST_CASE("failures back off, and only transient ones keep the order") {
   record_acme_failure(state, {"limited", true, hours(5)}, kNow);
   EXPECT(state.retry_at == kNow + hours(5));
   EXPECT(state.issued.has_value());
+}
+
+TEST_CASE("an attempt reaches the CA through the configured forward proxy") {
+  net::Loop loop("test");
+  net::RecordingObserver squid;
+  std::unique_ptr<net::Stream> accepted;
+  const auto listener = net::StreamListener::listen(loop, net::any_loopback_port(), {},
+                                                    [&](std::unique_ptr<net::Stream> stream) {
+                                                      accepted = std::move(stream);
+                                                      accepted->set_observer(&squid);
+                                                      accepted->resume_reading();
+                                                    });
+  const net::ForwardProxy setting{{"127.0.0.1", (*listener)->local().address().port}};
+  net::set_configured_proxy(std::make_shared<const net::ForwardProxy>(setting));
+  AcmeClient::Options chosen = options();
+  chosen.issuer.directory = "https://ca.invalid/dir";
+  chosen.issuer.ca_certificates =
+      net::Signer::make_root({"test", "test.mesh", {wall_now(), wall_now() + hours(1)}})->certificate_pem;
+  AcmeAttempt attempt({loop, "", [] {}, [] { return true; }, [](const AcmeClient::Action&) {}},
+                      std::move(chosen));
+  const bool tunneled =
+      net::wait_for(loop, [&squid] { return squid.received.starts_with("CONNECT ca.invalid:443 "); });
+  net::set_configured_proxy(nullptr);
+  EXPECT(tunneled);
 }
 
 }  // namespace mesh::server::acme_client_test
