@@ -182,9 +182,10 @@ void AgentSupervisor::reap() {
     const bool killed = child.si_code != CLD_EXITED;
     if (!is_idle() && getpgid(child.si_pid) == group_)
       exit_status_ = child.si_status + (killed ? 128 : 0);
-    else if (killed)
+    else if (child.si_status != 0)
       LOG_WARN("a child process has exited", {"pid", child.si_pid},
-               {"why", fmt::format("it was killed by signal {}", child.si_status)});
+               {"why", fmt::format("it {} {}", killed ? "was killed by signal" : "exited with status",
+                                   child.si_status)});
     waitpid(child.si_pid, nullptr, 0);
   }
   if (is_idle() || has_children(group_)) return;

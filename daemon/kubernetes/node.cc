@@ -165,6 +165,7 @@ Status Node::attach(const Sandbox& sandbox) {
   // The agent and the servers enforce the patterns. Here they give the pod an event that explains it.
   const auto record = agent::NodeFiles(options_.data_dir).read_record();
   const auto in_mesh = pods_->add(sandbox, record.ok() ? record->services : std::vector<std::string>());
+  if (!in_mesh.ok()) watch_->expedite();  // the plugin retries
   if (!in_mesh.ok() || !*in_mesh) return in_mesh.ok() ? Status() : Status(in_mesh.error());
   if (!helper_->has_agent())
     return error(Code::Unavailable, "the agent is not running; see the log of the DaemonSet's pod");

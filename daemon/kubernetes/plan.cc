@@ -257,9 +257,10 @@ Status validate_plan(const Plan& plan, const cli::PodIdentities& identities) {
   for (const auto& [key, pod] : plan.pods)
     if (!is_valid_pod(key, pod, identities))
       return error(Code::Invalid, "the plan for pod {:?} is invalid", key.substr(0, 320));
+  // The helper ignores an address that does not parse, which an IPv4-mapped ClusterIP causes.
   for (const auto& [text, frontend] : plan.frontends.by_address)
     if (const auto address = net::Address::parse(text);
-        !address.ok() || !address->ip.is_v4() || frontend.service.empty())
+        (address.ok() && !address->ip.is_v4()) || frontend.service.empty())
       return error(Code::Invalid, "the plan for frontend {:?} is invalid", text.substr(0, 64));
   return {};
 }

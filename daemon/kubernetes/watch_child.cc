@@ -25,8 +25,8 @@ constexpr Duration kClusterReportInterval = seconds(1);
 
 class WatchChild {
  public:
-  WatchChild(std::string node, cli::PodIdentities identities)
-      : node_(std::move(node)), identities_(std::move(identities)) {
+  WatchChild(UniqueFd parent, std::string node, cli::PodIdentities identities)
+      : parent_(std::move(parent)), node_(std::move(node)), identities_(std::move(identities)) {
     mirror_.own_namespace = cli::kKubernetesNamespace;
     mirror_.changed = true;  // an empty cluster needs a plan too
   }
@@ -42,6 +42,11 @@ class WatchChild {
     const auto packet = parent_.receive();
     if (!packet.ok()) loop_.stop();
     if (!packet.ok() || !packet->has_value()) return {};
+    if (watch_ && !(*packet)->attachment) {  // WatchSupervisor::expedite()
+      next_plan_ = {};
+      on_event();
+      return {};
+    }
     MESH_TRY(request, daemon::decode_memory_file<ClusterRequest>((*packet)->attachment.get()));
     access_ = std::move(request.api);
     if (!request.api_failure.empty()) access_ = error(Code::Unavailable, "{}", request.api_failure);
@@ -82,6 +87,8 @@ class WatchChild {
   }
 
   Status send_report() {
+    // The parent takes over once the watch is synced, and must not use the stored copy's plan for that.
+    if (watch_->is_synced() && !reported_.synced) next_plan_ = {};
     reported_ = status();
     ClusterReport report = reported_;
     const MonoTime began = mono_now();
@@ -101,7 +108,7 @@ class WatchChild {
   }
 
   net::Loop loop_{"watch"};
-  net::PacketSocket parent_{UniqueFd(daemon::kPredecessorDescriptor)};
+  net::PacketSocket parent_;
   std::string node_;
   cli::PodIdentities identities_;
   Result<ApiAccess> access_{ApiAccess()};
@@ -117,11 +124,13 @@ class WatchChild {
 }  // namespace
 
 Status run_watch_child(const std::string& node, const std::vector<std::string>& mappings) {
-  if (fcntl(daemon::kPredecessorDescriptor, F_SETFD, FD_CLOEXEC) != 0)
+  // The original stays open, or the parent would kill this process before it has printed its error.
+  UniqueFd parent(fcntl(daemon::kPredecessorDescriptor, F_DUPFD_CLOEXEC, 0));
+  if (!parent)
     return error(Code::Invalid, "{} is internal; run 'meshd-netns kubernetes'", kWatchChildArgument);
   MESH_TRY(identities, cli::PodIdentities::parse(mappings));
   prctl(PR_SET_NAME, "meshd-watch");
-  return WatchChild(node, std::move(identities)).run();
+  return WatchChild(std::move(parent), node, std::move(identities)).run();
 }
 
 }  // namespace mesh::kubernetes

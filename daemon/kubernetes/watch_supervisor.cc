@@ -23,6 +23,10 @@ WatchSupervisor::WatchSupervisor(net::Loop& loop, Options options,
   timer_.start_after({});
 }
 
+void WatchSupervisor::expedite() {
+  if (child_ && !expedited_) expedited_ = child_->send("").ok();
+}
+
 void WatchSupervisor::on_timer() {
   if (pid_ != 0) return restart(error(Code::Timeout, "no report within {} s", kWatchSilenceMax / seconds(1)));
   if (const Status started = start(); !started.ok()) restart(started.error());
@@ -56,6 +60,7 @@ Status WatchSupervisor::send_request(const ClusterReport& last) {
   if (!has_planned_ && !last.plan && !last.failure.empty()) request.stored = stored_cluster_();
   MESH_TRY(file, daemon::write_memory_file(encode(request)));
   timer_.start_after(kWatchSilenceMax);
+  expedited_ = false;
   return child_->send("", file.get());
 }
 

@@ -38,6 +38,8 @@ class WatchSupervisor {
   [[nodiscard]] bool is_synced() const { return synced_; }
   // Of the process or of its requests; empty if both work.
   [[nodiscard]] const std::string& failure() const { return failure_; }
+  // Makes the process plan the next change without its usual pause.
+  void expedite();
 
  private:
   void on_timer();
@@ -54,6 +56,7 @@ class WatchSupervisor {
   std::optional<net::PacketSocket> child_;
   bool synced_ = false;
   bool has_planned_ = false;
+  bool expedited_ = false;  // since the last request
   std::string failure_;
   MonoTime started_at_{};
   Backoff retry_{milliseconds(100), kWatchRestartMax};

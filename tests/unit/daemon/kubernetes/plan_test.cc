@@ -263,6 +263,13 @@ TEST_CASE("an identity that is not a DNS label needs a mapping") {
   EXPECT_FALSE(cli::PodIdentities::parse({"shop/a=web", "shop/a=db"}).ok());
 }
 
+TEST_CASE("an IPv4-mapped ClusterIP does not invalidate the plan") {
+  Shop shop;
+  shop.add_pod("a");
+  shop.add_service().ip = service_of(*parse_json(R"({"spec":{"clusterIPs":["::ffff:10.96.0.1"]}})")).ip;
+  EXPECT(validate_plan(shop.plan(), {}).ok());
+}
+
 TEST_CASE("a plan with a setting that no object can cause is rejected") {
   Shop shop;
   shop.add_pod("a");
