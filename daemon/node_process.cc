@@ -269,7 +269,7 @@ agent::ReloadResult NodeProcess::reload() {
     LOG_ERROR("reload failed; the previous configuration stays in effect", {"why", keys.error()});
     reload_status_ = "; the last reload was refused: " + cli::printable(cut_text(why.substr(0, why.find('\n')), kStatusBytesMax));
     notify_state();
-    return Error{Code::Invalid, why};
+    return Error(Code::Invalid, why).because(keys.error().cause);
   }
   const std::string later = fmt::format("{}", fmt::join(*keys, ", "));
   if (!later.empty()) LOG_WARN("a changed setting needs a restart to take effect", {"keys", later});

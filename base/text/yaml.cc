@@ -272,11 +272,13 @@ std::string YamlFinding::to_string() const {
 Error findings_error(const std::vector<YamlFinding>& findings) {
   CHECK(!findings.empty(), "an error of no findings");
   std::string text;
+  ErrorCause cause = findings.front().cause;
   for (const YamlFinding& finding : findings) {
+    if (finding.cause == ErrorCause::InvalidDuration) cause = finding.cause;  // the API words it as Consul does
     if (!text.empty()) text += '\n';
     text += finding.to_string();
   }
-  return Error{Code::Invalid, std::move(text)};
+  return Error(Code::Invalid, std::move(text)).because(cause);
 }
 
 std::optional<bool> YamlNode::boolean() const {

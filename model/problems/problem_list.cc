@@ -39,7 +39,7 @@ void sanitize(HostReport& report) {
   for (ReportedFinding& reported : report.findings) {
     reported.age = std::clamp(reported.age, Duration{}, report.uptime);
     Finding& finding = reported.finding;
-    for (std::string* text : {&finding.check, &finding.where, &finding.what, &finding.fix})
+    for (std::string* text : {&finding.check, &finding.where, &finding.what, &finding.fix, &finding.cause})
       *text = sanitized_finding_text(*text);
   }
 }

@@ -70,7 +70,7 @@ TEST_CASE("a cluster time in the future comes with the command, and a wrong cloc
 
 TEST_CASE("a clock that is days ahead is blamed instead of the servers") {
   DoctorFacts facts;
-  facts.servers = ServersFact{.link = "this host rejected the certificate of the server: it has expired"};
+  facts.servers = ServersFact{.link = "this host rejected the certificate of the server: a certificate in the chain has expired"};
   EXPECT_EQ(only(facts).check, "clock");
   EXPECT(has(only(facts).fix, "correct this clock"));
 }

@@ -165,6 +165,13 @@ TEST_CASE("YAML gives the same message as JSON") {
   EXPECT(read == wanted);
 }
 
+TEST_CASE("an invalid duration among the faults of a YAML text is the error's cause") {
+  std::vector<YamlFinding> findings;
+  const YamlNode node = parse_yaml("name: [a]\ncheck_interval: 5\n", "f.yaml", findings);
+  static_cast<void>(from_yaml<Thing>(node, "f.yaml", findings));
+  EXPECT(findings_error(findings).cause == ErrorCause::InvalidDuration);
+}
+
 TEST_CASE("all faults of a YAML text are collected with their places and hints") {
   EXPECT_EQ(yaml_faults("name: [a]\nchek_interval: 5s\ncheck_interval: 5\nparts:\n  - service_port: 99999\n    prot: x\n"
                         "  - \nenabled: \"sure\"\nName: b\n"),

@@ -42,10 +42,12 @@ TEST_CASE("a host report is bounded and loses its control characters") {
   const Finding finding{FindingLevel::Error, "data", "a\x1b[2J\xc2\x9b\xff\xc3\xa9", std::string(5000, 'x'),
                         ""};
   report.findings.assign(100, ReportedFinding{finding, hours(5)});
+  report.findings[0].finding.cause = std::string(5000, 'x');
   sanitize(report);
   REQUIRE_EQ(report.findings.size(), kHostFindingsMax);
   EXPECT_EQ(report.findings[0].finding.where, "a?[2J??\xc3\xa9");
   EXPECT_EQ(report.findings[0].finding.what.size(), kHostFindingBytesMax);
+  EXPECT_EQ(report.findings[0].finding.cause.size(), kHostFindingBytesMax);
   EXPECT(report.findings[0].age == minutes(1));
 }
 
