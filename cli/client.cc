@@ -108,13 +108,19 @@ Error refusal(const net::HttpResponse& answer, std::string_view path, std::strin
   return Error(code, std::move(text)).because(cause);
 }
 
+// The code selects the exit status.
+Error with_exit_code(Code code, Error failure) {
+  failure.code = code;
+  return failure;
+}
+
 // Connection errors say where the agent was looked for and what to try.
-Error unreachable(Error cause, const std::string& agent) {
+Error unreachable(const Error& cause, const std::string& agent) {
   if (cause.code == Code::Unauthenticated)
-    return error(Code::Unavailable, "cannot establish TLS with the agent at {}: {}; check --ca-file, --tls-server-name and --client-cert", agent, cause.message);
-  const Code code = cause.code;
-  return error(code, "no response from the agent at {}: {}; is meshd running? Run 'meshctl doctor' for details, or select another agent with --address",
-               agent, cause.message);
+    return with_exit_code(Code::Unavailable, cause)
+        .reworded("cannot establish TLS with the agent at {}: {}; check --ca-file, --tls-server-name and --client-cert", agent, cause.message);
+  return cause.reworded("no response from the agent at {}: {}; is meshd running? Run 'meshctl doctor' for details, or select another agent with --address",
+                        agent, cause.message);
 }
 
 // Where nobody listens the kernel says so at once: what is slow is most often what the agent waits for.
@@ -160,7 +166,7 @@ Client::~Client() = default;
 Result<std::unique_ptr<Client>> Client::make(const ClientOptions& options) {
   MESH_TRY(destination, parse_agent_address(options.address).context("in --address"));
   auto tls = options.address.starts_with("https://") ? load_https_settings(options.https) : net::HttpTls{};
-  if (!tls.ok()) return Error(Code::Invalid, tls.error().message);
+  if (!tls.ok()) return with_exit_code(Code::Invalid, tls.error());
   return std::unique_ptr<Client>(new Client(std::move(destination), std::move(*tls), options));
 }
 
@@ -183,7 +189,7 @@ Status Client::identify_agent() {
                                 [&response](Result<net::HttpResponse> result) { response = std::move(result); });
   loop_->run_until([&response] { return response.has_value(); }, timeout_ + seconds(1));
   if (!response || (!response->ok() && response->error().code == Code::Timeout)) return slow(agent(), timeout_);
-  if (!response->ok()) return unreachable(Error(Code::Unavailable, response->error().message), agent());
+  if (!response->ok()) return unreachable(with_exit_code(Code::Unavailable, response->error()), agent());
   if (!(*response)->headers.get("X-Mesh-Error"))
     return error(Code::Unavailable,
                  "{} does not exist, and the server at {} is not meshd (it may be Consul); start meshd, or select an agent with --address",
@@ -239,7 +245,7 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
   if (auto* url = std::get_if<net::HttpUrl>(&options.to)) url->target = request.target;
   return http_->send(std::move(request), std::move(options), [this, next = std::move(done)](Result<net::HttpResponse> response) mutable {
     // Commands would take an unknown host name for a missing key or entry.
-    if (endpoint() == nullptr && !response.ok() && response.error().code == Code::NotFound) response = Error(Code::Unavailable, response.error().message);
+    if (endpoint() == nullptr && !response.ok() && response.error().code == Code::NotFound) response = with_exit_code(Code::Unavailable, response.error());
     next(std::move(response));
   });
 }
@@ -261,7 +267,7 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
   if (method == net::HttpMethod::Get) ++reads_, last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
   if (!answer) return slow(agent(), timeout_);
   if (!answer->ok() && answer->error().code == Code::Timeout) return slow(agent(), timeout_);
-  if (!answer->ok()) return unreachable(std::move(*answer).error(), agent());
+  if (!answer->ok()) return unreachable(answer->error(), agent());
   return std::move(*answer);
 }
 

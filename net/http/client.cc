@@ -11,7 +11,6 @@
 namespace mesh::net {
 namespace {
 
-constexpr std::size_t kResponseHeadersBytesMax = 64 * 1024;
 constexpr Duration kConnectTimeMax = seconds(30);  // an attempt may outlive the call that started it
 
 HttpUrl destination_url(const HttpDestination& to, const std::string& target) {
@@ -124,10 +123,7 @@ void Http1Call::on_dialed(Result<std::unique_ptr<ByteStream>> connected) {
   const Status allowed = options_->on_connected ? options_->on_connected((*connected)->remote()) : Status();
   if (!allowed.ok()) return finish(allowed.error());
   timer_.start_at(options_->deadline);
-  session_ = ask_by_http1(
-      std::move(*connected),
-      {.headers_bytes_max = kResponseHeadersBytesMax, .keep_alive = false, .lenient = options_->lenient},
-      *this);
+  session_ = ask_by_http1(std::move(*connected), {.keep_alive = false, .lenient = options_->lenient}, *this);
   stream_ = session_->request(std::move(head_), body_.empty(), *this);
   on_connection();
 }
@@ -226,10 +222,8 @@ HttpClientPool& Http1Client::pool_for(const std::string& origin, const HttpTls& 
   Pool& pool = found != pools_.end() ? *found : pools_.emplace_back(Pool{origin, tls, target.proxy});
   pool.connect_time = std::clamp<Duration>(target.deadline - loop_.now(), seconds(1), kConnectTimeMax);
   if (pool.connections != nullptr) return *pool.connections;
-  const HttpPoolOptions options{.http1 = {.headers_bytes_max = kResponseHeadersBytesMax},
-                                .idle_time_max = kIdleTimeMax,
-                                .idle_max = kIdlePerEndpointMax,
-                                .wait_time_max = 2 * kConnectTimeMax};
+  const HttpPoolOptions options{
+      .idle_time_max = kIdleTimeMax, .idle_max = kIdlePerEndpointMax, .wait_time_max = 2 * kConnectTimeMax};
   auto dial = [this, &pool,
                next = target](HttpClientPool::OnConnected done) mutable -> std::shared_ptr<void> {
     next.deadline = loop_.now() + pool.connect_time;

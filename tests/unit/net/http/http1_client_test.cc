@@ -133,6 +133,17 @@ TEST_CASE("http client: failures have their codes") {
   EXPECT_EQ(f.get("/", {.to = endless.listener->local()}).error().code, Code::Corrupt);
 }
 
+TEST_CASE("http client: response headers may take 96 KiB") {
+  for (const bool pooled : {true, false}) {
+    ClientFixture f;
+    const std::string field = "X: " + std::string(45'000, 'x') + "\r\n";
+    FixedPeer within(f.loop, fmt::format("HTTP/1.1 204 No Content\r\n{0}{0}\r\n", field), false);
+    EXPECT(f.get("/", {.to = within.listener->local(), .keep_alive = pooled}).ok());
+    FixedPeer beyond(f.loop, fmt::format("HTTP/1.1 204 No Content\r\n{0}{0}{0}\r\n", field), false);
+    EXPECT_EQ(f.get("/", {.to = beyond.listener->local(), .keep_alive = pooled}).error().code, Code::Corrupt);
+  }
+}
+
 TEST_CASE("http client: the end of the connection may delimit a body, interim answers are skipped") {
   ClientFixture f;
   FixedPeer old(f.loop, "HTTP/1.0 200 OK\r\n\r\nuntil the end", true);
