@@ -1,7 +1,7 @@
 agent_proxy_lib = static_library('agent_proxy',
   'balancing/attempts.cc', 'auth/authorization.cc', 'limits/budgets.cc', 'auth/caller.cc', 'tcp/caller_header.cc', 'telemetry/canary_tally.cc', 'balancing/candidates.cc', 'connection.cc', 'container_listeners.cc', 'explain.cc',
   'handed_connection.cc', 'tcp/host_dial.cc', 'http/bound_login.cc', 'http/call_feedback.cc', 'http/http_call.cc', 'http/http_calls.cc', 'http/http_pools.cc', 'http/http_trace.cc', 'tcp/inbound.cc', 'tcp/ingress.cc',
-  'http/call_attempts.cc', 'http/call_waits.cc', 'http/local_response.cc', 'http/request.cc',
+  'http/call_attempts.cc', 'http/call_waits.cc', 'http/local_response.cc', 'http/request.cc', 'http/request_body.cc',
   'http/filters/filter.cc', 'http/filters/direct_response.cc', 'http/filters/fault.cc', 'http/filters/header_changes.cc',
   'http/filters/compression.cc', 'http/filters/cors.cc', 'http/filters/request_size.cc', 'http/filters/withheld_chain.cc',
   'http/filters/contract.cc', 'http/filters/header_size.cc', 'http/filters/message_size.cc', 'http/filters/mirror.cc', 'http/filters/normalization.cc',

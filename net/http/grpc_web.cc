@@ -60,7 +60,7 @@ class TextReader {
   Bytes rest_;
 };
 
-class GrpcWebStream final : public HttpStream, HttpStreamObserver {
+class GrpcWebStream final : public HttpStream, public HttpStreamObserver {
  public:
   GrpcWebStream(std::unique_ptr<HttpStream> client, bool text_request, bool text_answer)
       : client_(std::move(client)), text_request_(text_request), text_answer_(text_answer) {
@@ -144,7 +144,7 @@ bool is_grpc_web(const HttpRequest& head) {
   return behind(kWeb, type) || behind(kText, type);
 }
 
-std::unique_ptr<HttpStream> as_grpc(std::unique_ptr<HttpStream> client, HttpRequest& head) {
+std::unique_ptr<HttpStream> as_grpc(std::unique_ptr<HttpStream> client, HttpRequest& head, HttpStreamObserver** input) {
   const std::string type(type_of(head.headers));
   const auto text = behind(kText, type);
   const std::string_view accept = head.headers.get("accept").value_or("");
@@ -152,7 +152,9 @@ std::unique_ptr<HttpStream> as_grpc(std::unique_ptr<HttpStream> client, HttpRequ
   head.headers.set("content-type", std::string(kGrpc).append(text ? *text : behind(kWeb, type).value_or("")));
   head.headers.set("te", "trailers");
   if (text) head.headers.remove("content-length");
-  return std::make_unique<GrpcWebStream>(std::move(client), text.has_value(), text_answer);
+  auto stream = std::make_unique<GrpcWebStream>(std::move(client), text.has_value(), text_answer);
+  if (input != nullptr) *input = stream.get();
+  return stream;
 }
 
 }  // namespace mesh::net

@@ -13,6 +13,7 @@ namespace mesh::net {
 
 // The client's stream, as one of gRPC: its head is changed, the rest when it passes. What is not gRPC in the answer stays as it is. A body
 // that is no base64 gets 400, and breaks off. REQUIRES is_grpc_web(head), and that no byte of the body was delivered.
-[[nodiscard]] std::unique_ptr<HttpStream> as_grpc(std::unique_ptr<HttpStream> client, HttpRequest& head);
+// `input` is set to the observer that takes what the client has delivered earlier.
+[[nodiscard]] std::unique_ptr<HttpStream> as_grpc(std::unique_ptr<HttpStream> client, HttpRequest& head, HttpStreamObserver** input = nullptr);
 
 }  // namespace mesh::net

@@ -3,8 +3,6 @@
 // other, or at a port of this host. Status 2xx lets the request pass; 5xx, no answer or a refusal by the mesh is no decision; any other answer
 // is the client's.
 //
-// What the client sends meanwhile waits here and is not consumed, so that it is no more than one stream may have under way.
-//
 // Worker loop only. Belongs to the HttpCall. on_done is called once, never from inside the constructor.
 #pragma once
 
@@ -40,11 +38,6 @@ class Authorization final : net::HttpStreamObserver {
     net::HttpRequest request;  // as the program would get it
     const HttpTrace* trace;    // null: none
   };
-  // From the client, while it waits.
-  struct Held {
-    Bytes body{};
-    std::optional<net::HttpHeaders> trailers{};  // its end
-  };
   using OnDone = UniqueFunction<void()>;
 
   Authorization(WorkerContext& worker, std::shared_ptr<const model::ExtAuthz> by, About about, OnDone on_done);
@@ -54,8 +47,6 @@ class Authorization final : net::HttpStreamObserver {
 
   // Nobody waits for it any more.
   void stop();
-  [[nodiscard]] bool waits() const { return static_cast<bool>(on_done_); }
-  Held held;
 
   [[nodiscard]] const std::string& service() const { return service_; }
   // These once it is over. Nothing: the request may pass.

@@ -158,11 +158,6 @@ Step limit_inbound(StageContext& context) {
   return Step::Continue;
 }
 
-// See CallerName::budget_name().
-const std::string& share_holder(const HttpOrigin& from) {
-  return from.source.is_remote() ? from.caller : from.source.text();
-}
-
 Step limit_rate(StageContext& context) {
   if (!context.instance->has_request_limits || context.call.repeats()) return Step::Continue;
   WorkerContext& worker = context.worker;
@@ -172,7 +167,7 @@ Step limit_rate(StageContext& context) {
   if (!path) return context.respond(context.request.reject_path("rate limits"));
   const TokenUse* tokens = context.call.stages().policy.token_use();
   const std::string& caller =
-      tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : share_holder(context.from);
+      tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : context.from.share_holder();
   const auto reject = [&](const std::string& scope, const RequestLimits::Limit& limit, Duration wait) {
     worker.metrics().families().http_rate_limited.with({context.from.source.text(), service}).add();
     OwnAnswer response{.headers = {}, .grpc_status = net::grpc_status_of(Code::Overloaded)};
@@ -225,7 +220,7 @@ net::HttpClientPool& application_pool(StageContext& context, std::string_view po
   if (const auto client = ingress_client_ip(context))
     if (auto* reserve = pools.client_reserve(instance, port, greeting, *client, context.attempt.reserve_slot))
       return *reserve;
-  return pools.program(instance, port, greeting, share_holder(context.from));
+  return pools.program(instance, port, greeting, context.from.share_holder());
 }
 
 Step forward_to_application(StageContext& context) {

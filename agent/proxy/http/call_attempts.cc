@@ -39,10 +39,12 @@ void HttpCall::opened(Step step, StageContext& context) {
   if (step == Step::AwaitKeys) {  // the request waits as it does for an injected delay
     tries_ = 0;
     current_ = {};
+    hold_body();
     return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
   }
   if (step == Step::Pause) {  // the previous attempt's timeout and hedge end here
     hedge_.reset();
+    hold_body();
     return wake_at(kNever);
   }
   if (auto& why_not = context.response; step == Step::Respond) {
@@ -68,25 +70,22 @@ void HttpCall::opened(Step step, StageContext& context) {
   server_ = std::move(context.upstream);
   retry_taken_ = false;
   send_kept();
-  if (request_ended_ || ends_) await_answer();
+  if (body_.has_ended() || ends_) await_answer();
+  if (body_.is_held()) body_.release();
 }
 
 void HttpCall::resume(std::string_view port) {
   StageContext context = stage_context();
   context.port = port;
   const Step step = stages_.on_resume(context);
-  Authorization::Held held = std::exchange(authorization()->held, {});
   current_.asked = calls_.worker_.loop().now();
   opened(step, context);
-  if (finished_ && client_) client_->consume(held.body.size());
-  if (!finished_ && !held.body.empty()) request_data(held.body);
-  if (!finished_ && held.trailers) request_ended(std::move(*held.trailers));
 }
 
 void HttpCall::send_kept() {
-  if (!replay_.empty() && server_->send(replay_)) client_->consume(std::exchange(owed_to_client_, 0));
-  if (authorization()) authorization()->clean(trailers_);  // they may predate the authorization
-  if (request_ended_ && !ends_) server_->end(trailers_);
+  body_.replay(*server_);
+  if (authorization()) authorization()->clean(body_.trailers());  // they may predate the authorization
+  if (body_.has_ended() && !ends_) server_->end(body_.trailers());
 }
 
 // The instance was unreachable, or failed the request.
@@ -97,7 +96,7 @@ void HttpCall::try_elsewhere(EndReport why) {
   current_.release();
   instances_.exclude(was_reached(why.reason) || why.reason == ReasonCode::ConnectionLimit);
   last_failure_ = std::make_unique<EndReport>(std::move(why));
-  if (!replayable_) return refuse(last_failure());
+  if (!body_.is_replayable()) return refuse(last_failure());
   if (calls_.from_.direction == Direction::Inbound ||
       !instances_.may_go_on(calls_.worker_.limits().attempts_max))
     return start_over();
@@ -108,7 +107,7 @@ void HttpCall::try_elsewhere(EndReport why) {
 // Retries a request that an instance failed, if allowed. `undone`: the instance did not process it.
 bool HttpCall::try_again(const EndReport& why, bool undone) {
   if (hedge_ && hedge_->take_over(why)) return true;
-  if (!replayable_ || !(undone || may_be_repeated()) || !take_retry()) return false;
+  if (!body_.is_replayable() || !(undone || may_be_repeated()) || !take_retry()) return false;
   try_elsewhere(why);
   return true;
 }
@@ -131,6 +130,7 @@ void HttpCall::start_over() {
   try_ended(last_failure());
   retry_taken_ = false;
   instances_.start_over();
+  hold_body();
   const Duration pause = std::min<Duration>(kPause * (1 << std::min(retries_ - 1, 6U)), kPauseMax);
   wake_at(calls_.worker_.loop().now() + calls_.worker_.rng().between(pause / 2, pause));
 }
@@ -193,6 +193,10 @@ void HttpCall::time_passed() {
     return out_of_time(
         {ReasonCode::IdleTimeout, "idle for " + format_duration(idle_time_), {}, current_.endpoint});
   if (instance_timeout != Duration{}) return instance_timed_out(instance_timeout);
+  if (wait_ == Wait::Resume)
+    return refuse({ReasonCode::PolicyUnavailable,
+                   "the route's policy reached no decision within " + format_duration(kFilterWaitMax),
+                   {}});
   if (tries_ == 0 && stages_.policy.awaits_keys(calls_.worker_))
     return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
   if (server_ == nullptr) return attempt();

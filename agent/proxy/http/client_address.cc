@@ -4,6 +4,8 @@
 #include <optional>
 #include <string_view>
 
+#include "agent/proxy/limits/client_key.h"
+
 namespace mesh::proxy {
 namespace {
 
@@ -53,6 +55,11 @@ net::Address client_address(const ProxySnapshot& snapshot, const HttpOrigin& fro
     if (!is_trusted_hop(snapshot, from, client.ip)) break;
   }
   return client;
+}
+
+std::string quota_holder(const ProxySnapshot& snapshot, const HttpOrigin& from, ProxiedRequest& request) {
+  if (from.outsider == nullptr) return from.share_holder();
+  return ClientKey::of(client_address(snapshot, from, request).ip).to_string();
 }
 
 }  // namespace mesh::proxy

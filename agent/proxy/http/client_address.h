@@ -11,4 +11,8 @@ namespace mesh::proxy {
 [[nodiscard]] net::Address client_address(const ProxySnapshot& snapshot, const HttpOrigin& from,
                                           ProxiedRequest& request);
 
+// The client's name in a worker's quotas: its address if it is outside the mesh, and otherwise its identity.
+[[nodiscard]] std::string quota_holder(const ProxySnapshot& snapshot, const HttpOrigin& from,
+                                       ProxiedRequest& request);
+
 }  // namespace mesh::proxy

@@ -4,7 +4,6 @@
 
 #include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/http/cache_control.h"
-#include "agent/proxy/http/held_request.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_hedge.h"
 #include "agent/proxy/login/logins.h"
@@ -101,7 +100,9 @@ HttpCall::~HttpCall() {
 
 void HttpCall::speak_grpc() {
   grpc_web_ = true;
-  client_ = net::as_grpc(std::move(client_), request_.head);
+  net::HttpStreamObserver* decoder = nullptr;
+  client_ = net::as_grpc(std::move(client_), request_.head, &decoder);
+  body_.set_decoder(*decoder);
   client_->set_observer(&client_side_);
 }
 
@@ -155,20 +156,19 @@ void HttpCall::arrive(StageContext& context, Duration waited) {
 }
 
 void HttpCall::await_service(const std::string& name, UniqueFunction<void()> then, ServiceWait::For what) {
-  auto wrapper = std::make_unique<HeldRequest>(std::move(client_), client_side_);
-  auto done = [this, held = wrapper.get(), next = std::move(then)](const std::optional<EndReport>& failure) mutable {
+  hold_body();
+  auto done = [this, next = std::move(then)](const std::optional<EndReport>& failure) mutable {
     loading_.reset();
     if (failure) refuse(*failure);
     else next();
-    while (!finished_ && held->release_next()) {}
-    if (finished_ && client_) held->discard();
   };
-  client_ = std::move(wrapper);
   loading_ = std::make_unique<ServiceWait>(calls_.worker_.loop(), calls_.worker_.loader(), std::set{name}, std::move(done), what);
 }
 
 void HttpCall::routed(StageContext& context, Duration waited) {
   const bool accepted = stages_.on_routed(context);
+  if (body_.is_held()) body_.decode_held();
+  if (finished_) return;
   const bool expired = terms().timeout != Duration{} && waited >= terms().timeout;  // no instance must be blamed for this
   if (expired) context.respond({ReasonCode::AnswerTimeout, "the timeout expired while the service was loading", {}});
   if (context.response) local_response_ = std::make_unique<EndReport>(*std::exchange(context.response, {}));
@@ -191,7 +191,7 @@ void HttpCall::begin() {
   start_timeouts();
   const Duration delay = fault_ ? fault_->delay : Duration{};
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
-  if (delay == Duration{}) attempt(true);
+  delay == Duration{} ? attempt(true) : hold_body();
 }
 
 // No byte costs a look at the timer: that finds the new time when it fires.
@@ -207,41 +207,27 @@ void HttpCall::limit_idle_time(Duration limit) {
 
 // ---- the request ----
 
+void HttpCall::ClientSide::on_data(ByteView data) {
+  if (!call.body_.is_held()) return call.request_data(data);
+  call.moved();
+  call.body_.store(data);
+}
+
 void HttpCall::request_data(ByteView data) {
-  if (!finished_ && tries_ == 0 && !fits_replay(data)) {  // no more is kept: its delay is over
-    wake_at(kNever);
-    attempt();
-  }
   if (finished_) {  // what was read together with the piece that ended it
     if (client_) client_->consume(data.size());
     return;
   }
   moved();
-  if (authorization() && authorization()->waits()) return void(authorization()->held.body.append(data));
   for (const auto& filter : stages_.filters)
     if (Verdict verdict = filter->on_request_body(data)) return stop_by_filter(std::move(*verdict));
   calls_.sent(data.size());
   sent_ += data.size();
-  keep_for_replay(data);
-  if (server_ == nullptr) {  // kept until the next try
-    client_->consume(data.size());
-    if (status_ == 0 && !replayable_) refuse(last_failure());
-    return;
-  }
-  if (server_->send(data)) client_->consume(data.size());
-  else owed_to_client_ += data.size();
-}
-
-void HttpCall::keep_for_replay(ByteView data) {
-  if (status_ != 0 || !replayable_) return;
-  replayable_ = fits_replay(data);
-  if (replayable_) replay_.append(data);
-  else RecycledBytes().swap(replay_);
+  body_.forward(data, *server_);
 }
 
 void HttpCall::request_ended(net::HttpHeaders trailers) {
-  if (authorization() && authorization()->waits()) return void(authorization()->held.trailers = std::move(trailers));
-  request_ended_ = true;
+  body_.set_ended(true);
   drop_payload_headers(*calls_.worker_.snapshot()->tokens, trailers);
   drop_forwarding({}, trailers);
   if (request_.login) drop_claim_trailers(calls_.worker_.snapshot()->logins.get(), calls_.from_.source, trailers);
@@ -250,8 +236,7 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
   for (const auto& filter : stages_.filters) filter->on_request_end(trailers);
   if (ends_ && status_ != kSwitchingStatus) return;
   received_at_ = calls_.worker_.loop().turn_began();
-  trailers_ = trailers;
-  if (server_ == nullptr) return;
+  body_.trailers() = trailers;
   server_->end(std::move(trailers));
   if (status_ == 0) await_answer();
   else if (answer_complete_) finish({ReasonCode::Connected, {}, {}});
@@ -259,11 +244,11 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
 
 // Only the application knows whether it wants to serve such a client, so it gets the half-close too.
 void HttpCall::client_half_closed(Duration silence) {
-  if (finished_) return;
+  if (finished_ || body_.is_draining()) return;  // it must not overtake the body; the stream repeats it
   const bool forwarded = server_ && !server_->waits() && request_.head.upgrade.empty();
   if (forwarded && server_->half_close()) {
     half_closed_ = true;
-    replayable_ = false;
+    body_.forbid_replay();
     hedge_.reset();
     return;
   }
@@ -329,7 +314,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   if (hedge_) hedge_->answered();
   hedge_.reset();
   status_ = answer.status;
-  RecycledBytes().swap(replay_);
+  body_.on_response();
   answer_ended_ = ends;
   if (!calls_.from_.is_agent() && is_grpc(answer.headers)) answer_messages_.emplace(0);
   if (grpc_only) count_grpc(*grpc_only);
@@ -348,6 +333,7 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
   if (const std::string accept = net::websocket_accept(request_.head); !accept.empty() && answer.headers.get("sec-websocket-accept") != accept)
     return refuse({ReasonCode::ProtocolError, "the application returned an invalid Sec-WebSocket-Accept header", {}, current_.endpoint});
   status_ = answer.status;
+  body_.on_response();
   timer_.reset();
   for (const auto& filter : stages_.filters) filter->on_upgrade(answer);
   const bool apart = client_->has_own_connection() && server_->has_own_connection();
@@ -362,7 +348,7 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
 
 // With the limits of a connection, not of a request.
 void HttpCall::stay_for_upgrade() {
-  request_ended_ = false;  // the end of a body is not that of the other protocol
+  body_.set_ended(false);  // the end of a body is not that of the other protocol
   succeeded();
   if (net::is_websocket(request_.head)) going_away_ = std::make_unique<GoingAway>();
   if (calls_.ending_) go_away();
@@ -452,7 +438,7 @@ void HttpCall::answer_complete(net::HttpHeaders trailers) {
 
 void HttpCall::ServerSide::on_writable() {
   call.moved();
-  call.client_->consume(std::exchange(call.owed_to_client_, 0));
+  call.body_.on_server_writable();
 }
 
 void HttpCall::server_reset(net::HttpReset reset) {
@@ -465,7 +451,7 @@ void HttpCall::server_reset(net::HttpReset reset) {
   }
   if (half_closed_) return client_left("the client has closed the connection");
   if (status_ != 0) return response_lost({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current_.endpoint});
-  if (reset.again == net::HttpReset::Again::Here && replayable_ && !std::exchange(asked_again_, true)) {
+  if (reset.again == net::HttpReset::Again::Here && body_.is_replayable() && !std::exchange(asked_again_, true)) {
     server_.reset();
     return attempt();
   }
@@ -480,6 +466,7 @@ void HttpCall::server_reset(net::HttpReset reset) {
 // ---- the end ----
 
 void HttpCall::refuse(const EndReport& report) {
+  body_.discard();
   const int grpc = report.answer && is_grpc(request_.head.headers) ? report.answer->grpc_status : 0;
   if (grpc != 0) count_grpc(grpc);
   net::HttpResponse answer = local_response(report, grpc);
@@ -506,6 +493,7 @@ void HttpCall::drop() {
 // Of all but the client.
 void HttpCall::let_go() {
   finished_ = true;
+  body_.discard();
   loading_.reset();
   if (authorization()) authorization()->stop();
   for (const auto& filter : stages_.filters) filter->on_finish();

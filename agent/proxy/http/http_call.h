@@ -22,6 +22,7 @@
 
 #include "agent/proxy/http/going_away.h"
 #include "agent/proxy/http/message_limit.h"
+#include "agent/proxy/http/request_body.h"
 #include "agent/proxy/http/stages.h"
 #include "agent/proxy/service_loader.h"
 #include "base/recycling.h"
@@ -34,7 +35,6 @@ namespace mesh::proxy {
 class HttpCalls;
 class HttpHedge;
 
-inline constexpr std::size_t kReplayBytesMax = 64 * 1024;
 inline constexpr int kSwitchingStatus = 101;  // from here on another protocol is spoken
 
 struct InjectedFault {
@@ -105,7 +105,7 @@ class HttpCall : public Recycled {
   [[nodiscard]] const LocalInstance* local_instance() const;  // null if remote or deregistered
   [[nodiscard]] std::uint32_t tries() const { return tries_; }
   [[nodiscard]] std::uint64_t sent() const { return sent_; }  // body bytes
-  [[nodiscard]] std::size_t unsent_body_bytes() const { return replay_.size() + owed_to_client_; }  // held in memory
+  [[nodiscard]] std::size_t unsent_body_bytes() const { return body_.unsent_bytes(); }  // held in memory
   [[nodiscard]] std::uint64_t received() const { return received_; }
   [[nodiscard]] const net::HttpHeaders* answer_headers() const { return answer_headers_.get(); }  // only while tapped
   [[nodiscard]] std::optional<int> grpc_status() const { return grpc_status_; }
@@ -119,7 +119,6 @@ class HttpCall : public Recycled {
 
  private:
   friend class HttpHedge;
-  class FilterWait;
   // The latest failed attempt. It counts as retried once another attempt has ended.
   struct FailedAttempt {
     ServiceName service;
@@ -127,10 +126,12 @@ class HttpCall : public Recycled {
     model::ReasonCode reason = model::ReasonCode::Connected;
     std::uint32_t tries = 0;
   };
-  struct ClientSide final : net::HttpStreamObserver {
+  struct ClientSide final : RequestBody::Reader {
     explicit ClientSide(HttpCall& owner) : call(owner) {}
-    void on_data(ByteView data) override { call.request_data(data); }
-    void on_end(net::HttpHeaders trailers) override { call.request_ended(std::move(trailers)); }
+    void on_data(ByteView data) override;
+    void on_end(net::HttpHeaders trailers) override { call.body_.is_held() ? call.body_.store_end(std::move(trailers)) : call.request_ended(std::move(trailers)); }
+    void on_released(ByteView data) override { call.request_data(data); }
+    void on_released_end(net::HttpHeaders trailers) override { call.request_ended(std::move(trailers)); }
     void on_writable() override;
     void on_half_close(Duration silence) override { call.client_half_closed(silence); }
     void on_reset(net::HttpReset reset) override;
@@ -155,7 +156,10 @@ class HttpCall : public Recycled {
   void routed(StageContext& context, Duration waited);
   void await_service(const std::string& name, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
   void before_forward(StageContext& context, std::size_t first);
-  void filter_resumed(std::size_t index, Verdict verdict);
+  void hold_body();  // until an attempt has a stream
+  [[nodiscard]] bool filter_waits(StageContext& context, std::size_t index);
+  void await_filter();
+  void filter_resumed(Verdict verdict);
   void start_timeouts();
   void begin();
   void attempt(bool may_await_keys = false);
@@ -169,8 +173,8 @@ class HttpCall : public Recycled {
   void start_over();
   [[nodiscard]] EndReport last_failure() const { return last_failure_ ? *last_failure_ : instances_.nobody(); }
   [[nodiscard]] bool declares_failure(std::uint32_t status) const;
-  [[nodiscard]] bool instance_has_all() const { return server_ && !server_->waits() && (ends_ || request_ended_); }
-  [[nodiscard]] bool has_whole_request() const { return request_ended_ || (ends_ && status_ != kSwitchingStatus); }
+  [[nodiscard]] bool instance_has_all() const { return server_ && !server_->waits() && (ends_ || body_.has_ended()); }
+  [[nodiscard]] bool has_whole_request() const { return body_.has_ended() || (ends_ && status_ != kSwitchingStatus); }
   void await_answer();
   void start_instance_timeout();
   void instance_timed_out(Duration timeout);
@@ -180,9 +184,6 @@ class HttpCall : public Recycled {
   void out_of_time(EndReport report);
   void moved();
   void request_data(ByteView data);
-  [[nodiscard]] bool fits_replay(ByteView data) const { return replay_.size() + data.size() <= kReplayBytesMax || replay_.size() + data.size() <= collected_bytes(); }
-  [[nodiscard]] std::size_t collected_bytes() const;  // of a complete body that a filter has waited for
-  void keep_for_replay(ByteView data);
   void request_ended(net::HttpHeaders trailers);
   void client_half_closed(Duration silence);
   void client_left(std::string why);
@@ -204,7 +205,7 @@ class HttpCall : public Recycled {
   void tally_retry() const;
   void succeeded();
   // One instance was asked once, with the whole request, and has done what it should.
-  [[nodiscard]] bool went_at_once() const { return tries_ == 1 && !asked_again_ && !fault_ && (ends_ || request_ended_) && current_.answered != MonoTime{}; }
+  [[nodiscard]] bool went_at_once() const { return tries_ == 1 && !asked_again_ && !fault_ && (ends_ || body_.has_ended()) && current_.answered != MonoTime{}; }
   void pass_on(net::HttpHeaders& answer);  // adds or consumes the timing header
   void given_up();                         // the client stopped waiting
   void leave_out(Candidates& candidates, MonoTime now);  // outlier detection
@@ -231,15 +232,12 @@ class HttpCall : public Recycled {
   ClientSide client_side_{*this};
   ServerSide server_side_{*this};
   std::unique_ptr<net::HttpStream> client_;
-  FilterWait* filter_wait_ = nullptr;  // part of client_, once a filter has waited
+  RequestBody body_{client_};
   std::unique_ptr<net::HttpStream> server_;
   std::unique_ptr<HttpHedge> hedge_;  // null: there is no second try, nor will there be
   std::unique_ptr<ServiceWait> loading_;
   std::unique_ptr<BoundLogin> single_use_login_;
   const bool ends_;
-  RecycledBytes replay_;
-  net::HttpHeaders trailers_;        // of the request, for a replay
-  std::size_t owed_to_client_ = 0;   // read from it and not taken by the server yet
   std::size_t owed_to_server_ = 0;
   MonoTime arrived_at_;
   MonoTime received_at_;
@@ -255,11 +253,11 @@ class HttpCall : public Recycled {
   std::uint32_t informed_ = 0;       // answers before the answer
   bool retry_taken_ = false;         // and not used yet
   int status_ = 0;                   // of the answer; 0: none yet
-  bool replayable_ = true;
   bool asked_again_ = false;         // the same instance, over another connection
   std::unique_ptr<EndReport> last_failure_;  // of an instance that was tried
   std::unique_ptr<FailedAttempt> failed_attempt_;  // only if the worker's CallTally is enabled
-  bool request_ended_ = false;
+  std::uint32_t waiting_filter_ = 0;  // its index
+  Wait wait_ = Wait::None;
   bool answer_ended_ = false;
   bool answer_complete_ = false;     // the application's half has ended; only the upload may continue
   bool half_closed_ = false;         // the application was told that the client has closed its side

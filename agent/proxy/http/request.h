@@ -33,6 +33,10 @@ struct HttpOrigin {
   // Only agents get the protocol extensions and headers of docs/internals/formats/http.md.
   [[nodiscard]] bool is_agent() const { return direction == Direction::Inbound && direct == nullptr; }
   [[nodiscard]] bool is_exposed() const { return direct != nullptr && direct->is_exposed(); }
+  // See CallerName::budget_name().
+  [[nodiscard]] const std::string& share_holder() const {
+    return source.is_remote() ? caller : source.text();
+  }
 };
 
 // What a gateway's filters have learned about an API request. Each part is empty if it does not apply.

@@ -5,7 +5,6 @@
 #include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/filters/filter.h"
 #include "agent/proxy/http/http_call.h"
-#include "agent/proxy/limits/client_key.h"
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
 #include "net/loop/work_queue.h"
@@ -242,11 +241,7 @@ class ContractCheck final : public StreamFilter {
   void queue(std::size_t bytes, Job job, Verdict (ContractCheck::*then)(Output)) {
     pending_ = Pending::Nothing;
     WorkerContext& worker = waiting_->worker;
-    const HttpOrigin& from = waiting_->from;
-    const std::string client =
-        from.outsider == nullptr
-            ? from.source.text()
-            : ClientKey::of(client_address(*worker.snapshot(), from, request_).ip).to_string();
+    const std::string client = quota_holder(*worker.snapshot(), waiting_->from, request_);
     auto ticket = worker.validations().reserve(client, bytes + kValidationJobBytes);
     if (!ticket.ok()) return resume(shed(ticket.error()));
     waiting_->queued = true;

@@ -23,6 +23,8 @@ class WorkerContext;
 // Empty to continue. Otherwise the request ends with this report.
 using Verdict = std::optional<EndReport>;
 
+inline constexpr Duration kFilterWaitMax = seconds(60);
+
 // What a filter needs before the request may be forwarded.
 enum class Wait : std::uint8_t {
   None,
@@ -44,6 +46,8 @@ class StreamFilter : public Recycled {
   virtual Wait on_before_forward(StageContext&, Resume /*resume*/) { return Wait::None; }
   // After a wait that ended without a verdict: whether on_before_forward() must be called again.
   [[nodiscard]] virtual bool waits_again() const { return false; }
+  // For Wait::Resume: the request fails after this time.
+  [[nodiscard]] virtual Duration wait_max() const { return kFilterWaitMax; }
   // For Wait::Body: how much to collect.
   [[nodiscard]] virtual std::size_t body_bytes_max() const { return 0; }
   // The error is Invalid if the body is too large, Overloaded if the worker has no room for it, and Timeout

@@ -224,4 +224,17 @@ TEST_CASE("a new connection to an HTTP port that does not load gets a 503, and r
   EXPECT_EQ(site.get("/"), "200 GET / ");
 }
 
+TEST_CASE("a gRPC-Web body that arrives while its service loads is decoded") {
+  StandbySite site;
+  speak_http(site.two.a, "db", model::Protocol::Grpc);
+  Unloaded db(site.two.a, "db");
+  const auto request = site.ask(
+      net::http_request("POST", "/s/m", {{"content-type", "application/grpc-web-text"}}), "AAAAAAF4");
+  db.await_report();
+  net::settle(site.two.loop, 10);
+  db.load();
+  REQUIRE(site.two.until([&] { return request->over(); }));
+  EXPECT(site.server.requests.at(1)->body == Bytes(4, '\0') + "\1x");
+}
+
 }  // namespace mesh::proxy::service_loader_test

@@ -1,4 +1,5 @@
 // The waits of the HTTP filter chain, between real clients of both versions and a real application.
+#include "tests/unit/agent/proxy/auth/token_samples.h"
 #include "tests/unit/agent/proxy/http/bare_calls.h"
 
 namespace mesh::proxy::filter_waits_test {
@@ -282,6 +283,116 @@ TEST_CASE("filter waits: the request's timeout ends a wait") {
     EXPECT_EQ(site.status(), 200);
     EXPECT_EQ(site.call.answer.headers.get("grpc-status").value_or(""), "4");
     EXPECT(site.server.requests.empty());
+  }
+}
+
+// Uploads under flow control, and ends the request's wait once it has begun.
+void upload_across_wait(Site& site, const Bytes& body, UniqueFunction<bool()> waits,
+                        UniqueFunction<void()> end_wait) {
+  site.worker.publish(site.one.host.next);
+  site.server.handle = [](net::HttpRecord& request) { request.stream->answer({}, true); };
+  site.post({{"authorization", "Bearer " + tokens::signed_token()}});
+  for (std::size_t at = 0; at < body.size() && !site.call.over(); at += kBodyMax) {
+    const int writable = site.call.writable;
+    const bool room = site.call.stream->send(ByteView(body).substr(at, kBodyMax));
+    const bool last = at + kBodyMax >= body.size();
+    if (last) site.call.stream->end({});
+    if (at == 0 && end_wait) {
+      site.await([&] { return waits(); });
+      net::settle(site.one.loop, 20);
+      EXPECT(site.server.requests.empty());
+      end_wait();
+    }
+    site.await([&] { return room || last || site.call.writable != writable || site.call.over(); });
+  }
+  REQUIRE_EQ(site.status(), 200);
+  EXPECT((site.server.requests.at(0)->body == body));
+}
+
+void across_filter(Site& site, const Bytes& body) {
+  site.first.wait = Wait::Resume;
+  upload_across_wait(
+      site, body, [&] { return site.first.asked; },
+      [&] { std::exchange(site.first.resume, nullptr)(std::nullopt); });
+}
+
+void across_service_load(Site& site, const Bytes& body) {
+  ProxySnapshot& next = site.one.host.next;
+  const ProxySnapshot loaded = next;
+  const auto used = std::make_shared<bool>();
+  next.endpoints = std::make_shared<const EndpointTable>();
+  next.unloaded = table_of<UnloadedServices>({{"db", std::make_shared<model::Name>()}});
+  next.demand = std::make_shared<const ServiceDemand>(
+      ServiceDemand{[used](const std::string&) { *used = true; }, hours(1)});
+  const auto load = [&] {
+    site.worker.publish(loaded);
+    site.worker.loader().on_snapshot();
+  };
+  upload_across_wait(site, body, [&] { return *used; }, load);
+}
+
+void across_authorizer(Site& site, const Bytes& body) {
+  net::HttpServer authorizer;
+  authorizer.handle = [](net::HttpRecord&) {};
+  const net::HttpProgram program(site.one.loop, authorizer);
+  const auto authz = std::make_shared<model::ExtAuthz>();
+  authz->http_service.emplace().target.uri = fmt::format("localhost:{}", program.where().address().port);
+  authz->http_service->target.timeout = hours(1);
+  ProxySnapshot& next = site.one.host.next;
+  next.authorizers = table_of<AuthorizerTable>({{"db", authz}});
+  const auto instances = std::make_shared<LocalInstances>(*next.instances);
+  instances->at("db-1").has_authorizer = true;
+  next.instances = instances;
+  upload_across_wait(
+      site, body, [&] { return !authorizer.requests.empty(); },
+      [&] { authorizer.requests[0]->stream->answer({}, true); });
+}
+
+void across_delay(Site& site, const Bytes& body) {
+  model::ConfigEntry router{.kind = model::ConfigKind::ServiceRouter, .name = "db"};
+  router.routes.emplace_back().destination.fault.delay.emplace().fixed_delay = milliseconds(20);
+  model::Catalog catalog;
+  REQUIRE(
+      catalog.change({model::kTableConfig, model::config_key(router.kind, "db"), encode(router)}, 1).ok());
+  site.one.host.next.chains =
+      table_of<ChainTable>({{"db", model::RouteChain::compile(catalog, "db").value()}});
+  upload_across_wait(site, body, nullptr, nullptr);
+}
+
+void across_key_refresh(Site& site, const Bytes& body) {
+  model::Intention rule = intention("rule", "web", "db", model::IntentionAction::Allow);
+  rule.jwt.emplace().providers.emplace_back().name = "okta";
+  site.one.host.rules({rule}, model::IntentionAction::Deny);
+  const auto refresh = std::make_shared<KeyRefresh>([] {});
+  refresh->request(mono_now() + hours(1));  // stays pending on a slow machine
+  const auto publish_keys = [&](const std::string& keys) {
+    const model::ConfigEntry entry{.kind = model::ConfigKind::JwtProvider, .name = "okta"};
+    const auto providers = std::make_shared<TokenProviders>();
+    providers->by_name["okta"] =
+        make_token_provider(std::make_shared<const model::ConfigEntry>(entry), keys, refresh).value();
+    site.one.host.next.tokens = providers;
+    site.worker.publish(site.one.host.next);
+  };
+  publish_keys(R"({"keys":[)" + tokens::ed25519_key("old") + "]}");
+  const auto rotate = [&] {
+    site.calls.recheck();  // must not take the wait for a denial
+    publish_keys(tokens::key_set());
+  };
+  upload_across_wait(site, body, [&] { return site.first.asked; }, rotate);
+}
+
+TEST_CASE("every wait gives the same result for 1 KB and 10 MB bodies") {
+  const Bytes small = numbered(1000);
+  Bytes large;
+  while (large.size() < 10'000'000) large += small;
+  for (const auto across :
+       {across_filter, across_service_load, across_authorizer, across_delay, across_key_refresh}) {
+    for (const int version : {1, 2}) {
+      for (const bool is_large : {false, true}) {
+        Site site(version, Wait::None);
+        across(site, is_large ? large : small);
+      }
+    }
   }
 }
 

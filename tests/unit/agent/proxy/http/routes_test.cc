@@ -299,10 +299,12 @@ TEST_CASE("a route fails and delays on purpose as many requests as it says, and 
   EXPECT(lines.hold("status=200", "fault=\"delay 60ms\""));
   router.routes[2].destination.fault.delay->fixed_delay = hours(1);
   configure(site.two.a, {router});
-  const std::string large(300'000, 'x');  // nobody keeps that for an hour
-  EXPECT(site.answer(net::http_request("POST", "/slow"), large) == "200 POST /slow " + large);
   site.declare({.timeout = milliseconds(50)});
   EXPECT(site.get("/slow").starts_with("504 ANSWER_TIMEOUT"));
+  site.connect(2);
+  const auto large = site.ask(net::http_request("POST", "/slow"), std::string(300'000, 'x'));
+  REQUIRE(site.two.until([&] { return large->over(); }));
+  EXPECT_EQ(large->answer.status, 504);
 }
 
 TEST_CASE("an answer comes as slowly as its route says, and the program has to wait") {
@@ -533,8 +535,7 @@ TEST_CASE("what is read together with the piece that ends a delayed request does
   site.declare({.max_message_bytes = 100'000});
   model::ConfigEntry router = entry(model::ConfigKind::ServiceRouter, "db");
   router.routes.resize(1);
-  router.routes[0].destination.fault.delay = model::FaultDelay{.fixed_delay = seconds(30), .percentage = {}};
-  router.routes[0].destination.fault.abort.emplace();
+  router.routes[0].destination.fault.delay = model::FaultDelay{.fixed_delay = milliseconds(1), .percentage = {}};
   configure(site.two.a, {router});
   std::unique_ptr<net::Stream> client;
   net::StreamConnect attempt(site.two.loop, site.two.a.mesh_address(), {.deadline = site.two.loop.now() + net::kTestPatience}, [&](auto result) { client = std::move(*result); });
