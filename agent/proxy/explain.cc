@@ -7,9 +7,9 @@
 #include <set>
 #include <utility>
 
-#include "agent/proxy/auth/admission.h"
 #include "agent/proxy/explain_instance.h"
 #include "agent/proxy/http/filters/filter.h"
+#include "agent/proxy/http/filters/policy.h"
 #include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 #include "model/acl/chain_guard.h"
@@ -94,27 +94,32 @@ struct Delivery {
   std::string service;
   ProxiedRequest request;
   model::Decision decision{};
-  Verdict rejection{};  // by a filter or a rate limit
-  bool too_odd_for_authorizer = false;
+  Verdict rejection{};  // other than by intentions
   std::string limit_path{};
 };
 
-// In the order of HttpStages::on_attempt(). Tokens cannot be checked here, so it continues as if the request had one.
+// Stands for any instance of the service. The filters find its settings in the snapshot.
+LocalInstance typical_instance(const ProxySnapshot& snapshot, const std::string& service) {
+  LocalInstance out{.id = {}, .service = service, .dial = {}, .main_port = {}, .has_request_limits = true, .has_authorizer = true};
+  if (const auto known = find_endpoints(snapshot, service)) out.limits = known->inbound_limits;
+  for (const auto& [id, local] : *snapshot.instances)
+    if (local.service == service) out.limits = local.limits;
+  return out;
+}
+
 Delivery deliver(const ProxySnapshot& snapshot, const HttpOrigin& from, const std::string& service, const ProxiedRequest& sent) {
   Delivery out{service, sent};
   ProxiedRequest& request = out.request;
-  out.rejection = run_filters(FilterPhase::Destination, {snapshot, from, request});
-  const model::HttpFacts facts = request.facts(from.source.text());
-  out.decision = authorize(snapshot, from.source.text(), service, &facts);
-  const bool passes = !out.rejection && (out.decision.allowed || out.decision.token);
-  const bool has_authorizer = snapshot.authorizers->contains(service);
-  if (has_authorizer || out.decision.path == model::Decision::Path::Normalize) request.use_normal_path();
-  AdmissionState state;
-  (void)state.update(out.decision);
-  out.too_odd_for_authorizer = passes && has_authorizer && request.has_odd_path() && !state.overrides_denials();
-  const auto path = rate_limit_path(snapshot, service, request);
-  if (passes && !path) out.rejection = request.reject_path("rate limits");
-  out.limit_path = path.value_or(std::string(request.best_path()));
+  const ServiceName name = ServiceName::parse(service);
+  const LocalInstance instance = typical_instance(snapshot, service);
+  RequestAccess access;
+  FilterChain unused;
+  std::optional<model::Decision> decision;
+  const DestinationFacts facts{name, &instance, access, nullptr, &decision};
+  out.rejection = run_filters(FilterPhase::Destination, {snapshot, from, request, &unused, nullptr, nullptr, nullptr, &facts});
+  if (decision) out.decision = *decision;
+  if (decision && !decision->allowed && !decision->token) out.rejection.reset();
+  out.limit_path = rate_limit_path(snapshot, service, request).value_or(std::string(request.best_path()));
   return out;
 }
 
@@ -630,7 +635,7 @@ class Explanation {
     for (const Delivery& one : deliveries_) {
       if (one.service != service.text()) continue;
       const std::string where = fmt::format("{} {} {}", pair, method_, one.request.best_path());
-      if (one.too_odd_for_authorizer) add(level, "policy", pair, fmt::format("{} is rejected: {}", question_.path, one.request.path_fault()));
+      if (one.rejection && one.rejection->reason == model::ReasonCode::DeniedByAuthorizer) add(level, "policy", pair, fmt::format("{} is rejected: {}", question_.path, one.request.path_fault()));
       else if (one.rejection) responds(level, service, *one.rejection);
       else if (one.decision.path == model::Decision::Path::Ambiguous && !one.decision.token)
         add(level, "policy", where, fmt::format("{} is rejected: an application could read it as a path that intention {} does not allow", question_.path, one.decision.rule));

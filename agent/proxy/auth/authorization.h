@@ -3,7 +3,7 @@
 // other, or at a port of this host. Status 2xx lets the request pass; 5xx, no answer or a refusal by the mesh is no decision; any other answer
 // is the client's.
 //
-// Worker loop only. Belongs to the HttpCall. on_done is called once, never from inside the constructor.
+// Worker loop only. Belongs to its filter. on_done is called once, never from inside the constructor.
 #pragma once
 
 #include <memory>
@@ -48,7 +48,6 @@ class Authorization final : net::HttpStreamObserver {
   // Nobody waits for it any more.
   void stop();
 
-  [[nodiscard]] const std::string& service() const { return service_; }
   // These once it is over. Nothing: the request may pass.
   [[nodiscard]] std::optional<EndReport> refusal() const;
   [[nodiscard]] std::string_view result() const;  // "allowed", "denied", "failed"

@@ -21,12 +21,11 @@ bool may_go_elsewhere(ReasonCode refused) {
          refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit;
 }
 
-void HttpCall::attempt(bool may_await_keys) {
+void HttpCall::attempt() {
   ++tries_;
   current_ = {.began = calls_.worker_.loop().now()};
   current_.asked = current_.began;
   StageContext context = stage_context();
-  context.may_await_keys = may_await_keys;
   opened(open(context), context);
 }
 
@@ -36,16 +35,9 @@ Step HttpCall::open(StageContext& context) {
 }
 
 void HttpCall::opened(Step step, StageContext& context) {
-  if (step == Step::AwaitKeys) {  // the request waits as it does for an injected delay
-    tries_ = 0;
-    current_ = {};
-    hold_body();
-    return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
-  }
   if (step == Step::Pause) {  // the previous attempt's timeout and hedge end here
     hedge_.reset();
-    hold_body();
-    return wake_at(kNever);
+    return await_filter();
   }
   if (auto& why_not = context.response; step == Step::Respond) {
     const bool uncertified =
@@ -57,8 +49,7 @@ void HttpCall::opened(Step step, StageContext& context) {
       wake_at(kNever);
       const auto what = uncertified ? ServiceWait::For::Certificate : ServiceWait::For::Instances;
       return await_service(
-          uncertified ? calls_.from_.source.text() : service().text(), [this] { attempt(tries_ == 0); },
-          what);
+          uncertified ? calls_.from_.source.text() : service().text(), [this] { attempt(); }, what);
     }
     if (!instances_.has_chosen() && instances_.failed() != 0) {
       --tries_;  // no instance was tried
@@ -74,17 +65,8 @@ void HttpCall::opened(Step step, StageContext& context) {
   if (body_.is_held()) body_.release();
 }
 
-void HttpCall::resume(std::string_view port) {
-  StageContext context = stage_context();
-  context.port = port;
-  const Step step = stages_.on_resume(context);
-  current_.asked = calls_.worker_.loop().now();
-  opened(step, context);
-}
-
 void HttpCall::send_kept() {
   body_.replay(*server_);
-  if (authorization()) authorization()->clean(body_.trailers());  // they may predate the authorization
   if (body_.has_ended() && !ends_) server_->end(body_.trailers());
 }
 
@@ -197,8 +179,6 @@ void HttpCall::time_passed() {
     return refuse({ReasonCode::PolicyUnavailable,
                    "the route's policy reached no decision within " + format_duration(kFilterWaitMax),
                    {}});
-  if (tries_ == 0 && stages_.policy.awaits_keys(calls_.worker_))
-    return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
   if (server_ == nullptr) return attempt();
   try_timed_out();
 }

@@ -49,7 +49,18 @@ void HttpCall::filter_resumed(Verdict verdict) {
   wake_at(kNever);
   StageContext context = stage_context();
   const std::size_t next = waiting_filter_ + (stages_.filters[waiting_filter_]->waits_again() ? 0U : 1U);
-  verdict ? refuse(*verdict) : before_forward(context, next);
+  if (tries_ == 0) return verdict ? refuse(*verdict) : before_forward(context, next);
+  current_.asked = calls_.worker_.loop().now();
+  opened(verdict ? context.respond(std::move(*verdict)) : stages_.on_resume(context, next), context);
+}
+
+Verdict HttpCall::replay_to(StreamFilter& filter) {
+  if (!body_.replayed().empty())
+    if (Verdict verdict = filter.on_request_body(body_.replayed())) return verdict;
+  if (!body_.has_ended()) return std::nullopt;
+  filter.change_request_trailers(body_.trailers());
+  filter.on_request_end(body_.trailers());
+  return std::nullopt;
 }
 
 }  // namespace mesh::proxy

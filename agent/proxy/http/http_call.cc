@@ -6,7 +6,6 @@
 #include "agent/proxy/http/cache_control.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_hedge.h"
-#include "agent/proxy/login/logins.h"
 #include "agent/proxy/tcp/program_dial.h"
 #include "agent/proxy/worker_context.h"
 #include "base/prefetch.h"
@@ -59,15 +58,6 @@ std::optional<int> grpc_status_in(const net::HttpHeaders& headers) {
 // INTERNAL is what some programs say of a request that they cannot read.
 bool is_failure(int status, int grpc) { return is_server_failure(status) || grpc == 14; }
 
-// drop_forwarding() covers the standard identity headers, which all start with X-Forwarded.
-void drop_claim_trailers(const Logins* logins, const CallerName& gateway, net::HttpHeaders& trailers) {
-  if (logins == nullptr) return;
-  const auto found = logins->gateways.find(gateway.text());
-  if (found == logins->gateways.end()) return;
-  for (const std::string& name : found->second)
-    trailers.remove_if([&name](const auto& field) { return model::same_to_programs(field.first, name); });
-}
-
 }  // namespace
 
 bool was_reached(ReasonCode reason) {
@@ -111,13 +101,6 @@ InjectedFault& HttpCall::inject_fault() {
   return *fault_;
 }
 
-BoundLogin& HttpCall::single_use_login() {
-  if (!single_use_login_) single_use_login_ = std::make_unique<BoundLogin>(false, [] {});
-  return *single_use_login_;
-}
-
-bool HttpCall::is_login() const { return calls_.login() != nullptr || carries_connection_login(request_.head.headers); }
-
 const ServiceName& HttpCall::service() const { return instances_.service(calls_.from_.destination); }
 
 const LocalInstance* HttpCall::local_instance() const { return find_instance(*calls_.worker_.snapshot(), current_.instance, service().text()); }
@@ -128,11 +111,11 @@ bool HttpCall::awaits_regexes() const { return calls_.worker_.admission().awaits
 
 model::Decision HttpCall::reauthorize() {
   StageContext context = stage_context();
-  return stages_.policy.decide(context, server_ != nullptr);
+  return decide_access(context, server_ != nullptr);
 }
 
 void HttpCall::recheck() {
-  if (current_.instance.empty() || awaits_regexes()) return;
+  if (current_.instance.empty() || stages_.access.undecided || awaits_regexes()) return;
   if (auto rejection = Admission::recheck(reauthorize())) cut(*rejection);
 }
 
@@ -191,7 +174,7 @@ void HttpCall::begin() {
   start_timeouts();
   const Duration delay = fault_ ? fault_->delay : Duration{};
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
-  delay == Duration{} ? attempt(true) : hold_body();
+  delay == Duration{} ? attempt() : hold_body();
 }
 
 // No byte costs a look at the timer: that finds the new time when it fires.
@@ -228,11 +211,9 @@ void HttpCall::request_data(ByteView data) {
 
 void HttpCall::request_ended(net::HttpHeaders trailers) {
   body_.set_ended(true);
-  drop_payload_headers(*calls_.worker_.snapshot()->tokens, trailers);
-  drop_forwarding({}, trailers);
-  if (request_.login) drop_claim_trailers(calls_.worker_.snapshot()->logins.get(), calls_.from_.source, trailers);
-  if (authorization()) authorization()->clean(trailers);
   if (finished_) return;
+  if (!trailers.fields().empty()) sanitize_trailers(*calls_.worker_.snapshot(), calls_.from_, request_, trailers);
+  for (const auto& filter : stages_.filters) filter->change_request_trailers(trailers);
   for (const auto& filter : stages_.filters) filter->on_request_end(trailers);
   if (ends_ && status_ != kSwitchingStatus) return;
   received_at_ = calls_.worker_.loop().turn_began();
@@ -322,8 +303,8 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, nullptr);
   if (request_.is_private) make_private(answer);
   if (!stages_.route.cookie().empty()) answer.headers.add("set-cookie", stages_.route.cookie());
-  // The application's connection is not the client's, so its closing matters only to an upload or a login.
-  if (answer.closes) answer.closes = !has_whole_request() || (current_.dedicated != nullptr && !single_use_login_);
+  // The application's connection is not the client's, so its closing matters only to an upload or a client bound to it.
+  if (answer.closes) answer.closes = !has_whole_request() || current_.bound_to_client;
   client_->answer(std::move(answer), ends);
 }
 
@@ -495,7 +476,6 @@ void HttpCall::let_go() {
   finished_ = true;
   body_.discard();
   loading_.reset();
-  if (authorization()) authorization()->stop();
   for (const auto& filter : stages_.filters) filter->on_finish();
   stages_.breaker.release();  // the client's next request may come before this is destroyed
   current_.inbound_slot.reset();
@@ -503,7 +483,7 @@ void HttpCall::let_go() {
   timer_.reset();
   hedge_.reset();
   server_.reset();
-  single_use_login_.reset();
+  stages_.release_connections();
 }
 
 void HttpCall::cut(const EndReport& report) {

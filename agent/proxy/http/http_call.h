@@ -84,11 +84,11 @@ class HttpCall : public Recycled {
   // For the stages and filters.
   void speak_grpc();  // translates gRPC-Web
   [[nodiscard]] InjectedFault& inject_fault();
-  void resume(std::string_view port);
+  [[nodiscard]] StageContext stage_context();
+  [[nodiscard]] HttpStages& stages() { return stages_; }
+  [[nodiscard]] bool filter_waits(StageContext& context, std::size_t index);  // calls its on_before_forward()
+  [[nodiscard]] Verdict replay_to(StreamFilter& filter);  // what earlier attempts have sent
   void limit_idle_time(Duration limit);  // never raises it
-  // For credentials from a client that cannot be told from others. It ends with the request.
-  [[nodiscard]] BoundLogin& single_use_login();
-  [[nodiscard]] bool is_login() const;  // it may use or create a login that belongs to a connection
   [[nodiscard]] bool has_own_connection() const { return client_->has_own_connection(); }
   [[nodiscard]] net::HttpStreamObserver& observer() { return server_side_; }
 
@@ -97,7 +97,6 @@ class HttpCall : public Recycled {
   [[nodiscard]] const model::RouteWay* way() const { return stages_.route.way(); }
   [[nodiscard]] const RequestTerms& terms() const { return stages_.settings.terms(); }
   [[nodiscard]] HttpTrace* trace() const { return stages_.trace.get(); }
-  [[nodiscard]] Authorization* authorization() const { return stages_.external_auth.get(); }
   [[nodiscard]] const InjectedFault* fault() const { return fault_.get(); }
   [[nodiscard]] const Attempts& instances() const { return instances_; }
   [[nodiscard]] const HttpAttempt& current() const { return current_; }
@@ -149,7 +148,6 @@ class HttpCall : public Recycled {
   };
 
   [[nodiscard]] const model::ServiceHttp* settings() const { return stages_.settings.get().http.get(); }
-  [[nodiscard]] StageContext stage_context();
   [[nodiscard]] bool awaits_regexes() const;
   [[nodiscard]] model::Decision reauthorize();
   void arrive(StageContext& context, Duration waited);
@@ -157,12 +155,11 @@ class HttpCall : public Recycled {
   void await_service(const std::string& name, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
   void before_forward(StageContext& context, std::size_t first);
   void hold_body();  // until an attempt has a stream
-  [[nodiscard]] bool filter_waits(StageContext& context, std::size_t index);
   void await_filter();
   void filter_resumed(Verdict verdict);
   void start_timeouts();
   void begin();
-  void attempt(bool may_await_keys = false);
+  void attempt();
   [[nodiscard]] Step open(StageContext& context);
   void opened(Step step, StageContext& context);
   void send_kept();
@@ -236,7 +233,6 @@ class HttpCall : public Recycled {
   std::unique_ptr<net::HttpStream> server_;
   std::unique_ptr<HttpHedge> hedge_;  // null: there is no second try, nor will there be
   std::unique_ptr<ServiceWait> loading_;
-  std::unique_ptr<BoundLogin> single_use_login_;
   const bool ends_;
   std::size_t owed_to_server_ = 0;
   MonoTime arrived_at_;

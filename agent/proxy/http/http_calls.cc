@@ -1,5 +1,6 @@
 #include "agent/proxy/http/http_calls.h"
 
+#include "agent/proxy/auth/authorization.h"
 #include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/tcp/ingress.h"
@@ -261,7 +262,7 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
   LOG_EVENT("request", {"side", enum_text(side_of(from_.direction))}, {"source", from_.source.text()}, {"destination", from_.destination.text()}, {"client", client_text_},
             {"method", call.request().head.method_text}, {"path", has_parameters ? call.request().shown_path() : path}, {"status", call.status()}, {"took", took}, {"time_left", call.terms().timeout}, {"sent", call.sent()}, {"received", call.received()},
             {"route", call.way() ? std::string_view(call.way()->told) : std::string_view()}, {"endpoint", call.current().endpoint}, {"tries", call.tries()},
-            {"reason", enum_text(report.reason)}, {"rule", report.rule}, {"fault", fault ? std::string_view(fault->told) : std::string_view()}, {"authorizer", call.authorization() ? call.authorization()->told() : std::string()}, {"trace", call.trace() ? call.trace()->trace_id() : trace_id_in(call.request().head.headers)},
+            {"reason", enum_text(report.reason)}, {"rule", report.rule}, {"fault", fault ? std::string_view(fault->told) : std::string_view()}, {"authorizer", call.stages().access.external ? call.stages().access.external->told() : std::string()}, {"trace", call.trace() ? call.trace()->trace_id() : trace_id_in(call.request().head.headers)},
             {"span", call.trace() ? call.trace()->span_id() : std::string()}, {"api", api.api}, {"operation", api.operation}, {"consumer", api.consumer});
 }
 

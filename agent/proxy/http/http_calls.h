@@ -91,6 +91,8 @@ class HttpCalls final : net::HttpServerObserver {
   // Called for a request with NTLM or Negotiate credentials. http1: the client speaks HTTP/1.1.
   void bind_login(bool http1);
   [[nodiscard]] BoundLogin* login() const { return login_.get(); }  // null before that
+  // Whether the request may use or create a login that belongs to a connection.
+  [[nodiscard]] bool is_login(const net::HttpRequest& head) const { return login_ != nullptr || carries_connection_login(head.headers); }
 
  private:
   friend class HttpCall;

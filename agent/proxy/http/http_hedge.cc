@@ -17,7 +17,7 @@ HttpHedge::HttpHedge(HttpCalls& calls, HttpCall& call, const model::Hedge& decla
 HttpHedge::~HttpHedge() { give_up(); }
 
 bool HttpHedge::allows(const HttpCall& call) {
-  return call.tries_ == 1 && call.body_.is_replayable() && call.request_.head.upgrade.empty() && call.may_be_repeated() && !call.is_login();
+  return call.tries_ == 1 && call.body_.is_replayable() && call.request_.head.upgrade.empty() && call.may_be_repeated() && !call.calls_.is_login(call.request_.head);
 }
 
 void HttpHedge::ask() {

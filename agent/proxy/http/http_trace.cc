@@ -149,7 +149,7 @@ void HttpTrace::add_mesh(SpanWriter& span, SpanKind kind, const End& end) {
   span.add("meshd.rule", end.report.rule);
   if (call.terms().timeout != Duration{}) span.add("meshd.time_left_ms", std::int64_t{to_millis(call.terms().timeout)});
   if (kind == SpanKind::Server) {
-    if (call.authorization()) span.add("meshd.authorizer", call.authorization()->told());
+    if (const auto& query = call.stages().access.external) span.add("meshd.authorizer", query->told());
     return;
   }
   span.add("meshd.tries", std::int64_t{call.tries()});

@@ -1,5 +1,6 @@
 #include "agent/proxy/http/request.h"
 
+#include "agent/proxy/auth/tokens.h"
 #include "agent/proxy/http/local_response.h"
 #include "agent/proxy/login/login_request.h"
 #include "agent/proxy/login/logins.h"
@@ -25,6 +26,15 @@ bool has_one_limit(const ProxySnapshot& snapshot, const std::string& service, co
            });
   };
   return agrees(*snapshot.request_limits) && agrees(*snapshot.cluster_limits);
+}
+
+// drop_forwarding() covers the standard identity headers, which all start with X-Forwarded.
+void drop_claim_trailers(const Logins* logins, const CallerName& gateway, net::HttpHeaders& trailers) {
+  if (logins == nullptr) return;
+  const auto found = logins->gateways.find(gateway.text());
+  if (found == logins->gateways.end()) return;
+  for (const std::string& name : found->second)
+    trailers.remove_if([&name](const auto& field) { return model::same_to_programs(field.first, name); });
 }
 
 }  // namespace
@@ -71,6 +81,13 @@ void prepare_ingress(const ProxySnapshot& snapshot, const HttpOrigin& from, Prox
   if (gateway == snapshot.logins->gateways.end()) return;
   request.login = std::make_shared<const LoginRequest>(
       take_login_request(request.head, from.outsider->tls, gateway->second));
+}
+
+void sanitize_trailers(const ProxySnapshot& snapshot, const HttpOrigin& from, const ProxiedRequest& request,
+                       net::HttpHeaders& trailers) {
+  drop_payload_headers(*snapshot.tokens, trailers);
+  drop_forwarding({}, trailers);
+  if (request.login) drop_claim_trailers(snapshot.logins.get(), from.source, trailers);
 }
 
 std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,

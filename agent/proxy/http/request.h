@@ -89,6 +89,10 @@ struct ProxiedRequest {
 // cookies.
 void prepare_ingress(const ProxySnapshot& snapshot, const HttpOrigin& from, ProxiedRequest& request);
 
+// Removes the fields that only an agent may set.
+void sanitize_trailers(const ProxySnapshot& snapshot, const HttpOrigin& from, const ProxiedRequest& request,
+                       net::HttpHeaders& trailers);
+
 // The route's settings override the service's. Both arguments and the result may be null.
 [[nodiscard]] std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
                                                                        const model::RouteWay* way);

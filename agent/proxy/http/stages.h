@@ -3,31 +3,34 @@
 // HttpCall. The sequences are at the ends of arrival_stages.cc and attempt_stages.cc. Worker loop only.
 #pragma once
 
+#include <bitset>
 #include <memory>
 #include <optional>
 #include <string>
 
-#include "agent/proxy/auth/admission.h"
-#include "agent/proxy/auth/authorization.h"
-#include "agent/proxy/auth/tokens.h"
 #include "agent/proxy/balancing/attempts.h"
 #include "agent/proxy/balancing/sticky.h"
 #include "agent/proxy/http/bound_login.h"
 #include "agent/proxy/http/filters/filter.h"
+#include "agent/proxy/http/filters/policy.h"
 #include "agent/proxy/http/http_trace.h"
 #include "agent/proxy/http/request_terms.h"
 #include "agent/proxy/limits/breaker.h"
 
 namespace mesh::proxy {
 
+class HttpCall;
+class HttpCalls;
+
 struct HttpAttempt {
   std::string instance{};  // set if the instance is local
   std::string endpoint{};  // for display
   MonoTime began{};
-  MonoTime asked{};      // when the instance got the request
-  MonoTime answered{};   // when successful response headers were handled
-  BreakerPlace waits{};  // held while waiting for a connection
-  bool beside = false;   // a hedged attempt, which must not pause
+  MonoTime asked{};              // when the instance got the request
+  MonoTime answered{};           // when successful response headers were handled
+  BreakerPlace waits{};          // held while waiting for a connection
+  bool beside = false;           // a hedged attempt, which must not pause
+  bool bound_to_client = false;  // `dedicated` lasts as long as the client's connection
   // Set if the request travels on a connection that serves only its client. Valid while the request is open.
   const HttpPools::Agent* dedicated = nullptr;
   FairQuota::Slot
@@ -47,8 +50,7 @@ struct HttpAttempt {
   [[nodiscard]] EndReport failure(net::HttpReset reset) const;
 };
 
-// After AwaitKeys, the HttpCall repeats the attempt once PolicyStage::awaits_keys() is false.
-enum class Step : std::uint8_t { Continue, Pause, Respond, AwaitKeys };
+enum class Step : std::uint8_t { Continue, Pause, Respond };
 
 // Lives on the stack for one run of a sequence.
 struct StageContext {
@@ -59,7 +61,6 @@ struct StageContext {
   ProxiedRequest& request;
   HttpAttempt& attempt;
   Attempts& instances;
-  bool may_await_keys = false;
 
   // Results, for later stages and the HttpCall.
   std::string_view port{};
@@ -134,34 +135,40 @@ class BreakerStage {
   BreakerPlace slot_;
 };
 
-// Intentions, JWTs and API keys.
-class PolicyStage {
+// Runs the Destination filters for an attempt at a local instance, and pauses for their waits.
+class DestinationStage {
  public:
   Step operator()(StageContext& context);
-  // Sets the response if the request is denied. A recheck cannot change the path that was forwarded.
-  [[nodiscard]] model::Decision decide(StageContext& context, bool recheck);
-  // Whether the provider that rejected the token may still get new keys.
-  [[nodiscard]] bool awaits_keys(WorkerContext& worker) const;
-  [[nodiscard]] AdmissionState state() const { return state_; }
-  [[nodiscard]] const TokenUse* token_use() const { return token_use_.get(); }
+  Step resume(StageContext& context, std::size_t next);  // `next` is an index in the FilterChain
+  // Detaches the filters of another service, and those that have not accepted the request.
+  void on_selected(StageContext& context) {
+    if (attached_) detach_stale(context);
+  }
 
  private:
-  std::string admitted_to_;  // the service that accepted the tokens
-  std::unique_ptr<TokenUse> token_use_;
-  std::shared_ptr<const TokenProvider> refreshing_;
-  AdmissionState state_;
+  struct Attached {
+    std::string service;
+    std::size_t first;                             // in the FilterChain: where this phase's filters begin
+    std::size_t accepted;                          // and where those end that have accepted the request
+    std::bitset<kDestinationFilterBits> passed{};  // by position in destination_filters()
+    // Where the attempt has paused.
+    std::size_t position = 0;
+    std::string port{};
+    bool had_address = false;
+  };
+
+  Step run(StageContext& context, std::size_t position);
+  Step await_filters(StageContext& context, std::size_t next);
+  void detach_stale(StageContext& context);
+
+  std::unique_ptr<Attached> attached_;  // null until a filter attaches a StreamFilter
 };
 
-// Pauses until the service's external authorizer has decided, then calls HttpCall::resume().
-class ExternalAuthStage {
- public:
-  Step operator()(StageContext& context);
-  Step resume(StageContext& context) const;
-  [[nodiscard]] Authorization* get() const { return authorization_.get(); }  // null if none was queried
-
- private:
-  std::unique_ptr<Authorization> authorization_;
-};
+// Sets context.address, or responds if the local instance is unknown or has no such HTTP port.
+[[nodiscard]] Step resolve_port(StageContext& context);
+// REQUIRES context.instance.
+[[nodiscard]] net::HttpRequest head_for_application(const StageContext& context);
+[[nodiscard]] std::size_t forwarded_header_bytes(const net::HttpRequest& head);
 
 // The service or gateway whose regular expressions the request must wait for before its first stage.
 [[nodiscard]] std::optional<std::string> awaited_regexes(const StageContext& context);
@@ -175,15 +182,19 @@ struct HttpStages {
   void on_accepted(StageContext& context);
   // Continue means that the request was forwarded on context.upstream.
   [[nodiscard]] Step on_attempt(StageContext& context);
-  [[nodiscard]] Step on_resume(StageContext& context) const;
+  [[nodiscard]] Step on_resume(StageContext& context, std::size_t next);
+  // After the attempts' streams are gone.
+  void release_connections() { single_use_login.reset(); }
 
   TraceStage trace;
   RouteStage route;
   SettingsStage settings;
   FilterChain filters;  // after `route`, to which they may refer
   BreakerStage breaker;
-  PolicyStage policy;
-  ExternalAuthStage external_auth;
+  RequestAccess access;
+  DestinationStage destination;
+  std::unique_ptr<BoundLogin>
+      single_use_login;  // for credentials from a client that cannot be told from others
 };
 
 }  // namespace mesh::proxy

@@ -8,24 +8,28 @@
 namespace mesh::proxy {
 
 // Every filter, in the order in which those of a phase run. CORS must see the headers that routing saw.
-#define MESH_HTTP_FILTERS(F)     \
-  F(kCorsFilter, Acts)           \
-  F(kHeaderChangesFilter, Any)   \
-  F(kClientRateFilter, Ingress)  \
-  F(kWithheldChainFilter, Acts)  \
-  F(kRequestSizeFilter, Acts)    \
-  F(kCompressionFilter, Acts)    \
-  F(kLoginFilter, Acts)          \
-  F(kApiKeyFilter, Ingress)      \
-  F(kConsumerRateFilter, Acts)   \
-  F(kContractFilter, Acts)       \
-  F(kConsumerLimitsFilter, Acts) \
-  F(kMessageSizeFilter, Any)     \
-  F(kHeaderSizeFilter, Any)      \
-  F(kDirectResponseFilter, Acts) \
-  F(kFaultFilter, Acts)          \
-  F(kMirrorFilter, Acts)         \
-  F(kNormalizationFilter, Any)
+#define MESH_HTTP_FILTERS(F)           \
+  F(kCorsFilter, Acts)                 \
+  F(kHeaderChangesFilter, Any)         \
+  F(kClientRateFilter, Ingress)        \
+  F(kWithheldChainFilter, Acts)        \
+  F(kRequestSizeFilter, Acts)          \
+  F(kCompressionFilter, Acts)          \
+  F(kLoginFilter, Acts)                \
+  F(kApiKeyFilter, Ingress)            \
+  F(kConsumerRateFilter, Acts)         \
+  F(kContractFilter, Acts)             \
+  F(kConsumerLimitsFilter, Acts)       \
+  F(kMessageSizeFilter, Any)           \
+  F(kHeaderSizeFilter, Any)            \
+  F(kDirectResponseFilter, Acts)       \
+  F(kFaultFilter, Acts)                \
+  F(kMirrorFilter, Acts)               \
+  F(kNormalizationFilter, Destination) \
+  F(kPolicyFilter, Destination)        \
+  F(kExternalAuthFilter, Destination)  \
+  F(kInboundLimitsFilter, Destination) \
+  F(kRateLimitFilter, Destination)
 
 #define MESH_DECLARE_FILTER(name, scope) extern const HttpFilter name;
 MESH_HTTP_FILTERS(MESH_DECLARE_FILTER)
@@ -35,8 +39,9 @@ namespace {
 // Which requests a filter is called for. A request also gets the filters of the scopes before its own.
 enum class FilterScope : std::uint8_t {
   Any,
-  Ingress,  // from a client outside the mesh
-  Acts,     // on a route that has RouteWay::acts
+  Ingress,      // from a client outside the mesh
+  Acts,         // on a route that has RouteWay::acts
+  Destination,  // only and always in that phase
 };
 
 struct ScopedFilter {
@@ -48,7 +53,9 @@ constexpr ScopedFilter kHttpFilters[] = {MESH_HTTP_FILTERS(MESH_SCOPED_FILTER)};
 
 template <FilterScope kScope>
 constexpr auto kFiltersOfScope = [] {
-  constexpr auto kApplies = [](const ScopedFilter& row) { return row.scope <= kScope; };
+  constexpr auto kApplies = [](const ScopedFilter& row) {
+    return kScope == FilterScope::Destination ? row.scope == kScope : row.scope <= kScope;
+  };
   std::array<const HttpFilter*, static_cast<std::size_t>(std::ranges::count_if(kHttpFilters, kApplies))>
       filters{};
   std::size_t count = 0;
@@ -65,8 +72,14 @@ std::span<const HttpFilter* const> filters_for(const FilterContext& context) {
 
 }  // namespace
 
+std::span<const HttpFilter* const> destination_filters() {
+  static_assert(kFiltersOfScope<FilterScope::Destination>.size() <= kDestinationFilterBits);
+  return kFiltersOfScope<FilterScope::Destination>;
+}
+
 Verdict run_filters(FilterPhase phase, FilterContext context) {
-  for (const HttpFilter* filter : filters_for(context))
+  for (const HttpFilter* filter :
+       phase == FilterPhase::Destination ? destination_filters() : filters_for(context))
     if (filter->phase == phase)
       if (Verdict verdict = filter->on_request_headers(context)) return verdict;
   return std::nullopt;

@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 
 #include "agent/proxy/http/local_response.h"
@@ -17,6 +18,7 @@
 
 namespace mesh::proxy {
 
+struct RequestAccess;
 struct StageContext;
 class WorkerContext;
 
@@ -55,7 +57,10 @@ class StreamFilter : public Recycled {
   // forwarded.
   virtual Verdict on_whole_body(const Result<ByteView>& /*body*/) { return std::nullopt; }
   virtual Verdict on_request_body(ByteView) { return std::nullopt; }
+  virtual void change_request_trailers(net::HttpHeaders&) {}  // before any filter's on_request_end()
   virtual void on_request_end(const net::HttpHeaders& /*trailers*/) {}
+  // For each attempt at a local instance. Changes apply only to that attempt.
+  virtual void change_application_headers(net::HttpHeaders&) {}
   // May wrap each attempt's stream, for example to delay the response. The observer is the stream's.
   virtual void on_upstream(std::unique_ptr<net::HttpStream>&, StageContext&) {}
   // Not for 1xx. `local` is the cause of a response that this proxy generated, and otherwise null.
@@ -78,17 +83,29 @@ using FilterChain = RecycledVector<std::unique_ptr<StreamFilter>>;
 enum class FilterPhase : std::uint8_t {
   Route,        // on the caller's host after routing, even if that rejected the request
   Service,      // then, once the service's settings are known
-  Destination,  // on the instance's host before intentions, for each attempt; decides on headers only
+  Destination,  // on the instance's host for each attempt; a filter runs after the previous one's waits
+};
+
+// For the Destination phase. A StreamFilter from that phase stays attached until the request fails over to
+// another service. It also sees the part of the body that earlier attempts have sent.
+struct DestinationFacts {
+  const ServiceName& service;
+  const LocalInstance* instance;  // null if unknown, which kInboundLimitsFilter rejects
+  RequestAccess& access;
+  StageContext* stage = nullptr;                       // null for `explain`
+  std::optional<model::Decision>* decision = nullptr;  // for `explain`: receives that of the intentions
+  bool attached = false;  // this filter's StreamFilter has accepted the request on an earlier attempt
 };
 
 struct FilterContext {
   const ProxySnapshot& snapshot;
   const HttpOrigin& from;
   ProxiedRequest& request;
-  FilterChain* chain = nullptr;               // null in the Destination phase
-  const model::RouteWay* way = nullptr;       // null without routes, and in the Destination phase
-  const ServiceSettings* settings = nullptr;  // only in the Service phase
-  WorkerContext* worker = nullptr;            // null for `explain`, and in the Destination phase
+  FilterChain* chain = nullptr;
+  const model::RouteWay* way = nullptr;           // null without routes, and in the Destination phase
+  const ServiceSettings* settings = nullptr;      // only in the Service phase
+  WorkerContext* worker = nullptr;                // null for `explain`
+  const DestinationFacts* destination = nullptr;  // only in the Destination phase
 };
 
 struct HttpFilter {
@@ -99,6 +116,8 @@ struct HttpFilter {
   std::optional<model::Finding> (*explain)(const model::RouteWay& way, const std::string& service) = nullptr;
 };
 
+inline constexpr std::size_t kDestinationFilterBits = 32;
+[[nodiscard]] std::span<const HttpFilter* const> destination_filters();
 // Runs the filters of a phase until one responds.
 [[nodiscard]] Verdict run_filters(FilterPhase phase, FilterContext context);
 [[nodiscard]] std::vector<model::Finding> explain_filters(const model::RouteWay& way,

@@ -1,5 +1,5 @@
 // Copies a share of a route's requests to another service. Mirrors (../mirrors.h) sends the copies.
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
 #include "model/routing/route_text.h"
 
@@ -10,7 +10,7 @@ class RequestCopy final : public StreamFilter {
   // Not earlier, because a preceding filter may still reject or change the request.
   Wait on_before_forward(StageContext& context, Resume) override {
     const auto& percentage = context.call.way()->acts->request_mirror.percentage;
-    if (!context.call.is_login() && in_sample(percentage, context.worker.rng()))
+    if (!context.connection.is_login(context.request.head) && in_sample(percentage, context.worker.rng()))
       feed_ = context.worker.mirrors().begin(context.from, context.call);
     return Wait::None;
   }
