@@ -100,7 +100,7 @@ struct Delivery {
 
 // Stands for any instance of the service. The filters find its settings in the snapshot.
 LocalInstance typical_instance(const ProxySnapshot& snapshot, const std::string& service) {
-  LocalInstance out{.id = {}, .service = service, .dial = {}, .main_port = {}, .has_request_limits = true, .has_authorizer = true};
+  LocalInstance out{.id = {}, .service = service, .dial = {}, .main_port = {}, .has_request_limits = true, .has_authorizer = true, .has_filters = true};
   if (const auto known = find_endpoints(snapshot, service)) out.limits = known->inbound_limits;
   for (const auto& [id, local] : *snapshot.instances)
     if (local.service == service) out.limits = local.limits;
@@ -110,6 +110,7 @@ LocalInstance typical_instance(const ProxySnapshot& snapshot, const std::string&
 Delivery deliver(const ProxySnapshot& snapshot, const HttpOrigin& from, const std::string& service, const ProxiedRequest& sent) {
   Delivery out{service, sent};
   ProxiedRequest& request = out.request;
+  request.api = nullptr;  // shared with `sent`
   const ServiceName name = ServiceName::parse(service);
   const LocalInstance instance = typical_instance(snapshot, service);
   RequestAccess access;
@@ -540,6 +541,16 @@ class Explanation {
     rate_limits(service, !known->http_ports.empty());
     inbound_limits(service, known->inbound_limits);
     authorizer(service);
+    defaults_filters(service, !known->http_ports.empty());
+  }
+
+  void defaults_filters(const std::string& service, bool speaks_http) {
+    const auto* way = snapshot_.service_filters->find(service);
+    if (way == nullptr) return;
+    for (Finding& one : explain_filters(**way, service)) add(one.level, one.check, service, std::move(one.what), std::move(one.fix));
+    if (!speaks_http && restricts_requests(*(*way)->acts))
+      add(level_if_missing(service), "protocol", service, "its MaxRequestBytes or OpenAPI requires HTTP, so connections are rejected (PORT_UNKNOWN)",
+          "set protocol: http in the definition of each instance, or in service-defaults");
   }
 
   // Those of this host's instances.

@@ -25,6 +25,7 @@ ProxySnapshot::ProxySnapshot()
       request_limits(empty<RequestLimitTable>()),
       cluster_limits(empty<RequestLimitTable>()),
       authorizers(empty<AuthorizerTable>()),
+      service_filters(empty<ServiceFilterTable>()),
       upstreams(empty<UpstreamTable>()),
       protocols(empty<ProtocolTable>()),
       connect_timeouts(empty<ConnectTimeoutTable>()),

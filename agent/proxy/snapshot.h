@@ -122,6 +122,8 @@ using ContractTable = std::map<std::string, std::shared_ptr<const model::openapi
 using ProtocolTable = PersistentMap<std::string, model::Protocol>;  // from service-defaults, by service
 using ConnectTimeoutTable = PersistentMap<std::string, Duration>;   // from service-resolvers, by service
 using AuthorizerTable = PersistentMap<std::string, std::shared_ptr<const model::ExtAuthz>>;  // by service; most have none
+// The filter settings of service-defaults, as RouteWay::acts; by service, and most have none.
+using ServiceFilterTable = PersistentMap<std::string, std::shared_ptr<const model::RouteWay>>;
 
 // A program that is called by TLS, and by which certificate it is known.
 struct OutsideServer {
@@ -167,6 +169,8 @@ struct LocalInstance {
   std::optional<ExternalHost> external{};
   model::InboundLimits limits{};
   std::vector<ExposedPath> exposed{};
+  bool has_filters = false;    // in ProxySnapshot::service_filters
+  bool requires_http = false;  // they can reject requests, so opaque connections must not bypass them
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -286,6 +290,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const RequestLimitTable> request_limits;  // of each instance
   std::shared_ptr<const RequestLimitTable> cluster_limits;  // of all of a service together
   std::shared_ptr<const AuthorizerTable> authorizers;
+  std::shared_ptr<const ServiceFilterTable> service_filters;
   std::shared_ptr<const UpstreamTable> upstreams;
   std::shared_ptr<const ProtocolTable> protocols;
   std::shared_ptr<const ConnectTimeoutTable> connect_timeouts;

@@ -56,7 +56,7 @@ std::set<std::string> ApiContracts::wanted_names(const LocalState& local) const 
   };
   std::set<std::string> names;
   for (const auto& [key, route] : routes_)
-    if (route->kind == model::ConfigKind::ServiceRouter || std::ranges::any_of(route->parents, is_local))
+    if (route->kind != model::ConfigKind::HttpRoute || std::ranges::any_of(route->parents, is_local))
       for (const model::RouteContract* filter : model::contracts_used_by(*route))
         names.insert(model::fold_name(filter->name));
   return names;

@@ -1,6 +1,7 @@
 // Compiles the openapi entries that this host enforces: those of its gateways' routes, and those of all
-// service-routers, because any host may call a service. A large one is compiled on another thread, and its
-// previous version applies meanwhile. Without one, requests wait. One loop.
+// service-routers and service-defaults, because any host may call a service or explain a call. A large one is
+// compiled on another thread, and its previous version applies meanwhile. Without one, requests wait. One
+// loop.
 #pragma once
 
 #include <map>

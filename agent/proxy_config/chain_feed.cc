@@ -42,6 +42,20 @@ void set_shared(PersistentMap<std::string, std::shared_ptr<const T>>& table, con
   }
 }
 
+void set_service_filters(proxy::ServiceFilterTable& table, const std::string& service,
+                         const model::ConfigEntry& defaults) {
+  const model::RouteDestination filters{.max_request_bytes = defaults.max_request_bytes,
+                                        .openapi = defaults.openapi};
+  const auto* present = table.find(service);
+  if (!has_route_filters(filters)) {
+    table.erase(service);
+  } else if (present == nullptr || *(*present)->acts != filters) {
+    auto way = std::make_shared<model::RouteWay>();
+    way->acts = std::make_shared<const model::RouteDestination>(filters);
+    table.set(service, std::move(way));
+  }
+}
+
 }  // namespace
 
 bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string>& gateways,
@@ -76,6 +90,7 @@ bool ChainFeed::update(const model::Catalog& catalog, const std::set<std::string
   share_table(request_limits_, next.request_limits);
   share_table(cluster_limits_, next.cluster_limits);
   share_table(authorizers_, next.authorizers);
+  share_table(service_filters_, next.service_filters);
   share_table(upstreams_, next.upstreams);
   share_table(protocols_, next.protocols);
   share_table(connect_timeouts_, next.connect_timeouts);
@@ -187,6 +202,7 @@ void ChainFeed::update_defaults(const model::ConfigChange& change) {
   set_rate_limit(request_limits_, change.name, entry.rate_limits.instance_level);
   set_rate_limit(cluster_limits_, change.name, entry.rate_limits.cluster_level);
   set_shared(authorizers_, change.name, ext_authz_of(entry));
+  set_service_filters(service_filters_, change.name, entry);
   const bool has_upstreams = entry.upstream_config != model::UpstreamConfig{};
   set_shared(upstreams_, change.name, has_upstreams ? &entry.upstream_config : nullptr);
   const model::Protocol* present = protocols_.find(change.name);

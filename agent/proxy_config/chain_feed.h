@@ -65,6 +65,7 @@ class ChainFeed {
   proxy::RequestLimitTable request_limits_;
   proxy::RequestLimitTable cluster_limits_;
   proxy::AuthorizerTable authorizers_;
+  proxy::ServiceFilterTable service_filters_;
   proxy::UpstreamTable upstreams_;
   proxy::ProtocolTable protocols_;
   proxy::ConnectTimeoutTable connect_timeouts_;

@@ -94,6 +94,8 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, row.name);
   instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
+  instance.requires_http = defaults != nullptr && restricts_requests(*defaults);
+  instance.has_filters = instance.requires_http || (defaults != nullptr && defaults->openapi);
   instance.limits = model::inbound_limits(input.catalog, row.name, service.sidecar ? service.sidecar->proxy->config : model::SidecarConfig{});
   if (!service.link && !service.container) instance.external = external_host(row, input);
   instance.is_told_caller = row.http->client_cert_header;

@@ -9,6 +9,7 @@ class EntryClaimList {
  public:
   explicit EntryClaimList(const ConfigEntry& entry) {
     add_chain(entry);
+    if (entry.openapi) add(Kind::Contract, entry.openapi->name);
     for (const EnvoyExtension& extension : entry.envoy_extensions) {
       const auto& authorizer = extension.arguments.config.http_service;
       if (!authorizer) continue;

@@ -16,6 +16,7 @@ std::vector<const RouteContract*> contracts_used_by(const ConfigEntry& entry) {
   const auto add = [&filters](const auto& settings) {
     if (settings.openapi) filters.push_back(&*settings.openapi);
   };
+  add(entry);
   for (const ServiceRoute& route : entry.routes) add(route.destination);
   for (const GatewayRule& rule : entry.rules) {
     add(rule.filters);
@@ -26,7 +27,8 @@ std::vector<const RouteContract*> contracts_used_by(const ConfigEntry& entry) {
 
 std::vector<ContractUse> contract_uses(const Catalog& catalog) {
   std::vector<ContractUse> uses;
-  for (const ConfigKind kind : {ConfigKind::HttpRoute, ConfigKind::ServiceRouter})
+  for (const ConfigKind kind :
+       {ConfigKind::HttpRoute, ConfigKind::ServiceRouter, ConfigKind::ServiceDefaults})
     for (const ConfigEntry* route : catalog.config_entries(kind))
       for (const RouteContract* filter : contracts_used_by(*route)) uses.push_back({route, filter});
   return uses;

@@ -10,11 +10,11 @@
 
 namespace mesh::model {
 
-#define MESH_API_ROUTE_FIELDS(F)                                  \
-  F(1, std::string, kind, "Kind", "http-route or service-router") \
-  F(2, std::string, name, "Name", "")                             \
-  F(3, ContractMode, mode, "Mode", "")                            \
-  F(4, ListOf<std::string>, gateways, "Gateways", "")             \
+#define MESH_API_ROUTE_FIELDS(F)                                                    \
+  F(1, std::string, kind, "Kind", "http-route, service-router or service-defaults") \
+  F(2, std::string, name, "Name", "")                                               \
+  F(3, ContractMode, mode, "Mode", "")                                              \
+  F(4, ListOf<std::string>, gateways, "Gateways", "")                               \
   F(5, ListOf<std::string>, hostnames, "Hostnames", "")
 struct ApiRoute {
   MESH_MESSAGE(ApiRoute, MESH_API_ROUTE_FIELDS)
@@ -40,7 +40,7 @@ struct ApiSummary {
   MESH_MESSAGE(ApiSummary, MESH_API_SUMMARY_FIELDS)
 };
 
-// The OpenAPI filters of a service-router or http-route. They point into the entry.
+// The OpenAPI filters of a service-router, http-route or service-defaults. They point into the entry.
 [[nodiscard]] std::vector<const RouteContract*> contracts_used_by(const ConfigEntry& entry);
 
 struct ContractUse {

@@ -56,6 +56,7 @@ void warn_of_unmatched_apis(const Catalog& after, std::span<const EntryChange> c
         moved.insert(key(change.entry));
   std::set<std::pair<const ConfigEntry*, const ConfigEntry*>> seen;
   for (const ContractUse& use : contract_uses(after)) {
+    if (use.route->kind == ConfigKind::ServiceDefaults) continue;  // it matches no paths
     const ConfigEntry* api = after.config_entry(ConfigKind::OpenApi, use.filter->name);
     if (api == nullptr || !api->contract || !seen.emplace(use.route, api).second) continue;
     if (changed.contains(key(*api)) || changed.contains(key(*use.route)))

@@ -293,6 +293,7 @@ void service_defaults_faults(const ConfigEntry& entry, Faults& faults) {
   rate_limit_faults("RateLimits.InstanceLevel", entry.rate_limits.instance_level, faults);
   rate_limit_faults("RateLimits.ClusterLevel", entry.rate_limits.cluster_level, faults);
   ext_authz_faults(entry, faults);
+  if (entry.openapi) route_contract_faults("OpenAPI", *entry.openapi, faults);
   upstreams_faults(entry.upstream_config, faults);
 }
 

@@ -50,6 +50,11 @@ LocalPort select_port(const LocalInstance* instance, std::string_view port, Payl
     return {nullptr, ReasonCode::PortUnknown,
             "the port accepts only HTTP because client_cert_header is set; declare the protocol on every "
             "instance"};
+  if (payload == Payload::Opaque && instance->requires_http &&
+      (instance->protocols.empty() || protocol_of(*instance, port) != model::Protocol::Tcp))
+    return {nullptr, ReasonCode::PortUnknown,
+            "the port accepts only HTTP because service-defaults set MaxRequestBytes or OpenAPI; declare the "
+            "protocol on every instance"};
   return {address, ReasonCode::Connected, {}};
 }
 

@@ -18,7 +18,8 @@ constexpr Duration kPauseMax = seconds(1);
 bool may_go_elsewhere(ReasonCode refused) {
   const int status = status_of(refused);
   return status != 401 && status != 403 && status != 429 && status != 502 && refused != ReasonCode::NoRoute &&
-         refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit;
+         refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit &&
+         !is_request_fault(refused);
 }
 
 void HttpCall::attempt() {

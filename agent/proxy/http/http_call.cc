@@ -27,12 +27,17 @@ constexpr unsigned kInformationalBurst = 32;
 // How long a half-closed client is served in silence if its half-close cannot be forwarded.
 constexpr Duration kHalfClosedTimeMax = seconds(10);
 
-// What another agent says of a request that it has refused. Nothing: the answer is a program's.
-std::optional<ReasonCode> refusal_in(const net::HttpResponse& answer) {
+// What another agent says of a request that it has refused. Nothing: the answer is a program's. Undoes adapt_reason_for_agent().
+std::optional<ReasonCode> refusal_in(net::HttpResponse& answer) {
   const auto name = answer.headers.get(kReasonHeader);
   const auto reason = name ? enum_from_text<ReasonCode>(*name) : std::nullopt;
   if (reason == ReasonCode::Overloaded && answer.headers.get(kLimitHeader) == kConnectionLimitMark) return ReasonCode::ConnectionLimit;
-  return reason;
+  if (reason != ReasonCode::NoRoute) return reason;
+  const auto refined = enum_from_text<ReasonCode>(answer.headers.get(kLimitHeader).value_or(""));
+  if (!refined || !is_request_fault(*refined)) return reason;
+  answer.headers.remove(kLimitHeader);
+  answer.headers.set(kReasonHeader, enum_text(*refined));
+  return refined;
 }
 
 // `endpoint` is "INSTANCE at ADDRESS", with the address of the destination agent.

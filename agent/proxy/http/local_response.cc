@@ -71,6 +71,10 @@ net::HttpResponse local_response(const EndReport& report, int grpc_status) {
 void adapt_reason_for_agent(ReasonCode reason, net::HttpHeaders& headers) {
   // A reason would tell the caller that the application has not seen the request.
   if (reason == ReasonCode::AnswerTimeout || reason == ReasonCode::IdleTimeout) headers.remove(kReasonHeader);
+  if (is_request_fault(reason)) {
+    headers.set(kReasonHeader, enum_text(ReasonCode::NoRoute));
+    headers.add(kLimitHeader, enum_text(reason));
+  }
   if (reason != ReasonCode::ConnectionLimit) return;
   headers.set(kReasonHeader, enum_text(ReasonCode::Overloaded));
   headers.add(kLimitHeader, kConnectionLimitMark);

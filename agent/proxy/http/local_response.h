@@ -26,7 +26,12 @@ struct OwnAnswer {
 [[nodiscard]] net::HttpResponse local_response(const EndReport& report, int grpc_status = 0);
 void add_grpc_status(net::HttpHeaders& headers, int status, const EndReport& report);
 
-inline constexpr std::string_view kLimitHeader = "x-meshd-limit";  // between agents: kConnectionLimitMark
+inline constexpr std::string_view kLimitHeader = "x-meshd-limit";  // between agents: refines the reason
+// Every instance of the service would reject the request. Released agents would retry it and eject the
+// instances, so between agents the reason travels in kLimitHeader, with NO_ROUTE in its place.
+[[nodiscard]] inline bool is_request_fault(model::ReasonCode reason) {
+  return reason == model::ReasonCode::MessageTooLarge || reason == model::ReasonCode::InvalidRequest;
+}
 // Changes the headers of a local_response() so that a calling agent of any release retries it only if that is
 // safe.
 void adapt_reason_for_agent(model::ReasonCode reason, net::HttpHeaders& headers);

@@ -56,4 +56,11 @@ template <class Settings>
 #undef MESH_IS_SET
 }
 
+// Whether its size limit or contract can reject a request. Also for service-defaults.
+template <class Settings>
+[[nodiscard]] bool restricts_requests(const Settings& settings) {
+  return settings.max_request_bytes != 0 ||
+         (settings.openapi && settings.openapi->mode == ContractMode::Enforce);
+}
+
 }  // namespace mesh::model

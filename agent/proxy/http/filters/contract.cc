@@ -1,5 +1,5 @@
-// Validates requests against a route's openapi entry (docs/reference/openapi.md). The worker does only small
-// checks itself. A request waits for any other, which runs on the worker's validation thread.
+// Validates requests against a route's or service's openapi entry (docs/reference/openapi.md). The worker
+// does only small checks itself. A request waits for any other, which runs on the worker's validation thread.
 #include "model/openapi/contract.h"
 
 #include "agent/proxy/http/client_address.h"
@@ -59,12 +59,17 @@ model::openapi::HeadCheck check_head_fully(const model::openapi::Contract& contr
   return contract.check_head(request.facts({}), way, budget);
 }
 
-void note_operation(ProxiedRequest& request, const model::RouteContract& settings,
-                    const model::openapi::Operation* operation) {
-  if (request.api == nullptr) request.api = std::make_shared<ApiCall>();
-  request.api->api = settings.name;
-  if (operation != nullptr) request.api->operation = operation_name(*operation);
-}
+// One request's validation.
+struct ContractScope {
+  const model::RouteWay& way;
+  std::shared_ptr<ApiCall> call;                   // receives the result
+  std::shared_ptr<const model::RouteWay> owner{};  // of a service's way, which a snapshot may replace
+
+  void note_operation(const model::openapi::Operation* operation) const {
+    call->api = way.acts->openapi->name;
+    if (operation != nullptr) call->operation = operation_name(*operation);
+  }
+};
 
 // Records the violation, and rejects the request unless the route only audits.
 Verdict contract_verdict(model::openapi::Outcome violation, const model::RouteContract& settings,
@@ -82,8 +87,7 @@ Verdict contract_verdict(model::openapi::Outcome violation, const model::RouteCo
   return answered_with(std::move(response), model::ReasonCode::InvalidRequest, std::move(violation->detail));
 }
 
-void log_audited_request(const ProxiedRequest& request) {
-  const ApiCall& call = *request.api;
+void log_audited_request(const ProxiedRequest& request, const ApiCall& call) {
   LOG_WARN("audit mode forwards an invalid request", {"api", call.api}, {"operation", call.operation},
            {"method", request.head.method_text}, {"path", request.shown_path()},
            {"violation", call.violation});
@@ -92,20 +96,24 @@ void log_audited_request(const ProxiedRequest& request) {
 // `explain` runs the header hook too, so the log line has to come from a stream hook.
 class ContractAuditLog final : public StreamFilter {
  public:
+  explicit ContractAuditLog(std::shared_ptr<const ApiCall> call) : call_(std::move(call)) {}
   Verdict on_start(StageContext& context) override {
-    log_audited_request(context.request);
+    log_audited_request(context.request, *call_);
     return std::nullopt;
   }
+
+ private:
+  const std::shared_ptr<const ApiCall> call_;
 };
 
 // The checks that the header hook could not do.
 class ContractCheck final : public StreamFilter {
  public:
   // Without an operation, the headers have not been checked, and the contract may be null.
-  ContractCheck(const FilterContext& context, ContractPtr contract,
+  ContractCheck(const FilterContext& context, ContractScope scope, ContractPtr contract,
                 const model::openapi::Operation* operation)
-      : way_(*context.way),
-        settings_(*way_.acts->openapi),
+      : scope_(std::move(scope)),
+        settings_(*scope_.way.acts->openapi),
         request_(context.request),
         contract_(std::move(contract)) {
     if (operation != nullptr)
@@ -157,17 +165,17 @@ class ContractCheck final : public StreamFilter {
     if (found == nullptr) return resume(contract_not_loaded(settings_.name));
     if (*found == nullptr) return waiting_->timer.start_after(kContractPollInterval);
     contract_ = *found;
-    auto result = check_head_inline(*contract_, *routed_, way_);
+    auto result = check_head_inline(*contract_, *routed_, scope_.way);
     if (!result) return queue_headers();
     pending_ = Pending::Nothing;
     resume(on_headers_checked(std::move(*result)));
   }
 
   void queue_headers() {
-    note_operation(request_, settings_, nullptr);
+    scope_.note_operation(nullptr);
     std::size_t bytes = routed_->head.target.size();
     for (const auto& [name, value] : routed_->head.headers.fields()) bytes += name.size() + value.size();
-    auto job = [contract = contract_, request = routed_, way = way_] {
+    auto job = [contract = contract_, request = routed_, way = scope_.way] {
       return check_head_fully(*contract, *request, way);
     };
     queue(bytes, std::move(job), &ContractCheck::on_headers_checked);
@@ -175,7 +183,7 @@ class ContractCheck final : public StreamFilter {
 
   Verdict on_headers_checked(model::openapi::HeadCheck result) {
     const auto routed = std::exchange(routed_, nullptr);
-    note_operation(request_, settings_, result.operation);
+    scope_.note_operation(result.operation);
     if (result.violation) return conclude(std::move(result.violation));
     if (result.operation == nullptr || result.operation->content.empty()) return std::nullopt;
     set_operation(*result.operation, *routed);
@@ -267,8 +275,8 @@ class ContractCheck final : public StreamFilter {
 
   Verdict conclude(model::openapi::Outcome violation) {
     if (!violation) return std::nullopt;
-    Verdict verdict = contract_verdict(std::move(violation), settings_, *request_.api);
-    if (!verdict) log_audited_request(request_);
+    Verdict verdict = contract_verdict(std::move(violation), settings_, *scope_.call);
+    if (!verdict) log_audited_request(request_, *scope_.call);
     return verdict;
   }
 
@@ -279,7 +287,7 @@ class ContractCheck final : public StreamFilter {
     next(std::move(verdict));
   }
 
-  const model::RouteWay& way_;
+  const ContractScope scope_;
   const model::RouteContract& settings_;
   ProxiedRequest& request_;
   ContractPtr contract_;
@@ -292,9 +300,8 @@ class ContractCheck final : public StreamFilter {
   bool has_body_ = false;
 };
 
-Verdict check_contract(FilterContext& context) {
-  if (context.way == nullptr || !context.way->acts || !context.way->acts->openapi) return std::nullopt;
-  const model::RouteContract& settings = *context.way->acts->openapi;
+Verdict check_contract(FilterContext& context, const ContractScope& scope) {
+  const model::RouteContract& settings = *scope.way.acts->openapi;
   const ContractPtr* found = find_contract(context.snapshot, settings.name);
   if (is_contract_audit(settings) && (found == nullptr || *found == nullptr)) return std::nullopt;
   if (found == nullptr) return contract_not_loaded(settings.name);
@@ -302,21 +309,37 @@ Verdict check_contract(FilterContext& context) {
   ProxiedRequest& request = context.request;
   std::optional<model::openapi::HeadCheck> head;
   if (contract != nullptr)
-    head = context.worker == nullptr ? check_head_fully(*contract, request, *context.way)
-                                     : check_head_inline(*contract, request, *context.way);
+    head = context.worker == nullptr ? check_head_fully(*contract, request, scope.way)
+                                     : check_head_inline(*contract, request, scope.way);
   if (!head) {
-    context.chain->push_back(std::make_unique<ContractCheck>(context, contract, nullptr));
+    context.chain->push_back(std::make_unique<ContractCheck>(context, scope, contract, nullptr));
     return std::nullopt;
   }
   auto& [operation, violation] = *head;
-  note_operation(request, settings, operation);
+  scope.note_operation(operation);
   if (violation) {
-    if (is_contract_audit(settings)) context.chain->push_back(std::make_unique<ContractAuditLog>());
-    return contract_verdict(std::move(violation), settings, *request.api);
+    if (is_contract_audit(settings)) context.chain->push_back(std::make_unique<ContractAuditLog>(scope.call));
+    return contract_verdict(std::move(violation), settings, *scope.call);
   }
   if (operation != nullptr && !operation->content.empty())
-    context.chain->push_back(std::make_unique<ContractCheck>(context, contract, operation));
+    context.chain->push_back(std::make_unique<ContractCheck>(context, scope, contract, operation));
   return std::nullopt;
+}
+
+Verdict check_route_contract(FilterContext& context) {
+  if (context.way == nullptr || !context.way->acts || !context.way->acts->openapi) return std::nullopt;
+  if (!context.request.api) context.request.api = std::make_shared<ApiCall>();
+  return check_contract(context, {*context.way, context.request.api});
+}
+
+Verdict check_service_contract(FilterContext& context) {
+  const auto* way = service_filters(context);
+  if (way == nullptr || !(*way)->acts->openapi) return std::nullopt;
+  std::shared_ptr<ApiCall>& call = context.request.api;
+  if (!call) call = std::make_shared<ApiCall>();
+  // A request counts for one API on each host, and the route's comes first.
+  const bool counts = call->api.empty() || model::same_name(call->api, (*way)->acts->openapi->name);
+  return check_contract(context, {**way, counts ? call : std::make_shared<ApiCall>(), *way});
 }
 
 std::optional<model::Finding> explain_contract(const model::RouteWay& way, const std::string&) {
@@ -330,6 +353,7 @@ std::optional<model::Finding> explain_contract(const model::RouteWay& way, const
 
 }  // namespace
 
-extern const HttpFilter kContractFilter{FilterPhase::Route, check_contract, explain_contract};
+extern const HttpFilter kContractFilter{FilterPhase::Route, check_route_contract, explain_contract};
+extern const HttpFilter kServiceContractFilter{FilterPhase::Destination, check_service_contract};
 
 }  // namespace mesh::proxy

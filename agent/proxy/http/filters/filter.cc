@@ -29,7 +29,9 @@ namespace mesh::proxy {
   F(kPolicyFilter, Destination)        \
   F(kExternalAuthFilter, Destination)  \
   F(kInboundLimitsFilter, Destination) \
-  F(kRateLimitFilter, Destination)
+  F(kRateLimitFilter, Destination)     \
+  F(kServiceSizeFilter, Destination)   \
+  F(kServiceContractFilter, Destination)
 
 #define MESH_DECLARE_FILTER(name, scope) extern const HttpFilter name;
 MESH_HTTP_FILTERS(MESH_DECLARE_FILTER)

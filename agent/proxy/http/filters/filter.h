@@ -108,6 +108,15 @@ struct FilterContext {
   const DestinationFacts* destination = nullptr;  // only in the Destination phase
 };
 
+// In the Destination phase: the settings of service-defaults, unless there are none or the filter is
+// attached.
+[[nodiscard]] inline const std::shared_ptr<const model::RouteWay>* service_filters(
+    const FilterContext& context) {
+  const DestinationFacts& to = *context.destination;
+  if (!to.instance->has_filters || to.attached) return nullptr;
+  return context.snapshot.service_filters->find(to.service.text());
+}
+
 struct HttpFilter {
   FilterPhase phase;
   // May change the request. Must not allocate if the filter is off.

@@ -1,4 +1,4 @@
-// A route's limit on request bodies.
+// A route's or service's limit on request bodies.
 #include "agent/proxy/http/http_call.h"
 #include "net/http/headers.h"
 #include "net/rpc/rpc_grpc.h"
@@ -6,16 +6,16 @@
 namespace mesh::proxy {
 namespace {
 
-EndReport body_too_large(std::uint64_t bytes_max) {
+EndReport body_too_large(std::uint64_t bytes_max, std::string_view owner) {
   return answered_with(
       {.grpc_status = net::grpc_status_of(Code::Overloaded)}, model::ReasonCode::MessageTooLarge,
-      fmt::format("the request body exceeds the route's limit of {} bytes (MaxRequestBytes)", bytes_max));
+      fmt::format("the request body exceeds the {}'s limit of {} bytes (MaxRequestBytes)", owner, bytes_max));
 }
 
 // For a body of unknown length. What follows an upgrade is not part of it.
 class RequestSizeCheck final : public StreamFilter {
  public:
-  explicit RequestSizeCheck(std::uint64_t bytes_max) : bytes_max_(bytes_max) {}
+  RequestSizeCheck(std::uint64_t bytes_max, std::string_view owner) : bytes_max_(bytes_max), owner_(owner) {}
 
   Verdict on_start(StageContext& context) override {
     ended_ = context.call.ends();
@@ -23,24 +23,34 @@ class RequestSizeCheck final : public StreamFilter {
   }
   Verdict on_request_body(ByteView data) override {
     if (!ended_) received_ += data.size();
-    return received_ > bytes_max_ ? Verdict(body_too_large(bytes_max_)) : std::nullopt;
+    return received_ > bytes_max_ ? Verdict(body_too_large(bytes_max_, owner_)) : std::nullopt;
   }
   void on_request_end(const net::HttpHeaders& /*trailers*/) override { ended_ = true; }
 
  private:
   const std::uint64_t bytes_max_;
+  const std::string_view owner_;  // a literal
   std::uint64_t received_ = 0;
   bool ended_ = false;
 };
 
-Verdict limit_request_size(FilterContext& context) {
-  if (context.way == nullptr || !context.way->acts || context.way->acts->max_request_bytes == 0)
-    return std::nullopt;
-  const std::uint64_t bytes_max = context.way->acts->max_request_bytes;
+Verdict limit_body(FilterContext& context, std::uint64_t bytes_max, std::string_view owner) {
+  if (bytes_max == 0) return std::nullopt;
   const auto length = net::content_length_of(context.request.head.headers);  // the parser enforces it
-  if (length && *length > bytes_max) return body_too_large(bytes_max);
-  if (!length) context.chain->push_back(std::make_unique<RequestSizeCheck>(bytes_max));
+  if (length && *length > bytes_max) return body_too_large(bytes_max, owner);
+  if (!length) context.chain->push_back(std::make_unique<RequestSizeCheck>(bytes_max, owner));
   return std::nullopt;
+}
+
+Verdict limit_request_size(FilterContext& context) {
+  if (context.way == nullptr || !context.way->acts) return std::nullopt;
+  return limit_body(context, context.way->acts->max_request_bytes, "route");
+}
+
+Verdict limit_service_request_size(FilterContext& context) {
+  const auto* way = service_filters(context);
+  if (way == nullptr) return std::nullopt;
+  return limit_body(context, (*way)->acts->max_request_bytes, "service");
 }
 
 std::optional<model::Finding> explain_request_size(const model::RouteWay& way,
@@ -54,5 +64,6 @@ std::optional<model::Finding> explain_request_size(const model::RouteWay& way,
 }  // namespace
 
 extern const HttpFilter kRequestSizeFilter{FilterPhase::Route, limit_request_size, explain_request_size};
+extern const HttpFilter kServiceSizeFilter{FilterPhase::Destination, limit_service_request_size};
 
 }  // namespace mesh::proxy

@@ -504,4 +504,14 @@ TEST_CASE("a peer's server name is never a local one") {
     EXPECT_FALSE(model::parse_peer_sni(bad).has_value());
 }
 
+TEST_CASE("a service's size limit holds for a peer") {
+  HttpSite http;
+  filter_db(http.two.b, {.max_request_bytes = 4});
+  const Sites sites(http.two);
+  speak_http(http.two.a, kRemoteDb);
+  http.two.a.publish();
+  http.connect(2);
+  http.expect_size_limit();
+}
+
 }  // namespace mesh::proxy::remote_site_test

@@ -115,4 +115,13 @@ TEST_CASE("ApiContracts: a contract that does not compile is withdrawn and repor
   EXPECT_EQ(facts.contracts.at(0).where, "pets");
 }
 
+TEST_CASE("ApiContracts: the contract of a service-defaults entry is compiled") {
+  Source source;
+  source.show({api(0),
+               {.kind = model::ConfigKind::ServiceDefaults,
+                .name = "web",
+                .openapi = model::RouteContract{.name = "pets"}}});
+  EXPECT(source.data() == api(0).contract->data);
+}
+
 }  // namespace mesh::agent::api_contracts_test

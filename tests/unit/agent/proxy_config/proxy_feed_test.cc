@@ -414,10 +414,13 @@ TEST_CASE("rate limits and the authorizer of a service reach the hosts that run 
   defaults.name = "DB";
   defaults.modify_index = 12;
   defaults.rate_limits.instance_level.requests_per_second = 7;
+  defaults.max_request_bytes = 9;
   defaults.envoy_extensions.emplace_back().arguments.config.http_service.emplace().target.uri = "localhost:9000";
   world.apply({row_of(defaults)});
   const auto before = world.update();
   EXPECT(proxy::find_instance(*before, "db-1")->has_authorizer);
+  EXPECT(proxy::find_instance(*before, "db-1")->has_filters);
+  EXPECT_EQ((*before->service_filters->find("db"))->acts->max_request_bytes, 9u);
   EXPECT_EQ((*before->authorizers->find("db"))->http_service->target.uri, "localhost:9000");
   EXPECT(proxy::find_instance(*before, "db-1")->has_request_limits);
   EXPECT_EQ(before->request_limits->find("db")->find("/x")->rate.per_second, 7u);

@@ -170,4 +170,49 @@ TEST_CASE("contract: requests wait while it compiles, and fail closed if that fa
   EXPECT_EQ(site.server.requests.size(), 2U);
 }
 
+TEST_CASE("contract: a service's applies on its instance's host, after intentions") {
+  HttpSite site;
+  site.two.b.next.contracts = std::make_shared<const ContractTable>(ContractTable{{"api", compile()}});
+  filter_db(site.two.b, {.openapi = model::RouteContract{.name = "api"}});
+  site.connect(2);
+  const auto post = [&site](const std::string& text) {
+    const auto call =
+        site.ask(net::http_request("POST", "/", {{"content-type", "application/json"}}), '"' + text + '"');
+    REQUIRE(site.two.until([&] { return call->over(); }));
+    return fmt::format("{} {}", call->answer.status, call->answer.headers.get(kReasonHeader).value_or(""));
+  };
+  EXPECT_EQ(post("a"), "200 ");
+  EXPECT_EQ(post(kLarge), "200 ");
+  EXPECT_EQ(post("!"), "400 INVALID_REQUEST");
+  EXPECT_EQ(post(kLarge + '!'), "400 INVALID_REQUEST");
+  EXPECT_EQ(site.server.requests.size(), 2U);
+  site.two.b.rules({}, model::IntentionAction::Deny);
+  site.two.b.publish();
+  EXPECT_EQ(post("!"), "403 DENIED_BY_DEFAULT");
+}
+
+TEST_CASE("contract: a service's filters see the body that an earlier attempt has sent") {
+  for (const auto& [text, status] : {std::pair("a", 200), std::pair("!", 400), std::pair("long", 413)}) {
+    Site site;
+    Host& host = site.one.host;
+    auto db = std::make_shared<ServiceEndpoints>(**host.next.endpoints->find("db"));
+    db->http = std::make_shared<const model::ServiceHttp>(model::ServiceHttp{.retries = 1, .retry_on = {14}});
+    host.next.endpoints = table_of<EndpointTable>({{"db", db}});
+    host.next.chains = std::make_shared<const ChainTable>();
+    site.worker.publish(host.next);
+    site.server.handle = nullptr;
+    const net::HttpRecord& call = site.post(text);
+    REQUIRE(net::wait_for(site.one.loop,
+                          [&] { return !site.server.requests.empty() && site.server.requests[0]->ended; }));
+    filter_db(host, {.max_request_bytes = 4, .openapi = model::RouteContract{.name = "api"}});
+    site.worker.publish(host.next);
+    site.server.handle = net::HttpServer::echo;
+    net::HttpResponse unavailable;
+    unavailable.headers.add("grpc-status", "14");
+    site.server.requests[0]->stream->answer(std::move(unavailable), true);
+    const int expected = status;
+    EXPECT_EQ(site.status(call), expected);
+  }
+}
+
 }  // namespace mesh::proxy::contract_filter_test

@@ -22,6 +22,17 @@ inline void run_http(Host& host, const std::string& id, const net::Endpoint& whe
   host.next.instances = std::make_shared<const LocalInstances>(std::move(instances));
 }
 
+// As the service-defaults of db do.
+inline void filter_db(Host& host, const model::RouteDestination& filters) {
+  const auto way = std::make_shared<model::RouteWay>();
+  way->acts = std::make_shared<const model::RouteDestination>(filters);
+  host.next.service_filters = table_of<ServiceFilterTable>({{"db", way}});
+  LocalInstances instances = *host.next.instances;
+  for (auto& [id, instance] : instances) instance.has_filters = instance.requires_http = instance.service == "db";
+  host.next.instances = std::make_shared<const LocalInstances>(std::move(instances));
+  host.publish();
+}
+
 struct HttpSite {
   explicit HttpSite(const ProxyLimits& limits = {}, const net::HandshakePoolOptions& pool = {.threads = 1})
       : two(limits, TestAuthority(), pool), program(two.loop, server) {
@@ -59,6 +70,17 @@ struct HttpSite {
     return fmt::format("{} {}", one->answer.status, one->body);
   }
   std::string get(const std::string& target) { return answer(net::http_request("GET", target)); }
+  // REQUIRES an HTTP/2 client, and a limit of 4 bytes.
+  void expect_size_limit() {
+    EXPECT_EQ(answer(net::http_request("POST", "/"), "1234"), "200 POST / 1234");
+    for (const auto& head : {net::http_request("POST", "/"), net::http_request("POST", "/", {{"content-length", "5"}})}) {
+      const auto call = ask(head, "12345");
+      REQUIRE(two.until([&] { return call->over(); }));
+      EXPECT_EQ(call->answer.status, 413);
+      EXPECT_EQ(call->answer.headers.get("x-meshd-reason").value_or(""), "MESSAGE_TOO_LARGE");
+    }
+    EXPECT_EQ(two.a.metric("meshd_proxy_attempt_failures_total"), 0);
+  }
 
   // Of db, which runs as db-1 and db-2 on host b from now on.
   void declare(model::ServiceHttp http, const net::Endpoint& second) {

@@ -185,6 +185,7 @@ TEST_CASE(
     return std::string(response.headers.get(kReasonHeader).value_or(""));
   };
   EXPECT_EQ(reason_sent(model::ReasonCode::ConnectionLimit), "OVERLOADED");
+  EXPECT_EQ(reason_sent(model::ReasonCode::MessageTooLarge), "NO_ROUTE");
   EXPECT_EQ(reason_sent(model::ReasonCode::AnswerTimeout), "");
   EXPECT_EQ(reason_sent(model::ReasonCode::ConnectTimeout), "CONNECT_TIMEOUT");
 }
@@ -237,6 +238,37 @@ TEST_CASE("a gateway's limit for a backend applies to all its clients") {
   EXPECT_EQ(site.get("/"),
             "503 UPSTREAM_LIMIT: circuit breaker: web already has 1 requests to db, the "
             "MaxConcurrentRequests limit in its gateway entry\n");
+}
+
+TEST_CASE("a service's size limit holds for mesh callers and for the clients of an ingress") {
+  HttpSite site;
+  filter_db(site.two.b, {.max_request_bytes = 4});
+  site.connect(2);
+  site.expect_size_limit();
+
+  const net::Endpoint at = Program(site.two.loop).where();
+  const ServiceBind bind{at, "web", {ServiceName::local("db"), "main"}, std::make_shared<Ingress>()};
+  site.two.a.next.binds = std::make_shared<const std::vector<ServiceBind>>(1, bind);
+  site.two.a.publish();
+  site.connect(2, at);
+  site.expect_size_limit();
+}
+
+TEST_CASE("an opaque connection cannot bypass a service's size limit") {
+  TwoHosts two;
+  filter_db(two.b, {.max_request_bytes = 4});
+  CallingProgram caller(two.loop, two.a.mesh_address());
+  EXPECT(two.is_reset(caller));
+  EXPECT(two.program.calls.empty());
+}
+
+TEST_CASE("explain applies a service's size limit") {
+  OneHost one;
+  speak_http(one.host, "db");
+  filter_db(one.host, {.max_request_bytes = 4});
+  model::ExplainQuestion question{"node/host-21", "db", "POST", "/"};
+  question.headers.emplace_back("content-length", "5");
+  EXPECT(explain(one.host.next, question).findings.back().what.starts_with("/ gets status 413 "));
 }
 
 }  // namespace mesh::proxy::inbound_limits_test

@@ -195,4 +195,13 @@ TEST_CASE("each listener in a shared namespace has the identity of its own servi
   EXPECT(two.until([&] { return two.program.received() == "ping"; }));
 }
 
+TEST_CASE("a service's size limit holds on its direct port") {
+  HttpSite site;
+  filter_db(site.two.b, {.max_request_bytes = 4});
+  auto stream = secure(site.two, open_port(site.two), site.two.a.ids.services.at("web"), {"h2"});
+  REQUIRE(stream != nullptr);
+  site.caller = net::ask_by_http2(std::move(stream), {}, site.client);
+  site.expect_size_limit();
+}
+
 }  // namespace mesh::proxy::direct_test
