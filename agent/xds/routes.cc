@@ -93,6 +93,18 @@ bool replaces_headers(const model::HeaderChangeList& list) {
   return std::ranges::any_of(list, [](const auto& one) { return !one->remove.empty() || !one->set.empty(); });
 }
 
+using NamedSettings = std::vector<std::pair<bool, std::string_view>>;  // whether it is set, and its name
+
+// xDS expresses no filter. Calls must not bypass a security field, but CORS restricts only browsers.
+void add_filter_settings(const model::RouteWay& way, bool restrictions, NamedSettings& out) {
+  if (way.acts == nullptr) return;
+#define MESH_ADD_FILTER_SETTING(number, type, member, json, help, flags, feature) \
+  if (((feature).security && std::string_view(json) != "CORS") == restrictions) \
+    out.emplace_back(way.acts->member != decltype(way.acts->member){}, json);
+  MESH_ROUTE_FILTER_FIELDS(MESH_ADD_FILTER_SETTING)
+#undef MESH_ADD_FILTER_SETTING
+}
+
 }  // namespace
 
 Resource Translation::routes(const std::string& name) && {
@@ -198,14 +210,13 @@ Proto Translation::action(const Rule& rule, const std::string& where) {
 
 bool Translation::is_expressible(const model::RouteWay& way, const std::string& where) {
   const model::RouteFault fault = way.acts != nullptr ? way.acts->fault : model::RouteFault{};
-  const std::pair<bool, std::string_view> required[] = {
-      {way.acts != nullptr && way.acts->max_request_bytes != 0, "MaxRequestBytes"},
-      {way.acts != nullptr && way.acts->openapi, "OpenAPI"},
+  NamedSettings required = {
       {way.acts != nullptr && answers_itself(*way.acts), "DirectResponse or RequestRedirect"},
       {fault.abort && fault.abort->percentage.value_or(100) >= 100, "a Fault that aborts every call"},
       {!way.prefix_rewrite.empty(), "PrefixRewrite"},
       {!way.request_headers.empty(), "RequestHeaders"},
       {replaces_headers(way.response_headers), "ResponseHeaders"}};
+  add_filter_settings(way, /*restrictions=*/true, required);
   bool expressible = true;
   for (const auto& [is_set, name] : required) {
     if (!is_set) continue;
@@ -213,13 +224,12 @@ bool Translation::is_expressible(const model::RouteWay& way, const std::string& 
     note(true, where, fmt::format("xDS cannot express {}, so these calls fail", name));
   }
   if (!expressible) return false;
-  const std::pair<bool, std::string_view> ignored[] = {{fault != model::RouteFault{}, "Fault"},
+  NamedSettings ignored = {{fault != model::RouteFault{}, "Fault"},
                                                        {way.mirror != nullptr, "RequestMirror"},
-                                                       {way.acts && way.acts->cors, "CORS"},
-                                                       {way.acts && way.acts->compression, "Compression"},
                                                        {!way.response_headers.empty(), "ResponseHeaders"},
                                                        {!way.sticky_by.empty(), "LoadBalancer.HashPolicies"},
                                                        {way.priority != model::Priority::Normal, "Priority"}};
+  add_filter_settings(way, /*restrictions=*/false, ignored);
   for (const auto& [is_set, name] : ignored)
     if (is_set) note(false, where, fmt::format("{} is not applied", name));
   if (!way.canaries.empty())
