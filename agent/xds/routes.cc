@@ -99,7 +99,7 @@ using NamedSettings = std::vector<std::pair<bool, std::string_view>>;  // whethe
 void add_filter_settings(const model::RouteWay& way, bool restrictions, NamedSettings& out) {
   if (way.acts == nullptr) return;
 #define MESH_ADD_FILTER_SETTING(number, type, member, json, help, flags, feature) \
-  if (((feature).security && std::string_view(json) != "CORS") == restrictions) \
+  if (((feature).security && std::string_view(json) != "CORS") == restrictions)   \
     out.emplace_back(way.acts->member != decltype(way.acts->member){}, json);
   MESH_ROUTE_FILTER_FIELDS(MESH_ADD_FILTER_SETTING)
 #undef MESH_ADD_FILTER_SETTING
@@ -225,10 +225,10 @@ bool Translation::is_expressible(const model::RouteWay& way, const std::string& 
   }
   if (!expressible) return false;
   NamedSettings ignored = {{fault != model::RouteFault{}, "Fault"},
-                                                       {way.mirror != nullptr, "RequestMirror"},
-                                                       {!way.response_headers.empty(), "ResponseHeaders"},
-                                                       {!way.sticky_by.empty(), "LoadBalancer.HashPolicies"},
-                                                       {way.priority != model::Priority::Normal, "Priority"}};
+                           {way.mirror != nullptr, "RequestMirror"},
+                           {!way.response_headers.empty(), "ResponseHeaders"},
+                           {!way.sticky_by.empty(), "LoadBalancer.HashPolicies"},
+                           {way.priority != model::Priority::Normal, "Priority"}};
   add_filter_settings(way, /*restrictions=*/false, ignored);
   for (const auto& [is_set, name] : ignored)
     if (is_set) note(false, where, fmt::format("{} is not applied", name));

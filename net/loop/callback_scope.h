@@ -19,6 +19,11 @@ class CallbackScope {
       if (!scope.expired()) run(std::forward<decltype(arguments)>(arguments)...);
     };
   }
+  // A predicate that turns false with the scope's destruction, for skipping work whose result would be
+  // dropped.
+  [[nodiscard]] auto watch() const {
+    return [scope = std::weak_ptr<char>(token_)] { return !scope.expired(); };
+  }
 
  private:
   std::shared_ptr<char> token_ = std::make_shared<char>();

@@ -7,6 +7,7 @@
 #include "agent/proxy/http/http_call.h"
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/work_queue.h"
 
 namespace mesh::proxy {
@@ -137,6 +138,7 @@ class ContractCheck final : public StreamFilter {
     const HttpOrigin& from;
     Resume resume;
     net::Timer timer;
+    net::CallbackScope callbacks;
     bool queued = false;
   };
 
@@ -150,7 +152,7 @@ class ContractCheck final : public StreamFilter {
   Wait on_before_forward(StageContext& context, Resume next) override {
     if (pending_ == Pending::Nothing) return Wait::None;
     if (pending_ == Pending::Upload) return Wait::Body;
-    waiting_ = std::make_shared<Waiting>(*this, context, std::move(next));
+    waiting_ = std::make_unique<Waiting>(*this, context, std::move(next));
     waiting_->timer.start_after({});  // a verdict must not come from inside this hook
     return Wait::Resume;
   }
@@ -254,12 +256,10 @@ class ContractCheck final : public StreamFilter {
     if (!ticket.ok()) return resume(shed(ticket.error()));
     waiting_->queued = true;
     if (is_contract_audit(settings_)) waiting_->timer.start_after(kAuditWaitMax);
-    const std::weak_ptr<Waiting> alive = waiting_;
-    auto done = [this, alive, then](Output result) {
-      if (!alive.expired()) resume((this->*then)(std::move(result)));
-    };
+    auto done =
+        waiting_->callbacks.bind([this, then](Output result) { resume((this->*then)(std::move(result))); });
     worker.validations().submit(std::move(*ticket), std::move(job), std::move(done),
-                                [alive] { return !alive.expired(); });
+                                waiting_->callbacks.watch());
   }
 
   // An outside client's excess is not a failure of the service.
@@ -295,7 +295,7 @@ class ContractCheck final : public StreamFilter {
   const model::openapi::Operation* operation_ = nullptr;
   model::openapi::BodyRule rule_;
   Bytes body_;  // for Pending::Body
-  std::shared_ptr<Waiting> waiting_;
+  std::unique_ptr<Waiting> waiting_;
   Pending pending_ = Pending::Nothing;
   bool has_body_ = false;
 };

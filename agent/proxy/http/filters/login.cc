@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "model/policy/login_routes.h"
 #include "net/crypto/crypto.h"
+#include "net/loop/callback_scope.h"
 
 namespace mesh::proxy {
 namespace {
@@ -77,7 +78,7 @@ class TokenExchange : public StreamFilter {
     ClientKey client;
     GrantResult tokens;
     std::shared_ptr<const TokenProvider> rejected_by;
-    std::shared_ptr<char> alive = std::make_shared<char>();
+    net::CallbackScope callbacks;
   };
 
   Wait on_before_forward(StageContext& context, Resume resume) final {
@@ -90,13 +91,12 @@ class TokenExchange : public StreamFilter {
   void send() {
     const ProxySnapshot& snapshot = *waiting_->worker.snapshot();
     const TokenProvider& provider = *flow_.provider();
-    auto done = [this, loop = waiting_->worker.loop().ref(),
-                 alive = std::weak_ptr(waiting_->alive)](GrantResult tokens) {
-      loop.post([this, alive, result = std::move(tokens)] {
-        if (alive.expired()) return;
-        waiting_->tokens = result;
-        proceed();
-      });
+    auto deliver_tokens = waiting_->callbacks.bind([this](const GrantResult& result) {
+      waiting_->tokens = result;
+      proceed();
+    });
+    auto done = [deliver_tokens, loop = waiting_->worker.loop().ref()](GrantResult tokens) {
+      loop.post([deliver_tokens, result = std::move(tokens)] { deliver_tokens(result); });
     };
     // Without keys, the response could not be verified, and a single-use grant would be lost.
     const Status ready = snapshot.token_requests
