@@ -84,7 +84,9 @@ class RequestBody {
   [[nodiscard]] bool has_ended() const { return ended_; }
   void set_ended(bool ended) { ended_ = ended; }
   [[nodiscard]] net::HttpHeaders& trailers() { return trailers_; }  // for a replay
-  [[nodiscard]] std::size_t unsent_bytes() const { return replay_.size() + owed_; }
+  [[nodiscard]] std::size_t unsent_bytes() const {
+    return replay_.size() + owed_ + (held_ ? held_->pending.size() : 0);
+  }
 
  private:
   // The body consists of replay_, `collected` from `offset` on, and `pending`.

@@ -12,6 +12,7 @@ struct Script {
   Verdict verdict{};  // on the whole body
   Resume resume{};
   std::optional<Result<Bytes>> body{};
+  const HttpCall* call = nullptr;
   bool asked = false;
 };
 
@@ -19,7 +20,8 @@ class ScriptedFilter final : public StreamFilter {
  public:
   explicit ScriptedFilter(Script& script) : script_(script) {}
 
-  Wait on_before_forward(StageContext& /*context*/, Resume resume) override {
+  Wait on_before_forward(StageContext& context, Resume resume) override {
+    script_.call = &context.call;
     script_.asked = true;
     if (script_.wait == Wait::Resume) script_.resume = std::move(resume);
     return script_.wait;
@@ -118,6 +120,15 @@ TEST_CASE("filter waits: filters wait one at a time, and the application sees no
     EXPECT(site.second.body->value() == body);
     EXPECT(site.server.requests.at(0)->body == body);
   }
+}
+
+TEST_CASE("filter waits: a held body counts as the client's memory") {
+  Site site(2, Wait::Resume);
+  site.post();
+  site.upload(numbered(1000));
+  site.await([&] { return site.first.asked && site.first.call->unsent_body_bytes() == 1000; });
+  std::exchange(site.first.resume, nullptr)(std::nullopt);
+  EXPECT_EQ(site.status(), 200);
 }
 
 TEST_CASE("filter waits: a request without a body has an empty one") {

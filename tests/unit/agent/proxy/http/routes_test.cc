@@ -551,6 +551,11 @@ TEST_CASE("what is read together with the piece that ends a delayed request does
   client->write(frame(kData, 0, 1, '\0' + number(200'000)) + frame(kData, 0, 1, Bytes(10'000, 'x')));
   REQUIRE(site.two.until([&] { return site.two.a.metric("meshd_proxy_http_failures_total", {"MESSAGE_TOO_LARGE"}) == 1; }));
   EXPECT_EQ(site.two.a.metric("meshd_proxy_http_requests_total"), 1);
+
+  // The oversized message, more data and the end of the stream all arrive during the delay.
+  client->write(frame(kHeaders, kEndHeaders, 3, head) + frame(kData, 0, 3, '\0' + number(200'000)) + frame(kData, kEnd, 3, "x"));
+  REQUIRE(site.two.until([&] { return site.two.a.metric("meshd_proxy_http_failures_total", {"MESSAGE_TOO_LARGE"}) == 2; }));
+  EXPECT_EQ(site.two.a.metric("meshd_proxy_http_requests_total"), 2);
 }
 
 }  // namespace mesh::proxy::routes_test
