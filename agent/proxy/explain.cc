@@ -337,10 +337,13 @@ class Explanation {
   }
 
   // REQUIRES the route's finding.
-  void contract(const ApiCall& call) {
-    const auto route = std::find_if(out_.findings.rbegin(), out_.findings.rend(), [](const Finding& step) { return step.check == "routes"; });
+  [[nodiscard]] std::string latest_route() const {
+    return std::find_if(out_.findings.rbegin(), out_.findings.rend(), [](const Finding& step) { return step.check == "routes"; })->where;
+  }
+
+  void contract(const ApiCall& call, const std::string& where) {
     const std::string operation = call.operation.empty() ? "no operation" : "operation " + call.operation;
-    add(call.invalid ? FindingLevel::Warning : FindingLevel::Ok, "openapi", std::string(route->where),
+    add(call.invalid ? FindingLevel::Warning : FindingLevel::Ok, "openapi", where,
         fmt::format("{} of {}: {}", operation, call.api, call.invalid ? "invalid: " + call.violation : "the path and parameters are valid"));
     drop_repeated_finding();
   }
@@ -359,7 +362,7 @@ class Explanation {
       drop_repeated_finding();
       return send_by(way, false);
     }
-    if (request.api && !request.api->api.empty()) contract(*request.api);
+    if (request.api && !request.api->api.empty()) contract(*request.api, latest_route());
     if (verdict) {
       const bool failed = verdict->reason != model::ReasonCode::Connected;
       const bool is_direct = way != nullptr && way->acts && answers_itself(*way->acts) && telling_headers(local_response(*verdict).headers).empty();
@@ -646,6 +649,7 @@ class Explanation {
     for (const Delivery& one : deliveries_) {
       if (one.service != service.text()) continue;
       const std::string where = fmt::format("{} {} {}", pair, method_, one.request.best_path());
+      if (const auto& call = one.request.api; call && !call->api.empty()) contract(*call, one.service);
       if (one.rejection && one.rejection->reason == model::ReasonCode::DeniedByAuthorizer) add(level, "policy", pair, fmt::format("{} is rejected: {}", question_.path, one.request.path_fault()));
       else if (one.rejection) responds(level, service, *one.rejection);
       else if (one.decision.path == model::Decision::Path::Ambiguous && !one.decision.token)

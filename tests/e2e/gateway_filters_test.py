@@ -61,7 +61,7 @@ class GatewayFilters:
 
     def steps(self):
         return [self.start, self.redirect, self.compression, self.caching, self.cors, self.request_size,
-                self.explain, self.routes]
+                self.explain, self.routes, self.service_request_size]
 
     def curl(self, path, *options):
         """Returns the status and the headers. The body is in self.body."""
@@ -144,6 +144,26 @@ class GatewayFilters:
         self.shows([*test, "GET", "/old/a"], "gets status 308 from the proxy; location: /a")
         self.shows([*test, "OPTIONS", "/", *PREFLIGHT], f"filter: {cors}", "gets status 204")
         self.shows([*test, "PUT", "/", "-f", str(self.entries)], f"filter: {cors}", "were not run")
+
+    def service_request_size(self):
+        """The backend's limit applies although the route allows more."""
+        defaults = self.folder / "defaults.yaml"
+        defaults.write_text("kind: service-defaults\nname: web\nprotocol: http\nmax_request_bytes: 1000\n")
+        self.edge.ctl("apply", "-f", str(defaults))
+        upload = self.folder / "upload"
+        upload.write_bytes(b"x" * 1001)
+        wait_until("the limit applies", lambda: self.curl("/early", "-T", str(upload))[0] == 413, 60, 0.1)
+        chunked = ["-H", "Transfer-Encoding: chunked"]
+        http2 = VERSIONS[1]
+        for options in ([], chunked, [http2], [http2, "-H", "Content-Length:"]):
+            status, headers = self.curl("/limited", "-T", str(upload), *options)
+            reason = headers.get("x-meshd-reason")
+            expect((status, reason) == (413, "MESSAGE_TOO_LARGE"), f"{options}: {status} {reason}")
+        expect(not (self.folder / "site/limited").exists(), "nginx stored a part of the body")
+        upload.write_bytes(b"x" * 1000)
+        expect(self.curl("/limited", "-T", str(upload), *chunked)[0] == 201, "a body at the limit failed")
+        self.shows(["explain", "edge", "edge:8080", "PUT", "/", "-H", "Content-Length: 1001"],
+                   "gets status 413", "the service's limit of 1000 bytes")
 
 
 if __name__ == "__main__":

@@ -143,6 +143,18 @@ TEST_CASE("each gateway security setting and kind is rejected while a level-3 ag
   }
 }
 
+TEST_CASE("a service's size limit and contract are rejected while a level-4 agent is a member") {
+  Cluster cluster(ConfigEntry::table());
+  REQUIRE_EQ(cluster.join(4), "");
+  const ConfigEntry limit{.kind = ConfigKind::ServiceDefaults, .name = "a", .max_request_bytes = 1};
+  const ConfigEntry contract{
+      .kind = ConfigKind::ServiceDefaults, .name = "a", .openapi = model::RouteContract{.name = "a"}};
+  EXPECT_EQ(entry_level(limit, ConfigEntry::table()), 5U);
+  EXPECT_EQ(entry_level(contract, ConfigEntry::table()), 5U);
+  EXPECT(cluster.write(limit).find("MaxRequestBytes in") != std::string::npos);
+  EXPECT(cluster.write(contract).find("OpenAPI in") != std::string::npos);
+}
+
 TEST_CASE("an error names the first security setting, at any depth") {
   ConfigEntry gateway{.kind = ConfigKind::ApiGateway, .listeners = {{}, {}, {}}};
   gateway.listeners[2].services.emplace_back().request_headers.set["x"] = "%%";

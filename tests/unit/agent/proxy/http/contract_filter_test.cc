@@ -1,6 +1,7 @@
 // The waits of the OpenAPI filter, between a real HTTP/2 client and a real application.
 #include <list>
 
+#include "agent/proxy/explain.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "base/monitor.h"
 #include "model/openapi/contract.h"
@@ -185,10 +186,26 @@ TEST_CASE("contract: a service's applies on its instance's host, after intention
   EXPECT_EQ(post(kLarge), "200 ");
   EXPECT_EQ(post("!"), "400 INVALID_REQUEST");
   EXPECT_EQ(post(kLarge + '!'), "400 INVALID_REQUEST");
-  EXPECT_EQ(site.server.requests.size(), 2U);
+  const auto allowing = site.two.b.next.rules;
   site.two.b.rules({}, model::IntentionAction::Deny);
   site.two.b.publish();
   EXPECT_EQ(post("!"), "403 DENIED_BY_DEFAULT");
+  site.two.b.next.rules = allowing;
+  site.two.b.next.contracts = nullptr;
+  site.two.b.publish();
+  EXPECT_EQ(post("a"), "503 POLICY_UNAVAILABLE");
+  EXPECT_EQ(site.server.requests.size(), 2U);
+}
+
+TEST_CASE("contract: explain reports a violation that a service only audits") {
+  OneHost one;
+  speak_http(one.host, "db");
+  one.host.next.contracts = std::make_shared<const ContractTable>(ContractTable{{"api", compile()}});
+  filter_db(one.host, {.openapi = model::RouteContract{.name = "api", .mode = model::ContractMode::Audit}});
+  const model::Diagnosis result = explain(one.host.next, {"node/host-21", "db", "GET", "/other"});
+  EXPECT(std::ranges::any_of(result.findings, [](const model::Finding& finding) {
+    return finding.where == "db" && finding.what.starts_with("no operation of api: invalid");
+  }));
 }
 
 TEST_CASE("contract: a service's filters see the body that an earlier attempt has sent") {
