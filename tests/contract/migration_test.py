@@ -6,7 +6,7 @@ import json
 import pathlib
 import re
 
-from cases import Suite, b64, blocks, ctl, delete, does, get, on, post, put, story
+from cases import Suite, b64, blocks, ctl, delete, does, get, on, post, put, soon, story
 from consul_snapshot import (INTENTION, METHOD, NODE, POLICY, QUERY, ROLE, RULE, SESSION, TOKEN, entry,
                              go_time, key, snapshot)
 from loopback_site import Host
@@ -352,6 +352,7 @@ with Suite() as suite:
             token="@root"),
         migrate("an older snapshot", "import", snapshot([], index=5), Text("older"), 1),
         restart, put("the fence survives a restart", "kv/app/a", "x", **FENCED),
+        soon(get("the agent reconnects", "mesh/changes", {"Connected": True})),
         migrate("verify", "verify", snapshot(DATA), Text("No differences")),
         does("a host replaces its copy", Host(suite, "moved", 2).join, new),
 

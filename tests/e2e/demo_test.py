@@ -39,6 +39,8 @@ def keep_and_stop(tree, build, user):
 
 
 def unprivileged(build):
+    if os.geteuid() == 0 and run([*as_user("nobody"), "true"], check=False)[0] != 0:
+        return expect_one_host(keep_and_stop(ROOT, build, []), "root's capabilities")
     with tempfile.TemporaryDirectory() as copy:  # another user may be unable to read the source tree
         os.chmod(copy, 0o755)
         for folder in ("tests/e2e", "examples", "packaging", "scripts"):

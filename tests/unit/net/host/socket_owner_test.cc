@@ -1,6 +1,8 @@
 #include "net/host/socket_owner.h"
 
 #include <netinet/in.h>
+#include <linux/capability.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -99,7 +101,7 @@ TEST_CASE("another user's connection is told by the user of the process that mad
   SocketOwner owner = opened();
   const UniqueFd listener = listen_at(*Address::parse("127.0.0.1:0"));
   const SocketName name = to_socket_name(local_endpoint(listener.get()));
-  const bool root = geteuid() == 0;
+  const bool root = geteuid() == 0 && prctl(PR_CAPBSET_READ, CAP_SETUID) == 1;
   const uid_t other = root ? 65534 : geteuid();  // without root no second user is at hand: the same one then
   int ends[2];
   REQUIRE_EQ(::pipe(ends), 0);
