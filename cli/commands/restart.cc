@@ -26,6 +26,8 @@ Result<std::string> restart_run_dir(const Invocation& run) {
   if (run.has("address"))
     return error(Code::Invalid, "--address {}: 'restart' works only on the local host; use --run-dir",
                  address);
+  if (address.starts_with("https://"))
+    print_warnings({"'restart' ignores MESHD_HTTP_ADDR, and acts on the local host"});
   const auto config = load_config(config_sources(run));
   return config.ok() ? config->run_dir : model::Config().run_dir;
 }
