@@ -175,7 +175,10 @@ std::string_view Authorization::result() const { return !fault_.empty() ? "faile
 std::string Authorization::told() const { return fmt::format("{} {} in {}", describe(http().target), result(), format_duration(took_)); }
 
 std::optional<EndReport> Authorization::refusal() const {
-  if (allows() || (!fault_.empty() && by_->failure_mode_allow)) return std::nullopt;
+  // The authorizer's contract or size limit rejected the query. A client can cause that, so it is not an outage.
+  constexpr int kQueryRejected[] = {400, 404, 405, 413, 415, 431};
+  const bool is_outage = !fault_.empty() && std::ranges::count(kQueryRejected, answer_.status) == 0;
+  if (allows() || (is_outage && by_->failure_mode_allow)) return std::nullopt;
   OwnAnswer answer;
   if (!fault_.empty()) {
     answer.status = static_cast<int>(by_->status_on_error == 0 ? kStatusOnError : by_->status_on_error);

@@ -116,6 +116,15 @@ TEST_CASE("without a decision requests are refused, or pass if that is declared,
   EXPECT_EQ(site.count("failed"), 3);
 }
 
+TEST_CASE("a query that the mesh rejects for its content does not fail open") {
+  AuthorizedSite site;
+  site.decides.handle = [](net::HttpRecord& one) { reply(one, 413, {{"X-Mesh-Reason", "NO_ROUTE"}}); };
+  site.rules.failure_mode_allow = true;
+  site.declare();
+  EXPECT_EQ(reason_of(*site.answered(net::http_request("GET", "/"))), "NO_AUTHORIZER");
+  EXPECT_EQ(site.server.requests.size(), 0u);
+}
+
 TEST_CASE("a body waits until its request may pass, whatever its size, and goes with a client that does not wait") {
   AuthorizedSite site;
   site.decides.handle = [](net::HttpRecord&) {};
