@@ -118,7 +118,7 @@ TEST_CASE("without a decision requests are refused, or pass if that is declared,
 
 TEST_CASE("a query that the mesh rejects for its content does not fail open") {
   AuthorizedSite site;
-  site.decides.handle = [](net::HttpRecord& one) { reply(one, 413, {{"X-Mesh-Reason", "NO_ROUTE"}}); };
+  site.decides.handle = [](net::HttpRecord& one) { reply(one, 413, {{"x-meshd-reason", "NO_ROUTE"}}); };
   site.rules.failure_mode_allow = true;
   site.declare();
   EXPECT_EQ(reason_of(*site.answered(net::http_request("GET", "/"))), "NO_AUTHORIZER");
