@@ -8,6 +8,7 @@
 #include "net/http1/parser.h"
 #include "net/http1/writer.h"
 #include "net/loop/loop.h"
+#include "net/loop/send_batch.h"
 #include "net/loop/timer.h"
 
 namespace mesh::net {
@@ -208,6 +209,8 @@ void ClientCore::answer_complete() {
 void ClientCore::maybe_free() {
   if (stream == nullptr || !busy || !request_ended || !answer_ended) return;
   let_go();
+  // The next request must find this connection free, or it opens another one, which lacks the client's login.
+  if (options.reuse_after_early_response && stream->queued_bytes() != 0 && loop.send_batch() != nullptr) loop.send_batch()->flush();
   if (stream->queued_bytes() != 0) return await_flush();
   busy = false;
   ++complete;

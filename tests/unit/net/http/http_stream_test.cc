@@ -360,6 +360,26 @@ bool acknowledged(int descriptor) {
   return getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_unacked == 0;
 }
 
+TEST_CASE("a dedicated connection is free as soon as an upload ends after its response") {
+  Loop loop("test");
+  (void)loop.batch_sends();
+  StreamPair pair(loop);
+  Client client;
+  Http1ClientOptions options;
+  options.reuse_after_early_response = true;
+  const auto asking = ask_by_http1(std::move(pair.a), options, client);
+  pair.b->resume_reading();
+  HttpRecord one;
+  one.stream = asking->request(http_request("POST", "/"), false, one);
+  one.stream->send("part");
+  REQUIRE(wait_for(loop, [&] { return pair.at_b.received.ends_with("part\r\n"); }));
+  pair.b->write("HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\nno");
+  REQUIRE(wait_for(loop, [&] { return one.over(); }));
+  one.stream->end({});
+  EXPECT(asking->free());
+  EXPECT(wait_for(loop, [&] { return pair.at_b.received.ends_with("0\r\n\r\n"); }));
+}
+
 TEST_CASE("a head without its body is acknowledged at once: many programs send the body only then") {
   Loop loop("test");
   StreamPair pair(loop);
