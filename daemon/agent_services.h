@@ -7,7 +7,7 @@
 
 #include "agent/checks/sidecar_health.h"
 #include "agent/identity/certificate_keeper.h"
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "daemon/data_plane.h"
 #include "daemon/steering_service.h"
 

@@ -10,7 +10,7 @@
 
 #include "agent/agent.h"
 #include "agent/containers/findings.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/service.h"
 #include "daemon/api_loop.h"
 #include "model/config/config.h"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/doctor/finding.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/state/local_state.h"
 #include "daemon/commands/node.h"
 

@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "base/text/time_text.h"
-#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/transport/peer.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"

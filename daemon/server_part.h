@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "agent/identity/node_files.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"

@@ -25,7 +25,7 @@
 
 #include "agent/callers/accounts.h"
 #include "agent/callers/host_view.h"
-#include "agent/proxy/auth/process_rules.h"
+#include "agent/proxy/snapshot/process_rules.h"
 #include "model/service/service.h"
 #include "net/address.h"
 

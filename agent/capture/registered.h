@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/proxy/registered_address.h"
+#include "agent/proxy/snapshot/registered_address.h"
 #include "base/result.h"
 #include "base/strong.h"
 #include "model/service/service.h"

@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 
 namespace mesh::agent {
 

@@ -8,7 +8,7 @@
 
 #include "agent/doctor/facts.h"
 #include "agent/doctor/finding.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/view.h"
 #include "model/telemetry/connection.h"
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/doctor/finding.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/view.h"
 #include "model/acme/status.h"
 #include "net/tls/acme.h"

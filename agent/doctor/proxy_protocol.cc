@@ -4,7 +4,7 @@
 
 #include "agent/doctor/facts.h"
 #include "agent/doctor/traffic.h"
-#include "agent/proxy/tcp/proxy_header.h"
+#include "agent/proxy/transport/proxy_header.h"
 #include "base/clock.h"
 
 namespace mesh::agent::doctor {

@@ -5,7 +5,7 @@
 
 #include "agent/identity/join.h"
 #include "agent/identity/service_file.h"
-#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/transport/peer.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"

@@ -38,7 +38,7 @@
 #include "agent/identity/identity_writer.h"
 #include "agent/identity/node_files.h"
 #include "agent/identity/renewal.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/rpc/server_client.h"
 #include "agent/service.h"
 #include "base/function.h"

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/proxy/auth/process_rules.h"
+#include "agent/proxy/snapshot/process_rules.h"
 #include "agent/state/local_state.h"
 #include "model/telemetry/finding.h"
 

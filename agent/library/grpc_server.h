@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/service.h"
 #include "base/bytes.h"
 #include "base/result.h"

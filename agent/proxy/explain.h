@@ -7,7 +7,7 @@
 #include <string>
 
 #include "agent/proxy/auth/caller.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "model/telemetry/connection.h"
 #include "model/telemetry/finding.h"
 

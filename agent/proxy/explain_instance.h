@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "model/telemetry/connection.h"
 #include "model/telemetry/finding.h"
 

@@ -2,7 +2,7 @@
 
 #include <atomic>
 
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker.h"
 #include "base/clock.h"

@@ -35,7 +35,7 @@
 #include "agent/proxy/telemetry/flow_tally.h"
 #include "agent/proxy/probe/probe.h"
 #include "agent/proxy/telemetry/recent_failures.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "base/function.h"
 #include "base/os/reserved_paths.h"
 #include "base/telemetry/metrics.h"

@@ -1,8 +1,8 @@
 #include "agent/proxy/worker.h"
 
-#include "agent/proxy/tcp/direct.h"
-#include "agent/proxy/tcp/inbound.h"
-#include "agent/proxy/tcp/outbound.h"
+#include "agent/proxy/listeners/direct.h"
+#include "agent/proxy/listeners/inbound.h"
+#include "agent/proxy/listeners/outbound.h"
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/host/original_destination.h"

@@ -10,8 +10,8 @@
 #include <unordered_map>
 #include <vector>
 
-#include "agent/proxy/connection.h"
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/probe/path_probe.h"
 #include "agent/proxy/worker_context.h"
 #include "net/socket/tcp.h"

@@ -10,7 +10,7 @@
 #include <set>
 #include <string>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/service.h"
 #include "model/catalog/config_watch.h"
 #include "net/loop/work_queue.h"

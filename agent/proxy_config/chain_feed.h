@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/state/chain_cache.h"
 #include "model/catalog/config_watch.h"
 #include "model/routing/gateway.h"

@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "base/text/regex_scope.h"
 #include "model/catalog/catalog.h"
 

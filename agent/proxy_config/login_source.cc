@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "agent/doctor/facts.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "model/policy/login_routes.h"
 
 namespace mesh::agent {

@@ -20,7 +20,7 @@
 #include "agent/proxy_config/endpoint_feed.h"
 #include "agent/state/demand.h"
 #include "agent/state/local_state.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "model/catalog/catalog.h"
 #include "model/routing/gateway.h"
 

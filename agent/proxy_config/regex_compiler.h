@@ -5,7 +5,7 @@
 #include <map>
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "base/text/regex_scope.h"
 #include "net/loop/work_queue.h"
 

@@ -4,7 +4,7 @@
 #include <set>
 #include <string>
 
-#include "agent/proxy/remote_site.h"
+#include "agent/proxy/snapshot/remote_site.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::agent {

@@ -5,7 +5,7 @@
 #include <list>
 #include <vector>
 
-#include "agent/proxy/service_loader.h"
+#include "agent/proxy/balancing/service_loader.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "agent/proxy_config/publish_schedule.h"
 #include "agent/proxy_config/regex_compiler.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/rpc/server_channel.h"
 #include "base/result.h"
 #include "base/rng.h"

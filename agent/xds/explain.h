@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "model/telemetry/finding.h"
 
 namespace mesh::agent::xds {

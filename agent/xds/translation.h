@@ -15,7 +15,7 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/xds/protobuf.h"
 
 namespace mesh::agent::xds {

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "agent/doctor/facts.h"
-#include "agent/proxy/service_loader.h"
+#include "agent/proxy/balancing/service_loader.h"
 #include "agent/xds/cpu_budget.h"
 #include "agent/xds/session.h"
 #include "base/telemetry/log.h"

@@ -7,7 +7,7 @@
 
 #include <vector>
 
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "base/os/fd.h"
 #include "base/result.h"
 

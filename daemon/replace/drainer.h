@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "daemon/gateway_thread.h"
 #include "daemon/replace/drain_policy.h"
 #include "daemon/replace/protocol.h"

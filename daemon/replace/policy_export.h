@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/view.h"
 #include "base/os/fd.h"
 #include "base/result.h"

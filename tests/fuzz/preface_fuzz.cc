@@ -2,7 +2,7 @@
 // accepted keeps its bounds and is read again as the same.
 #include <cstdint>
 
-#include "agent/proxy/tcp/preface.h"
+#include "agent/proxy/transport/preface.h"
 #include "base/check.h"
 
 using namespace mesh;

@@ -2,8 +2,8 @@
 // same result as one that has all the input.
 #include <cstdint>
 
-#include "agent/proxy/tcp/caller_header.h"
-#include "agent/proxy/tcp/proxy_header.h"
+#include "agent/proxy/transport/caller_header.h"
+#include "agent/proxy/transport/proxy_header.h"
 #include "base/check.h"
 
 using namespace mesh;

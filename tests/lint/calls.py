@@ -26,7 +26,7 @@ CORES = [
     "agent/proxy/http/request.*", "agent/proxy/http/request_terms*",
     "agent/proxy/auth/admission*", "agent/proxy/balancing/selector*", "agent/proxy/balancing/attempts*",
     "agent/proxy/balancing/outliers*", "agent/proxy/balancing/sticky*", "agent/proxy/telemetry/flow_tally*",
-    "agent/proxy/balancing/candidates*", "agent/proxy/telemetry/mesh_tax*", "agent/proxy/auth/peer*", "agent/proxy/tcp/preface*", "agent/proxy/telemetry/trace_context*", "agent/proxy/telemetry/otlp*",
+    "agent/proxy/balancing/candidates*", "agent/proxy/telemetry/mesh_tax*", "agent/proxy/transport/peer*", "agent/proxy/transport/preface*", "agent/proxy/telemetry/trace_context*", "agent/proxy/telemetry/otlp*",
     "agent/proxy/limits/adaptive_limit*", "agent/proxy/balancing/answer_times*", "agent/proxy/limits/cluster_rates*", "server/traffic/rate_shares*",
     "agent/state/local_config*", "agent/proxy_config/publish_schedule*", "agent/proxy_config/proxy_feed*", "agent/reports/span_delivery*",
     "server/peering/exporter*", "server/peering/import*", "server/peering/projection*", "server/peering/public_rows*", "server/peering/site*",
@@ -40,7 +40,7 @@ EXCEPT = ["gossip/driver*",
           "tests/sim/main.cc"]   # tells how long a run took
 CLOCKLESS = ["storage/*", "tests/sim/*"]
 # Where names reach the proxy as text: API requests, hand-over from another process, and metric labels.
-NAME_INPUTS = ["agent/proxy/explain*", "agent/proxy/probe/path_probe.cc", "agent/proxy/connection.cc",
+NAME_INPUTS = ["agent/proxy/explain*", "agent/proxy/probe/path_probe.cc", "agent/proxy/listeners/connection.cc",
                "agent/proxy/telemetry/metrics.cc"]
 
 CORE_INCLUDES = re.compile(

@@ -7,10 +7,10 @@
 #include <string>
 #include <utility>
 
-#include "agent/proxy/auth/peer.h"
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/limits/budgets.h"
 #include "agent/proxy/telemetry/flow_tally.h"
+#include "agent/proxy/transport/peer.h"
 
 namespace mesh::proxy {
 

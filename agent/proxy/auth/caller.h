@@ -6,8 +6,8 @@
 
 #include <string>
 
-#include "agent/proxy/auth/process_rules.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/process_rules.h"
+#include "agent/proxy/snapshot/snapshot.h"
 
 namespace mesh::net {
 class Stream;

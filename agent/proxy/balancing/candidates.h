@@ -28,7 +28,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "base/rng.h"
 #include "base/time.h"
 

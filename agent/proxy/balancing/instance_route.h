@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "model/service/instance_name.h"
 
 namespace mesh::proxy {

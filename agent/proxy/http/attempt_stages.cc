@@ -1,13 +1,13 @@
 // The stages that run for each attempt: choose an instance, authorize the request and forward it.
 #include <algorithm>
 
-#include "agent/proxy/external_host.h"
 #include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/continue_stream.h"
 #include "agent/proxy/http/exposed_paths.h"
+#include "agent/proxy/http/external_host.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
-#include "agent/proxy/tcp/caller_header.h"
+#include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/worker_context.h"
 #include "federation/peer_trust.h"
 #include "net/http/headers.h"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "agent/proxy/balancing/attempts.h"
-#include "agent/proxy/http/http_pools.h"
+#include "agent/proxy/transport/http_pools.h"
 
 namespace mesh::proxy {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/http/http_calls.h"
-#include "agent/proxy/tcp/caller_header.h"
+#include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {

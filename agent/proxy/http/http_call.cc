@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "agent/proxy/tcp/host_dial.h"
+#include "agent/proxy/transport/host_dial.h"
 #include "agent/proxy/http/cache_control.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_hedge.h"
-#include "agent/proxy/tcp/program_dial.h"
+#include "agent/proxy/transport/program_dial.h"
 #include "agent/proxy/worker_context.h"
 #include "base/prefetch.h"
 #include "model/routing/http_match.h"

@@ -20,11 +20,11 @@
 #include <optional>
 #include <string>
 
-#include "agent/proxy/http/going_away.h"
+#include "agent/proxy/balancing/service_loader.h"
 #include "agent/proxy/http/message_limit.h"
 #include "agent/proxy/http/request_body.h"
 #include "agent/proxy/http/stages.h"
-#include "agent/proxy/service_loader.h"
+#include "agent/proxy/tcp/going_away.h"
 #include "base/recycling.h"
 #include "model/telemetry/call_result.h"
 #include "net/http/stream.h"

@@ -1,10 +1,10 @@
 #include "agent/proxy/http/http_calls.h"
 
-#include "agent/proxy/auth/authorization.h"
 #include "agent/proxy/balancing/frontends.h"
+#include "agent/proxy/http/authorization.h"
 #include "agent/proxy/limits/ingress_client.h"
-#include "agent/proxy/tcp/ingress.h"
-#include "agent/proxy/tcp/proxy_header.h"
+#include "agent/proxy/listeners/ingress.h"
+#include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"

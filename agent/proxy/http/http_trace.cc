@@ -5,7 +5,7 @@
 #include <array>
 #include <charconv>
 
-#include "agent/proxy/auth/authorization.h"
+#include "agent/proxy/http/authorization.h"
 #include "agent/proxy/http/http_call.h"
 #include "net/http/grpc_web.h"
 #include "net/rpc/rpc_grpc.h"

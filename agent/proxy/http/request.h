@@ -5,10 +5,10 @@
 #include <optional>
 #include <string>
 
-#include "agent/proxy/direct_target.h"
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/http/forwarded.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/direct_target.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "agent/proxy/telemetry/metrics.h"
 
 namespace mesh::proxy {

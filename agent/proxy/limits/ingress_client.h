@@ -15,7 +15,7 @@
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/limits/budgets.h"
 #include "agent/proxy/limits/client_key.h"
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 
 namespace mesh::proxy {
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "agent/proxy/tcp/caller_header.h"
+#include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {

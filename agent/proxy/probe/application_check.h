@@ -12,7 +12,7 @@
 #include <string>
 
 #include "agent/proxy/probe/probe.h"
-#include "agent/proxy/tcp/program_dial.h"
+#include "agent/proxy/transport/program_dial.h"
 
 namespace mesh::proxy {
 

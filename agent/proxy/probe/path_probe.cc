@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "agent/proxy/probe/application_check.h"
-#include "agent/proxy/tcp/host_dial.h"
+#include "agent/proxy/transport/host_dial.h"
 #include "agent/proxy/worker_context.h"
 #include "federation/tunnel_dial.h"
 #include "net/tls/tls_stream.h"

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/snapshot.h"
-#include "agent/proxy/tcp/preface.h"
+#include "agent/proxy/snapshot/snapshot.h"
+#include "agent/proxy/transport/preface.h"
 #include "base/function.h"
 
 namespace mesh::proxy {

@@ -20,7 +20,7 @@
 #include <memory>
 #include <optional>
 
-#include "agent/proxy/http/going_away.h"
+#include "agent/proxy/tcp/going_away.h"
 #include "base/bytes.h"
 #include "base/os/fd.h"
 #include "base/function.h"

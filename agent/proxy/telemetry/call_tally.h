@@ -6,7 +6,7 @@
 
 #include <unordered_map>
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "model/telemetry/call_result.h"
 #include "model/telemetry/traffic_history.h"
 

@@ -1,5 +1,5 @@
 // Holds a request until the service's external authorizer has decided.
-#include "agent/proxy/auth/authorization.h"
+#include "agent/proxy/http/authorization.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
 

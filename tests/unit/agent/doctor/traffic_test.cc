@@ -2,8 +2,8 @@
 
 #include "agent/doctor/proxy_protocol.h"
 #include "agent/proxy/probe/application_check.h"
-#include "agent/proxy/tcp/proxy_header.h"
 #include "agent/proxy/telemetry/metrics.h"
+#include "agent/proxy/transport/proxy_header.h"
 #include "tests/test.h"
 #include "tests/unit/agent/proxy/tables.h"
 

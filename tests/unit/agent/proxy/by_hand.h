@@ -1,7 +1,7 @@
 // A peer of a host's mesh port that does what the test wants, also what no agent would do.
 #pragma once
 
-#include "agent/proxy/tcp/preface.h"
+#include "agent/proxy/transport/preface.h"
 #include "net/tls/tls_stream.h"
 #include "tests/unit/agent/proxy/proxy_fixture.h"
 

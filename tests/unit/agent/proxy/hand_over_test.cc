@@ -1,5 +1,5 @@
 // Connections that go on in the proxy of another process. Here both are in one, which makes no difference to them.
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "tests/unit/agent/proxy/proxy_fixture.h"
 
 namespace mesh::proxy::hand_over_test {

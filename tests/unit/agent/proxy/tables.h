@@ -1,7 +1,7 @@
 // Builds the tables of a ProxySnapshot for tests.
 #pragma once
 
-#include "agent/proxy/snapshot.h"
+#include "agent/proxy/snapshot/snapshot.h"
 
 namespace mesh::proxy {
 

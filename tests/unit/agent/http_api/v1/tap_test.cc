@@ -1,6 +1,6 @@
 // Live requests over HTTP.
 #include "agent/http_api/mesh/service_tap.h"
-#include "agent/proxy/connection.h"
+#include "agent/proxy/listeners/connection.h"
 #include "base/clock.h"
 #include "net/crypto/crypto.h"
 #include "tests/unit/agent/http_api/api_fixture.h"

@@ -1,7 +1,7 @@
 // What programs are told of who asks, and that nobody can tell it for himself.
 #include "agent/proxy/http/forwarded.h"
 
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/login/logins.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 

@@ -1,5 +1,5 @@
 // HTTP through the data plane: each request to an instance of its own, and policy for each.
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "base/telemetry/log.h"
 #include "base/text/regex_scope.h"
 #include "agent/proxy/http/http_call.h"

@@ -5,7 +5,7 @@
 
 #include <list>
 
-#include "agent/proxy/handed_connection.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "base/telemetry/log.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 

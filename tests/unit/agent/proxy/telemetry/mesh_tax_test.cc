@@ -1,7 +1,7 @@
 // What the mesh costs a request, and who watches requests.
 #include "agent/proxy/telemetry/mesh_tax.h"
 
-#include "agent/proxy/connection.h"
+#include "agent/proxy/listeners/connection.h"
 #include "agent/proxy/telemetry/taps.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 

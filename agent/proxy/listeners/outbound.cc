@@ -1,0 +1,491 @@
+#include "agent/proxy/listeners/outbound.h"
+
+#include <algorithm>
+
+#include "agent/proxy/balancing/frontends.h"
+#include "agent/proxy/balancing/instance_route.h"
+#include "agent/proxy/limits/ingress_client.h"
+#include "agent/proxy/listeners/frontend_wait.h"
+#include "agent/proxy/transport/caller_header.h"
+#include "agent/proxy/transport/proxy_header.h"
+#include "agent/proxy/worker_context.h"
+#include "base/hash.h"
+#include "base/telemetry/log.h"
+#include "net/host/original_destination.h"
+#include "net/socket/tcp_limits.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+// A long-lived connection must not keep a removed listener open.
+ServiceBind without_socket(ServiceBind bind) {
+  bind.socket.reset();
+  return bind;
+}
+
+// Whether the client dialed an IPv4 address outside the mesh's range.
+bool was_captured(const net::Stream& client) {
+  const auto dialed = net::original_destination(client.descriptor());
+  return dialed && dialed->ip.is_v4() && !dialed->ip.is_loopback();
+}
+
+// Whether the bytes begin with a method and a request target. The HTTP/2 preface does too.
+bool starts_http_request(ByteView bytes) {
+  const std::size_t method_end = bytes.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ-");
+  if (method_end == 0 || method_end == ByteView::npos) return false;
+  const ByteView rest = bytes.substr(method_end);
+  return rest.starts_with(" /") || rest.starts_with(" * HTTP/") || rest.starts_with(" http://") || rest.starts_with(" https://");
+}
+
+}  // namespace
+
+OutboundConnection::OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
+    : Connection(worker, Direction::Outbound), accepted_(std::move(client)), snapshot_(worker.snapshot()) {
+  if (bind != nullptr) bind_ = std::make_unique<const ServiceBind>(without_socket(*bind));
+}
+
+OutboundConnection::~OutboundConnection() = default;
+
+void OutboundConnection::start() {
+  call_state_ = CallState::Pending;
+  if (from_elsewhere()) return let_in();
+  const net::Stream& client = *accepted_;
+  client_ = std::move(accepted_);
+  client_->set_observer(this);
+  route(client);
+}
+
+// client: the stream that client_ owns.
+void OutboundConnection::route(const net::Stream& client) {
+  auto why_not = find_way(client);
+  if (!why_not) return call(source_.is_local_node() && caller_.uid ? fmt::format(" uid {}", *caller_.uid) : std::string());
+  const bool may_be_frontend = why_not->reason == ReasonCode::NoRoute && bind_ && snapshot_->frontends != nullptr && was_captured(client);
+  if (!may_be_frontend) return refuse(std::move(*why_not));
+  await_frontend(std::move(*why_not), [this, &client] { route(client); });
+}
+
+// Calls `retry` with a newer snapshot, or reports the failure if the wait is over.
+void OutboundConnection::await_frontend(EndReport failure, UniqueFunction<void()> retry) {
+  if (frontend_wait_ == nullptr) frontend_wait_ = std::make_unique<FrontendWait>(worker_, source_.budget_name());
+  const bool waits = frontend_wait_->retry_later([this, next = std::move(retry)]() mutable {
+    snapshot_ = worker_.snapshot();
+    next();
+  });
+  if (!waits) refuse(std::move(failure));
+}
+
+// client: see admit().
+void OutboundConnection::call(const std::string& client) {
+  if (!is_loaded(*snapshot_, destination_)) {
+    auto done = [this, client](std::optional<EndReport> failure) {
+      loading_.reset();
+      snapshot_ = worker_.snapshot();
+      if (failure) return instance_address_ || frontend_.port != 0 ? refuse(std::move(*failure)) : call_unloaded(client, std::move(*failure));
+      call(client);
+    };
+    loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_.text()}, std::move(done));
+    return;
+  }
+  if (auto why_not = pin_instance()) {
+    const bool has_unlisted_backend = frontend_.port != 0 && !port_.empty();
+    if (!has_unlisted_backend) return refuse(std::move(*why_not));
+    return await_frontend(std::move(*why_not), [this, client] { call(client); });
+  }
+  frontend_wait_.reset();
+  const bool is_upstream = bind_ && bind_->ingress == nullptr && !bind_->to.service.empty();
+  if (is_upstream && declared_protocol_ == model::Protocol::Tcp) declared_protocol_ = protocol_without_instances(*snapshot_, bind_->to);
+  Status place = admit(destination_, client);
+  if (place.ok() && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
+    snapshot_.reset();
+    return serve_http(port_, std::move(client_), std::move(early_));
+  }
+  const auto* guarded = place.ok() && outsider_ ? find_guarded_chain(*snapshot_, source_.text(), destination_) : nullptr;
+  if (guarded != nullptr && !guarded->tcp_refusal.empty())
+    return refuse({ReasonCode::CallerNotAllowed, "this listener may not reach its service's target; run 'meshctl doctor' on the gateway", {}});
+  tries_ = std::make_unique<Tries>();
+  tries_->service = destination_;
+  tries_->upstream = has_gateway_limits() ? bind_->ingress->upstream : find_upstream(*snapshot_, source_, destination_);
+  if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
+  if (place.ok()) place = worker_.admission().begin_setup(party_);
+  if (!place.ok()) {
+    worker_.refusals().add(std::move(client_));
+    return refuse({ReasonCode::Overloaded, place.error().message, {}});
+  }
+  pending_ = true;
+  if (pinned_ == model::kAnyInstance) tries_->chain = find_chain(*snapshot_, destination_);
+  tries_->deadline = worker_.loop().now() + worker_.limits().setup_time;
+  next_attempt();
+}
+
+std::optional<EndReport> OutboundConnection::pin_backend() {
+  const Frontend* frontend = find_frontend(*snapshot_, frontend_);
+  if (frontend == nullptr) return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", frontend_.to_string()), {}};
+  const std::uint64_t seed = backend_seed(*frontend, client_->remote().address().ip, worker_.rng());
+  const auto choice = choose_backend(*snapshot_, *frontend, {.seed = seed, .service = destination_.text()});
+  if (!choice) return EndReport{ReasonCode::NoHealthyInstance, fmt::format("{} has no ready backend", frontend->name), {}};
+  port_ = choice->backend->port;
+  if (frontend->routed) {
+    frontend_ = {};
+    return std::nullopt;
+  }
+  pinned_ = choice->instance;
+  if (pinned_ != model::kAnyInstance) return std::nullopt;
+  return EndReport{ReasonCode::NoHealthyInstance, fmt::format("{} leads to {}, which the agent on {} has not registered", frontend->name, choice->backend->instance, choice->backend->node), {}};
+}
+
+std::optional<EndReport> OutboundConnection::pin_instance() {
+  if (frontend_.port != 0) return pin_backend();
+  if (!instance_address_) return std::nullopt;
+  auto route = find_instance_route(*snapshot_, destination_, *instance_address_);
+  if (!route) return EndReport{ReasonCode::NoRoute, fmt::format("no instance of {} in the mesh has the address that was dialed", destination_), {}};
+  pinned_ = route->instance;
+  port_ = std::move(route->port);
+  return std::nullopt;
+}
+
+// An HTTP client stays connected, so that each of its requests gets a response with the reason.
+void OutboundConnection::call_unloaded(const std::string& client, EndReport failure) {
+  std::set<model::Protocol> protocols;
+  if (const auto* name = snapshot_->unloaded->find(destination_.text()))
+    for (const model::NamePort& port : (*name)->ports)
+      if (port_.empty() || port.name == port_) protocols.insert(port.protocol);
+  if (protocols.empty() || protocols.contains(model::Protocol::Tcp) || !admit(destination_, client).ok())
+    return refuse(std::move(failure));
+  snapshot_.reset();
+  serve_http(port_, std::move(client_), std::move(early_));
+}
+
+void OutboundConnection::await_service(const std::string& service, UniqueFunction<void()> then, ServiceWait::For what) {
+  auto done = [this, next = std::move(then)](std::optional<EndReport> failure) mutable {
+    loading_.reset();
+    if (failure) return refuse(std::move(*failure));
+    snapshot_ = worker_.snapshot();
+    next();
+  };
+  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{service}, std::move(done), what);
+}
+
+// The wait does not count towards the time for attempts.
+void OutboundConnection::await_certificate() {
+  const auto resume = [this, left = tries_->deadline - worker_.loop().now()] {
+    tries_->deadline = worker_.loop().now() + left;
+    next_attempt();
+  };
+  await_service(source_.text(), resume, ServiceWait::For::Certificate);
+}
+
+// Of those that the caller's service-defaults let it have open.
+std::optional<EndReport> OutboundConnection::take_place() {
+  if (tries_->upstream == nullptr || !tries_->upstream->limits || !tries_->upstream->limits->max_connections) return std::nullopt;
+  const bool gateway = has_gateway_limits();  // they apply to all clients together
+  auto place = worker_.take_place(worker_.breaker(gateway ? Party{source_.text(), destination_} : party_), BreakerKind::Connections, tries_->upstream->limits->max_connections,
+                                  source_.text(), destination_, gateway ? BreakerOwner::Gateway : BreakerOwner::ServiceDefaults);
+  if (!place.ok()) return EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
+  upstream_place_ = std::move(*place);
+  return std::nullopt;
+}
+
+// ---- clients from outside ----
+
+void OutboundConnection::let_in() {
+  source_ = CallerName::of_service(bind_->owner);
+  port_ = bind_->to.port;
+  declared_protocol_ = bind_->to.protocol;
+  // A health check may be reset before its accept. Its address is then unknown, and so is whether a header follows.
+  if (!bind_->ingress->proxy_protocol_from.empty() && accepted_->remote() == net::Endpoint())
+    return refuse({ReasonCode::ResetBySource, "the client reset the connection before it was accepted", {}});
+  const bool sends_header = is_in(bind_->ingress->proxy_protocol_from, accepted_->remote().address().ip);
+  if (!count_client(sends_header)) return;
+  if (!sends_header) return load_backends();
+  proxy_header_ = std::make_unique<ProxyHeaderReader>(*accepted_, worker_.limits().preface_time,
+                                                      [this](std::optional<EndReport> failure) { on_proxy_header(std::move(failure)); });
+}
+
+// Returns false if the connection was rejected.
+bool OutboundConnection::count_client(bool is_proxy) {
+  const net::IpAddress& ip = accepted_->remote().address().ip;
+  is_proxy = is_proxy || is_in(bind_->ingress->trusted_proxies, ip);
+  ingress_client_ = std::make_shared<IngressClient>(worker_, bind_->owner, bind_->at.address(), ip);
+  auto rejection = ingress_client_->admit(is_proxy ? IngressClient::Checks::HostOnly : IngressClient::Checks::All);
+  if (!rejection) return true;
+  worker_.refusals().add(std::move(accepted_));
+  refuse(std::move(*rejection));
+  return false;
+}
+
+// Until now, the connection has counted for the load balancer.
+void OutboundConnection::on_proxy_header(std::optional<EndReport> failure) {
+  proxy_header_.reset();
+  if (failure) {
+    failure->endpoint = fmt::format("{}{}", kMissingProxyHeader, bind_->at.to_string());
+    return refuse(std::move(*failure));
+  }
+  ingress_client_->count_accepted("proxy_header");
+  ingress_client_->release();
+  if (count_client(false)) load_backends();
+}
+
+void OutboundConnection::load_backends() {
+  snapshot_ = worker_.snapshot();
+  std::set<std::string> missing = unloaded_tls_backends(*snapshot_, *bind_);
+  if (missing.empty()) return greet();
+  // After a timeout, clients of the other backends are still served.
+  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::move(missing), [this](const auto&) { greet(); });
+}
+
+void OutboundConnection::greet() {
+  loading_.reset();
+  snapshot_ = worker_.snapshot();
+  greeting_ = std::make_unique<IngressGreeting>(worker_, std::move(accepted_), *bind_,
+                                                [this](IngressGreeting::Outcome outcome) { greeted(std::move(outcome)); });
+}
+
+void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
+  if (auto* refused = std::get_if<EndReport>(&outcome)) return refuse(std::move(*refused));
+  auto& guest = std::get<IngressGreeting::Guest>(outcome);
+  client_ = std::move(guest.client);
+  client_->set_observer(this);
+  greeting_.reset();
+  early_ = std::move(guest.early);
+  if (starts_http_request(early_)) declared_protocol_ = model::Protocol::Http;  // applies only without instances
+  outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
+  if (outsider_->tls || !bind_->ingress->names.empty()) ingress_client_->count_accepted("tls");
+  destination_ = std::move(guest.service);
+  const std::string client = outside_client(client_->remote());
+  if (outsider_->tls && !is_loaded(*snapshot_, destination_))  // ALPN was negotiated without knowing its protocol
+    return call_unloaded(client, {ReasonCode::ServiceNotLoaded, fmt::format("the instances of {} are not loaded", destination_), {}});
+  call(client);
+}
+
+// ---- where to ----
+
+std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client) {
+  net::Endpoint dialled = client.local();
+  const bool in_container = bind_ && !bind_->container.empty();
+  const Route* route = bind_ && !bind_->to.service.empty() ? &bind_->to : find_mesh_route(dialled);
+  if (route != nullptr) destination_ = route->service;
+  if (!in_container) caller_ = worker_.proof().ask(client, dialled);
+  Admission::Identity identity = worker_.admission().identify_process(caller_, destination_, bind_.get());
+  source_ = std::move(identity.source);
+  if (identity.rejection) return std::move(identity.rejection);
+  if (instance_address_ || frontend_.port != 0) return std::nullopt;
+  if (route == nullptr)
+    return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", dialled.to_string()), {}, dialled.to_string()};
+  port_ = route->port;
+  declared_protocol_ = route->protocol;
+  return std::nullopt;
+}
+
+// Where sk_lookup steers, the socket's own address is the mesh address; where nftables redirects, the kernel remembers it.
+const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) {
+  if (dialled.is_unix()) return nullptr;
+  net::Address mesh = dialled.address();
+  if (const Route* route = find_route(*snapshot_, mesh); route != nullptr) return route;
+  if (const Route* route = bind_ && bind_->any_port ? find_main_route(*snapshot_, mesh.ip) : nullptr) return route;
+  if (const auto before = net::original_destination(client_->descriptor())) {
+    dialled = *before;
+    if (const Frontend* frontend = bind_ ? find_frontend(*snapshot_, *before) : nullptr) {
+      const std::uint64_t seed = backend_seed(*frontend, client_->remote().address().ip, worker_.rng());
+      const auto choice = choose_backend(*snapshot_, *frontend, {.seed = seed});
+      destination_ = ServiceName::local(choice ? choice->backend->service : frontend->service);
+      frontend_ = *before;
+      return nullptr;
+    }
+    mesh = redirected_address(*snapshot_, *before);
+    if (const Route* route = find_route(*snapshot_, mesh); route != nullptr) return route;
+    if (const Route* route = bind_ && bind_->any_port ? find_main_route(*snapshot_, mesh.ip) : nullptr) return route;
+  }
+  if (const ServiceName* service = find_block_service(*snapshot_, mesh.ip)) {
+    destination_ = *service;
+    instance_address_ = mesh;
+  }
+  return nullptr;
+}
+
+// ---- attempts ----
+
+// The instances are looked at anew each time: what has become unhealthy meanwhile is not tried.
+void OutboundConnection::next_attempt() {
+  const MonoTime now = worker_.loop().now();
+  const std::size_t attempts_max = worker_.limits().attempts_max;
+  if (tries_->attempts.failed() != 0 && (!tries_->attempts.may_go_on(attempts_max) || now >= tries_->deadline)) return refuse(std::move(tries_->last_failure));
+  const bool found = tries_->attempts.next(worker_.selector(), asked(), now);
+  if (worker_.call_tally().enabled()) tally_attempt();
+  if (!found) {
+    if (tries_->attempts.needs_load()) return await_service(tries_->attempts.service(tries_->service), [this] { next_attempt(); });
+    return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
+  }
+  destination_ = tries_->attempts.service(tries_->service);
+  tries_->began = now;
+  if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
+  try_remote(tries_->attempts.endpoint(), tries_->attempts.is_last(attempts_max));
+}
+
+// destination_ is still that of the previous attempt.
+void OutboundConnection::tally_attempt() {
+  Attempts& attempts = tries_->attempts;
+  if (attempts.has_chosen() || !tried_) subset_ = attempts.subset();
+  if (!attempts.has_chosen()) return;
+  if (std::exchange(tries_->retry_due, false))
+    worker_.call_tally().count_retry(source_, destination_, {destination_, tried_.get()}, tries_->last_failure.reason);
+  tried_ = attempts.chosen().endpoint;
+  if (from_elsewhere()) return;  // anyone can send an incomplete request to an ingress
+  response_key_ = xxh3_64(tried_->instance_id, xxh3_64(tried_->node_id.text(), xxh3_64(port_, xxh3_64(source_.text()))));
+}
+
+Asked OutboundConnection::asked() const {
+  return {tries_->service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get(), {}, pinned_};
+}
+
+void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
+  const LocalInstance* instance = find_instance(*worker_.snapshot(), endpoint.instance_id, destination_.text());
+  const LocalPort port = select_port(instance, tries_->attempts.port(), Payload::Opaque);
+  if (port.address == nullptr) return attempt_failed(port.failure());
+  const model::Decision decision = decide(instance->id, instance);
+  if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
+  if (auto full = take_inbound_slot(*instance)) return attempt_failed(std::move(*full));
+  tries_->connect = std::make_unique<ProgramDial>(
+      worker_, *instance, *port.address, tries_->deadline,
+      [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
+}
+
+void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header) {
+  tries_->connect.reset();
+  if (!result.ok()) return attempt_failed({dial_reason(result.error()), result.error().message, {}});
+  if (header != model::ProxyProtocol::None) response_key_ = 0;  // the header would look like the caller's data
+  early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_.text()));
+  on_dial_done(std::move(*result), {});
+}
+
+void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) {
+  leave_local();
+  HostTarget target = target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh, endpoint.node_id.text());
+  target.alpn = kMeshTcpAlpn;
+  target.offer_pooling = true;
+  target.deadline = tries_->deadline;
+  // The time of one attempt leaves room for others; the last one may use up what there is.
+  target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
+  target.party = party_.name();
+  if (target.identity == nullptr && worker_.loader().expects_certificate(source_.text(), worker_.loop().now())) return await_certificate();
+  if (target.identity == nullptr || target.trust == nullptr)
+    return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
+  Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};
+  if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
+  tries_->dial = std::make_unique<RemoteDial>(worker_, source_, std::move(target), preface, *this);
+  if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
+}
+
+void OutboundConnection::attempt_failed(EndReport report) {
+  worker_.metrics().attempt_failed(destination_, report.reason);
+  const MonoTime now = worker_.loop().now();
+  inbound_slot_.reset();
+  const bool full = report.reason == ReasonCode::ConnectionLimit;  // the instance is healthy: no ejection or failover
+  if (full)
+    Candidates::rest(tries_->attempts.chosen().use, now + kFullInstanceRest);
+  else if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now))
+    worker_.report_ejection(destination_, tries_->attempts.endpoint().instance_id, "unreachable", report);
+  tries_->last_failure = std::move(report);
+  tries_->retry_due = true;
+  tries_->attempts.exclude(full);
+  next_attempt();
+}
+
+void OutboundConnection::attempt_succeeded(Duration took) {
+  if (tries_->attempts.candidates().connected(tries_->attempts.chosen().use, took, worker_.loop().now()))
+    LOG_INFO("ejected instance recovered", {"destination", destination_.text()}, {"endpoint", tries_->attempts.endpoint().instance_id});
+}
+
+void OutboundConnection::refuse(EndReport report) {
+  const bool policy = report.reason == ReasonCode::DeniedByIntention || report.reason == ReasonCode::DeniedByDefault ||
+                      report.reason == ReasonCode::CallerNotAllowed;
+  if (policy && source_.is_local_node()) report.text = with_caller(std::move(report.text));
+  cut(std::move(report));
+}
+
+// Whoever is denied as node/NAME wants to know why it is not the service that it should be.
+std::string OutboundConnection::with_caller(std::string text) const {
+  const std::string why = why_no_service(*worker_.snapshot(), caller_, worker_.cgroups());
+  return why.empty() ? text : fmt::format("{}; {}", text, why);
+}
+
+// ---- the program's first bytes, from the dial until the status ----
+
+void OutboundConnection::on_data(ByteView data) {
+  net::set_on_close(client_->descriptor(), net::OnClose::Reset);  // as the relay will: bytes are taken that may never arrive
+  early_.append(data);
+  if (early_.size() >= kEarlyBytesMax) client_->pause_reading();
+  if (tries_ && tries_->dial) tries_->dial->write_early(data);
+}
+
+void OutboundConnection::on_end() { client_ended_ = true; }
+
+void OutboundConnection::on_failed(const Error& error) { cut({ReasonCode::ResetBySource, error.message, {}}); }
+
+// ---- the result of an attempt ----
+
+void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) {
+  const bool remote = tries_->dial != nullptr;
+  const bool early_sent = remote && !tries_->dial->reused();
+  attempt_succeeded(remote ? tries_->dial->answer_time() : worker_.loop().now() - tries_->began);
+  client_->pause_reading();
+  if (remote) {
+    lease_ = tries_->dial->lease();
+    auto fault = take_peer(tries_->dial->trust(), tries_->dial->peer());
+    worker_.loop().destroy_later(std::move(tries_->dial));
+    if (fault) return cut(std::move(*fault));
+  }
+  if (client_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
+  no_longer_pending();
+  snapshot_.reset();
+  model::Timeouts timeouts = tries_->attempts.endpoint().timeouts;
+  if (!tries_->attempts.endpoint().local) timeouts.idle = timeouts.half_close = {};
+  use_ = std::move(tries_->attempts.chosen().use);
+  tries_.reset();
+  const Bytes early = std::exchange(early_, Bytes());
+  RelayStart start{.for_source = rest, .source_ended = client_ended_};
+  if (early_sent) start.destination_has = early.size();
+  else start.for_destination = early;  // read for another host, which refused or was not reached; and what tells of the caller
+  relay(std::move(client_), std::move(stream), start, timeouts);
+}
+
+void OutboundConnection::on_dial_failed(DialFailure failure) {
+  if (tries_->dial) worker_.loop().destroy_later(std::move(tries_->dial));
+  client_->pause_reading();
+  if (failure.in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure.reason);
+  EndReport report{failure.reason, std::move(failure.text), std::move(failure.rule),
+                   fmt::format("{} at {}", tries_->attempts.endpoint().instance_id, agent_location(*worker_.snapshot(), destination_, tries_->attempts.endpoint()))};
+  // Other instances would say the same.
+  constexpr ReasonCode kPolicy[] = {ReasonCode::DeniedByIntention, ReasonCode::DeniedByDefault, ReasonCode::TokenRequired, ReasonCode::DeniedByAuthorizer};
+  const bool policy = std::find(std::begin(kPolicy), std::end(kPolicy), report.reason) != std::end(kPolicy);
+  if (policy || failure.overloaded_here) return refuse(std::move(report));
+  if (failure.maybe_delivered) tries_->deadline = worker_.loop().now();  // it counts against the instance, and was the last attempt
+  attempt_failed(std::move(report));
+}
+
+void OutboundConnection::no_longer_pending() {
+  if (std::exchange(pending_, false)) worker_.admission().end_setup(party_);
+}
+
+void OutboundConnection::release() {
+  no_longer_pending();
+  loading_.reset();
+  frontend_wait_.reset();
+  proxy_header_.reset();
+  if (accepted_) accepted_->reset();
+  greeting_.reset();
+  if (client_) client_->reset();
+  client_.reset();
+  if (tries_) tries_->connect.reset();
+  if (tries_ && tries_->dial) {
+    tries_->dial->cancel();
+    worker_.loop().destroy_later(std::move(tries_->dial));
+  }
+  tries_.reset();
+  use_ = {};
+  snapshot_.reset();
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,115 @@
+// A connection that a local program made to a mesh address, or to the address of an upstream, or a client from outside the mesh to
+// an ingress. Worker loop only.
+//
+// Steps: who calls (kernel; from outside: the service that lets it in) -> where to (route; ingress.h) -> which instances (candidates) -> one after the other until one connects,
+// bounded in number and time -> relay. An instance of this node is authorized here and dialled directly; another one is
+// asked for at its host. A connection to an instance's own address tries no other. What policy denies is not tried elsewhere. When all fail the program's connection is reset.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "agent/proxy/balancing/attempts.h"
+#include "agent/proxy/limits/breaker.h"
+#include "agent/proxy/listeners/connection.h"
+#include "agent/proxy/balancing/service_loader.h"
+#include "agent/proxy/listeners/ingress.h"
+#include "agent/proxy/transport/program_dial.h"
+#include "agent/proxy/listeners/proxy_header_reader.h"
+#include "agent/proxy/transport/remote_dial.h"
+#include "net/socket/tcp.h"
+
+namespace mesh::proxy {
+
+inline constexpr std::size_t kEarlyBytesMax = 16 * 1024;  // of the program, sent before the status and kept until then
+
+class FrontendWait;
+
+class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
+ public:
+  // bind: the listener was made for it; null: a mesh address.
+  OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind);
+  ~OutboundConnection() override;
+
+  void start() override;
+  [[nodiscard]] bool from_elsewhere() const override { return bind_ && bind_->ingress != nullptr; }
+
+ private:
+  struct Tries {
+    std::shared_ptr<const model::RouteChain> chain;           // of the service; null: none
+    std::shared_ptr<const model::UpstreamSettings> upstream;  // what the caller says of the service; null: nothing
+    Attempts attempts;
+    MonoTime began{};  // the last one
+    MonoTime deadline{};
+    EndReport last_failure;
+    bool retry_due = false;  // last_failure counts as retried if another attempt follows
+    ServiceName service;  // that the client called; destination_ follows the attempts
+    std::unique_ptr<ProgramDial> connect;
+    std::unique_ptr<RemoteDial> dial;
+  };
+
+  void route(const net::Stream& client);
+  void await_frontend(EndReport failure, UniqueFunction<void()> retry);
+  void let_in();
+  [[nodiscard]] bool count_client(bool is_proxy);
+  void on_proxy_header(std::optional<EndReport> failure);
+  void load_backends();
+  void greet();
+  void await_service(const std::string& service, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
+  void await_certificate();
+  [[nodiscard]] std::optional<EndReport> pin_instance();
+  [[nodiscard]] std::optional<EndReport> pin_backend();
+  void greeted(IngressGreeting::Outcome outcome);
+  void call_unloaded(const std::string& client, EndReport failure);
+  void call(const std::string& client);
+  std::optional<EndReport> find_way(const net::Stream& client);
+  // dialled: the stream's own address; becomes what it was before a redirect. For the address of an instance, this
+  // sets destination_ and instance_address_ instead of returning a route. For a frontend, it sets frontend_.
+  const Route* find_mesh_route(net::Endpoint& dialled);
+  void next_attempt();
+  void tally_attempt();
+  void try_local(const MeshEndpoint& endpoint);
+  void try_remote(const MeshEndpoint& endpoint, bool is_last);
+  void local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header);
+  void attempt_failed(EndReport report);
+  void attempt_succeeded(Duration took);
+  void refuse(EndReport report);
+  void no_longer_pending();
+  [[nodiscard]] std::string with_caller(std::string text) const;
+  [[nodiscard]] Asked asked() const;
+  [[nodiscard]] bool has_gateway_limits() const { return from_elsewhere() && bind_->ingress->upstream != nullptr; }
+  [[nodiscard]] std::optional<EndReport> take_place();
+
+  // The client before the status (StreamObserver).
+  void on_data(ByteView data) override;
+  void on_end() override;
+  void on_failed(const Error& error) override;
+
+  [[nodiscard]] ByteView early_bytes() const override { return early_; }
+  void on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) override;
+  void on_dial_failed(DialFailure failure) override;
+
+  void release() override;
+
+  std::unique_ptr<net::Stream> accepted_;  // until start()
+  std::unique_ptr<ProxyHeaderReader> proxy_header_;
+  std::unique_ptr<IngressGreeting> greeting_;
+  std::unique_ptr<net::ByteStream> client_;
+  std::unique_ptr<const ServiceBind> bind_;  // null: a mesh address
+  CallerFacts caller_;
+  // Of the time of the call; let go of when bytes flow.
+  ProxySnapshotPtr snapshot_;
+  std::string port_;
+  std::optional<net::Address> instance_address_;  // the mesh address, if it belongs to one instance
+  model::Protocol declared_protocol_ = model::Protocol::Tcp;  // of the route
+  std::unique_ptr<ServiceWait> loading_;
+  std::unique_ptr<FrontendWait> frontend_wait_;
+  std::unique_ptr<Tries> tries_;  // null: none is made here, as for HTTP, or bytes flow
+  Bytes early_;
+  bool client_ended_ = false;
+  bool pending_ = false;  // counts as being set up
+};
+
+}  // namespace mesh::proxy

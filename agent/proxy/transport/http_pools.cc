@@ -1,0 +1,294 @@
+#include "agent/proxy/transport/http_pools.h"
+
+#include <algorithm>
+
+#include "agent/proxy/http/authorization.h"
+#include "agent/proxy/limits/client_key.h"
+#include "agent/proxy/tcp/relay.h"
+#include "agent/proxy/transport/host_dial.h"
+#include "agent/proxy/transport/program_dial.h"
+#include "agent/proxy/worker_context.h"
+#include "base/recycling.h"
+#include "net/tls/tls_stream.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+constexpr Duration kForgetEvery = seconds(30);
+constexpr Duration kDrainPollInterval = milliseconds(20);
+constexpr std::string_view kClientReserveOwner = " clients";  // not a valid name of a caller
+
+// So that handshake_reason() gives the reason back.
+Error error_of(const DialFailure& failure) {
+  const Code code = failure.reason == ReasonCode::PeerUntrusted      ? Code::Unauthenticated
+                    : failure.reason == ReasonCode::HostTimeout      ? Code::Timeout
+                    : failure.reason == ReasonCode::HostUnreachable  ? Code::Unavailable
+                    : failure.overloaded_here                        ? kOverloadedHere
+                    : failure.reason == ReasonCode::Overloaded       ? Code::Overloaded
+                    : failure.reason == ReasonCode::InstanceUnknown  ? Code::NotFound
+                                                                     : Code::Corrupt;
+  return Error(code, failure.text);
+}
+
+// A pool that is never idle sees a new certificate every day. Beyond the limit it forgets their serial numbers.
+void remember_peer(std::vector<Peer>& peers, Peer peer) {
+  constexpr std::size_t kSerialsMax = 64;
+  if (peers.size() >= kSerialsMax) {
+    for (Peer& earlier : peers) earlier.serial.clear();
+    peers.erase(std::unique(peers.begin(), peers.end()), peers.end());
+  }
+  std::erase(peers, peer);
+  peers.push_back(std::move(peer));
+}
+
+HttpPools::AgentCall call_of(const HttpPools::AgentKey& key) {
+  return {key.source, key.service, key.host, key.version, std::string(key.node_id)};
+}
+
+net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_view port) {
+  net::HttpPoolOptions options;
+  const model::Protocol protocol = protocol_of(instance, port);
+  if (protocol != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
+  // Web servers close idle HTTP/2 connections as early as HTTP/1.1 ones, and a request can cross that.
+  options.http2.idle_time_max = protocol == model::Protocol::Grpc ? kAgentIdleTimeMax : options.idle_time_max;
+  options.http2.keepalive_interval = kNoPings;
+  options.await_stream_limit = true;
+  return options;
+}
+
+net::HttpPoolOptions agent_options(const HttpPools::AgentCall& call) {
+  net::HttpPoolOptions options;
+  options.version = call.version;
+  options.http2.header_case = options.http2.agent_extensions = true;
+  options.http2.headers_bytes_max = kAgentHeadersBytesMax;
+  // Between sites, retransmissions can take this long, so only the slower keepalive applies.
+  if (!call.service.is_remote()) options.http2.request_silence_max = seconds(1);
+  else configure_for_wan(options.http2);
+  if (call.service.is_remote() && call.version == net::HttpPoolOptions::Version::Http2)
+    options.age_max = kSiteConnectionAgeMax;
+  options.http2.idle_time_max = kAgentIdleTimeMax;
+  return options;
+}
+
+// Such connections last as long as their client's.
+net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
+  options.idle_time_max = options.http2.idle_time_max = net::Http1ServerOptions().idle_time_max;
+  options.age_max = {};
+  options.connections_max = sequential ? 1 : kCallersOwnConnectionsMax;
+  options.http1.reuse_after_early_response = true;  // a challenge precedes the end of an upload
+  return options;
+}
+
+}  // namespace
+
+HttpPools::HttpPools(WorkerContext& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
+
+HttpPools::~HttpPools() = default;
+
+net::HttpClientPool& HttpPools::program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller) {
+  net::HttpClientPool& common = shared(instance, port, greeting);
+  if (!common.full()) return common;
+  net::HttpClientPool& own = *program_pool(instance, port, greeting, caller).pool;
+  return own.full() ? common : own;
+}
+
+net::HttpClientPool* HttpPools::client_reserve(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::IpAddress& client, FairQuota::Slot& slot) {
+  Program& reserve = program_pool(instance, port, greeting, kClientReserveOwner);
+  if (reserve.clients == nullptr) reserve.clients = std::make_unique<FairQuota>(kClientReserveConnectionsMax);
+  slot = reserve.clients->acquire(ClientKey::of(client).to_string());
+  return slot ? reserve.pool.get() : nullptr;
+}
+
+HttpPools::Program& HttpPools::program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner) {
+  const auto& instances = worker_.snapshot()->instances;
+  const auto known = programs_.find(ProgramKey(instance.id, port, greeting, owner));
+  if (known != programs_.end()) {
+    Program& program = known->second;
+    if (program.seen_in == instances || program.instance == instance) {
+      program.seen_in = instances;
+      return program;
+    }
+    former_.push_back(std::move(program.pool));
+    programs_.erase(known);
+  }
+  net::HttpPoolOptions options = program_options(instance, port);
+  if (!owner.empty()) options.connections_max = owner == kClientReserveOwner ? kClientReserveConnectionsMax : kCallersOwnConnectionsMax;
+  auto pool = make_program_pool(instance, port, greeting, options);
+  stay_active();
+  return programs_.emplace(std::tuple(instance.id, std::string(port), greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second;
+}
+
+std::unique_ptr<net::HttpClientPool> HttpPools::make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed) {
+  return std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, name = std::string(port), greeting](net::HttpClientPool::OnConnected done) {
+    return dial_program(instance, name, greeting, std::move(done));
+  }, std::move(on_closed));
+}
+
+std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done) {
+  return std::make_shared<ProgramDial>(worker_, instance, *find_dial(instance, port), kNever,
+                                       [greeting, done = std::move(done)](Result<std::unique_ptr<net::ByteStream>> result) mutable {
+                                         if (result.ok()) (*result)->set_options({.write_stall_max = kRelayStallMax});
+                                         if (result.ok() && !greeting.empty()) (*result)->write(greeting);
+                                         done(std::move(result));
+                                       });
+}
+
+const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
+  if (const auto known = agents_.find(key); known != agents_.end()) return known->second;
+  const AgentCall call = call_of(key);
+  Agent& added = agents_[call];
+  added.location = location_of(call);
+  added.route = worker_.snapshot()->sites->route_of(call.service);
+  added.pool = make_agent_pool(call, added, agent_options(call));
+  stay_active();
+  return added;
+}
+
+std::string HttpPools::location_of(const AgentCall& call) const {
+  return " at " + (call.node_id.empty() ? call.host.to_string() : host_name(*worker_.snapshot(), call.service, call.node_id));
+}
+
+std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, bool sequential, const std::function<void()>& on_closed) {
+  const auto added = dedicated_.emplace_back(std::make_shared<Agent>());
+  added->pool = make_program_pool(instance, port, greeting, dedicate(program_options(instance, port), sequential), on_closed);
+  stay_active();
+  return added;
+}
+
+std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_agent(const AgentKey& key, const std::function<void()>& on_closed) {
+  const AgentCall call = call_of(key);
+  const auto added = dedicated_.emplace_back(std::make_shared<Agent>());
+  added->location = location_of(call);
+  added->pool = make_agent_pool(call, *added, dedicate(agent_options(call), key.version == net::HttpPoolOptions::Version::Http1), on_closed);
+  stay_active();
+  return added;
+}
+
+std::unique_ptr<net::HttpClientPool> HttpPools::make_agent_pool(const AgentCall& call, Agent& agent, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed) {
+  return std::make_unique<net::HttpClientPool>(
+      worker_.loop(), options,
+      [this, call, &agent](net::HttpClientPool::OnConnected done) { return dial_agent(call, agent, std::move(done)); }, std::move(on_closed));
+}
+
+std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, Agent& agent, net::HttpClientPool::OnConnected done) {
+  struct Dial {
+    HostTarget target;
+    std::unique_ptr<HostDial> dial{};
+  };
+  auto dial = std::make_shared<Dial>(Dial{target_for(*worker_.snapshot(), call.source, call.service, call.host, call.node_id)});
+  HostTarget& target = dial->target;
+  target.alpn = call.version == net::HttpPoolOptions::Version::Http2 ? kMeshHttpAlpn : kMeshUpgradeAlpn;
+  target.deadline = worker_.loop().now() + worker_.limits().setup_time;
+  target.attempt_time = worker_.limits().attempt_time;
+  target.party = Party{call.source.text(), call.service}.name();
+  dial->dial = std::make_unique<HostDial>(worker_.loop(), worker_.pool(), target, [this, &agent, trust = target.trust, done = std::move(done)](std::variant<SecuredHost, DialFailure> result) mutable {
+    if (const auto* failure = std::get_if<DialFailure>(&result)) {
+      if (failure->in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure->reason);
+      return done(error_of(*failure));
+    }
+    auto& secured = std::get<SecuredHost>(result);
+    const auto& now = *worker_.snapshot();
+    const auto removed = removed_roots(trust.get(), now.identities->trust.get());
+    if (const auto rejection = worker_.admission().recheck_peer(secured.peer, removed)) return done(Error(Code::Unauthenticated, rejection->text));
+    remember_peer(agent.peers, std::move(secured.peer));
+    done(std::unique_ptr<net::ByteStream>(std::move(secured.stream)));
+  });
+  return dial;
+}
+
+net::HttpClientPool& HttpPools::authorizer(std::uint16_t port, bool single_use) {
+  auto& found = authorizers_[{port, single_use}];
+  if (found) return *found;
+  const net::HttpPoolOptions options{.http1 = {.keep_alive = !single_use}, .connections_max = kAuthorizerConnectionsMax};
+  found = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, port](net::HttpClientPool::OnConnected done) -> std::shared_ptr<void> {
+    const net::ConnectOptions connect{.deadline = worker_.loop().now() + worker_.limits().attempt_time};
+    return std::make_shared<net::StreamConnect>(worker_.loop(), net::Endpoint(net::IpAddress::loopback(), port), connect,
+                                                [done = std::move(done)](Result<std::unique_ptr<net::Stream>> result) mutable {
+                                                  if (result.ok()) done(std::unique_ptr<net::ByteStream>(std::move(*result)));
+                                                  else done(std::move(result).error());
+                                                });
+  });
+  stay_active();
+  return *found;
+}
+
+std::optional<Peer> HttpPools::Agent::peer() const {
+  if (peers.empty()) return std::nullopt;
+  Peer newest = peers.back();
+  if (peers.size() > 1) newest.serial.clear();  // the connection may use any of them
+  return newest;
+}
+
+bool HttpPools::close_idle() {
+  bool empty = true;
+  const auto retire = [&empty](const std::unique_ptr<net::HttpClientPool>& pool) {
+    if (pool == nullptr) return;
+    pool->retire();
+    empty = empty && pool->empty();
+  };
+  for (const auto& [key, program] : programs_) retire(program.pool);
+  for (const auto& [call, agent] : agents_) {
+    retire(agent.pool);
+    std::ranges::for_each(agent.draining, retire);
+  }
+  for (const auto& agent : dedicated_) retire(agent->pool);
+  std::ranges::for_each(former_, retire);
+  return empty;
+}
+
+void HttpPools::drain(MonoTime deadline, UniqueFunction<void()> then) {
+  if (close_idle()) return then();
+  drain_timer_.emplace(worker_.loop(), [this, deadline, done = std::move(then)]() mutable {
+    if (worker_.loop().now() < deadline && !close_idle()) return drain_timer_->start_after(kDrainPollInterval);
+    std::exchange(done, nullptr)();
+  });
+  drain_timer_->start_after({});
+}
+
+void HttpPools::update_routes() {
+  for (auto& [call, agent] : agents_) {
+    auto route = worker_.snapshot()->sites->route_of(call.service);
+    if (route == agent.route) continue;
+    agent.route = std::move(route);
+    if (!agent.pool->empty()) agent.draining.push_back(std::exchange(agent.pool, make_agent_pool(call, agent, agent_options(call))));
+  }
+}
+
+void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
+  for (auto& [call, agent] : agents_) recheck_peers(agent, removed_roots);
+  for (const auto& agent : std::vector(dedicated_))  // a request that fails may add one
+    if (agent->pool) recheck_peers(*agent, removed_roots);
+}
+
+void HttpPools::recheck_peers(Agent& agent, std::span<const Bytes> removed_roots) {
+  const auto untrusted = [&](const Peer& peer) { return worker_.admission().recheck_peer(peer, removed_roots).has_value(); };
+  if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) return;
+  agent.peers.clear();
+  const Error why = error(Code::Unauthenticated, "the peer agent's certificate is no longer trusted");
+  agent.pool->close(why);
+  for (const auto& pool : agent.draining) pool->close(why);
+}
+
+// A worker recycles memory only while it has pools.
+void HttpPools::stay_active() {
+  start_recycling();
+  if (timer_.deadline() == kNever) timer_.start_after(kForgetEvery);
+}
+
+void HttpPools::forget_idle() {
+  stop_recycling();  // frees what a burst left behind
+  std::erase_if(programs_, [](const auto& entry) { return entry.second.pool->empty(); });
+  std::erase_if(former_, [](const auto& pool) { return pool->empty(); });
+  for (auto& [call, agent] : agents_)
+    std::erase_if(agent.draining, [](const auto& pool) { return pool->empty(); });
+  std::erase_if(
+      agents_, [](const auto& entry) { return entry.second.pool->empty() && entry.second.draining.empty(); });
+  std::erase_if(dedicated_, [](const auto& agent) { return agent.use_count() == 1 && (!agent->pool || agent->pool->empty()); });
+  std::erase_if(authorizers_, [](const auto& entry) { return entry.second->empty(); });
+  if (!programs_.empty() || !former_.empty() || !agents_.empty() || !dedicated_.empty() || !authorizers_.empty()) stay_active();
+}
+
+}  // namespace mesh::proxy

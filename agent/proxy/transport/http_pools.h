@@ -1,0 +1,151 @@
+// A worker's connections by HTTP, kept for the next request: to programs of this host, and to other agents, one for each caller,
+// service and host. Worker loop only.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "agent/proxy/snapshot/snapshot.h"
+#include "agent/proxy/transport/peer.h"
+#include "base/clock.h"
+#include "base/fair_quota.h"
+#include "net/http/pool.h"
+#include "net/http1/writer.h"
+#include "net/loop/timer.h"
+
+namespace mesh::proxy {
+
+class WorkerContext;
+
+inline constexpr std::string_view kMeshHttpAlpn = "h2";
+inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
+inline constexpr Duration kAgentIdleTimeMax = seconds(60);
+inline constexpr std::size_t kAgentHeadersBytesMax = 136 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
+inline constexpr std::size_t kCallersOwnConnectionsMax = 64;
+inline constexpr std::size_t kClientReserveConnectionsMax = 512;
+// Of programs by HTTP/2: servers of gRPC close a connection whose client asks often whether they are there.
+inline constexpr Duration kNoPings = hours(24 * 365);
+// Of an error of agent(): our own handshakes are what is short, no other instance would do better.
+inline constexpr Code kOverloadedHere = Code::Precondition;
+
+// Well below the default restart.drain_timeout, so that requests leave a replaced gateway before it exits.
+inline constexpr Duration kSiteConnectionAgeMax = minutes(5);
+
+// Lets busy streams fill a link between sites, while stalled streams still cannot block the others.
+inline constexpr std::uint32_t kSiteSpareWindowBytes = 16 * 1024 * 1024;
+inline constexpr std::uint32_t kSiteWindowBytesMin = 128 * 1024;
+inline void configure_for_wan(net::Http2Options& options) {
+  options.wan = true;
+  options.spare_window_bytes = options.adaptive_window_bytes_max = kSiteSpareWindowBytes;
+  options.connection_window_bytes = kSiteWindowBytesMin;
+  options.held_bytes_max += kSiteSpareWindowBytes;
+}
+
+class HttpPools {
+ public:
+  explicit HttpPools(WorkerContext& worker);
+  ~HttpPools();
+  HttpPools(const HttpPools&) = delete;
+  HttpPools& operator=(const HttpPools&) = delete;
+
+  // REQUIRES an instance of the worker's snapshot, and find_dial() of the port. greeting: what tells the program of its caller before the first byte (caller_header.h).
+  // All callers share its connections; while those are taken each has kCallersOwnConnectionsMax more, so that none shuts out the others.
+  [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller);
+  // For an ingress client while all shared connections are taken: further ones, of which an address may use as many as it leaves
+  // free. The request must keep `slot`. Null if the address has its part.
+  [[nodiscard]] net::HttpClientPool* client_reserve(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::IpAddress& client, FairQuota::Slot& slot);
+  // The connections that all callers share.
+  [[nodiscard]] net::HttpClientPool& shared(const LocalInstance& instance, std::string_view port, const Bytes& greeting) { return *program_pool(instance, port, greeting, {}).pool; }
+  struct AgentKey {
+    const CallerName& source;
+    const ServiceName& service;
+    net::Address host;
+    net::HttpPoolOptions::Version version;
+    std::string_view node_id;  // empty in this cluster, where the address identifies the host
+
+    [[nodiscard]] static AgentKey of(const CallerName& from, const ServiceName& to, const MeshEndpoint& endpoint, net::HttpPoolOptions::Version by) {
+      return {from, to, endpoint.mesh, by, to.is_remote() ? std::string_view(endpoint.node_id.text()) : std::string_view()};
+    }
+    [[nodiscard]] auto fields() const { return std::tie(source.text(), service.text(), host, version, node_id); }
+  };
+  struct AgentCall {
+    CallerName source;
+    ServiceName service;
+    net::Address host;
+    net::HttpPoolOptions::Version version;
+    std::string node_id;
+    operator AgentKey() const { return {source, service, host, version, node_id}; }
+  };
+  struct Agent {
+    std::unique_ptr<net::HttpClientPool> pool;
+    std::vector<Peer> peers{};  // of its connections, the newest last
+    std::string location{};     // " at ADDRESS"
+
+    std::shared_ptr<const federation::TunnelRoute> route{};        // of `pool`
+    std::vector<std::unique_ptr<net::HttpClientPool>> draining{};  // pools on earlier routes
+
+    // What the certificate proved with which it answered last.
+    [[nodiscard]] std::optional<Peer> peer() const;
+  };
+  [[nodiscard]] const Agent& agent(const AgentKey& key);
+  // Of a program at this port of the host, which is asked about requests (authorization.h). single_use: each connection carries one request.
+  [[nodiscard]] net::HttpClientPool& authorizer(std::uint16_t port, bool single_use);
+  // Connections for one client alone (bound_login.h), which stay open until it retires the pool. It may then reset an empty one.
+  [[nodiscard]] std::shared_ptr<Agent> dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, bool sequential, const std::function<void()>& on_closed);
+  [[nodiscard]] std::shared_ptr<Agent> dedicated_agent(const AgentKey& key, const std::function<void()>& on_closed);
+
+  // For a worker without clients: closes idle connections and returns whether none is left. The end of an upload can still be
+  // queued after its client has had the response and left.
+  [[nodiscard]] bool close_idle();
+  // Calls `then` once close_idle() is true, which may be now, or at the deadline.
+  void drain(MonoTime deadline, UniqueFunction<void()> then);
+
+  // Moves new requests to the current route to each site. Requests in flight keep their connections.
+  void update_routes();
+  // Ends connections to agents whose certificate does not count any more (peer.h).
+  void recheck_peers(std::span<const Bytes> removed_roots);
+  [[nodiscard]] std::string_view date() { return date_.at(wall_now()); }  // for answers without one (RFC 9110 section 6.6.1)
+
+ private:
+  using ProgramKey = std::tuple<std::string_view, std::string_view, ByteView, std::string_view>;  // instance, port, greeting, whose own
+  struct ProgramOrder {
+    using is_transparent = void;
+    bool operator()(const ProgramKey& a, const ProgramKey& b) const { return a < b; }
+  };
+  struct AgentOrder {
+    using is_transparent = void;
+    bool operator()(const AgentKey& a, const AgentKey& b) const { return a.fields() < b.fields(); }
+  };
+  struct Program {
+    LocalInstance instance;                         // as its connections reach it
+    std::shared_ptr<const LocalInstances> seen_in;  // with that
+    std::unique_ptr<net::HttpClientPool> pool;
+    std::unique_ptr<FairQuota> clients{};  // only of the reserve
+  };
+  [[nodiscard]] Program& program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner);
+  [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
+  [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, Agent& agent, net::HttpClientPool::OnConnected done);
+  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
+  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_agent_pool(const AgentCall& call, Agent& agent, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
+  [[nodiscard]] std::string location_of(const AgentCall& call) const;
+  void recheck_peers(Agent& agent, std::span<const Bytes> removed_roots);
+  void stay_active();
+  void forget_idle();
+
+  WorkerContext& worker_;
+  std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
+  std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
+  std::map<AgentCall, Agent, AgentOrder> agents_;
+  std::vector<std::shared_ptr<Agent>> dedicated_;
+  std::map<std::pair<std::uint16_t, bool>, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port and single use
+  net::Timer timer_;
+  std::optional<net::Timer> drain_timer_;
+  net::HttpDate date_;
+};
+
+}  // namespace mesh::proxy

@@ -1,0 +1,79 @@
+#include "agent/proxy/transport/program_dial.h"
+
+#include <algorithm>
+
+#include "agent/proxy/worker_context.h"
+#include "net/host/own_address.h"
+
+namespace mesh::proxy {
+
+ProgramDial::ProgramDial(WorkerContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done)
+    : worker_(worker), on_done_(std::move(on_done)), tls_(instance.tls) {
+  const ProxyLimits& limits = worker.limits();
+  const bool plain_here = where.address().ip.is_loopback() && !tls_;
+  const Duration by_default = plain_here ? limits.dial_time : limits.outside_dial_time;
+  deadline_ = std::min(latest, worker.loop().now() + (instance.limits.connect_timeout != Duration{} ? instance.limits.connect_timeout : by_default));
+  for (auto ip = instance.more_addresses.rbegin(); ip != instance.more_addresses.rend(); ++ip) left_.emplace_back(*ip, where.address().port);
+  left_.push_back(where);
+  if (left_.size() > 1) next_.emplace(worker.loop(), [this] { try_next(); });
+  if (where.address().ip == net::IpAddress::loopback() && worker.snapshot()->processes->accepts_ipv6_loopback(instance.id, where.address().port))
+    ipv6_port_ = where.address().port;
+  try_next();
+}
+
+void ProgramDial::try_next() {
+  const net::Endpoint to = std::move(left_.back());
+  left_.pop_back();
+  ++under_way_;
+  attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), to, net::ConnectOptions{.deadline = deadline_},
+                                                           [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); }));
+  if (!left_.empty()) next_->start_after(kNextAddressAfter);
+}
+
+void ProgramDial::connected(Result<std::unique_ptr<net::Stream>> result) {
+  --under_way_;
+  if (!result.ok() && !left_.empty()) return try_next();
+  if (!result.ok() && under_way_ != 0) return;
+  if (next_) next_->stop();
+  attempts_.clear();
+  if (!result.ok() && ipv6_port_ && result.error().code == Code::Unavailable) {
+    ipv4_failure_ = std::move(result).error();
+    left_.emplace_back(net::ipv6_loopback(), *std::exchange(ipv6_port_, std::nullopt));
+    return try_next();
+  }
+  if (!result.ok() && ipv4_failure_ && result.error().code != Code::Timeout) return finish(std::move(*ipv4_failure_));
+  if (!result.ok()) return finish(std::move(result).error());
+  if (!tls_) return finish(std::unique_ptr<net::ByteStream>(std::move(*result)));
+  if (tls_->roots == nullptr)
+    return finish(error(Code::Unauthenticated, "cannot read the CA certificates for {}; see the agent's log", tls_->name));
+  net::TlsClientOptions options;
+  options.identity = tls_->identity;
+  options.trust = tls_->roots;
+  options.server_name = tls_->name;
+  options.deadline = deadline_;
+  handshake_ = std::make_unique<net::TlsHandshake>(worker_.outside_pool(), std::move(*result), std::move(options),
+                                                   [this](Result<std::unique_ptr<net::TlsStream>> secured) {
+                                                     if (!secured.ok()) return finish(std::move(secured).error());
+                                                     finish(std::unique_ptr<net::ByteStream>(std::move(*secured)));
+                                                   });
+}
+
+void ProgramDial::finish(Result<std::unique_ptr<net::ByteStream>> result) {
+  OnDone done = std::move(on_done_);
+  done(std::move(result));
+}
+
+model::ReasonCode dial_reason(const Error& error) {
+  switch (error.code) {
+    case Code::Timeout: return model::ReasonCode::ConnectTimeout;
+    case Code::Unauthenticated:
+    case Code::Denied: return model::ReasonCode::PeerUntrusted;
+    case Code::Overloaded: return model::ReasonCode::Overloaded;
+    case Code::NotFound:
+    case Code::Corrupt:
+    case Code::Unsupported: return model::ReasonCode::HandshakeFailed;
+    default: return model::ReasonCode::ConnectRefused;
+  }
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,61 @@
+// ProgramDial: connects to the program of an instance that is this host's. Most run here, at one address. A service may also be on
+// a machine without an agent (docs/reference/service-definitions.md, "External services"), which may have several: they are tried as
+// RFC 8305 has it, one more every kNextAddressAfter until one answers, and the first that does is taken.
+//
+// If 127.0.0.1 refuses the connection, ::1 is tried, provided that ProcessRules accepts the listener there.
+//
+// Where the service says so (`tls`) it is called by TLS, with certificate, name and dates checked.
+//
+// Worker loop only. on_done is called once, never from inside the constructor, and may destroy the object. Destroying cancels.
+// Errors: as StreamConnect, of several addresses that of the last to fail; as TlsHandshake.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "agent/proxy/snapshot/snapshot.h"
+#include "base/function.h"
+#include "model/reason_code.h"
+#include "net/socket/byte_stream.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
+#include "net/tls/handshake.h"
+
+namespace mesh::proxy {
+
+class WorkerContext;
+
+inline constexpr Duration kNextAddressAfter = milliseconds(250);
+
+class ProgramDial {
+ public:
+  using OnDone = UniqueFunction<void(Result<std::unique_ptr<net::ByteStream>>)>;
+
+  // where: find_dial() of the instance. latest: bounds the time that the worker's limits give.
+  ProgramDial(WorkerContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done);
+  ProgramDial(const ProgramDial&) = delete;
+  ProgramDial& operator=(const ProgramDial&) = delete;
+
+ private:
+  void try_next();
+  void connected(Result<std::unique_ptr<net::Stream>> result);
+  void finish(Result<std::unique_ptr<net::ByteStream>> result);
+
+  WorkerContext& worker_;
+  MonoTime deadline_{};
+  OnDone on_done_;
+  std::vector<net::Endpoint> left_;  // the next one last
+  std::size_t under_way_ = 0;
+  std::vector<std::unique_ptr<net::StreamConnect>> attempts_;
+  std::optional<net::Timer> next_;  // where there are several addresses
+  std::optional<std::uint16_t> ipv6_port_;  // set until ::1 has been tried
+  std::optional<Error> ipv4_failure_;
+  std::optional<OutsideServer> tls_;
+  std::unique_ptr<net::TlsHandshake> handshake_;
+};
+
+// What the error of a dial means to whoever called.
+[[nodiscard]] model::ReasonCode dial_reason(const Error& error);
+
+}  // namespace mesh::proxy

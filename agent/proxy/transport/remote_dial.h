@@ -1,0 +1,79 @@
+// One attempt to reach an instance on another host: TLS to its agent, preface, status. The
+// program's first bytes may follow the preface before the status is known; who calls keeps them for the next attempt, which only
+// a status that refuses allows then. On a pooled connection they wait for the status, so a dead one can be replaced safely.
+// Worker loop only. Destroying cancels; the observer may hand it to destroy_later() from its own call.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "agent/proxy/transport/host_dial.h"
+#include "agent/proxy/transport/peer.h"
+#include "agent/proxy/transport/preface.h"
+#include "agent/proxy/transport/tcp_pool.h"
+#include "base/bytes.h"
+#include "net/socket/byte_stream.h"
+#include "net/loop/timer.h"
+
+namespace mesh::proxy {
+
+class WorkerContext;
+
+class DialObserver {
+ public:
+  virtual ~DialObserver() = default;
+  // All that the program has sent so far. Asked once, when the preface is sent: they leave in one write.
+  [[nodiscard]] virtual ByteView early_bytes() const = 0;
+  // Connected. rest: what the called program has sent already, borrowed for the call.
+  virtual void on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) = 0;
+  virtual void on_dial_failed(DialFailure failure) = 0;
+};
+
+class RemoteDial final : net::StreamObserver {
+ public:
+  RemoteDial(WorkerContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer);
+  ~RemoteDial() override;
+  RemoteDial(const RemoteDial&) = delete;
+  RemoteDial& operator=(const RemoteDial&) = delete;
+
+  // What the program has sent since. Ignored until the preface is sent: early_bytes() has it then.
+  void write_early(ByteView data);
+  [[nodiscard]] const net::TrustBundle& trust() const { return *target_.trust; }
+  [[nodiscard]] const Peer& peer() const { return peer_; }  // once the dial is open
+  [[nodiscard]] const std::optional<PoolLease>& lease() const { return lease_; }  // likewise
+  // The connection came from the pool, and none of the application's bytes have been sent.
+  [[nodiscard]] bool reused() const { return reused_; }
+  // What host and program took to answer, without the handshake, which is mostly this host's own work.
+  [[nodiscard]] Duration answer_time() const { return answer_time_; }
+  // Nothing is called from here on.
+  void cancel();
+
+ private:
+  void connect();
+  void send_preface(ByteView early, MonoTime deadline);
+  void status_timed_out();
+  void secured(std::variant<SecuredHost, DialFailure> result);
+  void on_data(ByteView data) override;
+  void on_end() override;
+  void on_failed(const Error& error) override;
+  void fail(DialFailure failure);
+
+  WorkerContext& worker_;
+  net::Loop& loop_;
+  const std::uint64_t generation_;  // of the pool when target_ was made
+  const HostTarget target_;
+  const Bytes preface_;
+  DialObserver* observer_;  // null once it has been told the result
+  std::unique_ptr<HostDial> dial_;
+  std::unique_ptr<net::TlsStream> stream_;
+  Peer peer_;
+  std::optional<PoolLease> lease_;
+  bool reused_ = false;
+  FrameReader reader_;
+  net::Timer status_timer_;
+  MonoTime asked_at_;
+  Duration answer_time_{};
+  bool has_early_ = false;  // bytes of the program follow the preface, and no status has refused them
+};
+
+}  // namespace mesh::proxy
