@@ -222,8 +222,10 @@ HttpClientPool& Http1Client::pool_for(const std::string& origin, const HttpTls& 
   Pool& pool = found != pools_.end() ? *found : pools_.emplace_back(Pool{origin, tls, target.proxy});
   pool.connect_time = std::clamp<Duration>(target.deadline - loop_.now(), seconds(1), kConnectTimeMax);
   if (pool.connections != nullptr) return *pool.connections;
-  const HttpPoolOptions options{
-      .idle_time_max = kIdleTimeMax, .idle_max = kIdlePerEndpointMax, .wait_time_max = 2 * kConnectTimeMax};
+  const HttpPoolOptions options{.idle_time_max = kIdleTimeMax,
+                                .idle_max = kIdlePerEndpointMax,
+                                .wait_time_max = 2 * kConnectTimeMax,
+                                .age_max = age_max_};
   auto dial = [this, &pool,
                next = target](HttpClientPool::OnConnected done) mutable -> std::shared_ptr<void> {
     next.deadline = loop_.now() + pool.connect_time;

@@ -126,9 +126,10 @@ class Http1Client {
  public:
   static constexpr std::size_t kIdlePerEndpointMax = 4;
   static constexpr Duration kIdleTimeMax = seconds(30);
+  static constexpr Duration kAgeMax = minutes(1);  // so that a busy client follows a DNS change
 
   // REQUIRES its calls are destroyed first.
-  explicit Http1Client(Loop& loop) : loop_(loop) {}
+  explicit Http1Client(Loop& loop, Duration age_max = kAgeMax) : loop_(loop), age_max_(age_max) {}
   Http1Client(const Http1Client&) = delete;
   Http1Client& operator=(const Http1Client&) = delete;
 
@@ -152,6 +153,7 @@ class Http1Client {
   HttpClientPool& pool_for(const std::string& origin, const HttpTls& tls, const DialTarget& target);
 
   Loop& loop_;
+  Duration age_max_;
   std::list<Pool> pools_;
 };
 

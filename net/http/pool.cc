@@ -169,6 +169,11 @@ bool HttpClientPool::Core::may_spill() const {
 }
 
 void HttpClientPool::Core::renew(Kept& one) {
+  // No replacement in advance: some servers serve one connection at a time.
+  if (options.version == HttpPoolOptions::Version::Http1) {
+    one.aged = one.closing = true;
+    return;
+  }
   one.renew_at = loop.now() + options.age_max / kRenewalAttemptsPerAge;
   if (sessions.size() >= std::min(kRenewalConnectionsMax, options.connections_max)) return;
   one.aged = true;
@@ -273,7 +278,7 @@ void HttpClientPool::Core::serve_waiting() {
 }
 
 void HttpClientPool::Core::freed(Kept& one) {
-  if (retired) timer.start_after({});  // not from inside the session's call
+  if (retired || (one.aged && options.version == HttpPoolOptions::Version::Http1)) timer.start_after({});  // not from inside the session's call
   const auto keep = waiting.empty() ? nullptr : shared_from_this();
   sessions.splice(sessions.begin(), sessions, one.place);
   if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.now();
@@ -302,11 +307,12 @@ void HttpClientPool::Core::drop_idle() {
   std::erase_if(sessions, [&](const auto& one) {
     if (retired) return one->session->streams() == 0;
     if (!one->session->free()) return false;
-    if (++idle > options.idle_max || now >= one->idle_since + options.idle_time_max) return true;
+    if (one->aged || ++idle > options.idle_max || now >= one->idle_since + options.idle_time_max) return true;
     next = std::min(next, one->idle_since + options.idle_time_max);
     return false;
   });
   timer.start_at(next);
+  if (!retired) connect_more();  // an aged connection may have held the last slot
 }
 
 // ---- the pool's handle ----

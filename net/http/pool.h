@@ -27,7 +27,8 @@ struct HttpPoolOptions {
   std::size_t connections_max = 1024;  // more requests wait
   Duration wait_time_max = seconds(10);  // then they are reset: Overloaded, Again::Elsewhere
   // HTTP/2: a request on an older connection opens a replacement in the background. The old connection serves
-  // until that is ready, finishes its streams and closes when idle. Zero: no limit.
+  // until that is ready, finishes its streams and closes when idle.
+  // HTTP/1.1: a request on an older connection is its last. Zero: no limit.
   Duration age_max{};
   // HTTP/2: a new connection takes one request until the server has announced its limit of streams, or until others
   // have waited for wait_time_max. Servers refuse streams above their limit, and lighttpd stops reading altogether.

@@ -32,6 +32,7 @@ struct EchoHandler final : HttpHandler {
 struct FixedPeer final : StreamObserver {
   FixedPeer(Loop& loop, std::string text, bool then_close) : answer(std::move(text)), close(then_close) {
     auto made = StreamListener::listen(loop, any_loopback_port(), {}, [this](std::unique_ptr<Stream> accepted) {
+      ++connections;
       stream = std::move(accepted);
       stream->set_observer(this);
       stream->resume_reading();
@@ -49,13 +50,16 @@ struct FixedPeer final : StreamObserver {
 
   std::string answer;
   bool close;
+  int connections = 0;
   std::string received;
   std::unique_ptr<StreamListener> listener;
   std::unique_ptr<Stream> stream;
 };
 
 struct ClientFixture {
-  ClientFixture() { REQUIRE(server.listen(any_loopback_port()).ok()); }
+  explicit ClientFixture(Duration age_max = Http1Client::kAgeMax) : client(loop, age_max) {
+    REQUIRE(server.listen(any_loopback_port()).ok());
+  }
 
   Result<HttpResponse> get(const std::string& target, HttpCallOptions options = {}) {
     HttpRequest request;
@@ -78,8 +82,17 @@ struct ClientFixture {
   Loop loop{"test"};
   EchoHandler handler;
   HttpOriginServer server{loop, handler};
-  Http1Client client{loop};
+  Http1Client client;
 };
+
+TEST_CASE("http client: a busy connection is replaced when it is too old") {
+  ClientFixture f(Duration(1));
+  FixedPeer peer(f.loop, "HTTP/1.1 204 No Content\r\n\r\n", false);
+  for (int n = 1; n <= 3; ++n) {
+    EXPECT(f.get("/", {.to = peer.listener->local()}).ok());
+    EXPECT_EQ(peer.connections, n);
+  }
+}
 
 TEST_CASE("http client: sends, receives and keeps the connection") {
   ClientFixture f;

@@ -585,6 +585,30 @@ TEST_CASE("requests wait for a connection with their first bytes; HTTP/1.1 takes
   }
 }
 
+TEST_CASE("an old HTTP/1.1 connection finishes its request and leaves its slot to a waiting one") {
+  Loop loop("test");
+  HttpServer server;
+  std::vector<std::unique_ptr<HttpServerSession>> serving;
+  StreamPair pairs[] = {StreamPair(loop), StreamPair(loop)};
+  const HttpPoolOptions options{.idle_time_max = hours(1), .connections_max = 1, .age_max = Duration(1)};
+  HttpClientPool pool(loop, options, [&](HttpClientPool::OnConnected done) {
+    REQUIRE(serving.size() < std::size(pairs));
+    StreamPair& pair = pairs[serving.size()];
+    serving.push_back(serve_http1(std::move(pair.b), {}, server));
+    loop.defer([then = std::move(done), stream = std::unique_ptr<ByteStream>(std::move(pair.a))]() mutable {
+      then(std::move(stream));
+    });
+    return std::shared_ptr<void>();
+  });
+  HttpRecord first;
+  HttpRecord second;
+  first.stream = pool.request(http_request("GET", "/"), true, first);
+  second.stream = pool.request(http_request("GET", "/"), true, second);
+  REQUIRE(wait_for(loop, [&] { return first.over() && second.over() && pool.empty(); }));
+  EXPECT((first.ended && second.ended));
+  EXPECT_EQ(serving.size(), 2U);
+}
+
 TEST_CASE("an old connection is replaced without delaying or failing a request") {
   Loop loop("test");
   HttpServer old_server;
