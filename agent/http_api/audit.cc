@@ -57,6 +57,7 @@ std::string audited_user(const AgentView* view, const Bearer& bearer, const ApiC
 std::string_view denial_reason(const net::HttpResponse& response) {
   if (response.status == 403) return response.body;
   const std::string_view hint = response.headers.get("X-Mesh-Hint").value_or("");
+  if (response.status >= 400) return hint;  // a partly denied transaction that failed has the failure's cause
   return is_permission_denial(received_cause(response.headers.get(kCauseHeader), Code::Denied, hint)) ? hint : std::string_view();
 }
 

@@ -208,4 +208,28 @@ TEST_CASE("a list has what the token may read and says that there is more; a rea
   EXPECT_EQ(json_of(*anonymous->response).items().size(), 3);
 }
 
+TEST_CASE("a partly denied transaction is audited as a denial, even if it fails for another reason") {
+  struct LastLine final : LogSink {
+    void write(LogLevel, std::string_view line) override { text = line; }
+    std::string text;
+  } audit;
+  ApiFixture at({.on = true, .sink = &audit});
+  at.set_default(model::IntentionAction::Deny);
+  at.put_token("t", R"(key "open" { policy = "read" })");
+  const auto is_denial = [&](std::string_view key) {
+    audit.text.clear();
+    const std::string body = fmt::format(R"([{{"KV":{{"Verb":"get","Key":"open"}}}},{{"KV":{{"Verb":"get","Key":"{}"}}}}])", key);
+    const auto response = at.put("/v1/txn?token=t", body);
+    EXPECT_EQ(response.status, at.servers_fail ? 500 : 200);
+    EXPECT_EQ(header_of(response, "X-Mesh-Cause") == "none", at.servers_fail);
+    REQUIRE(at.wait([&] { return !audit.text.empty(); }));
+    return audit.text.find("Permission denied") != std::string::npos;
+  };
+  for (const bool fails : {false, true}) {
+    at.servers_fail = fails;
+    EXPECT(is_denial("secret"));
+    EXPECT_FALSE(is_denial("open"));
+  }
+}
+
 }  // namespace mesh::agent::access_test

@@ -18,7 +18,7 @@ model::Node node_of(std::string_view id, const std::string& name, const std::str
 
 }  // namespace
 
-ApiFixture::ApiFixture() : local(node_of(kHostA, "host-a", "10.0.0.1")) {
+ApiFixture::ApiFixture(AuditLog audit) : local(node_of(kHostA, "host-a", "10.0.0.1")) {
   serve_all();
   rpc_listener_ = std::make_unique<net::LocalRpcListener>(loop, rpc_);
   channel_ = rpc_listener_->connect(loop);
@@ -46,6 +46,7 @@ ApiFixture::ApiFixture() : local(node_of(kHostA, "host-a", "10.0.0.1")) {
                               [this](UniqueFunction<void(ReloadResult)> done) {
                                 loop.post([this, done = std::move(done)]() mutable { done(reload_ends); });
                               }},
+                 .audit = audit,
                  .static_files = kFiles});
   server_ = std::make_unique<net::HttpOriginServer>(loop, *api_);
   REQUIRE(server_->listen(net::Endpoint(net::IpAddress::loopback(), 0)).ok());

@@ -28,7 +28,7 @@ inline constexpr std::string_view kGoodToken = "9c1b0000-0000-4000-8000-00000000
 
 class ApiFixture {
  public:
-  ApiFixture();
+  explicit ApiFixture(AuditLog audit = {});
   // As `meshd dev` is until its first token: everything is allowed.
   void open_like_dev();
   ~ApiFixture();
