@@ -132,6 +132,19 @@ TEST_CASE("a refusal of the servers keeps its kind") {
   EXPECT_EQ(header_of(at.put("/v1/agent/service/register", R"({"Name":"a","Check":{"TTL":"nope"}})"), "X-Mesh-Cause"), "invalid-duration");
 }
 
+TEST_CASE("an invalid duration in a sidecar is reported in Go's words too") {
+  ApiFixture at;
+  at.local.configure_sidecars({.enabled = true, .mesh_address = "10.0.0.1"});
+  at.publish();
+  for (const std::string_view sidecar : {R"({"Check":{"TTL":"nope"}})", R"({"Checks":[{"TTL":"1s"},{"Timeout":true}]})",
+                                         R"({"Check":{"Name":[1],"Interval":"nope"}})"}) {
+    const auto response = at.put("/v1/agent/service/register",
+                                 fmt::format(R"({{"Name":"a","Port":80,"Connect":{{"SidecarService":{}}}}})", sidecar));
+    EXPECT(line(response).starts_with("400 while reading sidecar_service: "));
+    EXPECT(response.body.ends_with(" (invalid duration)"));
+  }
+}
+
 TEST_CASE("an entry is read as JSON, raw, by prefix and as keys") {
   ApiFixture at;
   at.kv_answer.index = 42;
