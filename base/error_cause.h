@@ -34,7 +34,8 @@ namespace mesh {
   E(MissingEntry, "missing-entry")                       \
   E(JsonSyntax, "json-syntax")                           \
   E(UnknownField, "unknown-field")                       \
-  E(DuplicateKey, "duplicate-key")
+  E(DuplicateKey, "duplicate-key")                       \
+  E(UnusablePath, "unusable-path")
 
 #define MESH_ERROR_CAUSE_MEMBER(member, name) member,
 enum class ErrorCause : std::uint8_t { MESH_ERROR_CAUSES(MESH_ERROR_CAUSE_MEMBER) };

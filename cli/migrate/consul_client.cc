@@ -71,11 +71,14 @@ Result<net::HttpResponse> ConsulClient::send(net::HttpMethod method, std::string
     return response;
   constexpr std::size_t kShownBytes = 200;
   const bool denied = response.status == 401 || response.status == 403;
+  // Consul redirects a path that is not canonical, and rejects one with unprintable characters.
+  const bool unusable = response.status == 301 || response.status == 307 || response.status == 400;
   return error(denied                   ? Code::Denied
                : response.status == 404 ? Code::NotFound
                                         : Code::Unavailable,
                "status {} for /v1/{}: {}", response.status, path.substr(0, path.find('?')),
-               printable(cut_text(response.body, kShownBytes)));
+               printable(cut_text(response.body, kShownBytes)))
+      .because(unusable ? ErrorCause::UnusablePath : ErrorCause::None);
 }
 
 Result<ConsulResponse> ConsulClient::get(std::string_view path) {

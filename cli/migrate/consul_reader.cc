@@ -22,12 +22,6 @@ Status add_listed_key(KeyMap& keys, const JsonValue& entry) {
   return {};
 }
 
-// Consul redirects a path that is not canonical, and rejects one with unprintable characters.
-bool is_unusable_path(const Result<ConsulResponse>& response) {
-  return failed_with(response, "status 301 for") || failed_with(response, "status 307 for") ||
-         failed_with(response, "status 400 for");
-}
-
 }  // namespace
 
 Status ConsulReader::read_settings() {
@@ -97,7 +91,7 @@ Status ConsulReader::read_ambiguous_keys(const std::map<std::string, std::size_t
   std::vector<std::string> unreadable;
   for (const auto& [name, count] : listed) {
     auto response = consul_.get("kv/" + url_escape(name, "/"));
-    if (is_unusable_path(response)) response = ConsulResponse();
+    if (!response.ok() && response.error().cause == ErrorCause::UnusablePath) response = ConsulResponse();
     MESH_TRY(exact, std::move(response));
     for (const JsonValue& entry : exact.body.items()) MESH_TRY_STATUS(add_listed_key(keys, entry));
     unreadable.insert(unreadable.end(), count - (keys.contains(name) ? 1U : 0U), name);
