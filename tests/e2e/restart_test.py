@@ -35,7 +35,7 @@ class Restarts:
             "traffic": [self.replacements, self.drain_timeout, self.draining_limit, self.plain_restart,
                         self.without_servers],
             "failures": [self.bad_configuration, self.bad_binary, self.rollback, self.concurrent_restart,
-                         self.slow_successor, self.access, self.main_process_dies],
+                         self.slow_successor, self.access, self.remote_address, self.main_process_dies],
             "policy": [self.intention, self.default_action, self.revoked_certificate,
                        self.main_process_hangs, self.revoked_root, self.removed_node],
         }[self.options.part]
@@ -216,6 +216,19 @@ class Restarts:
         mode = os.stat(self.agent.host.path("run", "main.sock")).st_mode & 0o777
         expect(mode == 0o600, f"main.sock has mode {mode:o}")
         return "only the daemon's user and root can open main.sock"
+
+    def remote_address(self):
+        """Private mounts hide this machine's daemon and configuration, and make the agent the default."""
+        script = ('mount -t tmpfs tmpfs /run && ln -s "$0" /run/meshd && '
+                  '{ [ ! -d /etc/meshd ] || mount -t tmpfs tmpfs /etc/meshd; } && exec "$@"')
+        local = ["unshare", "--mount", "sh", "-c", script, self.agent.host.path("run")]
+        pid = self.agent.ctl_json("restart", "--status")["Main"]["PID"]
+        for address, warns in (("https://127.0.0.1:8501", True), (self.agent.socket, False)):
+            _, out, err = self.agent.host.run([*local, "env", f"MESHD_HTTP_ADDR={address}",
+                                               self.programs.meshctl, "restart", "--status", "--json"])
+            expect(json.loads(out)["Main"]["PID"] == pid, f"{address}: {out}")
+            expect(("warning: 'restart' ignores MESHD_HTTP_ADDR" in err) == warns, f"{address}: {err}")
+        return "meshctl restart warns that it ignores an HTTPS address, and acts on the local host"
 
     def main_process_dies(self):
         self.drain_streams(self.agent)
