@@ -217,7 +217,8 @@ class ContractCheck final : public StreamFilter {
     if (body.ok()) return check_body(*body);
     if (body.error().code != Code::Invalid) {
       if (is_contract_audit(settings_)) return std::nullopt;
-      return EndReport{model::ReasonCode::Overloaded, body.error().message, {}};
+      return scope_.owner ? shed(body.error())
+                          : EndReport{model::ReasonCode::Overloaded, body.error().message, {}};
     }
     if (rule_.type == nullptr) return conclude(rule_.violation);
     return conclude(model::openapi::Violation{
@@ -262,14 +263,14 @@ class ContractCheck final : public StreamFilter {
                                 waiting_->callbacks.watch());
   }
 
-  // An outside client's excess is not a failure of the service.
+  // An outside client's excess is not a failure of the service, and no caller's may eject an instance.
   [[nodiscard]] Verdict shed(const Error& why) const {
     if (is_contract_audit(settings_)) return std::nullopt;
     OwnAnswer response;
     response.headers.add("retry-after", "1");
-    const bool outside = waiting_->from.outsider != nullptr;
+    const bool limited = scope_.owner != nullptr || waiting_->from.outsider != nullptr;
     return answered_with(std::move(response),
-                         outside ? model::ReasonCode::RateLimited : model::ReasonCode::Overloaded,
+                         limited ? model::ReasonCode::RateLimited : model::ReasonCode::Overloaded,
                          why.message);
   }
 

@@ -141,6 +141,20 @@ TEST_CASE("contract: only a client that has used its share of the validation que
   EXPECT_EQ(site.status(site.post("a")), 200);
 }
 
+TEST_CASE("contract: a caller that has used its share at the instance's host ejects no instance") {
+  Site site;
+  site.one.host.next.chains = std::make_shared<const ChainTable>();
+  filter_db(site.one.host, {.openapi = model::RouteContract{.name = "api"}});
+  site.worker.publish(site.one.host.next);
+  const auto own = site.worker.validations().reserve("web", kValidationQueueBytesMax / 2);
+  for (int n = 0; n < 10; ++n) {
+    const net::HttpRecord& excess = site.post(kCostly);
+    EXPECT_EQ(site.status(excess), 429);
+    EXPECT_EQ(excess.answer.headers.get(kReasonHeader).value_or(""), "RATE_LIMITED");
+  }
+  EXPECT_EQ(site.status(site.post("a")), 200);
+}
+
 TEST_CASE("contract: audit mode forwards a request that the validation thread has no time for") {
   Site site(model::ContractMode::Audit);
   site.block_thread();
