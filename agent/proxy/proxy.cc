@@ -1,13 +1,14 @@
 #include "agent/proxy/proxy.h"
 
+#include <algorithm>
 #include <atomic>
 
-#include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "net/crypto/crypto.h"
+#include "net/host/own_address.h"
 #include "net/socket/kept_sockets.h"
 
 namespace mesh::proxy {
@@ -33,6 +34,31 @@ void close_surplus_listeners(const net::Endpoint& shared) {
   }
 }
 
+// Collects a part from each worker on `where`, and passes all their elements to `done`.
+template <class T>
+class Gather {
+ public:
+  using Done = UniqueFunction<void(std::vector<T>)>;
+  Gather(std::size_t workers, net::LoopRef where, Done done) : where_(std::move(where)), state_(std::make_shared<State>(State{workers, std::move(done)})) {}
+
+  // Once for each worker, on its loop.
+  void add(std::vector<T> part) const {
+    (void)where_.post([state = state_, part = std::move(part)]() mutable {
+      std::ranges::move(part, std::back_inserter(state->all));
+      if (--state->missing == 0) state->done(std::move(state->all));
+    });
+  }
+
+ private:
+  struct State {
+    std::size_t missing;
+    Done done;
+    std::vector<T> all{};
+  };
+  net::LoopRef where_;
+  std::shared_ptr<State> state_;
+};
+
 }  // namespace
 
 Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net::HandshakePool& pool,
@@ -42,11 +68,10 @@ Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net
   budgets_->api_meter = std::make_shared<ApiMeter>(registry);
   registry.gauge_function({"meshd_proxy_queued_bytes", "Bytes buffered in the proxy for slow readers."},
                           [queue = budgets_->queue] { return static_cast<double>(queue->total()); });
-  WorkerOptions worker{limits_of_worker(options.limits, loops.size()), options.seed, true, options.reserved_paths};
+  WorkerOptions worker{limits_of_worker(options.limits, loops.size()), options.seed};
   worker.limits.outbound_pending_max = options.limits.outbound_pending_max;  // all that comes by an upstream's own address is the first one's
   for (net::Loop* loop : loops) {
-    workers_.push_back(std::make_shared<Worker>(*loop, worker, pool, proof, *budgets_, *metrics_));
-    worker.makes_binds = false;
+    workers_.push_back(std::make_shared<Worker>(*loop, worker, ListenerOptions{workers_.empty(), options.reserved_paths}, pool, proof, *budgets_, *metrics_));
     worker.limits = limits_of_worker(options.limits, loops.size());
     ++worker.seed;
   }
@@ -57,9 +82,9 @@ Proxy::~Proxy() = default;
 Status Proxy::start() {
   inbound_ = options_.inbound;
   for (const auto& worker : workers_) {
-    MESH_TRY_STATUS(worker->listen(options_.outbound, inbound_));
-    inbound_ = worker->inbound().local();  // port 0: the others share what the first one got
-    budgets_->own_listeners.push_back(worker->outbound().local());
+    MESH_TRY_STATUS(worker->listeners().listen(options_.outbound, inbound_));
+    inbound_ = worker->listeners().inbound().local();  // port 0: the others share what the first one got
+    budgets_->own_listeners.push_back(worker->listeners().outbound().local());
   }
   budgets_->own_listeners.push_back(inbound_);
   close_surplus_listeners(inbound_);
@@ -69,21 +94,21 @@ Status Proxy::start() {
 Result<std::uint16_t> Proxy::listen_ipv6() {
   std::uint16_t shared = 0;
   for (const auto& worker : workers_) {
-    MESH_TRY(port, worker->listen_ipv6(shared));
+    MESH_TRY(port, worker->listeners().listen_ipv6(shared));
     shared = port;
   }
-  close_surplus_listeners(budgets_->own_listeners.emplace_back(*net::IpAddress::parse("::1"), shared));
+  close_surplus_listeners(budgets_->own_listeners.emplace_back(net::ipv6_loopback(), shared));
   return shared;
 }
 
 void Proxy::post(const std::shared_ptr<Worker>& worker, UniqueFunction<void(Worker&)> task) {
-  worker->loop().post([weak = std::weak_ptr(worker), task = std::move(task)]() mutable {
+  worker->context().loop().post([weak = std::weak_ptr(worker), task = std::move(task)]() mutable {
     if (const auto alive = weak.lock()) task(*alive);
   });
 }
 
 void Proxy::forget_metric_handles() const {
-  for (const auto& worker : workers_) post(worker, [](Worker& each) { each.metrics().forget_handles(); });
+  for (const auto& worker : workers_) post(worker, [](Worker& each) { each.context().metrics().forget_handles(); });
 }
 
 void Proxy::publish(ProxySnapshotPtr snapshot) {
@@ -92,50 +117,66 @@ void Proxy::publish(ProxySnapshotPtr snapshot) {
 }
 
 void Proxy::stop_serving(MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained) {
-  drain_workers(&Worker::stop_serving, deadline, std::move(where), std::move(on_drained));
+  drain_workers(true, deadline, std::move(where), std::move(on_drained));
 }
 
 void Proxy::drain(MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained) {
-  drain_workers(&Worker::drain, deadline, std::move(where), std::move(on_drained));
+  drain_workers(false, deadline, std::move(where), std::move(on_drained));
 }
 
-void Proxy::drain_workers(Drain how, MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained) {
-  struct Rest {
-    Rest(std::size_t count, net::LoopRef loop, UniqueFunction<void()> fn)
-        : workers(count), where(std::move(loop)), on_drained(std::move(fn)) {}
-    std::atomic<std::size_t> workers;
-    net::LoopRef where;
-    UniqueFunction<void()> on_drained;
-  };
-  auto rest = std::make_shared<Rest>(workers_.size(), std::move(where), std::move(on_drained));
+void Proxy::drain_workers(bool only_public, MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained) {
+  const Gather<char> drained(workers_.size(), std::move(where), [done = std::move(on_drained)](const std::vector<char>&) mutable { done(); });
   for (const auto& worker : workers_)
-    post(worker, [rest, how, deadline](Worker& each) {
-      (each.*how)(deadline, [rest] {
-        if (--rest->workers == 0) (void)rest->where.post(std::move(rest->on_drained));
-      });
+    post(worker, [drained, only_public, deadline](Worker& each) {
+      only_public ? each.listeners().close_public() : each.listeners().close_all();
+      each.connections().drain(only_public ? ConnectionTable::Scope::FromElsewhere : ConnectionTable::Scope::All, deadline, [drained] { drained.add({}); });
     });
 }
 
 void Proxy::hand_over(MonoTime deadline, net::LoopRef where, UniqueFunction<void(std::vector<HandedConnection>)> done) {
-  struct All {  // belongs to `where`
-    std::size_t workers;
-    UniqueFunction<void(std::vector<HandedConnection>)> done;
-    std::vector<HandedConnection> handed{};
-  };
-  auto all = std::make_shared<All>(All{workers_.size(), std::move(done)});
+  const Gather<HandedConnection> all(workers_.size(), std::move(where), std::move(done));
   for (const auto& worker : workers_)
-    post(worker, [all, where, deadline](Worker& each) {
-      each.hand_over(deadline, [all, where](std::vector<HandedConnection> handed) {
-        (void)where.post([all, handed = std::move(handed)]() mutable {
-          std::move(handed.begin(), handed.end(), std::back_inserter(all->handed));
-          if (--all->workers == 0) all->done(std::move(all->handed));
-        });
-      });
+    post(worker, [all, deadline](Worker& each) {
+      each.listeners().close_all();
+      each.handover().send_together(deadline, [all](std::vector<HandedConnection> batch, bool) { all.add(std::move(batch)); });
     });
 }
 
 void Proxy::take_over(std::vector<HandedConnection> handed) {
-  for (std::size_t n = 0; n < handed.size(); ++n) workers_[n % workers_.size()]->take_over(std::move(handed[n]));
+  for (std::size_t n = 0; n < handed.size(); ++n) workers_[n % workers_.size()]->handover().receive(std::move(handed[n]));
+}
+
+void Proxy::retire(const net::LoopRef& where, UniqueFunction<void(std::vector<HandedConnection>)> on_movable, UniqueFunction<void()> on_empty) {
+  const Gather<char> emptied(workers_.size(), where, [done = std::move(on_empty)](const std::vector<char>&) mutable { done(); });
+  const auto move = std::make_shared<decltype(on_movable)>(std::move(on_movable));  // called on `where` only
+  const auto forward = [move, emptied, where](std::vector<HandedConnection> batch, bool last) {
+    if (!batch.empty()) (void)where.post([move, moved = std::move(batch)]() mutable { (*move)(std::move(moved)); });
+    if (last) emptied.add({});
+  };
+  for (const auto& worker : workers_)
+    post(worker, [forward](Worker& each) {
+      each.listeners().close_all();
+      each.handover().send_gradually(forward);
+    });
+}
+
+void Proxy::retire_by(MonoTime deadline) {
+  for (const auto& worker : workers_) post(worker, [deadline](Worker& each) { each.connections().hold(deadline); });
+}
+
+void Proxy::adopt(std::vector<HandedConnection> connections) {
+  std::vector<std::vector<HandedConnection>> shares(workers_.size());
+  for (HandedConnection& connection : connections) shares[adopted_++ % shares.size()].push_back(std::move(connection));
+  for (std::size_t n = 0; n < shares.size(); ++n)
+    post(workers_[n], [share = std::move(shares[n])](Worker& worker) mutable {
+      for (HandedConnection& connection : share) worker.handover().receive(std::move(connection));
+    });
+}
+
+void Proxy::watch_direct_listeners(net::LoopRef where, std::function<void(DirectListenerStates)> on_change) const {
+  post(workers_.front(), [loop = std::move(where), report = std::move(on_change)](Worker& worker) {
+    worker.listeners().watch_direct([loop, report](const DirectListenerStates& states) { (void)loop.post([report, states] { report(states); }); });
+  });
 }
 
 std::size_t Proxy::open_connections() const { return metrics_->open_now.load(std::memory_order_relaxed); }
@@ -150,64 +191,44 @@ model::CanaryReport Proxy::take_canary_report() { return budgets_->canaries.take
 
 void Proxy::take_flows(const net::LoopRef& where, const std::function<void(FlowTally::Taken)>& take) const {
   for (const auto& worker : workers_) {
-    if (!worker->admission().flows().has_more()) continue;
+    if (!worker->context().admission().flows().has_more()) continue;
     post(worker, [where, take](Worker& each) {
-      (void)where.post([take, taken = each.admission().flows().take(wall_now())]() mutable { take(std::move(taken)); });
+      (void)where.post([take, taken = each.context().admission().flows().take(wall_now())]() mutable { take(std::move(taken)); });
     });
   }
 }
 
 void Proxy::enable_call_tally() const {
-  for (const auto& worker : workers_) post(worker, [](Worker& each) { each.call_tally().enable(); });
+  for (const auto& worker : workers_) post(worker, [](Worker& each) { each.context().call_tally().enable(); });
 }
 
 void Proxy::take_calls(const net::LoopRef& where, UniqueFunction<void(std::vector<model::PairCounts>)> done) const {
-  struct All {  // belongs to `where`
-    std::size_t workers;
-    UniqueFunction<void(std::vector<model::PairCounts>)> done;
-    std::vector<model::PairCounts> pairs{};
-  };
-  auto all = std::make_shared<All>(All{workers_.size(), std::move(done)});
-  for (const auto& worker : workers_)
-    post(worker, [all, where](Worker& each) {
-      (void)where.post([all, pairs = each.call_tally().take(*each.snapshot())]() mutable {
-        std::move(pairs.begin(), pairs.end(), std::back_inserter(all->pairs));
-        if (--all->workers == 0) all->done(std::move(all->pairs));
-      });
-    });
+  const Gather<model::PairCounts> all(workers_.size(), where, std::move(done));
+  for (const auto& worker : workers_) post(worker, [all](Worker& each) { all.add(each.context().call_tally().take(*each.context().snapshot())); });
 }
 
 ClusterRates& Proxy::cluster_rates() { return budgets_->cluster_rates; }
 
 ApiMeter& Proxy::api_meter() { return *budgets_->api_meter; }
 
-// From worker to worker, each adding its own.
-struct Proxy::Listing {
-  ConnectionQuery query;
-  std::vector<std::pair<net::LoopRef, std::weak_ptr<Worker>>> left;
-  net::LoopRef where;
-  UniqueFunction<void(model::LiveConnections)> done;
-  model::LiveConnections found{};
-};
-
-void Proxy::list_next(std::unique_ptr<Listing> listing) {
-  if (listing->left.empty()) {
-    const net::LoopRef where = listing->where;
-    (void)where.post([listing = std::move(listing)] { listing->done(std::move(listing->found)); });
-    return;
-  }
-  const auto [loop, next] = std::move(listing->left.back());
-  listing->left.pop_back();
-  (void)loop.post([next = next, listing = std::move(listing)]() mutable {
-    if (const auto worker = next.lock()) worker->list(listing->query, listing->found);
-    list_next(std::move(listing));
-  });
-}
-
 void Proxy::list_connections(ConnectionQuery query, net::LoopRef where, UniqueFunction<void(model::LiveConnections)> done) const {
-  auto listing = std::make_unique<Listing>(Listing{std::move(query), {}, std::move(where), std::move(done)});
-  for (const auto& worker : workers_) listing->left.emplace_back(worker->loop().ref(), worker);
-  list_next(std::move(listing));
+  const auto matches = std::make_shared<std::atomic<std::size_t>>(0);
+  const Gather<model::LiveConnection> all(workers_.size(), std::move(where), [matches, done = std::move(done)](std::vector<model::LiveConnection> listed) mutable {
+    model::LiveConnections found;
+    found.connections = std::move(listed);
+    found.total = *matches;
+    done(std::move(found));
+  });
+  for (const auto& worker : workers_)
+    post(worker, [all, matches, query](Worker& each) {
+      std::vector<model::LiveConnection> listed;
+      for (const Connection* connection : each.connections().all()) {
+        if (!query.source.empty() && query.source != connection->source()) continue;
+        if (!query.destination.empty() && query.destination != connection->destination()) continue;
+        if (++*matches <= kConnectionsListedMax) listed.push_back(connection->live());
+      }
+      all.add(std::move(listed));
+    });
 }
 
 void Proxy::probe(std::vector<ProbeTarget> targets, net::LoopRef where, ProbesDone done) const {
@@ -223,13 +244,13 @@ const RecentFailures& Proxy::failures() const { return budgets_->failures; }
 
 std::vector<int> Proxy::outbound_descriptors() const {
   std::vector<int> all;
-  for (const auto& worker : workers_) all.push_back(worker->outbound().descriptor());
+  for (const auto& worker : workers_) all.push_back(worker->listeners().outbound().descriptor());
   return all;
 }
 
 std::vector<net::Endpoint> Proxy::outbound_addresses() const {
   std::vector<net::Endpoint> all;
-  for (const auto& worker : workers_) all.push_back(worker->outbound().local());
+  for (const auto& worker : workers_) all.push_back(worker->listeners().outbound().local());
   return all;
 }
 

@@ -7,7 +7,7 @@
 //
 // Glossary: worker = a loop with listeners of its own; a connection stays on the loop that accepted it. Outbound listener =
 // the socket that meshd-steer puts into its socket map: what it accepts carries the mesh address and port as its own local
-// address. To add a step of a connection start in outbound.h or inbound.h; what both share is in relay.h.
+// address. To add a step of a connection start in listeners/outbound.h or inbound.h; what both share is in connection.h.
 //
 // Threads: daemon makes a Proxy on its own thread while no worker thread runs, starts the threads, and destroys it after
 // they have stopped. publish() and drain() from any thread. Between start() and the first publish() connections wait in
@@ -31,7 +31,7 @@
 #include <vector>
 
 #include "agent/proxy/auth/caller.h"
-#include "agent/proxy/balancing/candidates.h"
+#include "agent/proxy/limits/proxy_limits.h"
 #include "agent/proxy/telemetry/flow_tally.h"
 #include "agent/proxy/probe/probe.h"
 #include "agent/proxy/telemetry/recent_failures.h"
@@ -55,34 +55,7 @@ class HandshakePool;
 
 namespace mesh::proxy {
 
-inline constexpr std::size_t kConnectionsMax = 65'536;            // of one proxy
-inline constexpr std::size_t kConnectionsPerServiceMax = 16'384;  // of one proxy, by service called, unless that says otherwise
-inline constexpr std::size_t kQueuedBytesMax = 256 * 1024 * 1024;  // of one proxy, that wait for slow readers
-inline constexpr std::size_t kInboundPendingMax = 4'096;          // of one proxy, not past their preface
-inline constexpr std::size_t kOutboundPendingMax = 2'048;         // of one proxy, being set up; fewer than another host lets be
-inline constexpr std::size_t kPooledConnectionsMax = 1'024;       // of one proxy, idle between agents
 inline constexpr std::size_t kConnectionsListedMax = 10'000;      // in one answer
-
-struct ProxyLimits {
-  std::size_t connections_max = kConnectionsMax;
-  std::size_t connections_per_service_max = kConnectionsPerServiceMax;
-  std::size_t inbound_pending_max = kInboundPendingMax;
-  std::size_t outbound_pending_max = kOutboundPendingMax;
-  std::size_t queued_bytes_max = kQueuedBytesMax;
-  Duration attempt_time = seconds(2);     // each of connect, handshake, status of an instance that is not the last to be tried
-  Duration setup_time = seconds(6);       // all attempts together, with the wait of handshakes for their turn
-  std::uint32_t attempts_max = 3;         // instances tried for one connection
-  CandidateOptions candidates{};          // ejection and slow start of instances
-  Duration handshake_time = seconds(7);   // inbound: longer than setup_time, since a source may connect and wait for its turn
-  Duration preface_time = seconds(5);     // inbound
-  Duration dial_time = seconds(1);        // a program on this host
-  Duration outside_dial_time = seconds(4);  // one on a machine without an agent, or called by TLS: with its handshake
-  Duration bind_retry = seconds(5);       // an upstream's or ingress's address that could not be opened
-  std::size_t pooled_max = kPooledConnectionsMax;
-  Duration pool_status_timeout = milliseconds(500);  // then a new connection replaces the pooled one
-  Duration pool_idle_timeout = seconds(15);  // of a TCP connection between agents that carries no stream
-  std::size_t client_bytes_max = kQueuedBytesMax;  // for the HTTP connections of one external address
-};
 
 struct ProxyOptions {
   net::Endpoint outbound{net::IpAddress::loopback(), 0};  // one listener per worker; port 0: any, each its own
@@ -97,9 +70,6 @@ struct ConnectionQuery {
   std::string source;
   std::string destination;
 };
-
-// The instances with a direct listener on the host, by ID: why it is not open, or empty if it is.
-using DirectListenerStates = std::map<std::string, std::string>;
 
 class Taps;
 class ClusterRates;
@@ -170,7 +140,7 @@ class Proxy {
   // Refuses new connections, waits for open ones until the deadline, then resets them. on_drained runs on `where`.
   void drain(MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained);
 
-  // Takes no more connections and gives the open ones to another process; see Worker::hand_over. done runs on `where`.
+  // Takes no more connections and gives the open ones to another process; see Handover. done runs on `where`.
   void hand_over(MonoTime deadline, net::LoopRef where, UniqueFunction<void(std::vector<HandedConnection>)> done);
   // Goes on with those of another process. Before the worker threads start.
   void take_over(std::vector<HandedConnection> handed);
@@ -192,10 +162,7 @@ class Proxy {
  private:
   // Runs the task on the worker's loop, unless the worker is gone by then.
   static void post(const std::shared_ptr<Worker>& worker, UniqueFunction<void(Worker&)> task);
-  using Drain = void (Worker::*)(MonoTime, UniqueFunction<void()>);
-  void drain_workers(Drain how, MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained);
-  struct Listing;
-  static void list_next(std::unique_ptr<Listing> listing);
+  void drain_workers(bool only_public, MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained);
 
   ProxyOptions options_;
   net::Endpoint inbound_;

@@ -2,13 +2,16 @@
 
 #include "base/telemetry/log.h"
 #include "net/loop/work_queue.h"
-#include "net/tls/handshake.h"
 
 namespace mesh::proxy {
 
 WorkerContext::WorkerContext(net::Loop& loop, const WorkerOptions& options, net::HandshakePool& pool,
-                             const CallerProof& proof, SharedBudgets& budgets, ProxyMetrics& metrics)
-    : loop_(loop), options_(options), metrics_(metrics), pool_(pool), proof_(proof), budgets_(budgets) {}
+                             const CallerProof& proof, SharedBudgets& budgets, ProxyMetrics& metrics,
+                             TcpPool::OnStream on_pooled)
+    : TransportContext(loop, options.limits, pool, metrics, std::move(on_pooled)),
+      proof_(proof),
+      budgets_(budgets),
+      rng_(options.seed) {}
 
 WorkerContext::~WorkerContext() = default;
 
@@ -25,19 +28,12 @@ void WorkerContext::leave(const Party& party) {
   admission_.leave(party);
 }
 
-net::HandshakePool& WorkerContext::outside_pool() {
-  if (outside_pool_ == nullptr)
-    outside_pool_ = std::make_unique<net::HandshakePool>(
-        net::HandshakePoolOptions{.threads = 1, .thread_name = "outside-tls"});
-  return *outside_pool_;
-}
-
 net::WorkQueue& WorkerContext::validations() {
   if (validations_ != nullptr) return *validations_;
   validation_pool_ = std::make_unique<net::WorkerPool>("validation", 1);
   const net::WorkQueueOptions options{
       .what = "requests awaiting validation", .capacity = kValidationQueueBytesMax, .window = 4};
-  validations_ = std::make_unique<net::WorkQueue>(loop_.ref(), *validation_pool_, options);
+  validations_ = std::make_unique<net::WorkQueue>(loop().ref(), *validation_pool_, options);
   return *validations_;
 }
 
@@ -51,7 +47,7 @@ Result<BreakerPlace> WorkerContext::take_place(const std::shared_ptr<Breaker>& b
                              : kind == BreakerKind::AdaptiveRequests
                                  ? std::pair("Adaptive", "requests")
                                  : std::pair("MaxPendingRequests", "pending requests");
-  metrics_.families().limited.with({caller, service, limit}).add();
+  metrics().families().limited.with({caller, service, limit}).add();
   return error(Code::Overloaded, "circuit breaker: {} already has {} {} to {}, the {} limit in its {}",
                caller, *max, what, service, limit,
                owner == BreakerOwner::Gateway ? "gateway entry" : "service-defaults");
@@ -62,7 +58,7 @@ Result<InboundSlot> WorkerContext::take_inbound_slot(const LocalInstance& instan
   std::shared_ptr<Breaker> counter = budgets_.inbound.of(instance.id);
   if (counter->take(BreakerKind::Connections, instance.limits.connections_max))
     return std::make_shared<const BreakerPlace>(std::move(counter), BreakerKind::Connections);
-  metrics_.families().inbound_limited.with({source.text(), instance.service}).add();
+  metrics().families().inbound_limited.with({source.text(), instance.service}).add();
   return error(Code::Overloaded, "{} has reached its limit of {} connections (MaxInboundConnections)",
                instance.id, instance.limits.connections_max);
 }
@@ -75,7 +71,7 @@ InboundSlot WorkerContext::force_inbound_slot(const LocalInstance& instance) {
 
 void WorkerContext::report_ejection(const std::string& service, const std::string& endpoint,
                                     std::string_view cause, const EndReport& failure) {
-  metrics_.ejected(service, cause);
+  metrics().ejected(service, cause);
   LOG_INFO("failing instance temporarily ejected", {"destination", service}, {"endpoint", endpoint},
            {"reason", enum_text(failure.reason)}, {"text", failure.text});
 }

@@ -30,6 +30,17 @@ WITHIN_LAYER = {
     "server/state/": ("server/state/",),
     "server/fsm/": ("server/fsm/", "server/state/"),
 }
+# The layers of agent/proxy, in the order of a call. Each may include itself and the ones below it.
+PROXY_LAYERS = {
+    "interface": ("proxy.", "worker.", "explain"),
+    "listeners": ("listeners/",),
+    "protocols": ("http/", "tcp/", "login/", "probe/", "worker_context."),
+    "policy and balancing": ("auth/", "balancing/", "usage/"),
+    "transport": ("transport/",),
+    "limits": ("limits/",),
+    "telemetry": ("telemetry/",),
+    "snapshot": ("snapshot/", "end_report."),
+}
 EVERYTHING = {"tests", "bench"}  # include anything of ours and of others; nobody includes them
 
 # Header pattern -> where it may be included. CLI11 is for one file only.
@@ -72,12 +83,29 @@ def allowed_layers(path):
     return allowed
 
 
+def proxy_layer(path):
+    inside = path.removeprefix("agent/proxy/")
+    return next((layer for layer, prefixes in PROXY_LAYERS.items() if inside.startswith(prefixes)), None)
+
+
+def _check_proxy(path, line, name):
+    order, source, target = list(PROXY_LAYERS), proxy_layer(path), proxy_layer(name)
+    if None in (source, target):
+        unplaced = name if source else path
+        return Finding(path, line, "layers", f"{unplaced} has no layer: add it to PROXY_LAYERS in tests/lint/layers.py")
+    if order.index(target) < order.index(source):
+        return Finding(path, line, "layers", f"within agent/proxy, {source} may not include {target} ({name})")
+    return None
+
+
 def _check_ours(tree, path, line, name):
     if name not in tree:
         return Finding(path, line, "layers", f'"{name}" is no file; includes are written from the root')
     target = layer_of(name)
     if target in EVERYTHING and layer_of(path) not in EVERYTHING:
         return Finding(path, line, "layers", f"{target}/ is included by nobody outside tests")
+    if target == layer_of(path) == "proxy":
+        return _check_proxy(path, line, name)
     for folder, allowed in WITHIN_LAYER.items():
         if path.startswith(folder) and target == layer_of(path) and not name.startswith(allowed):
             return Finding(path, line, "layers", f"within {target}/, {folder} may include only {' '.join(allowed)}")

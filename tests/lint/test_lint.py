@@ -43,6 +43,16 @@ class Layers(unittest.TestCase):
             with self.subTest(path=path, target=target):
                 self.assertEqual(self.found(path, f'"{target}.h"', **{target.replace("/", "__"): ""}), [])
 
+    def test_proxy_layers_follow_a_call(self):
+        cases = [("listeners/a", "http/b", []), ("http/a", "tcp/b", []), ("auth/a", "transport/b", []),
+                 ("worker", "snapshot/b", []), ("http/a", "listeners/b", [2]), ("auth/a", "http/b", [2]),
+                 ("transport/a", "balancing/b", [2]), ("snapshot/a", "limits/b", [2]), ("listeners/a", "worker", [2]),
+                 ("transport/a", "worker_context", [2]), ("new/a", "snapshot/b", [2]), ("http/a", "new/b", [2])]
+        for path, target, lines in cases:
+            with self.subTest(path=path, target=target):
+                header = {"agent__proxy__" + target.replace("/", "__"): ""}
+                self.assertEqual(self.found(f"agent/proxy/{path}.cc", f'"agent/proxy/{target}.h"', **header), lines)
+
     def test_walls(self):
         for path, header in [("base/a.cc", "uv.h"), ("agent/a.cc", "mbedtls/ssl.h"), ("server/a.cc", "rocksdb/db.h"),
                              ("base/a.cc", "rapidjson/reader.h"), ("agent/a.cc", "yaml-cpp/yaml.h"), ("net/a.cc", "CLI/CLI.hpp"),

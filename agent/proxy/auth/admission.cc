@@ -8,6 +8,8 @@ namespace mesh::proxy {
 
 using model::ReasonCode;
 
+MESH_MESSAGE_TABLE(AllowedRequest, MESH_ALLOWED_REQUEST_FIELDS)
+
 namespace {
 
 // If so, no local service gains anything by hiding its identity. Routes may lead to any service.
@@ -111,15 +113,6 @@ std::optional<EndReport> Admission::recheck_instance(std::string_view id, const 
   const LocalInstance* instance = find_instance(*snapshot_, id);
   if (instance == nullptr || instance->service == service.text()) return std::nullopt;
   return EndReport{ReasonCode::InstanceReplaced, "the instance ID now belongs to another service", {}};
-}
-
-std::optional<EndReport> Admission::recheck_peer(const Peer& peer,
-                                                 std::span<const Bytes> removed_roots) const {
-  const auto why = peer.peering_id.empty()
-                       ? why_untrusted(peer, {removed_roots, *snapshot_->removed, snapshot_->revoked.get()})
-                       : why_site_untrusted(peer, *snapshot_->sites);
-  if (why.empty()) return std::nullopt;
-  return EndReport{ReasonCode::PeerNoLongerTrusted, std::string(why), {}};
 }
 
 std::optional<EndReport> Admission::recheck_export(const CallerName& source,

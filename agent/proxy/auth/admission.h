@@ -14,6 +14,16 @@
 
 namespace mesh::proxy {
 
+// A request that switched protocols. It is authorized again when policy changes, also after a hot restart.
+#define MESH_ALLOWED_REQUEST_FIELDS(F)                                    \
+  F(1, std::string, method, "Method", "")                                 \
+  F(2, std::string, path, "Path", "as policy sees it")                    \
+  F(3, ListOf<std::string>, headers, "Headers", "name and value in turn") \
+  F(4, std::string, query, "Query", "")
+struct AllowedRequest {
+  MESH_MESSAGE(AllowedRequest, MESH_ALLOWED_REQUEST_FIELDS)
+};
+
 // The latest decision on one connection or request.
 class AdmissionState {
  public:
@@ -73,8 +83,6 @@ class Admission {
   [[nodiscard]] static std::optional<EndReport> recheck(const model::Decision& latest);
   [[nodiscard]] std::optional<EndReport> recheck_instance(std::string_view id,
                                                           const ServiceName& service) const;
-  [[nodiscard]] std::optional<EndReport> recheck_peer(const Peer& peer,
-                                                      std::span<const Bytes> removed_roots) const;
   [[nodiscard]] std::optional<EndReport> recheck_export(const CallerName& source,
                                                         const ServiceName& service) const;
   // Whether an open request's recheck must be skipped. The end of the compilation triggers another one.

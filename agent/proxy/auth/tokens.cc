@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <optional>
 
-#include "agent/proxy/http/local_response.h"
 #include "base/text/base64.h"
 #include "base/clock.h"
 #include "net/crypto/crypto.h"

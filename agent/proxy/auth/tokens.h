@@ -16,6 +16,8 @@
 #include <vector>
 
 #include "agent/proxy/auth/key_refresh.h"
+#include "agent/proxy/end_report.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "base/text/jwt.h"
 #include "base/telemetry/metrics.h"
 #include "model/policy/authorize.h"
@@ -31,8 +33,6 @@ class TrustBundle;
 }  // namespace mesh::net
 
 namespace mesh::proxy {
-
-struct OwnAnswer;
 
 inline constexpr std::size_t kTokenCacheBytesMax = 512 * 1024;  // of tokens, twice; what was read of them takes several times that
 
@@ -62,15 +62,6 @@ struct TokenProvider {
   std::shared_ptr<const OidcEndpoints> oidc;  // null without OIDC, and until the provider has been reached
 
   [[nodiscard]] Duration leeway() const;
-};
-
-using HeadersByService = std::map<std::string, std::vector<std::string>, model::NameLess>;
-
-struct TokenProviders {
-  std::map<std::string, std::shared_ptr<const TokenProvider>, model::NameLess> by_name;
-  std::vector<std::string> payload_headers;  // that say what a token says: nobody but this agent may send them to a program
-  std::vector<std::string> token_headers{};  // in which one may stand
-  HeadersByService service_payload_headers{};  // for each local service, those of the providers that it uses
 };
 
 // jwks: the key set as text; empty: not known yet. Error Invalid: it is none.

@@ -28,22 +28,14 @@
 #include <string>
 #include <vector>
 
+#include "agent/proxy/limits/proxy_limits.h"
 #include "agent/proxy/snapshot/snapshot.h"
 #include "base/rng.h"
 #include "base/time.h"
 
 namespace mesh::proxy {
 
-struct CandidateOptions {
-  Duration ejection_time = seconds(5);       // the first time; doubled by each try that fails
-  Duration ejection_time_max = seconds(60);
-  Duration slow_start = seconds(10);         // 0: none
-  std::uint32_t failures_max = 5;            // HTTP requests in a row, as with Envoy (consecutive_5xx)
-  std::uint32_t ejected_percent_max = 50;    // of the instances; one always
-  std::uint32_t enforced_percent = 100;      // so many ejections are carried out; 0: none
-  Duration comparison_interval = seconds(10);
-};
-// As the caller wants them.
+// The options as the caller wants them.
 [[nodiscard]] CandidateOptions options_with(CandidateOptions options, const model::PassiveHealthCheck& wanted);
 
 // What a worker knows of an instance. Only Candidates looks inside.

@@ -23,7 +23,6 @@ class HttpCalls;
 class HttpTrace;
 class WorkerContext;
 
-inline constexpr std::size_t kAuthorizerConnectionsMax = 64;     // of a worker, at one port; more requests wait
 inline constexpr std::size_t kAuthorizerAnswerBytesMax = 16 * 1024;  // a longer body is left out
 inline constexpr std::string_view kUpgradeHeader = "x-meshd-upgrade";  // the protocol that a request asks for
 inline constexpr std::string_view kCallerHeader = "x-meshd-caller";    // who made the request, to the authorizer

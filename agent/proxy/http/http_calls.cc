@@ -3,7 +3,6 @@
 #include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/http/authorization.h"
 #include "agent/proxy/limits/ingress_client.h"
-#include "agent/proxy/listeners/ingress.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker_context.h"
@@ -247,7 +246,8 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   if (!worker_.taps().any()) return;
   Taps::Ended ended{from_.direction, from_.source.text(), (backend ? *backend : from_.destination).text(), report, took};
   if (at_gateway_) ended.listener = from_.destination.text();
-  worker_.taps().show(ended, call, worker_.snapshot()->tokens->token_headers);
+  const Taps::Request request{call.request().head, call.request().shown_path(), call.status(), call.tries(), call.current().endpoint, call.sent(), call.received(), call.answer_headers()};
+  worker_.taps().show(ended, request, worker_.snapshot()->tokens->token_headers);
 }
 
 // Those that failed all have one, once requests have lines at all. Without the query, which may hold secrets.
@@ -269,7 +269,10 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
 void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   record(call, report);
   const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms().timeout_is_callers && worker_.loop().now() >= call.deadline());
-  if (call.way() && !call.way()->canaries.empty() && !callers_own) worker_.canaries().count(call, call.end(report.reason, call.took()));
+  if (call.way() && !call.way()->canaries.empty() && !callers_own) {
+    using enum CanaryTally::Instance;
+    worker_.canaries().count(*call.way(), call.instances().stands_in() ? Failover : call.instances().has_chosen() ? Intended : None, call.end(report.reason, call.took()));
+  }
   const ReasonCode outcome = broke_off(report.reason) ? report.reason : call.refused().value_or(report.reason);
   const bool client_limited = outcome == ReasonCode::RateLimited && call.end(report.reason, {}).client_limited;  // not a failure of the service
   if (broke_off(outcome) && !is_mirror() && !client_limited)

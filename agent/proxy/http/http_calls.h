@@ -13,8 +13,8 @@
 #include <tuple>
 #include <vector>
 
+#include "agent/proxy/auth/admission.h"
 #include "agent/proxy/http/http_call.h"
-#include "agent/proxy/listeners/connection.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "base/telemetry/metrics.h"
 #include "net/http/stream.h"

@@ -15,10 +15,6 @@ std::string report_text(const EndReport& report) {
 
 }  // namespace
 
-EndReport answered_with(OwnAnswer answer, ReasonCode reason, std::string text) {
-  return {reason, std::move(text), {}, {}, std::make_shared<const OwnAnswer>(std::move(answer))};
-}
-
 EndReport bad_request(std::string text, int status) {
   return answered_with({.status = status}, ReasonCode::NoRoute, std::move(text));
 }

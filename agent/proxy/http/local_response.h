@@ -11,15 +11,6 @@ namespace mesh::proxy {
 
 inline constexpr std::string_view kReasonHeader = "x-meshd-reason";
 
-// Overrides the default response for a reason code.
-struct OwnAnswer {
-  int status = 0;  // 0: the default
-  net::HttpHeaders headers{};
-  int grpc_status = 0;                // replaces the HTTP status for a gRPC call; 0: none
-  std::optional<std::string> body{};  // by default, the reason and its text
-};
-
-[[nodiscard]] EndReport answered_with(OwnAnswer answer, model::ReasonCode reason, std::string text);
 [[nodiscard]] EndReport bad_request(std::string text, int status = 400);
 [[nodiscard]] int status_of(model::ReasonCode reason);
 // `grpc_status` replaces the HTTP status and the body, unless it is 0.

@@ -10,6 +10,7 @@
 #include "agent/proxy/snapshot/direct_target.h"
 #include "agent/proxy/snapshot/snapshot.h"
 #include "agent/proxy/telemetry/metrics.h"
+#include "agent/proxy/usage/api_call.h"
 
 namespace mesh::proxy {
 
@@ -37,17 +38,6 @@ struct HttpOrigin {
   [[nodiscard]] const std::string& share_holder() const {
     return source.is_remote() ? caller : source.text();
   }
-};
-
-// What a gateway's filters have learned about an API request. Each part is empty if it does not apply.
-struct ApiCall {
-  std::string api{};        // the openapi entry
-  std::string operation{};  // its operationId, or "METHOD /template"; empty if none matches
-  bool invalid = false;     // it violates the contract, even if audit mode forwards it
-  std::string violation{};  // how, if it does
-  std::string provider{};   // the jwt-provider that lists the consumer
-  std::string consumer{};
-  model::ConsumerLimits limits{};
 };
 
 struct LoginRequest;

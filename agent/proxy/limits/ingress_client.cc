@@ -4,8 +4,6 @@
 #include <array>
 #include <chrono>
 
-#include "agent/proxy/http/local_response.h"
-#include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
 #include "net/rpc/rpc_grpc.h"
 
@@ -16,24 +14,24 @@ using model::ReasonCode;
 namespace {
 
 // Rates are per listener and kind. This runs for each request, so it does not format the address.
-std::optional<Duration> take_client_token(WorkerContext& worker, char kind, const net::Address& listener,
+std::optional<Duration> take_client_token(IngressBudgets& budgets, char kind, const net::Address& listener,
                                           ClientKey client, std::uint32_t per_second, std::uint32_t burst) {
   std::array<char, 20> scope{kind, listener.ip.is_v6() ? '6' : '4', static_cast<char>(listener.port >> 8),
                              static_cast<char>(listener.port)};
   std::ranges::copy(listener.ip.bytes(), scope.begin() + 4);
   const RequestRate rate{static_cast<double>(per_second), burst != 0 ? burst : per_second};
-  return worker.client_rates().take({scope.data(), scope.size()}, client, rate, worker.loop().now());
+  return budgets.rates.take({scope.data(), scope.size()}, client, rate, budgets.loop.now());
 }
 
 }  // namespace
 
-IngressClient::IngressClient(WorkerContext& worker, std::string owner, const net::Address& listener,
+IngressClient::IngressClient(IngressBudgets& budgets, std::string owner, const net::Address& listener,
                              const net::IpAddress& ip)
-    : worker_(worker), owner_(std::move(owner)), listener_(listener), key_(ClientKey::of(ip)) {}
+    : budgets_(budgets), owner_(std::move(owner)), listener_(listener), key_(ClientKey::of(ip)) {}
 
 // Open connections follow changes to their listener, and keep its last limits if it is removed.
 const model::ClientLimits& IngressClient::limits() {
-  const auto& binds = worker_.snapshot()->binds;
+  const auto& binds = budgets_.snapshot->binds;
   if (!limits_source_.owner_before(binds) && !binds.owner_before(limits_source_)) return limits_;
   limits_source_ = binds;
   const auto found = std::ranges::find_if(*binds, [this](const ServiceBind& bind) {
@@ -47,12 +45,12 @@ std::optional<EndReport> IngressClient::admit(Checks checks) {
   const model::ClientLimits allowed = checks == Checks::All ? limits() : model::ClientLimits{};
   const OutsideHolder client = holder();
   if (allowed.connections_per_second != 0 &&
-      take_client_token(worker_, 'c', listener_, key_, allowed.connections_per_second,
+      take_client_token(budgets_, 'c', listener_, key_, allowed.connections_per_second,
                         allowed.connections_max_burst))
     return reject(ReasonCode::RateLimited, "ConnectionsPerSecond",
                   fmt::format("{} exceeds {} new connections per second at {}", client.address,
                               allowed.connections_per_second, client.listener));
-  const Status taken = worker_.connection_budget().take_outside(
+  const Status taken = budgets_.connections.take_outside(
       client, {.at_listener = allowed.max_connections, .anyway = checks == Checks::None});
   if (!taken.ok() && taken.error().code == Code::Denied)
     return reject(ReasonCode::RateLimited, "MaxConnections", taken.error().message);
@@ -63,17 +61,17 @@ std::optional<EndReport> IngressClient::admit(Checks checks) {
 
 void IngressClient::release() {
   hold_bytes(0);
-  if (slots_ != 0) worker_.connection_budget().leave_outside(holder(), std::exchange(slots_, 0) - 1);
+  if (slots_ != 0) budgets_.connections.leave_outside(holder(), std::exchange(slots_, 0) - 1);
 }
 
 void IngressClient::count_accepted(std::string_view stage) const {
-  worker_.metrics().families().ingress_accepted.with({owner_, listener_.to_string(), stage}).add();
+  budgets_.metrics.ingress_accepted.with({owner_, listener_.to_string(), stage}).add();
 }
 
 std::optional<EndReport> IngressClient::admit_request(std::size_t open_requests, std::size_t header_bytes) {
   if (!std::exchange(had_request_, true)) count_accepted("http");
   if (open_requests > slots_) {
-    const Status taken = worker_.connection_budget().take_stream(key_.to_string());
+    const Status taken = budgets_.connections.take_stream(key_.to_string());
     if (!taken.ok()) return reject(ReasonCode::Overloaded, "HostConnections", taken.error().message);
     ++slots_;
   }
@@ -86,27 +84,27 @@ std::optional<EndReport> IngressClient::admit_request(std::size_t open_requests,
 
 std::optional<EndReport> IngressClient::update(std::size_t open_requests, std::size_t held_bytes) {
   if (const std::size_t needed = std::max<std::size_t>(open_requests, 1); slots_ > needed)
-    worker_.connection_budget().leave_streams(key_.to_string(), std::exchange(slots_, needed) - needed);
+    budgets_.connections.leave_streams(key_.to_string(), std::exchange(slots_, needed) - needed);
   hold_bytes(held_bytes > kClientBytesExempt ? held_bytes : 0);
   return check_memory();
 }
 
 void IngressClient::hold_bytes(std::size_t bytes) {
   if (bytes == bytes_) return;
-  if (address_bytes_ == nullptr) address_bytes_ = worker_.client_bytes().find_or_create(key_.to_string());
+  if (address_bytes_ == nullptr) address_bytes_ = budgets_.bytes.find_or_create(key_.to_string());
   *address_bytes_ += bytes - std::exchange(bytes_, bytes);
   if (bytes == 0) address_bytes_.reset();
 }
 
 std::optional<EndReport> IngressClient::check_memory() const {
-  if (address_bytes_ == nullptr || *address_bytes_ <= worker_.limits().client_bytes_max) return std::nullopt;
+  if (address_bytes_ == nullptr || *address_bytes_ <= budgets_.bytes_max) return std::nullopt;
   return reject(ReasonCode::Overloaded, "HostMemory",
                 fmt::format("unfinished requests and unread responses of {} exceed {} bytes on one worker",
-                            key_.to_string(), worker_.limits().client_bytes_max));
+                            key_.to_string(), budgets_.bytes_max));
 }
 
 std::optional<EndReport> IngressClient::take_request_token(ClientKey client) {
-  const auto wait = take_client_token(worker_, 'r', listener_, client, limits_.requests_per_second,
+  const auto wait = take_client_token(budgets_, 'r', listener_, client, limits_.requests_per_second,
                                       limits_.requests_max_burst);
   if (!wait) return std::nullopt;
   EndReport report = reject(
@@ -120,7 +118,7 @@ std::optional<EndReport> IngressClient::take_request_token(ClientKey client) {
 }
 
 EndReport IngressClient::reject(ReasonCode reason, std::string_view limit, std::string text) const {
-  worker_.metrics().families().client_limited.with({owner_, listener_.to_string(), limit}).add();
+  budgets_.metrics.client_limited.with({owner_, listener_.to_string(), limit}).add();
   return {reason, std::move(text), {}};
 }
 

@@ -14,12 +14,24 @@
 
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/limits/budgets.h"
-#include "agent/proxy/limits/client_key.h"
+#include "agent/proxy/limits/client_rates.h"
 #include "agent/proxy/snapshot/snapshot.h"
+#include "agent/proxy/telemetry/metrics.h"
+#include "net/loop/loop.h"
 
 namespace mesh::proxy {
 
-class WorkerContext;
+// What the ingress clients of one worker share.
+struct IngressBudgets {
+  net::Loop& loop;
+  const ProxySnapshotPtr& snapshot;
+  const ProxyMetrics& metrics;
+  ConnectionBudget& connections;
+  ClientRates& rates;
+  const std::size_t bytes_max;       // for each address
+  ClientTable<std::size_t> bytes{};  // what the HTTP connections of each address hold
+  Places pending{};                  // connections that have not named a service yet, by remote host
+};
 
 // A connection or request that holds no more than this is never ended for its address's memory.
 inline constexpr std::size_t kClientBytesExempt = 16 * 1024;
@@ -33,7 +45,7 @@ class IngressClient {
   };
 
   // `owner` is the service that declares the listener.
-  IngressClient(WorkerContext& worker, std::string owner, const net::Address& listener,
+  IngressClient(IngressBudgets& budgets, std::string owner, const net::Address& listener,
                 const net::IpAddress& ip);
 
   // Counts the connection until release(), unless it is rejected. Call it once.
@@ -63,7 +75,7 @@ class IngressClient {
   // Counts the rejection. `limit` is the label of the metric.
   [[nodiscard]] EndReport reject(model::ReasonCode reason, std::string_view limit, std::string text) const;
 
-  WorkerContext& worker_;
+  IngressBudgets& budgets_;
   const std::string owner_;
   const net::Address listener_;
   const ClientKey key_;

@@ -9,21 +9,12 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <string_view>
-#include <utility>
-#include <vector>
 
+#include "agent/proxy/snapshot/request_limits.h"
 #include "base/monitor.h"
 #include "base/time.h"
-#include "model/routing/config_entry.h"
-#include "model/routing/http_match.h"
 
 namespace mesh::proxy {
-
-struct RequestRate {
-  double per_second = 0;         // more than 0
-  std::uint32_t burst = 0;       // at least 1: of one caller, at once
-};
 
 // A core: time is an argument. One thread.
 class RateBucket {
@@ -43,35 +34,6 @@ class RateBucket {
   double taken_ = 0;                    // the sum of that
   MonoTime counted_until_{};
 };
-
-// The limits of one service. Immutable; any thread.
-class RequestLimits {
- public:
-  struct Limit {
-    std::string paths;  // for people: "/search*"
-    RequestRate rate;
-    bool per_caller = false;  // each has so many
-    // Whose requests count together.
-    [[nodiscard]] std::string name(const std::string& caller) const { return per_caller ? paths + " from " + caller : paths; }
-  };
-  explicit RequestLimits(const model::RateLimitLevel& declared);
-
-  // Null: there is none. path: as model::normal_path() gives it.
-  [[nodiscard]] const Limit* find(std::string_view path) const;
-  [[nodiscard]] bool has_routes() const { return !routes_.empty(); }
-  // Of requests with any path.
-  [[nodiscard]] std::vector<const Limit*> all() const;
-
-  friend bool operator==(const RequestLimits& a, const RequestLimits& b) { return a.declared_ == b.declared_; }
-
- private:
-  model::RateLimitLevel declared_;
-  std::vector<std::pair<model::HttpMatcher, Limit>> routes_;
-  std::optional<Limit> others_;
-};
-
-// "10 requests a second, 20 at once, with the path /search*".
-[[nodiscard]] std::string describe(const RequestLimits::Limit& limit);
 
 // The buckets of this host's instances. Of all workers; any thread: a lock for each request to an instance that has limits.
 class RequestRates {

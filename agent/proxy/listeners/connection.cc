@@ -4,6 +4,7 @@
 
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/limits/ingress_client.h"
+#include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/worker_context.h"
@@ -14,8 +15,6 @@
 namespace mesh::proxy {
 
 using model::ReasonCode;
-
-MESH_MESSAGE_TABLE(AllowedRequest, MESH_ALLOWED_REQUEST_FIELDS)
 
 namespace {
 
@@ -55,8 +54,8 @@ class Connection::Resting final : net::StreamObserver {
   Connection& owner_;
 };
 
-Connection::Connection(WorkerContext& worker, Direction direction)
-    : worker_(worker), direction_(direction), accepted_at_(worker.loop().now()) {}
+Connection::Connection(ConnectionTable& table, Direction direction)
+    : table_(table), worker_(table.worker()), direction_(direction), accepted_at_(worker_.loop().now()) {}
 
 Connection::~Connection() = default;
 
@@ -118,13 +117,12 @@ void Connection::recheck() {
 
 std::optional<EndReport> Connection::take_peer(const net::TrustBundle& found_good_by, Peer peer) {
   peer_ = std::move(peer);
-  const auto removed = removed_roots(&found_good_by, worker_.snapshot()->identities->trust.get());
-  return worker_.admission().recheck_peer(*peer_, removed);
+  return check_new_peer(*worker_.snapshot(), *peer_, &found_good_by);
 }
 
 void Connection::recheck_peer(std::span<const Bytes> removed_roots) {
   if (finished_ || !peer_) return;
-  if (auto fault = worker_.admission().recheck_peer(*peer_, removed_roots)) cut(std::move(*fault));
+  if (auto fault = check_peer(*worker_.snapshot(), *peer_, removed_roots)) cut(std::move(*fault));
 }
 
 void Connection::relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination,
@@ -156,7 +154,7 @@ void Connection::make_relay(std::unique_ptr<net::ByteStream> source, std::unique
   const MonoTime now = worker_.loop().now();
   MonoTime first_visit = relay_->has_limit() ? now + relay_->visit(now) : kNever;
   if (call_state_ == CallState::Pending) first_visit = std::min<MonoTime>(first_visit, now + kCountCallAfter);
-  if (first_visit != kNever) worker_.rounds().join(*this, first_visit);
+  if (first_visit != kNever) table_.rounds().join(*this, first_visit);
 }
 
 void Connection::return_to_pool() {
@@ -179,7 +177,7 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
   call_state_ = CallState::None;
-  if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
+  if (direction_ == Direction::Outbound) table_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
       worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_, direct_, ingress_client_, frontend_}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) {
@@ -187,7 +185,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
         finish(std::move(report));
       }, [this](HttpCalls::Switched switched) {
         worker_.loop().destroy_later(std::move(http_));
-        worker_.rounds().leave(*this);
+        table_.rounds().leave(*this);
         if (ingress_client_) (void)ingress_client_->update(0, 0);
         destination_ = std::move(switched.service);
         instance_ = std::move(switched.instance);
@@ -199,9 +197,9 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
         start_relay(std::move(switched.client.stream), std::move(switched.server.stream),
                     {.for_source = switched.server.early, .for_destination = switched.client.early, .source_ended = switched.client.ended, .websocket = switched.websocket},
                     switched.timeouts);
-        worker_.tell_if_ending(*this);
+        table_.tell_if_ending(*this);
       });
-  worker_.tell_if_ending(*this);
+  table_.tell_if_ending(*this);
 }
 
 Duration Connection::visit(MonoTime now) {
@@ -223,7 +221,7 @@ Duration Connection::visit_relay(MonoTime now) {
     if (tried_) tried_ = std::make_shared<const MeshEndpoint>(*tried_);  // the original keeps its whole list alive
   }
   if (relay_->has_limit()) return relay_->visit(now);
-  worker_.rounds().leave(*this);
+  table_.rounds().leave(*this);
   return {};
 }
 
@@ -294,7 +292,7 @@ Duration Connection::rest_if_silent() {
 void Connection::wake(ByteView first) {
   Resting& before = *resting_;
   worker_.loop().destroy_later(std::move(resting_));  // it is calling
-  worker_.rounds().leave(*this);
+  table_.rounds().leave(*this);
   before.client->pause_reading();
   start_http(before.port, std::move(before.client), Bytes(first));
   http_->go_on_from(before.kept);
@@ -319,7 +317,7 @@ model::Decision Connection::authorize_now() const {
 
 void Connection::hold(MonoTime deadline) {
   if (relay_ || finished_) return;
-  worker_.rounds().leave(*this);
+  table_.rounds().leave(*this);
   if (resting_) resting_->client->pause_reading();
   if (http_) http_->hold(deadline);
 }
@@ -347,7 +345,7 @@ std::optional<HandedConnection> Connection::hand_over() {
     if (!sockets) return std::nullopt;
     std::tie(handed.source, handed.destination) = std::move(*sockets);
     if (!handed.source || !handed.destination) return std::nullopt;  // too many are open for a copy
-    worker_.rounds().leave(*this);
+    table_.rounds().leave(*this);
   }
   fill_state(handed.state);
   return handed;
@@ -382,7 +380,7 @@ void Connection::take_state(const ConnectionState& before, const net::Endpoint& 
   if (before.request) request_ = std::make_unique<const AllowedRequest>(*before.request);
   if (before.from_elsewhere && direction_ == Direction::Outbound && !client.is_unix()) {
     const auto listener = net::Address::parse(before.listener);  // releases up to 0.2.0 send none
-    ingress_client_ = std::make_shared<IngressClient>(worker_, source_.text(), listener.ok() ? *listener : net::Address{}, client.address().ip);
+    ingress_client_ = std::make_shared<IngressClient>(worker_.ingress(), source_.text(), listener.ok() ? *listener : net::Address{}, client.address().ip);
     CHECK(!ingress_client_->admit(IngressClient::Checks::None));
   }
   CHECK(admit(ServiceName::parse(before.destination), ingress_client_ ? outside_client(client) : std::string(), true).ok());  // what flows is not cut by a limit for new ones
@@ -442,7 +440,7 @@ void Connection::finish(EndReport report) {
   if (finished_) return;
   finished_ = true;
   inbound_slot_.reset();
-  worker_.rounds().leave(*this);
+  table_.rounds().leave(*this);
   if (http_) {
     http_->stop(report);
     worker_.loop().destroy_later(std::move(http_));  // it may be calling
@@ -464,7 +462,7 @@ void Connection::finish(EndReport report) {
   tally_end(report.reason);
   worker_.metrics().closed(direction_, source_.text(), destination_, report.reason);
   if (!party_.service.empty()) worker_.leave(party_);
-  worker_.remove(*this);
+  table_.remove(*this);
 }
 
 // One that carried HTTP has shown its requests.

@@ -30,6 +30,7 @@
 
 namespace mesh::proxy {
 
+class ConnectionTable;
 class HttpCalls;
 class IngressClient;
 class WorkerContext;
@@ -37,19 +38,9 @@ struct ConnectionState;
 struct HandedConnection;
 struct Outsider;
 
-// What was allowed: asked again when policy changes, in another process, too.
-#define MESH_ALLOWED_REQUEST_FIELDS(F)                                                     \
-  F(1, std::string, method, "Method", "")                                                  \
-  F(2, std::string, path, "Path", "as policy sees it")                                     \
-  F(3, ListOf<std::string>, headers, "Headers", "name and value in turn")                  \
-  F(4, std::string, query, "Query", "")
-struct AllowedRequest {
-  MESH_MESSAGE(AllowedRequest, MESH_ALLOWED_REQUEST_FIELDS)
-};
-
 class Connection : private Rounds::Visited {
  public:
-  Connection(WorkerContext& worker, Direction direction);
+  Connection(ConnectionTable& table, Direction direction);
   virtual ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -116,6 +107,7 @@ class Connection : private Rounds::Visited {
   // unless it is still waiting for a response that the instance normally sends.
   enum class CallState : std::uint8_t { None, Pending, Counted };
 
+  ConnectionTable& table_;
   WorkerContext& worker_;
   CallerName source_;        // proven name; empty: not known yet
   ServiceName destination_;  // service called; empty: not known yet

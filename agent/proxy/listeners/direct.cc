@@ -1,5 +1,6 @@
 #include "agent/proxy/listeners/direct.h"
 
+#include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/transport/host_dial.h"
 #include "agent/proxy/worker_context.h"
@@ -25,9 +26,9 @@ std::vector<std::string> direct_alpn(const LocalInstance& instance) {
 
 }  // namespace
 
-DirectConnection::DirectConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted,
+DirectConnection::DirectConnection(ConnectionTable& table, std::unique_ptr<net::Stream> accepted,
                                    const ServiceBind& bind, std::string host)
-    : Connection(worker, Direction::Inbound), accepted_(std::move(accepted)), pending_host_(std::move(host)) {
+    : Connection(table, Direction::Inbound), accepted_(std::move(accepted)), pending_host_(std::move(host)) {
   direct_ = std::make_shared<const DirectTarget>(DirectTarget{bind.instance, bind.owner, bind.exposed_port});
 }
 
@@ -156,7 +157,7 @@ void DirectConnection::on_dialed(Result<std::unique_ptr<net::ByteStream>> result
 void DirectConnection::on_failed(const Error& error) { cut({ReasonCode::ResetBySource, error.message, {}}); }
 
 void DirectConnection::leave_pending() {
-  if (const auto host = std::exchange(pending_host_, std::nullopt)) worker_.inbound_pending().leave(*host);
+  if (const auto host = std::exchange(pending_host_, std::nullopt)) table_.pending().leave(*host);
 }
 
 void DirectConnection::release() {

@@ -19,8 +19,8 @@ namespace mesh::proxy {
 
 class DirectConnection final : public Connection, net::StreamObserver {
  public:
-  // `host` holds a slot in inbound_pending(), which this object releases.
-  DirectConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, const ServiceBind& bind,
+  // `host` holds a slot in ConnectionTable::pending(), which this object releases.
+  DirectConnection(ConnectionTable& table, std::unique_ptr<net::Stream> accepted, const ServiceBind& bind,
                    std::string host);
   ~DirectConnection() override;
 

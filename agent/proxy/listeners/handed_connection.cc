@@ -7,8 +7,8 @@ namespace mesh::proxy {
 MESH_MESSAGE_TABLE(HttpState, MESH_HTTP_STATE_FIELDS)
 MESH_MESSAGE_TABLE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 
-ContinuedConnection::ContinuedConnection(WorkerContext& worker, HandedConnection handed)
-    : Connection(worker, handed.state.side == model::ConnectionSide::Source ? Direction::Outbound : Direction::Inbound),
+ContinuedConnection::ContinuedConnection(ConnectionTable& table, HandedConnection handed)
+    : Connection(table, handed.state.side == model::ConnectionSide::Source ? Direction::Outbound : Direction::Inbound),
       from_elsewhere_(handed.state.from_elsewhere),
       handed_(std::make_unique<HandedConnection>(std::move(handed))) {}
 

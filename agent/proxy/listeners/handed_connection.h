@@ -1,5 +1,5 @@
 // A connection whose bytes flow, on its way from a process that ends to its successor: neither program notices. What is
-// still being set up cannot be handed over; Worker::hand_over waits for it. Worker loop only.
+// still being set up cannot be handed over; Handover waits for it. Worker loop only.
 #pragma once
 
 #include <optional>
@@ -53,7 +53,7 @@ struct HandedConnection {
 // The successor's side of it. Policy is checked when the first snapshot comes.
 class ContinuedConnection final : public Connection {
  public:
-  ContinuedConnection(WorkerContext& worker, HandedConnection handed);
+  ContinuedConnection(ConnectionTable& table, HandedConnection handed);
   void start() override;
   [[nodiscard]] bool from_elsewhere() const override { return from_elsewhere_; }
 

@@ -1,5 +1,6 @@
 #include "agent/proxy/listeners/inbound.h"
 
+#include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/transport/remote_dial.h"
 #include "agent/proxy/worker_context.h"
@@ -43,11 +44,11 @@ net::ClientTrust select_site_trust(const ProxySnapshot& snapshot, std::string_vi
 
 }  // namespace
 
-InboundConnection::InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host)
-    : Connection(worker, Direction::Inbound), accepted_(std::move(accepted)), pending_host_(std::move(host)) {}
+InboundConnection::InboundConnection(ConnectionTable& table, std::unique_ptr<net::Stream> accepted, std::string host)
+    : Connection(table, Direction::Inbound), accepted_(std::move(accepted)), pending_host_(std::move(host)) {}
 
-InboundConnection::InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data)
-    : Connection(worker, Direction::Inbound),
+InboundConnection::InboundConnection(ConnectionTable& table, PooledConnection pooled, ByteView data)
+    : Connection(table, Direction::Inbound),
       pooled_(std::make_unique<PooledConnection>(std::move(pooled))),
       early_(data) {}
 
@@ -91,7 +92,7 @@ Result<std::string> InboundConnection::count_by_site(std::string_view server_nam
   std::string label = '/' + site->trust->alias();
   std::string holder = *pending_host_ + label;
   no_longer_pending();
-  if (!worker_.inbound_pending().take(holder, worker_.limits().inbound_pending_max))
+  if (!table_.pending().take(holder, worker_.limits().inbound_pending_max))
     return error(Code::Overloaded, "peer {} has too many pending connections", site->trust->alias());
   pending_host_ = std::move(holder);
   return label;
@@ -273,7 +274,7 @@ void InboundConnection::time_over() {
 }
 
 void InboundConnection::no_longer_pending() {
-  if (const auto host = std::exchange(pending_host_, std::nullopt)) worker_.inbound_pending().leave(*host);
+  if (const auto host = std::exchange(pending_host_, std::nullopt)) table_.pending().leave(*host);
 }
 
 void InboundConnection::release() {

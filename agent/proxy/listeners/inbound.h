@@ -24,9 +24,9 @@ inline constexpr Duration kRefusedLingerTime = seconds(2);  // for the status to
 class InboundConnection final : public Connection, net::StreamObserver {
  public:
   // host: for which the connection is counted while it is pending.
-  InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host);
+  InboundConnection(ConnectionTable& table, std::unique_ptr<net::Stream> accepted, std::string host);
   // The next stream of a pooled connection. data: the start of its preface.
-  InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data);
+  InboundConnection(ConnectionTable& table, PooledConnection pooled, ByteView data);
   ~InboundConnection() override;
 
   void start() override;

@@ -75,11 +75,6 @@ ReasonCode reason_of(const Error& handshake) {
 
 }  // namespace
 
-EndReport unexpected_proxy_header(ReasonCode reason, std::string_view failure, const net::Endpoint& listener) {
-  return {reason, fmt::format("{}; if that is your load balancer, add its address to proxy_protocol_from", failure), {},
-          fmt::format("{}{}", kUnexpectedProxyHeader, listener.to_string())};
-}
-
 bool is_in(const std::vector<net::IpNetwork>& networks, const net::IpAddress& client) {
   return std::any_of(networks.begin(), networks.end(), [&](const net::IpNetwork& network) { return network.holds(client); });
 }
@@ -119,7 +114,7 @@ IngressGreeting::IngressGreeting(WorkerContext& worker, std::unique_ptr<net::Str
 }
 
 IngressGreeting::~IngressGreeting() {
-  if (host_) worker_.ingress_pending().leave(*host_);
+  if (host_) worker_.ingress().pending.leave(*host_);
   if (client_) client_->reset();
 }
 
@@ -136,7 +131,7 @@ std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
     return EndReport{ReasonCode::HandshakeFailed, fmt::format("listener {} allows at most TLS 1.2, but this host's tls.min_version is 1.3; change one of them", bind_.at.to_string()), {}};
   if (!ends_tls && ingress.names.empty() && !has_unknown_protocol(*worker_.snapshot(), bind_, bind_.to.service)) return Guest{bind_.to.service};
   std::string host = net::host_network(from);
-  Places& pending = worker_.ingress_pending();
+  Places& pending = worker_.ingress().pending;
   if (!pending.take(host, worker_.limits().inbound_pending_max))
     return EndReport{ReasonCode::Overloaded, fmt::format("too many pending ingress handshakes ({} in total, {} from {})", pending.taken(), pending.of(host), host), {}};
   host_ = std::move(host);

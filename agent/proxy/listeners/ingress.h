@@ -2,7 +2,7 @@
 //
 // Steps: may this address call -> which service: the one that the ingress is for, or by the server name, in the client's first
 // message (its bytes are passed on as they are) or in the TLS that ends here. Who does not say in time whom he wants is let go, and
-// of those who have not said it there are so many at most, hosts with few of them last (WorkerContext::ingress_pending).
+// of those who have not said it there are so many at most, hosts with few of them last (IngressBudgets::pending).
 //
 // Worker loop only. on_done is called once, never from inside the constructor, and may destroy the object. Destroying resets the
 // client.
@@ -21,9 +21,6 @@
 #include "net/tls/handshake.h"
 
 namespace mesh::proxy {
-
-// `failure` says who sent the header.
-[[nodiscard]] EndReport unexpected_proxy_header(model::ReasonCode reason, std::string_view failure, const net::Endpoint& listener);
 
 class IngressGreeting final : net::StreamObserver {
  public:
@@ -59,7 +56,7 @@ class IngressGreeting final : net::StreamObserver {
   ServiceBind bind_;
   OnDone on_done_;
   std::optional<Outcome> at_once_;    // known from the start
-  std::optional<std::string> host_;  // for which it has a place in ingress_pending()
+  std::optional<std::string> host_;  // for which it has a place in IngressBudgets::pending
   Bytes early_;
   std::size_t wanted_ = 0;  // bytes, before it is worth to look at them again
   net::Timer timer_;

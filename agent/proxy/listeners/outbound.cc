@@ -5,6 +5,7 @@
 #include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/limits/ingress_client.h"
+#include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/frontend_wait.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/transport/proxy_header.h"
@@ -42,8 +43,8 @@ bool starts_http_request(ByteView bytes) {
 
 }  // namespace
 
-OutboundConnection::OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
-    : Connection(worker, Direction::Outbound), accepted_(std::move(client)), snapshot_(worker.snapshot()) {
+OutboundConnection::OutboundConnection(ConnectionTable& table, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
+    : Connection(table, Direction::Outbound), accepted_(std::move(client)), snapshot_(worker_.snapshot()) {
   if (bind != nullptr) bind_ = std::make_unique<const ServiceBind>(without_socket(*bind));
 }
 
@@ -111,7 +112,7 @@ void OutboundConnection::call(const std::string& client) {
   if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
   if (place.ok()) place = worker_.admission().begin_setup(party_);
   if (!place.ok()) {
-    worker_.refusals().add(std::move(client_));
+    table_.refusals().add(std::move(client_));
     return refuse({ReasonCode::Overloaded, place.error().message, {}});
   }
   pending_ = true;
@@ -208,10 +209,10 @@ void OutboundConnection::let_in() {
 bool OutboundConnection::count_client(bool is_proxy) {
   const net::IpAddress& ip = accepted_->remote().address().ip;
   is_proxy = is_proxy || is_in(bind_->ingress->trusted_proxies, ip);
-  ingress_client_ = std::make_shared<IngressClient>(worker_, bind_->owner, bind_->at.address(), ip);
+  ingress_client_ = std::make_shared<IngressClient>(worker_.ingress(), bind_->owner, bind_->at.address(), ip);
   auto rejection = ingress_client_->admit(is_proxy ? IngressClient::Checks::HostOnly : IngressClient::Checks::All);
   if (!rejection) return true;
-  worker_.refusals().add(std::move(accepted_));
+  table_.refusals().add(std::move(accepted_));
   refuse(std::move(*rejection));
   return false;
 }

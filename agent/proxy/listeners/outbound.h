@@ -30,7 +30,7 @@ class FrontendWait;
 class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
  public:
   // bind: the listener was made for it; null: a mesh address.
-  OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind);
+  OutboundConnection(ConnectionTable& table, std::unique_ptr<net::Stream> client, const ServiceBind* bind);
   ~OutboundConnection() override;
 
   void start() override;

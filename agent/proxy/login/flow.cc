@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "agent/proxy/http/cache_control.h"
-#include "agent/proxy/http/local_response.h"
 #include "base/text/base64.h"
 #include "model/policy/login_routes.h"
 #include "net/crypto/crypto.h"

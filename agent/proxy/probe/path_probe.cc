@@ -75,7 +75,7 @@ class PathProbe final : net::StreamObserver {
     if (auto* failure = std::get_if<DialFailure>(&outcome)) return on_dial_failed(dial, std::move(*failure));
     auto& host = std::get<SecuredHost>(outcome);
     result_.step = ProbeStep::Handshake;
-    if (auto rejection = worker_.admission().recheck_peer(host.peer, {}))
+    if (auto rejection = check_peer(*worker_.snapshot(), host.peer, {}))
       return finish(rejection->reason, std::move(rejection->text));
     result_.step = ProbeStep::Request;
     Preface preface;

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "agent/proxy/auth/tokens.h"
-
 namespace mesh::proxy {
 
 namespace {

@@ -27,7 +27,7 @@
 #include "agent/proxy/snapshot/process_rules.h"
 #include "agent/proxy/snapshot/registered_address.h"
 #include "agent/proxy/snapshot/remote_site.h"
-#include "agent/proxy/limits/request_rates.h"
+#include "agent/proxy/snapshot/request_limits.h"
 #include "base/os/reserved_paths.h"
 #include "base/persistent_map.h"
 #include "model/policy/authorize.h"
@@ -226,6 +226,9 @@ struct ServiceBind {
   friend bool operator==(const ServiceBind&, const ServiceBind&) = default;
 };
 
+// The instances with a direct listener on the host, by ID: why it is not open, or empty if it is.
+using DirectListenerStates = std::map<std::string, std::string>;
+
 // Certificates of this node. Null: not there (yet).
 struct Identities {
   std::unordered_map<std::string, std::shared_ptr<const net::TlsIdentity>> services;  // local ones
@@ -245,8 +248,17 @@ struct NodeNames {
 struct FrontendTable;  // balancing/frontends.h
 struct Logins;  // login/logins.h
 class TokenRequests;  // login/token_client.h
-struct TokenProviders;  // tokens.h
+struct TokenProvider;  // auth/tokens.h
 struct Tracing;  // span_box.h
+
+using HeadersByService = std::map<std::string, std::vector<std::string>, model::NameLess>;
+
+struct TokenProviders {
+  std::map<std::string, std::shared_ptr<const TokenProvider>, model::NameLess> by_name;
+  std::vector<std::string> payload_headers;  // that say what a token says: nobody but this agent may send them to a program
+  std::vector<std::string> token_headers{};  // in which one may stand
+  HeadersByService service_payload_headers{};  // for each local service, those of the providers that it uses
+};
 
 using RemovedNodes = std::unordered_set<std::string>;  // ids of nodes whose certificates do not count any more
 

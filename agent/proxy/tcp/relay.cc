@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/limits/proxy_limits.h"
 #include "agent/proxy/transport/preface.h"
 #include "net/socket/tcp_limits.h"
 #include "net/tls/tls_stream.h"

@@ -36,7 +36,6 @@ namespace mesh::proxy {
 inline constexpr std::size_t kRelayHighMarkBytes = 64 * 1024;
 inline constexpr std::size_t kRelayLowMarkBytes = 16 * 1024;
 inline constexpr std::size_t kRelayQueueBytesMax = 1024 * 1024;  // never reached but by a defect: the leg fails
-inline constexpr Duration kRelayStallMax = hours(24 * 365);
 inline constexpr Duration kEndedLegPause = seconds(1);  // between looks for a reset that came behind an end
 
 struct RelayOptions {

@@ -2,24 +2,22 @@
 
 #include <optional>
 
-#include "agent/proxy/http/http_call.h"
-
 namespace mesh::proxy {
 
 using model::ReasonCode;
 
-void CanaryTally::count(const HttpCall& call, const model::CallEnd& end) {
+void CanaryTally::count(const model::RouteWay& way, Instance instance, const model::CallEnd& end) {
   const model::CallResult result = model::classify_call(end);
   // A route's own response, a refusal or a client's mistake says nothing about an instance.
-  const bool own_answer = end.reason == ReasonCode::Connected && !call.instances().has_chosen();
+  const bool own_answer = end.reason == ReasonCode::Connected && instance == Instance::None;
   const bool limited = end.reason == ReasonCode::RateLimited;  // the split sends more than its instances accept
   if (own_answer || (result == model::CallResult::Rejected && !limited)) return;
-  const bool failed = result != model::CallResult::Succeeded || call.instances().stands_in();
+  const bool failed = result != model::CallResult::Succeeded || instance == Instance::Failover;
   if (!failed && (broke_off(end.reason) || !end.responded)) return;
   const Duration took = end.took;
   using Counts = std::map<std::pair<std::string, std::uint64_t>, model::CanaryCounts>;
   const auto add = [&](Counts& counts) {
-    for (const auto& [splitter, is_canary] : call.way()->canaries) {
+    for (const auto& [splitter, is_canary] : way.canaries) {
       const std::pair key(splitter->name, splitter->modify_index);
       if (counts.size() >= model::kCanariesToldMax && !counts.contains(key)) continue;
       model::CanaryCounts& of = counts[key];

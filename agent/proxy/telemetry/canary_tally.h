@@ -10,16 +10,16 @@
 #include "base/monitor.h"
 #include "base/time.h"
 #include "model/routing/canary.h"
+#include "model/routing/route_chain.h"
 #include "model/telemetry/call_result.h"
 
 namespace mesh::proxy {
 
-class HttpCall;
-
 class CanaryTally {
  public:
-  // A request that has ended. REQUIRES that it went by a way.
-  void count(const HttpCall& call, const model::CallEnd& end);
+  enum class Instance : std::uint8_t { None, Intended, Failover };  // which one got the request
+  // A request that has ended.
+  void count(const model::RouteWay& way, Instance instance, const model::CallEnd& end);
   [[nodiscard]] model::CanaryReport take();
 
  private:

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <iterator>
 
-#include "agent/proxy/end_report.h"
-#include "agent/proxy/http/http_call.h"
 #include "base/clock.h"
 #include "base/text/utf8.h"
 #include "model/acl/credentials.h"
@@ -102,22 +100,20 @@ void Taps::put(const Queues& queues, const model::Tapped& one) {
   }
 }
 
-void Taps::show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const {
-  const int status = call.status();
-  const std::string path = call.request().shown_path();
-  const Queues queues = wanting({model::TapEvent::Request, ended.source, ended.destination, call.request().head.method_text, path, status, ended.listener});
+void Taps::show(const Ended& ended, const Request& request, std::span<const std::string> token_headers) const {
+  const Queues queues = wanting({model::TapEvent::Request, ended.source, ended.destination, request.head.method_text, request.path, request.status, ended.listener});
   if (queues.empty()) return;
   model::Tapped one = begin(ended, model::TapEvent::Request);
-  one.method = call.request().head.method_text;
-  one.path = cut(path);
-  one.status = status;
-  one.tries = call.tries();
-  one.endpoint = call.current().endpoint;
-  one.sent = call.sent();
-  one.received = call.received();
+  one.method = request.head.method_text;
+  one.path = cut(request.path);
+  one.status = request.status;
+  one.tries = request.tries;
+  one.endpoint = request.endpoint;
+  one.sent = request.sent;
+  one.received = request.received;
   if (std::any_of(queues.begin(), queues.end(), [](const auto& queue) { return queue->filter.headers; })) {
-    one.request_headers = headers_without_credentials(call.request().head.headers, token_headers);
-    if (call.answer_headers()) one.answer_headers = headers_without_credentials(*call.answer_headers());
+    one.request_headers = headers_without_credentials(request.head.headers, token_headers);
+    if (request.response_headers) one.answer_headers = headers_without_credentials(*request.response_headers);
   }
   put(queues, one);
 }

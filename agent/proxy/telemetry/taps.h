@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "agent/proxy/end_report.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "base/mailbox.h"
 #include "base/monitor.h"
@@ -20,9 +21,6 @@
 #include "net/http1/message.h"
 
 namespace mesh::proxy {
-
-class HttpCall;
-struct EndReport;
 
 inline constexpr std::size_t kTapsMax = 8;
 inline constexpr std::size_t kTapWaitingMax = 1000;
@@ -68,7 +66,17 @@ class Taps : public std::enable_shared_from_this<Taps> {
     std::string_view instance{};  // set if the instance is on this host
     std::string_view listener{};  // GATEWAY:PORT, if a gateway received the request
   };
-  void show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const;
+  struct Request {
+    const net::HttpRequest& head;
+    std::string path;  // without parameters
+    int status;
+    std::uint32_t tries;
+    const std::string& endpoint;
+    std::uint64_t sent;
+    std::uint64_t received;
+    const net::HttpHeaders* response_headers;  // may be null
+  };
+  void show(const Ended& ended, const Request& request, std::span<const std::string> token_headers) const;
   // Of a connection without HTTP.
   void show(const Ended& ended, model::TapEvent event, std::uint64_t sent, std::uint64_t received) const;
 

@@ -2,12 +2,10 @@
 
 #include <algorithm>
 
-#include "agent/proxy/http/authorization.h"
 #include "agent/proxy/limits/client_key.h"
-#include "agent/proxy/tcp/relay.h"
 #include "agent/proxy/transport/host_dial.h"
 #include "agent/proxy/transport/program_dial.h"
-#include "agent/proxy/worker_context.h"
+#include "agent/proxy/transport/transport_context.h"
 #include "base/recycling.h"
 #include "net/tls/tls_stream.h"
 
@@ -84,7 +82,7 @@ net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
 
 }  // namespace
 
-HttpPools::HttpPools(WorkerContext& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
+HttpPools::HttpPools(TransportContext& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
 
 HttpPools::~HttpPools() = default;
 
@@ -190,9 +188,7 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, Agent& agent,
       return done(error_of(*failure));
     }
     auto& secured = std::get<SecuredHost>(result);
-    const auto& now = *worker_.snapshot();
-    const auto removed = removed_roots(trust.get(), now.identities->trust.get());
-    if (const auto rejection = worker_.admission().recheck_peer(secured.peer, removed)) return done(Error(Code::Unauthenticated, rejection->text));
+    if (const auto rejection = check_new_peer(*worker_.snapshot(), secured.peer, trust.get())) return done(Error(Code::Unauthenticated, rejection->text));
     remember_peer(agent.peers, std::move(secured.peer));
     done(std::unique_ptr<net::ByteStream>(std::move(secured.stream)));
   });
@@ -264,7 +260,7 @@ void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
 }
 
 void HttpPools::recheck_peers(Agent& agent, std::span<const Bytes> removed_roots) {
-  const auto untrusted = [&](const Peer& peer) { return worker_.admission().recheck_peer(peer, removed_roots).has_value(); };
+  const auto untrusted = [&](const Peer& peer) { return check_peer(*worker_.snapshot(), peer, removed_roots).has_value(); };
   if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) return;
   agent.peers.clear();
   const Error why = error(Code::Unauthenticated, "the peer agent's certificate is no longer trusted");

@@ -20,13 +20,14 @@
 
 namespace mesh::proxy {
 
-class WorkerContext;
+class TransportContext;
 
 inline constexpr std::string_view kMeshHttpAlpn = "h2";
 inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
 inline constexpr Duration kAgentIdleTimeMax = seconds(60);
 inline constexpr std::size_t kAgentHeadersBytesMax = 136 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
 inline constexpr std::size_t kCallersOwnConnectionsMax = 64;
+inline constexpr std::size_t kAuthorizerConnectionsMax = 64;  // of a worker, at one port; more requests wait
 inline constexpr std::size_t kClientReserveConnectionsMax = 512;
 // Of programs by HTTP/2: servers of gRPC close a connection whose client asks often whether they are there.
 inline constexpr Duration kNoPings = hours(24 * 365);
@@ -48,7 +49,7 @@ inline void configure_for_wan(net::Http2Options& options) {
 
 class HttpPools {
  public:
-  explicit HttpPools(WorkerContext& worker);
+  explicit HttpPools(TransportContext& worker);
   ~HttpPools();
   HttpPools(const HttpPools&) = delete;
   HttpPools& operator=(const HttpPools&) = delete;
@@ -137,7 +138,7 @@ class HttpPools {
   void stay_active();
   void forget_idle();
 
-  WorkerContext& worker_;
+  TransportContext& worker_;
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
   std::map<AgentCall, Agent, AgentOrder> agents_;

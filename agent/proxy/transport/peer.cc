@@ -86,6 +86,16 @@ bool is_revoked(const Peer& peer, const RevokedCertificates* revoked) {
   return peer.serial.empty() ? revoked->node_ids.contains(peer.node_id) : revoked->serials.contains(peer.serial);
 }
 
+std::optional<EndReport> check_peer(const ProxySnapshot& snapshot, const Peer& peer, std::span<const Bytes> removed_roots) {
+  const auto why = peer.peering_id.empty() ? why_untrusted(peer, {removed_roots, *snapshot.removed, snapshot.revoked.get()}) : why_site_untrusted(peer, *snapshot.sites);
+  if (why.empty()) return std::nullopt;
+  return EndReport{model::ReasonCode::PeerNoLongerTrusted, std::string(why), {}};
+}
+
+std::optional<EndReport> check_new_peer(const ProxySnapshot& snapshot, const Peer& peer, const net::TrustBundle* verified_by) {
+  return check_peer(snapshot, peer, removed_roots(verified_by, snapshot.identities->trust.get()));
+}
+
 std::vector<Bytes> removed_roots(const net::TrustBundle* before, const net::TrustBundle* after) {
   std::vector<Bytes> removed;
   if (before == nullptr || after == nullptr || before == after) return removed;

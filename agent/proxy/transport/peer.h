@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "agent/proxy/end_report.h"
 #include "agent/proxy/snapshot/snapshot.h"
 #include "base/schema/message.h"
 #include "base/result.h"
@@ -70,6 +71,11 @@ struct TrustNow {
 [[nodiscard]] std::string_view why_site_untrusted(const Peer& peer, const RemoteSites& sites);
 // A peer whose serial number is not known counts as revoked if any certificate of its host is.
 [[nodiscard]] bool is_revoked(const Peer& peer, const RevokedCertificates* revoked);
+
+// The rejection if the snapshot no longer trusts the peer.
+[[nodiscard]] std::optional<EndReport> check_peer(const ProxySnapshot& snapshot, const Peer& peer, std::span<const Bytes> removed_roots);
+// The same after a handshake that verified the peer with `verified_by`, which may be older than the snapshot.
+[[nodiscard]] std::optional<EndReport> check_new_peer(const ProxySnapshot& snapshot, const Peer& peer, const net::TrustBundle* verified_by);
 
 // The roots that `before` believes and `after` does not, by the hashes of their keys: subjects are text that two roots may
 // share, and a root may be issued anew for the same key. Null: nothing is known, so nothing has changed.

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
-#include "agent/proxy/worker_context.h"
+#include "agent/proxy/transport/transport_context.h"
 #include "net/host/own_address.h"
 
 namespace mesh::proxy {
 
-ProgramDial::ProgramDial(WorkerContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done)
+ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done)
     : worker_(worker), on_done_(std::move(on_done)), tls_(instance.tls) {
   const ProxyLimits& limits = worker.limits();
   const bool plain_here = where.address().ip.is_loopback() && !tls_;

@@ -24,7 +24,7 @@
 
 namespace mesh::proxy {
 
-class WorkerContext;
+class TransportContext;
 
 inline constexpr Duration kNextAddressAfter = milliseconds(250);
 
@@ -33,7 +33,7 @@ class ProgramDial {
   using OnDone = UniqueFunction<void(Result<std::unique_ptr<net::ByteStream>>)>;
 
   // where: find_dial() of the instance. latest: bounds the time that the worker's limits give.
-  ProgramDial(WorkerContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done);
+  ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done);
   ProgramDial(const ProgramDial&) = delete;
   ProgramDial& operator=(const ProgramDial&) = delete;
 
@@ -42,7 +42,7 @@ class ProgramDial {
   void connected(Result<std::unique_ptr<net::Stream>> result);
   void finish(Result<std::unique_ptr<net::ByteStream>> result);
 
-  WorkerContext& worker_;
+  TransportContext& worker_;
   MonoTime deadline_{};
   OnDone on_done_;
   std::vector<net::Endpoint> left_;  // the next one last

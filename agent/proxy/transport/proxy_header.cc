@@ -81,4 +81,12 @@ Result<ProxyHeader> parse_proxy_header(ByteView input) {
                "proxy_protocol_from");
 }
 
+EndReport unexpected_proxy_header(model::ReasonCode reason, std::string_view failure,
+                                  const net::Endpoint& listener) {
+  return {reason,
+          fmt::format("{}; if that is your load balancer, add its address to proxy_protocol_from", failure),
+          {},
+          fmt::format("{}{}", kUnexpectedProxyHeader, listener.to_string())};
+}
+
 }  // namespace mesh::proxy

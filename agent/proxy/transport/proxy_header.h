@@ -6,6 +6,7 @@
 #include <optional>
 #include <string_view>
 
+#include "agent/proxy/end_report.h"
 #include "base/bytes.h"
 #include "base/result.h"
 #include "net/address.h"
@@ -19,6 +20,10 @@ inline constexpr std::size_t kProxyV1BytesMax = 107;
 // A failed connection's endpoint is one of these and the listener's address. `meshctl doctor` reads it.
 inline constexpr std::string_view kMissingProxyHeader = "no PROXY header at ";
 inline constexpr std::string_view kUnexpectedProxyHeader = "unexpected PROXY header at ";
+
+// `failure` says who sent the header.
+[[nodiscard]] EndReport unexpected_proxy_header(model::ReasonCode reason, std::string_view failure,
+                                                const net::Endpoint& listener);
 
 struct ProxyHeader {
   // In bytes. If this exceeds the input, the header is incomplete and has at least this size.

@@ -1,6 +1,6 @@
 #include "agent/proxy/transport/remote_dial.h"
 
-#include "agent/proxy/worker_context.h"
+#include "agent/proxy/transport/transport_context.h"
 #include "federation/peer_trust.h"
 #include "net/loop/loop.h"
 #include "net/socket/tcp_limits.h"
@@ -19,7 +19,7 @@ std::string pool_host_of(const HostTarget& target) {
 
 }  // namespace
 
-RemoteDial::RemoteDial(WorkerContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer)
+RemoteDial::RemoteDial(TransportContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer)
     : worker_(worker),
       loop_(worker.loop()),
       generation_(worker.tcp_pool().generation()),
@@ -61,8 +61,7 @@ void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
   if (auto* failure = std::get_if<DialFailure>(&result)) return fail(std::move(*failure));
   auto& host = std::get<SecuredHost>(result);
   // Check the peer now, because the client's first bytes are sent with the preface.
-  const auto removed = removed_roots(target_.trust.get(), worker_.snapshot()->identities->trust.get());
-  if (auto fault = worker_.admission().recheck_peer(host.peer, removed)) return fail({fault->reason, std::move(fault->text), {}});
+  if (auto fault = check_new_peer(*worker_.snapshot(), host.peer, target_.trust.get())) return fail({fault->reason, std::move(fault->text), {}});
   stream_ = std::move(host.stream);
   peer_ = std::move(host.peer);
   answer_time_ = host.connect_time;

@@ -17,7 +17,7 @@
 
 namespace mesh::proxy {
 
-class WorkerContext;
+class TransportContext;
 
 class DialObserver {
  public:
@@ -31,7 +31,7 @@ class DialObserver {
 
 class RemoteDial final : net::StreamObserver {
  public:
-  RemoteDial(WorkerContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer);
+  RemoteDial(TransportContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer);
   ~RemoteDial() override;
   RemoteDial(const RemoteDial&) = delete;
   RemoteDial& operator=(const RemoteDial&) = delete;
@@ -58,7 +58,7 @@ class RemoteDial final : net::StreamObserver {
   void on_failed(const Error& error) override;
   void fail(DialFailure failure);
 
-  WorkerContext& worker_;
+  TransportContext& worker_;
   net::Loop& loop_;
   const std::uint64_t generation_;  // of the pool when target_ was made
   const HostTarget target_;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "agent/proxy/tcp/relay.h"
+#include "agent/proxy/limits/proxy_limits.h"
 #include "agent/proxy/transport/preface.h"
 #include "base/clock.h"
 #include "net/loop/loop.h"

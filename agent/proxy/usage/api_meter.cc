@@ -1,6 +1,5 @@
 #include "agent/proxy/usage/api_meter.h"
 
-#include "agent/proxy/http/request.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::proxy {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 
+#include "agent/proxy/usage/api_call.h"
 #include "agent/proxy/usage/quota_ledger.h"
 #include "base/monitor.h"
 #include "base/telemetry/metrics.h"
@@ -12,8 +13,6 @@
 #include "model/usage/api_traffic.h"
 
 namespace mesh::proxy {
-
-struct ApiCall;
 
 class ApiMeter {
  public:

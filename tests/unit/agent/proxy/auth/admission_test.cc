@@ -158,10 +158,10 @@ TEST_CASE("admission rechecks policy, instances and peers against the latest sna
 
   const Peer peer{"root", "node-b", "01", {}};
   const Bytes roots[] = {"root"};
-  EXPECT_FALSE(host.admission.recheck_peer(peer, {}).has_value());
-  REQUIRE(host.admission.recheck_peer(peer, roots).has_value());
+  EXPECT_FALSE(check_peer(*host.state, peer, {}).has_value());
+  REQUIRE(check_peer(*host.state, peer, roots).has_value());
   host.state->removed = std::make_shared<RemovedNodes>(RemovedNodes{"node-b"});
-  EXPECT_EQ(host.admission.recheck_peer(peer, {}).value().reason, ReasonCode::PeerNoLongerTrusted);
+  EXPECT_EQ(check_peer(*host.state, peer, {}).value().reason, ReasonCode::PeerNoLongerTrusted);
 }
 
 }  // namespace

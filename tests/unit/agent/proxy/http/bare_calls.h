@@ -13,12 +13,7 @@ class BareWorker final : public WorkerContext {
  public:
   using WorkerContext::WorkerContext;
 
-  void publish(const ProxySnapshot& next) { snapshot_ = std::make_shared<const ProxySnapshot>(next); }
-  void tell_if_ending(Connection& /*connection*/) const override {}
-  void remove(Connection& /*connection*/) override {}
-
- private:
-  void accept_pooled(PooledConnection /*connection*/, ByteView /*data*/) override {}
+  void publish(const ProxySnapshot& next) { set_snapshot(std::make_shared<const ProxySnapshot>(next)); }
 };
 
 // Requests from web to db, a real HTTP/2 application on the same host.
@@ -55,7 +50,7 @@ struct BareCalls {
   ProxyMetrics metrics{registry};
   WorkerOptions options{};
   SharedBudgets budgets{options.limits};
-  BareWorker worker{one.loop, options, one.pool, one.host.proof, budgets, metrics};
+  BareWorker worker{one.loop, options, one.pool, one.host.proof, budgets, metrics, nullptr};
   Party party{"web", "db"};
   HttpCalls calls{worker,
                   {Direction::Outbound, CallerName::of_service("web"), ServiceName::local("db"), "main",

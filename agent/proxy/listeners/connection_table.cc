@@ -1,0 +1,109 @@
+#include "agent/proxy/listeners/connection_table.h"
+
+#include <algorithm>
+
+namespace mesh::proxy {
+namespace {
+
+// Connections outlive a root that merely expired.
+std::vector<Bytes> without_expired(std::vector<Bytes> roots, const Identities& identities) {
+  std::erase_if(roots,
+                [&](const Bytes& root) { return std::ranges::count(identities.ended_roots, root) != 0; });
+  return roots;
+}
+
+}  // namespace
+
+ConnectionTable::~ConnectionTable() {
+  on_drained_ = nullptr;
+  for (Connection* connection : all())
+    connection->cut({model::ReasonCode::Draining, "the agent is shutting down", {}});
+}
+
+Connection& ConnectionTable::add(std::unique_ptr<Connection> connection) {
+  Connection& added = *connection;
+  connections_.emplace(&added, std::move(connection));
+  if (added.from_elsewhere()) ++from_elsewhere_;
+  added.start();
+  return added;
+}
+
+void ConnectionTable::remove(Connection& connection) {
+  const auto found = connections_.find(&connection);
+  CHECK(found != connections_.end());
+  worker_.loop().destroy_later(std::move(found->second));
+  connections_.erase(found);
+  if (connection.from_elsewhere()) --from_elsewhere_;
+  check_drained();
+}
+
+std::vector<Connection*> ConnectionTable::all() const {
+  std::vector<Connection*> open;
+  open.reserve(connections_.size());
+  for (const auto& [connection, owner] : connections_) open.push_back(connection);
+  return open;
+}
+
+void ConnectionTable::recheck_peers(const ProxySnapshot& before) {
+  const Identities& now = *worker_.snapshot()->identities;
+  const net::TrustBundle* trusted = before.identities->trust.get();
+  // Without earlier roots, the connections come from another process.
+  const auto removed = without_expired(
+      trusted == nullptr ? unknown_roots(all()) : removed_roots(trusted, now.trust.get()), now);
+  for (Connection* connection : all()) connection->recheck_peer(removed);
+  worker_.http().recheck_peers(removed);
+}
+
+void ConnectionTable::recheck_adopted(Connection& connection) const {
+  connection.recheck_peer(without_expired(unknown_roots({&connection}), *worker_.snapshot()->identities));
+  connection.recheck();
+}
+
+std::vector<Bytes> ConnectionTable::unknown_roots(const std::vector<Connection*>& connections) const {
+  const net::TrustBundle* trust = worker_.snapshot()->identities->trust.get();
+  std::vector<Bytes> unknown;
+  for (const Connection* connection : connections) {
+    const Bytes* root = connection->peer_root();
+    if (trust == nullptr || root == nullptr || root->empty() || has_root(*trust, *root)) continue;
+    if (std::ranges::count(unknown, *root) == 0) unknown.push_back(*root);
+  }
+  return unknown;
+}
+
+void ConnectionTable::drain(Scope scope, MonoTime deadline, UniqueFunction<void()> on_drained) {
+  scope_ = scope;
+  on_drained_ = std::move(on_drained);
+  drain_timer_.start_at(deadline);
+  for (Connection* connection : all()) tell_if_ending(*connection);
+  check_drained();
+}
+
+void ConnectionTable::hold(MonoTime deadline) {
+  held_until_ = deadline;
+  for (Connection* connection : all()) connection->hold(deadline);
+}
+
+void ConnectionTable::tell_if_ending(Connection& connection) const {
+  if (held_until_) return connection.hold(*held_until_);
+  if (drains(connection)) connection.drain(drain_timer_.deadline());
+}
+
+bool ConnectionTable::drains(const Connection& connection) const {
+  return on_drained_ && (scope_ == Scope::All || connection.from_elsewhere());
+}
+
+void ConnectionTable::on_drain_timeout() {
+  for (Connection* connection : all())
+    if (drains(*connection)) connection->cut({model::ReasonCode::Draining, "the drain timeout expired", {}});
+}
+
+void ConnectionTable::check_drained() {
+  if (!on_drained_ || (scope_ == Scope::All ? connections_.size() : from_elsewhere_) != 0) return;
+  const MonoTime deadline = drain_timer_.deadline();  // kNever once it has passed
+  drain_timer_.stop();
+  UniqueFunction<void()> done = std::move(on_drained_);
+  if (scope_ == Scope::All && deadline != kNever) return worker_.http().drain(deadline, std::move(done));
+  done();
+}
+
+}  // namespace mesh::proxy

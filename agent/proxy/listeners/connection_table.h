@@ -1,0 +1,67 @@
+// Owns a worker's open connections: checks them against new snapshots, and drains or holds them when the
+// process exits. Worker loop only.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "agent/proxy/limits/refusals.h"
+#include "agent/proxy/listeners/connection.h"
+#include "agent/proxy/worker_context.h"
+
+namespace mesh::proxy {
+
+class ConnectionTable {
+ public:
+  explicit ConnectionTable(WorkerContext& worker) : worker_(worker) {}
+  ~ConnectionTable();  // resets the connections
+
+  [[nodiscard]] WorkerContext& worker() { return worker_; }
+  [[nodiscard]] Rounds& rounds() { return rounds_; }
+  [[nodiscard]] Refusals& refusals() { return refusals_; }
+  // Inbound connections that have not named a service yet, by remote host.
+  [[nodiscard]] Places& pending() { return pending_; }
+
+  // Registers the connection before it starts, so that it cannot miss a policy change.
+  Connection& add(std::unique_ptr<Connection> connection);
+  // Destroys the connection after the current callback.
+  void remove(Connection& connection);
+  // A copy, so that the caller may close connections while it iterates.
+  [[nodiscard]] std::vector<Connection*> all() const;
+  [[nodiscard]] std::size_t size() const { return connections_.size(); }
+
+  // Closes the connections to agents that the snapshot no longer trusts.
+  void recheck_peers(const ProxySnapshot& before);
+  // For a connection from another process, whose policy and roots may have been older.
+  void recheck_adopted(Connection& connection) const;
+
+  enum class Scope : std::uint8_t { FromElsewhere, All };
+  // Asks the connections to close, and resets those that remain at the deadline.
+  void drain(Scope scope, MonoTime deadline, UniqueFunction<void()> on_drained);
+  // No new request starts in this process, and those in flight have until the deadline.
+  void hold(MonoTime deadline);
+  [[nodiscard]] bool hold_expired() const { return held_until_ && worker_.loop().now() >= *held_until_; }
+  // Applies a running drain() or hold() to a connection that has just changed protocol.
+  void tell_if_ending(Connection& connection) const;
+
+ private:
+  [[nodiscard]] std::vector<Bytes> unknown_roots(const std::vector<Connection*>& connections) const;
+  [[nodiscard]] bool drains(const Connection& connection) const;
+  void on_drain_timeout();
+  void check_drained();
+
+  WorkerContext& worker_;
+  Rounds rounds_{worker_.loop()};
+  Refusals refusals_{worker_.loop(), std::min(kRefusalsWaitingMax, worker_.limits().connections_max / 16)};
+  Places pending_;
+  std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;
+  std::size_t from_elsewhere_ = 0;  // of connections_
+  Scope scope_ = Scope::All;
+  net::Timer drain_timer_{worker_.loop(), [this] { on_drain_timeout(); }};
+  UniqueFunction<void()> on_drained_;
+  std::optional<MonoTime> held_until_;
+};
+
+}  // namespace mesh::proxy

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <string>
+
+#include "model/policy/consumer_limits.h"
+
+namespace mesh::proxy {
+
+// What a gateway's filters have learned about an API request. Each part is empty if it does not apply.
+struct ApiCall {
+  std::string api{};        // the openapi entry
+  std::string operation{};  // its operationId, or "METHOD /template"; empty if none matches
+  bool invalid = false;     // it violates the contract, even if audit mode forwards it
+  std::string violation{};  // how, if it does
+  std::string provider{};   // the jwt-provider that lists the consumer
+  std::string consumer{};
+  model::ConsumerLimits limits{};
+};
+
+}  // namespace mesh::proxy
