@@ -49,9 +49,7 @@ void IdentityWriter::start_batch() {
     batch.insert(*next++);
   }
   disk_.run([changes = std::move(batch)]() mutable { return apply(std::move(changes)); },
-            [this, alive = std::weak_ptr(alive_)](const Outcome& outcome) {
-              if (!alive.expired()) finish_batch(outcome);
-            });
+            callbacks_.bind([this](const Outcome& outcome) { finish_batch(outcome); }));
 }
 
 void IdentityWriter::finish_batch(const Outcome& outcome) {

@@ -5,13 +5,13 @@
 #pragma once
 
 #include <map>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "agent/identity/service_file.h"
 #include "base/backoff.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 
@@ -56,7 +56,7 @@ class IdentityWriter {
   bool busy_ = false;  // writing, or waiting to retry
   Backoff backoff_{seconds(1), minutes(1)};
   net::Timer retry_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
 };
 
 }  // namespace mesh::agent

@@ -137,9 +137,7 @@ Status UnixPeerProbe::on_readable() {
   MESH_TRY(ticket, queue_.reserve(std::to_string(caller_.facts.uid.value_or(0))));
   queue_.submit(
       std::move(ticket), [pid = *sender] { return find_cgroup_of_process(pid); },
-      [this, alive = std::weak_ptr(alive_)](std::optional<std::uint64_t> cgroup) {
-        if (!alive.expired()) on_cgroup(cgroup);
-      });
+      callbacks_.bind([this](std::optional<std::uint64_t> cgroup) { on_cgroup(cgroup); }));
   readable_.reset();
   return {};
 }

@@ -15,6 +15,7 @@
 #include "agent/library/access.h"
 #include "base/function.h"
 #include "base/os/fd.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/readable.h"
 #include "net/loop/work_queue.h"
 #include "net/socket/tcp.h"
@@ -50,7 +51,7 @@ class UnixPeerProbe {
   UniqueFd socket_;
   UniqueFd process_;
   std::unique_ptr<net::Readable> readable_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
 };
 
 }  // namespace mesh::agent

@@ -11,6 +11,7 @@
 #include "model/identity/spiffe.h"
 #include "model/identity/workload_messages.h"
 #include "net/crypto/key_set.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/loop.h"
 #include "net/tls/key_export.h"
 
@@ -108,7 +109,7 @@ class Handler : public GrpcHandler {
   [[nodiscard]] GrpcCall& call() const { return call_; }
   [[nodiscard]] bool has_responded() const { return !last_sent_.empty(); }
   // Expires with the handler.
-  [[nodiscard]] std::weak_ptr<char> alive() const { return alive_; }
+  [[nodiscard]] const net::CallbackScope& callbacks() const { return callbacks_; }
 
   void send_if_changed(Bytes state) {
     if (state == last_sent_) return;
@@ -126,9 +127,9 @@ class Handler : public GrpcHandler {
   void with_keys(UniqueFunction<void(const JwtKeys&)> next) {
     Roots roots = call_.snapshot().identities->trust;
     if (api_.keys != nullptr && api_.keys_fetched_for == roots) return next(*api_.keys);
-    auto on_keys = [this, guard = alive(), wanted = std::move(roots),
+    auto on_keys = [this, alive = callbacks_.watch(), wanted = std::move(roots),
                     then = std::move(next)](const Result<model::JwtPublicKeys>& keys) mutable {
-      if (guard.expired()) return;
+      if (!alive()) return;
       if (!keys.ok()) return fail(call_, model::jwt_rpc_error(keys.error()));
       std::vector<std::string> faults;
       auto verifier = net::KeySet::from_jwks(model::jwt_svid_key_set(*keys, "sig"), faults);
@@ -147,7 +148,7 @@ class Handler : public GrpcHandler {
   GrpcCall& call_;
   bool started_ = false;
   Bytes last_sent_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
 };
 
 class X509Stream final : public Handler {
@@ -211,11 +212,10 @@ class JwtFetch final : public Handler {
                                       .service = call().service(),
                                       .audiences = std::move(request->audiences),
                                       .issuer = api().issuer};
-    auto on_signed = [this, guard = alive()](const Result<model::JwtSignResponse>& reply) {
-      if (guard.expired()) return;
+    auto on_signed = callbacks().bind([this](const Result<model::JwtSignResponse>& reply) {
       if (!reply.ok()) return fail(call(), model::jwt_rpc_error(reply.error()));
       respond(model::encode_jwt_svid_response(spiffe_id_of(call()), reply->jwt));
-    };
+    });
     api().servers.ask<model::JwtSignResponse>({model::kJwtSignPath}, encode(order),
                                               api().loop.now() + kServerTimeout, std::move(on_signed));
   }

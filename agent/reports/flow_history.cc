@@ -68,9 +68,7 @@ void FlowHistory::look() {
     if (table_.revision() > written_) write();
   }
   if (due || wants_all_ || table_.added_at() > told_) tell(wants_all_ || (due && table_.gone_at() > told_whole_));
-  parts_.take([this, alive = std::weak_ptr(alive_)](const proxy::FlowTally::Taken& flows) {
-    if (!alive.expired()) taken(flows);
-  });
+  parts_.take(callbacks_.bind([this](const proxy::FlowTally::Taken& flows) { taken(flows); }));
 }
 
 void FlowHistory::taken(const proxy::FlowTally::Taken& taken) {

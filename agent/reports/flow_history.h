@@ -15,6 +15,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/telemetry/flow.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
@@ -68,7 +69,7 @@ class FlowHistory final : public AgentService {
   MonoTime next_told_{};
   MonoTime not_before_{};
   std::unique_ptr<net::RpcCall> call_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
   net::Timer timer_;
 };
 

@@ -25,10 +25,8 @@ QuotaReports::QuotaReports(net::Loop& loop, net::RpcChannel& servers, proxy::Api
                                  "Failed attempts of this gateway host to record consumers' requests."})),
       timer_(loop, [this] { send(); }),
       flush_timer_(loop, [this] { end_flush(); }) {
-  meter.set_on_urgent([this, agent_loop = loop.ref(), alive = std::weak_ptr(alive_)] {
-    agent_loop.post([this, alive] {
-      if (!alive.expired()) hurry();
-    });
+  meter.set_on_urgent([agent_loop = loop.ref(), on_urgent = callbacks_.bind([this] { hurry(); })] {
+    agent_loop.post(on_urgent);
   });
 }
 

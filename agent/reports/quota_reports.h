@@ -4,6 +4,7 @@
 
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/service.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 #include "net/rpc/rpc.h"
@@ -45,7 +46,7 @@ class QuotaReports final : public AgentService {
   std::unique_ptr<net::RpcCall> call_;
   bool in_flight_ = false;
   UniqueFunction<void()> on_flushed_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+  net::CallbackScope callbacks_;
   net::Timer timer_;
   net::Timer flush_timer_;
 };

@@ -76,9 +76,7 @@ void TrafficReports::flush(UniqueFunction<void()> done) {
 void TrafficReports::collect() {
   timer_.start_after(model::kTrafficStep);
   ++collecting_;
-  take_calls_([this, alive = std::weak_ptr(alive_)](std::vector<model::PairCounts> calls) {
-    if (!alive.expired()) report(std::move(calls));
-  });
+  take_calls_(callbacks_.bind([this](std::vector<model::PairCounts> calls) { report(std::move(calls)); }));
 }
 
 void TrafficReports::report(std::vector<model::PairCounts> parts) {

@@ -10,6 +10,7 @@
 #include "agent/service.h"
 #include "base/telemetry/metrics.h"
 #include "model/telemetry/traffic_history.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 #include "net/rpc/rpc.h"
@@ -62,7 +63,7 @@ class TrafficReports final : public AgentService {
   TakeCalls take_calls_;
   TrafficSampler sampler_;
   TrafficBacklog backlog_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+  net::CallbackScope callbacks_;
   std::unique_ptr<net::RpcCall> call_;
   std::size_t collecting_ = 0;  // requests to the workers
   bool may_retry_ = false;      // once per collection

@@ -99,8 +99,8 @@ ServerClient::CallId ServerClient::begin(net::RpcMethod method, Bytes request, M
 }
 
 void ServerClient::refuse(Error why, Done<Bytes> done) {
-  loop_.defer([alive = std::weak_ptr(alive_), why = std::move(why), done = std::move(done)]() mutable {
-    if (!alive.expired()) done(std::move(why));
+  loop_.defer([alive = callbacks_.watch(), why = std::move(why), done = std::move(done)]() mutable {
+    if (alive()) done(std::move(why));
   });
 }
 

@@ -27,6 +27,7 @@
 #include "model/acl/login.h"
 #include "model/rpc/protocol.h"
 #include "model/policy/rollout.h"
+#include "net/loop/callback_scope.h"
 #include "net/rpc/rpc.h"
 
 namespace mesh::net {
@@ -116,7 +117,7 @@ class ServerClient {
   net::Loop& loop_;
   net::RpcChannel& channel_;
   Rng rng_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
   std::map<CallId, std::unique_ptr<Operation>> operations_;
   CallId next_id_ = 1;
   std::size_t waits_ = 0;       // of these

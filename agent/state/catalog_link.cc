@@ -22,11 +22,8 @@ CatalogLink::CatalogLink(Parts parts, Rng rng, const LocalState& local, UniqueFu
     return;
   }
   replica_.set_topic_source([this] { return wanted_topics(); });
-  demand_ = std::make_shared<CatalogDemand>([this, loop = parts.loop.ref(), alive = std::weak_ptr(alive_)] {
-    loop.post([this, alive] {
-      if (!alive.expired()) take_demand();
-    });
-  });
+  const auto on_demand = callbacks_.bind([this] { take_demand(); });
+  demand_ = std::make_shared<CatalogDemand>([loop = parts.loop.ref(), on_demand] { loop.post(on_demand); });
   expiry_.start_after(kTopicExpiryInterval);
 }
 

@@ -17,6 +17,7 @@
 #include "agent/state/used_topics.h"
 #include "base/function.h"
 #include "base/rng.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/timer.h"
 
 namespace mesh::agent {
@@ -69,7 +70,7 @@ class CatalogLink {
   model::TopicSet wanted_;         // the last result of wanted_topics()
   std::uint64_t common_hash_ = 0;  // of the tables on which required_topics() depends, except the entries
   std::shared_ptr<CatalogDemand> demand_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // views keep demand_ beyond our end
+  net::CallbackScope callbacks_;  // views keep demand_ beyond our end
   net::Timer expiry_;
   net::Timer timer_;
 };

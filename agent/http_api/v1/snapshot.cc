@@ -9,6 +9,7 @@
 #include "agent/http_api/v1/snapshot_archive.h"
 #include "model/catalog/snapshot_file.h"
 #include "net/crypto/crypto.h"
+#include "net/loop/callback_scope.h"
 
 namespace mesh::agent {
 namespace {
@@ -187,8 +188,8 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
     exchange_->pause_body();
     ServerClient& servers = call_->parts().servers;
     servers.apply(model::make_command(std::move(command)), call_->caller().token, call_->deadline(kRestoreStepTime),
-                  [this, alive = std::weak_ptr(alive_), then = std::move(then)](const Result<model::CommandResult>& result) mutable {
-                    if (alive.expired()) return;
+                  [this, alive = callbacks_.watch(), then = std::move(then)](const Result<model::CommandResult>& result) mutable {
+                    if (!alive()) return;
                     waits_ = false;
                     if (!result.ok()) return fail(result.error());
                     then();
@@ -227,7 +228,7 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
   bool waits_ = false;     // for the servers
   bool arrived_ = false;   // the whole file
   bool answered_ = false;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
 };
 
 Status check_begin(const Call& call) {
