@@ -88,6 +88,8 @@ struct Parsed {
 
 // The value of a flag, the last one given.
 [[nodiscard]] std::string flag_of(const Parsed& parsed, std::string_view name, std::string_view otherwise = {});
+// Empty if the variable is not set.
+[[nodiscard]] std::string environment_value(const char* name);
 
 // Errors: Code::Invalid with a message that names the word and, where there is one, the near miss.
 [[nodiscard]] Result<Parsed> parse(std::span<const std::string> words, const Program& program);

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <cstdlib>
 #include <tuple>
 
 #include "base/os/file.h"
@@ -20,8 +19,7 @@ constexpr ByteCount kTokenBytesMax{4096};
 // The first word of the file. A file without a usable token is an error: sending none would run the command
 // with the permissions of the user, who may be root.
 Result<std::string> token_of(const Invocation& run) {
-  const char* from_environment = std::getenv("MESHD_TOKEN_FILE");
-  const std::string path = run.flag("secret-file", from_environment == nullptr ? "" : from_environment);
+  const std::string path = run.flag("secret-file", environment_value("MESHD_TOKEN_FILE"));
   MESH_TRY_STATUS(reject_empty_flag(run, "secret-file"));
   if (path.empty()) return std::string();
   return read_token_file(path, "--secret-file");
@@ -136,6 +134,19 @@ Status confirm_on_terminal(const Invocation& run, std::string_view question) { r
 
 JsonValue json_list(const std::vector<std::string>& strings) {
   return JsonValue(JsonList(strings.begin(), strings.end()));
+}
+
+JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names) {
+  JsonMembers members;
+  for (const auto& member : object.members())
+    if (std::find(names.begin(), names.end(), member.first) == names.end()) members.push_back(member);
+  return JsonValue(std::move(members));
+}
+
+JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue value) {
+  JsonMembers members = json_without(object, {name}).members();
+  members.emplace_back(name, std::move(value));
+  return JsonValue(std::move(members));
 }
 
 std::string joined(const JsonValue& list, std::string_view separator) {

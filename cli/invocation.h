@@ -82,6 +82,9 @@ class Invocation {
 [[nodiscard]] Result<std::string> read_token_file(const std::string& path, std::string_view flag);
 
 [[nodiscard]] JsonValue json_list(const std::vector<std::string>& strings);
+[[nodiscard]] JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names);
+// A copy of the object with this member added or replaced.
+[[nodiscard]] JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue value);
 // The strings of a JSON list as a table cell.
 [[nodiscard]] std::string joined(const JsonValue& list, std::string_view separator);
 

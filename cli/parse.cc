@@ -4,6 +4,7 @@
 #include <CLI/CLI.hpp>
 
 #include <algorithm>
+#include <cstdlib>
 #include <deque>
 #include <optional>
 
@@ -188,6 +189,11 @@ Result<Parsed> parse_command(const Program& program, const Command& command, std
 std::string flag_of(const Parsed& parsed, std::string_view name, std::string_view otherwise) {
   const auto given = parsed.flags.find(name);
   return given == parsed.flags.end() || given->second.empty() ? std::string(otherwise) : given->second.back();
+}
+
+std::string environment_value(const char* name) {
+  const char* value = std::getenv(name);
+  return value == nullptr ? "" : value;
 }
 
 Result<Parsed> parse(std::span<const std::string> words, const Program& program) {

@@ -3,17 +3,11 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include <cstdlib>
-
 #include "base/ascii.h"
+#include "cli/command.h"
 
 namespace mesh::cli {
 namespace {
-
-std::string_view terminal_variable(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
 
 std::string_view tone_escape(Tone tone) {
   switch (tone) {
@@ -38,10 +32,10 @@ std::string_view tone_escape(Tone tone) {
 Terminal terminal() {
   Terminal found;
   if (isatty(STDOUT_FILENO) != 1) return found;
-  const std::string_view type = terminal_variable("TERM");
+  const std::string type = environment_value("TERM");
   found.interactive = true;
   found.escapes = !type.empty() && type != "dumb";
-  found.color = found.escapes && terminal_variable("NO_COLOR").empty();
+  found.color = found.escapes && environment_value("NO_COLOR").empty();
   if (winsize size{}; ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0) {
     found.columns = size.ws_col;
     found.rows = size.ws_row;

@@ -1,7 +1,6 @@
 #include "cli/cni/protocol.h"
 
 #include <algorithm>
-#include <cstdlib>
 
 #include "base/os/file.h"
 #include "cli/invocation.h"
@@ -44,11 +43,6 @@ Result<JsonValue> read_network_config() {
 
 }  // namespace
 
-std::string environment_value(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
-
 std::optional<std::string_view> cni_argument(std::string_view cni_args, std::string_view key) {
   while (!cni_args.empty()) {
     const std::string_view pair = cni_args.substr(0, cni_args.find(';'));
@@ -58,19 +52,11 @@ std::optional<std::string_view> cni_argument(std::string_view cni_args, std::str
   return std::nullopt;
 }
 
-JsonValue with_member(const JsonValue& object, std::string_view name, JsonValue value) {
-  JsonMembers members;
-  for (const auto& member : object.members())
-    if (member.first != name) members.push_back(member);
-  members.emplace_back(name, std::move(value));
-  return JsonValue(std::move(members));
-}
-
 Result<JsonValue> cni_previous_result(const JsonValue& network_config) {
   const JsonValue& previous = network_config.at("prevResult");
   if (!previous.is_object())
     return error(Code::Invalid, "the configuration has no prevResult; chain this plugin after another one");
-  return with_member(previous, "cniVersion", requested_cni_version(network_config));
+  return json_with(previous, "cniVersion", requested_cni_version(network_config));
 }
 
 CniOutput run_cni_command(const std::string& command,

@@ -12,12 +12,8 @@
 
 namespace mesh::cli {
 
-// Empty if the variable is not set.
-[[nodiscard]] std::string environment_value(const char* name);
 // A value in CNI_ARGS, which has the form KEY=VALUE;KEY=VALUE.
 [[nodiscard]] std::optional<std::string_view> cni_argument(std::string_view cni_args, std::string_view key);
-// A copy of the object with this member added or replaced.
-[[nodiscard]] JsonValue with_member(const JsonValue& object, std::string_view name, JsonValue value);
 // The result of an ADD that changes nothing. Error Invalid.
 [[nodiscard]] Result<JsonValue> cni_previous_result(const JsonValue& network_config);
 

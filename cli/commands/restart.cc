@@ -1,8 +1,6 @@
 // `meshctl restart`: graceful replacement of this host's daemon.
 #include "model/cluster/restart.h"
 
-#include <cstdlib>
-
 #include "base/schema/message_json.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
@@ -19,8 +17,7 @@ namespace {
 Result<std::string> restart_run_dir(const Invocation& run) {
   constexpr std::string_view kScheme = "unix:";
   if (run.has("run-dir")) return run.flag("run-dir");
-  const char* variable = std::getenv("MESHD_HTTP_ADDR");
-  const std::string address = run.flag("address", variable == nullptr ? "" : variable);
+  const std::string address = run.flag("address", environment_value("MESHD_HTTP_ADDR"));
   if (address.starts_with("unix:/"))
     return address.substr(kScheme.size(), address.rfind('/') - kScheme.size());
   if (run.has("address"))

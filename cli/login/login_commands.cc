@@ -2,8 +2,6 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 
-#include <cstdlib>
-
 #include "base/os/file.h"
 #include "base/os/spawn.h"
 #include "base/text/integer.h"
@@ -27,11 +25,6 @@ using model::OidcLoginRequest;
 using model::OidcLoginResponse;
 
 constexpr Duration kLoginSlowDown = seconds(5);  // RFC 8628 section 3.5
-
-std::string login_variable(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
 
 Result<std::string> choose_login_method(Invocation& run) {
   const auto methods = run.get_json("/v1/mesh/oidc/methods");
@@ -60,9 +53,9 @@ Result<OidcLoginResponse> begin_login(Invocation& run, std::string_view path,
 
 // A failure is harmless, because the URL has been printed.
 void open_browser(const std::string& url) {
-  std::string browser = login_variable("BROWSER");
+  std::string browser = environment_value("BROWSER");
   // Without a display, xdg-open would start a text browser that has no terminal.
-  if (browser.empty() && login_variable("DISPLAY").empty() && login_variable("WAYLAND_DISPLAY").empty())
+  if (browser.empty() && environment_value("DISPLAY").empty() && environment_value("WAYLAND_DISPLAY").empty())
     return;
   const UniqueFd discard(open("/dev/null", O_WRONLY | O_CLOEXEC));
   (void)spawn({browser.empty() ? "xdg-open" : browser, url}, {.output = discard.get()});
@@ -144,7 +137,7 @@ Status store_login(const Invocation& run, Client& client, const SavedLogin& logi
   MESH_TRY_STATUS(save_login(client.agent(), login));
   if (previous.ok() && *previous && !revoke_login(client, **previous).ok())
     print_warnings({"the previous login could not be revoked, and stays valid until it expires"});
-  if (!login_variable("MESHD_TOKEN_FILE").empty())
+  if (!environment_value("MESHD_TOKEN_FILE").empty())
     print_warnings({"MESHD_TOKEN_FILE overrides this login; unset it"});
   return {};
 }
@@ -159,7 +152,7 @@ Status run_login(Invocation& run) {
   if (!run.has("token-sink-file")) MESH_TRY_STATUS(saved_login_path(client->agent()));
   MESH_TRY(method, choose_login_method(run));
   const OidcLoginRequest request{.method = method, .client_nonce = net::random_uuid()};
-  const bool device = run.has("device") || (!wants_browser && !login_variable("SSH_CONNECTION").empty());
+  const bool device = run.has("device") || (!wants_browser && !environment_value("SSH_CONNECTION").empty());
   MESH_TRY(token, (device ? log_in_by_device : log_in_by_browser)(run, *client, request, timeout));
   MESH_TRY(login, read_response<SavedLogin>(token));
   if (Status stored = store_login(run, *client, login); !stored.ok()) {

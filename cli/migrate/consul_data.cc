@@ -1,23 +1,8 @@
 #include "cli/migrate/consul_data.h"
 
-#include <algorithm>
-
 #include "base/text/time_text.h"
 
 namespace mesh::cli {
-
-JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names) {
-  JsonMembers members;
-  for (const auto& member : object.members())
-    if (std::find(names.begin(), names.end(), member.first) == names.end()) members.push_back(member);
-  return JsonValue(std::move(members));
-}
-
-JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue value) {
-  JsonMembers members = json_without(object, {name}).members();
-  members.emplace_back(name, std::move(value));
-  return JsonValue(std::move(members));
-}
 
 std::string consul_leaf_ttl(const JsonValue& ca) {
   if (ca.string_at("Provider").empty()) return {};

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <initializer_list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -59,9 +58,6 @@ struct ConsulData {
   std::map<std::string, std::uint64_t> skipped;  // snapshot records by kind
   std::optional<ConsulInventory> inventory;      // `sync` does not read it
 };
-
-[[nodiscard]] JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names);
-[[nodiscard]] JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue value);
 
 // LeafCertTTL of a CA configuration, or Consul's default. Empty if no CA is configured.
 [[nodiscard]] std::string consul_leaf_ttl(const JsonValue& ca);

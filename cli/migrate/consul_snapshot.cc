@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "base/text/time_text.h"
+#include "cli/invocation.h"
 #include "cli/migrate/msgpack.h"
 #include "net/crypto/crypto.h"
 #include "net/http/gunzip.h"

@@ -9,6 +9,7 @@
 #include "base/text/time_text.h"
 #include "base/text/utf8.h"
 #include "base/uuid.h"
+#include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/acl/login.h"
 #include "model/config/unsupported_fields.h"

@@ -89,9 +89,8 @@ Result<JsonList> cni_open_ports(std::string_view cni_args) {
 
 Result<JsonValue> cni_add_result(const JsonValue& network_config) {
   MESH_TRY(previous, cni_previous_result(network_config));
-  JsonValue dns =
-      with_member(previous.at("dns"), "nameservers", json_list({net::kMeshDnsAddress.to_string()}));
-  return with_member(previous, "dns", std::move(dns));
+  JsonValue dns = json_with(previous.at("dns"), "nameservers", json_list({net::kMeshDnsAddress.to_string()}));
+  return json_with(previous, "dns", std::move(dns));
 }
 
 }  // namespace mesh::cli

@@ -254,9 +254,7 @@ Status update_peer(Invocation& run) {
   if (body.empty())
     return error(Code::Invalid, "specify a setting to change; see 'meshctl peer update --help'");
   MESH_TRY_STATUS(read_peering(run));
-  MESH_TRY(client, run.client());
-  MESH_TRY_STATUS(
-      client->call(net::HttpMethod::Put, peering_path(run), json_text(JsonValue(std::move(body)))));
+  MESH_TRY_STATUS(run.call(net::HttpMethod::Put, peering_path(run), json_text(JsonValue(std::move(body)))));
   MESH_TRY_STATUS(check_capture_networks_stored(run));
   if (!root.empty()) MESH_TRY_STATUS(check_peer_root_stored(run, root));
   warn_of_missing_role(run);

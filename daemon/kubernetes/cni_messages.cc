@@ -1,7 +1,7 @@
 #include "daemon/kubernetes/cni_messages.h"
 
 #include "base/text/json.h"
-#include "cli/cni/protocol.h"
+#include "cli/invocation.h"
 
 namespace mesh::kubernetes {
 
@@ -29,7 +29,7 @@ Result<std::string> chained_config(std::string_view primary, const std::string& 
                                    {"stateDir", JsonValue(state_dir)},
                                    {"capabilities", JsonValue(capabilities)}});
   const JsonValue header(JsonMembers{{"cniVersion", config.at("cniVersion")}, {"name", config.at("name")}});
-  return json_text(cli::with_member(is_list ? config : header, "plugins", JsonValue(std::move(plugins)))) +
+  return json_text(cli::json_with(is_list ? config : header, "plugins", JsonValue(std::move(plugins)))) +
          "\n";
 }
 

@@ -7,6 +7,7 @@
 #include "base/schema/message_json.h"
 #include "base/text/json.h"
 #include "cli/cni/protocol.h"
+#include "cli/command.h"
 #include "daemon/kubernetes/cni_messages.h"
 #include "daemon/kubernetes/objects.h"
 #include "net/loop/loop.h"

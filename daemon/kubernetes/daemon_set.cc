@@ -6,7 +6,6 @@
 
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "cli/cni/protocol.h"
 #include "cli/config_files.h"
 #include "cli/kubernetes/manifest.h"
 #include "cli/program.h"

@@ -6,7 +6,6 @@
 
 #include "agent/callers/host_view.h"
 #include "base/version.h"
-#include "cli/cni/protocol.h"
 #include "cli/command.h"
 #include "cli/help.h"
 #include "cli/program.h"

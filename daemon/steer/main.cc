@@ -142,9 +142,7 @@ Result<uid_t> user_of(const cli::Parsed& parsed) {
 
 // sd_listen_fds(3): the socket that systemd has opened for this process.
 UniqueFd activated_socket() {
-  const char* pid = std::getenv("LISTEN_PID");
-  const char* count = std::getenv("LISTEN_FDS");
-  if (pid == nullptr || count == nullptr || std::to_string(getpid()) != pid || std::string_view(count) != "1") return {};
+  if (cli::environment_value("LISTEN_PID") != std::to_string(getpid()) || cli::environment_value("LISTEN_FDS") != "1") return {};
   return UniqueFd(kFirstActivated);
 }
 
