@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "net/http/stream.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -64,9 +65,7 @@ class AnySession final : public HttpServerSession, StreamObserver {
     Loop& loop = stream_->loop();
     timer_.stop();
     stream_.reset();
-    loop.defer([alive = std::weak_ptr(alive_), this] {
-      if (!alive.expired()) observer_.on_closed({});
-    });
+    loop.defer(callbacks_.bind([this] { observer_.on_closed({}); }));
   }
 
   const HttpServerOptions options_;
@@ -77,7 +76,7 @@ class AnySession final : public HttpServerSession, StreamObserver {
   Bytes early_;
   Timer timer_;
   std::unique_ptr<HttpServerSession> session_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  CallbackScope callbacks_;
 };
 
 }  // namespace

@@ -21,12 +21,11 @@ SnapshotDuty::SnapshotDuty(ServiceParts parts, Options options)
 }
 
 void SnapshotDuty::begin() {
-  parts_.host.read(model::ReadMode::Default, [this, alive = std::weak_ptr(alive_)](const Result<raft::Index>& index) {
-    if (alive.expired()) return;
+  parts_.host.read(model::ReadMode::Default, callbacks_.bind([this](const Result<raft::Index>& index) {
     if (!index.ok()) return on_written(index.error());
     if (parts_.machine.state().catalog().cluster() == nullptr) return on_written(error(Code::Precondition, "the cluster is not initialized yet"));
     write();
-  });
+  }));
 }
 
 // The version of the state is a value: writes go on.

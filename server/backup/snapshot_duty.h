@@ -7,6 +7,7 @@
 
 #include <memory>
 
+#include "net/loop/callback_scope.h"
 #include "net/loop/work_queue.h"
 #include "net/loop/timer.h"
 #include "server/backup/snapshot_folder.h"
@@ -36,7 +37,7 @@ class SnapshotDuty final : public Service {
   Gauge last_success_;
   Gauge bytes_;
   Counter failures_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
   net::Timer timer_;
   std::unique_ptr<net::WorkQueue> worker_;
 };
