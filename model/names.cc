@@ -19,8 +19,6 @@ constexpr std::array<std::string_view, 7> kReserved = {"service", "node",    "qu
 
 bool is_label_char(char c) { return is_letter(c) || is_digit(c) || c == '-'; }
 
-bool is_control(char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; }
-
 }  // namespace
 
 bool is_dns_label(std::string_view name) {
@@ -64,7 +62,7 @@ std::string_view name_fault(std::string_view name) {
   if (name == "*") return "is the wildcard *";
   if (name == "." || name == "..") return "is a relative path segment";  // clients take it out of URLs
   if (!is_utf8(name)) return "is not UTF-8";
-  if (std::any_of(name.begin(), name.end(), is_control)) return "contains a control character";
+  if (std::any_of(name.begin(), name.end(), is_control_byte)) return "contains a control character";
   if (name.find('/') != std::string_view::npos) return "contains a slash";
   return {};
 }
@@ -82,7 +80,7 @@ std::string_view catalog_node_fault(std::string_view name) {
 
 std::string text_fault(std::string_view text, std::size_t bytes_max) {
   if (text.size() > bytes_max) return fmt::format("exceeds {} bytes", bytes_max);
-  if (std::any_of(text.begin(), text.end(), is_control)) return "contains a control character";
+  if (std::any_of(text.begin(), text.end(), is_control_byte)) return "contains a control character";
   return {};
 }
 

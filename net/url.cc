@@ -3,8 +3,9 @@
 #include <fmt/core.h>
 
 #include "base/ascii.h"
-#include "base/text/integer.h"
 #include "base/text/base64.h"
+#include "base/text/scan.h"
+#include "base/text/uri.h"
 #include "net/address.h"
 
 namespace mesh::net {
@@ -33,13 +34,6 @@ Result<std::string> decode(std::string_view text, Plus plus) {
 
 }  // namespace
 
-std::optional<char> escaped_byte(std::string_view text, std::size_t at) {
-  const std::string_view escape = text.substr(at, 3);
-  if (escape.size() != 3 || escape.front() != '%') return std::nullopt;
-  const auto byte = parse_integer<std::uint8_t>(escape.substr(1), 16);
-  return byte ? std::optional(static_cast<char>(*byte)) : std::nullopt;
-}
-
 Result<std::string> percent_decode(std::string_view text) { return decode(text, Plus::Literal); }
 
 std::string percent_encode(std::string_view text, Slash slash) {
@@ -58,9 +52,7 @@ std::string percent_encode(std::string_view text, Slash slash) {
 Result<QueryParameters> QueryParameters::parse(std::string_view query) {
   QueryParameters parameters;
   while (!query.empty()) {
-    const std::size_t end = std::min(query.find('&'), query.size());
-    const std::string_view item = query.substr(0, end);
-    query.remove_prefix(std::min(end + 1, query.size()));
+    const std::string_view item = take_until(query, '&');
     if (item.empty()) continue;
     if (parameters.items_.size() == kQueryParametersMax)
       return error(Code::Invalid, "more than {} query parameters", kQueryParametersMax);

@@ -13,8 +13,6 @@
 
 namespace mesh::net {
 
-// The byte that "%XX" at this place stands for; none: there is no such escape.
-[[nodiscard]] std::optional<char> escaped_byte(std::string_view text, std::size_t at);
 // %XX decoded; Invalid for a truncated or non-hex escape. '+' stays (paths).
 [[nodiscard]] Result<std::string> percent_decode(std::string_view text);
 // Everything but the unreserved characters of RFC 3986 is escaped; '/' is kept if keep_slash.

@@ -5,18 +5,11 @@
 #include "base/ascii.h"
 #include "base/text/base64.h"
 #include "base/near_miss.h"
+#include "base/text/scan.h"
 #include "base/text/time_text.h"
 
 namespace mesh {
 namespace {
-
-// Cuts the first of the alternatives "A|B" off.
-std::string_view take_alternative(std::string_view& names) {
-  const std::size_t end = names.find('|');
-  const std::string_view first = names.substr(0, end);
-  names.remove_prefix(end == std::string_view::npos ? names.size() : end + 1);
-  return first;
-}
 
 std::string enum_choices(const EnumTable& table) {
   std::string text;
@@ -68,7 +61,7 @@ bool same_spelling(std::string_view a, std::string_view b) {
 const FieldRow* row_named(const MessageTable& table, std::string_view name) {
   for (const FieldRow& row : table.rows) {
     for (std::string_view names = row.json; !names.empty() && !row.has(kHidden);) {
-      if (same_spelling(take_alternative(names), name)) return &row;
+      if (same_spelling(take_until(names, '|'), name)) return &row;
     }
   }
   return nullptr;
@@ -82,7 +75,7 @@ std::string unknown_name_hint(const MessageTable& table, std::string_view name, 
   for (const FieldRow& row : table.rows) {
     if (row.has(kHidden) || row.has(kOutput)) continue;
     std::string_view alternatives = row.json;
-    const std::string_view first = take_alternative(alternatives);
+    const std::string_view first = take_until(alternatives, '|');
     names.push_back(snake_case ? to_snake(first) : std::string(first));
   }
   const std::vector<std::string_view> candidates(names.begin(), names.end());
@@ -93,7 +86,7 @@ std::string unknown_name_hint(const MessageTable& table, std::string_view name, 
 bool resembles_field(const MessageTable& table, std::string_view name, FieldFlags flags) {
   std::vector<std::string_view> candidates;
   for (const FieldRow& row : table.rows)
-    for (std::string_view names = row.json; row.has(flags) && !names.empty();) candidates.push_back(take_alternative(names));
+    for (std::string_view names = row.json; row.has(flags) && !names.empty();) candidates.push_back(take_until(names, '|'));
   std::string compact(name);
   std::erase(compact, '_');
   return near_miss(compact, candidates).has_value();

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/ascii.h"
 #include "base/check.h"
 
 namespace mesh {
@@ -15,9 +16,8 @@ std::string enum_value_name(std::string_view type, std::string_view name) {
   std::string out;
   for (const std::string_view part : {type, name}) {
     for (const char c : part) {
-      const bool upper = c >= 'A' && c <= 'Z';
-      if (upper && !out.empty()) out += '_';
-      out += c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+      if (is_upper(c) && !out.empty()) out += '_';
+      out += to_upper(c);
     }
   }
   return out;

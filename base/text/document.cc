@@ -7,6 +7,7 @@
 #include "base/ascii.h"
 #include "base/text/encoding.h"
 #include "base/text/hcl.h"
+#include "base/text/scan.h"
 
 namespace mesh {
 namespace {
@@ -23,15 +24,9 @@ constexpr std::pair<std::string_view, std::string_view> kLookalikes[] = {
     {"\u2013", "an en dash; use a hyphen"},
     {"\uff1a", "a full-width colon; use a plain colon"}};
 
-std::string_view next_text_line(std::string_view& text) {
-  const std::string_view line = text.substr(0, text.find('\n'));
-  text.remove_prefix(std::min(line.size() + 1, text.size()));
-  return line;
-}
-
 // The text from the first character that is not whitespace or part of a # comment.
 std::string_view first_statement(std::string_view text) {
-  for (;; next_text_line(text)) {
+  for (;; take_until(text, '\n')) {
     text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
     if (!text.starts_with('#')) return text;
   }
@@ -51,7 +46,7 @@ std::optional<YamlNode> reread_as_json(std::string_view text, const std::vector<
 void explain_tabs(std::string_view text, YamlFinding& finding) {
   if (first_statement(text).starts_with('{') || !finding.hint.empty()) return;
   for (int number = 1; number <= finding.mark.line; ++number) {
-    const std::string_view line = next_text_line(text);
+    const std::string_view line = take_until(text, '\n');
     const bool has_tab = line.find('\t') < line.find_first_not_of(" \t");
     if (has_tab && number + 1 >= finding.mark.line)
       finding.hint = fmt::format("line {} is indented with a tab; YAML requires spaces", number);
@@ -116,7 +111,7 @@ void explain_lookalikes(std::string_view bytes, std::string_view file, std::vect
   std::map<int, std::string_view> hints;
   std::string_view rest = text;
   for (int number = 1; !rest.empty(); ++number) {
-    const std::string_view line = next_text_line(rest);
+    const std::string_view line = take_until(rest, '\n');
     for (const auto& [character, hint] : kLookalikes)
       if (line.find(character) < line.find(" #")) hints.emplace(number, hint);
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "model/faults.h"
 
 namespace mesh::model {
@@ -15,10 +16,7 @@ namespace {
 // The provider receives the list joined by spaces.
 void oidc_word_faults(std::string_view field, const std::vector<std::string>& words, Faults& faults) {
   faults.at_most(field, words.size(), kAclListMax);
-  const auto is_word = [](const std::string& word) {
-    return !word.empty() && std::all_of(word.begin(), word.end(), [](char c) { return c > ' ' && c <= '~'; });
-  };
-  if (!std::all_of(words.begin(), words.end(), is_word))
+  if (!std::all_of(words.begin(), words.end(), is_printable_word))
     faults.add("{}: each item must be one word of printable ASCII", field);
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/hash.h"
 #include "base/schema/message_access.h"
 #include "model/acme/hosts.h"
@@ -22,8 +23,7 @@ namespace {
 constexpr std::size_t kAcmeHostBytesMax = 250;  // its key is cached in a file of that name
 
 bool is_acme_word(std::string_view text, std::size_t bytes_max) {
-  return !text.empty() && text.size() <= bytes_max &&
-         std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; });
+  return text.size() <= bytes_max && is_printable_word(text);
 }
 
 void acme_issuer_faults(const std::string& at, const AcmeIssuer& issuer, Faults& faults) {

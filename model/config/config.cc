@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/ascii.h"
 #include "base/telemetry/log.h"
 #include "base/schema/message_tree.h"
 #include "base/schema/message_yaml.h"
@@ -76,7 +77,7 @@ constexpr Setting kSettings[] = {
 
 std::string environment_name(std::string_view flag) {
   std::string name = "MESHD_";
-  for (const char c : flag) name += c == '-' ? '_' : static_cast<char>(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
+  for (const char c : flag) name += c == '-' ? '_' : to_upper(c);
   return name;
 }
 
@@ -309,7 +310,7 @@ class Checker {
       // A misplaced colon can put a secret into the name, so neither part is quoted.
       if (!is_header_name(header) || is_framing_header(header) || fold_name(header).starts_with("content-"))
         find(at("traces", "headers"), "traces.headers: a header name is invalid or reserved", "write NAME: VALUE, and omit Host, Connection and Content-*");
-      else if (std::any_of(value.begin(), value.end(), [](char c) { return c < ' ' || c > '~'; }))
+      else if (!std::all_of(value.begin(), value.end(), is_printable))
         find(at("traces", "headers"), fmt::format("traces.headers: the value of {} is not printable ASCII", header), "remove any line break");
     }
     if (wanted.ratio && !(*wanted.ratio >= 0 && *wanted.ratio <= 1))

@@ -3,15 +3,15 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/text/scan.h"
 #include "base/text/time_text.h"
 
 namespace mesh::model {
 
 std::string_view crash_field(std::string_view text, std::string_view key) {
   while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
+    const std::string_view line = take_until(text, '\n');
     if (line.starts_with(key)) return line.substr(key.size());
-    text.remove_prefix(std::min(text.size(), line.size() + 1));
   }
   return {};
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/text/base64.h"
 #include "base/text/json.h"
 
@@ -15,7 +16,7 @@ namespace {
 
 bool is_claim_text(std::string_view text) {
   return !text.empty() && text.size() <= kJwtClaimBytesMax &&
-         std::all_of(text.begin(), text.end(), [](char c) { return c >= ' ' && c <= '~'; });
+         std::all_of(text.begin(), text.end(), is_printable);
 }
 
 void write_claim(JsonWriter& out, std::string_view name, std::string_view value) {

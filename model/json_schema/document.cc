@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/text/integer.h"
+#include "base/text/uri.h"
 #include "model/json_schema/program.h"
 
 namespace mesh::model::json_schema {
@@ -10,20 +11,6 @@ namespace {
 
 constexpr std::string_view kDocumentUri = "document:/";
 constexpr std::size_t kLinearSearchMax = 16;  // members of an object
-
-std::string without_dot_segments(std::string_view path) {
-  std::string out;
-  while (!path.empty()) {
-    const std::string_view segment = path.substr(0, path.find('/', 1));
-    path.remove_prefix(segment.size());
-    if (segment == "/..") out.resize(std::min(out.rfind('/'), out.size()));
-    if (segment != "/." && segment != "/..")
-      out += segment;
-    else if (path.empty())
-      out += '/';
-  }
-  return out;
-}
 
 // RFC 3986, section 5.2, for a non-empty reference without a fragment.
 std::string resolve_uri(std::string_view base, std::string_view reference) {
@@ -39,18 +26,6 @@ std::string resolve_uri(std::string_view base, std::string_view reference) {
       has_authority && path_start == base.size() ? "/" : base.substr(path_start);
   std::string path(reference.starts_with('/') ? "" : base_path.substr(0, base_path.rfind('/') + 1));
   return std::string(base.substr(0, path_start)) + without_dot_segments(path.append(reference));
-}
-
-std::string decode_fragment(std::string_view text) {
-  std::string out;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    const auto byte = text[i] == '%' && i + 2 < text.size()
-                          ? parse_integer<std::uint8_t>(text.substr(i + 1, 2), 16)
-                          : std::nullopt;
-    out += byte ? static_cast<char>(*byte) : text[i];
-    if (byte) i += 2;
-  }
-  return out;
 }
 
 std::string decode_pointer_token(std::string_view token) {
@@ -191,7 +166,7 @@ std::optional<SchemaDocument::Place> SchemaDocument::find(std::string_view point
 
 SchemaDocument::Target SchemaDocument::resolve(Place from, std::string_view reference, Scope scope) {
   const std::string_view uri = reference.substr(0, reference.find('#'));
-  const std::string fragment = decode_fragment(reference.substr(std::min(uri.size() + 1, reference.size())));
+  const std::string fragment = percent_decoded(reference.substr(std::min(uri.size() + 1, reference.size())));
   std::uint32_t resource = places_[from].resource;
   if (!uri.empty()) {
     const auto found = resource_of_.find(resolve_uri(resources_[resource].uri, uri));

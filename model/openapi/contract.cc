@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "base/text/scan.h"
 #include "model/json_schema/cost.h"
 #include "model/routing/path_readings.h"
 #include "model/routing/route_chain.h"

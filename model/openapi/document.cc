@@ -9,6 +9,9 @@
 #include "base/text/encoding.h"
 #include "base/text/hcl.h"
 #include "base/text/integer.h"
+#include "base/text/scan.h"
+#include "base/text/uri.h"
+#include "model/json_schema/document.h"
 #include "model/openapi/path_template.h"
 
 namespace mesh::model::openapi {
@@ -19,13 +22,7 @@ constexpr YamlLimits kDocumentLimits{.size_max = kDocumentBytesMax, .depth_max =
 constexpr std::size_t kSyntaxErrorsMax = 20;
 
 std::string child_pointer(std::string pointer, std::string_view name) {
-  pointer += '/';
-  for (const char c : name) {
-    if (c == '~' || c == '/')
-      pointer += c == '~' ? "~0" : "~1";
-    else
-      pointer += c;
-  }
+  json_schema::append_pointer_token(pointer, name);
   return pointer;
 }
 

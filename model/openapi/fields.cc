@@ -5,6 +5,8 @@
 #include <cmath>
 
 #include "base/ascii.h"
+#include "base/text/scan.h"
+#include "base/text/uri.h"
 #include "base/text/utf8.h"
 #include "model/openapi/path_template.h"
 #include "model/routing/http_match.h"

@@ -5,6 +5,8 @@
 #include <set>
 
 #include "base/ascii.h"
+#include "base/text/scan.h"
+#include "base/text/uri.h"
 #include "base/text/utf8.h"
 #include "model/json_schema/schema.h"
 #include "model/names.h"
@@ -39,12 +41,6 @@ constexpr std::string_view kMediaTypeKeys = "schema example examples encoding";
 // The specification excludes the first three. The others concern one connection, so the proxy replaces them.
 constexpr std::string_view kIgnoredHeaders =
     "accept content-type authorization connection upgrade content-length transfer-encoding";
-
-bool has_word(std::string_view words, std::string_view word) {
-  while (!words.empty())
-    if (take_until(words, ' ') == word) return true;
-  return false;
-}
 
 // The first is the default.
 std::string_view styles_for(Location in) {
@@ -94,7 +90,7 @@ class Importer {
 
   void warn_of_unknown_keys(const Place& place, std::string_view known) {
     for (const auto& [key, value] : place->members())
-      if (!key.starts_with("x-") && !has_word(known, key))
+      if (!key.starts_with("x-") && !is_among(key, known))
         warn(place[key].pointer, fmt::format("\"{}\" is not an OpenAPI 3 field here, and is ignored", key));
   }
 
@@ -103,7 +99,7 @@ class Importer {
     if (const auto value = place->boolean()) return *value;
     // YAML 1.1 has yes and no.
     const std::string text = fold_name(document_.text(place));
-    if (has_word("true yes on", text) || has_word("false no off", text)) return has_word("true yes on", text);
+    if (is_among(text, "true yes on") || is_among(text, "false no off")) return is_among(text, "true yes on");
     return fail(place.pointer, fmt::format("expected true or false, not {}", place->describe()));
   }
 
@@ -228,7 +224,7 @@ class Importer {
       if (place->is_null()) continue;
       MESH_TRY(parameter, read_parameter(place));
       const bool is_header = parameter.in == Location::Header;
-      if (is_header && has_word(kIgnoredHeaders, fold_name(parameter.name))) continue;
+      if (is_header && is_among(fold_name(parameter.name), kIgnoredHeaders)) continue;
       if (parameter.in == Location::Path && std::ranges::count(path.variables, parameter.name) == 0) {
         warn(written.pointer,
              fmt::format("the path has no {{{}}}, so this parameter is ignored", parameter.name));
@@ -278,9 +274,9 @@ class Importer {
   Status read_style(const Place& place, Parameter& parameter) {
     std::string_view styles = styles_for(parameter.in);
     std::string style = document_.text(place["style"]);
-    if (!style.empty() && !has_word(styles, style))
+    if (!style.empty() && !is_among(style, styles))
       warn(place["style"].pointer, fmt::format("the style {} is invalid here; the default is used", style));
-    if (!has_word(styles, style)) style = take_until(styles, ' ');
+    if (!is_among(style, styles)) style = take_until(styles, ' ');
     parameter.style = *enum_from_text<Style>(style);
     MESH_TRY(explode, read_flag(place["explode"], parameter.style == Style::Form));
     parameter.explode = explode;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "base/text/scan.h"
 #include "model/openapi/path_template.h"
 #include "model/routing/http_match.h"
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "base/text/scan.h"
+#include "base/text/uri.h"
 
 namespace mesh::model::openapi {
 
@@ -52,31 +54,8 @@ bool match_segment(const SegmentPattern& pattern, std::string_view segment,
   return true;
 }
 
-std::string_view take_until(std::string_view& text, char delimiter) {
-  const std::string_view taken = text.substr(0, text.find(delimiter));
-  text.remove_prefix(std::min(taken.size() + 1, text.size()));
-  return taken;
-}
-
-std::string_view trimmed(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
-  return text.substr(0, text.find_last_not_of(" \t") + 1);
-}
-
 std::string_view without_final_slashes(std::string_view path) {
   return path.substr(0, path.find_last_not_of('/') + 1);
-}
-
-std::string percent_decoded(std::string_view text) {
-  std::string decoded;
-  for (std::size_t at = 0; at < text.size(); ++at) {
-    const bool is_escape = text[at] == '%' && at + 2 < text.size() && hex_value(text[at + 1]) >= 0 &&
-                           hex_value(text[at + 2]) >= 0;
-    decoded +=
-        is_escape ? static_cast<char>(hex_value(text[at + 1]) * 16 + hex_value(text[at + 2])) : text[at];
-    if (is_escape) at += 2;
-  }
-  return decoded;
 }
 
 std::string media_type_name(std::string_view content_type) {

@@ -29,12 +29,7 @@ struct PathTemplate {
 [[nodiscard]] bool match_segment(const SegmentPattern& pattern, std::string_view segment,
                                  std::vector<std::string_view>& values);
 
-// Removes the text up to the first delimiter, and the delimiter, and returns that text.
-std::string_view take_until(std::string_view& text, char delimiter);
-[[nodiscard]] std::string_view trimmed(std::string_view text);
 [[nodiscard]] std::string_view without_final_slashes(std::string_view path);
-// A '+' and an invalid escape stand for themselves.
-[[nodiscard]] std::string percent_decoded(std::string_view text);
 // "Application/JSON; charset=utf-8" is "application/json".
 [[nodiscard]] std::string media_type_name(std::string_view content_type);
 [[nodiscard]] bool is_json_type(std::string_view name);

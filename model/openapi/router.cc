@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/text/uri.h"
+
 namespace mesh::model::openapi {
 namespace {
 

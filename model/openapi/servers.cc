@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text/scan.h"
 #include "model/openapi/entry.h"
 #include "model/openapi/path_template.h"
 #include "model/routing/http_match.h"

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/ascii.h"
 #include "base/uuid.h"
 #include "model/identity/revocation.h"
 #include "model/names.h"
@@ -22,7 +23,7 @@ bool is_canonical_serial(std::string_view text) {
 
 bool is_peer_root_text(std::string_view text) {
   return text.size() <= kPeerRootBytesMax &&
-         std::ranges::all_of(text, [](char c) { return c == '\n' || (c >= ' ' && c <= '~'); });
+         std::ranges::all_of(text, [](char c) { return c == '\n' || is_printable(c); });
 }
 
 bool is_network_text(std::string_view text) {
@@ -101,9 +102,7 @@ Status validate_peering_settings(const PeeringSettings& settings) {
 }
 
 std::string printable_peer_text(std::string_view text) {
-  std::string out(text.substr(0, kPeerErrorBytesMax));
-  std::ranges::replace_if(out, [](char c) { return c < ' ' || c > '~'; }, '?');
-  return out;
+  return printable_text(text.substr(0, kPeerErrorBytesMax));
 }
 
 }  // namespace mesh::model

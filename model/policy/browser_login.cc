@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/ascii.h"
 #include "base/hash.h"
 #include "base/schema/message_access.h"
 #include "model/faults.h"
@@ -20,8 +21,7 @@ namespace {
 constexpr std::string_view kLoginNameRule = "use at most 63 letters, digits and hyphens";
 
 bool is_oidc_word(std::string_view text) {
-  return !text.empty() && text.size() <= kOidcTextBytesMax &&
-         std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
+  return text.size() <= kOidcTextBytesMax && is_printable_word(text);
 }
 
 bool is_oidc_web_url(std::string_view text) {

@@ -6,6 +6,7 @@
 #include <array>
 
 #include "base/ascii.h"
+#include "base/text/uri.h"
 #include "model/routing/filters/cors.h"
 #include "model/routing/header_changes.h"
 #include "model/names.h"
@@ -25,19 +26,12 @@ bool may_stand(char c) {
   return kTable[static_cast<unsigned char>(c)];
 }
 
-// The byte that the escape at this position stands for.
-std::optional<char> escape_at(std::string_view path, std::size_t at) {
-  const int high = path[at] == '%' && at + 2 < path.size() ? hex_value(path[at + 1]) : -1;
-  const int low = high >= 0 ? hex_value(path[at + 2]) : -1;
-  return low < 0 ? std::nullopt : std::optional(static_cast<char>(high * 16 + low));
-}
-
 Status check_escapes(std::string_view path) {
   for (std::size_t at = 0; at < path.size(); ++at) {
     if (path[at] == '\\' || path[at] == '#') return error(Code::Invalid, "'{}' in the path", path[at]);
     if (path[at] == '\0') return error(Code::Invalid, "a NUL in the path");
     if (path[at] != '%') continue;
-    const auto c = escape_at(path, at);
+    const auto c = escaped_byte(path, at);
     if (!c) return error(Code::Invalid, "invalid percent-encoding in the path");
     if (*c == '\0' || *c == '/' || *c == '\\') return error(Code::Invalid, "an encoded slash, backslash or NUL in the path");
   }
@@ -111,15 +105,7 @@ bool host_matches(std::string_view pattern, std::string_view host) {
   return same && std::all_of(host.begin(), host.end(), in_name);
 }
 
-std::string decode_form(std::string_view text) {
-  std::string out;
-  for (std::size_t at = 0; at < text.size(); ++at) {
-    const auto escaped = escape_at(text, at);
-    out += escaped.value_or(text[at] == '+' ? ' ' : text[at]);
-    if (escaped) at += 2;
-  }
-  return out;
-}
+std::string decode_form(std::string_view text) { return percent_decoded(text, ' '); }
 
 bool is_plain_path(std::string_view path) {
   char previous = 0;
@@ -136,7 +122,7 @@ std::string normalize_escapes(std::string_view path) {
   std::string out;
   out.reserve(path.size());
   for (std::size_t at = 0; at < path.size(); ++at) {
-    const auto escaped = escape_at(path, at);
+    const auto escaped = escaped_byte(path, at);
     const char c = escaped.value_or(path[at]);
     const auto byte = static_cast<unsigned char>(c);
     if (may_stand(c) || (!escaped && (c == '/' || c == ';'))) out += c;

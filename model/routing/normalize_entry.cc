@@ -4,13 +4,12 @@
 #include <cstdint>
 #include <utility>
 
+#include "base/ascii.h"
 #include "base/text/integer.h"
 #include "model/names.h"
 
 namespace mesh::model {
 namespace {
-
-char uppercase_letter(char c) { return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c; }
 
 // An invalid port stays, so that validation reports the host.
 std::string_view strip_host_port(std::string_view host) {
@@ -37,7 +36,7 @@ std::vector<std::string> normalize_entry(ConfigEntry& entry) {
   if (entry.kind == ConfigKind::ProxyDefaults && entry.name.empty()) entry.name = kProxyDefaultsName;
   for (ServiceRoute& route : entry.routes)
     for (std::string& method : route.match.http.methods)
-      std::ranges::transform(method, method.begin(), uppercase_letter);
+      std::ranges::transform(method, method.begin(), to_upper);
   for (GatewayListener& listener : entry.listeners)
     for (IngressService& service : listener.services) service.hosts = without_host_ports(service.hosts);
   if (entry.kind == ConfigKind::ServiceDefaults || entry.kind == ConfigKind::ProxyDefaults) return {};

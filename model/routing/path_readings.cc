@@ -1,6 +1,7 @@
 #include "model/routing/path_readings.h"
 
 #include "base/ascii.h"
+#include "base/text/uri.h"
 #include "model/routing/mesh_entry.h"
 
 namespace mesh::model {
@@ -40,21 +41,6 @@ std::string merge_slashes(std::string_view path) {
   return normalize_segments(path, {.keep_dot_segments = true, .merge_slashes = true});
 }
 
-// RFC 3986 section 5.2.4, for a decoder that does not see %2E as a dot.
-std::string resolve_plain_dots(std::string_view path) {
-  std::string out;
-  while (!path.empty()) {
-    const std::string_view segment = path.substr(0, path.find('/', 1));
-    path.remove_prefix(segment.size());
-    if (segment == "/.." && !out.empty()) out.resize(out.rfind('/'));
-    if (segment != "/." && segment != "/..")
-      out += segment;
-    else if (path.empty())
-      out += '/';
-  }
-  return out;
-}
-
 // URL parsers read //NAME/PATH as a host and a path.
 std::string skip_host(std::string_view path) {
   if (!path.starts_with("//")) return std::string(path);
@@ -87,7 +73,7 @@ constexpr ReadingStep kReadingSteps[] = {
     {";", without_parameters},
     {"//", merge_slashes},
     {"//", skip_host},
-    {"/.", resolve_plain_dots},
+    {"/.", without_dot_segments},
     {"%2", [](std::string_view path) { return normalize_segments(path, {}); }},
 };
 

@@ -7,6 +7,8 @@
 #include <optional>
 #include <unordered_map>
 
+#include "base/text/scan.h"
+
 namespace mesh::model {
 
 namespace {
@@ -45,11 +47,7 @@ std::optional<MetricSeries> series_of(std::string_view line) {
 
 template <class Take>
 void for_each_line(std::string_view text, Take take) {
-  while (!text.empty()) {
-    const std::size_t end = std::min(text.find('\n'), text.size());
-    take(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
+  while (!text.empty()) take(take_until(text, '\n'));
 }
 
 std::string_view without_value(std::string_view line) { return line.substr(0, line.rfind(' ')); }

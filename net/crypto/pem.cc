@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/text/encoding.h"
+#include "base/text/scan.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::net {
@@ -12,10 +13,8 @@ Bytes normalize_pem(ByteView input) {
   Bytes out;
   out.reserve(text.size() + 1);  // growing would leave copies of a private key in freed memory
   for (ByteView rest = text; !rest.empty();) {
-    const ByteView line = rest.substr(0, rest.find('\n'));
-    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
-    if (const auto first = line.find_first_not_of(" \t\r"); first != ByteView::npos)
-      out.append(line.substr(first, line.find_last_not_of(" \t\r") + 1 - first)).push_back('\n');
+    const ByteView line = trimmed(take_until(rest, '\n'), " \t\r");
+    if (!line.empty()) out.append(line).push_back('\n');
   }
   wipe(text);
   if (out.find("-----BEGIN ") == Bytes::npos) out.assign(input);

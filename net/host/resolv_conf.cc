@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text/scan.h"
 #include "net/mesh_range.h"
 
 namespace mesh::net {
@@ -10,8 +11,7 @@ std::vector<std::string> nameservers_of(std::string_view text) {
   constexpr std::string_view kBlank = " \t\r";
   std::vector<std::string> out;
   while (!text.empty()) {
-    std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    std::string_view line = take_until(text, '\n');
     constexpr std::string_view kWord = "nameserver";
     if (!line.starts_with(kWord) || line.size() == kWord.size() || kBlank.find(line[kWord.size()]) == line.npos) continue;
     line.remove_prefix(std::min(line.find_first_not_of(kBlank, kWord.size()), line.size()));

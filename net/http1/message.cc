@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/check.h"
+#include "base/text/scan.h"
 
 namespace mesh::net {
 
@@ -20,11 +21,7 @@ std::string_view trim_spaces(std::string_view text) {
   return text;
 }
 
-std::string_view take_member(std::string_view& list) {
-  const std::string_view member = list.substr(0, list.find(','));
-  list.remove_prefix(std::min(member.size() + 1, list.size()));
-  return trim_spaces(member);
-}
+std::string_view take_member(std::string_view& list) { return trim_spaces(take_until(list, ',')); }
 
 std::string_view method_name(HttpMethod method) {
   CHECK(method != HttpMethod::Other, "a method without a name");

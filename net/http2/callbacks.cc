@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "base/ascii.h"
 #include "base/prefetch.h"
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
@@ -24,12 +25,7 @@ Http2Core& core_of(void* user) { return *static_cast<Http2Core*>(user); }
 ByteView view(const std::uint8_t* data, std::size_t size) { return {reinterpret_cast<const char*>(data), size}; }
 int go_on(const Http2Core& core) { return core.over ? NGHTTP2_ERR_CALLBACK_FAILURE : 0; }
 
-std::string printable(ByteView text) {
-  std::string out(text.substr(0, kReasonBytesMax));
-  for (char& c : out)
-    if (c < 0x20 || c > 0x7e) c = '?';
-  return out;
-}
+std::string printable(ByteView text) { return printable_text(text.substr(0, kReasonBytesMax)); }
 
 // ---- reading ----
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/text/integer.h"
 #include "net/oidc/discovery.h"
 
@@ -9,8 +10,6 @@ namespace mesh::net {
 namespace {
 
 constexpr Duration kOidcPollIntervalDefault = seconds(5);  // RFC 8628 section 3.2
-
-bool is_oidc_printable(char c) { return c >= ' ' && c <= '~'; }
 
 // Some providers send the number as a string.
 Duration oidc_seconds(const JsonValue& body, std::string_view name) {
@@ -49,7 +48,7 @@ Result<OidcTokens> parse_oidc_tokens(const HttpResponse& response) {
   if (tokens.id_token.empty() && tokens.access_token.empty())
     return error(Code::Invalid, "the OIDC provider's response has no token");
   for (const std::string* token : {&tokens.id_token, &tokens.access_token, &tokens.refresh_token})
-    if (!std::all_of(token->begin(), token->end(), is_oidc_printable))
+    if (!std::all_of(token->begin(), token->end(), is_printable))
       return error(Code::Invalid, "the OIDC provider's response has a token that is not printable ASCII");
   return tokens;
 }
@@ -66,7 +65,7 @@ Result<OidcDeviceCode> parse_oidc_device_code(const HttpResponse& response) {
   if (code.verification_url.empty()) code.verification_url = body.string_at("verification_url");
   if (code.interval == Duration{}) code.interval = kOidcPollIntervalDefault;
   if (code.device_code.empty() || code.user_code.empty() || code.lifetime == Duration{} ||
-      !std::all_of(code.user_code.begin(), code.user_code.end(), is_oidc_printable))
+      !std::all_of(code.user_code.begin(), code.user_code.end(), is_printable))
     return error(Code::Invalid, "the OIDC provider's response lacks device_code, user_code or expires_in");
   if (!oidc_url(code.verification_url).ok())
     return error(Code::Invalid, "the OIDC provider's response has no https verification_uri");
@@ -97,8 +96,7 @@ std::string oidc_error_text(std::string_view code, std::string_view description)
   std::string text(code);
   if (!description.empty()) text.append(": ").append(description);
   text.resize(std::min(text.size(), kOidcErrorBytesMax));
-  std::replace_if(text.begin(), text.end(), [](char c) { return !is_oidc_printable(c); }, '?');
-  return text;
+  return printable_text(text);
 }
 
 }  // namespace mesh::net

@@ -4,7 +4,7 @@
 #include <array>
 
 #include "base/text/integer.h"
-#include "net/url.h"
+#include "base/text/uri.h"
 
 namespace mesh::net {
 
@@ -115,15 +115,7 @@ std::string encode_grpc_message(std::string_view text, std::size_t bytes_max) {
   return out;
 }
 
-std::string decode_grpc_message(std::string_view text) {
-  std::string out;
-  for (std::size_t at = 0; at < text.size(); ++at) {
-    const auto byte = escaped_byte(text, at);
-    out += byte.value_or(text[at]);
-    if (byte) at += 2;
-  }
-  return out;
-}
+std::string decode_grpc_message(std::string_view text) { return percent_decoded(text); }
 
 bool is_grpc_content_type(std::string_view value) {
   constexpr std::string_view kType = "application/grpc";

@@ -153,7 +153,7 @@ std::vector<DerElement> constrained_names(const mbedtls_x509_crt& certificate, b
   for (const auto* part = &certificate.subject; part != nullptr; part = part->next) {
     const ByteView type = der_view(part->oid), value = der_view(part->val);
     if (type == MBEDTLS_OID_PKCS9_EMAIL) names.push_back({kEmailName, value});
-    if (type == MBEDTLS_OID_AT_CN && common_name_is_host && is_name_text(value))
+    if (type == MBEDTLS_OID_AT_CN && common_name_is_host && is_printable_word(value))
       names.push_back({kDnsName, value});
   }
   return names;
@@ -174,7 +174,7 @@ Status check_certificate_names(ByteView constraints, const mbedtls_x509_crt& cer
 }
 
 Error violation_by(const DerElement& name) {
-  const bool printable = name.tag != kIpName && is_name_text(name.content);
+  const bool printable = name.tag != kIpName && is_printable_word(name.content);
   return error(Code::Unauthenticated, "the name constraints of a CA in its chain do not allow {}",
                printable ? fmt::format("'{:.255}'", name.content) : "one of its names or addresses");
 }

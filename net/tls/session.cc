@@ -6,6 +6,7 @@
 #include <array>
 #include <vector>
 
+#include "base/ascii.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "net/crypto/crypto.h"
@@ -587,7 +588,7 @@ int HandshakeSession::Machine::on_server_name(void* self, mbedtls_ssl_context* s
   const std::string& earlier = machine.session.server_name;  // from read_name_ahead(), or before a HelloRetryRequest
   if (!std::exchange(machine.has_read_name_, true) && !earlier.empty() && text == earlier) return 0;
   const bool first = earlier.empty();  // a second one could change whose ticket was read
-  const bool good = first && size <= kServerNameBytesMax && is_name_text(text);
+  const bool good = first && size <= kServerNameBytesMax && is_printable_word(text);
   if (good) machine.shown_ = machine.server_.select(text);
   if (!good || machine.shown_ == nullptr) {
     machine.refusal_ = error(Code::NotFound, "this host rejected the client: it requested '{}', which is not served here",

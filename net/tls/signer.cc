@@ -6,6 +6,7 @@
 #include <array>
 #include <chrono>
 
+#include "base/ascii.h"
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/mbedtls_compat.h"
@@ -60,7 +61,7 @@ Bytes subject_alt_name(ByteView uri, const std::vector<std::string>& dns_names) 
 constexpr char kServerAndClient[] = "\x30\x14\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x01\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x02";
 
 Status check_text(std::string_view what, ByteView text) {
-  if (is_name_text(text)) return {};
+  if (is_printable_word(text)) return {};
   if (text.empty()) return error(Code::Invalid, "{} is empty", what);
   return error(Code::Invalid, "{} contains a byte that is not printable ASCII", what);
 }

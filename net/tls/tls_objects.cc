@@ -7,6 +7,7 @@
 #include <array>
 #include <chrono>
 
+#include "base/ascii.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
@@ -39,14 +40,11 @@ std::string serial_text(const mbedtls_x509_buf& serial) {
 std::string name_text(const mbedtls_x509_name& name) {
   std::array<char, 512> text{};
   if (mbedtls_x509_dn_gets(text.data(), text.size(), &name) < 0) return "(too long)";
-  std::string result(text.data());
-  for (char& c : result)
-    if (c < ' ' || c > '~') c = '?';
-  return result;
+  return printable_text(text.data());
 }
 
 Status add_name(ByteView name, std::vector<std::string>& to) {
-  if (!is_name_text(name)) return error(Code::Invalid, "a certificate name contains invalid bytes");
+  if (!is_printable_word(name)) return error(Code::Invalid, "a certificate name contains invalid bytes");
   if (name.size() > kCertificateNameBytesMax)
     return error(Code::Invalid, "a certificate name of {} bytes exceeds the limit of {}", name.size(),
                  kCertificateNameBytesMax);
@@ -83,10 +81,6 @@ std::string describe_skipped(ByteView text, int count) {
 }
 
 }  // namespace
-
-bool is_name_text(ByteView text) {
-  return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
-}
 
 WallTime to_wall_time(const mbedtls_x509_time& time) {
   using namespace std::chrono;

@@ -47,8 +47,7 @@ Duration acme_retry_after(const net::HttpHeaders& headers, WallTime now) {
 
 Result<net::HttpUrl> parse_acme_url(const std::string& text) {
   auto url = net::HttpUrl::parse(text, net::HttpUrl::Schemes::HttpAndHttps);
-  const bool printable = std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; });
-  if (url.ok() && url->tls && printable && text.size() <= model::kAcmeUrlBytesMax) return url;
+  if (url.ok() && url->tls && is_printable_word(text) && text.size() <= model::kAcmeUrlBytesMax) return url;
   return error(Code::Invalid, "\"{}\" is not a valid https URL", text.substr(0, 128));
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/hash.h"
 
 namespace mesh::server {
@@ -23,8 +24,7 @@ WallTime bounded_renewal(const model::AcmeIssued& issued, WallTime wanted) {
 
 // The text comes from the CA or a hook, and ends up in logs and terminals.
 std::string printable_acme_error(std::string_view text) {
-  std::string out(text.substr(0, model::kAcmeTextBytesMax));
-  std::ranges::replace_if(out, [](char c) { return c < ' ' || c > '~'; }, ' ');
+  std::string out = printable_text(text.substr(0, model::kAcmeTextBytesMax), ' ');
   out.erase(out.find_last_not_of(' ') + 1);
   return out;
 }

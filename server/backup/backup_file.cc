@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
+#include "base/text/scan.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/passphrase_key.h"
 
@@ -76,8 +77,7 @@ Result<std::string> parse_passphrase(std::string_view contents) {
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   constexpr std::string_view kWhiteSpace = " \t\r\n";
   if (contents.starts_with(kByteOrderMark)) contents.remove_prefix(kByteOrderMark.size());
-  contents.remove_prefix(std::min(contents.find_first_not_of(kWhiteSpace), contents.size()));
-  contents = contents.substr(0, contents.find_last_not_of(kWhiteSpace) + 1);
+  contents = trimmed(contents, kWhiteSpace);
   if (contents.find_first_of(std::string_view("\0\r\n", 3)) != std::string_view::npos)
     return error(Code::Invalid, "the passphrase must be a single line of text; save the file as UTF-8");
   if (contents.size() < kPassphraseBytesMin || contents.size() > kPassphraseBytesMax)

@@ -1,5 +1,6 @@
 #include "server/forwarding/requests.h"
 
+#include "base/ascii.h"
 #include "base/text/base64.h"
 #include "base/token_bucket.h"
 #include "model/acl/permit.h"
@@ -136,8 +137,7 @@ Result<InboundRequest> inbound_request(const model::Catalog& catalog, const mode
 }
 
 Error sibling_error(std::string_view alias, const Error& failure) {
-  std::string text = failure.message.substr(0, kSiblingErrorBytes);
-  std::ranges::replace_if(text, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  const std::string text = printable_text(failure.message.substr(0, kSiblingErrorBytes));
   // Agents retry Unavailable, which would deliver the request after the partition.
   if (failure.code == Code::Unavailable || failure.code == Code::Cancelled)
     return error(Code::Precondition, "No path to datacenter \"{}\": {}", alias, text);

@@ -4,6 +4,7 @@
 
 #include <cmath>
 
+#include "base/text/scan.h"
 #include "model/policy/authorize.h"
 #include "server/problems/misspellings.h"
 #include "server/problems/problem_text.h"

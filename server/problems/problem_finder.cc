@@ -5,6 +5,7 @@
 #include <list>
 
 #include "base/hash.h"
+#include "base/text/scan.h"
 #include "model/names.h"
 #include "model/policy/authorize.h"
 #include "server/problems/causes.h"

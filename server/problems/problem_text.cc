@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/ascii.h"
 #include "base/text/shell.h"
 #include "base/text/utf8.h"
 
@@ -15,8 +16,6 @@ constexpr std::size_t kProblemTextMax = 600;
 constexpr std::size_t kProblemCallersMax = 50;
 constexpr std::size_t kProblemListMax = 8;
 constexpr std::size_t kNamesShown = 3;
-
-bool is_control_byte(char c) { return static_cast<unsigned char>(c) < ' ' || c == '\x7f'; }
 
 // Shell quoting does not keep meshctl from reading a name as an option, such as another agent's address.
 bool is_safe_argument(std::string_view name) {

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "base/hash.h"
+#include "base/text/scan.h"
 #include "model/acl/permit.h"
 #include "model/policy/authorize.h"
 #include "server/problems/problem_finder.h"

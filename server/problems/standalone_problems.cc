@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/text/scan.h"
 #include "model/policy/authorize.h"
 #include "server/problems/problem_text.h"
 #include "server/problems/symptom.h"

@@ -116,13 +116,4 @@ std::pair<std::string, std::string> split_instance(std::string_view value) {
   return {std::string(value.substr(0, slash)), std::string(value.substr(slash + 1))};
 }
 
-bool is_among(std::string_view word, std::string_view words) {
-  while (!words.empty()) {
-    const std::size_t end = std::min(words.find(' '), words.size());
-    if (words.substr(0, end) == word) return true;
-    words.remove_prefix(std::min(end + 1, words.size()));
-  }
-  return false;
-}
-
 }  // namespace mesh::server

@@ -74,7 +74,4 @@ void merge_symptom(Symptom& into, const Symptom& other);
 // The host and the ID in a value of the instance dimension. The host may be "peer/PEER/node/NAME".
 [[nodiscard]] std::pair<std::string, std::string> split_instance(std::string_view value);
 
-// `words` are separated by spaces.
-[[nodiscard]] bool is_among(std::string_view word, std::string_view words);
-
 }  // namespace mesh::server

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/text/utf8.h"
 #include "model/names.h"
 
@@ -12,10 +13,9 @@ constexpr std::uint64_t kReportedCountMax = std::uint64_t{1} << 44;  // so that 
 constexpr std::size_t kSliceOverheadBytes = 192;
 
 bool is_valid_slice(const model::TrafficSlice& slice, std::string_view reporter) {
-  const auto is_control = [](unsigned char c) { return c < 0x20 || c == 0x7f; };
   if (enum_text(enum_table(model::TrafficDimension{}), slice.dimension).empty()) return false;
   if (slice.value.empty() || slice.value.size() > kSliceValueBytesMax || !is_utf8(slice.value) ||
-      std::ranges::any_of(slice.value, is_control))
+      std::ranges::any_of(slice.value, is_control_byte))
     return false;
   return slice.dimension != static_cast<std::uint32_t>(model::TrafficDimension::CallerHost) ||
          reporter.empty() || model::same_name(slice.value, reporter);

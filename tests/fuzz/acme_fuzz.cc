@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/text/integer.h"
+#include "base/text/scan.h"
 #include "net/crypto/crypto.h"
 #include "server/acme/schedule.h"
 
@@ -13,12 +14,6 @@ using namespace mesh;
 using namespace mesh::server;
 
 constexpr WallTime kNow(hours(500'000));
-
-std::string_view take_until(std::string_view& text, char end) {
-  const std::string_view part = text.substr(0, text.find(end));
-  text.remove_prefix(std::min(part.size() + 1, text.size()));
-  return part;
-}
 
 net::HttpResponse response_of(std::string_view line) {
   net::HttpResponse response;

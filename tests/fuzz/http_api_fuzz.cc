@@ -9,6 +9,7 @@
 
 #include "agent/http_api/api.h"
 #include "base/telemetry/log.h"
+#include "base/text/scan.h"
 #include "net/http1/parser.h"
 #include "net/rpc/rpc_local.h"
 #include "server/kv/kv_reads.h"
@@ -212,12 +213,6 @@ class Site final : server::StateObserver {
   agent::HttpApi api_{loop_, control(), servers_, Rng(2), {}};
   std::unique_ptr<net::RpcChannel> forwarded_;
 };
-
-ByteView take_until(ByteView& text, char end) {
-  const ByteView part = text.substr(0, text.find(end));
-  text.remove_prefix(std::min(text.size(), part.size() + 1));
-  return part;
-}
 
 Bytes on_the_wire(ByteView request) {
   Bytes wire = fmt::format("{} HTTP/1.1\r\nHost: localhost\r\n", take_until(request, '\n'));

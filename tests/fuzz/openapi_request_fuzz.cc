@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "base/check.h"
+#include "base/text/scan.h"
 #include "model/openapi/contract.h"
 #include "model/openapi/import.h"
 #include "model/routing/path_readings.h"
@@ -51,7 +52,7 @@ paths:
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace mesh::model;
-  using openapi::take_until;
+  using mesh::take_until;
   static const auto kContract =
       openapi::Contract::compile(openapi::import_document("api", kFuzzedApi, {})->contract.data).value();
   std::string_view body(reinterpret_cast<const char*>(data), size);
@@ -60,7 +61,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   std::vector<std::pair<std::string, std::string>> headers;
   for (std::string_view line = take_until(body, '\n'); !line.empty(); line = take_until(body, '\n')) {
     const std::string_view name = take_until(line, ':');
-    headers.emplace_back(name, openapi::trimmed(line));
+    headers.emplace_back(name, mesh::trimmed(line));
   }
   const auto destination = std::make_shared<RouteDestination>();
   destination->openapi = RouteContract{.allow_encoded_slashes = size % 2 == 0};
