@@ -45,7 +45,7 @@ class Gather {
   void add(std::vector<T> part) const {
     (void)where_.post([state = state_, part = std::move(part)]() mutable {
       std::ranges::move(part, std::back_inserter(state->all));
-      if (--state->missing == 0) state->done(std::move(state->all));
+      if (--state->missing == 0) std::exchange(state->done, nullptr)(std::move(state->all));
     });
   }
 

@@ -11,6 +11,7 @@ class Worker {
  public:
   Worker(net::Loop& loop, const WorkerOptions& options, const ListenerOptions& listening, net::HandshakePool& pool,
          const CallerProof& proof, SharedBudgets& budgets, ProxyMetrics& metrics);
+  ~Worker() { connections_.close_all(); }
 
   [[nodiscard]] WorkerContext& context() { return context_; }
   [[nodiscard]] ConnectionTable& connections() { return connections_; }

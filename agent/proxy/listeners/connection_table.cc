@@ -14,7 +14,7 @@ std::vector<Bytes> without_expired(std::vector<Bytes> roots, const Identities& i
 
 }  // namespace
 
-ConnectionTable::~ConnectionTable() {
+void ConnectionTable::close_all() {
   on_drained_ = nullptr;
   for (Connection* connection : all())
     connection->cut({model::ReasonCode::Draining, "the agent is shutting down", {}});

@@ -16,7 +16,6 @@ namespace mesh::proxy {
 class ConnectionTable {
  public:
   explicit ConnectionTable(WorkerContext& worker) : worker_(worker) {}
-  ~ConnectionTable();  // resets the connections
 
   [[nodiscard]] WorkerContext& worker() { return worker_; }
   [[nodiscard]] Rounds& rounds() { return rounds_; }
@@ -28,6 +27,8 @@ class ConnectionTable {
   Connection& add(std::unique_ptr<Connection> connection);
   // Destroys the connection after the current callback.
   void remove(Connection& connection);
+  // Resets all connections. REQUIRED before destruction.
+  void close_all();
   // A copy, so that the caller may close connections while it iterates.
   [[nodiscard]] std::vector<Connection*> all() const;
   [[nodiscard]] std::size_t size() const { return connections_.size(); }

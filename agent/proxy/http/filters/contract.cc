@@ -217,8 +217,8 @@ class ContractCheck final : public StreamFilter {
     if (body.ok()) return check_body(*body);
     if (body.error().code != Code::Invalid) {
       if (is_contract_audit(settings_)) return std::nullopt;
-      return scope_.owner ? shed(body.error())
-                          : EndReport{model::ReasonCode::Overloaded, body.error().message, {}};
+      if (scope_.owner) return shed(body.error(), true);
+      return EndReport{model::ReasonCode::Overloaded, body.error().message, {}};
     }
     if (rule_.type == nullptr) return conclude(rule_.violation);
     return conclude(model::openapi::Violation{
@@ -254,7 +254,7 @@ class ContractCheck final : public StreamFilter {
     WorkerContext& worker = waiting_->worker;
     const std::string client = quota_holder(*worker.snapshot(), waiting_->from, request_);
     auto ticket = worker.validations().reserve(client, bytes + kValidationJobBytes);
-    if (!ticket.ok()) return resume(shed(ticket.error()));
+    if (!ticket.ok()) return resume(shed(ticket.error(), scope_.owner || waiting_->from.outsider));
     waiting_->queued = true;
     if (is_contract_audit(settings_)) waiting_->timer.start_after(kAuditWaitMax);
     auto done =
@@ -263,12 +263,12 @@ class ContractCheck final : public StreamFilter {
                                 waiting_->callbacks.watch());
   }
 
-  // An outside client's excess is not a failure of the service, and no caller's may eject an instance.
-  [[nodiscard]] Verdict shed(const Error& why) const {
+  // `limited`: an outside client's excess is not a failure of the service, and no caller's may eject an
+  // instance.
+  [[nodiscard]] Verdict shed(const Error& why, bool limited) const {
     if (is_contract_audit(settings_)) return std::nullopt;
     OwnAnswer response;
     response.headers.add("retry-after", "1");
-    const bool limited = scope_.owner != nullptr || waiting_->from.outsider != nullptr;
     return answered_with(std::move(response),
                          limited ? model::ReasonCode::RateLimited : model::ReasonCode::Overloaded,
                          why.message);
