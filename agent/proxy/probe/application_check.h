@@ -16,6 +16,8 @@
 
 namespace mesh::proxy {
 
+class WorkerContext;
+
 inline constexpr Duration kProtocolCheckTimeout = milliseconds(1500);  // per attempt
 
 // Classifies the start of a response. Returns nothing if more bytes are needed.
