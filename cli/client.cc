@@ -12,9 +12,11 @@
 #include "base/os/fd.h"
 #include "base/os/file.h"
 #include "base/text/message_decoder.h"
+#include "base/text/scan.h"
 #include "base/text/time_text.h"
 #include "cli/output.h"
 #include "model/rpc/protocol.h"
+#include "net/http/forward_proxy.h"
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
 #include "net/tls/system_roots.h"
@@ -114,22 +116,16 @@ Error with_exit_code(Code code, Error failure) {
   return failure;
 }
 
-// Connection errors say where the agent was looked for and what to try.
-Error unreachable(const Error& cause, const std::string& agent) {
-  if (cause.code == Code::Unauthenticated)
-    return with_exit_code(Code::Unavailable, cause)
-        .reworded("cannot establish TLS with the agent at {}: {}; check --ca-file, --tls-server-name and --client-cert", agent, cause.message);
-  return cause.reworded("no response from the agent at {}: {}; is meshd running? Run 'meshctl doctor' for details, or select another agent with --address",
-                        agent, cause.message);
-}
-
-// Where nobody listens the kernel says so at once: what is slow is most often what the agent waits for.
-Error slow(const std::string& agent, Duration timeout) {
-  return error(Code::Timeout,
-               "no response within {} from the agent at {}: it may be waiting for the servers. "
-               "Use a longer --timeout to see its error, 'meshctl doctor' to test the servers, "
-               "or 'systemctl status meshd' to check the agent",
-               format_duration(timeout), agent);
+// HTTPS_PROXY and NO_PROXY, as curl reads them.
+Result<std::shared_ptr<const net::ForwardProxy>> proxy_from_environment() {
+  const auto either = [](const char* lower, const char* upper) { return environment_setting(environment_setting(lower).value.empty() ? upper : lower); };
+  const auto [variable, url] = either("https_proxy", "HTTPS_PROXY");
+  const std::string exempt = either("no_proxy", "NO_PROXY").value;
+  if (url.empty() || exempt == "*") return std::shared_ptr<const net::ForwardProxy>();
+  MESH_TRY(proxy, net::ForwardProxy::parse(url.find("://") == url.npos ? "http://" + url : url).context("in {}", variable));
+  for (std::string_view rest = exempt; !rest.empty();)
+    if (const std::string_view host = trimmed(take_until(rest, ',')); !host.empty()) proxy.no_proxy.emplace_back(host);
+  return std::make_shared<const net::ForwardProxy>(std::move(proxy));
 }
 
 }  // namespace
@@ -167,7 +163,36 @@ Result<std::unique_ptr<Client>> Client::make(const ClientOptions& options) {
   MESH_TRY(destination, parse_agent_address(options.address).context("in --address"));
   auto tls = options.address.starts_with("https://") ? load_https_settings(options.https) : net::HttpTls{};
   if (!tls.ok()) return with_exit_code(Code::Invalid, tls.error());
-  return std::unique_ptr<Client>(new Client(std::move(destination), std::move(*tls), options));
+  std::unique_ptr<Client> client(new Client(std::move(destination), std::move(*tls), options));
+  if (!options.address.starts_with("https://")) return client;
+  MESH_TRY(proxy, proxy_from_environment());
+  client->proxy_ = std::move(proxy);
+  return client;
+}
+
+Error Client::rejected(const net::HttpResponse& answer, std::string_view path) const {
+  Error why = refusal(answer, path, unknown_token_remedy_);
+  if (is_remote() && token_.empty() && is_permission_denial(why.cause)) why.message += "; with single sign-on, run 'meshctl login' for this address";
+  return why;
+}
+
+// Connection errors say where the agent was looked for and what to try.
+Error Client::unreachable(const Error& cause) const {
+  if (cause.code == Code::Unauthenticated)
+    return with_exit_code(Code::Unavailable, cause)
+        .reworded("cannot establish TLS with the agent at {}: {}; check --ca-file, --tls-server-name and --client-cert", agent(), cause.message);
+  const std::string_view remedy = cause.code == Code::Corrupt && tls_.trust == nullptr ? "if the port uses TLS, start the address with https://"
+                                  : is_remote() ? "check the host name and the port, which is ports.https of the agent"
+                                                : "is meshd running? Run 'meshctl doctor' for details, or select another agent with --address";
+  return cause.reworded("no response from the agent at {}: {}; {}", agent(), cause.message, remedy);
+}
+
+// Where nobody listens the kernel says so at once: what is slow is most often what the agent waits for.
+Error Client::slow() const {
+  return error(Code::Timeout, "no response within {} from the agent at {}: {}", format_duration(timeout_), agent(),
+               is_remote() ? "a firewall may block it, or it may be waiting for the servers. Use a longer --timeout to see its error"
+                           : "it may be waiting for the servers. Use a longer --timeout to see its error, 'meshctl doctor' to test the servers, "
+                             "or 'systemctl status meshd' to check the agent");
 }
 
 std::string Client::agent() const {
@@ -188,8 +213,8 @@ Status Client::identify_agent() {
                                 {.to = agent_, .deadline = loop_->now() + timeout_, .body_bytes_max = kAnswerBytesMax},
                                 [&response](Result<net::HttpResponse> result) { response = std::move(result); });
   loop_->run_until([&response] { return response.has_value(); }, timeout_ + seconds(1));
-  if (!response || (!response->ok() && response->error().code == Code::Timeout)) return slow(agent(), timeout_);
-  if (!response->ok()) return unreachable(with_exit_code(Code::Unavailable, response->error()), agent());
+  if (!response || (!response->ok() && response->error().code == Code::Timeout)) return slow();
+  if (!response->ok()) return unreachable(with_exit_code(Code::Unavailable, response->error()));
   if (!(*response)->headers.get("X-Mesh-Error"))
     return error(Code::Unavailable,
                  "{} does not exist, and the server at {} is not meshd (it may be Consul); start meshd, or select an agent with --address",
@@ -202,7 +227,7 @@ Result<net::HttpResponse> Client::call(net::HttpMethod method, std::string_view 
   MESH_TRY(answer, send(method, path, std::move(body), nullptr));
   if (is_successful_response(answer)) return answer;
   error_body_ = answer.body;
-  return refusal(answer, path, unknown_token_remedy_);
+  return rejected(answer, path);
 }
 
 Result<net::HttpResponse> Client::fetch(std::string_view path, UniqueFunction<Status(ByteView)> take) {
@@ -216,7 +241,7 @@ Result<net::HttpResponse> Client::fetch(std::string_view path, UniqueFunction<St
   if (!answer.ok()) return std::move(answer).error();
   if (!is_successful_response(*answer)) {
     answer->body = std::move(front);
-    return refusal(*answer, path, unknown_token_remedy_);
+    return rejected(*answer, path);
   }
   if (!taken.ok()) return taken.error();
   return answer;
@@ -241,11 +266,12 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
   if (std::string login = login_name(); !login.empty()) request.headers.add(model::kLoginHeader, login);
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
   net::HttpCallOptions options{.to = agent_, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax, .tls = tls_, .on_body = std::move(on_body)};
+  options.proxy = proxy_;
   if (is_fallback_ && !identified_at_) options.to = default_socket();
   if (auto* url = std::get_if<net::HttpUrl>(&options.to)) url->target = request.target;
   return http_->send(std::move(request), std::move(options), [this, next = std::move(done)](Result<net::HttpResponse> response) mutable {
     // Commands would take an unknown host name for a missing key or entry.
-    if (endpoint() == nullptr && !response.ok() && response.error().code == Code::NotFound) response = with_exit_code(Code::Unavailable, response.error());
+    if (is_remote() && !response.ok() && response.error().code == Code::NotFound) response = with_exit_code(Code::Unavailable, response.error());
     next(std::move(response));
   });
 }
@@ -265,9 +291,9 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
   answered_ = answer && answer->ok();
   last_status_ = answered_ ? (*answer)->status : 0;
   if (method == net::HttpMethod::Get) ++reads_, last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
-  if (!answer) return slow(agent(), timeout_);
-  if (!answer->ok() && answer->error().code == Code::Timeout) return slow(agent(), timeout_);
-  if (!answer->ok()) return unreachable(answer->error(), agent());
+  if (!answer) return slow();
+  if (!answer->ok() && answer->error().code == Code::Timeout) return slow();
+  if (!answer->ok()) return unreachable(answer->error());
   return std::move(*answer);
 }
 

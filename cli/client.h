@@ -85,6 +85,8 @@ class Client {
   [[nodiscard]] std::string agent() const;
   // Null for HTTPS and for a host name.
   [[nodiscard]] const net::Endpoint* endpoint() const { return std::get_if<net::Endpoint>(&agent_); }
+  // Such an agent is taken to run on another host.
+  [[nodiscard]] bool is_remote() const { return endpoint() == nullptr; }
 
   // `remedy` is added to the error of call() and fetch() if the agent does not know the token.
   void set_token(std::string secret, std::string remedy = {}) {
@@ -110,6 +112,9 @@ class Client {
 
  private:
   Client(net::HttpDestination destination, net::HttpTls tls, const ClientOptions& options);
+  [[nodiscard]] Error rejected(const net::HttpResponse& answer, std::string_view path) const;
+  [[nodiscard]] Error unreachable(const Error& cause) const;
+  [[nodiscard]] Error slow() const;
   [[nodiscard]] Result<net::HttpResponse> send(net::HttpMethod method, std::string_view path, Bytes body,
                                                std::function<Status(ByteView)> on_body);
   [[nodiscard]] std::unique_ptr<net::Http1Call> start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
@@ -117,6 +122,7 @@ class Client {
 
   net::HttpDestination agent_;
   net::HttpTls tls_;
+  std::shared_ptr<const net::ForwardProxy> proxy_;  // may be null
   Duration timeout_;
   std::string token_;
   std::string unknown_token_remedy_;

@@ -61,6 +61,8 @@ std::string identity_text(const model::ProcessIdentity& who) {
 Status whoami(Invocation& run) {
   const std::string pid = run.flag("pid", "self");
   if (pid != "self" && pid.find_first_not_of("0123456789") != std::string::npos) return error(Code::Invalid, "--pid: '{}' is not a process ID", pid);
+  MESH_TRY(client, run.client());
+  if (client->is_remote()) return error(Code::Invalid, "whoami identifies processes on the agent's host, and {} may be another; run it there without --address", client->agent());
   MESH_TRY(uid, socket_user_of(pid));
   MESH_TRY(answer, run.get_json(fmt::format("/v1/mesh/whoami?uid={}{}", uid, cgroup_query(pid))));
   return run.show_response(answer, identity_text);

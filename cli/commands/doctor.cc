@@ -212,7 +212,7 @@ Status doctor(Invocation& run) {
   MESH_TRY(node, remote_node_query(run, *client));
   auto answer = client->get_json("/v1/mesh/doctor" + (node.empty() ? "" : "?" + node.substr(1)));
   if (!answer.ok()) {
-    if (!node.empty() || client->answered()) return std::move(answer).error();
+    if (!node.empty() || client->answered() || client->is_remote()) return std::move(answer).error();
     const model::Diagnosis running{{}, look_at_running_agent(run, *client, answer.error())};
     if (running.findings.empty() && answer.error().code != Code::Unavailable) return std::move(answer).error();
     show_findings(run, running.findings.empty() ? look_without_agent(run, answer.error()) : running);

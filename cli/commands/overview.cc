@@ -50,7 +50,8 @@ Status show_health_summary(Invocation& run) {
 
 Status print_ui_link(Invocation& run) {
   MESH_TRY(settings, run.get_json("/v1/mesh/ui"));
-  std::string url = run.flag("url", cell(settings, "URL"));
+  MESH_TRY(client, run.client());
+  std::string url = run.flag("url", client->is_remote() ? client->agent() : cell(settings, "URL"));
   if (url.empty())
     return error(Code::Precondition, "the agent has no HTTP port; set ports.http, or specify --url");
   if (!url.starts_with("http://") && !url.starts_with("https://"))

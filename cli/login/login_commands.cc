@@ -173,13 +173,16 @@ Status run_logout(Invocation& run) {
   if (run.has("secret-file")) {
     MESH_TRY_STATUS(run.call(net::HttpMethod::Post, "/v1/acl/logout"));
   } else if (login.ok() && !*login) {
-    run.show(JsonValue(false), "not signed in\n");
+    run.show(JsonValue(false), fmt::format("not signed in at {}\n", client->agent()));
     return {};
   } else {
-    // The file goes even if the servers are down, so that root has its own permissions for the repair.
     MESH_TRY(path, saved_login_path(client->agent()));
-    MESH_TRY_STATUS(remove_tree(path));
+    // Locally the file goes even if the servers are down, so that root has its permissions for the repair.
+    if (!client->is_remote()) MESH_TRY_STATUS(remove_tree(path));
     const Status revoked = login.ok() ? revoke_login(*client, **login) : Status();
+    if (client->is_remote() && !revoked.ok())
+      return revoked.error().reworded("you are still signed in: {}", revoked.error().message);
+    if (client->is_remote()) MESH_TRY_STATUS(remove_tree(path));
     if (!revoked.ok())
       return error(revoked.error().code,
                    "removed the saved login, but its token stays valid until it expires: {}",

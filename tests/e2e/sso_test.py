@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import select
 import socket
 import stat
 import subprocess
@@ -257,13 +258,44 @@ class Sso:
 
         change = ("kv", "put", "remote", "1")
         remote(*change)
-        remote(*change, to=f"https://127.0.0.1:{self.https_port}", status=4)
         self.ctl(*change, status=4)
         expect("--ca-file" in remote(*change, ca=self.provider.ca_file, status=5), "no remedy for the CA")
         remote(*change, "--tls-server-name", "other.invalid", status=5)
         remote(*change, to=self.anyone.http.address, status=2)
+        denial = remote(*change, to=f"https://127.0.0.1:{self.https_port}", status=4)
+        expect("meshctl login" in denial, denial)
+        plain = self.ctl("members", "--address", f"localhost:{self.https_port}", status=1)
+        expect("https://" in plain, plain)
+        expect(f"{address}/ui/" in remote("ui"), "the link does not lead to the remote agent")
+        expect("run it there" in remote("whoami", status=2), "whoami describes a process of another host")
+        diagnosis = remote("doctor", ca=self.provider.ca_file, status=5)
+        expect("--ca-file" in diagnosis and "fix:" not in diagnosis, diagnosis)
+        self.reach_through_a_forward_proxy(identity)
+        failure = remote("logout", ca=self.provider.ca_file, status=5)
+        expect("still signed in" in failure, failure)
+        remote(*change)
         remote("logout")
         expect(not self.saved(), "the login remains")
+
+    def reach_through_a_forward_proxy(self, identity):
+        """Only the proxy can resolve the name."""
+        name = f"api.mesh:{self.https_port}"
+        words = [MESHCTL, "members", "--address", f"https://{name}", "--ca-file", self.ca[0], *identity]
+        words += ["--tls-server-name", "localhost"]
+        with socket.create_server(("127.0.0.1", 0)) as proxy:
+            proxy.settimeout(30)
+            url = f"http://127.0.0.1:{proxy.getsockname()[1]}"
+            env = {**self.env, "https_proxy": url, "no_proxy": "a.example"}
+            with Process(words, env=env, stdout=subprocess.DEVNULL) as meshctl:
+                agent = socket.create_connection(("127.0.0.1", self.https_port))
+                with agent, proxy.accept()[0] as caller:
+                    expect(caller.recv(4096).startswith(f"CONNECT {name} ".encode()), "no tunnel")
+                    caller.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+                    other = {caller: agent, agent: caller}
+                    with contextlib.suppress(ConnectionError):
+                        while data := (source := select.select(other, [], [], 30)[0][0]).recv(65536):
+                            other[source].sendall(data)
+                expect(meshctl.wait(30) == 0, "meshctl failed behind the proxy")
 
     def users_without_access_are_told_why(self):
         for user, reason in (("eve", "eve@example.com: no binding rule"), ("stranger", "access_denied")):
