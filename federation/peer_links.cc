@@ -143,8 +143,11 @@ void PeerLinks::on_link_closed(Link& link, const Status& why) {
     metrics_.link_failures.add();
     const MonoTime now = context_.loop.now();
     const bool warns = now >= std::max(next_warning_, wait_until_);
-    if (!link.was_up() && (warns || dial_error_.empty()))
+    const bool responded = why.error().code != Code::Unavailable && why.error().code != Code::Timeout;
+    if (!link.was_up() && (warns || dial_error_.empty() || (responded && !peer_responded_))) {
       dial_error_ = model::printable_peer_text(why.error().message);
+      peer_responded_ = responded;
+    }
     if (warns) {
       LOG_WARN("a link to a peer failed", {"peer", alias_}, {"error", why.error()});
       next_warning_ = now + minutes(1);

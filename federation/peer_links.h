@@ -87,7 +87,9 @@ class PeerLinks final : Link::Owner {
   MonoTime wait_until_;  // a link is expected by then
   MonoTime next_sweep_{};
   MonoTime next_warning_{};
-  std::string dial_error_;  // servers store it in the catalog, so it changes at most once a minute
+  // Servers store it in the catalog, so it changes once a minute, or when an unreachable peer responds.
+  std::string dial_error_;
+  bool peer_responded_ = false;  // in the dial of dial_error_
   bool linked_ = false;
   bool retired_ = false;
   net::Timer timer_;

@@ -200,6 +200,25 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "only the peer's servers and listed gateways ca
   EXPECT(fails_with(dial(east.route()), "has no link"));
 }
 
+DOCTEST_TEST_CASE_FIXTURE(Sites, "a certificate error replaces an earlier connection error immediately") {
+  west.options.link_wait = {};
+  start();
+  Host& host = east.hosts[0];
+  host.gateway.reset();
+  const auto reports = [&](std::string_view cause) {
+    const MonoTime deadline = loop.now() + net::kTestPatience;
+    while (loop.now() < deadline) {
+      if (fails_with(dial(west.route(), ""), cause)) return true;
+      loop.run_until([] { return false; }, milliseconds(20));
+    }
+    return false;
+  };
+  REQUIRE(reports("is unreachable"));
+  host.identity = west.ca.identity(east.uri(NodeKind::Server, host.node_id));
+  east.start(host);
+  EXPECT(reports("not trusted"));
+}
+
 DOCTEST_TEST_CASE_FIXTURE(Sites, "a dedicated gateway passes control tunnels to a server") {
   start(NodeKind::Agent);
   Host& server = west.add_host();
