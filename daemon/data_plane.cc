@@ -53,6 +53,7 @@ Status DataPlane::open(const model::Config& config, net::HandshakePool& pool, Me
   options.seed = random_rng().next();  // shared with nothing else, because trace IDs and cookies reveal it
   options.limits.connections_max = connections_within(allow_descriptors());
   options.limits.client_bytes_max = client_bytes_within(usable_memory());
+  options.limits.silence_timeout = config.silence_timeout;
   options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(config.ports.mesh));
   options.reserved_paths = own_paths(config);
   proxy = std::make_unique<proxy::Proxy>(loops, options, pool, *proof, metrics);

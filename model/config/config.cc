@@ -143,6 +143,7 @@ class Checker {
     address("bind", file.bind);
     address("advertise", file.advertise);
     address("advertise_wan", file.advertise_wan);
+    silence_timeout(file.silence_timeout);
     address("client", file.client);
     address("addresses.http", file.addresses.http);
     address("addresses.https", file.addresses.https);
@@ -248,6 +249,14 @@ class Checker {
       find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: one for each core");
     if (limits.busy_poll_us && *limits.busy_poll_us > kBusyPollUsMax)
       find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "try 50, or 0 to disable busy polling");
+    if (const auto mib = limits.buffer_mib.value_or(0); mib != 0 && (mib < kBufferMibMin || mib > kBufferMibMax))
+      find(at("limits", "buffer_mib"), fmt::format("limits.buffer_mib: {} is out of range", mib),
+           fmt::format("{} to {}, or 0 to fit it to the available memory", kBufferMibMin, kBufferMibMax));
+  }
+
+  void silence_timeout(std::optional<Duration> timeout) {
+    if (timeout && (*timeout < kSilenceTimeoutMin || *timeout > kSilenceTimeoutMax))
+      find(at("silence_timeout"), fmt::format("silence_timeout: {} is out of range", format_duration(*timeout)), "3s to 1h");
   }
 
   void peering(const ConfigPeering& wanted) {
@@ -636,6 +645,8 @@ Config effective_config(const ConfigFile& file) {
   take(config.kv_mib, limits.kv_mib);
   take(config.proxy_threads, limits.proxy_threads);
   take(config.busy_poll_us, limits.busy_poll_us);
+  take(config.buffer_mib, limits.buffer_mib);
+  take(config.silence_timeout, file.silence_timeout);
   take(config.io_uring, limits.io_uring);
   take(config.restart_drain_timeout, file.restart.drain_timeout);
   take(config.restart_max_draining, file.restart.max_draining);

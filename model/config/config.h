@@ -18,6 +18,7 @@
 
 #include "base/schema/message.h"
 #include "base/result.h"
+#include "base/silence.h"
 #include "base/time.h"
 #include "base/text/yaml.h"
 #include "model/cluster/autopilot.h"
@@ -109,7 +110,8 @@ struct ConfigTraces {
   F(2, std::optional<std::uint32_t>, kv_mib, "KVMiB", "what keys may take in each server's memory; default 512") \
   F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each core, 4 at most") \
   F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which the proxy's threads stay awake after bytes came; default 0") \
-  F(5, std::optional<bool>, io_uring, "IOUring", "the threads of proxy and API send through it where the kernel lets them; default true")
+  F(5, std::optional<bool>, io_uring, "IOUring", "the threads of proxy and API send through it where the kernel lets them; default true") \
+  F(6, std::optional<std::uint32_t>, buffer_mib, "BufferMiB", "for data that waits for slow readers; default: fitted to the available memory")
 struct ConfigLimits {
   MESH_MESSAGE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 };
@@ -275,7 +277,8 @@ struct ConfigTokenPersistence {
   F(147, ConfigSidecars, sidecars, "Sidecars", "Consul Connect sidecars without Envoy") \
   F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
   F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address") \
-  F(170, ConfigLibraryMode, library_mode, "LibraryMode", "identities and routes for applications")
+  F(170, ConfigLibraryMode, library_mode, "LibraryMode", "identities and routes for applications") \
+  F(180, std::optional<Duration>, silence_timeout, "SilenceTimeout", "before a silent host loses its connections and sessions; default 30s")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -292,6 +295,8 @@ inline constexpr std::uint32_t kProxyThreadsUsual = 4;
 inline constexpr std::uint32_t kProxyThreadsMax = 64;
 inline constexpr std::size_t kContainerEnginesMax = 8;
 inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
+inline constexpr std::uint32_t kBufferMibMin = 8;
+inline constexpr std::uint32_t kBufferMibMax = 65'536;
 inline constexpr std::uint32_t kKvMibMax = 768;  // so that a saved state, 1 GiB at most, can come back
 
 // The files of a TLS client that connects to a server outside the mesh. Each may be empty.
@@ -364,6 +369,8 @@ struct Config {
   std::uint32_t proxy_threads = 0;  // 0: one for each core, kProxyThreadsUsual at most
   std::uint32_t busy_poll_us = 0;
   bool io_uring = true;
+  std::uint32_t buffer_mib = 0;  // 0: fitted to the available memory
+  Duration silence_timeout = kSilenceTimeout;
   Duration restart_drain_timeout = minutes(15);
   std::uint32_t restart_max_draining = 32;
   bool sidecars_enabled = false;

@@ -50,6 +50,9 @@ class HttpStreamObserver {
   virtual void on_end(HttpHeaders trailers) = 0;
   // A request that had to wait for a connection has one, and goes out now.
   virtual void on_connection() {}
+  // Client: the server has been silent for a few seconds, on this stream's connection or on the one being opened
+  // for it. The stream continues until the pool's timeouts end it. If waits() is true, no server has seen it.
+  virtual void on_silence() {}
   // After send() had said false: more may be sent.
   virtual void on_writable() {}
   // After its request, the client has closed its side of the connection: it has left, or has half-closed and waits. Repeats

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "base/silence.h"
 #include "base/time.h"
 
 namespace mesh::proxy {
@@ -32,6 +33,7 @@ struct ProxyLimits {
   std::size_t inbound_pending_max = kInboundPendingMax;
   std::size_t outbound_pending_max = kOutboundPendingMax;
   std::size_t queued_bytes_max = kQueuedBytesMax;
+  Duration silence_timeout = kSilenceTimeout;
   Duration attempt_time =
       seconds(2);                    // each of connect, handshake and status, unless the attempt is the last
   Duration setup_time = seconds(6);  // all attempts, including the handshake queue
