@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/dns/relay.h"
+#include "base/ascii.h"
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
 
@@ -10,6 +11,8 @@ namespace mesh::dns {
 namespace {
 
 constexpr std::size_t kIdSize = 2;
+constexpr std::size_t kZoneLabelsMax = 4;
+constexpr std::int64_t kZoneLoadMargin = kForwardsInFlightMax / 8;
 
 ForwarderOptions bounded(ForwarderOptions options) {
   CHECK(!options.recursors.empty(), "a forwarder without recursors");
@@ -66,9 +69,47 @@ void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
     found->second.waiters.push_back({id_of(query), std::move(on_reply)});
     return;
   }
-  if (relays_.size() >= kForwardsInFlightMax) return refuse(std::move(on_reply), "too many queries in flight");
-  relays_[key].waiters.push_back({id_of(query), std::move(on_reply)});
+  Zones zones = zones_of(query);
+  if (relays_.size() >= kForwardsInFlightMax && !evict_for(zones)) return refuse(std::move(on_reply), "too many queries in flight");
+  Pending& pending = relays_[key];
+  pending.zones = std::move(zones);
+  pending.waiters.push_back({id_of(query), std::move(on_reply)});
   start(key, forwarded, over_tcp);
+}
+
+Forwarder::Zones Forwarder::zones_of(ByteView query) {
+  const Name name = parse_query(query).question.name;
+  Zones zones;
+  for (std::size_t labels = 2; labels <= std::min(kZoneLabelsMax, name.label_count()); ++labels) {
+    std::string zone(name.wire().substr(name.offset(name.label_count() - labels)));
+    std::ranges::transform(zone, zone.begin(), [](char c) { return to_lower(c); });
+    zones.push_back(zones_.find_or_create(zone));
+  }
+  return zones;
+}
+
+// Among equals, a young question is kept: otherwise none would live long enough for its answer.
+bool Forwarder::evict_for(const Zones& newcomer) {
+  const auto load = [](const Zones& zones) {
+    std::int64_t sum = 1;
+    for (const auto& zone : zones) sum += zone.use_count();
+    return sum;
+  };
+  const MonoTime now = loop_.now();
+  const auto victim = std::ranges::max_element(relays_, {}, [&](const auto& entry) { return (now - entry.second.started) * load(entry.second.zones); });
+  Pending& pending = victim->second;
+  const Duration age = now - pending.started;
+  if (age < kForwardEvictionAge && load(pending.zones) < load(newcomer) + kZoneLoadMargin) return false;
+  // Under a flood no question lives until its timeout, and a dead recursor would never be passed over.
+  if (age >= kForwardHedgeTime) pending.relays.front()->mark_silent();
+  const auto stale = cache_.stale(now, victim->first);
+  if (stale) cached_.with({"stale"}).add();
+  for (Waiter& waiter : pending.waiters) {
+    if (stale) later(std::move(waiter.on_reply), with_id(*stale, waiter.id));
+    else refuse(std::move(waiter.on_reply), "too many queries in flight");
+  }
+  relays_.erase(victim);
+  return true;
 }
 
 void Forwarder::start(const std::string& key, ByteView query, bool over_tcp) {

@@ -12,6 +12,9 @@
 // that comes back to us over any number of hops so costs a bounded number of packets and ends by the time limit; it is
 // then counted and reported as a likely loop. Recursors that are ourselves are refused at the start.
 //
+// When all slots are taken, a new question evicts the one with the highest product of age and zone load. Local clients share one
+// address, so the zone is what tells a flood from other lookups.
+//
 // Everything belongs to one loop. Limits: the constants below; beyond them ask() says Overloaded.
 #pragma once
 
@@ -22,11 +25,13 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "agent/dns/message.h"
 #include "agent/dns/reply_cache.h"
 #include "base/bytes.h"
+#include "base/fair_quota.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
@@ -46,6 +51,7 @@ inline constexpr std::size_t kForwardsInFlightMax = 256;   // different question
 inline constexpr std::size_t kForwardWaitersMax = 64;      // clients that wait for the same one
 inline constexpr Duration kForwardTimeMax = seconds(8);    // no further recursor is tried after this
 inline constexpr Duration kForwardHedgeTime = milliseconds(100);
+inline constexpr Duration kForwardEvictionAge = milliseconds(500);  // a younger question yields only to a much lighter zone
 inline constexpr std::size_t kRecursorsMax = 8;            // more are ignored, with a warning
 
 struct ForwarderOptions {
@@ -83,13 +89,18 @@ class Forwarder {
     std::uint16_t id;
     OnReply on_reply;
   };
+  // The domains of two to four labels that contain a name. Each is shared by the questions in flight below it.
+  using Zones = std::vector<std::shared_ptr<std::monostate>>;
   struct Pending {
+    Zones zones;
     MonoTime started{};
     std::vector<std::unique_ptr<Relay>> relays;  // two, once it was hedged
     std::size_t failed = 0;                      // of these
     std::unique_ptr<net::Timer> hedge;
     std::vector<Waiter> waiters;
   };
+  [[nodiscard]] Zones zones_of(ByteView query);
+  [[nodiscard]] bool evict_for(const Zones& newcomer);
   void refuse(OnReply on_reply, std::string_view why);
   void start(const std::string& key, ByteView query, bool over_tcp);
   void relay(const std::string& key, std::vector<net::Address> recursors, ByteView query, bool over_tcp);
@@ -100,6 +111,7 @@ class Forwarder {
   ForwarderOptions options_;
   Rng rng_;
   std::set<net::Address> silent_;          // recursors that timed out and have not responded since
+  ClientTable<std::monostate> zones_;
   std::map<std::string, Pending> relays_;  // by packet without its id, and transport
   std::shared_ptr<Forwarder*> self_;  // for what was deferred and may outlive this object
   CounterFamily failures_;

@@ -50,8 +50,12 @@ void Relay::attempt() {
   if (!connected.ok() || !udp_->send(to, query_)) timer_.start_after(Duration{0});
 }
 
+void Relay::mark_silent() {
+  if (on_done_) silent_.insert(recursors_[at_]);
+}
+
 void Relay::timed_out() {
-  silent_.insert(recursors_[at_]);
+  mark_silent();
   next_or_finish(error(Code::Timeout, "no response from {}", recursors_[at_].to_string()));
 }
 

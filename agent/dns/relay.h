@@ -34,6 +34,9 @@ class Relay final : private net::StreamObserver {
         bool over_tcp, std::set<net::Address>& silent, OnDone on_done);
   ~Relay() override;
 
+  // Treats the recursor that it waits for as if it had timed out. For a relay that is abandoned.
+  void mark_silent();
+
  private:
   void attempt();
   void timed_out();

@@ -284,6 +284,22 @@ TEST_CASE("a recursor that is silent or refuses is passed over, and SERVFAIL end
   EXPECT_EQ(describe_reply(client.replies[1]), "SERVFAIL ra | - | - | opt:1232");
 }
 
+TEST_CASE("a flood of questions for a dead zone does not fail other names") {
+  Fixture at;
+  FakeRecursor recursor(at.loop, [](ByteView query) {
+    return parse_query(query).question.name.equals(Name::from_text("example.com").value()) ? std::vector{recursor_reply(query)} : std::vector<Bytes>{};
+  });
+  at.use({recursor.socket->local()}, minutes(10));
+  UdpClient flood(at.loop), quiet(at.loop);
+  for (std::size_t n = 1; n <= kForwardsInFlightMax + 10; ++n) {
+    flood.socket->send(at.to, make_query({.name = fmt::format("n{}.dead.example.com", n)}));
+    REQUIRE(at.wait([&] { return n <= kForwardsInFlightMax ? recursor.asked.size() == n : flood.replies.size() == n - kForwardsInFlightMax; }));
+  }
+  quiet.socket->send(at.to, make_query({.name = "example.com"}));
+  REQUIRE(at.wait([&] { return quiet.replies.size() == 1 && flood.replies.size() == 11; }));
+  EXPECT_EQ(describe_reply(quiet.replies[0]), kRelayed);
+}
+
 TEST_CASE("equal questions in flight are asked once, and each client gets its own id back") {
   Fixture at;
   FakeRecursor silent(at.loop, [](ByteView) { return std::vector<Bytes>{}; });
