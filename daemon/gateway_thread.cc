@@ -1,5 +1,6 @@
 #include "daemon/gateway_thread.h"
 
+#include "agent/proxy/limits/proxy_limits.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::daemon {
@@ -7,6 +8,7 @@ namespace mesh::daemon {
 GatewayThread::GatewayThread(std::unique_ptr<net::Loop> loop, MetricRegistry& metrics,
                              federation::MeshGatewayOptions options, bool io_uring)
     : thread_(std::move(loop)), gateway_(thread_.loop(), pool_, metrics, guard_server(std::move(options))) {
+  thread_.loop().limit_socket_buffers(proxy::kSocketBufferBytesMax);
   if (io_uring) (void)thread_.loop().batch_sends();  // the proxy logs it if the kernel lacks io_uring
 }
 

@@ -19,6 +19,7 @@
 #include "model/config/host_markers.h"
 #include "net/socket/kept_sockets.h"
 #include "net/socket/sockets.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::daemon {
 
@@ -50,6 +51,7 @@ Status NodeProcess::prepare() {
   MESH_TRY_STATUS(complete(config_));
   address_.emplace(process_.loop(), configured, config_, [this](const net::IpAddress& next) { follow_address(next); });
   set_tls(config_);
+  net::set_silence_timeout(config_.silence_timeout);
   MESH_TRY_STATUS(set_forward_proxy(config_));
   const agent::NodeFiles files(config_.data_dir);
   if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)  // told before there is no lock

@@ -18,6 +18,7 @@
 #include "model/config/host_markers.h"
 #include "net/address.h"
 #include "net/crypto/random_uuid.h"
+#include "net/socket/tcp_limits.h"
 #include "server/bootstrap/create_cluster.h"
 
 namespace mesh::daemon {
@@ -168,6 +169,7 @@ Status run_dev(const model::Config& config) {
   MESH_TRY_STATUS(check_loopback(config));
   MESH_TRY_STATUS(set_log(config));
   set_tls(config);
+  net::set_silence_timeout(config.silence_timeout);
   MESH_TRY_STATUS(set_forward_proxy(config));
   const LogWriter log_writer;  // outlives the threads that log
   const auto request_log = request_log_of(config);

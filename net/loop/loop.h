@@ -62,6 +62,10 @@ class Loop {
   // Not while it runs. For so long after a stream has read, the loop looks again instead of sleeping, which spares what comes next
   // the time of a wake-up and costs that much CPU. 0, the default: it sleeps at once.
   void set_busy_poll(Duration time) { busy_poll_ = time; }
+  // Not while it runs. Bounds the kernel's memory for the loop's new TCP sockets: half as many bytes may wait unsent, and a loopback
+  // socket gets this SO_RCVBUF, which the kernel doubles for its overhead. 0, the default: the host's sysctls apply.
+  void limit_socket_buffers(int bytes) { socket_buffer_bytes_ = bytes; }
+  [[nodiscard]] int socket_buffer_bytes() const { return socket_buffer_bytes_; }
   // Not while it runs. Small writes of its streams leave together, before the loop waits (send_batch.h). Error: the kernel does not
   // offer that, and each leaves at once.
   [[nodiscard]] Status batch_sends();
@@ -129,6 +133,7 @@ class Loop {
   std::uint64_t turn_ = 1;
   MonoTime turn_began_{};  // none yet
   Duration busy_poll_{};
+  int socket_buffer_bytes_ = 0;
   MonoTime poll_until_{};
   std::atomic<bool> stopping_{false};
   std::atomic<const void*> thread_{nullptr};

@@ -88,7 +88,7 @@ class ByteStream {
   [[nodiscard]] virtual bool failed() const = 0;
   // The failure was a connection reset: a proxy passes it on as reset().
   [[nodiscard]] virtual bool reset_by_peer() const = 0;
-  // The failure was that the other host does not answer any more: by TcpLimits (tcp_limits.h) or the kernel's own.
+  // The failure was that the other host does not answer any more: see tcp_limits.h and silence_watch.h.
   [[nodiscard]] virtual bool host_lost() const = 0;
   // A TLS 1.2 key has protected as many records as it should and cannot be replaced. The stream still works,
   // but new requests should use another connection.

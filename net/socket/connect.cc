@@ -4,6 +4,7 @@
 #include "net/socket/namespace_sockets.h"
 #include "net/socket/sockets.h"
 #include "net/socket/stream_block.h"
+#include "net/socket/tcp_limits.h"
 #include "net/loop/timer.h"
 
 namespace mesh::net {
@@ -99,8 +100,9 @@ void StreamConnect::Operation::connected(int status) {
   if (block == nullptr) return;
   if (status != 0)
     return finish(socket_error("connect", -status).context("while connecting to {}", to.to_string()));
-  if (!to.is_unix()) Stream::Block::set_usual_options(block->descriptor());
-  finish(Stream::Block::finish(loop, std::exchange(block, nullptr)));
+  auto stream = Stream::Block::finish(loop, std::exchange(block, nullptr));
+  if (!to.is_unix()) set_stream_options(stream->descriptor(), stream->remote(), loop.socket_buffer_bytes());
+  finish(std::move(stream));
 }
 
 void StreamConnect::Operation::timed_out() {

@@ -12,6 +12,7 @@
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
 #include "net/socket/stream_block.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::net {
 
@@ -123,7 +124,7 @@ Result<std::unique_ptr<StreamListener>> StreamListener::share(Loop& loop, int so
 int StreamListener::open(UniqueFd socket, const ListenOptions& options) {
   local_ = local_endpoint(socket.get());
   socket_ = std::move(socket);
-  if (!local_.is_unix()) Stream::Block::set_usual_options(descriptor());
+  if (!local_.is_unix()) set_stream_options(descriptor(), local_, loop_.socket_buffer_bytes());
   if (::listen(descriptor(), options.backlog) != 0) return errno;
   paused_ = options.paused;
   watch();

@@ -17,8 +17,6 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kPiecesMax = 64;  // per system call
-constexpr int kKeepAliveSeconds = 60;
-constexpr int kKeepAliveProbes = 10;
 constexpr std::size_t kCoalesceBytes = 4096;  // small pieces join the last waiting chunk
 
 std::vector<gid_t> peer_groups(int descriptor) {
@@ -69,21 +67,13 @@ Stream::Block* Stream::Block::make(Loop& loop, bool unix_socket) {
 
 void Stream::Block::close() {
   owner = nullptr;
+  silence.reset();
   uv_close(&uv.handle, [](uv_handle_t* handle) { delete static_cast<Block*>(handle->data); });
 }
 
 int Stream::Block::descriptor() const {
   uv_os_fd_t fd = -1;
   return uv_fileno(&uv.handle, &fd) == 0 ? fd : -1;
-}
-
-void Stream::Block::set_usual_options(int tcp_socket) {
-  const auto set = [tcp_socket](int level, int option, int value) { (void)setsockopt(tcp_socket, level, option, &value, sizeof value); };
-  set(IPPROTO_TCP, TCP_NODELAY, 1);
-  set(SOL_SOCKET, SO_KEEPALIVE, 1);
-  set(IPPROTO_TCP, TCP_KEEPIDLE, kKeepAliveSeconds);
-  set(IPPROTO_TCP, TCP_KEEPINTVL, 1);
-  set(IPPROTO_TCP, TCP_KEEPCNT, kKeepAliveProbes);
 }
 
 std::unique_ptr<Stream> Stream::Block::finish(Loop& loop, Block* block) { return std::unique_ptr<Stream>(new Stream(loop, block)); }
@@ -94,7 +84,8 @@ Stream::Stream(Loop& loop, Block* block)
     : loop_(loop),
       block_(block),
       local_(local_endpoint(block->descriptor())),
-      remote_(remote_endpoint(block->descriptor())) {
+      remote_(remote_endpoint(block->descriptor())),
+      needs_watch_(!remote_.is_unix() && !remote_.address().ip.is_loopback()) {
   block_->owner = this;
 }
 
@@ -111,6 +102,8 @@ Result<std::unique_ptr<Stream>> Stream::adopt(Loop& loop, int descriptor, bool e
   (void)fd.release();
   std::unique_ptr<Stream> stream(new Stream(loop, block));
   stream->ended_ = ended;
+  renew_stream_options(descriptor, stream->remote_, loop.socket_buffer_bytes());
+  if (stream->needs_watch_) stream->watch_silence();  // its previous owner may have written
   return stream;
 }
 
@@ -274,6 +267,7 @@ bool Stream::write_owned(Bytes data) {
 // How many bytes need not be queued: the kernel has them, or the loop's batch. Whatever does not join the batch lets it leave
 // first, so that small writes never wait for the bulk of others.
 std::size_t Stream::try_write(std::span<const ByteView> pieces) {
+  if (needs_watch_) watch_silence();
   SendBatch* const batch = loop_.send_batch();
   if (batch == nullptr) return send_now(pieces);
   const std::size_t size = size_of(pieces);
@@ -408,10 +402,27 @@ void Stream::check_stall() {
   stall_->start_after(options_.write_stall_max);
 }
 
+void Stream::watch_silence() {
+  needs_watch_ = false;
+  block_->silence = std::make_unique<SilenceWatch>(loop_, descriptor(), [this](SilenceWatch::Outcome outcome) {
+    block_->silence.reset();
+    if (failed_) return;
+    if (outcome == SilenceWatch::Outcome::Delivered) {
+      needs_watch_ = true;
+      if (queued_bytes() != 0) watch_silence();
+      return;
+    }
+    set_on_close(descriptor(), OnClose::Reset);  // or the kernel would continue to retransmit
+    errno_ = ETIMEDOUT;
+    fail_now(socket_error("write", ETIMEDOUT));
+  });
+}
+
 void Stream::shutdown_write() {
   flush_batch();
   if (shutdown_wanted_ || failed_) return;
   shutdown_wanted_ = true;
+  if (needs_watch_) watch_silence();
   if (queued_bytes_ == 0) start_shutdown();
 }
 

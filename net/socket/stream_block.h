@@ -6,6 +6,7 @@
 #include <list>
 #include <memory>
 
+#include "net/socket/silence_watch.h"
 #include "net/socket/tcp.h"
 
 namespace mesh::net {
@@ -30,13 +31,12 @@ struct Stream::Block {
   std::size_t chunks_submitted = 0;
   std::size_t bytes_submitted = 0;
   std::unique_ptr<uv_shutdown_t> shutdown_request;
+  std::unique_ptr<SilenceWatch> silence;
 
   // A handle of the right kind, without a socket.
   static Block* make(Loop& loop, bool unix_socket);
   void close();  // the block deletes itself when libuv is done
   [[nodiscard]] int descriptor() const;
-  // No delay, keep-alive probes. What a listener accepts inherits them.
-  static void set_usual_options(int tcp_socket);
   // REQUIRES connected.
   static std::unique_ptr<Stream> finish(Loop& loop, Block* block);
 };

@@ -89,8 +89,8 @@ class Stream final : public ByteStream {
   [[nodiscard]] std::uint64_t bytes_read_total() const { return bytes_read_; }
   [[nodiscard]] std::uint64_t bytes_written_total() const { return bytes_written_; }
 
-  // A connected, non-blocking socket of either kind becomes a stream, which owns it from here, also on error. Its options stay
-  // as they are. ended: the peer's end was read already.
+  // A connected, non-blocking socket of either kind becomes a stream, which owns it from here, also on error. Its options stay,
+  // but for renew_stream_options(). ended: the peer's end was read already.
   static Result<std::unique_ptr<Stream>> adopt(Loop& loop, int descriptor, bool ended = false);
 
  private:
@@ -116,6 +116,7 @@ class Stream final : public ByteStream {
   void on_end_of_input();
   void on_submitted(int status);
   void check_stall();
+  void watch_silence();
   void start_shutdown();
   void on_shut_down(int status);
   [[nodiscard]] Bytes unsent() const;
@@ -148,10 +149,11 @@ class Stream final : public ByteStream {
   bool wants_writable_ = false;
   bool shutdown_wanted_ = false;
   bool remote_replaced_ = false;
+  bool needs_watch_ = false;  // the peer is another host, and there is no SilenceWatch
 };
 
 struct ListenOptions {
-  int backlog = 1024;
+  int backlog = 4096;
   bool reuse_port = false;    // several loops share one TCP port
   SocketAccess access{};      // of a unix socket's path
   bool paused = false;        // until resume(); not one connection is taken from the kernel's queue

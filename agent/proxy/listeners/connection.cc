@@ -161,7 +161,7 @@ void Connection::return_to_pool() {
   auto leg = direction_ == Direction::Inbound ? relay_->take_source() : relay_->take_destination();
   std::unique_ptr<net::TlsStream> stream(static_cast<net::TlsStream*>(leg.release()));
   if (!stream->end_stream()) return;
-  if (has_tcp_limits_) net::clear_tcp_limits(stream->descriptor());
+  if (has_tcp_limits_) net::clear_tcp_limits(stream->descriptor(), stream->remote());
   worker_.tcp_pool().put(direction_, {std::move(stream), {source_, destination_}, std::move(*peer_), *lease_}, relay_->ready_sent());
 }
 

@@ -7,8 +7,8 @@
 // If the agent dies both sides are reset: a stream that was cut never looks complete. Unix sockets have no reset.
 // It copies no byte: what is read is written to the other leg at once.
 //
-// A silent connection is left alone, for years if need be, as between two programs without a proxy; only the kernel ends it, when
-// a host does not answer its keepalive probes. Limits that a service sets are kept by visit(), which somebody calls now and
+// A silent connection is left alone, for years if need be, as between two programs without a proxy; only a dead host ends it
+// (net/socket/tcp_limits.h). Limits that a service sets are kept by visit(), which somebody calls now and
 // then: no byte that is moved costs a look at a clock or a timer.
 //
 // Thread: the loop of both streams. on_end is called once, never from inside start(); the streams are closed when it returns, and the
