@@ -14,7 +14,7 @@ namespace mesh {
 // The resource. Any thread.
 struct FairBudget {
   explicit FairBudget(std::size_t limit) : capacity(limit) {}
-  const std::size_t capacity;
+  std::atomic<std::size_t> capacity;
   std::atomic<std::size_t> used{0};
 };
 
@@ -33,7 +33,8 @@ class FairShare {
   // How far the client's holdings plus `extra` exceed what is free.
   [[nodiscard]] std::size_t excess(std::size_t extra = 0) const {
     const std::size_t needed = budget_->used.load(std::memory_order_relaxed) + held_ + extra;
-    return needed > budget_->capacity ? needed - budget_->capacity : 0;
+    const std::size_t capacity = budget_->capacity.load(std::memory_order_relaxed);
+    return needed > capacity ? needed - capacity : 0;
   }
   [[nodiscard]] bool has_room(std::size_t extra) const { return excess(extra) == 0; }
 

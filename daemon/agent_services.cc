@@ -117,7 +117,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
     steering_ = &add<SteeringService>(loop_, metrics, config, proxy, builder_, std::move(options.dns));
   }
   add<agent::CanaryReports>(loop_, servers, [&proxy] { return proxy.take_canary_report(); });
-  add<BurstMemory>(loop_, [&proxy] { return proxy.open_connections(); }, metrics);
+  add<BurstMemory>(loop_, proxy, config.buffer_mib, metrics);
   const auto take_flows = [this, &proxy](const agent::FlowHistory::OnTaken& take) {
     proxy.take_flows(loop_.ref(), take);
   };

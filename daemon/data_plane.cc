@@ -37,11 +37,16 @@ std::size_t worker_count(std::uint32_t configured) {
 
 Status DataPlane::open(const model::Config& config, net::HandshakePool& pool, MetricRegistry& metrics) {
   MESH_TRY(bind, net::IpAddress::parse(config.bind).context("bind"));
+  const std::size_t threads = worker_count(config.proxy_threads);
+  proxy::ProxyOptions options;
+  options.limits.connections_max = connections_within(allow_descriptors());
+  fit_to_memory(options.limits, usable_memory(), config.buffer_mib, threads);
   std::vector<net::Loop*> loops;
   Status batching;
-  for (std::size_t i = 0; i < worker_count(config.proxy_threads); ++i) {
+  for (std::size_t i = 0; i < threads; ++i) {
     net::Loop* loop = loops.emplace_back(&workers.emplace_back(fmt::format("proxy-{}", i)).loop());
     loop->set_busy_poll(microseconds(config.busy_poll_us));
+    loop->limit_socket_buffers(socket_buffer_within(options.limits.queued_bytes_max));
     if (config.io_uring && batching.ok()) batching = loop->batch_sends();
   }
   if (!batching.ok())
@@ -49,10 +54,7 @@ Status DataPlane::open(const model::Config& config, net::HandshakePool& pool, Me
              {"error", batching.error()});
   MESH_TRY(opened, KernelCallerProof::open(loops));
   proof = std::move(opened);
-  proxy::ProxyOptions options;
   options.seed = random_rng().next();  // shared with nothing else, because trace IDs and cookies reveal it
-  options.limits.connections_max = connections_within(allow_descriptors());
-  options.limits.client_bytes_max = client_bytes_within(usable_memory());
   options.limits.silence_timeout = config.silence_timeout;
   options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(config.ports.mesh));
   options.reserved_paths = own_paths(config);

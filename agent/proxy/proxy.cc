@@ -68,6 +68,8 @@ Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net
   budgets_->api_meter = std::make_shared<ApiMeter>(registry);
   registry.gauge_function({"meshd_proxy_queued_bytes", "Bytes buffered in the proxy for slow readers."},
                           [queue = budgets_->queue] { return static_cast<double>(queue->total()); });
+  registry.gauge_function({"meshd_proxy_queued_bytes_max", "Memory budget for slow readers (limits.buffer_mib)."},
+                          [queue = budgets_->queue] { return static_cast<double>(queue->capacity.load()); });
   WorkerOptions worker{limits_of_worker(options.limits, loops.size()), options.seed};
   worker.limits.outbound_pending_max = options.limits.outbound_pending_max;  // all that comes by an upstream's own address is the first one's
   for (net::Loop* loop : loops) {
@@ -180,6 +182,10 @@ void Proxy::watch_direct_listeners(net::LoopRef where, std::function<void(Direct
 }
 
 std::size_t Proxy::open_connections() const { return metrics_->open_now.load(std::memory_order_relaxed); }
+
+std::size_t Proxy::queued_bytes() const { return budgets_->queue->total(); }
+
+void Proxy::set_queued_bytes_max(std::size_t bytes) { budgets_->queue->resize(bytes); }
 
 const std::vector<net::Endpoint>& Proxy::own_listeners() const { return budgets_->own_listeners; }
 

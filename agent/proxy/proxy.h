@@ -99,6 +99,9 @@ class Proxy {
 
   // Of both directions. Any thread.
   [[nodiscard]] std::size_t open_connections() const;
+  // The bytes that wait for slow readers, and a new ProxyLimits::queued_bytes_max for them. Any thread.
+  [[nodiscard]] std::size_t queued_bytes() const;
+  void set_queued_bytes_max(std::size_t bytes);
   // Whether an upstream or gateway listener could not be opened. Any thread.
   [[nodiscard]] bool has_unopened_listener() const;
   // The mesh port and the outbound listeners.

@@ -32,8 +32,6 @@ namespace mesh::proxy {
 
 class ApiMeter;
 
-// Request bodies that a worker collects for its filters.
-inline constexpr std::size_t kCollectedBytesMax = std::size_t{64} * 1024 * 1024;
 // Requests that wait in a worker's validation queue.
 inline constexpr std::size_t kValidationQueueBytesMax = kCollectedBytesMax;
 
@@ -132,7 +130,7 @@ class WorkerContext : public TransportContext {
                        {limits().connections_per_service_max, limits().outbound_pending_max}};
   EndpointSelector selector_{snapshot(), rng_, limits().candidates, limits().attempts_max};
   ServiceLoader loader_{snapshot()};
-  ByteQuota collected_bodies_{kCollectedBytesMax};
+  ByteQuota collected_bodies_{limits().collected_bytes_max};
   Compressor compressor_;
   PartyShares shares_{budgets_.queue};
   IngressBudgets ingress_{loop(),

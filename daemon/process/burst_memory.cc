@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "daemon/process/memory_limit.h"
 #include "daemon/process/process_metrics.h"
 
 namespace mesh::daemon {
@@ -12,18 +13,19 @@ namespace mesh::daemon {
 bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   most_ = std::max(most_, open);
   const bool have_ended = most_ >= kBurstConnections && open < most_ / 2;
-  const bool grows = bytes > last_bytes_ && bytes - last_bytes_ >= kSmallGrowthBytes;
+  const bool grows = bytes > last_bytes_ && bytes - last_bytes_ >= (bytes < kSmallBytes ? kSmallGrowthBytes : last_bytes_ / 8);
   const bool has_grown = std::exchange(grew_, grows) && !grows;
   last_bytes_ = bytes;
-  const bool is_time = (++looks_ >= kSmallLooks || has_grown) && bytes < kSmallBytes;
-  if (!have_ended && !is_time) return false;
+  least_bytes_ = std::min(least_bytes_, bytes);
+  const bool is_time = ++looks_ >= kSmallLooks && (bytes < kSmallBytes || bytes - least_bytes_ >= least_bytes_ / 4);
+  if (!have_ended && !has_grown && !is_time) return false;
   looks_ = 0;
   most_ = open;
   return true;
 }
 
-BurstMemory::BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, MetricRegistry& metrics)
-    : trims_(loop.ref(), net::WorkerPool::cpu()), open_(std::move(open)),
+BurstMemory::BurstMemory(net::Loop& loop, proxy::Proxy& proxy, std::uint32_t buffer_mib, MetricRegistry& metrics)
+    : trims_(loop.ref(), net::WorkerPool::cpu()), proxy_(proxy), buffer_mib_(buffer_mib),
       idle_(metrics.gauge({"meshd_proxy_idle_memory_bytes", "Resident memory when this host last had no connection to carry; 0: it always had one"})),
       timer_(loop, [this] { look(); }) {
   timer_.start_after(kBurstLook);
@@ -31,10 +33,12 @@ BurstMemory::BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, Me
 
 void BurstMemory::look() {
   timer_.start_after(kBurstLook);
-  const std::size_t open = open_();
+  if (buffer_mib_ == 0) proxy_.set_queued_bytes_max(queued_bytes_within(usable_memory(), 0));
+  const std::size_t open = proxy_.open_connections();
   const Resident memory = resident();
   if (open == 0) idle_.set(static_cast<double>(memory.bytes));
-  if (end_.is_over(open, memory.anonymous_bytes)) trims_.run_latest("trim", [] { return malloc_trim(0); }, [](int) {});
+  const std::size_t load = open + proxy_.queued_bytes() / kBurstBytesPerConnection;
+  if (end_.is_over(load, memory.anonymous_bytes)) trims_.run_latest("trim", [] { return malloc_trim(0); }, [](int) {});
 }
 
 }  // namespace mesh::daemon

@@ -1,5 +1,6 @@
-// Gives memory back to the system when many connections have ended, or shaken hands at once. The C library keeps what was freed between
+// Gives memory back to the system after a burst of connections, streams or handshakes. The C library keeps what was freed between
 // what is still in use: after 20,000 connections some 170 MB, after 128 handshakes 8 MB, for good.
+// Also refits the budget for slow readers, because the limits of a running process can change.
 //
 // Thread: the loop; the memory is given back on the CPU pool. That takes a few milliseconds, during which workers may wait for
 // memory: so only once a burst is over, and at most every kBurstLook.
@@ -8,8 +9,8 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "agent/proxy/proxy.h"
 #include "agent/service.h"
-#include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "net/loop/work_queue.h"
@@ -20,35 +21,40 @@ namespace mesh::daemon {
 
 inline constexpr Duration kBurstLook = seconds(5);
 inline constexpr std::size_t kBurstConnections = 256;  // some 2 MB
+inline constexpr std::size_t kBurstBytesPerConnection = 8 << 10;  // so many queued bytes count as one
 inline constexpr std::size_t kSmallBytes = std::size_t{64} << 20;
 inline constexpr std::size_t kSmallGrowthBytes = std::size_t{1} << 20;
 inline constexpr std::size_t kSmallLooks = 12;
 
-// Whether a burst is over, told by how many connections are open and how much memory is taken, now and then.
+// Whether a burst is over, from periodic samples of the load (in connections) and of the memory.
 class BurstEnd {
  public:
-  // True: less than half are left of the most since it was true last, and those were kBurstConnections or more. Or that was kSmallLooks
-  // ago, and the process has less than kSmallBytes: there a burst that no look has seen matters, and giving back is quick.
-  // Such a process also gives back as soon as it has stopped growing, if it grew by kSmallGrowthBytes.
+  // True in three cases:
+  // - The load has halved from a peak of at least kBurstConnections.
+  // - The process has just stopped growing. If it is larger than kSmallBytes, it must have grown by an eighth.
+  // - It was last true kSmallLooks ago, and the process is small or a quarter above its smallest size. This covers idle streams and
+  //   other bursts that the load does not show.
   [[nodiscard]] bool is_over(std::size_t open, std::size_t bytes);
 
  private:
   std::size_t most_ = 0;
   std::size_t looks_ = 0;
   std::size_t last_bytes_ = SIZE_MAX;
+  std::size_t least_bytes_ = SIZE_MAX;
   bool grew_ = false;
 };
 
 class BurstMemory final : public agent::AgentService {
  public:
-  // open: how many connections are. A gauge reports what the process takes while there are none.
-  BurstMemory(net::Loop& loop, UniqueFunction<std::size_t()> open, MetricRegistry& metrics);
+  // A gauge reports what the process takes while the proxy has no connections. `buffer_mib` is the setting.
+  BurstMemory(net::Loop& loop, proxy::Proxy& proxy, std::uint32_t buffer_mib, MetricRegistry& metrics);
 
  private:
   void look();
 
   net::WorkQueue trims_;
-  UniqueFunction<std::size_t()> open_;
+  proxy::Proxy& proxy_;
+  const std::uint32_t buffer_mib_;
   Gauge idle_;
   BurstEnd end_;
   net::Timer timer_;

@@ -1,18 +1,30 @@
-// The memory that this process may use, and the part of it that one external client address may hold.
+// The memory that this process may use, and the proxy's budgets within it.
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
+
+#include "agent/proxy/limits/proxy_limits.h"
 
 namespace mesh::daemon {
 
-// The lowest `memory.max` of a cgroup and its ancestors, or SIZE_MAX. `path` is relative to `root`.
+// The lowest `memory.max` or `memory.high` of a cgroup and its ancestors, or SIZE_MAX. `path` is relative to
+// `root`.
 [[nodiscard]] std::size_t cgroup_memory_max(const std::string& root, std::string path);
 
-// The host's memory, or the limit of this process's unit or container if that is lower.
+// The lowest of the host's memory, the limit of this process's unit or container, and the growth that
+// RLIMIT_DATA and RLIMIT_AS still allow.
 [[nodiscard]] std::size_t usable_memory();
 
-// For ProxyLimits::client_bytes_max.
-[[nodiscard]] std::size_t client_bytes_within(std::size_t memory);
+// For ProxyLimits::queued_bytes_max. `buffer_mib` is the setting, or 0.
+[[nodiscard]] std::size_t queued_bytes_within(std::size_t memory, std::uint32_t buffer_mib);
+
+// Sets the limits that depend on memory, and may lower connections_max.
+void fit_to_memory(proxy::ProxyLimits& limits, std::size_t memory, std::uint32_t buffer_mib,
+                   std::size_t workers);
+
+// For Loop::limit_socket_buffers().
+[[nodiscard]] int socket_buffer_within(std::size_t queued_bytes_max);
 
 }  // namespace mesh::daemon

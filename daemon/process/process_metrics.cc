@@ -47,11 +47,11 @@ double data_plane_seconds() {
 Resident resident() {
   std::FILE* file = std::fopen("/proc/self/statm", "re");
   if (file == nullptr) return {};
-  unsigned long size = 0, pages = 0, of_files = 0;
-  const int read = std::fscanf(file, "%lu %lu %lu", &size, &pages, &of_files);
+  unsigned long size = 0, pages = 0, of_files = 0, data = 0;
+  const int read = std::fscanf(file, "%lu %lu %lu %*u %*u %lu", &size, &pages, &of_files, &data);
   std::fclose(file);
   const auto page_bytes = static_cast<std::size_t>(sysconf(_SC_PAGESIZE));
-  return read == 3 ? Resident{pages * page_bytes, (pages - of_files) * page_bytes} : Resident{};
+  return read == 4 ? Resident{pages * page_bytes, (pages - of_files) * page_bytes, size * page_bytes, data * page_bytes} : Resident{};
 }
 
 void register_process_metrics(MetricRegistry& metrics) {

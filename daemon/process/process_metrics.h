@@ -15,6 +15,8 @@ namespace mesh::daemon {
 struct Resident {
   std::size_t bytes = 0;
   std::size_t anonymous_bytes = 0;  // without the pages of files
+  std::size_t mapped_bytes = 0;     // what RLIMIT_AS counts, resident or not
+  std::size_t data_bytes = 0;       // likewise RLIMIT_DATA, plus the main stack
 };
 [[nodiscard]] Resident resident();
 

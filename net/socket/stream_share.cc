@@ -5,7 +5,7 @@
 namespace mesh::net {
 
 void StreamShare::hold(std::size_t bytes) {
-  const std::size_t charge = std::min(bytes, budget_.charge_max);
+  const std::size_t charge = std::min(bytes, budget_.charge_max.load());
   const std::size_t overflow_before = held_ - charged_.held();
   if (bytes - charge != overflow_before) budget_.overflow.fetch_add(bytes - charge - overflow_before, std::memory_order_relaxed);
   charged_.update(charged_.held(), charge);

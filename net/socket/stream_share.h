@@ -22,11 +22,18 @@ namespace mesh::net {
 
 // Of all loops. Any thread.
 struct QueueBudget : FairBudget {
-  explicit QueueBudget(std::size_t limit, std::size_t loops = 1) : FairBudget(limit), charge_max(limit / (loops + 1)) {}
+  explicit QueueBudget(std::size_t limit, std::size_t loop_count = 1) : FairBudget(limit), loops(loop_count) { resize(limit); }
+  void resize(std::size_t limit) {
+    capacity = limit;
+    windows.capacity = limit / 2;
+    charge_max = limit / (loops + 1);
+  }
   [[nodiscard]] std::size_t total() const { return used.load() + overflow.load(); }
 
-  const std::size_t charge_max;          // of one share, so that a party on all loops still leaves room
+  const std::size_t loops;
+  std::atomic<std::size_t> charge_max;   // of one share, so that a party on all loops still leaves room
   std::atomic<std::size_t> overflow{0};  // held beyond charge_max, and not in `used`
+  FairBudget windows{0};                 // see Http2Options::window_budget
 };
 
 class StreamShare {
@@ -51,8 +58,8 @@ class StreamShare {
   void sent(std::size_t bytes) { hold(held_ - bytes); }
   // It holds no fewer bytes than are free. Overflow counts only against the shares that have reached charge_max.
   [[nodiscard]] bool full() const { return held_ < budget_.charge_max ? !charged_.has_room(1) : budget_.total() + held_ >= budget_.capacity; }
-  // It holds more than the whole budget.
-  [[nodiscard]] bool overflows() const { return held_ > budget_.capacity; }
+  // It holds more than so many times the whole budget.
+  [[nodiscard]] bool overflows(std::size_t times = 1) const { return held_ > times * budget_.capacity; }
   [[nodiscard]] std::size_t bytes() const { return held_; }
 
  private:

@@ -22,6 +22,13 @@ std::size_t Places::of(const std::string& holder) const {
   return held == held_.end() ? 0 : held->second;
 }
 
+std::size_t Places::room_for(const std::string& holder, std::size_t all) const {
+  const std::size_t free = all - std::min(all, taken_);
+  const std::size_t unreserved = free - std::min(free, all / kReserve);
+  const std::size_t until_even = free - std::min(free, of(holder));
+  return std::max(unreserved, until_even - until_even / 2);
+}
+
 bool Places::take(const std::string& holder, std::size_t all) {
   if (taken_ >= all) return false;
   const std::size_t free = all - taken_;
@@ -44,14 +51,19 @@ void Places::leave(const std::string& holder, std::size_t count) {
 Status ConnectionBudget::take(const Party& party, std::size_t service_max) {
   return state_.change([&](State& state) -> Status {
     Places& callers = state.callers[party.service];
-    if (!callers.take(party.caller, service_max))
-      return error(Code::Overloaded, "{} of the {} connections that this host allows to {} are open, {} of them from {}; open fewer, or "
-                   "raise limits.max_connections of {}", callers.taken(), service_max, party.service, callers.of(party.caller), party.caller, party.service);
     const std::size_t for_mesh = connections_max_ - std::min(connections_max_, state.listeners.taken());
-    if (party.outside || state.services.take(party.service, service_max == kAnyway ? kAnyway : for_mesh)) return {};
-    callers.leave(party.caller);
-    Error full = error(Code::Overloaded, "{} of the {} connections that this host allows are open, {} of them to {}; open fewer",
-                       state.services.taken() + state.listeners.taken(), connections_max_, state.services.of(party.service), party.service);
+    const bool host_limits = !party.outside && service_max != kAnyway;
+    const std::size_t by_host = host_limits ? callers.taken() + state.services.room_for(party.service, for_mesh) : kAnyway;
+    if (callers.take(party.caller, std::min(service_max, by_host))) {
+      CHECK(party.outside || state.services.take(party.service, kAnyway));
+      return {};
+    }
+    Error full = service_max <= by_host
+        ? error(Code::Overloaded, "{} of the {} connections that this host allows to {} are open, {} of them from {}; open fewer, or "
+                "raise limits.max_connections of {}", callers.taken(), service_max, party.service, callers.of(party.caller), party.caller, party.service)
+        : error(Code::Overloaded, "{} of the {} connections that this host allows are open, {} of them to {} and {} of those from {}; open fewer",
+                state.services.taken() + state.listeners.taken(), connections_max_, state.services.of(party.service), party.service,
+                callers.of(party.caller), party.caller);
     if (callers.taken() == 0) state.callers.erase(party.service);
     return full;
   });

@@ -45,6 +45,8 @@ class Places {
   [[nodiscard]] bool take(const std::string& holder, std::size_t all);  // false: none for this holder
   void leave(const std::string& holder, std::size_t count = 1);
   [[nodiscard]] std::size_t of(const std::string& holder) const;
+  // How many more take() would give to this holder. A limit that is nested in this one must count them, or its reserve is unreachable.
+  [[nodiscard]] std::size_t room_for(const std::string& holder, std::size_t all) const;
   [[nodiscard]] std::size_t taken() const { return taken_; }
 
  private:

@@ -11,8 +11,10 @@ namespace mesh::proxy {
 
 inline constexpr std::size_t kConnectionsMax = 65'536;
 inline constexpr std::size_t kConnectionsPerServiceMax = 16'384;  // unless the service sets its own limit
-inline constexpr std::size_t kQueuedBytesMax = std::size_t{256} << 20;  // waiting for slow readers
-inline constexpr std::size_t kInboundPendingMax = 4'096;                // not past their preface
+inline constexpr std::size_t kQueuedBytesMax = std::size_t{256} << 20;    // waiting for slow readers
+inline constexpr std::size_t kCollectedBytesMax = std::size_t{64} << 20;  // request bodies, per worker
+inline constexpr int kSocketBufferBytesMax = 512 << 10;                   // see Loop::limit_socket_buffers()
+inline constexpr std::size_t kInboundPendingMax = 4'096;                  // not past their preface
 inline constexpr std::size_t kOutboundPendingMax = 2'048;    // being set up; fewer than another host accepts
 inline constexpr std::size_t kPooledConnectionsMax = 1'024;  // idle, between agents
 inline constexpr Duration kRelayStallMax = hours(24 * 365);  // a reader may pause indefinitely
@@ -33,16 +35,14 @@ struct ProxyLimits {
   std::size_t inbound_pending_max = kInboundPendingMax;
   std::size_t outbound_pending_max = kOutboundPendingMax;
   std::size_t queued_bytes_max = kQueuedBytesMax;
+  std::size_t collected_bytes_max = kCollectedBytesMax;
   Duration silence_timeout = kSilenceTimeout;
-  Duration attempt_time =
-      seconds(2);                    // each of connect, handshake and status, unless the attempt is the last
-  Duration setup_time = seconds(6);  // all attempts, including the handshake queue
-  std::uint32_t attempts_max = 3;    // instances tried for one connection
+  Duration attempt_time = seconds(2);  // each of connect, handshake and status, if there is another instance
+  std::uint32_t attempts_max = 3;      // instances tried for one connection
   CandidateOptions candidates{};
-  Duration handshake_time = seconds(7);     // inbound; exceeds setup_time, since the source may queue it
-  Duration preface_time = seconds(5);       // inbound
-  Duration dial_time = seconds(1);          // to an application on this host
-  Duration outside_dial_time = seconds(4);  // to an external or TLS service, including the handshake
+  Duration preface_time = seconds(5);       // for the first message of an ingress client
+  Duration dial_time = seconds(1);          // to an application on this host, if there is another instance
+  Duration outside_dial_time = seconds(4);  // likewise, to an external or TLS service, with the handshake
   Duration bind_retry = seconds(5);         // of a listener that could not be opened
   std::size_t pooled_max = kPooledConnectionsMax;
   Duration pool_status_timeout = milliseconds(500);  // then a new connection replaces the pooled one

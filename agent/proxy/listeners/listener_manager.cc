@@ -195,14 +195,18 @@ bool ListenerManager::admit(Direction direction, net::Stream& stream) {
   Places& pending = table_.pending();
   const net::Endpoint& from = stream.remote();
   metrics.accepted(direction);
-  if (metrics.families().open_now <= worker_.limits().connections_max &&
-      (direction == Direction::Outbound || pending.take(host_of(from), worker_.limits().inbound_pending_max)))
+  const std::size_t open = metrics.families().open_now;
+  const ProxyLimits& limits = worker_.limits();
+  // Connections that never name a service must leave a reserve of the host's limit too, which may be lower.
+  if (open <= limits.connections_max &&
+      (direction == Direction::Outbound ||
+       pending.take(host_of(from), std::min(limits.inbound_pending_max,
+                                            pending.taken() + 1 + limits.connections_max - open))))
     return true;
   metrics.closed(direction, {}, {}, model::ReasonCode::Overloaded);
   LOG_WARN("connection refused", {"direction", direction_name(direction)},
-           {"reason", enum_text(model::ReasonCode::Overloaded)}, {"from", from.to_string()},
-           {"open", metrics.families().open_now.load()}, {"pending", pending.taken()},
-           {"of_that_host", pending.of(host_of(from))});
+           {"reason", enum_text(model::ReasonCode::Overloaded)}, {"from", from.to_string()}, {"open", open},
+           {"pending", pending.taken()}, {"of_that_host", pending.of(host_of(from))});
   stream.reset();
   return false;
 }

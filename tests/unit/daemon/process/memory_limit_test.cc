@@ -1,8 +1,11 @@
 #include "daemon/process/memory_limit.h"
 
+#include <sys/resource.h>
+
 #include <filesystem>
 
 #include "base/os/file.h"
+#include "daemon/process/process_metrics.h"
 #include "tests/test.h"
 
 namespace mesh::daemon::memory_limit_test {
@@ -19,14 +22,47 @@ TEST_CASE("the memory limit is the lowest of a cgroup and its ancestors") {
   REQUIRE(write_file_atomic(root + "/system.slice/memory.max", "4096\n").ok());
   EXPECT_EQ(cgroup_memory_max(root, unit), 4096u);
   EXPECT_EQ(cgroup_memory_max(root, ""), 8192u);  // in a container
+  REQUIRE(write_file_atomic(root + "/" + unit + "/memory.high", "2048\n").ok());
+  EXPECT_EQ(cgroup_memory_max(root, unit), 2048u);
 }
 
-TEST_CASE("one client address may hold a quarter of the memory") {
-  constexpr std::size_t kMiB = std::size_t{1} << 20;
-  EXPECT_EQ(client_bytes_within(512 * kMiB), 256 * kMiB);
-  EXPECT_EQ(client_bytes_within(16'384 * kMiB), 4'096 * kMiB);
-  EXPECT_GT(usable_memory(), 64 * kMiB);
-  EXPECT_LT(usable_memory(), SIZE_MAX);
+constexpr std::size_t kMiB = std::size_t{1} << 20;
+
+proxy::ProxyLimits fitted(std::size_t mib, std::uint32_t buffer_mib = 0) {
+  proxy::ProxyLimits limits;
+  fit_to_memory(limits, mib * kMiB, buffer_mib, 2);
+  return limits;
+}
+
+TEST_CASE("the proxy's budgets fit the memory") {
+  const proxy::ProxyLimits large = fitted(16'384);
+  EXPECT_EQ(large.queued_bytes_max, 256 * kMiB);
+  EXPECT_EQ(large.client_bytes_max, 4'096 * kMiB);
+  EXPECT_EQ(large.connections_max, proxy::kConnectionsMax);
+  EXPECT_EQ(socket_buffer_within(large.queued_bytes_max), proxy::kSocketBufferBytesMax);
+  const proxy::ProxyLimits small = fitted(96);
+  EXPECT_EQ(small.queued_bytes_max, 24 * kMiB);
+  EXPECT_EQ(small.collected_bytes_max, 24 * kMiB);
+  EXPECT_EQ(small.connections_max, 6'144u);
+  EXPECT_LT(socket_buffer_within(small.queued_bytes_max), proxy::kSocketBufferBytesMax);
+  EXPECT_EQ(fitted(0).queued_bytes_max, 8 * kMiB);
+  EXPECT_GT(fitted(0).connections_max, 0u);
+  EXPECT_EQ(fitted(96, 512).queued_bytes_max, 512 * kMiB);
+  EXPECT_EQ(fitted(96, 512).client_bytes_max, 512 * kMiB);
+}
+
+TEST_CASE("resource limits leave only what the process has not mapped yet") {
+  EXPECT_GT(usable_memory(), 128 * kMiB);
+  for (const auto resource : {RLIMIT_DATA, RLIMIT_AS}) {
+    rlimit before{};
+    REQUIRE_EQ(getrlimit(resource, &before), 0);
+    const std::size_t used = resource == RLIMIT_DATA ? resident().data_bytes : resident().mapped_bytes;
+    const rlimit lowered{used + 96 * kMiB, before.rlim_max};
+    REQUIRE_EQ(setrlimit(resource, &lowered), 0);
+    const std::size_t usable = usable_memory();
+    REQUIRE_EQ(setrlimit(resource, &before), 0);
+    EXPECT((usable > 64 * kMiB && usable < 128 * kMiB));
+  }
 }
 
 }  // namespace mesh::daemon::memory_limit_test

@@ -43,10 +43,44 @@ TEST_CASE("callers of a service and services share what there is, and who gets n
   EXPECT_EQ(refused.error().message, "15 of the 16 connections that this host allows to db are open, 14 of them from batch; open fewer, or "
                                      "raise limits.max_connections of db");
   while (budget.take({"batch", "logs"}, 1'000).ok()) ++count;
-  EXPECT_EQ(count, 14u + 73u);  // 12 of 100 are left for others
+  EXPECT_EQ(count, 14u + 64u);  // 12 of 100 are left for other services, and 9 for other callers
   EXPECT(budget.take({"batch", "cache"}, 16).ok());
   for (int n = 0; n < 14; ++n) budget.leave(batch);
   EXPECT(budget.take(batch, 16).ok());
+}
+
+TEST_CASE("room_for() predicts take()") {
+  for (std::size_t all = 0; all < 70; ++all) {
+    Places places;
+    for (const char* holder : {"a", "b", "a", "c", "d"}) {
+      const std::size_t predicted = places.room_for(holder, all);
+      EXPECT_EQ(take_all(places, holder, all), predicted);
+      if (places.of(holder) != 0) places.leave(holder);
+    }
+  }
+}
+
+TEST_CASE("other callers have a reserve when the host's limit is below the service's") {
+  for (const std::size_t host_max : {1'536, 7'952}) {  // 4,096 and 20,000 descriptors
+    ConnectionBudget budget(host_max);
+    std::size_t count = 0;
+    while (budget.take({"batch", "db"}, kConnectionsPerServiceMax).ok()) ++count;
+    EXPECT_GT(count, host_max * 3 / 4);
+    for (int n = 0; n < 50; ++n) {
+      EXPECT(budget.take({"web", "db"}, kConnectionsPerServiceMax).ok());
+      EXPECT(budget.take({"web", "cache"}, kConnectionsPerServiceMax).ok());
+    }
+    EXPECT_FALSE(budget.take({"batch", "db"}, kConnectionsPerServiceMax).ok());
+  }
+}
+
+TEST_CASE("silent connections to the mesh port leave room for local callers") {
+  OneHost one({.connections_max = 16, .silence_timeout = hours(1)});
+  std::list<CallingProgram> silent;
+  while (silent.size() < 20) silent.emplace_back(one.loop, one.host.proxy->inbound_address());
+  REQUIRE(net::wait_for(one.loop, [&] { return one.host.closed("inbound", "OVERLOADED") == 6; }));
+  const CallingProgram quiet(one.loop, one.host.mesh_address());
+  EXPECT(net::wait_for(one.loop, [&] { return one.program.calls.size() == 1; }));
 }
 
 TEST_CASE("the number of connections to a service is what its definition says") {
