@@ -23,7 +23,6 @@ namespace mesh::cli {
 namespace {
 
 constexpr int kNotStarted = 127;
-constexpr Duration kKillAfter = seconds(5);
 constexpr Duration kKillAgainAfter = milliseconds(100);  // for what was started meanwhile
 constexpr Duration kKilledWithin = seconds(5);            // else it cannot be seen or killed, and is left
 constexpr int kLeaseFd = STDERR_FILENO + 1;
@@ -103,9 +102,10 @@ class Guarding {
 
   void end_all() {
     signal_all(SIGTERM);
-    const MonoTime kill_at = mono_now() + kKillAfter;
+    const MonoTime kill_at = std::min(mono_now(), lease_end_) + kKillAfter;  // a pause earns no extra time
+    const MonoTime give_up_at = std::max(mono_now(), kill_at) + kKilledWithin;
     while (reap()) {
-      if (mono_now() >= kill_at + kKilledWithin) return (void)std::fputs("meshctl: could not terminate a process started by the command\n", stderr);
+      if (mono_now() >= give_up_at) return (void)std::fputs("meshctl: could not terminate a process started by the command\n", stderr);
       if (mono_now() >= kill_at) signal_all(SIGKILL);
       await_signal(std::max(kill_at, mono_now() + kKillAgainAfter));
     }

@@ -15,6 +15,8 @@
 
 namespace mesh::cli {
 
+inline constexpr Duration kKillAfter = seconds(5);  // between SIGTERM and SIGKILL
+
 class Guard {
  public:
   // The guard passes SIGTERM and SIGHUP on to the program, and ends with its shell_status() (127: it cannot be started, or not in time). At

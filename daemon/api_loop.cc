@@ -120,7 +120,8 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
                         .host = std::move(host),
                         .audit = {.on = audits, .sink = audit_.get()},
                         .static_files = agent::ui_files(),
-                        .token_store = std::move(token_store)});
+                        .token_store = std::move(token_store),
+                        .silence_timeout = config.silence_timeout});
   api_->listen_for_relays(allows_remote_diagnostics(config));
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));

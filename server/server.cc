@@ -155,7 +155,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<LoginService>();
   add_service<OidcService>();
   add_service<TokenSecretService>();
-  add_service<SessionService>();
+  add_service<SessionService>(options.silence_timeout, health_->failed_members());
   add_service<CanaryDuty>();
   add_service<FlowService>();
   auto& traffic = add_service<TrafficService>(traffic_folder(options.data_dir));

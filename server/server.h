@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "base/silence.h"
 #include "base/os/file.h"
 #include "base/function.h"
 #include "base/monitor.h"
@@ -52,6 +53,7 @@ struct ServerOptions {
   Duration hold_max = LeaderCalls::kHoldMax;             // how long a call waits for a leader
   Duration keyring_settle = KeyringService::kSettleMax;  // how long a key change waits for the hosts
   NodeHealthOptions health{};
+  Duration silence_timeout = kSilenceTimeout;  // until a silent node's sessions end
   // For connections to other servers; outlives the server. Null: there are none (a cluster of one).
   net::HandshakePool* pool = nullptr;
   std::string trust_domain;            // of the mesh; with pool

@@ -89,6 +89,7 @@ class CheckRunner::Scheduled {
   void ttl_missed();
   void finished(const CheckResult& result);
   void expired();
+  [[nodiscard]] bool postponed_by_pause(net::Timer& timer, Duration grace);
   void watch_expiry() { expiry_.start_at(status_.expires_at()); }
 
   CheckRunner& runner_;
@@ -130,7 +131,16 @@ void CheckRunner::Scheduled::stop() {
   runner_.run_ended();
 }
 
+// A paused agent could neither receive reports nor run checks.
+bool CheckRunner::Scheduled::postponed_by_pause(net::Timer& timer, Duration grace) {
+  const MonoTime from = runner_.pauses_.resumed_at() + grace;
+  if (runner_.loop_.now() >= from) return false;
+  timer.start_at(from);
+  return true;
+}
+
 void CheckRunner::Scheduled::ttl_missed() {
+  if (postponed_by_pause(timer_, std::min(definition_.ttl, net::kPauseGrace))) return;
   ++runner_.counts_.ttl_missed_total;
   status_.set_status(runner_.loop_.now(), model::CheckStatus::Critical);
   watch_expiry();
@@ -147,6 +157,10 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
   const MonoTime now = runner_.loop_.now();
   runner_.loop_.destroy_later(std::move(run_));
   timer_.start_at(next_run_at(started_, interval_of(definition_)));
+  if (result.status == model::CheckStatus::Critical && now - started_ >= run_time_of(definition_) && runner_.pauses_.resumed_at() > started_) {
+    timer_.start_at(now);  // it timed out while this process was paused, so it runs again
+    return runner_.run_ended();
+  }
   if (const bool descriptors = lacked_descriptors(result); descriptors || lacked_tasks(definition_, result)) {
     // The run says nothing about the application, so it must not change the status or deregister the service.
     runner_.run_ended();
@@ -169,6 +183,7 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
 }
 
 void CheckRunner::Scheduled::expired() {
+  if (postponed_by_pause(expiry_, net::kPauseGrace)) return;
   ++runner_.counts_.services_expired_total;
   runner_.options_.on_expired(definition_);
 }
@@ -180,7 +195,7 @@ Status check_script(const model::CheckDefinition& definition, Source source, mod
 }
 
 CheckRunner::CheckRunner(net::Loop& loop, Rng rng, Options options)
-    : loop_(loop), rng_(std::move(rng)), options_(std::move(options)), http_(loop) {
+    : loop_(loop), rng_(std::move(rng)), options_(std::move(options)), http_(loop), pauses_(loop) {
   CHECK(options_.runs_max > 0, "a runner that runs nothing");
 }
 
@@ -204,6 +219,7 @@ void CheckRunner::update(const LocalState::Checks& checks) {
       scheduled_.emplace(id, std::make_unique<Scheduled>(*this, check));
     }
   }
+  pauses_.set_active(!scheduled_.empty());
 }
 
 void CheckRunner::set_tls(const model::Config::CheckTls& settings) {

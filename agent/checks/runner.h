@@ -30,6 +30,7 @@
 #include "model/service/check.h"
 #include "model/names.h"
 #include "net/http/client.h"
+#include "net/loop/pause_watch.h"
 
 namespace mesh::net {
 class Loop;
@@ -104,6 +105,7 @@ class CheckRunner {
   Options options_;
   net::Http1Client http_;
   CheckTls tls_;
+  net::PauseWatch pauses_;
   bool certificate_for_api_checks_ = false;
   Killed killed_;
   CheckCounts counts_;

@@ -101,6 +101,7 @@ HttpApi::HttpApi(net::Loop& loop, AgentControl control, ServerClient& servers, R
       static_routes_(parts_.access.ui.is_enabled() ? options.static_files : std::span<const StaticFile>()),
       reads_(loop, servers, std::move(rng), options.metrics) {
   parts_.mesh = &mesh_;
+  parts_.silence_timeout = options.silence_timeout;
   parts_.forwarder = &forwarder_;
   parts_.siblings = &siblings_;
   parts_.token_store = token_store_.get();

@@ -32,6 +32,7 @@ struct ApiOptions {
   AuditLog audit{};
   std::span<const StaticFile> static_files{};
   std::unique_ptr<TokenStore> token_store{};  // null unless tokens persist
+  Duration silence_timeout = kSilenceTimeout;
 };
 
 class HttpApi final : public net::HttpHandler {

@@ -248,6 +248,13 @@ Status check_cas_level(const model::Catalog& catalog, const model::Command& comm
 
 }  // namespace
 
+Duration Call::reconnect_wait() const {
+  const model::Cluster* cluster = view().catalog.cluster();
+  // Older servers end a silent node's sessions within seconds.
+  if (cluster != nullptr && cluster->level < model::kSilentSessionsLevel) return kReconnectWaitMin;
+  return std::clamp(parts_.silence_timeout / 2, kReconnectWaitMin, kReconnectWaitMax);
+}
+
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = check_permissions(*call, command); !may.ok()) return call->fail(may.error());
@@ -358,8 +365,9 @@ void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request
   const MonoTime hidden_until = stays_hidden ? call->deadline(std::min(*wait, kHiddenListingWaitMax)) : MonoTime{};
   // A server must confirm the denial, because an outdated catalog would turn data into an empty listing.
   if (!may.ok()) request.min_index = 0;
-  const auto start = [&request](ServerClient& servers, MonoTime deadline, ServerClient::Done<Bytes> done) {
-    return servers.kv_read_encoded(request, deadline, std::move(done));
+  const Duration reconnect_wait = wait ? call->reconnect_wait() : Duration{};
+  const auto start = [&request, reconnect_wait](ServerClient& servers, MonoTime deadline, ServerClient::Done<Bytes> done) {
+    return servers.kv_read_encoded(request, deadline, std::move(done), reconnect_wait);
   };
   run_server_read(std::move(call), wait, start, [then = std::move(then), render, listing, hidden_until](
                                                     std::unique_ptr<Call> done, Result<Bytes>&& outcome, const FairQuota::Slot& slot) mutable {

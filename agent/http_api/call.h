@@ -20,6 +20,7 @@
 #include "agent/view.h"
 #include "base/fair_quota.h"
 #include "base/function.h"
+#include "base/silence.h"
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
 #include "base/telemetry/metrics.h"
@@ -89,6 +90,7 @@ struct ApiParts {
   ReadForwarder* forwarder = nullptr;  // likewise
   Siblings* siblings = nullptr;        // likewise
   TokenStore* token_store = nullptr;   // likewise; null unless tokens persist
+  Duration silence_timeout = kSilenceTimeout;
   RightsCache rights{};
   Transfers responses{loop};  // large bodies that are being sent
   Transfers hidden_listings{loop};  // blocking queries; limited by `watches`
@@ -133,6 +135,8 @@ class Call {
   [[nodiscard]] Status check_datacenter(std::string_view in_body = {}) const;
   // No later than the client waits, as far as it says so (model::kPatienceHeader): it is told by us, then, what did not answer.
   [[nodiscard]] MonoTime deadline(Duration from_now) const;
+  // How long a request that maintains or watches a lock waits for a server. Well below the lifetime of its session.
+  [[nodiscard]] Duration reconnect_wait() const;
 
   // False: the caller lacks it and has been told; the call is over.
   [[nodiscard]] bool permits(const model::Need& need);

@@ -1,5 +1,7 @@
 #include "agent/rpc/server_channel.h"
 
+#include "model/rpc/protocol.h"
+#include "net/loop/loop.h"
 #include "net/rpc/rpc_tls.h"
 
 namespace mesh::agent {
@@ -11,8 +13,9 @@ Status verify_server(const net::CertificateInfo& certificate, const model::Clust
 }
 
 struct ServerChannel::Parts {
-  Parts(net::Loop& loop, net::HandshakePool& pool, Rng rng, ServerChannelOptions with)
-      : options(hurried(std::move(with))),
+  Parts(net::Loop& on_loop, net::HandshakePool& pool, Rng rng, ServerChannelOptions with)
+      : loop(on_loop),
+        options(hurried(std::move(with))),
         dialer(loop, pool, [this] { return tls(); }),
         redial(loop, dialer, rng, options.redial) {}
 
@@ -37,7 +40,14 @@ struct ServerChannel::Parts {
     if (!std::exchange(started, true)) redial.set_endpoints(servers);
     else redial.renew();
   }
+  // The full backoff would add seconds to a gap.
+  void hasten_for(std::string_view path) {
+    const MonoTime next = redial.state().next_attempt;
+    if (next == kNever || next <= loop.now() + kAwaitedRedialMax || redial.refused()) return;
+    if (path == model::kKvReadPath || path == model::kSessionRenewPath || path == model::kApplyPath) redial.dial_at_once();
+  }
 
+  net::Loop& loop;
   ServerChannelOptions options;
   std::shared_ptr<const net::TlsIdentity> identity;
   std::shared_ptr<const net::TrustBundle> trust;
@@ -53,6 +63,7 @@ ServerChannel::ServerChannel(net::Loop& loop, net::HandshakePool& pool, Rng rng,
 ServerChannel::~ServerChannel() = default;
 
 std::unique_ptr<net::RpcCall> ServerChannel::call(net::RpcMethod method, Bytes request, MonoTime deadline, OnReply on_reply) {
+  parts_->hasten_for(method.path);
   return parts_->redial.call(method, std::move(request), deadline, std::move(on_reply));
 }
 

@@ -30,6 +30,9 @@ namespace mesh::agent {
 // A server that says nothing for so long after a call is asked whether it lives, and left after as long again.
 inline constexpr Duration kServerSilenceMax = milliseconds(350);
 
+// While a read, write or renewal waits, the channel pauses no longer than this between rounds of dialing.
+inline constexpr Duration kAwaitedRedialMax = milliseconds(500);
+
 struct ServerChannelOptions {
   std::string datacenter;
   std::string trust_domain;

@@ -35,13 +35,33 @@ class ServerClient::Operation {
   [[nodiscard]] bool waits() const { return waits_; }
   [[nodiscard]] std::size_t bytes() const { return request_.size(); }
 
+  // Only for a blocking KvRead.
+  void limit_reconnect_wait(Duration limit) { reconnect_wait_ = limit; }
+
   void attempt() {
-    call_ = client_.channel_.call(method_, request(), deadline_, [this](Result<Bytes> reply) { on_reply(std::move(reply)); });
+    call_ = client_.channel_.call(method_, request(), deadline(), [this](Result<Bytes> reply) { on_reply(std::move(reply)); });
   }
 
  private:
+  [[nodiscard]] bool reconnecting() const { return reconnect_by_ != kNever; }
+  [[nodiscard]] MonoTime deadline() const { return std::min(deadline_, reconnect_by_); }
+
+  // A parked read gives no sign of life, so a small read that does not wait tests the connection first.
+  [[nodiscard]] Bytes repeated_read() const {
+    auto read = decode<model::KvReadRequest>(request_);
+    if (!read.ok()) return request_;
+    read->wait = std::max(read->wait - (client_.loop_.now() - began_), Duration{});
+    if (reconnecting()) {
+      read->min_index = 0;
+      read->recurse = read->keys_only = false;
+      if (read->subject != model::KvSubject::Keys) read->subject = model::KvSubject::Session;
+    }
+    return encode(*read);
+  }
+
   // A command that is tried again says for how long: messages one behind the other are one (docs/internals/formats/wire.md).
   [[nodiscard]] Bytes request() const {
+    if (last_refusal_ && reconnect_wait_) return repeated_read();
     if (!last_refusal_ || method_.path != model::kApplyPath) return request_;
     model::ApplyRequest again;
     again.tried_for = std::max(client_.loop_.now() - began_, Duration(1));
@@ -50,8 +70,15 @@ class ServerClient::Operation {
 
   void on_reply(Result<Bytes> reply) {
     const MonoTime now = client_.loop_.now();
+    if (reconnecting() && (reply.ok() || !(may_retry(reply.error().code) || reply.error().code == Code::Timeout))) {
+      reconnect_by_ = kNever;
+      return timer_->start_after(Duration{});
+    }
+    if (reconnect_wait_ && !reconnecting() && !reply.ok() && reply.error().code == Code::Unavailable) {
+      reconnect_by_ = now + *reconnect_wait_;
+    }
     const Duration pause = backoff_.next_jittered(client_.rng_);
-    if (!reply.ok() && may_retry(reply.error().code) && now + pause < deadline_) {
+    if (!reply.ok() && may_retry(reply.error().code) && now + pause < deadline()) {
       if (!timer_) timer_.emplace(client_.loop_, [this] { attempt(); });
       timer_->start_after(pause);
       last_refusal_ = std::move(reply).error();
@@ -73,6 +100,8 @@ class ServerClient::Operation {
   MonoTime deadline_;
   Done<Bytes> done_;
   MonoTime began_;
+  std::optional<Duration> reconnect_wait_;
+  MonoTime reconnect_by_ = kNever;
   Backoff backoff_{kServerRetryMin, kServerRetryMax};
   std::optional<Error> last_refusal_;
   std::optional<net::Timer> timer_;  // for a further try
@@ -167,10 +196,15 @@ std::optional<ServerClient::CallId> ServerClient::kv_read(model::KvReadRequest r
   return kv_read_encoded(request, deadline, decoding(std::move(done)));
 }
 
-std::optional<ServerClient::CallId> ServerClient::kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply) {
+std::optional<ServerClient::CallId> ServerClient::kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply,
+                                                                  Duration reconnect_wait) {
   const bool waits = request.min_index != 0;
   const bool of_one_key = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only;
-  if (waits || !of_one_key) return read({model::kKvReadPath}, encode(request), waits, deadline, std::move(on_reply));
+  if (waits || !of_one_key) {
+    const auto id = read({model::kKvReadPath}, encode(request), waits, deadline, std::move(on_reply));
+    if (id) operations_.at(*id)->limit_reconnect_wait(reconnect_wait);
+    return id;
+  }
   share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, std::move(on_reply));
   return std::nullopt;
 }

@@ -42,6 +42,8 @@ inline constexpr std::size_t kServerCallBytesMax = 64 * 1024 * 1024;
 static_assert(kServerCallsMax + kServerWaitsMax < net::kRpcCallsPendingMax);
 inline constexpr Duration kServerRetryMin = milliseconds(20);
 inline constexpr Duration kServerRetryMax = seconds(1);
+inline constexpr Duration kReconnectWaitMin = seconds(5);   // outlasts an election
+inline constexpr Duration kReconnectWaitMax = seconds(15);  // outlasts a gap of 10 s and the reconnection
 
 class ServerClient {
  public:
@@ -68,7 +70,9 @@ class ServerClient {
 
   // Of a read that waits for a change: what cancel() takes.
   std::optional<CallId> kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done);
-  std::optional<CallId> kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply);
+  // A read that waits fails once no server has been able to serve it for `reconnect_wait`, because it may guard a lock.
+  std::optional<CallId> kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply,
+                                        Duration reconnect_wait = kReconnectWaitMax);
   // Its completion is destroyed without a call; nothing happens if it has fired.
   void cancel(CallId id);
   void sign(model::SignRequest request, MonoTime deadline, Done<model::SignResponse> done);

@@ -1,4 +1,4 @@
-// A program that runs while a lock is held, and the sessions that locks are held by. Key, flags and times are those of 'consul lock'
+// A program that runs while a lock is held, and the sessions that locks are held by. Key and flags are those of 'consul lock'
 // and of Consul's client library, so that theirs and ours exclude each other.
 #include <csignal>
 #include <cstdio>
@@ -22,7 +22,16 @@ namespace {
 constexpr std::string_view kLockKey = "/.lock";                     // below the key that is given
 constexpr std::string_view kLockFlags = "3304740253564472344";      // "this key is a lock"
 constexpr Duration kTtl = seconds(15);
-constexpr Duration kRenewEvery = seconds(5);
+// Whatever invalidates the session does so after the last successful renewal was sent, and the lock delay begins
+// then. Counted from that renewal, the command gets SIGTERM at kLease and SIGKILL before kLockDelay, so no server
+// setting matters. The lease covers the renewal interval, a gap of 10 s and the agent's reconnection.
+constexpr Duration kRenewEvery = seconds(2);
+constexpr Duration kLease = seconds(18);
+constexpr Duration kLockDelay = seconds(25);
+static_assert(kLease >= kRenewEvery + seconds(10) + seconds(5));
+static_assert(kLease + kKillAfter + seconds(2) <= kLockDelay);
+static_assert(kLease < 2 * kTtl);  // a session lasts for twice its TTL
+constexpr Duration kRenewTimeout = seconds(5);
 constexpr Duration kAskAgain = seconds(1);                          // after no answer
 constexpr Duration kDelayed = seconds(1);                             // between two tries while nobody has the lock: a lock-delay is on it
 constexpr Duration kWaitSlice = seconds(4);                         // so that the session is renewed meanwhile
@@ -47,14 +56,16 @@ std::string index_of(const net::HttpResponse& answer) { return std::string(answe
 struct Lock {
   std::string key;
   std::string session;
-  MonoTime sure_until;  // it is ours until then, whatever becomes of the servers
+  MonoTime sure_until;  // the command may run until then, whatever becomes of the servers
+  std::string fencing_token{};
 };
 
 // --- getting it
 
 Result<std::string> make_session(Client& client, std::string_view key, const std::string& command) {
   const std::string name(cut_text(printable(fmt::format("meshctl lock {}: {}", key, command)), kSessionNameMax));
-  const JsonValue body(JsonMembers{{"Name", JsonValue(name)}, {"TTL", JsonValue(format_duration(kTtl))}});
+  const JsonValue body(JsonMembers{{"Name", JsonValue(name)}, {"TTL", JsonValue(format_duration(kTtl))},
+                                   {"LockDelay", JsonValue(format_duration(kLockDelay))}});
   MESH_TRY(answer, client.call(net::HttpMethod::Put, "/v1/session/create", json_text(body)));
   MESH_TRY(made, parse_json(answer.body));
   return cell(made, "ID");
@@ -87,10 +98,17 @@ Status acquire(Client& client, Lock& lock, std::optional<Duration> patience) {
     const MonoTime asked = client.loop().now();
     auto answer = client.call(net::HttpMethod::Put, "/v1/session/renew/" + lock.session);
     if (answer.ok()) {
-      lock.sure_until = asked + kTtl;
+      lock.sure_until = asked + kLease;
       answer = client.call(net::HttpMethod::Put, take);
     }
-    if (answer.ok() && answer->body.starts_with("true")) return {};
+    if (answer.ok() && answer->body.starts_with("true")) {
+      answer = client.call(net::HttpMethod::Get, lock_path(lock.key) + "?consistent");
+      if (const auto holder = holder_in(answer); holder.ok() && *holder == lock.session) {
+        MESH_TRY(entries, parse_json(answer->body));
+        lock.fencing_token = cell(entries.items().front(), "ModifyIndex");
+        return {};
+      }
+    }
     const bool key_too_long = client.last_status() == 414 || client.last_status() == 501;  // 501: for older hosts
     if (!answer.ok() && (key_too_long || is_final(answer.error()))) return answer.error();
     const Duration left = patience ? *patience - (client.loop().now() - begun) : kWaitSlice;
@@ -120,6 +138,7 @@ class Keeper {
 
  private:
   void hold_until(MonoTime end) {
+    lock_.sure_until = end;
     doubt_.start_at(end);
     guard_.set_lease_end(end);
     child_.signal(SIGCONT);  // a guard that was stopped ends nothing
@@ -127,10 +146,10 @@ class Keeper {
 
   void renew() {
     const MonoTime asked = client_.loop().now();
-    renewal_ = client_.begin(net::HttpMethod::Put, "/v1/session/renew/" + lock_.session, kRenewEvery, [this, asked](const Result<net::HttpResponse>& answer) {
+    renewal_ = client_.begin(net::HttpMethod::Put, "/v1/session/renew/" + lock_.session, kRenewTimeout, [this, asked](const Result<net::HttpResponse>& answer) {
       if (!answer.ok() && answer.error().code == Code::NotFound) return lose("its session was invalidated");
-      renew_.start_after(answer.ok() ? kRenewEvery : kAskAgain);
-      if (answer.ok() && !lost_) hold_until(asked + kTtl);
+      renew_.start_at(asked + (answer.ok() ? kRenewEvery : kAskAgain));
+      if (answer.ok() && !lost_) hold_until(asked + kLease);
     });
   }
 
@@ -146,7 +165,7 @@ class Keeper {
 
   void lose(std::string_view why) {
     if (std::exchange(lost_, true)) return;
-    hold_until(client_.loop().now());  // first: a terminal may not take the message
+    hold_until(std::min(client_.loop().now(), lock_.sure_until));  // first: a terminal may not take the message
     tell_holder(fmt::format("the lock on '{}' is lost: {}; terminating the command", lock_.key, why));
   }
 
@@ -164,6 +183,7 @@ Result<int> run_under(Client& client, const Lock& lock, const std::vector<std::s
   const net::SignalWatcher interrupt(client.loop(), SIGINT, [] {});
   const net::SignalWatcher quit(client.loop(), SIGQUIT, [] {});
   setenv("CONSUL_LOCK_HELD", "true", 1);
+  setenv("MESHD_FENCING_TOKEN", lock.fencing_token.c_str(), 1);
   MESH_TRY(guard, Guard::start(words, lock.sure_until));
   Child child(client.loop(), guard.pid());
   const net::SignalWatcher terminate(client.loop(), SIGTERM, [&child] { child.signal(SIGTERM); });
@@ -231,11 +251,11 @@ std::vector<Command> lock_commands() {
            .summary = "Run a command while holding a distributed lock",
            .details = "Acquires the lock, runs the command and releases the lock. It is compatible with\n"
                       "'consul lock' and Consul's client library: the key is KEY/.lock, and\n"
-                      "$CONSUL_LOCK_HELD is true.\n\n"
-                      "The lock is lost if the host cannot reach the servers, the agent fails, the\n"
+                      "$CONSUL_LOCK_HELD is true. $MESHD_FENCING_TOKEN increases with each holder.\n\n"
+                      "The lock is lost if no renewal succeeds for 18 s, the agent stops, the\n"
                       "session is destroyed, or meshctl is stopped or killed. The command and all its\n"
                       "descendants then receive SIGTERM, and SIGKILL 5 s later. No other client can\n"
-                      "acquire the lock for 15 s, unless the key was deleted or released manually.\n"
+                      "acquire the lock for 25 s, unless the key was deleted or released manually.\n"
                       "Processes left by a failed command are terminated in the same way; those left by\n"
                       "a successful command keep running without the lock.\n\n"
                       "The exit status is that of the command, 128+N if signal N killed it, or 127 if\n"

@@ -39,6 +39,7 @@ Status open_server(NodeProcess& node, ServerPart& server) {
   options.snapshots.folder.keep = snapshots.keep;
   options.acme_dns_hook = node.config().acme_dns_hook;
   options.membership.autopilot = node.config().autopilot;
+  options.silence_timeout = node.config().silence_timeout;
   options.membership.reap = node.config().reap;
   options.membership.remove_dead_after = node.config().remove_dead_servers_after;
   options.membership.command_level_max = node.config().command_level_max;

@@ -56,7 +56,7 @@ void drop_expired_revocations(Transaction& tx);
 // Stores the level of a member's agent (server/state/agent_levels.h). Does nothing below kAgentLevelsSince.
 void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level);
 
-// Ends the sessions whose node or check went, or whose check turned critical, by what this command has changed so far.
+// Ends the sessions whose node or check went, or whose check turned critical other than by silence, by what this command has changed so far.
 void end_broken_sessions(Transaction& tx);
 // One command ends all sessions of a node and writes each row that they hold once more, with its value: both are bounded.
 inline constexpr std::size_t kSessionsMax = 64 * 1024;

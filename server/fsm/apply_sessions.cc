@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "server/fsm/apply.h"
+#include "server/state/silent_nodes.h"
 
 namespace mesh::server {
 
@@ -93,6 +94,7 @@ void end_broken_sessions(Transaction& tx) {
     if (with.empty()) continue;
     const std::size_t end = row.key.find('\0');
     const model::Check* check = now.catalog().check(model::NodeId(row.key.substr(0, end)), row.key.substr(end + 1));
+    if (reports_silence(now, check)) continue;  // the leader's SessionTimers decide
     if (check == nullptr || check->status == model::CheckStatus::Critical) add(with);
   }
   for (const std::string& id : broken) end_session(tx, id);

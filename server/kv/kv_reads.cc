@@ -248,6 +248,15 @@ void KvReads::on_state_lost() {
   }
 }
 
+void KvReads::on_leader_lost() {
+  for (auto next = waiting_.begin(); next != waiting_.end();) {
+    Waiting& waiting = **next++;
+    if (waiting.request.mode == model::ReadMode::Stale || waiting.in_due) continue;
+    waiting.reply.finish(error(Code::Unavailable, "No cluster leader"));
+    remove(waiting);
+  }
+}
+
 void KvReads::remove(Waiting& waiting) {
   waiting.timer.stop();  // it may be due in this very turn, in which the read still exists
   if (is_below(waiting.request)) prefixes_.erase(waiting.in_prefixes);

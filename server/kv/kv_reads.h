@@ -47,6 +47,8 @@ class KvReads {
   void on_loaded();
   // The state is not to be relied on: blocking reads end with Unavailable.
   void on_state_lost();
+  // This server would not learn of changes: reads that need a leader end with Unavailable.
+  void on_leader_lost();
 
   [[nodiscard]] std::size_t waiting() const { return waiting_.size(); }
 

@@ -1,5 +1,6 @@
 #include "server/kv/session_service.h"
 
+#include <cerrno>
 #include <utility>
 
 #include "base/telemetry/log.h"
@@ -12,7 +13,13 @@ constexpr DecodeLimits kRenewMax{.size_max = 64 * 1024};  // a sibling's request
 
 }  // namespace
 
-SessionService::SessionService(ServiceParts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { look(); }) {
+SessionService::SessionService(ServiceParts parts, Duration silence_timeout, const HealthDuty::Addresses& failed_members)
+    : parts_(std::move(parts)),
+      timers_(silence_timeout),
+      failed_members_(failed_members),
+      pauses_(parts_.loop),
+      timer_(parts_.loop, [this] { look(); }),
+      probe_timer_(parts_.loop, [this] { probe_silent_nodes(); }) {
   if (parts_.metrics == nullptr) return;
   sessions_ = parts_.metrics->gauge({"meshd_sessions", "Sessions in this server's state"});
   expired_ = parts_.metrics->counter({"meshd_sessions_expired_total", "Sessions that this leader invalidated because their TTL expired"});
@@ -56,24 +63,55 @@ void SessionService::on_loaded() {
 void SessionService::begin() {
   if (leads_) timers_.lead(parts_.loop.now(), parts_.state());
   else timers_.stop();
+  schedule();
+}
+
+void SessionService::schedule() {
   timer_.start_at(timers_.next_deadline());
+  pauses_.set_active(leads_ && parts_.state().sessions().size() != 0);
+  if (timers_.has_silent() && probe_timer_.deadline() == kNever) probe_timer_.start_after(kProbeInterval);
+}
+
+void SessionService::probe_silent_nodes() {
+  probes_.clear();
+  const MonoTime now = parts_.loop.now();
+  for (const Bytes& id : timers_.silent_for(now, kProbeAfter)) {
+    const model::Session* session = parts_.state().sessions().find(id);
+    const auto member = session == nullptr ? failed_members_.end() : failed_members_.find(session->node_id.text());
+    if (member == failed_members_.end() || probes_.size() == kProbesMax) continue;
+    probes_.try_emplace(member->first, parts_.loop, member->second, net::ConnectOptions{.deadline = now + kProbeInterval},
+                        [this, node = session->node_id](const Result<std::unique_ptr<net::Stream>>& stream) {
+                          if (stream.ok() || stream.error().errno_value != ECONNREFUSED) return;
+                          timers_.on_agent_gone(parts_.loop.now(), node, parts_.state());
+                          schedule();
+                        });
+  }
+  if (timers_.has_silent()) probe_timer_.start_after(kProbeInterval);
 }
 
 void SessionService::on_changes(const model::ChangeSet& changes) {
   sessions_.set(static_cast<double>(parts_.state().sessions().size()));
   if (!leads_) return;
   timers_.on_changes(parts_.loop.now(), changes, parts_.state());
-  timer_.start_at(timers_.next_deadline());
+  schedule();
 }
 
 void SessionService::look() {
-  std::optional<model::SessionEndCommand> command = timers_.due(parts_.loop.now(), parts_.state());
+  const MonoTime now = parts_.loop.now();
+  // A sole server remains the leader through a pause, in which it could receive no renewals.
+  if (const MonoTime from = pauses_.resumed_at() + net::kPauseGrace; now < from) return timer_.start_at(from);
+  std::optional<model::SessionEndCommand> command = timers_.due(now, parts_.state());
   if (!command) return timer_.start_at(timers_.next_deadline());
+  std::size_t ended = 0;
   for (const std::string& id : command->ids) {
     const model::Session* session = parts_.state().sessions().find(id);
+    if (timers_.ends_by_silence(now, id)) {
+      LOG_INFO("invalidating the session of a failed node", {"session", id}, {"name", session->name}, {"node", session->node_id.text()});
+      continue;
+    }
+    ++ended;
     LOG_INFO("session TTL expired", {"session", id}, {"name", session->name}, {"ttl", session->ttl});
   }
-  const std::size_t ended = command->ids.size();
   parts_.propose(model::make_command(std::move(*command)), [this, ended, term = term_](Result<Bytes> result) {
     if (leads_ && term == term_) on_result(status_of(result), ended);
   });

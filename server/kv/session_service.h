@@ -8,7 +8,10 @@
 
 #include "base/telemetry/metrics.h"
 #include "model/rpc/protocol.h"
+#include "net/loop/pause_watch.h"
 #include "net/loop/timer.h"
+#include "net/socket/tcp.h"
+#include "server/membership/health_duty.h"
 #include "server/rpc/service_parts.h"
 #include "server/kv/session_timers.h"
 
@@ -17,8 +20,13 @@ namespace mesh::server {
 class SessionService final : public Service {
  public:
   static constexpr Duration kRetry = seconds(1);  // after a command that failed
+  // A silent node's gossip port is probed, because a refusal proves that its agent is gone. A firewall can refuse
+  // too, so the first probe waits until that agent must have noticed the loss of its server connection.
+  static constexpr Duration kProbeAfter = seconds(5);
+  static constexpr Duration kProbeInterval = seconds(1);
+  static constexpr std::size_t kProbesMax = 64;  // the other nodes wait for the timeout
 
-  explicit SessionService(ServiceParts parts);
+  SessionService(ServiceParts parts, Duration silence_timeout, const HealthDuty::Addresses& failed_members);
 
   void serve(RpcService& rpc) override;
   void on_role() override;
@@ -30,14 +38,20 @@ class SessionService final : public Service {
   void look();
   void on_result(const Status& status, std::size_t ended);
   void begin();
+  void schedule();
+  void probe_silent_nodes();
 
   ServiceParts parts_;
   SessionTimers timers_;
+  const HealthDuty::Addresses& failed_members_;
+  std::map<std::string, net::StreamConnect> probes_;  // by node ID
   bool leads_ = false;
   std::uint64_t term_ = 0;  // what was proposed in an earlier one is not listened to
   Gauge sessions_;
   Counter expired_;
+  net::PauseWatch pauses_;
   net::Timer timer_;
+  net::Timer probe_timer_;
 };
 
 }  // namespace mesh::server

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
+#include "gossip/driver.h"
 #include "server/rpc/validate.h"
 
 namespace mesh::server {
@@ -32,7 +33,11 @@ void HealthDuty::gossip_started() {
 
 void HealthDuty::on_member(const gossip::MemberEvent& event) {
   health_.on_member(event);
-  if (leads_) health_.recheck(event.member.id.to_string());
+  const std::string id = event.member.id.to_string();
+  const bool failed = event.member.state == gossip::MemberState::Failed && event.kind != gossip::MemberEventKind::Forgotten;
+  if (failed && event.member.address.valid()) failed_.insert_or_assign(id, gossip::from_peer(event.member.address));
+  else failed_.erase(id);
+  if (leads_) health_.recheck(id);
   wake();
 }
 

@@ -5,9 +5,11 @@
 // many failures at once are few commands; kVerdictsMax nodes in one.
 #pragma once
 
+#include <map>
 #include <string>
 
 #include "base/telemetry/metrics.h"
+#include "net/address.h"
 #include "net/loop/timer.h"
 #include "server/membership/node_health.h"
 #include "server/rpc/service_parts.h"
@@ -30,6 +32,9 @@ class HealthDuty final : public Service {
   void on_changes(const model::ChangeSet& changes) override;
   void on_loaded() override;
   [[nodiscard]] const NodeHealth& node_health() const { return health_; }
+  // The gossip address of each member that has failed, by node ID.
+  using Addresses = std::map<std::string, net::Address, std::less<>>;
+  [[nodiscard]] const Addresses& failed_members() const { return failed_; }
 
  private:
   void wake();
@@ -38,6 +43,7 @@ class HealthDuty final : public Service {
 
   ServiceParts parts_;
   NodeHealth health_;
+  Addresses failed_;
   bool leads_ = false;
   bool proposing_ = false;
   bool doubted_ = false;

@@ -6,14 +6,14 @@
 
 #include "base/mutant.h"
 #include "server/rpc/validate.h"
+#include "server/state/silent_nodes.h"
 
 namespace mesh::server {
 
 namespace {
 
-constexpr std::string_view kWell = "Agent alive and reachable";  // these two in Consul's words
-constexpr std::string_view kGone = "Agent not live or unreachable";
-constexpr std::string_view kStopped = "Agent was stopped";
+constexpr std::string_view kWell = "Agent alive and reachable";  // in Consul's words
+constexpr std::string_view kStopped = model::kAgentStoppedOutput;
 
 // Null unless the node has joined and is in the catalog.
 const model::Node* joined_node(const State& state, const model::Member* member) {
@@ -55,7 +55,7 @@ std::vector<model::NodeVerdict> NodeHealth::decide(MonoTime now, const State& st
     const auto status = verdict(now, node);
     if (!status || out.size() == kVerdictsMax) continue;
     std::string_view output = kWell;
-    if (*status != model::CheckStatus::Passing) output = node.standing == Standing::Left ? kStopped : kGone;
+    if (*status != model::CheckStatus::Passing) output = node.standing == Standing::Left ? kStopped : kSilentOutput;
     if (node.check != nullptr && node.check->status == *status && node.check->output == output) {
       if (node.standing == Standing::Well) unsettled_.erase(*node.id);
       continue;

@@ -9,6 +9,9 @@ namespace mesh::server {
 namespace {
 
 constexpr Duration kSaveBeginTime = seconds(7);  // to obtain the read index
+// Longer than an election. A lock holder that waits on an isolated server must learn of it.
+constexpr Duration kLeaderSilenceMax = seconds(2);
+constexpr Duration kContactCheckInterval = seconds(1);
 
 // Any member may send a read. KvReads checks the token for each key.
 Result<Caller> authorize_kv_read(const State& state, const AnyRequest& request) {
@@ -31,7 +34,8 @@ ReadService::ReadService(ServiceParts parts, std::function<void(const std::strin
             response.known_leader = parts_.host.core().leader() != raft::kNoServer;
             response.last_contact = parts_.host.leader_contact();
           }),
-      saves_(parts_.loop) {}
+      saves_(parts_.loop),
+      contact_timer_(parts_.loop, [this] { check_leader_contact(); }) {}
 
 void ReadService::serve(RpcService& rpc) {
   using enum Freshness;
@@ -66,8 +70,14 @@ void ReadService::kv_read(Request<model::KvReadRequest>& request, net::RpcReply 
                   reply = std::move(reply)](const Result<raft::Index>& index) mutable {
     if (!index.ok()) return reply.finish(index.error());
     kv_reads_.read(std::move(query), std::move(reply), node_id);
+    if (kv_reads_.waiting() != 0 && contact_timer_.deadline() == kNever) contact_timer_.start_after(kContactCheckInterval);
   };
   parts_.calls.read(mode, request.deadline, std::move(respond));
+}
+
+void ReadService::check_leader_contact() {
+  if (parts_.host.leader_contact() > kLeaderSilenceMax) kv_reads_.on_leader_lost();
+  if (kv_reads_.waiting() != 0) contact_timer_.start_after(kContactCheckInterval);
 }
 
 Result<model::HistoryResponse> ReadService::history(const Request<model::HistoryRequest>& request) const {

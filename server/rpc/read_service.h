@@ -26,11 +26,13 @@ class ReadService final : public Service {
   [[nodiscard]] Result<model::HistoryResponse> history(const Request<model::HistoryRequest>& request) const;
   void watch(Request<model::WatchRequest>& request, PendingStream pending);
   void save(const Request<model::SaveRequest>& request, PendingStream pending);
+  void check_leader_contact();
 
   ServiceParts parts_;
   WatchHub watches_;
   KvReads kv_reads_;
   SaveStreams saves_;
+  net::Timer contact_timer_;  // runs while KV reads wait
 };
 
 }  // namespace mesh::server

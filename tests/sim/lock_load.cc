@@ -5,6 +5,7 @@
 #include "base/text/time_text.h"
 #include "model/kv/kv.h"
 #include "server/state/levels.h"
+#include "server/state/silent_nodes.h"
 #include "tests/sim/outcome.h"
 
 namespace mesh::sim {
@@ -255,6 +256,7 @@ void LockLoad::check_state(HostId host) {
   state.sessions().rows().each({}, [&](const Bytes& id, const model::Session& session) {
     for (const std::string& check : model::check_ids(session)) {
       const model::Check* found = state.catalog().check(session.node_id, check);
+      if (server::reports_silence(state, found)) continue;
       if (found == nullptr || found->status == model::CheckStatus::Critical) violation("server {}: session {} outlives its check", host, id);
     }
   });

@@ -34,6 +34,9 @@ void SessionHost::keep_up() {
   model::ChangeSet changes;
   add_changes(model::kTableSessions, sessions_.rows(), state().sessions().rows(), changes);
   add_changes(model::kTableLockDelays, delays_, state().lock_delays(), changes);
+  state().sessions().rows().each({}, [&](const Bytes&, const model::Session& session) {  // the timers read the row themselves
+    changes.rows.push_back({model::kTableChecks, model::key_on_node(session.node_id, model::kSerfHealth), std::nullopt});
+  });
   sessions_ = state().sessions();
   delays_ = state().lock_delays();
   timers_.on_changes(server_.process().now(), changes, state());

@@ -34,7 +34,7 @@ class SessionHost {
   EventQueue& queue_;
   Server& server_;
   const HostId host_;
-  server::SessionTimers timers_;
+  server::SessionTimers timers_{seconds(1)};  // a short silence timeout, so that runs reach it
   // As the timers know them.
   server::SessionTable sessions_;
   model::RowTable<model::LockDelay> delays_;

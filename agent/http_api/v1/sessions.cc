@@ -101,7 +101,9 @@ void handlers::session_renew(std::unique_ptr<Call> call) {
   request.id = call->argument(0);
   request.token = call->caller().token;
   const auto respond = [](std::unique_ptr<Call> done, const model::SessionRenewResponse& renewed) { done->reply(list_of(*done, {renewed.session})); };
-  ask_servers<model::SessionRenewResponse>(std::move(call), model::kSessionRenewPath, encode(request), kWriteTime, respond);
+  // Consul's Go client stops renewing if a renewal fails after the TTL has passed, although the session still exists.
+  const Duration timeout = std::max(kWriteTime, call->reconnect_wait());
+  ask_servers<model::SessionRenewResponse>(std::move(call), model::kSessionRenewPath, encode(request), timeout, respond);
 }
 
 void handlers::session_info(std::unique_ptr<Call> call) { read_sessions(std::move(call), model::KvSubject::Session); }

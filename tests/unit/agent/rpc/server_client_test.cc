@@ -78,6 +78,49 @@ TEST_CASE("reads that wait leave room for all other calls, and one that is cance
   EXPECT(told == std::vector{Code::Overloaded});
 }
 
+struct BlockingRead {
+  net::Loop loop{"test"};
+  FakeChannel channel;
+  ServerClient servers{loop, channel, Rng(1)};
+  std::optional<Result<Bytes>> result;
+  std::size_t seen = 0;
+
+  explicit BlockingRead(Duration reconnect_wait) {
+    model::KvReadRequest request;
+    request.key = "lock";
+    request.min_index = 7;
+    request.wait = minutes(5);
+    servers.kv_read_encoded(request, loop.now() + minutes(6), [this](Result<Bytes> reply) { result = std::move(reply); }, reconnect_wait);
+  }
+  // Responds to the next attempt, and returns its request.
+  model::KvReadRequest respond(Result<Bytes> reply) {
+    REQUIRE(net::wait_for(loop, [this] { return channel.calls(model::kKvReadPath).size() > seen; }));
+    const auto call = channel.calls(model::kKvReadPath).at(seen++);
+    FakeChannel::answer(*call, std::move(reply));
+    return decode<model::KvReadRequest>(call->request).value();
+  }
+};
+
+TEST_CASE("a blocking read fails long before its wait ends if no server serves it") {
+  BlockingRead read(milliseconds(100));
+  for (int attempt = 0; attempt < 20 && !read.result; ++attempt) read.respond(error(Code::Unavailable, "not connected"));
+  REQUIRE(read.result.has_value());
+  EXPECT_FALSE(read.result->ok());
+}
+
+TEST_CASE("a blocking read resumes after each reconnection, with the rest of its wait") {
+  BlockingRead read(net::kTestPatience);
+  const Error lost = error(Code::Unavailable, "not connected");
+  EXPECT(read.respond(lost).wait == minutes(5));
+  EXPECT_EQ(read.respond(lost).min_index, 0U);
+  EXPECT_EQ(read.respond(Bytes("probe")).min_index, 0U);
+  EXPECT_FALSE(read.result.has_value());
+  const model::KvReadRequest resumed = read.respond(Bytes("changed"));
+  EXPECT_EQ(resumed.min_index, 7U);
+  EXPECT(resumed.wait < minutes(5));
+  EXPECT_EQ(read.result.value().value(), "changed");
+}
+
 TEST_CASE("commands that no server takes are bounded by their bytes") {
   net::Loop loop{"test"};
   FakeChannel channel;

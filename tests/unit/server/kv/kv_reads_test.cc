@@ -35,6 +35,20 @@ model::KvReadRequest read_below(std::string prefix) {
   return request;
 }
 
+TEST_CASE("a server without a leader ends its blocking reads, except stale ones") {
+  Caller current, stale;
+  Rig rig;
+  model::KvReadRequest watch = read_below("a");
+  watch.min_index = 100;
+  watch.wait = minutes(1);
+  rig.reads.read(watch, current.reply());
+  watch.mode = model::ReadMode::Stale;
+  rig.reads.read(watch, stale.reply());
+  rig.reads.on_leader_lost();
+  EXPECT(current.answer.value().error().code == Code::Unavailable);
+  EXPECT_FALSE(stale.answer.has_value());
+}
+
 TEST_CASE("one host gets half of the blocking reads, and other hosts are still served") {
   std::vector<Caller> greedy(KvReads::kWaitingMax / 2 + 1);
   Caller other, again;

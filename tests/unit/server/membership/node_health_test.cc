@@ -1,5 +1,6 @@
 #include "server/membership/node_health.h"
 
+#include "server/kv/session_timers.h"
 #include "server/rpc/validate.h"
 #include "tests/unit/server/command_maker.h"
 
@@ -28,7 +29,10 @@ struct Pool {
   NodeHealth health{{}, std::string(kServer)};
   MonoTime now{hours(1)};
 
-  explicit Pool(int nodes) {
+  explicit Pool(int nodes, std::uint32_t level = 0) {
+    model::InitCommand init = first_init();
+    init.level = level;
+    if (level != 0) REQUIRE_EQ(state.run(init).code, 0);
     model::JoinTokenPutCommand token;
     token.token.id = kToken;
     token.token.secret_hash = Bytes(kHashBytes, 's');
@@ -108,6 +112,83 @@ TEST_CASE("failed and left are critical, each in its words; who comes back passe
   pool.health.on_member(event(node_id(2), MemberState::Alive, MemberEventKind::Joined));
   EXPECT_EQ(pool.settle(), 2);
   EXPECT_EQ(pool.status(1) + pool.status(2), "passingpassing");
+}
+
+// A pool whose first node has failed, with one session that depends on serfHealth and one that does not.
+struct SilentPool : Pool {
+  SessionTimers timers;
+  std::string session;
+
+  explicit SilentPool(std::uint32_t level = model::kCommandLevel) : Pool(2, level) {
+    settle();
+    model::SessionCreateCommand body;
+    body.session.node = node_id(1);
+    REQUIRE_EQ(state.run(body).code, 0);
+    body.session.node_checks = {std::string(model::kSerfHealth)};
+    session = state.run(body).id;
+    timers.lead(now, state.state());
+    become(MemberState::Failed);
+  }
+  void become(MemberState member_state) {
+    health.on_member(event(node_id(1), member_state));
+    REQUIRE_EQ(settle(), 1);
+    model::ChangeSet changes;
+    for (const raft::RowWrite& row : state.rows.back()) changes.rows.push_back({model::TableId(row.table), row.key, row.value});
+    timers.on_changes(now, changes, state.state());
+  }
+  [[nodiscard]] bool has_session() const { return state.state().sessions().find(session) != nullptr; }
+  [[nodiscard]] bool ends_after(Duration time) {
+    return timers.next_deadline() == now + time && timers.due(now + time, state.state())->ids == std::vector{session};
+  }
+};
+
+TEST_CASE("silence fails a node immediately, and ends its sessions after the timeout") {
+  SilentPool pool;
+  EXPECT_EQ(pool.status(1), "critical");
+  REQUIRE(pool.has_session());
+  pool.now += seconds(10);
+  SUBCASE("a renewal does not extend it") {
+    EXPECT(pool.timers.renew(pool.now, *pool.state.state().sessions().find(pool.session)));
+    EXPECT(pool.ends_after(seconds(20)));
+  }
+  SUBCASE("each silence counts separately") {
+    pool.become(MemberState::Alive);
+    EXPECT(pool.timers.next_deadline() == kNever);
+    pool.become(MemberState::Failed);
+    EXPECT(pool.ends_after(kSilenceTimeout));
+  }
+  SUBCASE("a new leader restarts the timeout") {
+    pool.timers.lead(pool.now, pool.state.state());
+    EXPECT(pool.ends_after(kSilenceTimeout));
+  }
+  SUBCASE("a refused probe ends the wait") {
+    EXPECT(pool.timers.silent_for(pool.now, seconds(11)).empty());
+    EXPECT_EQ(pool.timers.silent_for(pool.now, seconds(10)).size(), 1);
+    pool.timers.on_agent_gone(pool.now, model::NodeId(node_id(1)), pool.state.state());
+    EXPECT(pool.ends_after(Duration{}));
+  }
+  SUBCASE("an end that may have been committed is proposed again after a recovery") {
+    REQUIRE(pool.ends_after(seconds(20)));
+    pool.now += seconds(20);
+    pool.timers.settled(pool.now);
+    pool.become(MemberState::Alive);
+    EXPECT(pool.ends_after(Duration{}));
+  }
+  SUBCASE("a graceful leave does not wait") {
+    pool.become(MemberState::Left);
+    EXPECT_FALSE(pool.has_session());
+    EXPECT(pool.timers.next_deadline() == kNever);
+  }
+  SUBCASE("a removal does not wait") {
+    model::MemberRevokeCommand revocation;
+    revocation.node_id = model::NodeId(node_id(1));
+    REQUIRE_EQ(pool.state.run(revocation).code, 0);
+    EXPECT_FALSE(pool.has_session());
+  }
+}
+
+TEST_CASE("at the level of release 0.3.0, silence ends sessions immediately") {
+  EXPECT_FALSE(SilentPool(model::kSilentSessionsLevel - 1).has_session());
 }
 
 TEST_CASE("a suspect is well, and so is this server whatever is said of it") {
