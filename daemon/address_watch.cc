@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/os/fd.h"
+#include "daemon/host_config.h"
 #include "net/host/own_address.h"
 
 namespace mesh::daemon {
@@ -12,6 +13,7 @@ namespace mesh::daemon {
 AddressWatch::AddressWatch(net::Loop& loop, const model::Config& configured, const model::Config& completed,
                            OnChange on_change)
     : current_(net::IpAddress::parse(completed.bind).value()),
+      servers_(route_servers(configured)),
       fixed_(!configured.bind.empty()),
       on_change_(std::move(on_change)),
       timer_(loop, [this] { poll(); }) {
@@ -42,8 +44,13 @@ void AddressWatch::poll() {
 
 std::optional<net::IpAddress> AddressWatch::replacement() const {
   if (awaited_ && net::is_assigned(*awaited_)) return awaited_;
-  if (net::is_assigned(current_)) return std::nullopt;
-  const auto next = net::own_address();
+  if (net::is_assigned(current_)) {
+    // The servers' network may have come up after the daemon fell back to the default route.
+    if (servers_.empty()) return std::nullopt;
+    const auto routed = net::own_address();
+    return routed.ok() && *routed == current_ ? other_source_towards(servers_, routed) : std::nullopt;
+  }
+  const auto next = default_bind(servers_);
   // Staying in the address family rides out a lapsed DHCP lease on a dual-stack host.
   if (!next.ok() || next->is_v4() != current_.is_v4() || next->is_any() || next->is_loopback())
     return std::nullopt;

@@ -5,6 +5,8 @@
 #pragma once
 
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "agent/doctor/facts.h"
 #include "base/function.h"
@@ -36,6 +38,7 @@ class AddressWatch {
   std::optional<net::IpAddress> candidate_;
   std::optional<net::IpAddress> advertised_;  // if it is configured and local, unlike an address behind NAT
   std::optional<net::IpAddress> awaited_;     // advertised but not bound; its interface may come up late
+  std::vector<std::string> servers_;          // see route_servers()
   bool fixed_;
   OnChange on_change_;
   net::Timer timer_;

@@ -37,6 +37,11 @@ agent::doctor::Findings library_findings(const AgentServices& services, const st
   return findings;
 }
 
+// A server may be the only member.
+bool is_unreached(const GossipPart* part, bool server) {
+  return part != nullptr && !part->driver().reached() && (!server || part->driver().counts().alive != 0);
+}
+
 // As many in a line as it takes: there may be more than a place may log in a second.
 void warn_of(const model::Config& config) {
   std::vector<std::string> lines;
@@ -300,6 +305,9 @@ agent::DoctorFacts AgentPart::facts() {
   if (joined) {
     facts.clone = options_.membership->clones->fact();
     facts.lost_address = options_.membership->lost_address();
+    if (facts.servers && is_unreached(gossip_.get(), server_))
+      if (const auto source = other_source_towards(facts.servers->addresses, net::IpAddress::parse(options_.config.advertise)))
+        facts.wrong_address = agent::WrongAddressFact{options_.config.advertise, source->to_string()};
     facts.discovery_errors = discovery_->errors();
   }
   return facts;
@@ -318,6 +326,7 @@ DoctorInput AgentPart::doctor_input() {
                    .own_address = gossip::from_peer(driver.self().address),
                    .bind = driver.local().ip,
                    .peers = agent::doctor::select_peers(*input.view, rng_)};
+  if (input.facts.wrong_address) input.network.peers.clear();  // the tests would blame a firewall
   input.servers = &agent_->servers();
   input.containers = containers_->findings();
   return input;
@@ -363,7 +372,7 @@ void AgentPart::fire_event(gossip::UserEvent event, Done<gossip::UserEvent> done
 }
 
 void AgentPart::readiness(UniqueFunction<void(Status)> done) {
-  done(check_ready(*agent_->view(), services_.get(), loop_.now() - opened_at_));
+  done(check_ready(*agent_->view(), services_.get(), !is_unreached(gossip_.get(), server_), loop_.now() - opened_at_));
 }
 
 void AgentPart::list_connections(std::string source, std::string destination, Done<model::LiveConnections> done) {

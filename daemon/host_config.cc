@@ -46,13 +46,39 @@ bool binds_advertised_address(const model::Config& config) {
   return config.bind.empty() && ip.ok() && !ip->is_any() && net::is_assigned(*ip) && (ip->is_loopback() || !is_on_loopback_interface(*ip));
 }
 
-Status complete(model::Config& config) {
+std::optional<net::IpAddress> other_source_towards(const std::vector<std::string>& servers, const Result<net::IpAddress>& usual) {
+  std::optional<net::IpAddress> other;
+  for (const std::string& server : servers) {
+    const auto address = net::Address::parse(server);
+    const auto source = address.ok() ? net::source_towards(address->ip) : address.error();
+    if (!source.ok() || source->is_loopback() || source->is_any()) continue;
+    if (usual.ok() && *source == *usual) return std::nullopt;
+    if (!other) other = *source;
+  }
+  return other;
+}
+
+std::vector<std::string> route_servers(const model::Config& config) {
+  if (!config.advertise.empty() || access(model::server_route_path(config.data_dir).c_str(), F_OK) != 0) return {};
+  const auto record = agent::NodeFiles(config.data_dir).read_record();
+  return record.ok() ? record->servers : std::vector<std::string>();
+}
+
+Result<net::IpAddress> default_bind(const std::vector<std::string>& servers) {
+  auto routed = net::own_address();
+  if (const auto other = other_source_towards(servers, routed)) return *other;
+  return routed;
+}
+
+Status complete(model::Config& config) { return complete(config, route_servers(config)); }
+
+Status complete(model::Config& config, const std::vector<std::string>& servers) {
   if (config.node.empty()) config.node = host_name();
   if (!model::is_agent_name(config.node))
     return error(Code::Precondition, "this host's name \"{}\" is not a valid node name; set node in meshd.yaml, or --node", config.node);
   if (binds_advertised_address(config)) config.bind = config.advertise;
   if (config.bind.empty()) {
-    const auto own = net::own_address();
+    const auto own = config.advertise.empty() ? default_bind(servers) : net::own_address();
     config.bind = own.ok() ? own->to_string() : last_own_address(config);
     if (config.bind.empty())
       return error(Code::Precondition, "cannot determine this host's address ({}); set bind in meshd.yaml, or --bind",

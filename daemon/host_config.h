@@ -2,21 +2,36 @@
 // for the start of a process.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/result.h"
 #include "model/config/config.h"
+#include "net/address.h"
 
 namespace mesh::daemon {
 
 // Whether bind is unset and advertise is an address of this host, which then becomes the default for bind.
 [[nodiscard]] bool binds_advertised_address(const model::Config& config);
 
+// The address from which this host reaches the servers (ADDRESS:PORT each), if it has a route to one of them
+// and reaches none from `usual`. Sends nothing.
+[[nodiscard]] std::optional<net::IpAddress> other_source_towards(const std::vector<std::string>& servers,
+                                                                 const Result<net::IpAddress>& usual);
+
+// The servers whose route determines this host's address. Empty if the default route does.
+[[nodiscard]] std::vector<std::string> route_servers(const model::Config& config);
+
+// The source address of the route to these servers, or else of the default route.
+[[nodiscard]] Result<net::IpAddress> default_bind(const std::vector<std::string>& servers);
+
 // Fills in node, bind and advertise. Errors: Precondition, with the key to set, if the host has no usable name, or
-// neither a default route nor its last address.
+// neither a route nor its last address.
 [[nodiscard]] Status complete(model::Config& config);
+// The same for a host that is about to join these servers.
+[[nodiscard]] Status complete(model::Config& config, const std::vector<std::string>& servers);
 
 // ADDRESS:PORT that other hosts dial for server RPC.
 [[nodiscard]] std::string rpc_address(const model::Config& config);

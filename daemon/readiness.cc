@@ -23,7 +23,7 @@ Status check_data_plane_ready(const AgentServices& mesh, Duration uptime) {
 
 }  // namespace
 
-Status check_ready(const agent::AgentView& view, const AgentServices* mesh, Duration uptime) {
+Status check_ready(const agent::AgentView& view, const AgentServices* mesh, bool reached, Duration uptime) {
   if (!view.connected || !view.replica_ready) return waiting_for("a connection to a server");
   if (view.leader.empty()) return waiting_for("the servers to elect a leader");
   const model::Node& self = view.local.node();
@@ -31,6 +31,8 @@ Status check_ready(const agent::AgentView& view, const AgentServices* mesh, Dura
   if (registered == nullptr || registered->address != self.address)
     return waiting_for("this node to appear in the catalog");
   if (mesh == nullptr) return {};
+  // serfHealth is no proof: an unreachable host refutes its failure over connections that it opens itself.
+  if (!reached) return waiting_for("another host to reach this host's address (see bind in meshd.yaml)");
   const model::Check* health = view.catalog.check(self.id, model::kSerfHealth);
   if (health == nullptr || health->status != model::CheckStatus::Passing)
     return waiting_for("the leader to reach this node by gossip");

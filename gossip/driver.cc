@@ -168,6 +168,7 @@ void Driver::receive(const net::Address& from, ByteView data) {
   metrics_->packets_received.add();
   happen(ReceivePacket{to_peer(from), Bytes(data)});
   const Counts after = core_->counts();
+  if (after.packets_refused == before.packets_refused) reached_ = true;
   if (after.foreign != before.foreign) stream_refused(error(Code::Precondition, "gossip from another mesh or datacenter"), from);
   if (after.unknown_key != before.unknown_key) stream_refused(error(Code::NotFound, "gossip encrypted with a key that this host does not have"), from);
 }
@@ -191,6 +192,7 @@ void Driver::stream_refused(const Error& why, const net::Address& peer) {
 std::optional<Bytes> Driver::answer(StreamQuestion question) {
   const Bytes id = id_bytes(options_.id);
   const StreamMessage& request = question.message;
+  if (request.sender != id) reached_ = true;
   if (request.kind != StreamKind::Probe || request.sender != id || request.target != id) return step(std::move(question));
   StreamMessage response;
   response.sender = response.target = id;

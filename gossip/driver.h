@@ -80,6 +80,8 @@ class Driver final : private StreamUser {
   [[nodiscard]] std::optional<MemberView> find(const NodeId& id) const { return core_->find(id); }
   [[nodiscard]] std::shared_ptr<const Seal> seal() const { return core_->seal(); }
   [[nodiscard]] Counts counts() const { return core_->counts(); }
+  // Whether a member's packet or connection has arrived since the start, which shows that the address works.
+  [[nodiscard]] bool reached() const { return reached_; }
 
   // The last host of another pool that talked to this one, or that this one talked to.
   struct Stranger {
@@ -115,6 +117,7 @@ class Driver final : private StreamUser {
   std::unique_ptr<net::UdpSocket> udp_;
   std::unique_ptr<Core> core_;
   std::optional<Stranger> stranger_;
+  bool reached_ = false;
   MonoTime told_{};  // of what does not open
 };
 

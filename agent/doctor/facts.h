@@ -144,6 +144,12 @@ struct LostAddressFact {
   std::string key{};  // the setting that fixes it; empty if it was selected automatically
 };
 
+// No member has reached this host at its advertised address, and it reaches the servers from another one.
+struct WrongAddressFact {
+  std::string address{};
+  std::string source{};  // of the route to the servers
+};
+
 struct PoolFact {
   std::size_t alive = 0;                 // other members of gossip
   std::vector<std::string> namesakes{};  // where else this node's name lives
@@ -162,6 +168,7 @@ struct DoctorFacts {
   std::optional<PoolFact> pool{};  // of a host in a mesh
   CloneFact clone{};
   std::optional<LostAddressFact> lost_address{};
+  std::optional<WrongAddressFact> wrong_address{};
   std::vector<std::string> discovery_errors{};
   std::vector<CertificateFact> certificates{};
   std::optional<WallTime> authority_ends{};  // the root that signs

@@ -86,6 +86,12 @@ Finding of_lost_address(const LostAddressFact& lost) {
   return fault({"address", lost.address}, "this host no longer has this address, so other hosts cannot reach it", fix);
 }
 
+Finding of_wrong_address(const WrongAddressFact& wrong) {
+  return fault({"address", wrong.address},
+               fmt::format("no other host has reached this address; this host reaches the servers from {}", wrong.source),
+               fmt::format("set bind to {} in meshd.yaml, remove or correct advertise, and restart the agent", wrong.source));
+}
+
 void add_clone_findings(const CloneFact& clone, Findings& out) {
   if (!clone.overwriter.empty()) {
     out.push_back(fault({"clone", clone.overwriter}, "a host at this address is registering under this node's identity",
@@ -264,6 +270,7 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   if (facts.pool) out.push_back(of_pool(*facts.pool, facts.node));
   add_clone_findings(facts.clone, out);
   if (facts.lost_address) out.push_back(of_lost_address(*facts.lost_address));
+  else if (facts.wrong_address) out.push_back(of_wrong_address(*facts.wrong_address));
   for (const std::string& failure : facts.discovery_errors)
     out.push_back(warning({"discovery", "join"}, failure, "correct the DNS record or the `join` entry; commands run as the daemon's user, in its sandbox"));
   for (const CertificateFact& held : facts.certificates)

@@ -252,7 +252,7 @@ Status NodeFiles::remove_all() const {
                          roots_path(), gossip_key_path(), key_path(), binding_path(), model::consul_rules_path(data_dir_),
                          model::all_formats_path(data_dir_), model::remote_diagnostics_path(data_dir_),
                          model::ipv6_loopback_path(data_dir_), model::token_import_path(data_dir_),
-                         model::saved_tokens_path(data_dir_), record_path()};
+                         model::server_route_path(data_dir_), model::saved_tokens_path(data_dir_), record_path()};
   for (const std::string& path : paths) {
     MESH_TRY_STATUS(remove_tree(path));
     MESH_TRY_STATUS(remove_tree(path + ".tmp"));

@@ -15,9 +15,11 @@
 #include "daemon/host_config.h"
 #include "daemon/process/process.h"
 #include "daemon/replace/protocol.h"
+#include "model/config/host_markers.h"
 #include "model/config/join_source.h"
 #include "model/identity/join_ticket.h"
 #include "model/identity/spiffe.h"
+#include "net/host/own_address.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc_http2.h"
 #include "net/rpc/rpc_tls.h"
@@ -182,10 +184,11 @@ Status repeat_join(const agent::NodeFiles& files, const model::JoinTicket& ticke
 Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder open_folder) {
   const std::string& token_file = wish.token_file;
   set_tls(config);
-  MESH_TRY_STATUS(complete(config));
   if (token_file.empty()) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
   MESH_TRY(text, token_file == "-" ? read_input() : read_input_file(token_file, kTokenFileBytesMax));
   MESH_TRY(ticket, model::JoinTicket::parse(text));
+  const bool selects_address = config.bind.empty() && config.advertise.empty();
+  MESH_TRY_STATUS(complete(config, ticket.servers));
   ticket.server_names.insert(ticket.server_names.end(), wish.server_names.begin(), wish.server_names.end());
   MESH_TRY_STATUS(model::check_server_names(ticket.server_names));
   const agent::NodeFiles files(config.data_dir);
@@ -202,6 +205,8 @@ Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder ope
   MESH_TRY(joined, agent::join_cluster(ticket, options));
   if (const std::string warning = agent::clock_warning(joined.clock_ahead); !warning.empty())
     std::fprintf(stderr, "meshd: %s\n", warning.c_str());
+  if (selects_address && other_source_towards(joined.record.servers, net::own_address()))
+    MESH_TRY_STATUS(write_file_atomic(model::server_route_path(config.data_dir), ""));
   MESH_TRY_STATUS(bind_identity(config, joined.record.node_id));
   MESH_TRY_STATUS(give_to_daemon_user(config.data_dir));
   print(joined.record);

@@ -26,6 +26,12 @@ namespace mesh::model {
   return data_dir + "/ipv6-loopback";
 }
 
+// The default for bind is the source address of the route to the servers, which differed from the default
+// route's at the join.
+[[nodiscard]] inline std::string server_route_path(const std::string& data_dir) {
+  return data_dir + "/server-route";
+}
+
 // The tokens in token_persistence.import_from are imported automatically.
 [[nodiscard]] inline std::string token_import_path(const std::string& data_dir) {
   return data_dir + "/token-import";
