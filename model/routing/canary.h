@@ -57,7 +57,9 @@ struct CanaryStatus {
 #define MESH_CANARY_SIDE_FIELDS(F)                                                                           \
   F(1, std::uint64_t, requests, "Requests", "")                                                              \
   F(2, std::uint64_t, failed, "Failed", "of these")                                                          \
-  F(3, ListOf<std::uint64_t>, latencies, "Latencies", "the others, by latency_bucket()")
+  F(3, ListOf<std::uint64_t>, latencies, "Latencies", "the others, by latency_bucket()")                      \
+  F(4, std::uint64_t, responses, "Responses", "requests that did not fail; 0 from agents before 0.4.0")      \
+  F(5, std::uint64_t, client_errors, "ClientErrors", "responses with a 4xx status or another gRPC error")
 struct CanarySide {
   MESH_MESSAGE(CanarySide, MESH_CANARY_SIDE_FIELDS)
 };

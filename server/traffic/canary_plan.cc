@@ -19,6 +19,7 @@ constexpr double kLatencyLikely = 2;
 constexpr std::uint64_t kFailuresMin = 5;  // before the step is over: an instance that starts anew breaks some requests at once
 constexpr double kQuantile = 0.95;
 constexpr double kHopeless = 0.5;
+constexpr double kClientErrorIncreaseMin = 0.1;  // clients cause these too, so only a sharp increase counts
 
 struct Share {
   std::uint64_t some = 0;
@@ -52,6 +53,20 @@ Share failures(const model::CanarySide& side) { return {side.failed, side.reques
 std::string text(const Share& share) { return fmt::format("{} of {} ({:.3g}%)", share.some, share.all, 100 * share.measured()); }
 
 std::string errors_text(const model::CanaryCounts& counts) { return fmt::format("{} canary requests failed, compared with {} on the baseline", text(failures(counts.canary)), text(failures(counts.others))); }
+
+// Of the responses that agents have classified. Released agents report neither number, so they do not dilute the share.
+Share client_errors(const model::CanarySide& side) { return {side.client_errors, side.responses}; }
+
+double client_error_increase_max(const model::Canary& plan) { return std::max(kClientErrorIncreaseMin, plan.max_error_increase.value_or(0) / 100); }
+
+bool has_more_client_errors(const model::Canary& plan, const model::CanaryCounts& counts, double deviations) {
+  const Share canary = client_errors(counts.canary);
+  return canary.some >= kFailuresMin && increase_at_least(canary, client_errors(counts.others), deviations) > client_error_increase_max(plan);
+}
+
+std::string client_errors_text(const model::CanaryCounts& counts) {
+  return fmt::format("{} canary responses were client errors (4xx), compared with {} on the baseline", text(client_errors(counts.canary)), text(client_errors(counts.others)));
+}
 
 double bucket_limit_ms(std::size_t bucket) {
   return std::exp2(static_cast<double>(bucket) / model::kLatencyBucketsPerDouble) * static_cast<double>(model::kLatencyFloor.count()) / 1e6;
@@ -98,7 +113,9 @@ void record_canary_change(model::CanaryStatus& status, std::string_view reason, 
 CanaryDecision judge_errors(const model::Canary& plan, const model::CanaryCounts& counts) {
   const Share canary = failures(counts.canary);
   const bool clearly = canary.some >= kFailuresMin && increase_at_least(canary, failures(counts.others), kClearly) > plan.max_error_increase.value_or(0) / 100;
-  return clearly ? CanaryDecision{CanaryVerdict::RollBack, errors_text(counts)} : CanaryDecision{CanaryVerdict::Wait, "more requests"};
+  if (clearly) return {CanaryVerdict::RollBack, errors_text(counts)};
+  if (has_more_client_errors(plan, counts, kClearly)) return {CanaryVerdict::RollBack, client_errors_text(counts)};
+  return {CanaryVerdict::Wait, "more requests"};
 }
 
 CanaryDecision judge_canary(const model::Canary& plan, const model::CanaryCounts& counts, Duration since) {
@@ -114,6 +131,9 @@ CanaryDecision judge_canary(const model::Canary& plan, const model::CanaryCounts
   if (increase_at_least(canary, others, kLikely) > increase_max) return {CanaryVerdict::RollBack, errors()};
   if (canary.measured() - others.measured() > increase_max) return {CanaryVerdict::Wait, "more requests to rule out chance: " + errors()};
   if (canary.measured() >= kHopeless) return {CanaryVerdict::Wait, "both sides to recover: " + errors()};
+  if (has_more_client_errors(plan, counts, kLikely)) return {CanaryVerdict::RollBack, client_errors_text(counts)};
+  if (client_errors(counts.canary).measured() - client_errors(counts.others).measured() > client_error_increase_max(plan))
+    return {CanaryVerdict::Wait, "more requests to rule out chance: " + client_errors_text(counts)};
   if (others.all - others.some < plan.min_requests) return {CanaryVerdict::Advance, errors()};  // there is nobody to be as fast as
   const auto [slow, limit_ms] = latency_of(plan, counts);
   const std::string latency = fmt::format("{} canary requests took over {:.3g} ms, {:.3g} times the baseline's 95th percentile", text(slow), limit_ms, plan.max_latency_ratio);
@@ -172,6 +192,8 @@ model::CanaryFigures figures_of(const model::CanarySide& side) {
 void add_counts(model::CanarySide& to, const model::CanarySide& from) {
   to.requests += from.requests;
   to.failed += std::min(from.failed, from.requests);
+  to.responses += from.responses;
+  to.client_errors += std::min(from.client_errors, from.responses);
   to.latencies.resize(model::kLatencyBuckets);
   for (std::size_t i = 0; i < std::min(from.latencies.size(), to.latencies.size()); ++i) to.latencies[i] += from.latencies[i];
 }

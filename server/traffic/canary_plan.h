@@ -3,7 +3,7 @@
 // The canary is compared with the other splits, in the same time, so that a fault that all of them share is not blamed on it. Figures
 // are taken for what they may be by chance: a few requests prove nothing.
 //
-//   at any time       clearly more errors than the others: rolled back
+//   at any time       clearly more errors, or far more client errors (4xx), than the others: rolled back
 //   after Interval    enough requests of both, as good as the others: the next step; likely worse: rolled back; else it waits for more
 #pragma once
 

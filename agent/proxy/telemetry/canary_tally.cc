@@ -25,6 +25,8 @@ void CanaryTally::count(const model::RouteWay& way, Instance instance, const mod
       side.latencies.resize(model::kLatencyBuckets);
       ++side.requests;
       failed ? ++side.failed : ++side.latencies[model::latency_bucket(took)];
+      side.responses += failed ? 0 : 1;
+      side.client_errors += !failed && (end.status >= 400 || end.grpc_status != 0) ? 1 : 0;
     }
   };
   counts_.change(add, decltype(counts_)::Wake::Nobody);

@@ -26,6 +26,26 @@ CanaryDecision judge(model::CanarySide canary, model::CanarySide others, Duratio
   return judge_canary(model::with_defaults({}), counts, since);
 }
 
+TEST_CASE("a canary with far more client errors than the baseline is not promoted") {
+  using enum CanaryVerdict;
+  const auto with = [](std::uint64_t client_errors, std::uint64_t responses, std::uint64_t from_released_agents = 0) {
+    model::CanarySide reported = side(0, responses), sum;
+    reported.responses = responses;
+    reported.client_errors = client_errors;
+    add_counts(sum, reported);
+    add_counts(sum, side(0, from_released_agents));
+    return sum;
+  };
+  const CanaryDecision missing = judge(with(86, 86), with(0, 900), seconds(1));
+  EXPECT(missing.verdict == RollBack);
+  EXPECT(missing.reason.starts_with("86 of 86 (100%) canary responses were client errors"));
+  EXPECT(judge(with(20, 20, 5000), with(0, 200, 50'000)).verdict == RollBack);
+  EXPECT(judge(with(15, 100), with(0, 2000)).verdict == Wait);
+  EXPECT(judge(with(500, 500), with(9500, 9500)).verdict == Advance);
+  EXPECT(judge(with(170, 500), with(2850, 9500)).verdict == Advance);
+  EXPECT(judge(with(0, 0, 500), with(0, 0, 9500)).verdict == Advance);
+}
+
 TEST_CASE("a canary goes on, waits or is rolled back by what became of its requests and the others'") {
   using enum CanaryVerdict;
   struct Case {

@@ -475,6 +475,9 @@ TEST_CASE("what became of requests is counted for a canary that runs, and for no
   REQUIRE_EQ(report.counts.size(), 1u);
   const model::CanaryCounts& counts = report.counts[0];
   EXPECT_EQ(counts.service, "db");
+  EXPECT_EQ(counts.canary.responses, 3u);
+  EXPECT_EQ(counts.canary.client_errors, 3u);
+  EXPECT_EQ(counts.others.client_errors, 0u);
   EXPECT_EQ(counts.index, splitter.modify_index);
   EXPECT_EQ(counts.canary.requests, 9u);
   EXPECT_EQ(counts.canary.failed, 6u);
