@@ -539,12 +539,23 @@ class Explanation {
     if (listener_ != nullptr && !known->http_ports.contains(""))
       add(level_if_missing(service), "protocol", name, "has instances that use tcp, which reject the gateway's requests with 503 (PORT_UNKNOWN)",
           "set protocol: http in the definition of each instance, or in service-defaults");
+    if (known->balancer != model::Balancer::Default) balancing(name, *known);
     direct_listeners(service);
     if (known->http) requests(service, *known->http);
     rate_limits(service, !known->http_ports.empty());
     inbound_limits(service, known->inbound_limits);
     authorizer(service);
     defaults_filters(service, !known->http_ports.empty());
+  }
+
+  void balancing(const std::string& name, const ServiceEndpoints& known) {
+    const bool hashes = known.balancer == model::Balancer::RingHash || known.balancer == model::Balancer::Maglev;
+    const auto chain = find_chain(snapshot_, destination_);
+    const bool by_source = chain != nullptr && std::ranges::any_of(chain->connections_sticky_by(), &model::HashPolicy::source_ip);
+    if (hashes && known.http_ports.empty() && !by_source)
+      return add(FindingLevel::Warning, "balancing", name, fmt::format("policy {} has nothing to hash in a TCP connection, so the default policy applies", enum_text(known.balancer)),
+                 "add a hash policy with source_ip, or declare an HTTP protocol");
+    add(FindingLevel::Ok, "balancing", name, fmt::format("instances are selected by the policy {}", enum_text(known.balancer)));
   }
 
   void defaults_filters(const std::string& service, bool speaks_http) {
@@ -630,11 +641,13 @@ class Explanation {
       const std::string where = fmt::format("{} on {}", one.instance_id, host_name(snapshot_, service, one.node_id.text()));
       if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is unhealthy but receives traffic because too few instances are healthy (PanicThreshold)", list_checks);
       else if (one.usable()) add(FindingLevel::Ok, "instances", where, one.local ? "healthy, on this host" : "healthy, at " + one.mesh.to_string());
+      else if (one.silent_since != 0) add(FindingLevel::Warning, "instances", where, "is not healthy: its host is not responding, so it is tried only as a last resort", list_checks);
       else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", list_checks);
       if (!one.local && one.direct_address.port != 0) add(FindingLevel::Ok, "direct port", where, describe_direct_port("at " + one.direct_address.to_string()));
     }
     if (all.size() > kInstancesTold) add(FindingLevel::Ok, "instances", name, fmt::format("and {} more", all.size() - kInstancesTold));
-    if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} (NO_HEALTHY_INSTANCE)", port), list_checks);
+    const bool waits = std::ranges::any_of(all, [](const MeshEndpoint& one) { return one.silent_since != 0; });
+    if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} ({})", port, waits ? "without a failover target, calls wait for silence_timeout: HOST_TIMEOUT" : "NO_HEALTHY_INSTANCE"), list_checks);
   }
 
   // Of the connection, or of the request that was asked about.

@@ -83,6 +83,7 @@ void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::Instanc
     for (MeshEndpoint& endpoint : endpoints) {
       endpoint.healthy = true;
       endpoint.by_panic = false;
+      endpoint.silent_since = 0;
       endpoint.weight = 1;
     }
   }

@@ -24,8 +24,17 @@ model::CheckStatus status_without_liveness(const model::InstanceView& view) {
   return model::worst_status(checks);
 }
 
-std::uint32_t weight_of(const model::InstanceView& view, bool local) {
-  const bool may_be_stale = local && view.status == model::CheckStatus::Critical;
+// The index at which gossip reported the host as failed. 0 if it is alive or has left gracefully.
+std::uint64_t silent_since(const model::InstanceView& view) {
+  for (const model::Check* check : view.checks)
+    if (check->check_id == model::kSerfHealth && check->status == model::CheckStatus::Critical &&
+        check->output != model::kAgentStoppedOutput)
+      return std::max<std::uint64_t>(check->modify_index, 1);
+  return 0;
+}
+
+std::uint32_t weight_of(const model::InstanceView& view, bool ignore_liveness) {
+  const bool may_be_stale = ignore_liveness && view.status == model::CheckStatus::Critical;
   switch (may_be_stale ? status_without_liveness(view) : view.status) {
     case model::CheckStatus::Passing:
       return view.instance->weights.passing;
@@ -48,8 +57,10 @@ std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const m
   endpoint.node_id = view.node->id;
   endpoint.instance_id = view.instance->id;
   if (ip.ok()) endpoint.mesh = net::Address{*ip, view.node->mesh_port};
-  endpoint.weight = weight_of(view, local);
-  endpoint.healthy = endpoint.weight != 0;
+  const std::uint64_t silent = local ? 0 : silent_since(view);
+  endpoint.weight = weight_of(view, local || silent != 0);
+  endpoint.healthy = endpoint.weight != 0 && silent == 0;
+  if (endpoint.weight != 0) endpoint.silent_since = silent;
   endpoint.local = local;
   endpoint.timeouts = view.instance->timeouts;
   endpoint.zone = model::zone_of(*view.node);
@@ -345,6 +356,7 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     const auto& targets = gateways.empty() ? selected : routed;
     const bool in_panic = held && is_panic(catalog, targets, resolver, subset);
     auto made = endpoints_of(service, targets, http, protocol, in_panic, own_);
+    if (resolver != nullptr) made->balancer = resolver->load_balancer.policy;
     if (key.is_local()) made->inbound_limits = model::inbound_limits(catalog, service, {});
     if (subset.empty() && model::is_dialed_directly(catalog, service))
       made->direct = direct_addresses(targets, own_);

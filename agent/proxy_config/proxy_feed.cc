@@ -287,9 +287,10 @@ bool ProxyFeed::changed(const ProxyFeedInput& input, std::initializer_list<model
 }
 
 void ProxyFeed::take_demand(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  if (std::exchange(demand_, input.demand) == input.demand) return;
+  const bool same_link = next.demand == nullptr || next.demand->connected_until == input.connected_until;
+  if (std::exchange(demand_, input.demand) == input.demand && same_link) return;
   const auto use = [demand = demand_](const std::string& service) { demand->use(model::Topic::service(service)); };
-  next.demand = demand_ == nullptr ? nullptr : std::make_shared<const proxy::ServiceDemand>(proxy::ServiceDemand{use, kTopicLoadTimeout});
+  next.demand = demand_ == nullptr ? nullptr : std::make_shared<const proxy::ServiceDemand>(proxy::ServiceDemand{use, kTopicLoadTimeout, input.connected_until});
 }
 
 void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {

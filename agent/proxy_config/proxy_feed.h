@@ -70,6 +70,7 @@ struct ProxyFeedInput {
   std::vector<std::string> domains{};  // of mesh names; folded
   net::IpAddress mesh_ip = net::IpAddress::loopback();  // where the mesh port is bound; constant
   const ListenAddresses* listening = nullptr;           // its ports are constant
+  std::optional<MonoTime> connected_until{};            // see proxy::ServiceDemand
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a

@@ -37,6 +37,7 @@ void SnapshotBuilder::publish() {
   const MonoTime due = schedule_.next_publish({.has_catalog = view_->replica_ready, .loading = loading});
   const MonoTime started = loop_.now();
   if (!options_.immediate && started < due) return publish_timer_.start_at(due);
+  if (view_->connected || connected_until_ == kNever) connected_until_ = view_->connected ? kNever : started;
   ProxyFeedInput input{.catalog = view_->catalog,
                        .local = view_->local,
                        .datacenter = options_.datacenter,
@@ -45,7 +46,8 @@ void SnapshotBuilder::publish() {
                        .time = wall_now() - view_->clock_ahead.value_or(Duration{}),
                        .demand = view_->demand,
                        .offline = !view_->connected,
-                       .listening = view_->listening.get()};
+                       .listening = view_->listening.get(),
+                       .connected_until = connected_until_};
   for (const SnapshotSource* source : sources_) source->contribute(input, options_.parts);
   auto next = build(input);
   publish_timer_.start_at(PublishSchedule::rebuild_time(loop_.now(), input.time, next->rules->until()));

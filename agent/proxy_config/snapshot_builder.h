@@ -3,6 +3,7 @@
 #pragma once
 
 #include <list>
+#include <optional>
 #include <vector>
 
 #include "agent/proxy/balancing/service_loader.h"
@@ -54,6 +55,7 @@ class SnapshotBuilder {
   PublishSchedule schedule_;
   AgentViewPtr newest_view_;  // ahead of view_ while updates are throttled
   AgentViewPtr view_;
+  std::optional<MonoTime> connected_until_;  // to a server; kNever: it still is
   proxy::ProxySnapshotPtr published_;
   proxy::ServiceLoader loader_{published_};
   std::list<std::unique_ptr<proxy::ServiceWait>> loads_;

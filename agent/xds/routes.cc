@@ -173,9 +173,26 @@ Translation::Match Translation::match(const Rule& rule, const std::string& host,
   return kind;
 }
 
+namespace {
+
+bool can_hash(const model::HashPolicy& policy) { return policy.source_ip || policy.field == "header"; }
+
+// A client's channel stands in for its address.
+void add_hash_policies(Proto& action, const std::vector<model::HashPolicy>& policies) {
+  for (const model::HashPolicy& policy : policies) {
+    if (!can_hash(policy)) continue;
+    Proto one = policy.source_ip ? Proto().message(6, Proto().text(1, "io.grpc.channel_id"))
+                                 : Proto().message(1, Proto().text(1, model::fold_name(policy.field_value)));
+    action.message(15, one.number(4, policy.terminal ? 1 : 0));  // hash_policy
+  }
+}
+
+}  // namespace
+
 Proto Translation::action(const Rule& rule, const std::string& where) {
   std::map<std::string, std::uint32_t> weights;  // by cluster
   std::optional<model::ServiceHttp> common;
+  const model::RouteWay* hashed = nullptr;
   std::uint32_t draws = 0;
   for (const model::RouteChain::Share& share : rule.shares) {
     const std::uint32_t start = std::exchange(draws, std::max(share.draws_end, draws));
@@ -185,6 +202,7 @@ Proto Translation::action(const Rule& rule, const std::string& where) {
         is_expressible(way, where) ? cluster_for(way.targets, where) : std::string(kFailingCluster);
     weights[cluster] += draws - start;
     if (cluster == kFailingCluster) continue;
+    if (hashed == nullptr && !way.sticky_by.empty()) hashed = &way;
     const auto merged = proxy::merge_settings(read(way.targets.front()).get(), &way);
     const model::ServiceHttp http = merged != nullptr ? *merged : model::ServiceHttp{};
     note_settings(http, where);
@@ -205,6 +223,7 @@ Proto Translation::action(const Rule& rule, const std::string& where) {
     out.message(3, split.wrapped(3, draws));  // weighted_clusters{clusters, total_weight}
   }
   add_timeout_and_retries(out, *common);
+  if (hashed != nullptr) add_hash_policies(out, hashed->sticky_by);
   return out;
 }
 
@@ -227,7 +246,7 @@ bool Translation::is_expressible(const model::RouteWay& way, const std::string& 
   NamedSettings ignored = {{fault != model::RouteFault{}, "Fault"},
                            {way.mirror != nullptr, "RequestMirror"},
                            {!way.response_headers.empty(), "ResponseHeaders"},
-                           {!way.sticky_by.empty(), "LoadBalancer.HashPolicies"},
+                           {!std::ranges::all_of(way.sticky_by, can_hash), "A cookie or query hash policy"},
                            {way.priority != model::Priority::Normal, "Priority"}};
   add_filter_settings(way, /*restrictions=*/false, ignored);
   for (const auto& [is_set, name] : ignored)
@@ -251,7 +270,11 @@ std::string Translation::cluster_for(const Targets& targets, const std::string& 
     } else if (names.size() == kTargetsMax) {
       note(false, where, fmt::format("only the first {} failover targets are used", kTargetsMax));
     } else {
-      (void)read(target);
+      const auto known = read(target);
+      if (known != nullptr && known->balancer == model::Balancer::Random)
+        note(false, name, "gRPC has no policy random, so calls use round_robin");
+      if (known != nullptr && known->balancer == model::Balancer::LeastRequest)
+        note(false, name, "gRPC libraries without least_request use round_robin");
       note_upstream(target.service);
       names.push_back(name);
     }

@@ -23,6 +23,24 @@ constexpr double kWeightOfPriority = 1'000'000;  // the sum of its localities' w
 // ConfigSource{ads, resource_api_version: V3}
 Proto from_this_stream() { return Proto().message(3, Proto()).number(6, 2); }
 
+Proto balancing_policy(std::string_view name, std::string_view type, const Proto& config = {}) {
+  const std::string url =
+      fmt::format("type.googleapis.com/envoy.extensions.load_balancing_policies.{}.v3.{}", name, type);
+  return Proto().message(4, Proto().text(1, name).any(2, url, config.bytes()));  // typed_extension_config
+}
+
+// A client takes the first policy of a list that it supports, but rejects an unknown lb_policy.
+void add_balancer(Proto& cluster, model::Balancer balancer) {
+  if (balancer == model::Balancer::RingHash || balancer == model::Balancer::Maglev)
+    cluster.number(6, 2);  // lb_policy: RING_HASH
+  if (balancer != model::Balancer::LeastRequest) return;
+  const Proto choices = Proto()
+                            .message(1, balancing_policy("least_request", "LeastRequest"))
+                            .message(1, balancing_policy("round_robin", "RoundRobin"));
+  const Proto by_locality = balancing_policy("wrr_locality", "WrrLocality", Proto().message(1, choices));
+  cluster.message(41, Proto().message(1, by_locality));  // load_balancing_policy
+}
+
 // Empty unless the name is a list of valid local targets.
 std::vector<model::RouteTarget> parse_cluster(std::string_view name) {
   std::vector<model::RouteTarget> targets;
@@ -110,7 +128,7 @@ Resource Translation::listener(const std::string& name) && {
   return std::move(out_);
 }
 
-// It depends only on the name and the caller's own settings, so it reveals nothing about the targets.
+// It reveals nothing about a target that the caller may not call.
 Resource Translation::cluster(const std::string& name) && {
   const Targets targets = parse_cluster(name);
   std::set<std::string> identities;
@@ -137,6 +155,8 @@ Resource Translation::cluster(const std::string& name) && {
   cluster.message(24, Proto()
                           .text(1, "envoy.transport_sockets.tls")
                           .any(3, kTlsContextType, tls_context(identities).bytes()));
+  if (!targets.empty() && may_call(targets.front().service))
+    if (const auto known = read(targets.front())) add_balancer(cluster, known->balancer);
   out_.body = cluster.bytes();
   return std::move(out_);
 }
@@ -157,12 +177,17 @@ Resource Translation::endpoints(const std::string& name) && {
     if (!is_loaded(snapshot_, target.service) && priority == 0 && out_.gap == Gap::None)
       out_.gap = first ? Gap::Service : Gap::Failover;
     if (first && known == nullptr && read({target.service}) != nullptr) out_.gap = Gap::Subset;
-    const Endpoints usable = reachable(target, taken);
+    const Endpoints usable = reachable(target, taken, /*silent=*/false);
     if (usable.empty()) continue;
     const auto in_zone = std::ranges::count_if(known->ports.at(""), [](const proxy::MeshEndpoint& endpoint) {
       return endpoint.own_zone && endpoint.direct_address.port != 0;
     });
     priority = add_target(assignment, target.text(), usable, in_zone, priority);
+  }
+  for (const model::RouteTarget& target : targets) {  // the last resort, as in proxy::Attempts
+    if (priority != 0 || out_.gap != Gap::None || !may_call(target.service)) break;
+    const Endpoints silent = reachable(target, taken, /*silent=*/true);
+    if (!silent.empty()) add_localities(assignment, target.text(), silent, priority++, 1);
   }
   if (out_.gap == Gap::Failover && priority != 0) out_.gap = Gap::None;
   out_.body = assignment.bytes();
@@ -170,12 +195,14 @@ Resource Translation::endpoints(const std::string& name) && {
 }
 
 // Clients reject a cluster that lists an address twice, so `taken` collects them.
-Endpoints Translation::reachable(const model::RouteTarget& target, std::set<net::Address>& taken) {
+Endpoints Translation::reachable(const model::RouteTarget& target, std::set<net::Address>& taken,
+                                 bool silent) {
   const auto known = read(target);
   if (known == nullptr || !known->ports.contains("")) return {};
   Endpoints out;
   for (const proxy::MeshEndpoint& endpoint : known->ports.at("")) {
-    const bool usable = endpoint.usable() && endpoint.direct_address.port != 0 &&
+    const bool usable = (silent ? endpoint.silent_since != 0 : endpoint.usable()) &&
+                        endpoint.direct_address.port != 0 &&
                         !snapshot_.removed->contains(endpoint.node_id.text());
     if (usable && taken.size() < kEndpointsMax && taken.insert(endpoint.direct_address).second)
       out.push_back(&endpoint);

@@ -79,7 +79,7 @@ class Translation {
   [[nodiscard]] bool may_call(const std::string& service) const;
   [[nodiscard]] std::shared_ptr<const proxy::ServiceEndpoints> read(const model::RouteTarget& target);
   [[nodiscard]] std::vector<const proxy::MeshEndpoint*> reachable(const model::RouteTarget& target,
-                                                                  std::set<net::Address>& taken);
+                                                                  std::set<net::Address>& taken, bool silent);
   void note(bool fails_calls, const std::string& where, std::string what, std::string remedy = {});
 
   // routes.cc

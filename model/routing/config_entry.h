@@ -220,7 +220,7 @@ struct HashPolicy {
 MESH_ENUM(Balancer, std::uint8_t, MESH_BALANCER_VALUES)
 
 #define MESH_LOAD_BALANCER_FIELDS(F)                                                                         \
-  F(1, Balancer, policy, "Policy", "ring_hash and maglev: by hash_policies; all others are one here (agent/proxy/balancing/candidates.h)", kOmitEmpty, kSince<2>) \
+  F(1, Balancer, policy, "Policy", "ring_hash and maglev: by hash_policies (agent/proxy/balancing/candidates.h)", kOmitEmpty, kSince<2>) \
   F(2, ListOf<HashPolicy>, hash_policies, "HashPolicies", "all together; none has a value: as without", kOmitEmpty, kSince<2>)
 struct LoadBalancer {
   MESH_VERSIONED_MESSAGE(LoadBalancer, MESH_LOAD_BALANCER_FIELDS)

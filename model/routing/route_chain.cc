@@ -431,6 +431,7 @@ Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& cat
     rules.push_back(std::move(*rule));
   }
   auto chain = std::make_shared<RouteChain>(std::move(rules), walk.sticky_by(service));
+  if (!opaque.empty() && opaque.front().datacenter.empty()) chain->opaque_sticky_by_ = walk.sticky_by(opaque.front().service);
   chain->opaque_ = std::move(opaque);
   return std::shared_ptr<const RouteChain>(std::move(chain));
 }

@@ -135,6 +135,8 @@ class RouteChain {
   [[nodiscard]] const std::vector<HashPolicy>& sticky_by() const { return sticky_by_; }
   // Of connections that are no HTTP: at least one; none for a gateway.
   [[nodiscard]] const std::vector<RouteTarget>& targets() const { return opaque_; }
+  // The hash policies of the first of those.
+  [[nodiscard]] const std::vector<HashPolicy>& connections_sticky_by() const { return opaque_sticky_by_; }
 
   [[nodiscard]] const std::vector<Rule>& rules() const { return rules_; }  // the last one matches every request
   [[nodiscard]] const std::vector<Site>& sites() const { return sites_; }
@@ -144,6 +146,7 @@ class RouteChain {
  private:
   std::vector<Rule> rules_;
   std::vector<RouteTarget> opaque_;
+  std::vector<HashPolicy> opaque_sticky_by_;
   std::vector<HashPolicy> sticky_by_;
   std::vector<Site> sites_;
   std::map<std::string, const RouteChain*, NameLess> by_name_;  // the sites before the first pattern other than LABEL.ingress.*

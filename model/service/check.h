@@ -113,5 +113,7 @@ struct Check {
 
 // The check that gossip membership drives; its id is what Consul's clients expect.
 inline constexpr std::string_view kSerfHealth = "serfHealth";
+// Its output after a graceful leave. Any other failure of that check is silence.
+inline constexpr std::string_view kAgentStoppedOutput = "Agent was stopped";
 
 }  // namespace mesh::model

@@ -1,6 +1,7 @@
 #include "agent/proxy/balancing/attempts.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "agent/proxy/balancing/selector.h"
 
@@ -10,24 +11,75 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
   chosen_ = {};
   needs_load_ = false;
   pinned_ = asked.pinned != model::kAnyInstance;
+  if (std::exchange(is_last_resort_, false)) {  // an instance may have become healthy
+    at_ = 0;
+    tried_before_ = tried_.size();
+  }
+  if (!returned_ && next_usable(selector, asked, now)) return true;
+  if (needs_load_) return false;
+  if (postponed_id_ == 0) return !pinned_ && !returned_ && tried_.size() <= last_resorts_ && next_last_resort(selector, asked, now);
+  at_ = postponed_at_;
+  returned_ = true;
+  find_candidates(selector, asked, now);
+  const std::uint32_t id = std::exchange(postponed_id_, 0);
+  if (candidates_ != nullptr) chosen_ = candidates_->choose_again(id, now, /*any_health=*/true);
+  return has_chosen();
+}
+
+bool Attempts::next_usable(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   const std::size_t count = std::max<std::size_t>(asked.targets.size(), 1);
   for (bool used_up = failed() - tried_before_ >= selector.attempts_max(); at_ < count; ++at_, tried_before_ = tried_.size(), used_up = false) {
     more_ = at_ + 1 < count;
     if (used_up) continue;
     find_candidates(selector, asked, now);
-    if (const ServiceName& name = service(asked.service); name.is_remote()) {
-      const RemoteSite* site = selector.snapshot().sites->of(name);
-      unknown_site_ = site == nullptr;
-      // The last target is tried even without a link, because the catalog may be out of date.
-      if (unknown_site_ || (!site->reachable && more_ && !reached_)) continue;
-    }
+    if (lacks_link(selector, asked)) continue;
     for (const Affinity& earlier : asked.affinities)
-      if (earlier.among == candidates_ && tried_.empty() && !has_chosen()) chosen_ = candidates_->choose_again(earlier.id);
-    if (candidates_ != nullptr && pinned_) chosen_ = candidates_->choose_pinned(asked.pinned, tried_);
+      if (earlier.among == candidates_ && tried_.empty() && !has_chosen()) chosen_ = candidates_->choose_again(earlier.id, now);
+    if (candidates_ != nullptr && pinned_) chosen_ = candidates_->choose_pinned(asked.pinned, tried_, now);
     else if (candidates_ != nullptr && !has_chosen()) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
     if (has_chosen()) return true;
     needs_load_ = !is_loaded(selector.snapshot(), service(asked.service));
     if (reached_ || needs_load_) return false;
+  }
+  return false;
+}
+
+// The last target is tried even without a link, because the catalog may be out of date.
+bool Attempts::lacks_link(const EndpointSelector& selector, const Asked& asked) {
+  const ServiceName& name = service(asked.service);
+  if (!name.is_remote()) return false;
+  const RemoteSite* site = selector.snapshot().sites->of(name);
+  unknown_site_ = site == nullptr;
+  return unknown_site_ || (!site->reachable && more_ && !reached_);
+}
+
+bool Attempts::next_last_resort(EndpointSelector& selector, const Asked& asked, MonoTime now) {
+  if (failed() >= selector.attempts_max()) return false;
+  more_ = false;
+  for (at_ = 0; at_ < std::max<std::size_t>(asked.targets.size(), 1); ++at_) {
+    find_candidates(selector, asked, now);
+    if (!lacks_link(selector, asked) && candidates_ != nullptr) chosen_ = candidates_->choose_last_resort(failed(), now);
+    if (!has_chosen()) continue;
+    last_resorts_ = static_cast<std::uint8_t>(failed() + 1);
+    return is_last_resort_ = true;
+  }
+  return false;
+}
+
+bool Attempts::has_other(EndpointSelector& selector, const Asked& asked, MonoTime now) const {
+  if (pinned_ || returned_) return false;
+  Attempts probe;  // also applies the current snapshot to the candidates
+  const std::size_t count = std::max<std::size_t>(asked.targets.size(), 1);
+  for (probe.at_ = is_last_resort_ ? 0 : at_; probe.at_ < count; ++probe.at_) {
+    const bool own = probe.at_ == at_;
+    if (!own && reached_) return false;
+    if (own && !is_last_resort_ && failed() - tried_before_ + 1 >= selector.attempts_max()) continue;
+    probe.more_ = probe.at_ + 1 < count;
+    probe.find_candidates(selector, asked, now);
+    if (probe.lacks_link(selector, asked)) continue;
+    if (!is_loaded(selector.snapshot(), probe.service(asked.service))) return true;
+    const auto tried = own && !is_last_resort_ ? std::span(tried_).subspan(tried_before_) : std::span<const std::uint32_t>();
+    if (probe.candidates_ != nullptr && probe.candidates_->has_other(own ? chosen_.id : 0, tried)) return true;
   }
   return false;
 }
@@ -50,9 +102,15 @@ void Attempts::exclude(bool reached) {
   reached_ = reached_ || reached;
 }
 
+void Attempts::postpone() {
+  postponed_at_ = static_cast<std::uint32_t>(at_);
+  postponed_id_ = chosen_.id;
+  exclude();
+}
+
 void Attempts::start_over() {
-  at_ = tried_before_ = 0;
-  reached_ = false;
+  at_ = tried_before_ = postponed_id_ = last_resorts_ = 0;
+  reached_ = returned_ = is_last_resort_ = false;
   tried_.clear();
 }
 
@@ -64,11 +122,6 @@ Attempts Attempts::beside() const {
   out.tried_.push_back(chosen_.id);
   out.reached_ = true;  // no next target
   return out;
-}
-
-bool Attempts::is_last(std::size_t attempts_max) const {
-  const std::size_t here = failed() - tried_before_ + 1;
-  return !more_ && (pinned_ || here >= attempts_max || here >= candidates_->usable());
 }
 
 EndReport Attempts::nobody() const {

@@ -1,5 +1,8 @@
 // Attempts: the instances that are asked for one connection or request, one after the other: those of the service, or of the targets
 // that its routes give it, of the next target once all of one were tried. Worker loop only.
+//
+// A call leaves a silent instance only for another one. If that fails too, it returns to wait for the silent one. If no target has a usable
+// instance, those on hosts that gossip reports as failed are the last resort.
 #pragma once
 
 #include <cstdint>
@@ -40,6 +43,8 @@ class Attempts {
   [[nodiscard]] bool next(EndpointSelector& selector, const Asked& asked, MonoTime now);
   // The one that was chosen is not chosen again. reached: it can be had, so the next target does not stand in for this one.
   void exclude(bool reached = false);
+  // Instead of exclude(), for an instance that did not respond in time. It is chosen again once no other is left.
+  void postpone();
   void start_over();
   // For a try of the same request at the same time, at another instance of the target. REQUIRES that one was chosen. Once next() has
   // chosen the other one, set_reached() says whether this one can be had.
@@ -50,9 +55,11 @@ class Attempts {
 
   [[nodiscard]] std::size_t failed() const { return tried_.size(); }
   // attempts_max: of each target.
-  [[nodiscard]] bool may_go_on(std::size_t attempts_max) const { return failed() - tried_before_ < attempts_max || (more_ && !reached_); }
-  // No other instance is left, or the attempts are used up.
-  [[nodiscard]] bool is_last(std::size_t attempts_max) const;
+  [[nodiscard]] bool may_go_on(std::size_t attempts_max) const { return failed() - tried_before_ < attempts_max || (more_ && !reached_) || postponed_id_ != 0; }
+  // Whether a healthy instance would follow the chosen one. If not, the call should wait for this one.
+  [[nodiscard]] bool has_other(EndpointSelector& selector, const Asked& asked, MonoTime now) const;
+  // The chosen instance had been postponed.
+  [[nodiscard]] bool has_returned() const { return returned_; }
   [[nodiscard]] EndReport nobody() const;
   // next() stopped at service(), which is not loaded. Another call continues with that target.
   [[nodiscard]] bool needs_load() const { return needs_load_; }
@@ -71,6 +78,9 @@ class Attempts {
   [[nodiscard]] const std::string& port() const { return port_; }
 
  private:
+  [[nodiscard]] bool next_usable(EndpointSelector& selector, const Asked& asked, MonoTime now);
+  [[nodiscard]] bool next_last_resort(EndpointSelector& selector, const Asked& asked, MonoTime now);
+  [[nodiscard]] bool lacks_link(const EndpointSelector& selector, const Asked& asked);
   void find_candidates(EndpointSelector& selector, const Asked& asked, MonoTime now);
 
   std::size_t at_ = 0;                         // of the targets
@@ -81,6 +91,11 @@ class Attempts {
   Candidate chosen_;
   std::vector<std::uint32_t> tried_;
   std::size_t tried_before_ = 0;               // of other targets
+  std::uint32_t postponed_at_ = 0;             // of the targets
+  std::uint32_t postponed_id_ = 0;             // 0: none
+  std::uint8_t last_resorts_ = 0;              // chosen so far
+  bool is_last_resort_ = false;
+  bool returned_ = false;
   bool more_ = false;                          // targets behind this one
   bool reached_ = false;                       // an instance of this one
   bool needs_load_ = false;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <string_view>
 #include <tuple>
 #include <unordered_map>
@@ -23,6 +24,18 @@ constexpr Duration kFailureTimeMin = seconds(1);  // what a failure counts for a
 constexpr double kFailureWeight = 0.1;  // of one request in the share that fails
 constexpr double kSucceedsMin = 0.05;
 constexpr double kRestingLoad = 20;
+constexpr double kErrorWeight = 1.0 / 16;  // of one response in the share with an error status
+constexpr double kSharplyMore = 0.2;       // between two such shares
+// The turns of others that an instance may take for each of its own: 70% of the calls in a pair, otherwise twice its share.
+constexpr double kCreditInPair = 0.4;
+constexpr double kCreditInGroup = 1;
+constexpr double kCreditMax = 8;
+// An instance is in trouble if it takes kTimesUsual as long as it normally does, and longer than these.
+constexpr double kTimesUsual = 8;
+constexpr double kStalledNs = 100e6;
+constexpr double kDegradedNs = 250e6;
+constexpr std::uint32_t kUsualSamples = 256;
+constexpr Duration kTravelTimeMax = seconds(1);  // more than that is a bad path or a paused agent, not distance
 constexpr double kSlowStartShareMin = 0.1;
 constexpr std::uint32_t kPpm = 1'000'000;
 constexpr std::size_t kNone = ~std::size_t{0};
@@ -33,8 +46,16 @@ struct InstanceState {
   std::uint32_t id = 0;
   std::uint64_t name_hash = 0;    // the same on every host
   std::uint32_t open = 0;
+  std::uint32_t waiting = 0;      // of those, not connected or answered yet
+  MonoTime progress_at{};         // of the last response, or since when calls are waiting
+  bool unresponsive = false;      // a call ended without a response, and none came since
+  double own_share = 0;           // of the last wait: the part that was not travel or setup
+  double usual_ns = 0;            // the long-term average of a wait, including those
+  std::uint32_t usual_samples = 0;
+  double errors = 0;              // the moving average of the share of responses with any error status
+  double credit = 0;              // turns of others that it may take
   double weight = 1;              // 1: the average of its zone
-  double answer_ns = 0;           // the moving average of the time to answer or connect, as of seen_at
+  double answer_ns = 0;           // the moving average of the time to answer, as of seen_at
   double failing = 0;             // that of the share of requests with which it fails
   MonoTime seen_at{};
   MonoTime rests_until{};
@@ -69,10 +90,22 @@ struct InstanceState {
   void observe_failure(Duration took, MonoTime now) {
     waited(took, now);
     failing += kFailureWeight;
+    errors += (1 - errors) * kErrorWeight;
   }
+  [[nodiscard]] bool stalled(MonoTime now) const {
+    return waiting != 0 && static_cast<double>((now - progress_at).count()) > std::max(kStalledNs, kTimesUsual * usual_ns);
+  }
+  // By other evidence than that another instance is faster.
+  [[nodiscard]] bool in_trouble(MonoTime now) const {
+    if (unresponsive || now < rests_until || stalled(now)) return true;
+    const double degraded = std::max(kDegradedNs, kTimesUsual * usual_ns);
+    return (failing > kSharplyMore && failing * kept(now) > kSharplyMore) || (answer_ns > degraded && answer_ns * kept(now) > degraded);
+  }
+  // The calls that it is working on, for an instance of average weight.
+  [[nodiscard]] double in_flight(MonoTime now) const { return (open - (stalled(now) ? 0 : waiting * (1 - own_share))) / weight; }
   [[nodiscard]] double load(MonoTime now) const {
     const double left = answer_ns == 0 && failing == 0 ? 0 : kept(now);
-    const double busy = (kConnectTimeFloorNs + answer_ns * left) * (kOpenFloor + open / weight);
+    const double busy = (kConnectTimeFloorNs + answer_ns * left) * (kOpenFloor + in_flight(now));
     return busy / std::max(1 - failing * left, kSucceedsMin) * (now < rests_until ? kRestingLoad : 1);
   }
 
@@ -93,16 +126,28 @@ struct InstanceState {
 
 // ---- uses ----
 
-InstanceUse::InstanceUse(std::shared_ptr<InstanceState> state) : state_(std::move(state)) { ++state_->open; }
+InstanceUse::InstanceUse(std::shared_ptr<InstanceState> state) : state_(std::move(state)) {
+  ++state_->open;
+  ++state_->waiting;
+}
 
 InstanceUse& InstanceUse::operator=(InstanceUse&& other) noexcept {
-  if (state_) --state_->open;
+  leave();
   state_ = std::move(other.state_);
+  waits_ = other.waits_;
   return *this;
 }
 
-InstanceUse::~InstanceUse() {
-  if (state_) --state_->open;
+InstanceUse::~InstanceUse() { leave(); }
+
+void InstanceUse::leave() {
+  if (!state_) return;
+  --state_->open;
+  stop_waiting();
+}
+
+void InstanceUse::stop_waiting() const {
+  if (std::exchange(waits_, false)) --state_->waiting;
 }
 
 bool InstanceUse::ejected() const { return state_ && state_->ejected(); }
@@ -128,11 +173,11 @@ void Candidates::take(EndpointList list, MonoTime now) {
     if (was_usable || !state.usable || first) continue;
     // What its checks say now is newer than what made it be ejected.
     state.try_at = kNever;
-    state.trying = state.outlier = false;
+    state.trying = state.outlier = state.unresponsive = false;
     state.slower_than = {};
     state.ejections = 0;
     state.failed_requests = 0;
-    state.answer_ns = state.failing = 0;
+    state.answer_ns = state.failing = state.errors = 0;
     state.start_slowly(now, options_.slow_start);
   }
   if (first) compare_at_ = now + options_.comparison_interval;
@@ -191,7 +236,8 @@ void Candidates::add_member(Zone& zone, std::uint32_t at) {
 
 // ---- choosing ----
 
-Candidate Candidates::give(std::uint32_t at) {
+Candidate Candidates::give(std::uint32_t at, MonoTime now) {
+  if (states_[at]->waiting == 0) states_[at]->progress_at = now;
   return {std::shared_ptr<const MeshEndpoint>(list_, &(*list_)[at]), states_[at]->id, InstanceUse(states_[at])};
 }
 
@@ -214,24 +260,36 @@ std::size_t Candidates::stickiest(std::span<const std::uint32_t> tried, std::uin
 
 Candidate Candidates::choose(std::span<const std::uint32_t> tried, MonoTime now, Rng& rng, std::optional<std::uint64_t> sticky) {
   if (tried.empty() && now >= next_try_)
-    if (const std::size_t due = due_for_a_try(now); due != kNone) return give(static_cast<std::uint32_t>(due));
-  if (const std::size_t at = sticky ? stickiest(tried, *sticky) : kNone; at != kNone) return give(static_cast<std::uint32_t>(at));
+    if (const std::size_t due = due_for_a_try(now); due != kNone) return give(static_cast<std::uint32_t>(due), now);
+  if (const std::size_t at = sticky ? stickiest(tried, *sticky) : kNone; at != kNone) return give(static_cast<std::uint32_t>(at), now);
   const bool own = own_ppm_ == kPpm || (own_ppm_ != 0 && rng.chance_ppm(own_ppm_));
   const Zone& zone = own ? own_ : others_;
-  if (tried.empty() && !zone.members.empty()) return give(better_of_two(zone, now, rng));
+  if (tried.empty() && !zone.members.empty()) return give(better_of_two(zone, now, rng), now);
   const std::size_t next = next_untried(tried, now);
-  return next == kNone ? Candidate{} : give(static_cast<std::uint32_t>(next));
+  return next == kNone ? Candidate{} : give(static_cast<std::uint32_t>(next), now);
 }
 
-Candidate Candidates::choose_again(std::uint32_t id) {
+Candidate Candidates::choose_again(std::uint32_t id, MonoTime now, bool any_health) {
   for (std::uint32_t at = 0; at < states_.size(); ++at)
-    if (states_[at]->id == id && states_[at]->usable) return give(at);
+    if (states_[at]->id == id && (any_health || states_[at]->usable)) return give(at, now);
   return {};
 }
 
-Candidate Candidates::choose_pinned(model::InstanceHash instance, std::span<const std::uint32_t> tried) {
+Candidate Candidates::choose_last_resort(std::size_t skip, MonoTime now) {
+  std::vector<std::uint32_t> ranked;
+  for (std::uint32_t at = 0; at < states_.size(); ++at)
+    if (states_[at]->usable || (*list_)[at].silent_since != 0) ranked.push_back(at);
+  std::ranges::stable_sort(ranked, std::greater(), [this](std::uint32_t at) { return std::pair(states_[at]->usable, (*list_)[at].silent_since); });
+  return skip < ranked.size() ? give(ranked[skip], now) : Candidate{};
+}
+
+bool Candidates::has_other(std::uint32_t own, std::span<const std::uint32_t> tried) const {
+  return std::ranges::any_of(states_, [&](const auto& state) { return state->usable && state->id != own && std::ranges::count(tried, state->id) == 0; });
+}
+
+Candidate Candidates::choose_pinned(model::InstanceHash instance, std::span<const std::uint32_t> tried, MonoTime now) {
   for (std::uint32_t at = 0; tried.empty() && at < states_.size(); ++at)
-    if (states_[at]->name_hash == instance) return give(at);
+    if (states_[at]->name_hash == instance) return give(at, now);
   return {};
 }
 
@@ -261,7 +319,7 @@ std::uint64_t weighted_position(std::uint64_t turn, std::uint64_t weights) {
 
 std::uint32_t Candidates::better_of_two(const Zone& zone, MonoTime now, Rng& rng) {
   const std::vector<Member>& members = zone.members;
-  const std::uint64_t turn = turn_++;
+  const std::uint64_t turn = policy_ == model::Balancer::Random ? rng.next() : turn_++;
   std::size_t first = turn % members.size();
   if (!zone.equal) {
     const std::uint64_t position = weighted_position(turn, zone.weights());
@@ -273,8 +331,26 @@ std::uint32_t Candidates::better_of_two(const Zone& zone, MonoTime now, Rng& rng
   const std::size_t second = (first + 1 + rng.below(members.size() - 1)) % members.size();
   std::uint32_t at = members[first].at;
   std::uint32_t other = members[second].at;
-  if (states_[other]->load(now) < states_[at]->load(now) * kClearlyLess) std::swap(at, other);
+  InstanceState& own = *states_[at];
+  own.credit = std::min(kCreditMax, own.credit + (members.size() == 2 ? kCreditInPair : kCreditInGroup));
+  if (yields_turn(own, *states_[other], now, rng)) std::swap(at, other);
   return states_[at]->takes_turn(now, options_.slow_start) ? at : other;
+}
+
+bool Candidates::yields_turn(const InstanceState& own, InstanceState& other, MonoTime now, Rng& rng) const {
+  if (policy_ == model::Balancer::RoundRobin || policy_ == model::Balancer::Random) return false;
+  const bool by_count = policy_ == model::Balancer::LeastRequest;
+  const bool less_loaded = by_count ? other.in_flight(now) + 0.5 < own.in_flight(now) : other.load(now) < own.load(now) * kClearlyLess;
+  if (less_loaded && own.in_trouble(now) && (other.errors <= own.errors + kSharplyMore || own.unresponsive || own.stalled(now))) return true;
+  if (other.errors > own.errors + kSharplyMore) return false;
+  // It keeps half of its turns, because its clients may be the cause and its recovery must be seen.
+  if (own.errors > other.errors + kSharplyMore && !other.in_trouble(now)) return rng.below(2) == 0;
+  if (!less_loaded) return false;
+  // Established connections and streams say nothing about speed.
+  if (by_count && (own.open - own.waiting) / own.weight > (other.open - other.waiting) / other.weight + kOpenFloor) return true;
+  if (other.credit < 1) return false;
+  other.credit -= 1;
+  return true;
 }
 
 std::size_t Candidates::next_untried(std::span<const std::uint32_t> tried, MonoTime now) const {
@@ -314,6 +390,7 @@ bool Candidates::eject(InstanceState& state, MonoTime now) {
 bool Candidates::failed(const InstanceUse& use, Duration took, MonoTime now) {
   InstanceState& state = *use.state_;
   state.observe(std::max(took, kFailureTimeMin), now);
+  state.unresponsive = true;
   const bool listed = std::find(states_.begin(), states_.end(), use.state_) != states_.end();
   if (!listed || !state.usable || !(state.ejected() ? std::exchange(state.trying, false) : may_eject())) return false;
   return eject(state, now);
@@ -333,32 +410,48 @@ bool Candidates::most_fail(const InstanceState& but) const {
 
 bool Candidates::failed_request(const InstanceUse& use, Duration took, MonoTime now) {
   InstanceState& state = *use.state_;
+  use.stop_waiting();
   state.sample.failed();
   state.observe_failure(took, now);
   if (!state.is_try(took, now) && (state.ejected() || ++state.failed_requests % options_.failures_max != 0 || most_fail(state))) return false;
   return failed(use, took, now);
 }
 
-bool Candidates::answered(const InstanceUse& use, Duration took, MonoTime now) {
+bool Candidates::answered(const InstanceUse& use, Duration took, MonoTime now, Duration travel) {
   InstanceState& state = *use.state_;
-  state.sample.answered(took);
+  if (travel > kTravelTimeMax) travel = {};
+  use.stop_waiting();
+  state.errors *= 1 - kErrorWeight;
+  state.sample.answered(took - travel);
   if (state.ejected() && !state.is_try(took, now)) return false;  // it was asked before that
-  const bool still_slow = state.trying && state.slower_than != Duration{} && took > state.slower_than;
-  if (!still_slow) return connected(use, took, now);
+  const bool still_slow = state.trying && state.slower_than != Duration{} && took - travel > state.slower_than;
+  if (!still_slow) return responded(use, took, travel, now);
   state.slower_than *= 2;  // all may be slower by now
   (void)failed(use, took, now);
   return false;
 }
 
-bool Candidates::connected(const InstanceUse& use, Duration took, MonoTime now) {
+void Candidates::returned_error(const InstanceUse& use) { use.state_->errors = std::min(1.0, use.state_->errors + kErrorWeight); }
+
+// The kernel accepts a connection however busy the application is, so none of the time is the instance's.
+bool Candidates::connected(const InstanceUse& use, Duration took, MonoTime now) { return responded(use, took, took, now); }
+
+bool Candidates::responded(const InstanceUse& use, Duration took, Duration travel, MonoTime now) {
   InstanceState& state = *use.state_;
+  use.stop_waiting();
+  const auto ns = static_cast<double>(took.count());
+  state.usual_samples = std::min(state.usual_samples + 1, kUsualSamples);
+  state.usual_ns += (ns - state.usual_ns) / state.usual_samples;
+  state.own_share = ns > 0 ? 1 - static_cast<double>(travel.count()) / ns : 0;
+  state.progress_at = now;
+  state.unresponsive = false;
   state.failed_requests = 0;
   state.trying = false;
   if (!state.ejected()) {
-    state.observe(took, now);
+    state.observe(took - travel, now);
     return false;
   }
-  state.answer_ns = static_cast<double>(took.count());
+  state.answer_ns = static_cast<double>((took - travel).count());
   state.failing = 0;
   state.seen_at = now;
   if (!state.outlier) state.ejections = 0;
@@ -369,7 +462,10 @@ bool Candidates::connected(const InstanceUse& use, Duration took, MonoTime now) 
   return true;
 }
 
-void Candidates::waited(const InstanceUse& use, Duration took, MonoTime now) { use.state_->waited(took, now); }
+void Candidates::waited(const InstanceUse& use, Duration took, MonoTime now) {
+  use.state_->waited(took, now);
+  if (static_cast<double>(took.count()) > use.state_->usual_ns) use.state_->unresponsive = true;
+}
 
 void Candidates::rest(const InstanceUse& use, MonoTime until) { use.state_->rests_until = until; }
 

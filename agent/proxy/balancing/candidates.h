@@ -2,10 +2,14 @@
 //
 // The connection goes to the instance whose turn it is, by weight, unless another one, drawn at random, is clearly less
 // loaded: the power of two choices (Mitzenmacher, IEEE TPDS 12(10), 2001). Load is the peak-sensitive moving average of the
-// time that the instance takes to answer a request, or to connect, times what it has under way, as Finagle's PeakEwma has it
+// time that the instance takes to answer a request, times what it has under way, as Finagle's PeakEwma has it
 // (tower-rs/tower: tower/src/load/peak_ewma.rs), divided by the share of requests with which it succeeds: who fails at once is not fast.
 // One that asks to be left alone for a while (Retry-After) counts as many times as loaded until then.
 //
+// - Time on the network and in connection setup is not load, unless the instance has stopped responding.
+// - Speed is no proof of health. Each turn of its own entitles an instance to a bounded part of another one's, and to none while it returns
+//   far more error statuses. The bound does not protect an instance that is in trouble: stalled, much slower than it was, or failing.
+// - The policies round_robin and random ignore load and error statuses; least_request compares only what is under way.
 // - An instance that does not connect, or that fails with five HTTP requests in a row while others do not, is ejected: it gets no connection
 //   until its time is over. Then one connection tries it; if that fails it is ejected for twice as long. At most half of the instances
 //   (rounded up) are ejected, and never all. The same becomes of one that does clearly worse than the others (outliers.h).
@@ -57,7 +61,11 @@ class InstanceUse {
 
  private:
   friend class Candidates;
+  void stop_waiting() const;
+  void leave();
+
   std::shared_ptr<InstanceState> state_;
+  mutable bool waits_ = true;  // for the connection or the response
 };
 
 struct Candidate {
@@ -76,22 +84,30 @@ class Candidates {
   // The list from now on; nothing happens if it is the one in force. What is known of an instance that stays is kept.
   void take(EndpointList list, MonoTime now);
   void set_options(const CandidateOptions& options) { options_ = options; }
+  void set_policy(model::Balancer policy) { policy_ = policy; }
   [[nodiscard]] std::size_t usable() const { return usable_; }
 
   // tried: ids of the instances that this connection has tried, which are not chosen again. sticky: of equal numbers comes the same
   // instance, on every host, and a change of the list moves no more of them than it must.
   [[nodiscard]] Candidate choose(std::span<const std::uint32_t> tried, MonoTime now, Rng& rng, std::optional<std::uint64_t> sticky = std::nullopt);
-  // The instance with this id, if it is still healthy.
-  [[nodiscard]] Candidate choose_again(std::uint32_t id);
+  // The instance with this id, if it is still healthy or, with any_health, listed.
+  [[nodiscard]] Candidate choose_again(std::uint32_t id, MonoTime now, bool any_health = false);
+  // Usable instances, then those on silent hosts, the most recently heard first. Omits the first `skip`.
+  [[nodiscard]] Candidate choose_last_resort(std::size_t skip, MonoTime now);
+  // Whether a usable instance is neither `own` nor in `tried`.
+  [[nodiscard]] bool has_other(std::uint32_t own, std::span<const std::uint32_t> tried) const;
   // The given instance, whatever its health, weight and ejection. None if it is not listed or was tried.
-  [[nodiscard]] Candidate choose_pinned(model::InstanceHash instance, std::span<const std::uint32_t> tried);
+  [[nodiscard]] Candidate choose_pinned(model::InstanceHash instance, std::span<const std::uint32_t> tried, MonoTime now);
 
   // How an attempt went, and how long the instance took for it. True: it is ejected for that; it comes back from an ejection.
   bool failed(const InstanceUse& use, Duration took, MonoTime now);
   bool connected(const InstanceUse& use, Duration took, MonoTime now);
   // The same of a request, which it had; took: until its answer began. Of an ejected instance only the one that tries it counts.
   bool failed_request(const InstanceUse& use, Duration took, MonoTime now);
-  bool answered(const InstanceUse& use, Duration took, MonoTime now);
+  // travel: the part of `took` that the request and its response spent on the network.
+  bool answered(const InstanceUse& use, Duration took, MonoTime now, Duration travel = {});
+  // The response has an error status that is no reason for an ejection, such as 404.
+  static void returned_error(const InstanceUse& use);
   // It had a request for so long and did not answer yet: that is load, and no failure, since callers decide how long they wait.
   static void waited(const InstanceUse& use, Duration took, MonoTime now);
   // It has asked for no requests until then. It gets some if the others are much more loaded.
@@ -118,9 +134,11 @@ class Candidates {
   [[nodiscard]] std::vector<std::shared_ptr<InstanceState>> states_for(const EndpointList& list);
   void regroup();
   void add_member(Zone& zone, std::uint32_t at);
-  [[nodiscard]] Candidate give(std::uint32_t at);
+  [[nodiscard]] Candidate give(std::uint32_t at, MonoTime now);
   [[nodiscard]] std::size_t due_for_a_try(MonoTime now);
   [[nodiscard]] std::uint32_t better_of_two(const Zone& zone, MonoTime now, Rng& rng);
+  [[nodiscard]] bool yields_turn(const InstanceState& own, InstanceState& other, MonoTime now, Rng& rng) const;
+  bool responded(const InstanceUse& use, Duration took, Duration travel, MonoTime now);
   [[nodiscard]] std::size_t stickiest(std::span<const std::uint32_t> tried, std::uint64_t sticky) const;
   [[nodiscard]] std::size_t next_untried(std::span<const std::uint32_t> tried, MonoTime now) const;
   [[nodiscard]] bool may_eject() const;
@@ -128,6 +146,7 @@ class Candidates {
   bool eject(InstanceState& state, MonoTime now);
 
   CandidateOptions options_;
+  model::Balancer policy_ = model::Balancer::Default;
   EndpointList list_;
   std::vector<std::shared_ptr<InstanceState>> states_;  // as in list_
   std::size_t usable_ = 0;

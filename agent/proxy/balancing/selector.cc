@@ -33,6 +33,7 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
   auto& ports = separate ? pools[Party{asked.caller->text(), pool}.name()] : pools[pool];
   Candidates& found = ports.try_emplace(port, options_).first->second;
   found.take(EndpointList(endpoints, &list->second), now);
+  found.set_policy(endpoints->balancer);
   if (separate) found.set_options(options_with(options_, *asked.upstream->passive_health_check));
   return &found;
 }

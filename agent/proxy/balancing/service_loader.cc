@@ -48,7 +48,7 @@ bool ServiceLoader::expects_certificate(const std::string& service, MonoTime now
 }
 
 ServiceWait::ServiceWait(net::Loop& loop, ServiceLoader& loader, std::set<std::string> services,
-                         OnDone on_done, For what)
+                         OnDone on_done, For what, Duration silence_timeout)
     : loader_(loader),
       services_(std::move(services)),
       on_done_(std::move(on_done)),
@@ -62,13 +62,16 @@ ServiceWait::ServiceWait(net::Loop& loop, ServiceLoader& loader, std::set<std::s
   }
   if (loader_.slots_.take(*services_.begin(), kServiceWaitersMax))
     position_ = loader_.waiters_.insert(loader_.waiters_.end(), this);
-  timer_.start_after(position_ && first_missing() != nullptr ? time_to_wait(loop.now()) : Duration{});
+  const bool waits = position_ && first_missing() != nullptr;
+  timer_.start_after(waits ? time_to_wait(loop.now(), silence_timeout) : Duration{});
 }
 
-Duration ServiceWait::time_to_wait(MonoTime now) const {
+Duration ServiceWait::time_to_wait(MonoTime now, Duration silence_timeout) const {
   const std::string& missing = *first_missing();
   if (what_ != For::Certificate && is_compiling(*loader_.snapshot_, missing)) return kRegexWaitMax;
   const auto& demand = loader_.snapshot_->demand;
+  if (what_ == For::Instances && demand != nullptr && demand->connected_until)
+    return std::max(demand->timeout, silence_timeout - (now - std::min(now, *demand->connected_until)));
   if (what_ == For::Instances) return demand == nullptr ? Duration{} : demand->timeout;
   const auto deadline = loader_.certificate_deadlines_.find(*services_.begin());
   return deadline == loader_.certificate_deadlines_.end() ? Duration{}

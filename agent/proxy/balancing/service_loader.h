@@ -59,8 +59,9 @@ class ServiceWait {
   enum class For : std::uint8_t { Instances, Certificate, Regexes };
 
   // REQUIRES at least one service. A wait for a certificate follows ServiceLoader::expects_certificate().
+  // A wait for instances lasts until the servers have been silent for `silence_timeout`, if that is later.
   ServiceWait(net::Loop& loop, ServiceLoader& loader, std::set<std::string> services, OnDone on_done,
-              For what = For::Instances);
+              For what = For::Instances, Duration silence_timeout = {});
   ~ServiceWait();
   ServiceWait(const ServiceWait&) = delete;
   ServiceWait& operator=(const ServiceWait&) = delete;
@@ -68,7 +69,7 @@ class ServiceWait {
  private:
   friend class ServiceLoader;
   [[nodiscard]] const std::string* first_missing() const;
-  [[nodiscard]] Duration time_to_wait(MonoTime now) const;
+  [[nodiscard]] Duration time_to_wait(MonoTime now, Duration silence_timeout) const;
   void finish();
 
   ServiceLoader& loader_;

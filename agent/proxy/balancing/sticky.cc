@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <bit>
 
 #include "base/hash.h"
@@ -47,6 +48,17 @@ std::string cookie(const model::HashPolicy& policy, const std::string& value) {
 }
 
 }  // namespace
+
+std::string sticky_client(const ProxySnapshot& snapshot, const CallerName& source, const net::Endpoint& address) {
+  const bool local = address.is_unix() || address.address().ip.is_loopback();
+  return local ? source.text() + snapshot.node_id.text() : address.address().ip.to_string();
+}
+
+std::optional<std::uint64_t> sticky_connection(const model::RouteChain& chain, const ProxySnapshot& snapshot, const CallerName& source,
+                                               const net::Endpoint& address) {
+  if (std::ranges::none_of(chain.connections_sticky_by(), &model::HashPolicy::source_ip)) return std::nullopt;
+  return xxh3_64(sticky_client(snapshot, source, address));
+}
 
 Sticky sticky(const std::vector<model::HashPolicy>& policies, const model::HttpFacts& request, std::string_view client, Rng& rng) {
   Sticky out;

@@ -42,11 +42,8 @@ void bind_login(StageContext& context) {
 Sticky hash_request(StageContext& context, const std::vector<model::HashPolicy>& policies,
                     const model::HttpFacts& facts) {
   if (policies.empty()) return {};
-  // Local applications have the same address on every host.
-  const net::Endpoint& address = context.from.address;
-  const bool local = address.is_unix() || address.address().ip.is_loopback();
-  const std::string client = local ? context.from.source.text() + context.worker.snapshot()->node_id.text()
-                                   : address.address().ip.to_string();
+  const std::string client =
+      sticky_client(*context.worker.snapshot(), context.from.source, context.from.address);
   return sticky(policies, facts, client, context.worker.rng());
 }
 

@@ -61,7 +61,9 @@ Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRe
   return Step::Continue;
 }
 
-Step select_instance(StageContext& context) {
+}  // namespace
+
+Asked selection_of(const StageContext& context) {
   const HttpOrigin& from = context.from;
   const RouteStage& route = context.call.stages().route;
   Asked asked{from.destination, from.port, {}, route.hash(), &from.source, context.upstream_settings()};
@@ -73,7 +75,13 @@ Step select_instance(StageContext& context) {
     asked.targets = {};
   }
   if (const BoundLogin* login = context.connection.login()) asked.affinities = login->affinities();
-  if (!context.instances.next(context.worker.selector(), asked, context.attempt.began))
+  return asked;
+}
+
+namespace {
+
+Step select_instance(StageContext& context) {
+  if (!context.instances.next(context.worker.selector(), selection_of(context), context.attempt.began))
     return context.respond(context.instances.nobody());
   const MeshEndpoint& endpoint = context.instances.endpoint();
   assign_recycled(context.attempt.endpoint, endpoint.instance_id);
@@ -129,7 +137,13 @@ net::HttpClientPool& application_pool(StageContext& context, std::string_view po
   if (const auto client = ingress_client_ip(context))
     if (auto* reserve = pools.client_reserve(instance, port, greeting, *client, context.attempt.reserve_slot))
       return *reserve;
-  return pools.program(instance, port, greeting, context.from.share_holder());
+  net::HttpClientPool& own = pools.own(instance, port, greeting, context.from.share_holder());
+  if (context.from.direction == Direction::Outbound && context.call.has_own_connection()) return own;
+  // Unlike a client's own connection, a stream has not been counted yet.
+  context.attempt.reserve_slot =
+      context.worker.admission().try_enter({context.from.share_holder(), instance.service});
+  const bool few = own.connections() + own.connections_opening() < kCallersOwnConnectionsMax;
+  return context.attempt.reserve_slot || few ? own : pools.shared(instance, port, greeting);
 }
 
 Step forward_to_application(StageContext& context) {
@@ -171,6 +185,7 @@ Step forward_to_agent(StageContext& context) {
   net::HttpRequest head = head_to_forward(context, /*to_application=*/false);
   head.headers.add(kInstanceHeader, endpoint.instance_id);
   head.headers.add(kPortHeader, context.instances.port());
+  if (context.instances.has_returned()) head.headers.add(kRetriesHeader, "0");  // the destination should wait
   if (!from.address.is_unix()) head.headers.add(kSourceHeader, context.connection.client_text());
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);
   const auto version =

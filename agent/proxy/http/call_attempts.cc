@@ -1,8 +1,9 @@
-// The attempts of an HttpCall: retries, backoff and timeouts.
+// The attempts of an HttpCall: retries, backoff, timeouts and silence.
 #include <algorithm>
 
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_hedge.h"
+#include "agent/proxy/transport/program_dial.h"
 #include "agent/proxy/worker_context.h"
 #include "base/text/time_text.h"
 
@@ -72,19 +73,80 @@ void HttpCall::send_kept() {
 }
 
 // The instance was unreachable, or failed the request.
-void HttpCall::try_elsewhere(EndReport why) {
+void HttpCall::try_elsewhere(EndReport why, bool may_wait_longer) {
   if (hedge_ && hedge_->take_over(why)) return;
   failed(why);
   server_.reset();
   current_.release();
-  instances_.exclude(was_reached(why.reason) || why.reason == ReasonCode::ConnectionLimit);
+  if (may_wait_longer)
+    instances_.postpone();
+  else
+    instances_.exclude(was_reached(why.reason) || why.reason == ReasonCode::ConnectionLimit);
+  const bool timed_out = why.reason == ReasonCode::HostTimeout || why.reason == ReasonCode::ConnectTimeout;
+  const bool outwaited = timed_out && !may_wait_longer && took() >= calls_.worker_.limits().silence_timeout;
   last_failure_ = std::make_unique<EndReport>(std::move(why));
-  if (!body_.is_replayable()) return refuse(last_failure());
+  if (!body_.is_replayable() || outwaited) return refuse(last_failure());
   if (calls_.from_.direction == Direction::Inbound ||
       !instances_.may_go_on(calls_.worker_.limits().attempts_max))
     return start_over();
   try_ended(last_failure());
   attempt();
+}
+
+// The destination's agent returns a request that its application does not accept, in case there is another
+// instance. A released agent does so even if told that there is none, so the request is repeated.
+bool HttpCall::may_wait_longer(ReasonCode refused, const net::HttpHeaders& response) const {
+  const ProxyLimits& limits = calls_.worker_.limits();
+  return refused == ReasonCode::ConnectTimeout && response.get(kLimitHeader) != kFinalTimeoutMark &&
+         instances_.has_chosen() && took() < limits.silence_timeout &&
+         (!instances_.has_returned() || calls_.worker_.loop().now() - current_.began >= limits.dial_time / 2);
+}
+
+EndReport HttpCall::silence_report() const {
+  if (current_.instance.empty())
+    return {ReasonCode::HostTimeout, "the destination agent is not responding", {}, current_.endpoint};
+  return {ReasonCode::ConnectTimeout, "the application is not accepting connections", {}, current_.endpoint};
+}
+
+void HttpCall::server_silent() {
+  if (finished_) return;
+  current_.silent = true;
+  if (current_.instance.empty()) return reconsider_silence();
+  // The pool's report ignores the instance's settings, and may precede the request's body.
+  const LocalInstance* instance = local_instance();
+  const net::Endpoint* address = instance == nullptr ? nullptr : find_dial(*instance, {});
+  if (address != nullptr && instance->limits.connect_timeout == Duration{})
+    reconsider_at(current_.asked + usual_dial_time(calls_.worker_.limits(), *instance, *address));
+}
+
+void HttpCall::reconsider_at(MonoTime when) {
+  if (!silence_timer_)
+    silence_timer_ = std::make_unique<net::Timer>(calls_.worker_.loop(), [this] {
+      if (waits_in_silence()) reconsider_silence();
+    });
+  silence_timer_->start_at(when);
+}
+
+// The source retains kReplayBytesMax of a body, and more may be on its way than has arrived.
+bool HttpCall::source_may_move() const {
+  return calls_.from_.is_agent() && !request_.head.headers.get(kRetriesHeader) && body_.is_replayable() &&
+         (has_whole_request() || sent_ <= kReplayBytesMax / 2);
+}
+
+// Moves the request if that is safe and there is another instance. Otherwise it waits, as it would directly.
+void HttpCall::reconsider_silence() {
+  if (calls_.from_.direction == Direction::Inbound) {
+    if (server_->waits() && source_may_move()) refuse(silence_report());
+    return;
+  }
+  WorkerContext& worker = calls_.worker_;
+  const MonoTime now = worker.loop().now();
+  const bool safe = status_ == 0 && body_.is_replayable() &&
+                    (server_->waits() || (may_be_repeated() && !calls_.is_login(request_.head)));
+  if (safe && instances_.has_other(worker.selector(), selection_of(stage_context()), now))
+    return try_elsewhere(silence_report(), /*may_wait_longer=*/true);
+  avoid_instance(silence_report());
+  if (safe && server_->waits()) reconsider_at(now + worker.limits().attempt_time);  // one may be registered
 }
 
 // Retries a request that an instance failed, if allowed. `undone`: the instance did not process it.
@@ -195,6 +257,7 @@ void HttpCall::try_timed_out() {
 }
 
 void HttpCall::out_of_time(EndReport report) {
+  if (waits_in_silence()) report = silence_report();
   if (status_ == 0 && instance_has_all()) {
     if (report.reason == ReasonCode::AnswerTimeout && terms().timeout_is_callers)
       given_up();

@@ -70,6 +70,18 @@ void HttpCall::failed(const EndReport& report) {
                                    reached ? "failures" : "unreachable", report);
 }
 
+// New calls go elsewhere, although this one may still succeed.
+void HttpCall::avoid_instance(const EndReport& why) {
+  if (!instances_.has_chosen()) return;
+  const MonoTime now = calls_.worker_.loop().now();
+  if (instances_.candidates().failed(instances_.chosen().use, Duration{}, now))
+    calls_.worker_.report_ejection(calls_.from_.destination, current_.endpoint, "unreachable", why);
+}
+
+void HttpCall::returned_error() {
+  if (instances_.has_chosen()) Candidates::returned_error(instances_.chosen().use);
+}
+
 void HttpCall::tally_retry() const {
   const ServiceName& called = calls_.from_.destination;
   calls_.worker_.call_tally().count_retry(
@@ -126,21 +138,26 @@ void HttpCall::tally(const model::CallEnd& ended, model::CallResult result,
                                      sent(), received(), from.direct != nullptr});
 }
 
-void HttpCall::succeeded() {
+void HttpCall::succeeded(const std::optional<TimeShares>& there) {
   const MonoTime now = current_.answered = calls_.worker_.loop().now();
   if (!instances_.has_chosen()) return;
   Candidates& candidates = instances_.candidates();
-  (void)candidates.answered(instances_.chosen().use, now - current_.asked, now);
-  calls_.learn(now - current_.asked, now);
+  const Duration waited = now - current_.asked;
+  const Duration away = there ? waited - std::min(there->application, waited) : Duration{};
+  const Duration travel = there ? away - std::min(there->mesh, away) : Duration{};
+  (void)candidates.answered(instances_.chosen().use, waited, now, travel);
+  calls_.learn(waited, now);
   leave_out(candidates, now);
 }
 
-void HttpCall::pass_on(net::HttpHeaders& answer) {
-  std::optional<TimeShares> there;
-  if (current_.instance.empty()) {  // another agent answers
-    there = parse_times(answer.get(net::kTimesHeader).value_or(""));
-    answer.remove(net::kTimesHeader);
-  }
+std::optional<TimeShares> HttpCall::take_times(net::HttpHeaders& answer) const {
+  if (!current_.instance.empty()) return std::nullopt;  // the application answers
+  const auto there = parse_times(answer.get(net::kTimesHeader).value_or(""));
+  answer.remove(net::kTimesHeader);
+  return there;
+}
+
+void HttpCall::pass_on(net::HttpHeaders& answer, const std::optional<TimeShares>& there) {
   if (calls_.worker_.taps().any_for_headers()) answer_headers_ = std::make_unique<net::HttpHeaders>(answer);
   if (!went_at_once() || calls_.is_mirror() || calls_.from_.direct || (!there && current_.instance.empty()))
     return;
@@ -179,6 +196,7 @@ void HttpCall::heed_retry_after(const net::HttpHeaders& headers) {
 void HttpCall::count_grpc(int status) {
   calls_.metrics_->count_grpc(status);
   grpc_status_ = status;
+  if (status != 0 && current_.answered != MonoTime{}) returned_error();
 }
 
 // The other host's agent has its own span of a try there.

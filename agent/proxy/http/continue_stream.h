@@ -60,6 +60,9 @@ class ContinueStream final : public net::HttpStream, net::HttpStreamObserver {
     timer_.start_after(kContinueDelay);
     if (observer_ != nullptr) observer_->on_connection();
   }
+  void on_silence() override {
+    if (observer_ != nullptr) observer_->on_silence();
+  }
   void on_writable() override {
     if (observer_ != nullptr) observer_->on_writable();
   }

@@ -125,6 +125,8 @@ void HttpCall::recheck() {
 }
 
 void HttpCall::start() {
+  if (calls_.overflows())
+    return refuse({ReasonCode::Overloaded, "the caller's unread responses exceed this agent's buffer budget (limits.buffer_mib)", {}});
   StageContext context = stage_context();
   const std::optional<std::string> compiling = awaited_regexes(context);
   if (!compiling) return arrive(context, {});
@@ -150,7 +152,8 @@ void HttpCall::await_service(const std::string& name, UniqueFunction<void()> the
     if (failure) refuse(*failure);
     else next();
   };
-  loading_ = std::make_unique<ServiceWait>(calls_.worker_.loop(), calls_.worker_.loader(), std::set{name}, std::move(done), what);
+  loading_ = std::make_unique<ServiceWait>(calls_.worker_.loop(), calls_.worker_.loader(), std::set{name}, std::move(done), what,
+                                           deadline_ == kNever ? calls_.worker_.limits().silence_timeout : Duration{});
 }
 
 void HttpCall::routed(StageContext& context, Duration waited) {
@@ -209,6 +212,7 @@ void HttpCall::request_data(ByteView data) {
   moved();
   for (const auto& filter : stages_.filters)
     if (Verdict verdict = filter->on_request_body(data)) return stop_by_filter(std::move(*verdict));
+  calls_.share_server(*server_, data.size());
   calls_.sent(data.size());
   sent_ += data.size();
   body_.forward(data, *server_);
@@ -245,6 +249,8 @@ void HttpCall::client_half_closed(Duration silence) {
 void HttpCall::client_left(std::string why) {
   if (answer_complete_ && status_ != kSwitchingStatus) return cut({ReasonCode::Connected, {}, {}});  // it need not finish its upload
   if (status_ == 0 && instance_has_all()) given_up();
+  // The pool reports silence that it already knows immediately, so a client that is just impatient is not counted.
+  if (waits_in_silence() && took() >= calls_.worker_.limits().dial_time) return cut(silence_report());
   cut({ReasonCode::ResetBySource, std::move(why), {}});
 }
 
@@ -257,6 +263,7 @@ void HttpCall::ClientSide::on_reset(net::HttpReset reset) { call.client_left(std
 
 void HttpCall::ServerSide::on_connection() {
   call.current_.waits.release();
+  call.current_.silent = false;
   call.current_.asked = call.calls_.worker_.loop().now();
 }
 
@@ -280,7 +287,9 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   }
   if (!answer.headers.get("date")) answer.headers.add("date", calls_.worker_.http().date());
   refused_ = refusal_in(answer);
-  if (refused_ && may_go_elsewhere(*refused_)) return try_elsewhere({*refused_, refusal_text(*refused_, current_.endpoint), {}, current_.endpoint});
+  if (refused_ && may_go_elsewhere(*refused_))
+    return try_elsewhere({*refused_, refusal_text(*refused_, current_.endpoint), {}, current_.endpoint}, may_wait_longer(*refused_, answer.headers));
+  const std::optional<TimeShares> there = take_times(answer.headers);
   const auto grpc_only = ends ? grpc_status_in(answer.headers) : std::nullopt;
   const int grpc = grpc_only.value_or(0);
   const auto status = static_cast<std::uint32_t>(grpc != 0 ? grpc : answer.status);
@@ -292,9 +301,11 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
     if (declared && try_again(report, grpc != 0)) return;
     failed(report);
   } else if (refused_) {
+    returned_error();
     if (hedge_ && hedge_->take_over()) return;
   } else {
-    succeeded();
+    succeeded(there);
+    if (answer.status >= 400) returned_error();
   }
   if (step_at_ != kNever) wake_at(kNever);
   if (hedge_) hedge_->answered();
@@ -304,7 +315,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   answer_ended_ = ends;
   if (!calls_.from_.is_agent() && is_grpc(answer.headers)) answer_messages_.emplace(0);
   if (grpc_only) count_grpc(*grpc_only);
-  pass_on(answer.headers);
+  pass_on(answer.headers, there);
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, nullptr);
   if (request_.is_private) make_private(answer);
   if (!stages_.route.cookie().empty()) answer.headers.add("set-cookie", stages_.route.cookie());
@@ -350,6 +361,7 @@ void HttpCall::go_away() {
 
 void HttpCall::answer_data(ByteView data) {
   moved();
+  calls_.share_server(*server_, data.size());
   calls_.received(data.size());
   received_ += data.size();
   const std::size_t received = data.size();
@@ -457,6 +469,7 @@ void HttpCall::refuse(const EndReport& report) {
   if (grpc != 0) count_grpc(grpc);
   net::HttpResponse answer = local_response(report, grpc);
   if (calls_.from_.is_agent()) adapt_reason_for_agent(report.reason, answer.headers);
+  if (calls_.from_.is_agent() && report.reason == ReasonCode::ConnectTimeout && !server_) answer.headers.add(kLimitHeader, kFinalTimeoutMark);  // the dial has ended
   const Bytes generated = std::exchange(answer.body, {});
   ByteView body = generated;
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, &report);
@@ -486,6 +499,7 @@ void HttpCall::let_go() {
   current_.inbound_slot.reset();
   current_.reserve_slot.reset();
   timer_.reset();
+  silence_timer_.reset();
   hedge_.reset();
   server_.reset();
   stages_.release_connections();

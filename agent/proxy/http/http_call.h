@@ -12,7 +12,7 @@
 // Each request has one, in a recycled block. State that few requests need is behind a pointer.
 //
 // Worker loop only. Belongs to HttpCalls, which destroys it. Routing and policy are in stages.h, and optional features in filters/.
-// call_attempts.cc has retries and timeouts, http_call.cc the streams, call_waits.cc the waits of filters, and call_feedback.cc the
+// call_attempts.cc has retries, timeouts and silence, http_call.cc the streams, call_waits.cc the waits of filters, and call_feedback.cc the
 // reports to load balancing.
 #pragma once
 
@@ -25,6 +25,7 @@
 #include "agent/proxy/http/request_body.h"
 #include "agent/proxy/http/stages.h"
 #include "agent/proxy/tcp/going_away.h"
+#include "agent/proxy/telemetry/mesh_tax.h"
 #include "base/recycling.h"
 #include "model/telemetry/call_result.h"
 #include "net/http/stream.h"
@@ -133,6 +134,9 @@ class HttpCall : public Recycled {
     void on_released_end(net::HttpHeaders trailers) override { call.request_ended(std::move(trailers)); }
     void on_writable() override;
     void on_half_close(Duration silence) override { call.client_half_closed(silence); }
+    void on_probe(net::Http2Probe probe) override {
+      if (call.server_) call.server_->probe(std::move(probe));
+    }
     void on_reset(net::HttpReset reset) override;
     HttpCall& call;
   };
@@ -143,6 +147,7 @@ class HttpCall : public Recycled {
     void on_end(net::HttpHeaders trailers) override { call.answer_complete(std::move(trailers)); }
     void on_writable() override;
     void on_connection() override;
+    void on_silence() override { call.server_silent(); }
     void on_reset(net::HttpReset reset) override { call.server_reset(std::move(reset)); }
     HttpCall& call;
   };
@@ -163,7 +168,15 @@ class HttpCall : public Recycled {
   [[nodiscard]] Step open(StageContext& context);
   void opened(Step step, StageContext& context);
   void send_kept();
-  void try_elsewhere(EndReport why);
+  void try_elsewhere(EndReport why, bool may_wait_longer = false);
+  void server_silent();
+  void reconsider_silence();
+  void reconsider_at(MonoTime when);
+  [[nodiscard]] bool waits_in_silence() const { return current_.silent && server_ && server_->waits(); }
+  [[nodiscard]] bool source_may_move() const;
+  [[nodiscard]] bool may_wait_longer(model::ReasonCode refused, const net::HttpHeaders& response) const;
+  [[nodiscard]] EndReport silence_report() const;
+  void avoid_instance(const EndReport& why);
   [[nodiscard]] bool try_again(const EndReport& why, bool undone = false);
   void failed_here(const EndReport& why);
   [[nodiscard]] bool take_retry();
@@ -200,10 +213,12 @@ class HttpCall : public Recycled {
   [[nodiscard]] bool grant_retry();  // by the service's budget
   void failed(const EndReport& report);
   void tally_retry() const;
-  void succeeded();
+  void succeeded(const std::optional<TimeShares>& there = std::nullopt);
   // One instance was asked once, with the whole request, and has done what it should.
   [[nodiscard]] bool went_at_once() const { return tries_ == 1 && !asked_again_ && !fault_ && (ends_ || body_.has_ended()) && current_.answered != MonoTime{}; }
-  void pass_on(net::HttpHeaders& answer);  // adds or consumes the timing header
+  [[nodiscard]] std::optional<TimeShares> take_times(net::HttpHeaders& answer) const;  // of the other agent
+  void pass_on(net::HttpHeaders& answer, const std::optional<TimeShares>& there);     // adds or records the timing
+  void returned_error();
   void given_up();                         // the client stopped waiting
   void leave_out(Candidates& candidates, MonoTime now);  // outlier detection
   void heed_retry_after(const net::HttpHeaders& headers);
@@ -245,6 +260,7 @@ class HttpCall : public Recycled {
   std::unique_ptr<InjectedFault> fault_;
   std::unique_ptr<GoingAway> going_away_;  // of a WebSocket
   std::optional<net::Timer> timer_;  // made when there is something to wait for
+  std::unique_ptr<net::Timer> silence_timer_;
   std::uint32_t retries_ = 0;
   std::uint32_t informed_ = 0;       // answers before the answer
   bool retry_taken_ = false;         // and not used yet

@@ -70,6 +70,13 @@ void HttpHedge::on_connection() {
   now_.asked = calls_.worker_.loop().now();
 }
 
+// The try continues, since the call's own may fail.
+void HttpHedge::on_silence() {
+  change_places();
+  call_.avoid_instance(call_.silence_report());
+  change_places();
+}
+
 void HttpHedge::on_reset(net::HttpReset reset) {
   // Else the connection was at its end, or our own handshakes are what is short: no fault of the instance.
   if (reset.again != net::HttpReset::Again::Here && reset.why.code != kOverloadedHere) {

@@ -41,6 +41,7 @@ class HttpHedge final : public net::HttpStreamObserver {
 
   void on_answer(net::HttpResponse answer, bool ends) override;
   void on_connection() override;
+  void on_silence() override;
   void on_data(ByteView) override {}  // not before an answer, from which on the call has it
   void on_end(net::HttpHeaders) override {}
   void on_reset(net::HttpReset reset) override;

@@ -30,6 +30,7 @@ struct HttpAttempt {
   MonoTime answered{};           // when successful response headers were handled
   BreakerPlace waits{};          // held while waiting for a connection
   bool beside = false;           // a hedged attempt, which must not pause
+  bool silent = false;           // the transport has reported silence, and no connection was opened since
   bool bound_to_client = false;  // `dedicated` lasts as long as the client's connection
   // Set if the request travels on a connection that serves only its client. Valid while the request is open.
   const HttpPools::Agent* dedicated = nullptr;
@@ -164,6 +165,8 @@ class DestinationStage {
   std::unique_ptr<Attached> attached_;  // null until a filter attaches a StreamFilter
 };
 
+// What the request selects among. Outbound only.
+[[nodiscard]] Asked selection_of(const StageContext& context);
 // Sets context.address, or responds if the local instance is unknown or has no such HTTP port.
 [[nodiscard]] Step resolve_port(StageContext& context);
 // REQUIRES context.instance.

@@ -78,7 +78,7 @@ void DirectConnection::start_handshake() {
     return check_caller(peer.uris, {domain, datacenter});
   };
   if (snapshot.incoming_tls13) options.min_version = net::TlsVersion::Tls13;
-  options.deadline = worker_.loop().now() + worker_.limits().handshake_time;
+  options.deadline = worker_.loop().now() + worker_.limits().silence_timeout;
   handshake_ = std::make_unique<net::TlsHandshake>(
       worker_.pool(), std::move(accepted_), std::move(options),
       [this](Result<std::unique_ptr<net::TlsStream>> result) { on_secured(std::move(result)); });
@@ -142,7 +142,7 @@ void DirectConnection::dial(const LocalInstance& instance) {
   timeouts_ = instance.timeouts;
   proxy_header_ = caller_header(instance.proxy_protocol, stream_->remote(), *port.address, source_.text());
   dial_ = std::make_unique<ProgramDial>(
-      worker_, instance, *port.address, kNever,
+      worker_, instance, *port.address, worker_.loop().now() + worker_.limits().silence_timeout,
       [this](Result<std::unique_ptr<net::ByteStream>> result) { on_dialed(std::move(result)); });
 }
 

@@ -75,7 +75,7 @@ void InboundConnection::start() {
   };
   if (!snapshot->sites->by_alias.empty())
     options.select_trust = [snapshot](std::string_view server_name) { return select_site_trust(*snapshot, server_name); };
-  options.deadline = worker_.loop().now() + worker_.limits().handshake_time;
+  options.deadline = worker_.loop().now() + worker_.limits().silence_timeout;
   handshake_ = std::make_unique<net::TlsHandshake>(
       worker_.pool(), std::move(accepted_), std::move(options),
       [this](Result<std::unique_ptr<net::TlsStream>> result) { secured(std::move(result)); });
@@ -173,7 +173,7 @@ void InboundConnection::start_pooled() {
 
 void InboundConnection::await_preface(const ServiceName& service, ByteView data) {
   timer_ = std::make_unique<net::Timer>(worker_.loop(), [this] { time_over(); });
-  timer_->start_after(worker_.limits().preface_time);
+  timer_->start_after(worker_.limits().silence_timeout);
   if (const Status place = admit(service); !place.ok()) return refuse({ReasonCode::Overloaded, place.error().message, {}});
   stream_->resume_reading();
   if (!data.empty()) on_data(data);
@@ -216,7 +216,9 @@ void InboundConnection::call(const Preface& preface) {
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)
     early_.insert(0, caller_header(instance->proxy_protocol, original_client(preface.source_address, stream_->remote(), source_), *port.address, source_.text()));
-  connect_ = std::make_unique<ProgramDial>(worker_, *instance, *port.address, kNever,
+  timeout_is_final_ = preface.waits || instance->limits.connect_timeout != Duration{};
+  const MonoTime deadline = preface.waits ? worker_.loop().now() + worker_.limits().silence_timeout : kNever;
+  connect_ = std::make_unique<ProgramDial>(worker_, *instance, *port.address, deadline,
                                            [this](Result<std::unique_ptr<net::ByteStream>> result) { dialled(std::move(result)); });
 }
 
@@ -237,6 +239,7 @@ void InboundConnection::dialled(Result<std::unique_ptr<net::ByteStream>> result)
 
 void InboundConnection::answer(const EndReport& report) {
   PrefaceStatus status{static_cast<std::uint32_t>(report.reason), report.text, report.rule};
+  if (report.reason == ReasonCode::ConnectTimeout && timeout_is_final_) status.rule = kFinalTimeoutMark;
   if (report.reason == ReasonCode::ConnectionLimit) {
     status.reason = static_cast<std::uint32_t>(ReasonCode::Overloaded);
     status.rule = kConnectionLimitMark;

@@ -66,6 +66,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::unique_ptr<EndReport> refusal_;  // set once the status of a refusal is sent
   std::optional<std::string> pending_host_;
   bool preface_done_ = false;
+  bool timeout_is_final_ = false;  // of the connection to the application
   bool peer_ended_ = false;
 };
 

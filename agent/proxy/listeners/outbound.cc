@@ -4,6 +4,7 @@
 
 #include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/balancing/instance_route.h"
+#include "agent/proxy/balancing/sticky.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/frontend_wait.h"
@@ -87,7 +88,7 @@ void OutboundConnection::call(const std::string& client) {
       if (failure) return instance_address_ || frontend_.port != 0 ? refuse(std::move(*failure)) : call_unloaded(client, std::move(*failure));
       call(client);
     };
-    loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_.text()}, std::move(done));
+    loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_.text()}, std::move(done), ServiceWait::For::Instances, worker_.limits().silence_timeout);
     return;
   }
   if (auto why_not = pin_instance()) {
@@ -117,7 +118,8 @@ void OutboundConnection::call(const std::string& client) {
   }
   pending_ = true;
   if (pinned_ == model::kAnyInstance) tries_->chain = find_chain(*snapshot_, destination_);
-  tries_->deadline = worker_.loop().now() + worker_.limits().setup_time;
+  tries_->deadline = worker_.loop().now() + worker_.limits().silence_timeout;
+  if (tries_->chain != nullptr) tries_->sticky = sticky_connection(*tries_->chain, *snapshot_, source_, client_->remote());
   next_attempt();
 }
 
@@ -321,8 +323,20 @@ void OutboundConnection::next_attempt() {
   }
   destination_ = tries_->attempts.service(tries_->service);
   tries_->began = now;
+  tries_->waits = !tries_->attempts.has_other(worker_.selector(), asked(), now);
+  if (tries_->waits && !tries_->recheck) tries_->recheck.emplace(worker_.loop(), [this] { recheck_alternatives(); });
+  if (tries_->waits) tries_->recheck->start_after(worker_.limits().attempt_time);
   if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
-  try_remote(tries_->attempts.endpoint(), tries_->attempts.is_last(attempts_max));
+  try_remote(tries_->attempts.endpoint());
+}
+
+// A replacement for a dead instance may be registered while the connection waits.
+void OutboundConnection::recheck_alternatives() {
+  if (!tries_->waits || tries_->dial == nullptr || tries_->dial->maybe_delivered()) return;
+  if (!tries_->attempts.has_other(worker_.selector(), asked(), worker_.loop().now())) return tries_->recheck->start_after(worker_.limits().attempt_time);
+  tries_->waits = false;
+  tries_->dial->cancel();
+  on_dial_failed({ReasonCode::HostTimeout, "timed out waiting for the destination agent", {}});
 }
 
 // destination_ is still that of the previous attempt.
@@ -338,7 +352,7 @@ void OutboundConnection::tally_attempt() {
 }
 
 Asked OutboundConnection::asked() const {
-  return {tries_->service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get(), {}, pinned_};
+  return {tries_->service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), tries_->sticky, &source_, tries_->upstream.get(), {}, pinned_};
 }
 
 void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
@@ -349,37 +363,41 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
   if (auto full = take_inbound_slot(*instance)) return attempt_failed(std::move(*full));
   tries_->connect = std::make_unique<ProgramDial>(
-      worker_, *instance, *port.address, tries_->deadline,
+      worker_, *instance, *port.address, tries_->waits ? tries_->deadline : kNever,
       [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
 }
 
 void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header) {
   tries_->connect.reset();
-  if (!result.ok()) return attempt_failed({dial_reason(result.error()), result.error().message, {}});
+  if (!result.ok()) {
+    const LocalInstance* instance = find_instance(*worker_.snapshot(), tries_->attempts.endpoint().instance_id);
+    const bool by_default = instance != nullptr && instance->limits.connect_timeout == Duration{};
+    return attempt_failed({dial_reason(result.error()), result.error().message, {}}, by_default && !tries_->waits && result.error().code == Code::Timeout);
+  }
   if (header != model::ProxyProtocol::None) response_key_ = 0;  // the header would look like the caller's data
   early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_.text()));
   on_dial_done(std::move(*result), {});
 }
 
-void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) {
+void OutboundConnection::try_remote(const MeshEndpoint& endpoint) {
   leave_local();
   HostTarget target = target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh, endpoint.node_id.text());
   target.alpn = kMeshTcpAlpn;
   target.offer_pooling = true;
   target.deadline = tries_->deadline;
   // The time of one attempt leaves room for others; the last one may use up what there is.
-  target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
+  target.attempt_time = tries_->waits ? Duration::max() : worker_.limits().attempt_time;
   target.party = party_.name();
   if (target.identity == nullptr && worker_.loader().expects_certificate(source_.text(), worker_.loop().now())) return await_certificate();
   if (target.identity == nullptr || target.trust == nullptr)
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
-  Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};
+  Preface preface{.instance = endpoint.instance_id, .port = tries_->attempts.port(), .waits = tries_->waits};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
-  tries_->dial = std::make_unique<RemoteDial>(worker_, source_, std::move(target), preface, *this);
+  tries_->dial = std::make_unique<RemoteDial>(worker_, source_, std::move(target), std::move(preface), *this);
   if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
 }
 
-void OutboundConnection::attempt_failed(EndReport report) {
+void OutboundConnection::attempt_failed(EndReport report, bool may_wait_longer) {
   worker_.metrics().attempt_failed(destination_, report.reason);
   const MonoTime now = worker_.loop().now();
   inbound_slot_.reset();
@@ -390,13 +408,8 @@ void OutboundConnection::attempt_failed(EndReport report) {
     worker_.report_ejection(destination_, tries_->attempts.endpoint().instance_id, "unreachable", report);
   tries_->last_failure = std::move(report);
   tries_->retry_due = true;
-  tries_->attempts.exclude(full);
+  may_wait_longer ? tries_->attempts.postpone() : tries_->attempts.exclude(full);
   next_attempt();
-}
-
-void OutboundConnection::attempt_succeeded(Duration took) {
-  if (tries_->attempts.candidates().connected(tries_->attempts.chosen().use, took, worker_.loop().now()))
-    LOG_INFO("ejected instance recovered", {"destination", destination_.text()}, {"endpoint", tries_->attempts.endpoint().instance_id});
 }
 
 void OutboundConnection::refuse(EndReport report) {
@@ -423,14 +436,21 @@ void OutboundConnection::on_data(ByteView data) {
 
 void OutboundConnection::on_end() { client_ended_ = true; }
 
-void OutboundConnection::on_failed(const Error& error) { cut({ReasonCode::ResetBySource, error.message, {}}); }
+// A client that gives up on a silent host is not the cause of the failure.
+void OutboundConnection::on_failed(const Error& error) {
+  const bool silent = tries_ && tries_->dial && tries_->dial->is_connecting() && worker_.loop().now() - tries_->began >= worker_.limits().attempt_time;
+  if (!silent) return cut({ReasonCode::ResetBySource, error.message, {}});
+  cut({ReasonCode::HostTimeout, "the client gave up waiting for the destination agent", {}, tries_->attempts.endpoint().instance_id});
+}
 
 // ---- the result of an attempt ----
 
 void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) {
   const bool remote = tries_->dial != nullptr;
   const bool early_sent = remote && !tries_->dial->reused();
-  attempt_succeeded(remote ? tries_->dial->answer_time() : worker_.loop().now() - tries_->began);
+  const MonoTime now = worker_.loop().now();
+  if (tries_->attempts.candidates().connected(tries_->attempts.chosen().use, now - tries_->began, now))
+    LOG_INFO("ejected instance recovered", {"destination", destination_.text()}, {"endpoint", tries_->attempts.endpoint().instance_id});
   client_->pause_reading();
   if (remote) {
     lease_ = tries_->dial->lease();
@@ -456,6 +476,8 @@ void OutboundConnection::on_dial_failed(DialFailure failure) {
   if (tries_->dial) worker_.loop().destroy_later(std::move(tries_->dial));
   client_->pause_reading();
   if (failure.in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure.reason);
+  const bool final = failure.rule == kFinalTimeoutMark;
+  if (final) failure.rule.clear();
   EndReport report{failure.reason, std::move(failure.text), std::move(failure.rule),
                    fmt::format("{} at {}", tries_->attempts.endpoint().instance_id, agent_location(*worker_.snapshot(), destination_, tries_->attempts.endpoint()))};
   // Other instances would say the same.
@@ -463,7 +485,11 @@ void OutboundConnection::on_dial_failed(DialFailure failure) {
   const bool policy = std::find(std::begin(kPolicy), std::end(kPolicy), report.reason) != std::end(kPolicy);
   if (policy || failure.overloaded_here) return refuse(std::move(report));
   if (failure.maybe_delivered) tries_->deadline = worker_.loop().now();  // it counts against the instance, and was the last attempt
-  attempt_failed(std::move(report));
+  const bool host_is_silent = report.reason == ReasonCode::HostTimeout && !tries_->waits && connect_timeout(*worker_.snapshot(), source_, destination_) == Duration{};
+  // A released agent does not wait for its application. Repeating the attempt has the same effect.
+  const bool may_repeat = !tries_->waits || worker_.loop().now() - tries_->began >= worker_.limits().dial_time / 2;
+  const bool queue_is_full = report.reason == ReasonCode::ConnectTimeout && !final && may_repeat;
+  attempt_failed(std::move(report), host_is_silent || queue_is_full);
 }
 
 void OutboundConnection::no_longer_pending() {

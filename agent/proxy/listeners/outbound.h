@@ -2,7 +2,7 @@
 // an ingress. Worker loop only.
 //
 // Steps: who calls (kernel; from outside: the service that lets it in) -> where to (route; ingress.h) -> which instances (candidates) -> one after the other until one connects,
-// bounded in number and time -> relay. An instance of this node is authorized here and dialled directly; another one is
+// bounded in number and time; the last one gets silence_timeout -> relay. An instance of this node is authorized here and dialled directly; another one is
 // asked for at its host. A connection to an instance's own address tries no other. What policy denies is not tried elsewhere. When all fail the program's connection is reset.
 #pragma once
 
@@ -43,6 +43,9 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
     Attempts attempts;
     MonoTime began{};  // the last one
     MonoTime deadline{};
+    bool waits = false;  // the last one has no alternative, so it may last until the deadline
+    std::optional<std::uint64_t> sticky;
+    std::optional<net::Timer> recheck;  // whether it has one by now
     EndReport last_failure;
     bool retry_due = false;  // last_failure counts as retried if another attempt follows
     ServiceName service;  // that the client called; destination_ follows the attempts
@@ -71,10 +74,10 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void next_attempt();
   void tally_attempt();
   void try_local(const MeshEndpoint& endpoint);
-  void try_remote(const MeshEndpoint& endpoint, bool is_last);
+  void try_remote(const MeshEndpoint& endpoint);
+  void recheck_alternatives();
   void local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header);
-  void attempt_failed(EndReport report);
-  void attempt_succeeded(Duration took);
+  void attempt_failed(EndReport report, bool may_wait_longer = false);
   void refuse(EndReport report);
   void no_longer_pending();
   [[nodiscard]] std::string with_caller(std::string text) const;

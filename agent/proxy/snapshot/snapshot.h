@@ -77,6 +77,8 @@ struct MeshEndpoint {
   std::uint16_t port = 0;  // as registered; not set in the list of main ports
   std::string zone{};      // of the host, for traffic reports
   net::Address direct_address{};  // of its direct port, for xDS; port 0 if it has none
+  // Not 0: it is unhealthy only because its host is silent. The host that fell silent last has the highest value.
+  std::uint64_t silent_since = 0;
 
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
   friend bool operator==(const MeshEndpoint&, const MeshEndpoint&) = default;
@@ -101,6 +103,7 @@ struct ServiceEndpoints {
   // Of an imported service: the peer's default subset, which gets all calls that are not for one instance.
   std::shared_ptr<const model::RouteTarget> default_target{};
   model::InboundLimits inbound_limits{};  // of instances whose sidecar does not override them; for `explain`
+  model::Balancer balancer = model::Balancer::Default;
 };
 // By service, and by model::RouteTarget::text() of its subsets.
 using EndpointTable = PersistentMap<std::string, std::shared_ptr<const ServiceEndpoints>>;
@@ -109,6 +112,7 @@ using UnloadedServices = PersistentMap<std::string, std::shared_ptr<const model:
 struct ServiceDemand {
   std::function<void(const std::string& service)> use;  // loads it, or keeps it loaded; any thread
   Duration timeout{};                                   // of a wait for it
+  std::optional<MonoTime> connected_until{};            // to a server; kNever: it still is
 };
 // What service-defaults of a local or other service say of the services that it calls; by its name. Most say nothing.
 using UpstreamTable = PersistentMap<std::string, std::shared_ptr<const model::UpstreamConfig>>;

@@ -89,13 +89,14 @@ MonoTime attempt_deadline(const HostTarget& target, MonoTime now) {
 }
 
 HostDial::HostDial(net::Loop& loop, net::HandshakePool& pool, const HostTarget& target, OnDone on_done)
-    : loop_(loop), pool_(pool), target_(target), on_done_(std::move(on_done)), asked_at_(loop.now()) {
-  MonoTime deadline = attempt_deadline(target, asked_at_);
-  if (target.connect_timeout != Duration{} && target.connect_timeout < deadline - asked_at_) deadline = asked_at_ + target.connect_timeout;
+    : loop_(loop), pool_(pool), target_(target), on_done_(std::move(on_done)) {
+  const MonoTime now = loop.now();
+  MonoTime deadline = attempt_deadline(target, now);
+  if (target.connect_timeout != Duration{} && target.connect_timeout < deadline - now) deadline = now + target.connect_timeout;
   const auto on_connected = [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); };
   if (target.trust == nullptr) {  // an HTTP pool can outlive its peering
     failure_timer_ = std::make_unique<net::Timer>(loop, [this] { connected(error(Code::Unavailable, "the peering was deleted")); });
-    failure_timer_->start_at(asked_at_);
+    failure_timer_->start_at(now);
   } else if (target.site != nullptr && target.site->route != nullptr) {
     tunnel_ = std::make_unique<federation::TunnelDial>(loop, *target.site->route, federation::TunnelKind::Data,
                                                        target.node_id, deadline, on_connected);
@@ -110,7 +111,6 @@ void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   gateway_responded_ = tunnel_ != nullptr && tunnel_->status().has_value();
   connect_.reset();
   tunnel_.reset();
-  connect_time_ = loop_.now() - asked_at_;
   if (result.ok()) return shake_hands(std::move(*result));
   const auto reason = result.error().code == Code::Timeout           ? ReasonCode::HostTimeout
                       : is_resource_shortage(result.error()) ? ReasonCode::Overloaded
@@ -160,7 +160,7 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
     return finish(DialFailure{ReasonCode::PeerUntrusted, fmt::format("certificate {} was revoked", peer.serial), {}, true});
   const auto reusable_until = pooled ? std::optional(reuse_deadline(**result)) : std::nullopt;
   (*result)->forget_handshake();
-  finish(SecuredHost{std::move(*result), std::move(peer), connect_time_, reusable_until});
+  finish(SecuredHost{std::move(*result), std::move(peer), reusable_until});
 }
 
 void HostDial::finish(std::variant<SecuredHost, DialFailure> result) {

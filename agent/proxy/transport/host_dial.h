@@ -62,7 +62,6 @@ struct HostTarget {
 struct SecuredHost {
   std::unique_ptr<net::TlsStream> stream;
   Peer peer;
-  Duration connect_time;  // without the handshake, which is mostly this host's own work
   std::optional<MonoTime> reusable_until{};  // set if the host chose mesh-tcp/2
 };
 
@@ -90,8 +89,6 @@ class HostDial {
   net::HandshakePool& pool_;
   const HostTarget& target_;
   OnDone on_done_;
-  MonoTime asked_at_;
-  Duration connect_time_{};
   std::string dialed_address_;  // of the gateway or host, if the target is in another site
   bool gateway_responded_ = false;
   std::unique_ptr<net::StreamConnect> connect_;

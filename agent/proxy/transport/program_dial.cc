@@ -7,12 +7,15 @@
 
 namespace mesh::proxy {
 
-ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done)
+Duration usual_dial_time(const ProxyLimits& limits, const LocalInstance& instance, const net::Endpoint& where) {
+  if (instance.limits.connect_timeout != Duration{}) return instance.limits.connect_timeout;
+  return where.address().ip.is_loopback() && !instance.tls ? limits.dial_time : limits.outside_dial_time;
+}
+
+ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done)
     : worker_(worker), on_done_(std::move(on_done)), tls_(instance.tls) {
-  const ProxyLimits& limits = worker.limits();
-  const bool plain_here = where.address().ip.is_loopback() && !tls_;
-  const Duration by_default = plain_here ? limits.dial_time : limits.outside_dial_time;
-  deadline_ = std::min(latest, worker.loop().now() + (instance.limits.connect_timeout != Duration{} ? instance.limits.connect_timeout : by_default));
+  const bool usual = deadline == kNever || instance.limits.connect_timeout != Duration{};
+  deadline_ = usual ? worker.loop().now() + usual_dial_time(worker.limits(), instance, where) : deadline;
   for (auto ip = instance.more_addresses.rbegin(); ip != instance.more_addresses.rend(); ++ip) left_.emplace_back(*ip, where.address().port);
   left_.push_back(where);
   if (left_.size() > 1) next_.emplace(worker.loop(), [this] { try_next(); });

@@ -25,6 +25,7 @@
 namespace mesh::proxy {
 
 class TransportContext;
+struct ProxyLimits;
 
 inline constexpr Duration kNextAddressAfter = milliseconds(250);
 
@@ -32,8 +33,8 @@ class ProgramDial {
  public:
   using OnDone = UniqueFunction<void(Result<std::unique_ptr<net::ByteStream>>)>;
 
-  // where: find_dial() of the instance. latest: bounds the time that the worker's limits give.
-  ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done);
+  // where: find_dial() of the instance. deadline: kNever for usual_dial_time(). The instance's own connect timeout replaces it.
+  ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done);
   ProgramDial(const ProgramDial&) = delete;
   ProgramDial& operator=(const ProgramDial&) = delete;
 
@@ -54,6 +55,9 @@ class ProgramDial {
   std::optional<OutsideServer> tls_;
   std::unique_ptr<net::TlsHandshake> handshake_;
 };
+
+// How long a call waits for the application to accept a connection if it has another instance to go to.
+[[nodiscard]] Duration usual_dial_time(const ProxyLimits& limits, const LocalInstance& instance, const net::Endpoint& where);
 
 // What the error of a dial means to whoever called.
 [[nodiscard]] model::ReasonCode dial_reason(const Error& error);

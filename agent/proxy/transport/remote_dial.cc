@@ -19,12 +19,12 @@ std::string pool_host_of(const HostTarget& target) {
 
 }  // namespace
 
-RemoteDial::RemoteDial(TransportContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer)
+RemoteDial::RemoteDial(TransportContext& worker, const CallerName& source, HostTarget target, Preface preface, DialObserver& observer)
     : worker_(worker),
       loop_(worker.loop()),
       generation_(worker.tcp_pool().generation()),
       target_(std::move(target)),
-      preface_(encode_preface(preface)),
+      preface_(std::move(preface)),
       observer_(&observer),
       status_timer_(loop_, [this] { status_timed_out(); }) {
   std::optional<PooledConnection> pooled = worker.tcp_pool().take({source, target_.service}, pool_host_of(target_));
@@ -64,7 +64,6 @@ void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
   if (auto fault = check_new_peer(*worker_.snapshot(), host.peer, target_.trust.get())) return fail({fault->reason, std::move(fault->text), {}});
   stream_ = std::move(host.stream);
   peer_ = std::move(host.peer);
-  answer_time_ = host.connect_time;
   if (host.reusable_until)
     lease_ =
         PoolLease{generation_, *host.reusable_until, target_.site == nullptr ? nullptr : target_.site->route};
@@ -75,10 +74,13 @@ void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
 void RemoteDial::send_preface(ByteView early, MonoTime deadline) {
   stream_->set_observer(this);
   if (lease_) stream_->begin_stream();
-  const ByteView pieces[] = {preface_, early};
+  // A new connection soon replaces a pooled one without a status, so the destination must not keep dialing for that.
+  const bool waits = std::exchange(preface_.waits, preface_.waits && !reused_);
+  const Bytes frame = encode_preface(preface_);
+  preface_.waits = waits;
+  const ByteView pieces[] = {frame, early};
   has_early_ = !early.empty();
   stream_->write(pieces);
-  asked_at_ = loop_.now();
   status_timer_.start_at(deadline);
   stream_->resume_reading();
 }
@@ -103,7 +105,6 @@ void RemoteDial::on_data(ByteView data) {
   if (reason == ReasonCode::Overloaded && status->rule == kConnectionLimitMark) return fail({ReasonCode::ConnectionLimit, status->text, {}});
   if (reason != ReasonCode::Connected) return fail({reason, status->text, status->rule});
   status_timer_.stop();
-  answer_time_ += loop_.now() - asked_at_;
   stream_->pause_reading();
   std::exchange(observer_, nullptr)->on_dial_done(std::move(stream_), data);
 }

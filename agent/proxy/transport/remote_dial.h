@@ -31,7 +31,7 @@ class DialObserver {
 
 class RemoteDial final : net::StreamObserver {
  public:
-  RemoteDial(TransportContext& worker, const CallerName& source, HostTarget target, const Preface& preface, DialObserver& observer);
+  RemoteDial(TransportContext& worker, const CallerName& source, HostTarget target, Preface preface, DialObserver& observer);
   ~RemoteDial() override;
   RemoteDial(const RemoteDial&) = delete;
   RemoteDial& operator=(const RemoteDial&) = delete;
@@ -43,8 +43,9 @@ class RemoteDial final : net::StreamObserver {
   [[nodiscard]] const std::optional<PoolLease>& lease() const { return lease_; }  // likewise
   // The connection came from the pool, and none of the application's bytes have been sent.
   [[nodiscard]] bool reused() const { return reused_; }
-  // What host and program took to answer, without the handshake, which is mostly this host's own work.
-  [[nodiscard]] Duration answer_time() const { return answer_time_; }
+  // The instance may have received bytes of the application, so no other instance may get them.
+  [[nodiscard]] bool maybe_delivered() const { return has_early_; }
+  [[nodiscard]] bool is_connecting() const { return dial_ != nullptr; }
   // Nothing is called from here on.
   void cancel();
 
@@ -62,7 +63,7 @@ class RemoteDial final : net::StreamObserver {
   net::Loop& loop_;
   const std::uint64_t generation_;  // of the pool when target_ was made
   const HostTarget target_;
-  const Bytes preface_;
+  Preface preface_;
   DialObserver* observer_;  // null once it has been told the result
   std::unique_ptr<HostDial> dial_;
   std::unique_ptr<net::TlsStream> stream_;
@@ -71,8 +72,6 @@ class RemoteDial final : net::StreamObserver {
   bool reused_ = false;
   FrameReader reader_;
   net::Timer status_timer_;
-  MonoTime asked_at_;
-  Duration answer_time_{};
   bool has_early_ = false;  // bytes of the program follow the preface, and no status has refused them
 };
 

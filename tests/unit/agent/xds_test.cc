@@ -216,6 +216,41 @@ TEST_CASE("calls fail if xDS cannot express what blocks or changes them, and exp
             "RequestMirror is not applied\nhas no direct port, so it gets no proxyless calls\n");
 }
 
+TEST_CASE("xDS passes on the balancing policy, except of a service that the caller may not call") {
+  World world;
+  const auto cluster = [&world](const std::string& name, model::Balancer policy) {
+    auto known = std::make_shared<proxy::ServiceEndpoints>(*find_endpoints(world.snapshot, name));
+    known->balancer = policy;
+    auto table = std::make_shared<proxy::EndpointTable>(*world.snapshot.endpoints);
+    table->set(name, std::move(known));
+    world.snapshot.endpoints = std::move(table);
+    return Translation(world.snapshot, "web").cluster(name).body;
+  };
+  EXPECT_EQ(text_at(cluster("api", model::Balancer::Maglev), {6}), "2");
+  EXPECT_EQ(text_at(cluster("secret", model::Balancer::Maglev), {6}), "");
+  EXPECT_EQ(text_at(cluster("api", model::Balancer::LeastRequest), {41, 1, 4, 2, 2, 1, 1, 4, 1}),
+            "least_request round_robin");
+  EXPECT_EQ(text_at(cluster("api", model::Balancer::Random), {6}), "");
+  EXPECT(contains(world.explained(), "no policy random"));
+  world.configure(R"([{"Kind": "service-resolver", "Name": "api", "LoadBalancer": {"Policy": "maglev",
+                       "HashPolicies": [{"Field": "header", "FieldValue": "X-User"}]}}])");
+  EXPECT_EQ(text_at(world.routes(), {2, 3, 2, 15, 1, 1}), "x-user");
+}
+
+TEST_CASE("xDS lists an instance on a silent host only if there is no other") {
+  World world;
+  proxy::MeshEndpoint silent = instance(2);
+  silent.healthy = false;
+  silent.silent_since = 1;
+  const auto ports = [&world] {
+    return text_at(Translation(world.snapshot, "web").endpoints("api").body, {2, 2, 1, 1, 1, 3});
+  };
+  world.set("api", {instance(1), silent});
+  EXPECT_EQ(ports(), "1");
+  world.set("api", {silent});
+  EXPECT_EQ(ports(), "2");
+}
+
 TEST_CASE("xDS endpoints follow health, weights, zones and failover") {
   World world;
   world.set("api", {instance(1), instance(2, 3), instance(0), instance(3, 1, false)});

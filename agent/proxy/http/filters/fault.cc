@@ -43,6 +43,9 @@ class ThrottledStream final : public net::HttpStream, net::HttpStreamObserver {
   void on_connection() override {
     if (observer_ != nullptr) observer_->on_connection();
   }
+  void on_silence() override {
+    if (observer_ != nullptr) observer_->on_silence();
+  }
   void on_writable() override {
     if (observer_ != nullptr) observer_->on_writable();
   }

@@ -51,6 +51,21 @@ TEST_CASE("each step of a connection is told, and what stands in its way") {
             "error policy web -> db: denied by the default (DENIED_BY_DEFAULT)\n");
 }
 
+TEST_CASE("the balancing policy and a silent host are reported") {
+  ProxySnapshot snapshot = site(true);
+  auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(snapshot, "db"));
+  snapshot.endpoints = table_of<EndpointTable>({{"db", db}});
+  const auto says = [&](std::string_view line) { return text(snapshot, "web", "db").find(line) != std::string::npos; };
+  db->balancer = model::Balancer::RoundRobin;
+  EXPECT(says("ok balancing db: instances are selected by the policy round_robin"));
+  db->balancer = model::Balancer::Maglev;
+  EXPECT(says("warning balancing db: policy maglev has nothing to hash"));
+  db->ports["main"][0].healthy = false;
+  db->ports["main"][0].silent_since = 1;
+  EXPECT(says("only as a last resort"));
+  EXPECT_FALSE(says("NO_HEALTHY_INSTANCE"));
+}
+
 TEST_CASE("a service of another host and one that nobody knows") {
   EXPECT_EQ(text(site(true), "api", "cache"),
             "ok caller api: is not on this host; run explain on its host to check how its processes are identified\n"

@@ -88,6 +88,30 @@ TEST_CASE("a host uses its own instances although its catalog says that the host
   EXPECT_FALSE(fail(kOwn, "_node_maintenance")[0].usable());
 }
 
+TEST_CASE("an instance is a last resort only if its host is silent and nothing else is wrong") {
+  World world;
+  const auto fail = [&world](std::string_view check_id, std::string_view output) {
+    model::Check check;
+    check.node_id = kOther;
+    check.check_id = check_id;
+    check.output = output;
+    check.status = model::CheckStatus::Critical;
+    world.apply({row_of(check)});
+    return proxy::find_endpoints(*world.update(), "db")->ports.at("main")[1].silent_since != 0;
+  };
+  EXPECT_FALSE(fail(model::kSerfHealth, model::kAgentStoppedOutput));
+  EXPECT(fail(model::kSerfHealth, "Agent not live or unreachable"));
+  EXPECT_FALSE(fail("_node_maintenance", ""));
+}
+
+TEST_CASE("a resolver's policy reaches the endpoints") {
+  World world;
+  model::ConfigEntry resolver{.kind = model::ConfigKind::ServiceResolver, .name = "db"};
+  resolver.load_balancer.policy = model::Balancer::RoundRobin;
+  world.apply({{model::config_table(resolver.kind), model::config_key(resolver.kind, resolver.name), encode(resolver)}});
+  EXPECT(proxy::find_endpoints(*world.update(), "db")->balancer == model::Balancer::RoundRobin);
+}
+
 TEST_CASE("a mesh address leads to the service's endpoints, with the mesh port of their hosts") {
   World world;
   const auto snapshot = world.update();

@@ -120,16 +120,100 @@ TEST_CASE("a failure is followed by each other instance once") {
   EXPECT(seen == std::map<std::string, int>{{"i0", 1}, {"i1", 1}, {"i2", 1}, {"i3", 1}});
 }
 
-TEST_CASE("an instance that is slow to connect has few connections, and its share again when it is fast") {
-  Service service(many("i", 4));
+TEST_CASE("the time to set up a connection is not load") {
+  Service service(many("i", 2));
   service.slow["i1"] = milliseconds(200);
-  service.run(seconds(60));
-  EXPECT_EQ(service.share("i1"), (Range{0, 0.1}));
-  EXPECT_EQ(service.share("i0"), (Range{32, 35}));
-  service.slow.clear();
-  service.run(seconds(60));
   service.run(seconds(10));
-  EXPECT_EQ(service.share("i1"), (Range{24, 26}));
+  EXPECT_EQ(service.share("i1"), (Range{49, 51}));
+}
+
+// Clients that each send their next request when they have the response to the previous one.
+struct Clients {
+  struct Instance {
+    Duration takes;
+    Duration travel{};
+    bool not_found = false;
+    bool tcp = false;  // `travel` is the setup, and `takes` how long the connection stays open
+  };
+  explicit Clients(std::vector<Instance> all, model::Balancer policy = model::Balancer::Default)
+      : instances(std::move(all)), service(many("", static_cast<int>(instances.size()))) {
+    service.candidates.set_policy(policy);
+  }
+  void ask() {
+    Candidate chosen = service.candidates.choose({}, service.now, service.rng);
+    const Instance& one = instances[std::stoul(chosen.endpoint->instance_id)];
+    ++service.taken[chosen.endpoint->instance_id];
+    waiting.emplace(service.now + one.travel + (one.tcp ? Duration{} : one.takes), std::pair(std::move(chosen), one));
+  }
+  // The share of the first instance.
+  double run(Duration time = seconds(5)) {
+    service.taken.clear();
+    for (const MonoTime end = service.now + time; service.now < end; service.now += milliseconds(1)) {
+      while (!waiting.empty() && waiting.begin()->first <= service.now) {
+        auto& [chosen, one] = waiting.begin()->second;
+        if (one.tcp) service.candidates.connected(chosen.use, one.travel, service.now);
+        else service.candidates.answered(chosen.use, one.takes + one.travel, service.now, one.travel);
+        if (one.not_found) Candidates::returned_error(chosen.use);
+        if (one.tcp) service.open.emplace(service.now + one.takes, std::move(chosen.use));
+        waiting.erase(waiting.begin());
+      }
+      while (!service.open.empty() && service.open.begin()->first <= service.now) service.open.erase(service.open.begin());
+      if (waiting.size() + service.open.size() < 32) ask();
+    }
+    return service.share("0");
+  }
+  std::vector<Instance> instances;
+  Service service;
+  std::multimap<MonoTime, std::pair<Candidate, Instance>> waiting;
+};
+
+constexpr Duration kFast = milliseconds(1);
+constexpr Duration kUsual = milliseconds(50);
+
+TEST_CASE("distance is not load") {
+  for (const bool tcp : {false, true})
+    for (const Duration travel : {milliseconds(8), milliseconds(90)})
+      EXPECT_EQ(Clients({{.takes = kUsual, .tcp = tcp}, {.takes = kUsual, .travel = travel, .tcp = tcp}}).run(), (Range{47, 56}));
+}
+
+TEST_CASE("speed alone earns a bounded share") {
+  for (const auto policy : {model::Balancer::Default, model::Balancer::LeastRequest}) {
+    EXPECT_EQ(Clients({{kFast}, {kUsual}}, policy).run(), (Range{65, 71}));
+    EXPECT_EQ(Clients({{kFast}, {kUsual}, {kUsual}, {kUsual}}, policy).run(), (Range{40, 51}));
+  }
+}
+
+TEST_CASE("a slow instance is avoided, also in a pair once it freezes or degrades") {
+  EXPECT_EQ(Clients({{milliseconds(200)}, {kFast}, {kFast}}).run(), (Range{0, 2}));
+  for (const Duration takes : {Duration(seconds(1)), Duration(hours(1))}) {
+    Clients clients({{kFast}, {kFast}});
+    EXPECT_EQ(clients.run(), (Range{49, 51}));
+    clients.instances[0].takes = takes;
+    clients.service.now += milliseconds(1);
+    for (int n = 0; n < 10; ++n) clients.ask();
+    clients.service.now += milliseconds(100);
+    EXPECT_EQ(clients.run(), (Range{0, 2}));
+  }
+}
+
+TEST_CASE("an instance with far more 404s than its peers is not preferred, and equal ones are left alone") {
+  for (const auto policy : {model::Balancer::Default, model::Balancer::LeastRequest}) {
+    Clients clients({{.takes = kFast, .not_found = true}, {kUsual}}, policy);
+    EXPECT_EQ(clients.run(), (Range{20, 30}));
+    clients.instances[0] = {kUsual};
+    (void)clients.run(seconds(1));
+    EXPECT_EQ(clients.run(), (Range{45, 55}));
+  }
+  EXPECT_EQ(Clients({{.takes = kUsual, .not_found = true}, {.takes = kUsual, .not_found = true}}).run(), (Range{49, 51}));
+}
+
+TEST_CASE("round_robin and random ignore load") {
+  EXPECT_EQ(Clients({{kFast}, {kUsual}}, model::Balancer::RoundRobin).run(), (Range{49.9, 50.1}));
+  Clients by_chance({{kFast}, {kUsual}}, model::Balancer::Random);
+  EXPECT_EQ(by_chance.run(), (Range{46, 54}));
+  std::string order;
+  for (int n = 0; n < 40; ++n) order += by_chance.service.candidates.choose({}, by_chance.service.now, by_chance.service.rng).endpoint->instance_id;
+  EXPECT_NE(order.find("00"), std::string::npos);
 }
 
 TEST_CASE("who keeps its connections for longer gets fewer new ones") {
@@ -137,6 +221,7 @@ TEST_CASE("who keeps its connections for longer gets fewer new ones") {
   service.lasts = seconds(1000);
   std::vector<Candidate> old;
   while (old.size() < 1200) old.push_back(service.candidates.choose({}, service.now, service.rng));
+  for (const Candidate& one : old) service.candidates.connected(one.use, milliseconds(1), service.now);
   std::erase_if(old, [](const Candidate& one) { return one.endpoint->instance_id != "i0"; });  // the others' have ended
   service.run(milliseconds(800));
   EXPECT_EQ(service.taken["i0"], (Range{20, 90}));

@@ -53,6 +53,45 @@ TEST_CASE("selection limits attempts per target and fails over only from an unre
   EXPECT_EQ(host.exhaust(true), "db:sql ");
 }
 
+TEST_CASE("a call returns to a silent instance once the others have failed") {
+  SelectorHost host;
+  host.add("db", "sql", 1);
+  const model::RouteTarget targets[] = {{"db"}, {"standby"}};
+  const Asked asked{host.service, host.port, targets};
+  Attempts attempts;
+  REQUIRE(attempts.next(host.selector, asked, host.now));
+  EXPECT_FALSE(attempts.has_other(host.selector, asked, host.now));  // an empty failover target is none
+  host.add("standby", "", 1);
+  EXPECT(attempts.has_other(host.selector, asked, host.now));
+  attempts.postpone();
+  REQUIRE(attempts.next(host.selector, asked, host.now));
+  EXPECT_EQ(attempts.endpoint().instance_id, "standby0");
+  attempts.exclude();
+  REQUIRE(attempts.next(host.selector, asked, host.now));
+  EXPECT_EQ(attempts.endpoint().instance_id, "db0");
+  EXPECT_FALSE(attempts.has_other(host.selector, asked, host.now));
+  attempts.exclude();
+  EXPECT_FALSE(attempts.next(host.selector, asked, host.now));
+}
+
+TEST_CASE("instances on silent hosts are the last resort, the most recently heard first") {
+  SelectorHost host;
+  host.add("db", "sql", 3);
+  auto silent = std::make_shared<ServiceEndpoints>(**host.table->find("db"));
+  std::uint64_t since = 0;  // the first one is unhealthy for another reason
+  for (MeshEndpoint& endpoint : silent->ports["sql"]) {
+    endpoint.healthy = false;
+    endpoint.silent_since = since++;
+  }
+  host.table->set("db", silent);
+  EXPECT_EQ(host.exhaust(false), "db:sql db:sql ");
+  Attempts attempts;
+  REQUIRE(attempts.next(host.selector, {host.service, host.port}, host.now));
+  EXPECT_EQ(attempts.endpoint().instance_id, "db2");
+  host.add("standby", "", 1);
+  EXPECT_EQ(host.exhaust(false), "standby: ");
+}
+
 TEST_CASE("selection shares ejections, except with a caller that has its own passive health check") {
   SelectorHost host;
   host.add("db", "sql", 2);

@@ -237,4 +237,24 @@ TEST_CASE("a gRPC-Web body that arrives while its service loads is decoded") {
   EXPECT(site.server.requests.at(1)->body == Bytes(4, '\0') + "\1x");
 }
 
+TEST_CASE("a call waits for its service until the servers have been silent for silence_timeout") {
+  HttpSite site;
+  Host& host = site.two.a;
+  Unloaded db(host, "db");
+  const auto lose_servers = [&](Duration ago) {
+    const ServiceDemand demand{host.next.demand->use, milliseconds(1), site.two.loop.now() - ago};
+    host.next.demand = std::make_shared<const ServiceDemand>(demand);
+    host.publish();
+  };
+  lose_servers(kSilenceTimeout);
+  CallingProgram failing(site.two.loop, host.mesh_address());
+  EXPECT(site.two.is_reset(failing));
+  lose_servers({});
+  CallingProgram waiting(site.two.loop, host.mesh_address());
+  waiting.write("GET / HTTP/1.1\r\nHost: db\r\n\r\n");
+  site.two.loop.run_until([] { return false; }, milliseconds(50));
+  db.load();
+  REQUIRE(site.two.until([&] { return waiting.seen.received.ends_with("GET / "); }));
+}
+
 }  // namespace mesh::proxy::service_loader_test

@@ -109,8 +109,8 @@ TEST_CASE("a failure of one try does not reach the client while the other one is
 }
 
 TEST_CASE("a second try for which our own handshakes have no time blames nobody") {
-  HttpSite site({.setup_time = milliseconds(100)}, {.threads = 1, .begun_max = 1, .sessions_max = 1});
-  // Connects to db-1's agent. On a slow machine, a handshake can exceed the setup time.
+  HttpSite site({.silence_timeout = milliseconds(100)}, {.threads = 1, .begun_max = 1, .sessions_max = 1});
+  // Connects to db-1's agent. On a slow machine, a handshake can exceed that timeout.
   for (int attempt = 0; site.get("/") != "200 GET / "; ++attempt) REQUIRE(attempt < 100);
   const double failures = site.two.a.metric("meshd_proxy_attempt_failures_total");
   net::StreamPair silent(site.two.loop);

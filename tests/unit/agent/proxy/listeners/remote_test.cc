@@ -190,8 +190,8 @@ TEST_CASE("roots with one subject are told apart by their keys, and a root issue
   EXPECT_EQ(two.b.closed("inbound", "PEER_NO_LONGER_TRUSTED"), 1);
 }
 
-TEST_CASE("a service with one instance has the whole setup time for it, one with two goes on after the time of an attempt") {
-  TwoHosts two({.attempt_time = milliseconds(100), .setup_time = seconds(1)});
+TEST_CASE("a service with one instance waits silence_timeout for it, one with two goes on after the time of an attempt") {
+  TwoHosts two({.silence_timeout = seconds(1), .attempt_time = milliseconds(100)});
   Program frozen(two.loop, "127.0.0.34:0");  // accepts and says nothing
   MeshEndpoint stuck = two.b.endpoint("db-0");
   stuck.node_id = model::NodeId("stuck");
@@ -213,7 +213,7 @@ TEST_CASE("a service with one instance has the whole setup time for it, one with
 }
 
 TEST_CASE("a handshake that gets no turn in time is OVERLOADED here: no other instance is tried and none is blamed") {
-  TwoHosts two({.setup_time = milliseconds(100)}, TestAuthority(), {.threads = 1, .begun_max = 1, .sessions_max = 1});
+  TwoHosts two({.silence_timeout = milliseconds(100)}, TestAuthority(), {.threads = 1, .begun_max = 1, .sessions_max = 1});
   net::StreamPair silent(two.loop);
   net::TlsClientOptions options;
   options.trust = two.a.ids.trust;
@@ -387,7 +387,7 @@ TEST_CASE("an instance of another service cannot be reached through this one's n
 }
 
 TEST_CASE("who is silent is cut off: before the handshake, before the preface, after a refusal") {
-  TwoHosts two({.handshake_time = milliseconds(50), .preface_time = milliseconds(50)});
+  TwoHosts two({.silence_timeout = milliseconds(50)});
   CallingProgram silent(two.loop, two.b.proxy->inbound_address());
   REQUIRE(two.until([&] { return silent.seen.ended || silent.seen.failure; }));
   ByHand peer(two, two.authority.service("web"), db_name());

@@ -168,7 +168,7 @@ struct Sites {
 };
 
 TEST_CASE("one peer's stalled handshakes leave room for another peer behind the same gateway") {
-  TwoHosts two({.inbound_pending_max = 32, .preface_time = hours(1)});
+  TwoHosts two({.inbound_pending_max = 32, .silence_timeout = hours(1)});
   Sites sites(two);
   TestAuthority north_ca("north");
   set_peers(two.b, {sites.east, peering_with("north", kNorth, north_ca)});
