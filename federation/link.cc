@@ -3,6 +3,7 @@
 #include <limits>
 
 #include "federation/tunnel_set.h"
+#include "net/http2/receive_window.h"
 #include "net/loop/loop.h"
 
 namespace mesh::federation {
@@ -19,12 +20,13 @@ HeaderKind link_kind(const LinkSlot& slot) {
   return slot.data ? HeaderKind::DataLink : HeaderKind::ControlLink;
 }
 
-net::Http2Options link_session_options(const PeerLinkMetrics& metrics) {
+net::Http2Options link_session_options(const PeerLinkMetrics& metrics, std::shared_ptr<FairBudget> windows) {
   net::Http2Options options;
-  options.wan = true;
+  options.paced = true;
   options.streams_max = kLinkStreamsMax;
-  options.stream_window_bytes = kTunnelWindowBytesMin;
-  options.connection_window_bytes = 8 * kTunnelWindowBytesMax;
+  options.stream_window_bytes = kTunnelWindowBytes;
+  options.connection_window_bytes = 8 * net::kReceiveWindowBytesMax;
+  options.window_budget = std::move(windows);
   // TunnelSet limits memory. A limit here would let stalled tunnels block or reset healthy ones.
   options.held_bytes_max = options.queue_bytes_max = std::numeric_limits<std::size_t>::max();
   options.stream_high_mark_bytes = 16 * 1024;
@@ -33,7 +35,9 @@ net::Http2Options link_session_options(const PeerLinkMetrics& metrics) {
   options.resets_burst = options.resets_per_second = kLinkStreamsMax;
   options.keepalive_interval = kLinkPingInterval;
   options.keepalive_time_max = kLinkPingTimeout;
-  options.settings_time_max = options.headers_time_max = kLinkPingTimeout;
+  options.silence_timeout = net::silence_timeout();
+  options.settings_time_max = kLinkPingTimeout;
+  options.headers_time_max = std::max(options.silence_timeout, kLinkPingTimeout);
   options.received_bytes = metrics.received_bytes;
   options.sent_bytes = metrics.sent_bytes;
   return options;
@@ -101,9 +105,9 @@ void Link::start_session(std::unique_ptr<net::TlsStream> stream) {
   stream->set_options({.high_mark_bytes = 0, .low_mark_bytes = 0});  // output waits in its own tunnel
   using Role = net::Http2Session::Role;
   net::Http2SessionObserver& observer = *this;
-  session_ =
-      std::make_unique<net::Http2Session>(std::move(stream), is_outbound() ? Role::Client : Role::Server,
-                                          link_session_options(metrics_), observer);
+  session_ = std::make_unique<net::Http2Session>(
+      std::move(stream), is_outbound() ? Role::Client : Role::Server,
+      link_session_options(metrics_, owner_.window_budget(*this)), observer);
 }
 
 // Open tunnels survive the end of a root: their two ends authenticate each other, and decide for themselves.
@@ -137,6 +141,12 @@ void Link::on_request(std::unique_ptr<net::Http2Stream> stream, net::Http2Header
 
 void Link::on_settings() {
   if (!down_ && !std::exchange(was_up_, true)) owner_.on_link_up(*this);
+}
+
+void Link::on_silence(bool silent) {
+  silent_ = silent;
+  if (silent && !was_up_) return close(error(Code::Timeout, "the peer's gateway sent no HTTP/2 settings"));
+  if (silent) owner_.on_link_silent(*this);
 }
 
 void Link::on_closed(const Status& why) {

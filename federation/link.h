@@ -12,9 +12,11 @@ namespace mesh::federation {
 
 inline constexpr Duration kLinkSetupTimeout = seconds(5);  // for the header, and again for the handshake
 inline constexpr Duration kLinkPingInterval = seconds(1);
-// A silent link closes before its peering becomes FAILING, which takes at least 8 s.
+// A link counts as silent before its peering becomes FAILING, which takes at least 8 s. It keeps its tunnels
+// until `silence_timeout`.
 inline constexpr Duration kLinkPingTimeout = seconds(7);
 inline constexpr std::uint32_t kLinkStreamsMax = 4096;
+inline constexpr std::uint32_t kTunnelWindowBytes = 256 * 1024;  // at first
 
 struct LinkCredentials {
   std::string cluster_id{};  // ours
@@ -30,12 +32,15 @@ class Link final : net::Http2SessionObserver {
    public:
     virtual ~Owner() = default;
     virtual void on_link_up(Link& link) = 0;
+    // The link is still up, but the peer has missed a ping.
+    virtual void on_link_silent(Link& link) = 0;
     // Once, when the link stops taking new tunnels or fails to come up.
     virtual void on_link_down(Link& link) = 0;
     // Follows on_link_down(). The owner destroys the link.
     virtual void on_link_closed(Link& link, const Status& why) = 0;
     virtual void on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream,
                            std::string_view authority) = 0;
+    [[nodiscard]] virtual std::shared_ptr<FairBudget> window_budget(const Link& link) const = 0;
   };
 
   // The owner keeps `credentials` current. The link must be started with dial() or accept().
@@ -49,11 +54,14 @@ class Link final : net::Http2SessionObserver {
   void drain();
   void close(const Error& why);
   void recheck_trust();
+  // Frees the slot for another dial. False if it was free already.
+  [[nodiscard]] bool vacate_slot() { return !std::exchange(vacated_, true); }
 
   [[nodiscard]] const LinkSlot& slot() const { return slot_; }
   [[nodiscard]] bool is_dialed() const { return !slot_.address.empty(); }
   [[nodiscard]] bool is_outbound() const { return is_dialed() != slot_.reverse; }  // we open the streams
   [[nodiscard]] bool is_up() const { return was_up_ && !down_ && session_->accepting(); }
+  [[nodiscard]] bool is_responsive() const { return is_up() && !silent_; }
   [[nodiscard]] bool was_up() const { return was_up_; }
   [[nodiscard]] bool is_down() const { return down_; }
   [[nodiscard]] net::Http2Session& session() const { return *session_; }  // REQUIRES was_up()
@@ -65,6 +73,7 @@ class Link final : net::Http2SessionObserver {
 
   void on_request(std::unique_ptr<net::Http2Stream> stream, net::Http2Headers headers, bool ended) override;
   void on_settings() override;
+  void on_silence(bool silent) override;
   void on_going_away() override { mark_down(); }
   void on_closed(const Status& why) override;
 
@@ -79,6 +88,8 @@ class Link final : net::Http2SessionObserver {
   Bytes root_key_hash_;
   bool was_up_ = false;
   bool down_ = false;
+  bool silent_ = false;
+  bool vacated_ = false;
 };
 
 }  // namespace mesh::federation

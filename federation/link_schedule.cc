@@ -32,11 +32,24 @@ std::vector<std::string> link_addresses(const model::Catalog& catalog, const mod
 }
 
 void LinkSchedule::set_addresses(const std::vector<std::string>& addresses) {
-  std::erase_if(slots_,
-                [&](const auto& entry) { return std::ranges::count(addresses, entry.first.address) == 0; });
-  for (const std::string& address : addresses)
-    for (const bool data : {false, true})
-      for (const bool reverse : {false, true}) slots_.emplace(LinkSlot{address, data, reverse}, State{});
+  addresses_ = addresses;
+  set_lossy(lossy_);
+}
+
+void LinkSchedule::set_lossy(bool lossy) {
+  lossy_ = lossy;
+  const std::size_t lanes = lossy && !addresses_.empty() ? kLinkLanesMax / addresses_.size() : 1;
+  std::erase_if(slots_, [&](const auto& entry) {
+    return std::ranges::count(addresses_, entry.first.address) == 0 ||
+           (entry.first.lane != 0 && entry.first.lane >= lanes);
+  });
+  for (const std::string& address : addresses_) {
+    for (const bool reverse : {false, true}) {
+      for (const bool data : {false, true}) slots_.emplace(LinkSlot{address, data, reverse}, State{});
+      for (std::size_t lane = 1; lane < lanes; ++lane)
+        slots_.emplace(LinkSlot{address, true, reverse, lane}, State{});
+    }
+  }
 }
 
 bool LinkSchedule::may_dial(const LinkSlot& slot) const {

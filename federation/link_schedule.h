@@ -17,12 +17,14 @@ struct Peering;
 namespace mesh::federation {
 
 inline constexpr std::size_t kLinkAddressesMax = 32;
+inline constexpr std::size_t kLinkLanesMax = 32;  // data links in each direction, over all addresses
 inline constexpr Duration kLinkRetryMax = seconds(10);
 
 struct LinkSlot {
   std::string address{};  // HOST:PORT; empty for an accepted link
   bool data = false;      // otherwise control
   bool reverse = false;   // the acceptor opens the streams
+  std::size_t lane = 0;   // not 0: an extra data link
 
   // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the implicit comparison with 0 for a pointer
   friend auto operator<=>(const LinkSlot&, const LinkSlot&) = default;
@@ -42,6 +44,9 @@ class LinkSchedule {
 
   // The caller drains the links that are no longer wanted.
   void set_addresses(const std::vector<std::string>& addresses);
+  // On a lossy path, extra data links give the tunnels separate congestion windows.
+  void set_lossy(bool lossy);
+  [[nodiscard]] bool is_lossy() const { return lossy_; }
   [[nodiscard]] bool wants(const LinkSlot& slot) const { return slots_.contains(slot); }
 
   // The slots to dial now. A slot is not returned again before on_down().
@@ -61,6 +66,8 @@ class LinkSchedule {
   [[nodiscard]] bool may_dial(const LinkSlot& slot) const;
 
   Rng rng_;
+  std::vector<std::string> addresses_;
+  bool lossy_ = false;
   std::map<LinkSlot, State> slots_;
 };
 

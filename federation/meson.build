@@ -1,6 +1,6 @@
 federation_lib = static_library('federation',
   'establish_relay.cc', 'gateway_dial.cc', 'gateway_listener.cc', 'gateway_metrics.cc', 'link.cc',
-  'mesh_gateway.cc', 'peer_links.cc', 'peer_trust.cc', 'receive_window.cc', 'tunnel_dial.cc',
+  'mesh_gateway.cc', 'peer_links.cc', 'peer_trust.cc', 'tunnel_dial.cc',
   'tunnel_header.cc', 'tunnel_set.cc',
   include_directories: root, override_options: together, implicit_include_directories: false,
   cpp_pch: pch, dependencies: [base, model, net, shared_pch])

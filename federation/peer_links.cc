@@ -73,10 +73,30 @@ void PeerLinks::update(const model::Peering& peering, const PeerTrustPtr& trust)
   update_exports(peering);
   if (retired_ || !context_.is_ready()) return;
   schedule_.set_addresses(link_addresses(context_.catalog, peering, context_.options.node_id));
+  drain_unwanted();
+}
+
+void PeerLinks::drain_unwanted() {
   each_link([this](Link& link) {
     if (link.is_dialed() && !schedule_.wants(link.slot())) link.drain();
   });
   timer_.start_after({});
+}
+
+// Both gateways see the losses, so the one that can dial adds links for both directions.
+void PeerLinks::watch_losses() {
+  const MonoTime now = context_.loop.now();
+  for (const Link& link : links_)
+    if (link.was_up() && link.slot().data && link.session().poll_loss()) lossy_until_ = now + kLinkLossMemory;
+  const bool lossy = now < lossy_until_;
+  if (lossy == schedule_.is_lossy()) return;
+  if (lossy) lanes_due_ = now + kLinkLanesWait;
+  schedule_.set_lossy(lossy);
+  drain_unwanted();
+}
+
+std::shared_ptr<FairBudget> PeerLinks::window_budget(const Link& link) const {
+  return (link.slot().data ? data_ : control_).window_budget();
 }
 
 // Only a policy change resets tunnels. Connections to a deregistered instance may finish, as within a site.
@@ -125,13 +145,21 @@ void PeerLinks::accept_link(HeaderKind kind, std::unique_ptr<net::TlsStream> str
 void PeerLinks::on_link_up(Link& link) {
   dial_error_.clear();
   schedule_.on_up(link.slot(), context_.loop.now());
+  for (Link& older : links_)
+    if (link.is_dialed() && &older != &link && older.slot() == link.slot() && older.is_up()) older.drain();
   if (link.is_outbound())
     wait_until_ = context_.loop.now() + context_.options.link_wait;  // the others follow
   timer_.start_after({});
 }
 
+// A firewall may have forgotten this connection, and would admit a new one.
+void PeerLinks::on_link_silent(Link& link) {
+  if (link.vacate_slot()) schedule_.on_down(link.slot(), context_.loop.now());
+  timer_.start_after({});
+}
+
 void PeerLinks::on_link_down(Link& link) {
-  schedule_.on_down(link.slot(), context_.loop.now());
+  if (link.vacate_slot()) schedule_.on_down(link.slot(), context_.loop.now());
   if (link.was_up() && link.is_outbound())
     wait_until_ = std::max(wait_until_, link.session().last_received() + context_.options.link_wait);
   timer_.start_after({});
@@ -156,7 +184,8 @@ void PeerLinks::on_link_closed(Link& link, const Status& why) {
   links_.remove_if([&](const Link& each) { return &each == &link; });
 }
 
-// A link that has missed a ping is avoided long before it is closed.
+// A link that has missed a ping is avoided long before it is closed. If all are silent, a data tunnel waits
+// on one of them, as a direct connection would.
 Link* PeerLinks::best_link(bool data) {
   const auto cost = [now = context_.loop.now()](const Link& link) {
     const net::Http2Session& session = link.session();
@@ -166,6 +195,7 @@ Link* PeerLinks::best_link(bool data) {
   Link* best = nullptr;
   for (Link& link : links_) {
     if (!link.is_up() || !link.is_outbound() || link.slot().data != data) continue;
+    if (!data && !link.is_responsive()) continue;
     if (best == nullptr || cost(link) < cost(*best)) best = &link;
   }
   return best;
@@ -179,10 +209,13 @@ bool PeerLinks::is_full(bool data) const {
 
 void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string node_id) {
   const bool data = !node_id.empty();
+  if (data) watch_losses();
   const Link* link = best_link(data);
-  if (link == nullptr && context_.loop.now() < wait_until_ && !is_full(true)) {
+  const bool would_share = data && link != nullptr && link->session().streams() != 0;
+  const MonoTime wait_until = link == nullptr ? wait_until_ : lanes_due_;
+  if ((link == nullptr || would_share) && context_.loop.now() < wait_until && !is_full(true)) {
     waiting_.push_back({std::move(socket), std::move(node_id)});
-    timer_.start_at(std::min(timer_.deadline(), wait_until_));
+    timer_.start_at(std::min(timer_.deadline(), wait_until));
   } else if (link == nullptr) {
     metrics_.no_link.add();
     socket->write_owned(encode_tunnel_status(TunnelStatus::NoLink) + (data ? "" : dial_error_));
@@ -197,8 +230,8 @@ void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string nod
 }
 
 TunnelStatus PeerLinks::diagnose(std::string_view node_id) {
-  if (const TunnelStatus cause = data_.recent_rejection(node_id); cause != TunnelStatus::Ok) return cause;
-  return has_responsive_data_link(links_, context_.loop.now()) ? TunnelStatus::Ok : TunnelStatus::NoLink;
+  if (!has_responsive_data_link(links_, context_.loop.now())) return TunnelStatus::NoLink;
+  return data_.recent_rejection(node_id);
 }
 
 TunnelSet::Admit PeerLinks::admit_outbound(std::string node_id) const {
@@ -247,6 +280,7 @@ void PeerLinks::maintain() {
   each_link([](Link& link) {  // a session that runs out of stream IDs shuts down without a callback
     if (link.was_up() && !link.is_up() && !link.is_down()) link.drain();
   });
+  watch_losses();
   for (const LinkSlot& slot : schedule_.take_due(now)) {
     if (make_room_for_link())
       add_link().dial(context_.loop, context_.pool, slot);
@@ -264,9 +298,13 @@ void PeerLinks::maintain() {
   // direction only, stray input postpones that timeout.
   const model::Peering* peering = context_.catalog.peering(alias_);
   const bool failing = peering != nullptr && peering->status.state == model::PeeringState::Failing;
-  const bool works = failing ? has_responsive_data_link(links_, now) : best_link(true) != nullptr;
+  const auto carries_data = [](const Link& link) {
+    return link.is_responsive() && link.is_outbound() && link.slot().data;
+  };
+  const bool works =
+      failing ? has_responsive_data_link(links_, now) : std::ranges::any_of(links_, carries_data);
   set_linked(works || (linked_ && now < wait_until_));
-  metrics_.links.set(static_cast<double>(std::ranges::count_if(links_, &Link::is_up)));
+  metrics_.links.set(static_cast<double>(std::ranges::count_if(links_, &Link::is_responsive)));
   metrics_.tunnels.set(static_cast<double>(data_.size() + control_.size()));
   metrics_.buffered_bytes.set(static_cast<double>(data_.buffered_bytes() + control_.buffered_bytes()));
   timer_.start_at(std::min({schedule_.next_due(), next_sweep_, now < wait_until_ ? wait_until_ : kNever}));

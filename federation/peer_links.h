@@ -15,6 +15,8 @@ inline constexpr std::size_t kPeerLinksMax = 512;
 inline constexpr std::size_t kPeerControlTunnelsMax = 128;
 inline constexpr std::size_t kPeerControlBufferBytesMax = 32 * 1024 * 1024;
 inline constexpr Duration kLinkSuspectAfter = milliseconds(1500);
+inline constexpr Duration kLinkLossMemory = minutes(10);
+inline constexpr Duration kLinkLanesWait = seconds(1);  // of new tunnels, after the first losses
 
 // What all peers of a gateway share.
 struct GatewayContext {
@@ -59,9 +61,11 @@ class PeerLinks final : Link::Owner {
   };
 
   void on_link_up(Link& link) override;
+  void on_link_silent(Link& link) override;
   void on_link_down(Link& link) override;
   void on_link_closed(Link& link, const Status& why) override;
   void on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream, std::string_view authority) override;
+  [[nodiscard]] std::shared_ptr<FairBudget> window_budget(const Link& link) const override;
 
   Link& add_link();
   [[nodiscard]] bool make_room_for_link();
@@ -71,6 +75,8 @@ class PeerLinks final : Link::Owner {
   [[nodiscard]] TunnelSet::Admit admit_outbound(std::string node_id) const;
   [[nodiscard]] TunnelSet::Admit admit_inbound(std::string node_id) const;
   void update_exports(const model::Peering& peering);
+  void drain_unwanted();
+  void watch_losses();
   void maintain();
   void set_linked(bool linked);
 
@@ -85,6 +91,8 @@ class PeerLinks final : Link::Owner {
   TunnelSet control_;
   std::vector<Request> waiting_;
   MonoTime wait_until_;  // a link is expected by then
+  MonoTime lossy_until_{};
+  MonoTime lanes_due_{};  // the extra links are expected by then
   MonoTime next_sweep_{};
   MonoTime next_warning_{};
   // Servers store it in the catalog, so it changes once a minute, or when an unreachable peer responds.

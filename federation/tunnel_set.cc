@@ -19,8 +19,7 @@ void reject_tunnel(net::Http2Stream& stream, std::string_view status) {
 // close() and enforce_buffer_limit() may destroy the tunnel, so they come last in each callback.
 class TunnelSet::Tunnel final : net::Http2StreamObserver {
  public:
-  Tunnel(TunnelSet& set, Tunnels::iterator position)
-      : set_(set), position_(position), window_(set.windows_, set.loop_.now()) {}
+  Tunnel(TunnelSet& set, Tunnels::iterator position) : set_(set), position_(position) {}
 
   ~Tunnel() override {
     set_.buffered_bytes_ -= buffered_;
@@ -35,6 +34,8 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
     authority_ = authority;
     const net::Http2Header headers[] = {{":method", "CONNECT"}, {":authority", authority}};
     stream_ = link.request(headers, *this, false);
+    // The peer's gateway keeps trying for much longer, but a probe needs a cause by now.
+    timer_.emplace(set_.loop_, [this] { report_unanswered(); }).start_after(kTunnelConnectTimeout);
     attach(std::move(socket));
   }
 
@@ -46,7 +47,7 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
     node_id_ = std::move(node);
     node_address_ = to;
     admit_ = std::move(admit);
-    timer_.emplace(set_.loop_, [this] { deny(); }).start_after(kTunnelHelloTimeout);
+    timer_.emplace(set_.loop_, [this] { deny(); }).start_after(net::silence_timeout());
   }
 
   void accept(std::unique_ptr<net::Http2Stream> stream, GatewayDial::Target servers) {
@@ -93,6 +94,10 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
     return limits.has_value();
   }
 
+  void report_unanswered() {
+    if (!accepted_) set_.record_rejection(authority_, "502");
+  }
+
   void deny() {
     set_.metrics_.denied.add();
     reject_tunnel(*stream_, "403");
@@ -101,7 +106,7 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
 
   void connect_to_node() {
     timer_.reset();
-    const net::ConnectOptions options{.deadline = set_.loop_.now() + kTunnelConnectTimeout};
+    const net::ConnectOptions options{.deadline = set_.loop_.now() + net::silence_timeout()};
     connect_.emplace(set_.loop_, node_address_, options, on_connected());
   }
 
@@ -158,13 +163,14 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   void on_headers(net::Http2Headers headers, Headers kind) override {
     if (kind != Headers::Head) return close();
     const std::string_view status = headers.get(":status").value_or("");
-    if (status == "200") return;
+    accepted_ = status == "200";
+    if (accepted_) return;
     set_.record_rejection(std::move(authority_), status);
     close();
   }
 
   void on_data(ByteView data) override {
-    window_.on_received(data.size());
+    unconsumed_ += data.size();
     if (socket_ == nullptr)
       early_.append(data);
     else
@@ -232,7 +238,7 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   void account() {
     std::size_t undelivered = socket_ == nullptr ? early_.size() : socket_->blocked_bytes();
     if (failed_ == Side::Local) undelivered = 0;  // input is discarded
-    stream_->grant(window_.take_credit(undelivered, set_.loop_.turn_began()));
+    if (unconsumed_ > undelivered) stream_->consume(std::exchange(unconsumed_, undelivered) - undelivered);
     set_.buffered_bytes_ -= buffered_;
     buffered_ = undelivered + (blocked_ ? stream_->queued_bytes() : 0);
     set_.buffered_bytes_ += buffered_;
@@ -246,7 +252,6 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
 
   TunnelSet& set_;
   Tunnels::iterator position_;
-  ReceiveWindow window_;
   SocketEvents socket_events_{*this};
   std::string node_id_;    // of an accepted tunnel
   std::string authority_;  // of an opened tunnel
@@ -254,7 +259,7 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   std::unique_ptr<net::Stream> socket_;  // null while connecting
   std::optional<net::StreamConnect> connect_;
   std::unique_ptr<GatewayDial> dial_;
-  std::optional<net::Timer> timer_;  // for the ClientHello, or for a delayed reset
+  std::optional<net::Timer> timer_;  // for the ClientHello, the response, or a delayed reset
   Admit admit_;
   net::Address node_address_;
   net::TcpLimits limits_;
@@ -262,7 +267,9 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   std::size_t hello_bytes_ = 0;  // needed before parsing it again
   Side failed_ = Side::None;     // whose socket has failed
   std::size_t buffered_ = 0;
-  bool blocked_ = false;  // the link takes no more of this stream
+  std::size_t unconsumed_ = 0;
+  bool blocked_ = false;   // the link takes no more of this stream
+  bool accepted_ = false;  // by the peer
   bool local_ended_ = false;
   bool remote_ended_ = false;
   bool both_ended_ = false;
@@ -272,7 +279,7 @@ TunnelSet::TunnelSet(net::Loop& loop, const PeerLinkMetrics& metrics, std::size_
     : loop_(loop),
       metrics_(metrics),
       buffer_bytes_max_(buffer_bytes_max),
-      windows_(buffer_bytes_max / 2, buffered_bytes_) {}
+      windows_(std::make_shared<FairBudget>(buffer_bytes_max / 2)) {}
 
 TunnelSet::~TunnelSet() = default;
 

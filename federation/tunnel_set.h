@@ -8,14 +8,13 @@
 
 #include "federation/gateway_dial.h"
 #include "federation/gateway_metrics.h"
-#include "federation/receive_window.h"
 #include "net/http2/session.h"
 #include "net/socket/tcp_limits.h"
 
 namespace mesh::federation {
 
-inline constexpr Duration kTunnelConnectTimeout = seconds(5);
-inline constexpr Duration kTunnelHelloTimeout = seconds(10);
+inline constexpr Duration kTunnelConnectTimeout =
+    seconds(5);  // to a server; or until a node counts as unreachable
 inline constexpr Duration kTunnelResetTimeout = seconds(60);  // to deliver the data that precedes a reset
 inline constexpr std::size_t kTunnelRejectionsMax = 256;
 inline constexpr Duration kTunnelRejectionLife = seconds(3);
@@ -26,7 +25,8 @@ class TunnelSet {
   // nothing to deny the tunnel.
   using Admit = std::function<std::optional<net::TcpLimits>(std::string_view server_name)>;
 
-  // Above `buffer_bytes_max`, the tunnel that buffers most is reset.
+  // Windows shrink to stay within half of `buffer_bytes_max`. Above it, the tunnel that buffers most is
+  // reset.
   TunnelSet(net::Loop& loop, const PeerLinkMetrics& metrics, std::size_t buffer_bytes_max);
   ~TunnelSet();  // resets all tunnels
 
@@ -46,6 +46,7 @@ class TunnelSet {
 
   [[nodiscard]] std::size_t size() const { return tunnels_.size(); }
   [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
+  [[nodiscard]] const std::shared_ptr<FairBudget>& window_budget() const { return windows_; }
 
  private:
   class Tunnel;
@@ -64,7 +65,7 @@ class TunnelSet {
   const PeerLinkMetrics& metrics_;
   std::size_t buffer_bytes_max_;
   std::size_t buffered_bytes_ = 0;
-  WindowBudget windows_;
+  std::shared_ptr<FairBudget> windows_;
   std::deque<Rejection> rejections_;  // newest first
   Tunnels tunnels_;
 };

@@ -11,7 +11,9 @@ WorkerContext::WorkerContext(net::Loop& loop, const WorkerOptions& options, net:
     : TransportContext(loop, options.limits, pool, metrics, std::move(on_pooled)),
       proof_(proof),
       budgets_(budgets),
-      rng_(options.seed) {}
+      rng_(options.seed) {
+  http().set_window_budget({budgets.queue, &budgets.queue->windows});
+}
 
 WorkerContext::~WorkerContext() = default;
 

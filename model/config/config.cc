@@ -603,6 +603,15 @@ static ConfigLibraryMode effective_library_mode(ConfigLibraryMode written) {
 
 std::string workload_socket(const Config& config) { return config.library_mode.socket.value_or(config.run_dir + "/workload.sock"); }
 
+static void take_limits(Config& config, const ConfigLimits& limits) {
+  take(config.http_max_conns_per_client, limits.http_max_conns_per_client);
+  take(config.kv_mib, limits.kv_mib);
+  take(config.proxy_threads, limits.proxy_threads);
+  take(config.busy_poll_us, limits.busy_poll_us);
+  take(config.buffer_mib, limits.buffer_mib);
+  take(config.io_uring, limits.io_uring);
+}
+
 Config effective_config(const ConfigFile& file) {
   Config config;
   take(config.node, file.node);
@@ -640,14 +649,8 @@ Config effective_config(const ConfigFile& file) {
   take(config.http_socket, file.http_socket);
   config.tokens = file.tokens;
   config.token_persistence = {file.token_persistence.enabled.value_or(false), file.token_persistence.import_from.value_or("")};
-  const ConfigLimits limits = file.limits.value_or(ConfigLimits{});
-  take(config.http_max_conns_per_client, limits.http_max_conns_per_client);
-  take(config.kv_mib, limits.kv_mib);
-  take(config.proxy_threads, limits.proxy_threads);
-  take(config.busy_poll_us, limits.busy_poll_us);
-  take(config.buffer_mib, limits.buffer_mib);
+  take_limits(config, file.limits.value_or(ConfigLimits{}));
   take(config.silence_timeout, file.silence_timeout);
-  take(config.io_uring, limits.io_uring);
   take(config.restart_drain_timeout, file.restart.drain_timeout);
   take(config.restart_max_draining, file.restart.max_draining);
   const ConfigLog log = file.log.value_or(ConfigLog{});

@@ -30,6 +30,7 @@ struct ClientCore final : Http1Core {
   void end(const HttpHeaders& trailers) override;
   void consume(std::size_t bytes) override;
   bool half_close() override;
+  void set_options(const StreamOptions& with) override;
   void abandoned() override;
 
   void on_data(ByteView data) override;
@@ -60,6 +61,7 @@ struct ClientCore final : Http1Core {
   bool answer_ended = false;
   bool idempotent = false;
   bool reusable = true;
+  std::optional<Duration> idle_stall_max;  // set while the stream has a request's options
   Duration flush_poll{};
   std::optional<Timer> flush_timer;
   bool upgrading = false;                // asked for another protocol
@@ -125,6 +127,12 @@ bool ClientCore::half_close() {
   reusable = false;
   stream->shutdown_write();
   return true;
+}
+
+void ClientCore::set_options(const StreamOptions& with) {
+  if (stream == nullptr || idle_stall_max) return;
+  idle_stall_max = with.write_stall_max;
+  stream->set_options(with);
 }
 
 // ---- the answer ----
@@ -215,6 +223,7 @@ void ClientCore::maybe_free() {
   busy = false;
   ++complete;
   if (!reusable || !options.keep_alive || !parser.keep_alive() || stream->at_record_limit()) return finish({});
+  if (idle_stall_max) stream->set_options({.write_stall_max = *std::exchange(idle_stall_max, std::nullopt)});
   parser.start_next();
   stream->resume_reading();
   if (observer != nullptr) observer->on_free();

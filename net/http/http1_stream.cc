@@ -46,6 +46,9 @@ class Http1Stream final : public HttpStream {
   void fail_upload() override {
     if (const auto core = core_) core->fail_upload();
   }
+  void set_options(const StreamOptions& options) override {
+    if (core_) core_->set_options(options);
+  }
   bool has_own_connection() const override { return core_ != nullptr; }
   std::optional<HttpConnection> take_connection() override {
     const auto core = core_;

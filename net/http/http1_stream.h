@@ -28,6 +28,7 @@ struct Http1Core : StreamObserver {
   virtual void consume(std::size_t bytes) = 0;
   virtual bool half_close() { return false; }
   virtual void fail_upload() {}
+  virtual void set_options(const StreamOptions& /*options*/) {}
   virtual void abandoned() = 0;
   virtual std::optional<HttpConnection> take_upgraded() = 0;
 

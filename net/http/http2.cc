@@ -22,7 +22,9 @@ Http2Options http2_options_for_passing_on() {
   Http2Options options;
   options.headers_bytes_max = kHttpHeadersBytesMax + 32 * kHttpHeadersMax;
   options.extended_connect = true;
-  options.stream_window_bytes = static_cast<std::uint32_t>(options.held_bytes_max / options.streams_max);
+  options.stream_window_bytes = 256 * 1024;
+  options.stream_low_mark_bytes = 8 * 1024;
+  options.connection_window_bytes = 16 * 1024 * 1024;
   return options;
 }
 
@@ -77,6 +79,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
   bool half_close() override { return stream_->half_close(); }
+  void probe(Http2Probe probe) override { stream_->probe(std::move(probe)); }
   // A server that announced its close has declined the upload. A client might discard its response after an error.
   void fail_upload() override {
     if (header_case_ || !closes_) stream_->set_decline_code(Http2Error::Cancel);
@@ -159,6 +162,12 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   void on_half_close() override {
     if (observer_ != nullptr) observer_->on_half_close({});
   }
+  void on_silence() override {
+    if (observer_ != nullptr && session_mark_) observer_->on_silence();
+  }
+  void on_probe(Http2Probe probe) override {
+    if (observer_ != nullptr) observer_->on_probe(std::move(probe));
+  }
   void on_reset(Http2Error code, const Error& why) override {
     const auto again = code == Http2Error::RefusedStream || may_repeat_ ? HttpReset::Again::Here : HttpReset::Again::No;
     if (observer_ != nullptr) observer_->on_reset({why, again, code == Http2Error::NoError && !drops_uploads_});
@@ -218,13 +227,14 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   [[nodiscard]] bool free() const override { return session_.accepting() && session_.streams() < session_.streams_allowed(); }
   [[nodiscard]] bool knows_upgrades() const override { return session_.has_settings(); }
   [[nodiscard]] std::size_t streams() const override { return session_.streams(); }
-  [[nodiscard]] bool carries_bulk() const override { return bulk_->streams != 0 || is_backlogged(); }
-  [[nodiscard]] bool is_backlogged() const override { return session_.is_backlogged(); }
+  [[nodiscard]] Http2Load load() const override { return session_.load(bulk_->streams != 0); }
+  [[nodiscard]] bool poll_congestion() override { return session_.poll_congestion(); }
   void close(Error why) override { session_.close(std::move(why)); }
 
  private:
   void on_settings() override { observer_.on_free(); }
   void on_stream_closed() override { observer_.on_free(); }
+  void on_silence(bool silent) override { silent ? observer_.on_silence() : observer_.on_free(); }
   void on_closed(const Status& why) override { observer_.on_closed(why); }
 
   HttpClientObserver& observer_;

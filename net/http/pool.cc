@@ -9,8 +9,11 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kStreamsMax = 100;  // of a connection by HTTP/2, as RFC 9113 section 6.5.2 wants servers to allow
-constexpr std::size_t kSpillConnectionsMax = 4;    // with so many, no other is made to get out of the way of bulk
-constexpr Duration kSpillPause = minutes(1);       // nor for so long after one has failed or ended: the server may want no more
+constexpr std::size_t kBulkConnectionsMax = 4;   // on a fast path, where a transfer delays others only a little
+constexpr Duration kCongestionMemory = minutes(1);
+constexpr std::size_t kParallelDialsMax = 4;     // HTTP/2
+constexpr std::size_t kStaleDialsMax = 32;
+constexpr Duration kWaitPollInterval = milliseconds(100);
 constexpr std::size_t kEarlyBytesMax = 64 * 1024;  // taken of a body before there is a connection
 constexpr std::size_t kRenewalConnectionsMax = 32;  // long streams keep replaced connections open
 constexpr int kRenewalAttemptsPerAge = 10;
@@ -21,7 +24,9 @@ struct Waiting {
   HttpRequest head{};
   bool ends = false;
   HttpStreamObserver* observer = nullptr;  // null: given up, or told that it failed
+  MonoTime since{};
   MonoTime until{};
+  bool knows_silence = false;
   Bytes early{};
   bool ended = false;
   bool full = false;  // the user waits for on_writable
@@ -56,6 +61,12 @@ class WaitingStream final : public HttpStream {
     if (request_->real) request_->real->consume(bytes);
   }
   bool half_close() override { return request_->real && request_->real->half_close(); }
+  void probe(Http2Probe probe) override {
+    if (request_->real) request_->real->probe(std::move(probe));
+  }
+  void set_options(const StreamOptions& options) override {
+    if (request_->real) request_->real->set_options(options);
+  }
   bool waits() const override { return request_->real == nullptr; }
   bool has_own_connection() const override { return request_->real && request_->real->has_own_connection(); }
   std::optional<HttpConnection> take_connection() override { return request_->real ? request_->real->take_connection() : std::nullopt; }
@@ -75,6 +86,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
       session = http2 ? ask_by_http2(std::move(stream), pool.options.http2, *this) : ask_by_http1(std::move(stream), pool.options.http1, *this);
     }
     void on_free() override { pool.freed(*this); }
+    void on_silence() override { pool.silent = true; }
     void on_closed(const Status&) override { pool.closed(*this); }
     [[nodiscard]] bool awaits_limit() const { return cautious && !session->knows_upgrades(); }
 
@@ -89,7 +101,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   };
 
   Core(Loop& on_loop, const HttpPoolOptions& with, Connect how)
-      : loop(on_loop), options(with), connect(std::move(how)), timer(loop, [this] { drop_idle(); }), wait_timer(loop, [this] { waited_too_long(); }) {}
+      : loop(on_loop), options(with), connect(std::move(how)), timer(loop, [this] { drop_idle(); }), wait_timer(loop, [this] { check_waiting(); }) {}
 
   [[nodiscard]] Kept* free_one(bool for_upgrade = false) const;
   [[nodiscard]] bool waits_for_settings() const;
@@ -99,12 +111,17 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   void connect_more();
   void connect_one();
   void renew(Kept& one);
-  [[nodiscard]] bool may_spill() const;
+  void spread(Kept& one);
+  [[nodiscard]] bool may_spread(std::size_t limit) const;
+  [[nodiscard]] bool is_congested() const { return congested_until != MonoTime{} && loop.turn_began() < congested_until; }
+  [[nodiscard]] std::size_t stale_dials() const;
   void connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result);
   void freed(Kept& one);
   void closed(Kept& one);
   void serve_waiting();
   void fail_waiting(const Error& why);
+  void check_waiting();
+  void report_silence();
   void waited_too_long();
   void drop_idle();
   static void give_up(Waiting& one, const Error& why);
@@ -119,28 +136,43 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   Sessions sessions;  // the last that became free first, those that can take no request behind them
   std::deque<std::shared_ptr<Waiting>> waiting;
   std::size_t swept_size = 0;  // of `waiting`
-  std::list<std::pair<std::uint64_t, std::shared_ptr<void>>> connecting;
+  struct Dial {
+    std::uint64_t id;
+    MonoTime began;
+    std::shared_ptr<void> handle{};
+  };
+  std::list<Dial> connecting;  // the oldest first
   std::uint64_t next_id = 0;
-  MonoTime spill_at{};  // not before
-  MonoTime use_backlogged_until{};  // after a failed dial
+  MonoTime spread_at{};          // not before
+  MonoTime use_blocked_until{};  // after a failed dial
+  MonoTime congested_until{};
+  bool silent = false;  // the server, since a connection or dial noticed it
 };
 
+// The first clear connection, or else the one with the fewest streams. Null: a new one would be faster.
 HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) const {
-  Kept* with_bulk = nullptr;
+  Kept* loaded = nullptr;
+  std::pair<bool, std::size_t> least;
   Kept* aged = nullptr;
   for (const auto& one : sessions) {
-    if (options.version == HttpPoolOptions::Version::Http1 && one->session->streams() != 0 && !one->closing) break;  // the rest are busy too
-    if (one->closing || !one->session->free() || one->session->streams() >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
-    if (one->awaits_limit() && one->session->streams() != 0) continue;
+    const std::size_t streams = one->session->streams();
+    if (options.version == HttpPoolOptions::Version::Http1 && streams != 0 && !one->closing) break;  // the rest are busy too
+    if (one->closing || !one->session->free() || streams >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
+    if (streams != 0 && one->awaits_limit()) continue;
+    const Http2Load load = one->session->load();
+    if (load == Http2Load::Silent && options.spread_max != 0) continue;
     if (one->aged) {
       if (aged == nullptr || one->renew_at > aged->renew_at) aged = one.get();
       continue;
     }
-    if (!one->session->carries_bulk()) return one.get();
-    if (one->session->is_backlogged() && loop.now() >= use_backlogged_until && may_spill()) continue;
-    if (with_bulk == nullptr) with_bulk = one.get();
+    if (load == Http2Load::Clear && (streams == 0 || !is_congested())) return one.get();
+    if (load == Http2Load::Blocked && loop.now() >= use_blocked_until && may_spread(options.spread_max)) continue;
+    const std::pair cost(load == Http2Load::Blocked, streams);
+    if (loaded != nullptr && cost >= least) continue;
+    loaded = one.get();
+    least = cost;
   }
-  return with_bulk != nullptr ? with_bulk : aged;
+  return loaded != nullptr ? loaded : aged;
 }
 
 // The next request needs the server's settings, for which another connection would have to wait too.
@@ -155,17 +187,25 @@ bool HttpClientPool::Core::waits_for_settings() const {
 std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   auto stream = one.session->request(std::move(head), ends, observer);
   if (!one.session->free()) sessions.splice(sessions.end(), sessions, one.place);
-  // This one does not wait for another connection; those after it have one.
-  if (one.session->carries_bulk() && connecting.empty() && loop.now() >= spill_at && may_spill())
-    connect_one();
+  if (options.version == HttpPoolOptions::Version::Http2 && one.session->streams() > 1) spread(one);
   if (options.age_max != Duration::zero() && loop.now() >= one.renew_at) renew(one);
   return stream;
 }
 
-bool HttpClientPool::Core::may_spill() const {
+// Direct clients would each have a congestion window. This request does not wait for a connection; later ones find it open.
+void HttpClientPool::Core::spread(Kept& one) {
+  if (one.session->poll_congestion()) congested_until = loop.turn_began() + kCongestionMemory;
+  const bool congested = is_congested();
+  const Http2Load load = one.session->load();
+  if (!congested && load == Http2Load::Clear) return;
+  const std::size_t limit = congested || load != Http2Load::Bulk ? options.spread_max : std::min(options.spread_max, kBulkConnectionsMax);
+  if (connecting.size() < (congested ? kParallelDialsMax : 1) && loop.now() >= spread_at && may_spread(limit - std::min(limit, connecting.size())))
+    connect_one();
+}
+
+bool HttpClientPool::Core::may_spread(std::size_t limit) const {
   const auto current = std::ranges::count_if(sessions, [](const auto& one) { return !one->aged; });
-  return static_cast<std::size_t>(current) < kSpillConnectionsMax &&
-         sessions.size() < options.connections_max;
+  return static_cast<std::size_t>(current) < limit && sessions.size() + connecting.size() < options.connections_max;
 }
 
 void HttpClientPool::Core::renew(Kept& one) {
@@ -175,7 +215,7 @@ void HttpClientPool::Core::renew(Kept& one) {
     return;
   }
   one.renew_at = loop.now() + options.age_max / kRenewalAttemptsPerAge;
-  if (sessions.size() >= std::min(kRenewalConnectionsMax, options.connections_max)) return;
+  if (sessions.size() >= std::min(kRenewalConnectionsMax + (is_congested() ? options.spread_max : 0), options.connections_max)) return;
   one.aged = true;
   if (connecting.empty()) connect_one();
 }
@@ -183,8 +223,10 @@ void HttpClientPool::Core::renew(Kept& one) {
 std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   if (waiting.empty())
     if (Kept* one = free_one(!head.upgrade.empty())) return ask(*one, std::move(head), ends, observer);
-  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .until = loop.now() + options.wait_time_max});
-  if (wait_timer.deadline() == kNever) wait_timer.start_at(made->until);
+  const MonoTime now = loop.now();
+  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .since = now, .until = now + options.wait_time_max});
+  const MonoTime check_at = options.connect_silence == Duration::zero() ? made->until : std::min(made->until, now + (silent ? kWaitPollInterval : options.connect_silence));
+  if (check_at < wait_timer.deadline()) wait_timer.start_at(check_at);
   waiting.push_back(made);
   connect_more();
   return std::make_unique<WaitingStream>(std::move(made));
@@ -200,26 +242,36 @@ void HttpClientPool::Core::forget_abandoned() {
   swept_size = waiting.size();
 }
 
+std::size_t HttpClientPool::Core::stale_dials() const {
+  if (options.connect_silence == Duration::zero() || connecting.empty()) return 0;
+  const auto fresh = std::ranges::find_if(connecting, [this, now = loop.now()](const Dial& dial) { return now - dial.began < options.connect_silence; });
+  return static_cast<std::size_t>(std::distance(connecting.begin(), fresh));
+}
+
+// HTTP/2: the kernel repeats a SYN less and less often, so a dial that takes long gets a successor.
 void HttpClientPool::Core::connect_more() {
   forget_abandoned();
-  if (waits_for_settings()) return;
-  const std::size_t wanted = options.version == HttpPoolOptions::Version::Http2 ? std::min<std::size_t>(waiting.size(), 1) : waiting.size();
+  if (waiting.empty() || waits_for_settings()) return;
+  std::size_t wanted = waiting.size();
+  if (options.version == HttpPoolOptions::Version::Http2)
+    wanted = std::clamp<std::size_t>(wanted / kStreamsMax, 1, kParallelDialsMax) + std::min(stale_dials(), kStaleDialsMax);
   while (connecting.size() < wanted && connecting.size() + sessions.size() < options.connections_max) connect_one();
 }
 
 void HttpClientPool::Core::connect_one() {
   const std::uint64_t id = next_id++;
-  connecting.emplace_back(id, nullptr);
-  connecting.back().second = connect([this, id](Result<std::unique_ptr<ByteStream>> result) { connected(id, std::move(result)); });
+  connecting.push_back({id, loop.now()});
+  connecting.back().handle = connect([this, id](Result<std::unique_ptr<ByteStream>> result) { connected(id, std::move(result)); });
 }
 
 void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result) {
   const auto keep = shared_from_this();
-  const auto found = std::find_if(connecting.begin(), connecting.end(), [id](const auto& one) { return one.first == id; });
-  loop.defer([gone = std::move(found->second)] {});  // it is calling
-  connecting.erase(found);
+  const auto found = std::ranges::find(connecting, id, &Dial::id);
+  loop.defer([gone = std::move(found->handle)] {});  // it is calling
+  const auto later = connecting.erase(found);
+  if (options.version == HttpPoolOptions::Version::Http2 && std::exchange(silent, false) && result.ok()) connecting.erase(connecting.begin(), later);
   if (!result.ok()) {
-    spill_at = use_backlogged_until = loop.now() + kSpillPause;
+    spread_at = use_blocked_until = loop.now() + options.spread_pause;
     serve_waiting();
     return fail_waiting(result.error());
   }
@@ -240,8 +292,32 @@ void HttpClientPool::Core::fail_waiting(const Error& why) {
   connect_more();
 }
 
-void HttpClientPool::Core::waited_too_long() {
+void HttpClientPool::Core::check_waiting() {
   const auto keep = shared_from_this();
+  serve_waiting();  // a blocked connection does not report that it has recovered
+  const bool stale = stale_dials() != 0;
+  if (stale && options.version == HttpPoolOptions::Version::Http2) silent = true;
+  if (stale || silent) report_silence();
+  waited_too_long();
+  connect_more();
+  if (waiting.empty()) return;
+  const bool polls = !connecting.empty() || options.connect_silence != Duration::zero();
+  wait_timer.start_at(polls ? loop.now() + kWaitPollInterval : waiting.front()->until);
+}
+
+// Those that know already are at the front.
+void HttpClientPool::Core::report_silence() {
+  const MonoTime waiting_since = loop.now() - (silent ? kWaitPollInterval : options.connect_silence);
+  std::vector<std::shared_ptr<Waiting>> due;
+  for (auto one = waiting.rbegin(); one != waiting.rend() && !(*one)->knows_silence; ++one)
+    if ((*one)->since <= waiting_since) due.push_back(*one);
+  for (auto one = due.rbegin(); one != due.rend() && !waiting.empty(); ++one) {
+    (*one)->knows_silence = true;
+    if ((*one)->observer != nullptr && (*one)->real == nullptr) (*one)->observer->on_silence();
+  }
+}
+
+void HttpClientPool::Core::waited_too_long() {
   const bool overdue = !waiting.empty() && waiting.front()->until <= loop.now();
   if (overdue && std::ranges::any_of(sessions, [](const auto& one) { return one->awaits_limit(); })) {
     // The server is slow to accept. A direct client would keep waiting for it.
@@ -250,12 +326,12 @@ void HttpClientPool::Core::waited_too_long() {
     for (const auto& one : waiting) one->until = loop.now() + options.wait_time_max;
     connect_more();
   }
-  while (!waiting.empty() && waiting.front()->until <= loop.now()) {
+  const Duration grace = connecting.empty() ? Duration::zero() : options.connect_time_max;
+  while (!waiting.empty() && waiting.front()->until + grace <= loop.now()) {
     const auto one = std::move(waiting.front());
     waiting.pop_front();
     give_up(*one, error(Code::Overloaded, "all {} connections stayed busy for {} ms", sessions.size(), to_millis(options.wait_time_max)));
   }
-  if (!waiting.empty()) wait_timer.start_at(waiting.front()->until);
 }
 
 void HttpClientPool::Core::give_up(Waiting& one, const Error& why) {
@@ -280,6 +356,7 @@ void HttpClientPool::Core::serve_waiting() {
 void HttpClientPool::Core::freed(Kept& one) {
   if (retired || (one.aged && options.version == HttpPoolOptions::Version::Http1)) timer.start_after({});  // not from inside the session's call
   const auto keep = waiting.empty() ? nullptr : shared_from_this();
+  if (silent && one.session->load() != Http2Load::Silent) silent = false;
   sessions.splice(sessions.begin(), sessions, one.place);
   if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.now();
   serve_waiting();
@@ -292,7 +369,8 @@ void HttpClientPool::Core::closed(Kept& one) {
   // Other requests try the next connection. An upgrade is never sent on such a one, so it would dial without end.
   const bool unheard =
       !one.closing && !one.session->knows_upgrades() && !waiting.empty() && !waiting.front()->head.upgrade.empty();
-  if (!one.aged) spill_at = loop.now() + kSpillPause;
+  if (!one.aged) spread_at = loop.now() + options.spread_pause;
+  if (connecting.empty()) silent = false;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);
   if (on_closed && !retired) on_closed();
@@ -358,5 +436,7 @@ bool HttpClientPool::full() const { return core_->sessions.size() + core_->conne
 bool HttpClientPool::empty() const { return core_->sessions.empty() && core_->connecting.empty() && core_->waiting.empty(); }
 
 std::size_t HttpClientPool::connections() const { return core_->sessions.size(); }
+
+std::size_t HttpClientPool::connections_opening() const { return core_->connecting.size(); }
 
 }  // namespace mesh::net

@@ -1,5 +1,5 @@
 // HttpClientPool: connections to one server, made when a request needs one and kept for the next. By HTTP/1.1 as many as there are
-// requests at a time, by HTTP/2 one that carries them all; another one when that is full, or carries bulk.
+// requests at a time, by HTTP/2 one that carries them all; others when that is full, congested, blocked or silent.
 //
 // A request may be made before there is a connection: its stream takes the first bytes and goes on when there is one. Streams may
 // outlive the pool.
@@ -26,6 +26,12 @@ struct HttpPoolOptions {
   std::size_t idle_max = 256;
   std::size_t connections_max = 1024;  // more requests wait
   Duration wait_time_max = seconds(10);  // then they are reset: Overloaded, Again::Elsewhere
+  Duration connect_time_max{};           // how much longer they wait while a connection is being opened
+  Duration connect_silence{};            // of such a connection, after which they get on_silence(). Zero: never
+  // HTTP/2: how many connections may be opened to avoid a congested, blocked or silent one. After a connection has
+  // failed or closed, there are no such attempts for spread_pause: the server may want no more.
+  std::size_t spread_max = 64;
+  Duration spread_pause = minutes(1);
   // HTTP/2: a request on an older connection opens a replacement in the background. The old connection serves
   // until that is ready, finishes its streams and closes when idle.
   // HTTP/1.1: a request on an older connection is its last. Zero: no limit.
@@ -61,6 +67,7 @@ class HttpClientPool {
   // No connection, none on its way, no request.
   [[nodiscard]] bool empty() const;
   [[nodiscard]] std::size_t connections() const;
+  [[nodiscard]] std::size_t connections_opening() const;
 
  private:
   struct Core;

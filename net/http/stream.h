@@ -53,6 +53,8 @@ class HttpStreamObserver {
   // Client: the server has been silent for a few seconds, on this stream's connection or on the one being opened
   // for it. The stream continues until the pool's timeouts end it. If waits() is true, no server has seen it.
   virtual void on_silence() {}
+  // Server, HTTP/2: the client is asking whether its server is alive. Pass it to HttpStream::probe(), or drop it.
+  virtual void on_probe(Http2Probe /*probe*/) {}
   // After send() had said false: more may be sent.
   virtual void on_writable() {}
   // After its request, the client has closed its side of the connection: it has left, or has half-closed and waits. Repeats
@@ -91,6 +93,10 @@ class HttpStream : public Recycled {
   virtual void consume(std::size_t bytes) = 0;
   // Client: passes on_half_close() on to the server, and may be repeated. False: this connection cannot express it.
   virtual bool half_close() { return false; }
+  // Client: see Http2Stream::probe().
+  virtual void probe(Http2Probe /*probe*/) {}
+  // Client: a connection that is the stream's own takes these options until the request is complete. Later calls have no effect.
+  virtual void set_options(const StreamOptions& /*options*/) {}
   // Server: the response is complete, but the rest of the request is lost. Destroying the stream then makes the upload fail.
   virtual void fail_upload() {}
   // There is no connection yet: nobody has seen the request.
@@ -156,11 +162,14 @@ class HttpClientObserver {
   virtual ~HttpClientObserver() = default;
   // A request can be made again that could not before, or an upgrade.
   virtual void on_free() {}
+  // The server has missed a ping. on_free() follows if it responds again.
+  virtual void on_silence() {}
   // Once, when the connection is gone; streams have been reset before.
   virtual void on_closed(const Status& why) = 0;
 };
 
-inline constexpr std::size_t kHttpBulkBytes = 1024 * 1024;
+// An open stream that has moved more is a transfer.
+inline constexpr std::size_t kHttpBulkBytes = 128 * 1024;
 
 // A connection on which we ask. Destroying it closes it at once; nobody is called any more.
 class HttpClientSession {
@@ -176,10 +185,9 @@ class HttpClientSession {
   // The server has said whether it takes upgrades. One that comes before, or that it does not take, is a request like any other.
   [[nodiscard]] virtual bool knows_upgrades() const { return true; }
   [[nodiscard]] virtual std::size_t streams() const = 0;
-  // An open stream has moved over kHttpBulkBytes: what is asked now may have to wait behind a window of its bytes.
-  [[nodiscard]] virtual bool carries_bulk() const { return false; }
-  // A new request would wait for seconds, so opening another connection is faster.
-  [[nodiscard]] virtual bool is_backlogged() const { return false; }
+  // As Http2Session has them.
+  [[nodiscard]] virtual Http2Load load() const { return Http2Load::Clear; }
+  [[nodiscard]] virtual bool poll_congestion() { return false; }
   // Streams are reset with this reason, then on_closed, both from the loop's next turn.
   virtual void close(Error why) = 0;
 };
@@ -187,7 +195,7 @@ class HttpClientSession {
 // Of one head, so that it passes by either version: HTTP/2 counts 32 bytes more for each.
 inline constexpr std::size_t kHttpHeadersBytesMax = 96 * 1024;
 inline constexpr std::size_t kHttpHeadersMax = 256;
-// For heads of that size, and so that slow readers of as many streams as there may be leave room for others.
+// For heads of that size, and so that slow readers leave room for others.
 [[nodiscard]] Http2Options http2_options_for_passing_on();
 
 struct Http1ServerOptions {

@@ -3,6 +3,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 
 #include "base/ascii.h"
@@ -119,10 +120,33 @@ int on_half_close(Http2Core& core, std::int32_t id) {
 
 int on_settings(Http2Core& core, const nghttp2_settings& settings) {
   core.has_settings = true;
-  for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv))
+  for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv)) {
     if (entry.settings_id == kAgentExtensionsSetting) core.peer_has_extensions = core.options.agent_extensions && entry.value == 1;
+    if (entry.settings_id == kProbeSetting) core.peer_takes_probes = entry.value == 1;
+  }
   if (core.observer != nullptr) core.observer->on_settings();
   return go_on(core);
+}
+
+int on_ping(Http2Core& core, const nghttp2_ping& ping) {
+  const Http2Core::PingPayload payload = std::to_array(ping.opaque_data);
+  if ((ping.hd.flags & NGHTTP2_FLAG_ACK) == 0) {
+    if (core.options.forwards_pings) core.on_ping(payload);
+  } else if (payload[0] == Http2Core::kHeartbeatMark) {
+    core.on_heartbeat_acknowledged(payload);
+  } else {
+    core.drain_further();
+  }
+  return go_on(core);
+}
+
+int on_data_frame(Http2Core& core, const nghttp2_data& frame) {
+  const bool ended = (frame.hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+  const Http2StatePtr state = ended || frame.padlen != 0 ? core.find(frame.hd.stream_id) : nullptr;
+  if (state == nullptr) return 0;
+  if (ended) return on_remote_end(core, state);
+  if (core.options.window_budget != nullptr && state->window.on_consumed(frame.padlen, core.initial_window)) core.refill_window(*state);
+  return 0;
 }
 
 int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
@@ -130,22 +154,16 @@ int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   switch (frame->hd.type) {
     case NGHTTP2_HEADERS: return on_headers(core, *frame);
     case NGHTTP2_GOAWAY: return on_goaway(core, frame->goaway);
-    case NGHTTP2_SETTINGS: return (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 ? on_settings(core, frame->settings) : 0;
+    case NGHTTP2_SETTINGS:
+      if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) return on_settings(core, frame->settings);
+      core.on_settings_acknowledged();
+      return 0;
     case kHalfCloseFrame: return on_half_close(core, frame->hd.stream_id);
-    case NGHTTP2_WINDOW_UPDATE:
-      if (const Http2StatePtr state = core.options.agent_extensions ? core.find(frame->hd.stream_id) : nullptr; state != nullptr)
-        state->window_opened_at = core.loop.turn_began();
-      return 0;
-    case NGHTTP2_PING:
-      if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) return 0;
-      if (frame->ping.opaque_data[0] != Http2Core::kHeartbeatMark) core.drain_further();
-      else if (core.unanswered_heartbeats != 0) --core.unanswered_heartbeats;
-      return 0;
-    case NGHTTP2_DATA: {
-      const bool ended = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
-      const Http2StatePtr state = ended ? core.find(frame->hd.stream_id) : nullptr;
-      return state == nullptr ? 0 : on_remote_end(core, state);
-    }
+    case kProbeFrame:
+      core.on_probe_frame(frame->hd.stream_id, (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0);
+      return go_on(core);
+    case NGHTTP2_PING: return on_ping(core, frame->ping);
+    case NGHTTP2_DATA: return on_data_frame(core, frame->data);
     default: return 0;
   }
 }
@@ -160,8 +178,8 @@ int on_data_chunk(nghttp2_session* session, std::uint8_t flags, std::int32_t id,
   }
   state->held += size;
   core.held_bytes += size;
-  if (core.options.adaptive_window_bytes_max == 0) {
-    if (core.held_bytes <= core.options.held_bytes_max) nghttp2_session_consume_connection(session, size);
+  if (core.options.relayed_window_bytes_max == 0) {
+    if (!core.holds_too_much()) nghttp2_session_consume_connection(session, size);
     else core.owed_bytes += size;
   }
   state->last_frame = (flags & NGHTTP2_FLAG_END_STREAM) != 0;
@@ -193,10 +211,9 @@ ssize_t read_body(nghttp2_session* session, std::int32_t id, std::uint8_t*, std:
   Http2Core& core = core_of(user);
   const Http2StatePtr state = core.find(id);
   if (state == nullptr) return NGHTTP2_ERR_DEFERRED;
-  const std::size_t bytes = std::min({size, state->queue.bytes(), core.write_bytes});
-  state->deferred =
-      state->resetting || (bytes == 0 && !state->ending) || (core.options.wan && !core.take_turn(state));
+  state->deferred = state->resetting || (state->queue.bytes() == 0 && !state->ending) || !core.take_turn(state);
   if (state->deferred) return NGHTTP2_ERR_DEFERRED;
+  const std::size_t bytes = std::min({size, state->queue.bytes(), core.write_bytes});
   *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
   if (!state->ending || bytes < state->queue.bytes()) return static_cast<ssize_t>(bytes);
   *flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -236,6 +253,10 @@ int on_frame_send(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   }
   if (frame->hd.type == NGHTTP2_HEADERS) core.earn_frames(kFramesPerHead);
   const bool body = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
+  if (body && core.options.forwards_pings) {
+    core.last_sent = core.loop.turn_began();
+    core.acknowledge_pings();
+  }
   if (!body || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
   const Http2StatePtr state = core.find(frame->hd.stream_id);
   if (state == nullptr) return 0;
@@ -279,7 +300,7 @@ std::unique_ptr<nghttp2_session_callbacks, Freed> make_callbacks() {
   nghttp2_session_callbacks_set_on_frame_send_callback(c, on_frame_send);
   nghttp2_session_callbacks_set_on_frame_not_send_callback(c, on_frame_not_send);
   nghttp2_session_callbacks_set_data_source_read_length_callback(c, body_frame_bytes);
-  // The one extension frame has no payload.
+  // The extension frames have no payload.
   nghttp2_session_callbacks_set_pack_extension_callback(c, [](nghttp2_session*, std::uint8_t*, std::size_t, const nghttp2_frame*, void*) { return ssize_t{0}; });
   nghttp2_session_callbacks_set_unpack_extension_callback(c, [](nghttp2_session*, void**, const nghttp2_frame_hd*, void*) { return 0; });
   return std::unique_ptr<nghttp2_session_callbacks, Freed>(c);
@@ -297,6 +318,7 @@ void submit_settings(nghttp2_session* session, const Http2Core& core) {
   else entries.push_back({NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, core.options.streams_max});
   if (!client && core.options.extended_connect) entries.push_back({NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL, 1});
   if (core.options.agent_extensions) entries.push_back({kAgentExtensionsSetting, 1});
+  if (core.options.agent_extensions && !client) entries.push_back({kProbeSetting, 1});
   nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, entries.data(), entries.size());
   nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
                                         static_cast<std::int32_t>(core.options.connection_window_bytes));
@@ -322,6 +344,8 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   constexpr std::size_t kContinuationFrames = 8;
   nghttp2_option_set_max_continuations(raw, kContinuationFrames);
   if (core.options.agent_extensions && core.role == Http2Session::Role::Server) nghttp2_option_set_user_recv_extension_type(raw, kHalfCloseFrame);
+  if (core.options.agent_extensions) nghttp2_option_set_user_recv_extension_type(raw, kProbeFrame);
+  nghttp2_option_set_no_auto_ping_ack(raw, core.options.forwards_pings);
   const auto callbacks = make_callbacks();
   nghttp2_mem memory{nullptr, [](std::size_t bytes, void*) { return allocate_block(bytes); },
                      [](void* block, void*) { free_block(block); },

@@ -1,7 +1,9 @@
 // Inside of session.h: what lives as long as nghttp2 may still call back. For the .cc files of this folder.
 #pragma once
 
+#include <array>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -10,8 +12,10 @@
 
 #include "base/token_bucket.h"
 #include "net/http2/output.h"
+#include "net/http2/receive_window.h"
 #include "net/http2/session.h"
 #include "net/loop/timer.h"
+#include "net/socket/packet_loss.h"
 
 struct nghttp2_session;
 
@@ -20,6 +24,8 @@ namespace mesh::net {
 // For Http2Options::agent_extensions (docs/internals/formats/http.md).
 inline constexpr std::uint8_t kHalfCloseFrame = 0xf6;
 inline constexpr std::int32_t kAgentExtensionsSetting = 0xf6d0;
+inline constexpr std::uint8_t kProbeFrame = 0xf7;
+inline constexpr std::int32_t kProbeSetting = 0xf6d1;
 
 // One stream. Shared by the core (until the stream is closed) and the user's handle.
 struct Http2StreamState : Recycled {
@@ -31,9 +37,7 @@ struct Http2StreamState : Recycled {
   Http2Headers incoming;             // being received
   std::size_t incoming_bytes = 0;
   std::size_t held = 0;              // given to the observer, not consumed
-  std::uint32_t consumed = 0;        // counted only until its window grows
-  std::uint32_t borrowed_window = 0;
-  MonoTime window_opened_at{};       // by the peer, last; only with agent_extensions
+  ReceiveWindow window;              // only with Http2Options::window_budget
   HttpHeaders trailers;
   std::optional<Error> failure;      // why we reset it, if the observer shall hear
   Http2Error decline_code = Http2Error::NoError;  // for the rest of a request, after its response
@@ -49,6 +53,7 @@ struct Http2StreamState : Recycled {
   bool handle_gone = false;
   bool deferred = false;             // nghttp2 found the queue empty and waits for resume()
   bool wants_writable = false;
+  bool knows_silence = false;
   bool had_turn = false;             // it is in Http2Core::round
 };
 using Http2StatePtr = LocalPtr<Http2StreamState>;
@@ -79,8 +84,8 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
 
   // From the user.
   void submit_reset(Http2StreamState& state, Http2Error code);
+  void fail_stream(const Http2StatePtr& state, Http2Error code, const Error& why);
   void decline(Http2StreamState& state);  // the rest of a request, after its response
-  void grow_window(Http2StreamState& state, std::size_t bytes);
   void consume(Http2StreamState& state, std::size_t bytes);
   void resume(Http2StreamState& state);
   void shut_down(MonoTime deadline);
@@ -108,8 +113,6 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   // Counts a head that is about to be sent. True if it should put even its changing headers into the HPACK table.
   [[nodiscard]] bool refreshes_names();
   void flush();
-  void charge_share(std::size_t bytes);
-  void shed_waiting();
   [[nodiscard]] bool still_delivers(MonoTime now) const;
   [[nodiscard]] MonoTime settings_deadline() const;
   [[nodiscard]] MonoTime headers_deadline() const;
@@ -117,15 +120,38 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void end_if_done();
   void on_timer();
   void decline_overdue(MonoTime now);
-  [[nodiscard]] MonoTime silent_since_request(int times) const;
-  void check_silence(MonoTime now);
   void arm_timer();
 
-  // For Http2Options::wan (wan.cc).
-  static constexpr std::uint8_t kHeartbeatMark = 1;  // the first byte of the ping's payload
-  void send_heartbeat(std::size_t received);
-  void resize_writes();
+  // flow_control.cc
+  [[nodiscard]] bool holds_too_much() const { return held_bytes > lent_bytes && held_bytes - lent_bytes > options.held_bytes_max; }
   void refill_connection_window();
+  void refill_window(Http2StreamState& state);
+  void charge_windows(std::size_t bytes);
+  void adjust_initial_window();
+  void on_settings_acknowledged();
+  [[nodiscard]] bool has_room(const Http2StreamState& state) const;
+  void charge_share(std::size_t bytes);
+  void shed_if_overflowing();
+
+  // liveness.cc
+  using PingPayload = std::array<std::uint8_t, 8>;
+  static constexpr std::uint8_t kHeartbeatMark = 1;  // the first byte of the ping's payload
+  [[nodiscard]] MonoTime silent_since_request(int times) const;
+  [[nodiscard]] MonoTime silence_deadline() const;
+  void check_silence(MonoTime now);
+  void report_silence();
+  void send_heartbeat(std::size_t received);
+  void on_heartbeat_acknowledged(const PingPayload& payload);
+  void on_round_trip(Duration sample, bool unloaded);
+  [[nodiscard]] Duration delay() const;  // of a new request, as the heartbeats show it
+  void on_ping(const PingPayload& payload);
+  void acknowledge_pings();
+  void on_probe_frame(std::int32_t id, bool acknowledgment);
+  void send_probe(std::int32_t id, Http2Probe probe);
+  void expire_probes(MonoTime now);
+
+  // pacing.cc
+  void resize_writes();
   [[nodiscard]] bool take_turn(const Http2StatePtr& state);
   [[nodiscard]] bool start_round();  // true if a stream was waiting for it
 
@@ -146,6 +172,8 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   std::vector<Http2StatePtr> round;      // the streams that have sent a frame in this round
   MonoTime next_resize{};
   MonoTime next_heartbeat{};
+  MonoTime heartbeat_sent_at{};  // of the oldest unanswered one, or later
+  Duration heartbeat_delay{};
   std::size_t unanswered_heartbeats = 0;
   bool sent_since_heartbeat = false;
   RecentBytes recent_input;
@@ -153,7 +181,13 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   std::size_t charged_bytes = 0; // of these, to options.share
   std::size_t held_bytes = 0;    // of all streams
   std::size_t owed_bytes = 0;    // of the connection's window, not given back yet
-  std::uint32_t lent_window = 0;  // of Http2Options::spare_window_bytes
+  std::size_t lent_bytes = 0;    // by which stream windows exceed initial_window
+  std::size_t window_charge = 0; // to options.window_budget
+  std::uint32_t initial_window = options.stream_window_bytes;  // that the peer has acknowledged
+  std::uint32_t requested_window = initial_window;
+  Duration round_trip{};         // that windows must cover
+  Duration shortest_round_trip = hours(1);
+  PacketLoss packet_loss;
   std::vector<Http2StatePtr> writable;  // fell to the low mark in this flush
   std::uint32_t heads_sent = 0;
   bool flush_scheduled = false;
@@ -162,6 +196,8 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
 
   Timer timer;
   MonoTime last_received;
+  const MonoTime opened_at = last_received;
+  MonoTime last_sent{};              // a head or body; only with forwards_pings
   MonoTime ping_deadline = kNever;   // a ping is out
   MonoTime asked_at = kNever;        // the first request since anything was received
   MonoTime idle_since;
@@ -173,10 +209,21 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   bool going_away = false;           // the peer
   bool has_settings = false;         // of the peer
   bool peer_has_extensions = false;
+  bool peer_takes_probes = false;
+  bool silent = false;
   std::optional<Error> failure;      // why nghttp2 is ending the session
   std::string peer_reason;           // of its GOAWAY
   TokenBucket tokens;                // for frames that carry nothing
   MonoTime tokens_at;                // advances only when the tokens run out, which saves clock reads
+
+  struct SentProbe {
+    Http2Probe probe;
+    MonoTime deadline;
+  };
+  std::map<std::int32_t, SentProbe> probes;  // by stream
+  MonoTime probe_deadline = kNever;          // not after any probe's
+  std::vector<PingPayload> held_pings;
+  std::uint64_t ping_round = 0;              // a probe of an earlier round answers nothing
 };
 
 // Makes the nghttp2 session with its callbacks (callbacks.cc).

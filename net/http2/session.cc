@@ -10,7 +10,6 @@
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
 #include "net/loop/loop.h"
-#include "net/socket/stream_share.h"
 
 namespace mesh::net {
 
@@ -18,15 +17,16 @@ namespace {
 
 constexpr Duration kLingerMax = seconds(2);             // for the peer's end after ours
 constexpr Duration kDeclineDelay = seconds(2);          // for a client to read an error and stop its upload
-constexpr Duration kLate = milliseconds(500);           // a timer this late: the loop stood still, not the peer
 constexpr std::size_t kEmptyFramesBurst = 4096;         // frames that carry nothing
 constexpr std::size_t kEmptyFramesPerSecond = 2000;
 constexpr Duration kEmptyFrameCost = TokenBucket::cost(1, kEmptyFramesPerSecond);
 constexpr std::size_t kUnsentFramesMax = 4096;          // beside those of open streams: resets for a peer that does not read (CVE-2019-9514)
 constexpr std::size_t kFramesPerStream = 4;
 constexpr std::uint32_t kHeadsPerNameRefresh = 32;        // the HPACK table holds about 60 headers
-constexpr std::size_t kWaitingBytesWhenFull = 16 * 1024;  // of a stream, while options.share is full
-constexpr Duration kStalledStreamTime = seconds(3);       // without a WINDOW_UPDATE
+constexpr std::int32_t kUsableWindowBytes = 16 * 1024;
+constexpr std::size_t kBackloggedHeartbeats = 3;
+constexpr Duration kSlowPathDelay = milliseconds(10);
+constexpr Duration kRelayQueueDelay = milliseconds(100);  // beyond twice the round trip
 
 }  // namespace
 
@@ -75,7 +75,7 @@ static void retire(Http2Core& core) {
 }
 
 void Http2Core::on_data(ByteView data) {
-  if (options.wan) last_received = loop.turn_began();  // heartbeats extend the linger
+  if (options.paced) last_received = loop.turn_began();  // heartbeats extend the linger
   if (over || linger_deadline != kNever) return;
   const auto keep = shared_from_this();
   last_received = loop.turn_began();
@@ -83,14 +83,19 @@ void Http2Core::on_data(ByteView data) {
   // The timer is set for this ping's deadline, which may be much later than the next ping is due.
   if (std::exchange(ping_deadline, kNever) != kNever) arm_timer();
   options.received_bytes.add(data.size());
-  if (options.adaptive_window_bytes_max != 0) recent_input.add(data.size(), last_received);
+  if (options.relayed_window_bytes_max != 0) recent_input.add(data.size(), last_received);
+  if (probe_deadline != kNever) {  // any input shows that the application is alive
+    probe_deadline = kNever;
+    probes.clear();
+  }
   ++depth;
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
   if (!over && stream->at_record_limit()) retire(*this);
+  if (!over && std::exchange(silent, false) && observer != nullptr) observer->on_silence(false);
   if (over) return;
   if (headers_deadline() != kNever) arm_timer();
-  if (options.wan) send_heartbeat(data.size());
+  if (options.paced) send_heartbeat(data.size());
   const bool piles_up = nghttp2_session_get_outbound_queue_size(nghttp2) > kUnsentFramesMax + kFramesPerStream * states.size();
   if (taken >= 0 && !piles_up) return schedule_flush_if_needed();
   if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
@@ -121,6 +126,7 @@ void Http2Core::finish(Status why) {
   const auto keep = shared_from_this();
   timer.stop();
   charge_share(0);
+  charge_windows(0);
   const Error reason = why.ok() ? error(Code::Unavailable, "the connection is closed") : why.error();
   last_found = nullptr;
   for (auto& [id, state] : std::exchange(states, {})) {
@@ -129,6 +135,7 @@ void Http2Core::finish(Status why) {
     Http2StreamObserver* to = std::exchange(state->observer, nullptr);
     if (to != nullptr && !(state->remote_ended && state->local_ended)) to->on_reset(Http2Error::Cancel, reason);
   }
+  probes.clear();
   stream.reset();
   if (Http2SessionObserver* to = std::exchange(observer, nullptr); to != nullptr) to->on_closed(why);
 }
@@ -145,6 +152,8 @@ void Http2Core::abandon() {
   if (std::exchange(over, true)) return;
   timer.stop();
   charge_share(0);
+  charge_windows(0);
+  probes.clear();
   if (depth == 0) {
     nghttp2_session_terminate_session(nghttp2, NGHTTP2_NO_ERROR);
     nghttp2_session_send(nghttp2);
@@ -198,7 +207,6 @@ Http2StatePtr Http2Core::add(std::int32_t id) {
   auto state = make_local<Http2StreamState>();
   state->core = this;
   state->id = id;
-  if (options.agent_extensions) state->window_opened_at = loop.turn_began();
   last_found = states.emplace(id, state).first->second.get();
   return state;
 }
@@ -206,7 +214,9 @@ Http2StatePtr Http2Core::add(std::int32_t id) {
 void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
   last_found = nullptr;
   states.erase(state->id);
-  lent_window -= std::exchange(state->borrowed_window, 0);
+  lent_bytes -= state->window.extra_bytes();
+  if (!probes.empty()) probes.erase(state->id);
+  if (!held_pings.empty()) acknowledge_pings();
   if (heading == state) heading.reset();
   state->core = nullptr;
   queued_bytes -= state->queue.bytes();
@@ -226,26 +236,18 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
 void Http2Core::release_held(Http2StreamState& state, std::size_t bytes) {
   state.held -= bytes;
   held_bytes -= bytes;
-  if (owed_bytes == 0 || held_bytes > options.held_bytes_max || over) return;
+  if (owed_bytes == 0 || holds_too_much() || over) return;
   nghttp2_session_consume_connection(nghttp2, std::exchange(owed_bytes, 0));
-}
-
-void Http2Core::grow_window(Http2StreamState& state, std::size_t bytes) {
-  if (state.borrowed_window != 0 || state.last_frame) return;
-  state.consumed += static_cast<std::uint32_t>(bytes);
-  const std::uint32_t extra = (options.spare_window_bytes - lent_window) / 2;
-  if (state.consumed < options.stream_window_bytes / 2 || extra < options.stream_window_bytes) return;
-  state.borrowed_window = extra;
-  lent_window += extra;
-  nghttp2_session_set_local_window_size(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::int32_t>(options.stream_window_bytes + extra));
 }
 
 void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
   bytes = std::min(bytes, state.held);
   if (bytes == 0) return;
-  if (!state.last_frame) nghttp2_session_consume_stream(nghttp2, state.id, bytes);
-  if (options.spare_window_bytes != 0) grow_window(state, bytes);
   release_held(state, bytes);
+  if (!state.last_frame) {
+    if (options.window_budget == nullptr) nghttp2_session_consume_stream(nghttp2, state.id, bytes);
+    else if (state.window.on_consumed(bytes, initial_window)) refill_window(state);
+  }
   schedule_flush_if_needed();
 }
 
@@ -258,6 +260,15 @@ void Http2Core::submit_reset(Http2StreamState& state, Http2Error code) {
   if (std::exchange(state.resetting, true)) return;
   nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::uint32_t>(code));
   schedule_flush();
+}
+
+// Frees the queue and tells the observer now, because the reset is not sent while the peer is not reading.
+void Http2Core::fail_stream(const Http2StatePtr& state, Http2Error code, const Error& why) {
+  submit_reset(*state, code);
+  queued_bytes -= state->queue.bytes();
+  state->queue.clear();
+  charge_share(queued_bytes);
+  if (Http2StreamObserver* to = std::exchange(state->observer, nullptr)) to->on_reset(code, why);
 }
 
 void Http2Core::decline(Http2StreamState& state) {
@@ -289,8 +300,8 @@ void Http2Core::schedule_flush() {
 
 // Most input needs no reply. The conditions are those under which flush() has anything to do.
 void Http2Core::schedule_flush_if_needed() {
-  if (options.wan || options.adaptive_window_bytes_max != 0 || charged_bytes != 0 || nghttp2_session_want_write(nghttp2) != 0 ||
-      nghttp2_session_want_read(nghttp2) == 0)
+  if (nghttp2_session_want_write(nghttp2) != 0 || nghttp2_session_want_read(nghttp2) == 0 || options.relayed_window_bytes_max != 0 ||
+      charged_bytes != 0 || !round.empty() || (held_bytes + lent_bytes != window_charge && options.window_budget != nullptr))
     schedule_flush();
 }
 
@@ -305,8 +316,8 @@ bool Http2Core::room() {
 void Http2Core::flush() {
   if (over || linger_deadline != kNever) return;
   const auto keep = shared_from_this();
-  if (options.wan) resize_writes();
-  if (options.adaptive_window_bytes_max != 0) refill_connection_window();
+  if ((held_bytes != 0 || requested_window != options.stream_window_bytes) && options.window_budget != nullptr) adjust_initial_window();
+  if (options.relayed_window_bytes_max != 0) refill_connection_window();
   ++depth;
   int result = nghttp2_session_send(nghttp2);
   while (result == 0 && !over && start_round()) result = nghttp2_session_send(nghttp2);
@@ -315,34 +326,10 @@ void Http2Core::flush() {
   batch.write_to(*stream);
   if (result != 0) return finish(error(Code::Internal, "HTTP/2 to {}: {}", stream->remote().to_string(), nghttp2_strerror(result)));
   charge_share(queued_bytes);
-  if (charged_bytes != 0 && options.share->full()) shed_waiting();
+  if (held_bytes + lent_bytes != window_charge) charge_windows(held_bytes + lent_bytes);
+  if (charged_bytes != 0) shed_if_overflowing();
   tell_writable();
   end_if_done();
-}
-
-void Http2Core::charge_share(std::size_t bytes) {
-  if (options.share == nullptr || bytes == charged_bytes) return;
-  options.share->sent(std::exchange(charged_bytes, bytes));
-  options.share->queued(bytes);
-}
-
-// Their sources cannot be stopped as those of connections are: each has been promised a window.
-// Another agent's streams belong to many clients, so those that are still read are spared while memory allows.
-void Http2Core::shed_waiting() {
-  const Error why = error(Code::Overloaded, "{} is not reading, and the caller's buffer quota is full", stream->remote().to_string());
-  std::vector<Http2StatePtr> shed;
-  const bool spares = options.agent_extensions && !options.share->overflows();
-  for (const auto& [id, state] : states) {
-    if (state->queue.bytes() <= kWaitingBytesWhenFull) continue;
-    if (spares && loop.turn_began() - state->window_opened_at < kStalledStreamTime) continue;
-    shed.push_back(state);
-    submit_reset(*state, Http2Error::EnhanceYourCalm);
-    queued_bytes -= state->queue.bytes();
-    state->queue.clear();
-  }
-  charge_share(queued_bytes);
-  for (const Http2StatePtr& state : shed)  // now: the reset may never leave
-    if (Http2StreamObserver* to = std::exchange(state->observer, nullptr)) to->on_reset(Http2Error::EnhanceYourCalm, why);
 }
 
 void Http2Core::tell_writable() {
@@ -378,7 +365,8 @@ void Http2Core::on_timer() {
   if (now >= next_decline) decline_overdue(now);
   if (now >= notice_deadline) drain_further();
   if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection's drain timeout expired"));
-  check_silence(now);
+  if (now >= probe_deadline) expire_probes(now);
+  if (!over) check_silence(now);
   if (over) return;
   const bool idle = options.idle_time_max != Duration::zero() && states.empty() && !draining && linger_deadline == kNever;
   if (idle && now >= idle_since + options.idle_time_max) return shut_down(now + kLingerMax);
@@ -388,7 +376,7 @@ void Http2Core::on_timer() {
 // What the kernel has not sent yet is lost, too, when the peer's next frame meets a closed socket.
 bool Http2Core::still_delivers(MonoTime now) const {
   // The bytes may be waiting in a relay, so only the peer can tell.
-  if (options.wan) return now < last_received + options.keepalive_interval + options.keepalive_time_max;
+  if (options.paced) return now < last_received + std::max(options.silence_timeout, options.keepalive_interval + options.keepalive_time_max);
   int unsent = 0;
   ::ioctl(stream->descriptor(), SIOCOUTQ, &unsent);
   return (stream->queued_bytes() != 0 || unsent > 0) && now < last_received + options.keepalive_interval;
@@ -400,35 +388,11 @@ MonoTime Http2Core::headers_deadline() const {
   return heading == nullptr || options.headers_time_max == Duration::zero() ? kNever : heading_since + options.headers_time_max;
 }
 
-// When so many times what a request may wait for a sign of life will have passed. Somebody waits for it, who can ask elsewhere.
-MonoTime Http2Core::silent_since_request(int times) const {
-  return asked_at == kNever ? kNever : asked_at + options.request_silence_max * times;
-}
-
-void Http2Core::check_silence(MonoTime now) {
-  if (linger_deadline != kNever) return;
-  if (ping_deadline == kNever) {
-    if (now < std::min(last_received + options.keepalive_interval, silent_since_request(1))) return;
-    nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
-    ping_deadline = now + options.keepalive_time_max;
-    return schedule_flush();
-  }
-  const MonoTime end = std::min(ping_deadline, silent_since_request(2));
-  if (now < end) return;
-  if (now > end + kLate) {
-    ping_deadline = now + kLate;  // what has arrived meanwhile is read first
-    asked_at = kNever;
-    return;
-  }
-  finish(error(Code::Timeout, "{} has been silent for {} ms", stream->remote().to_string(), to_millis(now - last_received)));
-}
-
 void Http2Core::arm_timer() {
   if (over) return;
   MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, next_decline, settings_deadline(), headers_deadline()});
   if (linger_deadline != kNever) return timer.start_at(next);
-  next = std::min(next, ping_deadline != kNever ? std::min(ping_deadline, silent_since_request(2))
-                                                : std::min(last_received + options.keepalive_interval, silent_since_request(1)));
+  next = std::min({next, silence_deadline(), probe_deadline});
   if (options.idle_time_max != Duration::zero() && states.empty() && !draining)
     next = std::min(next, idle_since + options.idle_time_max);
   if (next != timer.deadline()) timer.start_at(next);
@@ -500,7 +464,7 @@ bool Http2Stream::queue(Piece piece, std::size_t bytes) {
     return true;
   }
   core->resume(*state_);
-  const bool room = state_->queue.bytes() <= core->options.stream_high_mark_bytes;
+  const bool room = core->has_room(*state_);
   state_->wants_writable = state_->wants_writable || !room;
   return room;
 }
@@ -550,12 +514,8 @@ void Http2Stream::consume(std::size_t bytes) {
   if (state_->core != nullptr) state_->core->consume(*state_, bytes);
 }
 
-void Http2Stream::grant(std::size_t bytes) {
-  Http2Core* core = state_->core;
-  if (bytes == 0 || core == nullptr || state_->last_frame) return;
-  nghttp2_submit_window_update(core->nghttp2, NGHTTP2_FLAG_NONE, state_->id, static_cast<std::int32_t>(bytes));
-  core->release_held(*state_, std::min(bytes, state_->held));
-  core->schedule_flush();
+void Http2Stream::probe(Http2Probe probe) {
+  if (state_->core != nullptr && !state_->resetting && !state_->remote_ended) state_->core->send_probe(state_->id, std::move(probe));
 }
 
 std::size_t Http2Stream::queued_bytes() const { return state_->queue.bytes(); }
@@ -592,7 +552,7 @@ std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2St
   state->head_sent = true;
   state->ending = end;
   core_->schedule_flush();
-  if (core_->asked_at == kNever && core_->options.request_silence_max != Duration::zero()) {
+  if (core_->asked_at == kNever && core_->options.request_silence_max != Duration::zero() && !core_->silent) {
     core_->asked_at = core_->loop.now();
     core_->arm_timer();
   }
@@ -614,7 +574,26 @@ bool Http2Session::takes_extended_connect() const {
 
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
-bool Http2Session::is_backlogged() const { return core_->unanswered_heartbeats > 2; }
+
+Http2Load Http2Session::load(bool has_bulk) const {
+  if (core_->silent) return Http2Load::Silent;
+  if (core_->states.empty()) return Http2Load::Clear;
+  if (core_->unanswered_heartbeats >= kBackloggedHeartbeats || core_->holds_too_much() ||
+      nghttp2_session_get_remote_window_size(core_->nghttp2) < kUsableWindowBytes)
+    return Http2Load::Blocked;
+  if (!has_bulk) return Http2Load::Clear;
+  return core_->delay() > kSlowPathDelay ? Http2Load::QueuedBulk : Http2Load::Bulk;
+}
+
+// Behind a relay, the losses are on another TCP connection and show only as a delay.
+bool Http2Session::poll_congestion() {
+  if (core_->states.size() < 2) return false;
+  if (core_->options.relayed_window_bytes_max != 0 && core_->delay() > 2 * core_->shortest_round_trip + kRelayQueueDelay) return true;
+  return poll_loss();
+}
+
+bool Http2Session::poll_loss() { return !core_->over && core_->packet_loss.poll(core_->stream->descriptor(), core_->loop.turn_began()); }
+
 MonoTime Http2Session::last_received() const { return core_->last_received; }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
 std::size_t Http2Session::incomplete_header_bytes() const { return core_->heading == nullptr ? 0 : core_->heading->incoming_bytes; }

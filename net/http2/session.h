@@ -9,10 +9,10 @@
 // Flow control: bytes of a stream's body count against its window until consume(); the window of the connection is
 // opened at once, so that one slow stream does not hold the others, until held_bytes_max bytes wait in all streams.
 // Output waits in its stream's queue, shared and not copied, and is taken from there only while the ByteStream is below
-// its high mark.
+// its high mark. Streams take turns. With Http2Options::window_budget, each window follows its reader and the path.
 //
 // What ends a session (on_closed with the reason): the peer breaks the protocol (Corrupt), floods us with frames that
-// carry nothing or whose answers it does not read (Overloaded), says nothing within keepalive (Timeout), closes or resets (Unavailable), a limit of the
+// carry nothing or whose answers it does not read (Overloaded), stays silent for too long (Timeout), closes or resets (Unavailable), a limit of the
 // ByteStream. Frames that nghttp2 itself bounds: continuations, settings, acknowledgements that wait, resets.
 //
 // Cost: output of a turn of the loop leaves in one gathered write; received bodies are views of the read buffer. Per
@@ -30,6 +30,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/fair_quota.h"
 #include "base/local_ptr.h"
 #include "base/recycling.h"
 #include "base/telemetry/metrics.h"
@@ -73,6 +74,9 @@ enum class Http2Error : std::uint32_t {
   InadequateSecurity = 0xc,
 };
 
+// A client's question whether its server is alive. Destroying it answers yes, so only a stream that can find out keeps it.
+using Http2Probe = std::shared_ptr<void>;
+
 class Http2StreamObserver {
  public:
   enum class Headers : std::uint8_t { Informational, Head, Trailers };
@@ -89,6 +93,10 @@ class Http2StreamObserver {
   virtual void on_writable() {}
   // With Http2Options::agent_extensions: the client has called half_close().
   virtual void on_half_close() {}
+  // At most once, with Http2Options::silence_timeout: the peer has missed a ping. The stream continues.
+  virtual void on_silence() {}
+  // Server, with Http2Options::forwards_pings or agent_extensions.
+  virtual void on_probe(Http2Probe /*probe*/) {}
   // The stream broke before both halves were complete: reset by the peer with this code, refused, or the connection is
   // gone (code Cancel). Nothing follows.
   virtual void on_reset(Http2Error code, const Error& why) = 0;
@@ -131,8 +139,8 @@ class Http2Stream : public Recycled {
   bool half_close();
   // So many bytes of on_data are dealt with: the peer may send as many more.
   void consume(std::size_t bytes);
-  // Instead of consume(), for a receiver that sizes its own window: sends exactly this much credit.
-  void grant(std::size_t bytes);
+  // Client: keeps the probe until the server responds. An application that stays silent for silence_timeout loses the stream.
+  void probe(Http2Probe probe);
 
   [[nodiscard]] std::size_t queued_bytes() const;
 
@@ -153,6 +161,8 @@ class Http2SessionObserver {
   virtual void on_going_away() {}
   // The peer has said what it can do, or something new.
   virtual void on_settings() {}
+  // With Http2Options::silence_timeout: the peer has missed a ping, or has been heard again.
+  virtual void on_silence(bool /*silent*/) {}
   // One less is open.
   virtual void on_stream_closed() {}
   // Once, when the connection is gone; streams have been reset before. Ok: drained after shut_down() or GOAWAY.
@@ -174,21 +184,31 @@ struct Http2Options {
   bool extended_connect = false;                           // server: clients may ask for other protocols (RFC 8441)
   bool header_case = false;                                // the peer is an agent: see net/http/header_case.h
   bool agent_extensions = false;                           // the peer is an agent: offer half-closes and the case of trailers
-  bool wan = false;                                        // for a slow path with deep buffers; both ends must set it
+  bool paced = false;                                      // the peer is an agent or gateway: small writes and heartbeats
+  bool forwards_pings = false;                             // server: a ping becomes a probe of each stream
   Duration keepalive_interval = seconds(2);                // nothing received for so long: a ping
-  Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is dead
-  Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is dead. Zero: as above
+  Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is silent
+  Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is silent. Zero: as above
+  Duration silence_timeout = Duration::zero();             // a silent peer keeps its connection until so long after its last input
   Duration idle_time_max = Duration::zero();               // without a stream; then shut_down(). Zero: no limit
   Duration settings_time_max = seconds(60);                // server: until the client's first SETTINGS
-  // For long round trips. A stream that has consumed half of its window borrows half of what is left of this,
-  // until it closes.
-  std::uint32_t spare_window_bytes = 0;
-  // If not 0, the connection window follows the rate of input, from connection_window_bytes up to this.
-  std::uint32_t adaptive_window_bytes_max = 0;
+  // Stream windows grow from stream_window_bytes within this, and shrink when unconsumed input fills it. Null: they are fixed.
+  std::shared_ptr<FairBudget> window_budget{};
+  // For a path through relays. If not 0, the connection window follows the rate of input, from connection_window_bytes up to this.
+  std::uint32_t relayed_window_bytes_max = 0;
   Duration headers_time_max = Duration::zero();            // from the start of a header block to its end. Zero: no limit
-  std::shared_ptr<StreamShare> share{};                    // counts what waits in streams; while it is full, those that wait with much are reset
+  std::shared_ptr<StreamShare> share{};                    // counts what waits in streams; while it is full, they take little
   Counter received_bytes{};                                // of connections, framing included; default: not counted
   Counter sent_bytes{};
+};
+
+// How well a connection would serve another request, from best to worst.
+enum class Http2Load : std::uint8_t {
+  Clear,
+  Bulk,        // it shares the connection with a transfer
+  QueuedBulk,  // and the path is slow
+  Blocked,     // it would wait for seconds, or for other streams to be read
+  Silent,
 };
 
 class Http2Session {
@@ -221,8 +241,12 @@ class Http2Session {
   // Now: every stream is reset with this reason, then on_closed, both from the loop's next turn.
   void close(Error why);
 
-  // With Http2Options::wan: seconds of earlier data are queued on the path.
-  [[nodiscard]] bool is_backlogged() const;
+  // `has_bulk`: an open stream is a transfer.
+  [[nodiscard]] Http2Load load(bool has_bulk) const;
+  // Whether the streams are competing for one congestion window, and would be faster on separate connections.
+  [[nodiscard]] bool poll_congestion();
+  // See PacketLoss::poll().
+  [[nodiscard]] bool poll_loss();
   [[nodiscard]] MonoTime last_received() const;
   [[nodiscard]] std::size_t streams() const;
   [[nodiscard]] std::size_t queued_bytes() const;  // output of all streams

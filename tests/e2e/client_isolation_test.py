@@ -161,13 +161,13 @@ class ClientIsolation:
 
     def slow_reads_here(self):
         self.endure("slow-read", NEAR, 1300,
-                    lambda: self.metric(self.gateway, "meshd_proxy_queued_bytes") > 128 * MIB)
+                    lambda: self.metric(self.gateway, "meshd_proxy_queued_bytes") > 64 * MIB)
 
     def slow_reads_elsewhere(self):
-        def filled():  # the agent empties its buffers again by resetting the stalled streams
+        def filled():
             return self.metric(self.agent, "meshd_proxy_received_bytes_total")
         before = filled()
-        self.endure("slow-read", FAR, 600, lambda: filled() > before + 256 * MIB)
+        self.endure("slow-read", FAR, 600, lambda: filled() > before + 96 * MIB)
 
     def huge_bodies(self):
         def sent():

@@ -49,8 +49,10 @@ struct Passed final : HttpStreamObserver {
     complete = true;
     from->answer({.status = 200, .headers = {}, .body = {}}, true);
   }
+  void on_probe(Http2Probe held) override { probe = std::move(held); }
   void on_reset(HttpReset) override {}
 
+  Http2Probe probe;
   struct Ignored final : HttpStreamObserver {
     void on_data(ByteView) override {}
     void on_end(HttpHeaders) override {}
@@ -81,10 +83,14 @@ struct Proxy final : HttpServerObserver {
 
 // Inputs of odd length use the settings of a connection between sites.
 Http2Options vary_options(Http2Options options, ByteView data) {
+  options.window_budget = std::make_shared<FairBudget>(data.size() % 3 == 0 ? 1000 : 1 << 20);
+  options.silence_timeout = hours(1);
+  options.stream_window_bytes = 40'000;
+  options.forwards_pings = data.size() % 2 == 0;
   if (data.size() % 2 == 0) return options;
-  options.wan = true;
+  options.paced = options.agent_extensions = true;
   options.connection_window_bytes = 65'535;
-  options.adaptive_window_bytes_max = 1 << 20;
+  options.relayed_window_bytes_max = 1 << 20;
   return options;
 }
 

@@ -12,7 +12,7 @@ from tree import CODE, Finding, code_with_directives, includes, line_of
 CORES = [
     "raft/*",
     "federation/link_schedule.*",
-    "federation/receive_window.*",
+    "net/http2/receive_window.*",
     "gossip/*",
     "model/*",
     # The log runs in the simulator on a simulated disk: it reaches the real one through storage/disk.h only.
@@ -90,7 +90,7 @@ BANNED = [
     (_call("sleep|usleep|nanosleep|clock_nanosleep|(this_thread::)?sleep_(for|until)"), anywhere, "sleeping: wait for an event or a timer"),
     (re.compile(r"\bsleep_(for|until)\b"), anywhere, "sleeping: wait for an event or a timer"),
     (re.compile(r"\b(system|steady|high_resolution)_clock\b"), anywhere, "clocks: base/clock.h has the two we use"),
-    (re.compile(_CALL + r"(?:clock_gettime\s*\((?!CLOCK_THREAD_CPUTIME_ID)|gettimeofday\s*\(|time\s*\(\s*(?:nullptr|NULL|0|&))"), lambda path: path not in ("base/clock.cc", "tests/e2e/late_clock.c"), "clocks: base/clock.h has the two we use"),
+    (re.compile(_CALL + r"(?:clock_gettime\s*\((?!CLOCK_THREAD_CPUTIME_ID)|gettimeofday\s*\(|time\s*\(\s*(?:nullptr|NULL|0|&))"), lambda path: path not in ("base/clock.cc", "tests/e2e/late_clock.c", "tests/e2e/link_relay.c"), "clocks: base/clock.h has the two we use"),
     (re.compile(r"\b(mono|wall)_now\s*\("), sees_no_clock, "a core receives time as a value"),
     (re.compile(r"\bLOG_(DEBUG|INFO|WARN|ERROR)\b"), is_core, "a core does not log: its driver does"),
     (re.compile(r"\bstd::(jthread|thread|(recursive_|shared_|timed_)?mutex|condition_variable(_any)?|lock_guard|unique_lock|"

@@ -83,6 +83,11 @@ Status Admission::enter(const Party& party, bool force) {
   return budget_.take(party, has_limit ? service->connections_max : limits_.connections_per_service_max);
 }
 
+std::shared_ptr<void> Admission::try_enter(const Party& party) {
+  if (!enter(party, false).ok()) return nullptr;
+  return std::shared_ptr<ConnectionBudget>(&budget_, [party](ConnectionBudget* all) { all->leave(party); });
+}
+
 Status Admission::begin_setup(const Party& party) {
   if (pending_.take(party.name(), limits_.pending_max)) return {};
   return error(Code::Overloaded, "too many pending connections ({} in total, {} from {}); reuse connections",

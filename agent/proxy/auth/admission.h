@@ -68,6 +68,8 @@ class Admission {
   [[nodiscard]] Status begin_setup(const Party& party);
   void end_setup(const Party& party) { pending_.leave(party.name()); }
   void leave(const Party& party) { budget_.leave(party); }
+  // As enter(), until the result is destroyed. Null if the party is at its limit.
+  [[nodiscard]] std::shared_ptr<void> try_enter(const Party& party);
 
   // `request` is null for opaque traffic, which is denied if the service has an external authorizer.
   [[nodiscard]] model::Decision authorize(const CallerName& source, const ServiceName& service,

@@ -46,7 +46,7 @@ Step forward_exposed(StageContext& context) {
   drop_payload_headers(*snapshot.tokens, head.headers, target.service);
   const LocalInstance application = exposed_application(*instance, *exposed);
   const Bytes greeting = caller_header(application.proxy_protocol, context.from.address, exposed->to, {});
-  net::HttpClientPool& pool = context.worker.http().program(application, application.main_port, greeting, {});
+  net::HttpClientPool& pool = context.worker.http().shared(application, application.main_port, greeting);
   context.upstream = pool.request(std::move(head), context.call.ends(), context.call.observer());
   return Step::Continue;
 }

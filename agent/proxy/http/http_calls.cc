@@ -18,6 +18,9 @@ using model::ReasonCode;
 
 namespace {
 
+constexpr std::uint32_t kClientStreamsMax = 16'384;  // of one HTTP/2 connection
+constexpr std::uint32_t kIngressStreamsMax = 1'024;
+constexpr std::size_t kLargePieceBytes = 16 * 1024;
 constexpr int kGivenUpStatus = 499;  // as nginx counts clients that did not wait for the answer
 
 // Were HTTP spoken behind an upgrade, also in TLS (RFC 2817), nobody would look at its requests.
@@ -44,14 +47,14 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, OnEnd on_end)
 HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net::ByteStream> client, Bytes early, std::shared_ptr<net::StreamShare> share, OnEnd on_end, OnSwitched on_switched)
     : HttpCalls(worker, std::move(from), std::move(on_end)) {
   on_switched_ = std::move(on_switched);
-  client->set_options({.write_stall_max = kRelayStallMax, .share = share});
-  net::HttpServerOptions options;
-  options.http2.share = std::move(share);
+  share_ = std::move(share);
+  const HttpPeer peer = !from_.is_agent() ? HttpPeer::Application : from_.source.is_remote() ? HttpPeer::RemoteAgent : HttpPeer::Agent;
+  client->set_options(stream_options_for(peer, share_));
+  net::HttpServerOptions options{.http1 = {.window_bytes = kHttp1WindowBytes}, .http2 = worker.http().http2_options_for(peer)};
+  options.http2.share = share_;
   options.http2.idle_time_max = options.http1.idle_time_max;
-  if (!from_.is_agent()) options.http2.keepalive_interval = kNoPings;
-  else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
-  options.http2.header_case = options.http2.agent_extensions = from_.is_agent();
-  if (from_.source.is_remote()) configure_for_wan(options.http2);
+  options.http2.forwards_pings = !from_.is_agent();
+  options.http2.streams_max = options.http2.resets_burst = from_.ingress_client ? kIngressStreamsMax : kClientStreamsMax;
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
 
@@ -211,6 +214,11 @@ void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::
   if (const LocalInstance* instance = find_instance(*worker_.snapshot(), call.current().instance)) out.timeouts = instance->timeouts;
   OnSwitched done = std::move(on_switched_);
   done(std::move(out));
+}
+
+// Connections to an application are shared, so a transfer's has its caller's share only while it lasts.
+void HttpCalls::share_server(net::HttpStream& server, std::size_t piece_bytes) {
+  if (piece_bytes >= kLargePieceBytes) server.set_options(stream_options_for(HttpPeer::Application, share_));
 }
 
 void HttpCalls::sent(std::size_t bytes) {

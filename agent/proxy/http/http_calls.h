@@ -18,6 +18,7 @@
 #include "agent/proxy/telemetry/metrics.h"
 #include "base/telemetry/metrics.h"
 #include "net/http/stream.h"
+#include "net/socket/stream_share.h"
 
 namespace mesh::proxy {
 
@@ -106,6 +107,9 @@ class HttpCalls final : net::HttpServerObserver {
   void follow_frontend();
 
   // For HttpCall.
+  void share_server(net::HttpStream& server, std::size_t piece_bytes);
+  // The caller's unread responses exceed the agent's whole budget, so it may start no more requests.
+  [[nodiscard]] bool overflows() const { return share_ != nullptr && share_->overflows(); }
   void sent(std::size_t bytes);
   void received(std::size_t bytes);
   // How long an answer took, for the limit that adapts itself.
@@ -133,6 +137,7 @@ class HttpCalls final : net::HttpServerObserver {
   std::shared_ptr<const model::UpstreamSettings> upstream_;
   std::shared_ptr<Breaker> breaker_;  // with limits of upstream_
   std::vector<std::pair<std::string, InboundSlot::weak_type>> inbound_slots_;  // by instance ID
+  std::shared_ptr<net::StreamShare> share_;
   std::unique_ptr<BoundLogin> login_;
   std::unique_ptr<net::HttpServerSession> session_;
 };

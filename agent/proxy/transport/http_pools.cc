@@ -16,6 +16,9 @@ using model::ReasonCode;
 namespace {
 
 constexpr Duration kForgetEvery = seconds(30);
+constexpr Duration kAgentSpreadPause = seconds(1);
+constexpr std::size_t kApplicationHighMarkBytes = 64 * 1024;
+constexpr std::size_t kApplicationLowMarkBytes = 16 * 1024;
 constexpr Duration kDrainPollInterval = milliseconds(20);
 constexpr std::string_view kClientReserveOwner = " clients";  // not a valid name of a caller
 
@@ -46,35 +49,11 @@ HttpPools::AgentCall call_of(const HttpPools::AgentKey& key) {
   return {key.source, key.service, key.host, key.version, std::string(key.node_id)};
 }
 
-net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_view port) {
-  net::HttpPoolOptions options;
-  const model::Protocol protocol = protocol_of(instance, port);
-  if (protocol != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
-  // Web servers close idle HTTP/2 connections as early as HTTP/1.1 ones, and a request can cross that.
-  options.http2.idle_time_max = protocol == model::Protocol::Grpc ? kAgentIdleTimeMax : options.idle_time_max;
-  options.http2.keepalive_interval = kNoPings;
-  options.await_stream_limit = true;
-  return options;
-}
-
-net::HttpPoolOptions agent_options(const HttpPools::AgentCall& call) {
-  net::HttpPoolOptions options;
-  options.version = call.version;
-  options.http2.header_case = options.http2.agent_extensions = true;
-  options.http2.headers_bytes_max = kAgentHeadersBytesMax;
-  // Between sites, retransmissions can take this long, so only the slower keepalive applies.
-  if (!call.service.is_remote()) options.http2.request_silence_max = seconds(1);
-  else configure_for_wan(options.http2);
-  if (call.service.is_remote() && call.version == net::HttpPoolOptions::Version::Http2)
-    options.age_max = kSiteConnectionAgeMax;
-  options.http2.idle_time_max = kAgentIdleTimeMax;
-  return options;
-}
-
 // Such connections last as long as their client's.
 net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
   options.idle_time_max = options.http2.idle_time_max = net::Http1ServerOptions().idle_time_max;
   options.age_max = {};
+  options.spread_max = 0;
   options.connections_max = sequential ? 1 : kCallersOwnConnectionsMax;
   options.http1.reuse_after_early_response = true;  // a challenge precedes the end of an upload
   return options;
@@ -82,15 +61,65 @@ net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
 
 }  // namespace
 
+net::StreamOptions stream_options_for(HttpPeer peer, std::shared_ptr<net::StreamShare> share) {
+  const bool application = peer == HttpPeer::Application;
+  return {.high_mark_bytes = application ? kApplicationHighMarkBytes : 0,
+          .low_mark_bytes = application ? kApplicationLowMarkBytes : 0,
+          .write_stall_max = kRelayStallMax,
+          .share = std::move(share)};
+}
+
 HttpPools::HttpPools(TransportContext& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
 
 HttpPools::~HttpPools() = default;
 
-net::HttpClientPool& HttpPools::program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller) {
-  net::HttpClientPool& common = shared(instance, port, greeting);
-  if (!common.full()) return common;
-  net::HttpClientPool& own = *program_pool(instance, port, greeting, caller).pool;
-  return own.full() ? common : own;
+net::Http2Options HttpPools::http2_options_for(HttpPeer peer) const {
+  net::Http2Options options = net::http2_options_for_passing_on();
+  options.window_budget = window_budget_;
+  options.silence_timeout = worker_.limits().silence_timeout;
+  if (peer == HttpPeer::Application) {
+    options.keepalive_interval = kNoPings;
+    return options;
+  }
+  options.paced = options.header_case = options.agent_extensions = true;
+  options.headers_bytes_max = kAgentHeadersBytesMax;
+  if (peer == HttpPeer::RemoteAgent) {
+    options.connection_window_bytes = kSiteWindowBytesMin;
+    options.relayed_window_bytes_max = kSiteWindowBytesMax;
+  }
+  return options;
+}
+
+net::HttpPoolOptions HttpPools::program_options(const LocalInstance& instance, std::string_view port) const {
+  net::HttpPoolOptions options;
+  const model::Protocol protocol = protocol_of(instance, port);
+  if (protocol != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
+  options.http1.window_bytes = 0;
+  options.http2 = http2_options_for(HttpPeer::Application);
+  // Web servers close idle HTTP/2 connections as early as HTTP/1.1 ones, and a request can cross that.
+  options.http2.idle_time_max = protocol == model::Protocol::Grpc ? kAgentIdleTimeMax : options.idle_time_max;
+  options.connect_time_max = worker_.limits().silence_timeout;
+  options.connect_silence = usual_dial_time(worker_.limits(), instance, *find_dial(instance, port));
+  options.await_stream_limit = true;
+  // No budget counts the shared connections, so they must leave descriptors for those that it does.
+  options.connections_max = std::min(options.connections_max, worker_.limits().connections_max / 4 + 1);
+  return options;
+}
+
+net::HttpPoolOptions HttpPools::agent_options(const AgentCall& call) const {
+  net::HttpPoolOptions options;
+  options.version = call.version;
+  options.http2 = http2_options_for(call.service.is_remote() ? HttpPeer::RemoteAgent : HttpPeer::Agent);
+  // Between sites, retransmissions can take this long, so only the slower keepalive applies.
+  if (!call.service.is_remote()) options.http2.request_silence_max = seconds(1);
+  if (call.service.is_remote() && call.version == net::HttpPoolOptions::Version::Http2)
+    options.age_max = kSiteConnectionAgeMax;
+  options.http2.idle_time_max = kAgentIdleTimeMax;
+  options.connect_time_max = worker_.limits().silence_timeout;
+  // The attempt time applies to the connection and again to a handshake between sites.
+  options.connect_silence = worker_.limits().attempt_time * (call.service.is_remote() ? 2 : 1);
+  options.spread_pause = kAgentSpreadPause;
+  return options;
 }
 
 net::HttpClientPool* HttpPools::client_reserve(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::IpAddress& client, FairQuota::Slot& slot) {
@@ -113,7 +142,7 @@ HttpPools::Program& HttpPools::program_pool(const LocalInstance& instance, std::
     programs_.erase(known);
   }
   net::HttpPoolOptions options = program_options(instance, port);
-  if (!owner.empty()) options.connections_max = owner == kClientReserveOwner ? kClientReserveConnectionsMax : kCallersOwnConnectionsMax;
+  if (!owner.empty()) options.connections_max = owner == kClientReserveOwner ? kClientReserveConnectionsMax : kConnectionsMax;
   auto pool = make_program_pool(instance, port, greeting, options);
   stay_active();
   return programs_.emplace(std::tuple(instance.id, std::string(port), greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second;
@@ -126,9 +155,9 @@ std::unique_ptr<net::HttpClientPool> HttpPools::make_program_pool(const LocalIns
 }
 
 std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done) {
-  return std::make_shared<ProgramDial>(worker_, instance, *find_dial(instance, port), kNever,
+  return std::make_shared<ProgramDial>(worker_, instance, *find_dial(instance, port), worker_.loop().now() + worker_.limits().silence_timeout,
                                        [greeting, done = std::move(done)](Result<std::unique_ptr<net::ByteStream>> result) mutable {
-                                         if (result.ok()) (*result)->set_options({.write_stall_max = kRelayStallMax});
+                                         if (result.ok()) (*result)->set_options(stream_options_for(HttpPeer::Application));
                                          if (result.ok() && !greeting.empty()) (*result)->write(greeting);
                                          done(std::move(result));
                                        });
@@ -179,8 +208,8 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, Agent& agent,
   auto dial = std::make_shared<Dial>(Dial{target_for(*worker_.snapshot(), call.source, call.service, call.host, call.node_id)});
   HostTarget& target = dial->target;
   target.alpn = call.version == net::HttpPoolOptions::Version::Http2 ? kMeshHttpAlpn : kMeshUpgradeAlpn;
-  target.deadline = worker_.loop().now() + worker_.limits().setup_time;
-  target.attempt_time = worker_.limits().attempt_time;
+  target.attempt_time = worker_.limits().silence_timeout;  // the pool reports silence much sooner
+  target.deadline = worker_.loop().now() + target.attempt_time;
   target.party = Party{call.source.text(), call.service}.name();
   dial->dial = std::make_unique<HostDial>(worker_.loop(), worker_.pool(), target, [this, &agent, trust = target.trust, done = std::move(done)](std::variant<SecuredHost, DialFailure> result) mutable {
     if (const auto* failure = std::get_if<DialFailure>(&result)) {
@@ -190,6 +219,7 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, Agent& agent,
     auto& secured = std::get<SecuredHost>(result);
     if (const auto rejection = check_new_peer(*worker_.snapshot(), secured.peer, trust.get())) return done(Error(Code::Unauthenticated, rejection->text));
     remember_peer(agent.peers, std::move(secured.peer));
+    secured.stream->set_options(stream_options_for(HttpPeer::Agent));
     done(std::unique_ptr<net::ByteStream>(std::move(secured.stream)));
   });
   return dial;

@@ -26,7 +26,7 @@ inline constexpr std::string_view kMeshHttpAlpn = "h2";
 inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
 inline constexpr Duration kAgentIdleTimeMax = seconds(60);
 inline constexpr std::size_t kAgentHeadersBytesMax = 136 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
-inline constexpr std::size_t kCallersOwnConnectionsMax = 64;
+inline constexpr std::size_t kCallersOwnConnectionsMax = 64;  // that need no slot of the connection budget
 inline constexpr std::size_t kAuthorizerConnectionsMax = 64;  // of a worker, at one port; more requests wait
 inline constexpr std::size_t kClientReserveConnectionsMax = 512;
 // Of programs by HTTP/2: servers of gRPC close a connection whose client asks often whether they are there.
@@ -37,15 +37,16 @@ inline constexpr Code kOverloadedHere = Code::Precondition;
 // Well below the default restart.drain_timeout, so that requests leave a replaced gateway before it exits.
 inline constexpr Duration kSiteConnectionAgeMax = minutes(5);
 
-// Lets busy streams fill a link between sites, while stalled streams still cannot block the others.
-inline constexpr std::uint32_t kSiteSpareWindowBytes = 16 * 1024 * 1024;
+// The connection window between sites; see Http2Options::relayed_window_bytes_max.
 inline constexpr std::uint32_t kSiteWindowBytesMin = 128 * 1024;
-inline void configure_for_wan(net::Http2Options& options) {
-  options.wan = true;
-  options.spare_window_bytes = options.adaptive_window_bytes_max = kSiteSpareWindowBytes;
-  options.connection_window_bytes = kSiteWindowBytesMin;
-  options.held_bytes_max += kSiteSpareWindowBytes;
-}
+inline constexpr std::uint32_t kSiteWindowBytesMax = 16 * 1024 * 1024;
+// Received from an HTTP/1.1 peer and not yet taken by the other side. The rest waits in the kernel.
+inline constexpr std::size_t kHttp1WindowBytes = 16 * 1024;
+
+enum class HttpPeer : std::uint8_t { Application, Agent, RemoteAgent };
+
+// On an agent's connection, output waits in its own stream, where others can overtake it.
+[[nodiscard]] net::StreamOptions stream_options_for(HttpPeer peer, std::shared_ptr<net::StreamShare> share = nullptr);
 
 class HttpPools {
  public:
@@ -54,9 +55,14 @@ class HttpPools {
   HttpPools(const HttpPools&) = delete;
   HttpPools& operator=(const HttpPools&) = delete;
 
+  // Of the HTTP/2 windows of all workers. Set before the first connection.
+  void set_window_budget(std::shared_ptr<FairBudget> budget) { window_budget_ = std::move(budget); }
+  // For either end of a connection.
+  [[nodiscard]] net::Http2Options http2_options_for(HttpPeer peer) const;
+
   // REQUIRES an instance of the worker's snapshot, and find_dial() of the port. greeting: what tells the program of its caller before the first byte (caller_header.h).
-  // All callers share its connections; while those are taken each has kCallersOwnConnectionsMax more, so that none shuts out the others.
-  [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller);
+  // The connections of one caller, for when the shared ones are taken. The caller of this function limits their number.
+  [[nodiscard]] net::HttpClientPool& own(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller) { return *program_pool(instance, port, greeting, caller).pool; }
   // For an ingress client while all shared connections are taken: further ones, of which an address may use as many as it leaves
   // free. The request must keep `slot`. Null if the address has its part.
   [[nodiscard]] net::HttpClientPool* client_reserve(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::IpAddress& client, FairQuota::Slot& slot);
@@ -133,12 +139,15 @@ class HttpPools {
   [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, Agent& agent, net::HttpClientPool::OnConnected done);
   [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
   [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_agent_pool(const AgentCall& call, Agent& agent, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
+  [[nodiscard]] net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_view port) const;
+  [[nodiscard]] net::HttpPoolOptions agent_options(const AgentCall& call) const;
   [[nodiscard]] std::string location_of(const AgentCall& call) const;
   void recheck_peers(Agent& agent, std::span<const Bytes> removed_roots);
   void stay_active();
   void forget_idle();
 
   TransportContext& worker_;
+  std::shared_ptr<FairBudget> window_budget_;
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
   std::map<AgentCall, Agent, AgentOrder> agents_;

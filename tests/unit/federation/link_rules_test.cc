@@ -1,5 +1,4 @@
 #include "federation/link_schedule.h"
-#include "federation/receive_window.h"
 #include "federation/tunnel_header.h"
 #include "net/crypto/digest.h"
 #include "tests/test.h"
@@ -39,33 +38,20 @@ TEST_CASE("an unreachable address is retried with one link, and recovers with fo
   }
 }
 
-TEST_CASE("a window follows the reader's speed and the peer's budget") {
-  std::size_t backlog = 0;
-  WindowBudget budget(4 * kTunnelWindowBytesMax, backlog);
-  MonoTime now{};
-  ReceiveWindow window(budget, now);
-  std::size_t credit = kTunnelWindowBytesMin;
-  const auto round_trip = [&](Duration time) {
-    now += time;
-    window.on_received(credit);
-    EXPECT_EQ(window.take_credit(credit, now), 0);
-    credit = window.take_credit(0, now);
-    EXPECT_EQ(credit, window.size());
-  };
-  for (int i = 0; i < 3; ++i) round_trip(milliseconds(100));
-  EXPECT_EQ(credit, kTunnelWindowBytesMax);
-
-  std::int64_t competitor = -1;
-  EXPECT_EQ(budget.share(now, competitor), kTunnelWindowBytesMax / 2);
-  backlog = 2 * kTunnelWindowBytesMax;
-  round_trip(milliseconds(100));
-  EXPECT_EQ(credit, kTunnelWindowBytesMax / 4);
-
-  backlog = 0;
-  round_trip(seconds(5));
-  EXPECT_EQ(credit, kTunnelWindowBytesMin);
-  for (int i = 0; i < 3; ++i) round_trip(milliseconds(100));
-  EXPECT_EQ(credit, kTunnelWindowBytesMax);
+TEST_CASE("a lossy path gets extra data links, which its addresses share") {
+  LinkSchedule schedule{Rng(1)};
+  schedule.set_addresses({"a:1", "b:1"});
+  for (const LinkSlot& slot : schedule.take_due({})) schedule.on_up(slot, {});
+  EXPECT_EQ(schedule.take_due({}).size(), 6);
+  schedule.set_lossy(true);
+  const std::vector<LinkSlot> extra = schedule.take_due({});
+  REQUIRE(extra.size() == 2 * (kLinkLanesMax - 2));
+  EXPECT(std::ranges::all_of(extra, &LinkSlot::data));
+  schedule.set_addresses({"a:1", "b:1"});
+  EXPECT(schedule.wants(extra.back()));
+  schedule.set_lossy(false);
+  EXPECT_FALSE(schedule.wants(extra.back()));
+  EXPECT(schedule.wants({.address = "b:1", .data = true}));
 }
 
 TEST_CASE("a header has a fixed encoding, and its MAC covers the challenge and the target") {

@@ -1,5 +1,4 @@
-#include "federation/link_schedule.h"
-#include "federation/receive_window.h"
+#include "federation/link.h"
 #include "net/socket/tcp_limits.h"
 #include "tests/unit/federation/gateway_fixture.h"
 
@@ -87,7 +86,7 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "a reset does not overtake the data that a gate
     const auto done = [&] { return ends.a->queued_bytes() == 0 && net::is_delivered(ends.a->descriptor()); };
     net::settle(loop);
     delivered =
-        loop.run_until(done, acknowledged < kTunnelWindowBytesMin ? net::kTestPatience : milliseconds(200));
+        loop.run_until(done, acknowledged < kTunnelWindowBytes ? net::kTestPatience : milliseconds(200));
   }
   ends.a->reset();
   ends.b->write("late");

@@ -29,6 +29,7 @@ struct HttpRecord final : HttpStreamObserver {
     if (on_complete) on_complete(*this);
   }
   void on_writable() override { ++writable; }
+  void on_silence() override { ++silences; }
   void on_reset(HttpReset why) override { reset = std::move(why); }
   [[nodiscard]] bool over() const { return ended || reset.has_value(); }
 
@@ -46,6 +47,7 @@ struct HttpRecord final : HttpStreamObserver {
   bool consuming = true;
   bool takes_connection = true;  // after status 101, where it is the stream's own
   int writable = 0;
+  int silences = 0;
 };
 
 inline HttpRequest http_request(std::string method, std::string target, std::vector<HttpHeaders::Field> fields = {}) {

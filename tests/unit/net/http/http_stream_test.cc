@@ -590,14 +590,14 @@ TEST_CASE("a request avoids a backlogged connection, unless no other can be open
   Bytes output;
   HttpClientPool::OnConnected dial;
   HttpPoolOptions options{.version = HttpPoolOptions::Version::Http2};
-  options.http2 = {.wan = true, .keepalive_interval = milliseconds(2), .keepalive_time_max = hours(1)};
+  options.http2 = {.paced = true, .keepalive_interval = milliseconds(2), .keepalive_time_max = hours(1)};
   HttpClientPool pool(loop, options, [&dial](HttpClientPool::OnConnected done) {
     dial = std::move(done);
     return std::shared_ptr<void>();
   });
   HttpRecord upload, small;
   upload.stream = pool.request(http_request("POST", "/"), false, upload);
-  upload.stream->send("body");
+  upload.stream->send(Bytes(5000, 'x'));
   auto connection = std::make_unique<MemoryStream>(loop, output);
   MemoryStream& server = *connection;
   std::exchange(dial, nullptr)(std::unique_ptr<ByteStream>(std::move(connection)));

@@ -1,123 +1,11 @@
 #include "net/http2/session.h"
 
-#include <functional>
-
 #include "net/http2/output.h"
-#include "net/socket/stream_share.h"
-#include "tests/unit/net/http2/http2_frames.h"
-#include "tests/unit/net/memory_stream.h"
-#include "tests/unit/net/net_fixture.h"
+#include "tests/unit/net/http2/http2_fixture.h"
 
 namespace mesh::net::http2_session_test {
 
-using http2_frames::frame;
-using http2_frames::get;
 using http2_frames::literal;
-
-// Records one stream; its events can run something of the test.
-struct StreamRecord final : Http2StreamObserver {
-  void on_headers(Http2Headers got, Headers kind) override {
-    (kind == Headers::Trailers ? trailers : kind == Headers::Head ? head : informational) = std::move(got);
-    event();
-  }
-  void on_data(ByteView data) override {
-    body.append(data);
-    if (consume_at_once && stream != nullptr) stream->consume(data.size());
-    event();
-  }
-  void on_end() override {
-    ended = true;
-    event();
-  }
-  void on_writable() override {
-    ++writable;
-    event();
-  }
-  void on_reset(Http2Error code, const Error& why) override {
-    reset = code;
-    reason = why;
-    event();
-  }
-  void event() {
-    if (on_event) on_event();
-  }
-
-  std::unique_ptr<Http2Stream> stream;
-  Http2Headers informational, head, trailers;
-  Bytes body;
-  bool ended = false;
-  bool consume_at_once = true;
-  int writable = 0;
-  std::optional<Http2Error> reset;
-  std::optional<Error> reason;
-  std::function<void()> on_event;
-};
-
-struct End final : Http2SessionObserver {
-  void on_request(std::unique_ptr<Http2Stream> stream, Http2Headers head, bool) override {
-    auto record = std::make_unique<StreamRecord>();
-    record->stream = std::move(stream);
-    record->head = std::move(head);
-    record->consume_at_once = consume_at_once;
-    record->stream->set_observer(record.get());
-    requests.push_back(std::move(record));
-    if (on_each) on_each(*requests.back());
-  }
-  void on_going_away() override { going_away = true; }
-  void on_closed(const Status& why) override {
-    EXPECT_FALSE(closed.has_value());
-    closed = why;
-  }
-
-  std::vector<std::unique_ptr<StreamRecord>> requests;
-  std::function<void(StreamRecord&)> on_each;
-  std::optional<Status> closed;
-  bool consume_at_once = true;
-  bool going_away = false;
-  std::unique_ptr<Http2Session> session;
-};
-
-const std::vector<Http2Header> kGet = {{":method", "GET"}, {":scheme", "http"}, {":path", "/"}, {":authority", "x"}};
-const std::vector<Http2Header> kOk = {{":status", "200"}};
-
-struct Pair {
-  explicit Pair(const Http2Options& client_options = {}, const Http2Options& server_options = {}) {
-    StreamPair streams(loop);
-    client.session = std::make_unique<Http2Session>(std::move(streams.a), Http2Session::Role::Client, client_options, client);
-    server.session = std::make_unique<Http2Session>(std::move(streams.b), Http2Session::Role::Server, server_options, server);
-  }
-  // A request that has reached the server.
-  StreamRecord& ask(StreamRecord& record, bool end = true) {
-    const std::size_t before = server.requests.size();
-    record.stream = client.session->request(kGet, record, end);
-    REQUIRE(wait_for(loop, [&] { return server.requests.size() > before; }));
-    return *server.requests.back();
-  }
-
-  Loop loop{"test"};
-  End client, server;
-};
-
-// A server session and a peer whose bytes the test writes.
-struct RawPeer {
-  explicit RawPeer(const Http2Options& options = {}) {
-    auto made = std::make_unique<MemoryStream>(loop, output);
-    stream = made.get();
-    stream->gone = &gone;
-    server.session = std::make_unique<Http2Session>(std::move(made), Http2Session::Role::Server, options, server);
-    feed(http2_frames::kPreface + frame(4, 0, 0, ""));
-  }
-  void feed(const Bytes& bytes) {
-    if (!gone) stream->feed(bytes);
-    settle(loop, 2);
-  }
-
-  Loop loop{"test"};
-  Bytes output;
-  bool gone = false;
-  MemoryStream* stream = nullptr;
-  End server;
-};
 
 TEST_CASE("http2: agents do not repeat the name of a header whose value always changes") {
   const auto second_response_bytes = [](bool agent) {
@@ -190,27 +78,6 @@ TEST_CASE("http2: a reset frees the stream's queue before it is sent") {
   sender.stream->reset(Http2Error::Cancel);
   EXPECT_EQ(sender.stream->queued_bytes(), 0U);
   REQUIRE(wait_for(pair.loop, [&] { return receiver.reset == Http2Error::Cancel; }));
-}
-
-TEST_CASE("http2: a busy stream borrows half of the spare window") {
-  constexpr std::uint32_t kWindow = 64 * 1024;
-  Http2Options options;
-  options.stream_window_bytes = kWindow;
-  options.spare_window_bytes = 4 * kWindow;
-  Pair pair({}, options);
-  pair.server.consume_at_once = false;
-  std::vector<StreamRecord> senders(3);
-  std::size_t borrowed = 2;  // in windows
-  for (StreamRecord& sender : senders) {
-    StreamRecord& receiver = pair.ask(sender, false);
-    sender.stream->send(Bytes(8 * kWindow, 'x'));
-    REQUIRE(wait_for(pair.loop, [&] { return receiver.body.size() == kWindow; }));
-    receiver.stream->consume(kWindow);
-    REQUIRE(wait_for(pair.loop, [&] { return receiver.body.size() >= (2 + borrowed) * kWindow; }));
-    settle(pair.loop, 5);
-    EXPECT_EQ(receiver.body.size(), (2 + borrowed) * kWindow);
-    borrowed /= 2;
-  }
 }
 
 TEST_CASE("http2: all that waits unconsumed on one connection is bounded") {
@@ -546,50 +413,6 @@ TEST_CASE("http2: tiny and large pieces of a body leave in order") {
   EXPECT(output == all);
 }
 
-TEST_CASE("http2: what waits for a client counts for its party; when that has too much, streams that wait with much are reset") {
-  const auto budget = std::make_shared<QueueBudget>(600'000);
-  Http2Options options;
-  options.share = std::make_shared<StreamShare>(budget);
-  RawPeer peer(options);
-  const auto answer = [&](std::uint32_t id, std::size_t bytes) -> StreamRecord& {
-    peer.feed(frame(1, 5, id, get()));
-    StreamRecord& one = *peer.server.requests.back();
-    one.stream->respond(kOk, false);
-    one.stream->send_copy(Bytes(bytes, 'x'));
-    settle(peer.loop);
-    return one;
-  };
-  const StreamRecord& large = answer(1, 265'535);  // the connection's window takes 65,535
-  const StreamRecord& small = answer(3, 1000);
-  EXPECT_EQ(budget->used.load(), 201'000u);
-  EXPECT_FALSE(large.reset.has_value());
-  peer.stream->blocked = true;
-  answer(5, 200'000);
-  EXPECT(large.reset.has_value());
-  EXPECT_FALSE(small.reset.has_value());
-  EXPECT_EQ(budget->used.load(), 1000u);
-  peer.server.session.reset();
-  EXPECT_EQ(budget->used.load(), 0u);
-}
-
-TEST_CASE("http2: another agent's recent streams are reset only when their party holds more than the whole budget") {
-  Http2Options options;
-  options.share = std::make_shared<StreamShare>(std::make_shared<QueueBudget>(600'000));
-  options.agent_extensions = true;
-  RawPeer peer(options);
-  peer.feed(frame(1, 5, 1, get()));
-  StreamRecord& request = *peer.server.requests.back();
-  request.stream->respond(kOk, false);
-  request.stream->send_copy(Bytes(500'000, 'x'));
-  settle(peer.loop);
-  EXPECT(options.share->full());
-  REQUIRE(!request.reset.has_value());
-  request.stream->send_copy(Bytes(200'000, 'x'));
-  peer.feed(frame(6, 0, 0, Bytes(8, 'p')));
-  settle(peer.loop);
-  EXPECT(request.reset.has_value());
-}
-
 TEST_CASE("http2: a client that does not get as far as its settings is let go") {
   Loop loop("test");
   Bytes output;
@@ -620,8 +443,8 @@ TEST_CASE("http2: a drain waits for a client that has not come to its ping yet, 
   EXPECT(peer.server.closed->ok());
 }
 
-TEST_CASE("http2: between sites, a new stream does not wait for older bulk streams") {
-  const Http2Options options{.connection_window_bytes = 65'535, .wan = true, .adaptive_window_bytes_max = 65'535};
+TEST_CASE("http2: a new stream does not wait for older bulk streams") {
+  const Http2Options options{.connection_window_bytes = 65'535, .paced = true};
   Pair pair(options, options);
   std::array<StreamRecord, 3> clients;
   std::array<StreamRecord*, 3> senders{}, receivers{};
@@ -645,17 +468,17 @@ TEST_CASE("http2: between sites, a new stream does not wait for older bulk strea
   EXPECT((receivers[0]->body == bulk && receivers[1]->body == bulk && receivers[2]->body == "small"));
 }
 
-TEST_CASE("http2: between sites, the receiver of a body sends heartbeats at a limited rate") {
-  for (const bool wan : {false, true}) {
-    RawPeer peer({.wan = wan, .keepalive_interval = hours(1)});
+TEST_CASE("http2: between agents, the receiver of a body sends heartbeats at a limited rate") {
+  for (const bool paced : {false, true}) {
+    RawPeer peer({.paced = paced, .keepalive_interval = hours(1)});
     peer.feed(frame(1, 4, 1, get()));
-    for (int n = 0; n < 3; ++n) peer.feed(frame(0, 0, 1, Bytes(1000, 'x')));
-    EXPECT_EQ(std::ranges::count(http2_frames::frames_in(peer.output), 6, &http2_frames::Frame::type), wan ? 1 : 0);
+    for (int n = 0; n < 3; ++n) peer.feed(frame(0, 0, 1, Bytes(2000, 'x')));
+    EXPECT_EQ(std::ranges::count(http2_frames::frames_in(peer.output), 6, &http2_frames::Frame::type), paced ? 1 : 0);
   }
 }
 
-TEST_CASE("http2: an adaptive window grows with the input and is not refilled once that slows down") {
-  RawPeer peer({.connection_window_bytes = 65'535, .adaptive_window_bytes_max = 100'000});
+TEST_CASE("http2: a relayed connection's window grows with the input and is not refilled once that slows down") {
+  RawPeer peer({.connection_window_bytes = 65'535, .relayed_window_bytes_max = 100'000});
   peer.feed(frame(1, 4, 1, get()));
   const auto credit_after = [&](int frames) {
     Bytes input;
@@ -673,22 +496,22 @@ TEST_CASE("http2: an adaptive window grows with the input and is not refilled on
   EXPECT_EQ(credit_after(2), 0);
 }
 
-TEST_CASE("http2: between sites, unanswered heartbeats mark a session as backlogged") {
-  RawPeer peer({.wan = true, .keepalive_interval = milliseconds(2), .keepalive_time_max = hours(1)});
+TEST_CASE("http2: between agents, unanswered heartbeats mark a session as backlogged") {
+  RawPeer peer({.paced = true, .keepalive_interval = milliseconds(2), .keepalive_time_max = hours(1)});
   peer.feed(frame(1, 4, 1, get()));
-  for (int n = 0; n < 5 && !peer.server.session->is_backlogged(); ++n) {
+  for (int n = 0; n < 5 && peer.server.session->load(false) != Http2Load::Blocked; ++n) {
     (void)peer.loop.run_until([] { return false; }, milliseconds(2));
     settle(peer.loop);
-    peer.feed(frame(0, 0, 1, Bytes(1000, 'x')));
+    peer.feed(frame(0, 0, 1, Bytes(2000, 'x')));
   }
-  EXPECT(peer.server.session->is_backlogged());
+  EXPECT((peer.server.session->load(false) == Http2Load::Blocked));
   const Bytes ack = frame(6, 1, 0, '\1' + Bytes(7, '\0'));
   peer.feed(ack + ack);  // this input may cause another heartbeat
-  EXPECT_FALSE(peer.server.session->is_backlogged());
+  EXPECT((peer.server.session->load(false) == Http2Load::Clear));
 }
 
-TEST_CASE("http2: between sites, a drained session stays open while heartbeats arrive") {
-  RawPeer peer({.wan = true, .keepalive_interval = seconds(1), .keepalive_time_max = milliseconds(900)});
+TEST_CASE("http2: between agents, a drained session stays open while heartbeats arrive") {
+  RawPeer peer({.paced = true, .keepalive_interval = seconds(1), .keepalive_time_max = milliseconds(900)});
   peer.server.session->shut_down(kNever);
   peer.feed(frame(6, 1, 0, Bytes(8, '\0')));
   const auto closed = [&] { return peer.server.closed.has_value(); };

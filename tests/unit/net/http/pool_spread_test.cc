@@ -1,0 +1,124 @@
+#include "net/http/pool.h"
+#include "tests/unit/net/http/http_fixture.h"
+#include "tests/unit/net/http2/http2_frames.h"
+#include "tests/unit/net/memory_stream.h"
+
+namespace mesh::net::pool_spread_test {
+
+using http2_frames::frame;
+
+// A pool whose dials and servers are played by the test.
+struct PlayedPool {
+  explicit PlayedPool(const HttpPoolOptions& options)
+      : pool(loop, options, [this](HttpClientPool::OnConnected done) {
+          dials.push_back(std::move(done));
+          return std::shared_ptr<void>();
+        }) {}
+
+  HttpRecord& request(std::size_t body_bytes = 0) {
+    HttpRecord& record = requests.emplace_back();
+    record.stream = pool.request(http_request("POST", "/"), body_bytes == 0, record);
+    if (body_bytes != 0) record.stream->send(Bytes(body_bytes, 'x'));
+    settle(loop);
+    return record;
+  }
+  // Completes the newest dial.
+  MemoryStream& connect() {
+    REQUIRE(!dials.empty());
+    auto stream = std::make_unique<MemoryStream>(loop, outputs.emplace_back());
+    MemoryStream& server = *stream;
+    HttpClientPool::OnConnected done = std::move(dials.back());
+    dials.pop_back();
+    done(std::unique_ptr<ByteStream>(std::move(stream)));
+    server.feed(frame(http2_frames::kSettings, 0, 0, ""));
+    settle(loop);
+    return server;
+  }
+  [[nodiscard]] std::ptrdiff_t requests_on(std::size_t connection) const {
+    const ByteView frames = ByteView(outputs[connection]).substr(http2_frames::kPreface.size());
+    return std::ranges::count(http2_frames::frames_in(frames), http2_frames::kHeaders,
+                              &http2_frames::Frame::type);
+  }
+
+  Loop loop{"test"};
+  std::deque<Bytes> outputs;
+  std::vector<HttpClientPool::OnConnected> dials;
+  HttpClientPool pool;
+  std::deque<HttpRecord> requests;
+};
+
+HttpPoolOptions played_options() {
+  HttpPoolOptions options{.version = HttpPoolOptions::Version::Http2};
+  options.http2.keepalive_interval = options.http2.keepalive_time_max = hours(1);
+  options.http2.silence_timeout = options.connect_time_max = hours(1);
+  return options;
+}
+
+TEST_CASE("a request avoids a connection whose window other uploads have used up") {
+  PlayedPool played(played_options());
+  played.request(70'000);
+  played.connect();
+  const HttpRecord& small = played.request(100);
+  REQUIRE(small.stream->waits());
+  played.connect();
+  EXPECT_FALSE(small.stream->waits());
+  EXPECT_EQ(played.requests_on(1), 1);
+}
+
+TEST_CASE("during a gap, running requests continue and new ones take the first connection that works") {
+  HttpPoolOptions options = played_options();
+  options.http2.request_silence_max = milliseconds(5);
+  options.connect_silence = hours(1);
+  PlayedPool played(options);
+  const HttpRecord& running = played.request();
+  MemoryStream& server = played.connect();
+  const HttpRecord& unanswered = played.request();
+  REQUIRE(wait_for(played.loop, [&] { return running.silences == 1 && unanswered.silences == 1; }));
+  const HttpRecord& later = played.request();
+  REQUIRE(wait_for(played.loop, [&] { return later.silences == 1; }));
+  EXPECT(later.stream->waits());
+  SUBCASE("the old one") { server.feed(frame(http2_frames::kPing, http2_frames::kAck, 0, Bytes(8, '\0'))); }
+  SUBCASE("a new one") { played.connect(); }
+  EXPECT_FALSE(later.stream->waits());
+  EXPECT(std::ranges::none_of(played.requests, &HttpRecord::over));
+}
+
+TEST_CASE("a request outlasts a slow dial, and learns of it once") {
+  HttpPoolOptions options = played_options();
+  options.wait_time_max = milliseconds(1);
+  options.connect_silence = milliseconds(5);
+  PlayedPool played(options);
+  const HttpRecord& record = played.request();
+  REQUIRE(wait_for(played.loop, [&] { return played.dials.size() >= 3; }));
+  played.connect();
+  EXPECT_EQ(record.silences, 1);
+  EXPECT_FALSE(record.over());
+  EXPECT_FALSE(record.stream->waits());
+  EXPECT_EQ(played.pool.connections_opening(), 0U);
+}
+
+TEST_CASE("requests spread over more connections once one of them is congested") {
+  HttpPoolOptions options = played_options();
+  options.http2.paced = true;
+  options.http2.relayed_window_bytes_max = options.http2.connection_window_bytes;
+  options.spread_max = 3;
+  PlayedPool played(options);
+  played.request(5000);
+  MemoryStream& server = played.connect();
+  server.feed(frame(http2_frames::kSettings, http2_frames::kAck, 0, ""));  // a heartbeat follows
+  REQUIRE(wait_for(played.loop, [&] { return played.requests_on(0) == 1; }));
+  while (played.dials.empty() && played.requests.size() < 90) {  // the heartbeat stays unanswered
+    (void)played.loop.run_until([] { return false; }, milliseconds(50));
+    EXPECT_FALSE(played.request().stream->waits());
+  }
+  const std::ptrdiff_t on_first = played.requests_on(0);
+  for (int count = 0; count < 3; ++count) {
+    while (!played.dials.empty()) played.connect();
+    played.request();
+  }
+  while (!played.dials.empty()) played.connect();
+  EXPECT_EQ(played.pool.connections(), 3U);
+  EXPECT_EQ(played.requests_on(0), on_first);
+}
+
+}  // namespace mesh::net::pool_spread_test

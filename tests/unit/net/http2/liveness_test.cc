@@ -1,0 +1,107 @@
+#include "tests/unit/net/http2/http2_fixture.h"
+
+namespace mesh::net::http2_session_test {
+
+constexpr Duration kQuietBeforeProbe = milliseconds(520);
+inline const Bytes kClientPing = frame(http2_frames::kPing, 0, 0, "12345678");
+
+TEST_CASE("http2: a silent peer is reported early, and loses its streams only at the silence timeout") {
+  Http2Options options{.keepalive_interval = hours(1),
+                       .keepalive_time_max = hours(1),
+                       .request_silence_max = milliseconds(5),
+                       .silence_timeout = hours(1)};
+  bool returns = true;
+  SUBCASE("it returns") {}
+  SUBCASE("it is dead") {
+    options.silence_timeout = milliseconds(100);
+    returns = false;
+  }
+  RawPeer peer(options, Http2Session::Role::Client);
+  Http2Session& session = *peer.server.session;
+  StreamRecord record;
+  record.stream = session.request(kGet, record, true);
+  if (!returns) {
+    REQUIRE(wait_for(peer.loop, [&] { return peer.server.closed.has_value(); }));
+    EXPECT_EQ(record.reason->code, Code::Timeout);
+    EXPECT_GE(peer.loop.now() - session.last_received(), options.silence_timeout);
+    return;
+  }
+  REQUIRE(wait_for(peer.loop, [&] { return peer.server.silent; }));
+  EXPECT((session.load(false) == Http2Load::Silent));
+  peer.feed(frame(1, 5, 1, http2_frames::literal(":status", "200")));
+  EXPECT(record.ended);
+  EXPECT_EQ(record.silences, 1);
+  EXPECT_FALSE(peer.server.silent);
+  EXPECT((session.load(false) == Http2Load::Clear));
+}
+
+// A client's connection to its agent, that agent's to another, and the other's to an application.
+struct ProbeChain {
+  explicit ProbeChain(Duration silence_timeout)
+      : application({.keepalive_interval = hours(1), .silence_timeout = silence_timeout},
+                    Http2Session::Role::Client) {
+    client.feed(frame(1, 5, 1, get()));
+    StreamRecord& at_destination = agents.ask(to_agent);
+    to_application.stream = application.server.session->request(kGet, to_application, true);
+    client.server.requests.back()->on_probed = [this](Http2Probe probe) {
+      to_agent.stream->probe(std::move(probe));
+    };
+    at_destination.on_probed = [this](Http2Probe probe) { to_application.stream->probe(std::move(probe)); };
+    settle(application.loop);
+    application.output.clear();
+    (void)agents.loop.run_until([] { return false; }, kQuietBeforeProbe);
+  }
+  [[nodiscard]] bool until(const std::function<bool()>& condition) {
+    const MonoTime deadline = client.loop.now() + kTestPatience;
+    while (!condition() && client.loop.now() < deadline)
+      for (Loop* loop : {&client.loop, &agents.loop, &application.loop}) settle(*loop);
+    return condition();
+  }
+
+  RawPeer client{{.forwards_pings = true, .keepalive_interval = hours(1)}};
+  Pair agents{{.agent_extensions = true}, {.agent_extensions = true}};
+  RawPeer application;
+  StreamRecord to_agent, to_application;
+};
+
+TEST_CASE("http2: a client's ping is acknowledged when its application responds") {
+  ProbeChain chain(hours(1));
+  chain.client.feed(kClientPing);
+  REQUIRE(chain.until([&] { return chain.application.sent(http2_frames::kSettings) == 1; }));
+  EXPECT_EQ(chain.application.sent(http2_frames::kPing), 0);
+  settle(chain.agents.loop, 10);
+  settle(chain.client.loop);
+  EXPECT_EQ(chain.client.sent(http2_frames::kPing), 0);
+  chain.application.feed(frame(http2_frames::kSettings, http2_frames::kAck, 0, ""));
+  EXPECT(chain.until([&] { return chain.client.sent(http2_frames::kPing) == 1; }));
+}
+
+TEST_CASE("http2: an application that ignores a probe loses that stream, but not the connection") {
+  ProbeChain chain(milliseconds(10));
+  StreamRecord other_caller;
+  other_caller.stream = chain.application.server.session->request(kGet, other_caller, true);
+  chain.client.feed(kClientPing);
+  REQUIRE(chain.until([&] { return chain.to_application.reset.has_value(); }));
+  EXPECT_EQ(chain.to_application.reason->code, Code::Timeout);
+  EXPECT_FALSE(other_caller.reset.has_value());
+  EXPECT_FALSE(chain.application.server.closed.has_value());
+}
+
+TEST_CASE("http2: a ping that no stream can check is acknowledged immediately") {
+  RawPeer peer({.forwards_pings = true, .keepalive_interval = hours(1)});
+  peer.feed(kClientPing);
+  EXPECT_EQ(peer.sent(http2_frames::kPing), 1);
+  peer.feed(frame(1, 5, 1, get()) + kClientPing);
+  EXPECT_EQ(peer.sent(http2_frames::kPing), 2);
+}
+
+TEST_CASE("http2: an older agent gets no probe") {
+  RawPeer older({.agent_extensions = true}, Http2Session::Role::Client);
+  StreamRecord record;
+  record.stream = older.server.session->request(kGet, record, true);
+  const Http2Probe probe = std::make_shared<int>();
+  record.stream->probe(probe);
+  EXPECT_EQ(probe.use_count(), 1);
+}
+
+}  // namespace mesh::net::http2_session_test
