@@ -23,7 +23,7 @@ from mesh import MeshHost, run_steps  # noqa: E402
 QUICK = sys.argv[2] == "quick"
 MIB = 1 << 20
 RAW, WEB = 7000, 7001
-wait_until = waiter(30.0)
+wait_until = waiter(30.0 if QUICK else 90.0)
 
 CALLER = f"""services:
   - name: client
@@ -151,7 +151,7 @@ class Shares:
             peaks.append(self.memory("RssAnon") // MIB)
             expect(not any(is_reset(client) for client, _ in [bystander, *pairs]), "a connection was reset")
             self.close(pairs)
-            wait_until("the memory returns", lambda: self.memory("RssAnon") < before + 10 * MIB, 90)
+            wait_until("the memory returns", lambda: self.memory("RssAnon") < before + 10 * MIB)
         self.close([bystander])
         return f"{before // MIB} MiB, at most {peaks}, then {self.memory('RssAnon') // MIB}"
 
@@ -198,7 +198,7 @@ class Shares:
                 if all(is_reset(end) for end in (ends[1:] if kind == "stalled" else ends)):
                     ended.setdefault(kind, round(now))
             return len(ended) == len(pairs)
-        wait_until("both sides are reset", all_ended, 30 if QUICK else 90)
+        wait_until("both sides are reset", all_ended)
         self.network.partition(self.b.host, False)
         expect(QUICK or min(ended.values()) >= 30, f"before silence_timeout: {ended}")
         return f"after so many seconds: {ended}"
