@@ -33,9 +33,10 @@ BurstMemory::BurstMemory(net::Loop& loop, proxy::Proxy& proxy, std::uint32_t buf
 
 void BurstMemory::look() {
   timer_.start_after(kBurstLook);
-  if (buffer_mib_ == 0) proxy_.set_queued_bytes_max(queued_bytes_within(usable_memory(), 0));
   const std::size_t open = proxy_.open_connections();
   const Resident memory = resident();
+  const bool can_read_limits = memory.bytes != 0;  // not while descriptors are exhausted
+  if (buffer_mib_ == 0 && can_read_limits) proxy_.set_queued_bytes_max(queued_bytes_within(usable_memory(), 0));
   if (open == 0) idle_.set(static_cast<double>(memory.bytes));
   const std::size_t load = open + proxy_.queued_bytes() / kBurstBytesPerConnection;
   if (end_.is_over(load, memory.anonymous_bytes)) trims_.run_latest("trim", [] { return malloc_trim(0); }, [](int) {});

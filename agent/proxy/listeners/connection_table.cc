@@ -14,6 +14,14 @@ std::vector<Bytes> without_expired(std::vector<Bytes> roots, const Identities& i
 
 }  // namespace
 
+// Connections that never name a service must also leave a reserve of the host's limit, which may be lower.
+bool ConnectionTable::take_pending(const std::string& holder) {
+  const ProxyLimits& limits = worker_.limits();
+  const std::size_t others = worker_.metrics().families().open_now - 1;
+  const std::size_t free = limits.connections_max - std::min(limits.connections_max, others);
+  return pending_.take(holder, std::min(limits.inbound_pending_max, pending_.taken() + free));
+}
+
 void ConnectionTable::close_all() {
   on_drained_ = nullptr;
   for (Connection* connection : all())

@@ -22,6 +22,8 @@ class ConnectionTable {
   [[nodiscard]] Refusals& refusals() { return refusals_; }
   // Inbound connections that have not named a service yet, by remote host.
   [[nodiscard]] Places& pending() { return pending_; }
+  // A slot of pending() for a connection that is already counted as open.
+  [[nodiscard]] bool take_pending(const std::string& holder);
 
   // Registers the connection before it starts, so that it cannot miss a policy change.
   Connection& add(std::unique_ptr<Connection> connection);

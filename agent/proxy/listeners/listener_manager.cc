@@ -196,12 +196,8 @@ bool ListenerManager::admit(Direction direction, net::Stream& stream) {
   const net::Endpoint& from = stream.remote();
   metrics.accepted(direction);
   const std::size_t open = metrics.families().open_now;
-  const ProxyLimits& limits = worker_.limits();
-  // Connections that never name a service must leave a reserve of the host's limit too, which may be lower.
-  if (open <= limits.connections_max &&
-      (direction == Direction::Outbound ||
-       pending.take(host_of(from), std::min(limits.inbound_pending_max,
-                                            pending.taken() + 1 + limits.connections_max - open))))
+  if (open <= worker_.limits().connections_max &&
+      (direction == Direction::Outbound || table_.take_pending(host_of(from))))
     return true;
   metrics.closed(direction, {}, {}, model::ReasonCode::Overloaded);
   LOG_WARN("connection refused", {"direction", direction_name(direction)},
