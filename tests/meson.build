@@ -176,6 +176,25 @@ foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'memb
   e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs_bpf + ['[http]', '[programs]'],
     'full': group not in ['applications', 'policy']}}
 endforeach
+needs_link = needs_bpf + ['has:/dev/net/tun']
+foreach place : ['cluster', 'peers']
+  differential = {'script': 'differential', 'needs': needs_link}
+  e2e_tests += {
+    'differential_' + place: differential + {'args': [build_root, '--network', place, '--seed', '7']},
+    'differential_' + place + '_long': differential + {'args': [build_root, '--network', place, '--seed', '2', '--cases', '12'],
+      'full': true, 'timeout': 1200},
+  }
+endforeach
+# The cases of networks_test.py. Those with hundreds of clients use all processors.
+foreach name, spec : {
+  'gaps': {'cases': ['gap', 'long-gap', 'peer-gap', 'long-peer-gap'], 'full': true},
+  'memory': {'cases': ['slow-readers', 'limited-memory'], 'full': true, 'alone': true},
+  'programs': {'cases': ['frozen-grpc', 'blocked-uploads'], 'needs': needs_link + ['[networks]'], 'full': true},
+  'streams': {'cases': ['event-streams'], 'full': true, 'alone': true},
+  'watches': {'cases': ['watches']},
+}
+  e2e_tests += {'networks_' + name: {'script': 'networks', 'args': [build_root, spec['cases']], 'needs': needs_link} + spec}
+endforeach
 foreach recipe : ['cluster', 'cluster-names', 'sentinel']
   e2e_tests += {'redis_' + recipe.underscorify(): {'script': 'redis', 'args': [build_root, recipe], 'needs': needs_bpf + ['[programs]'],
     'full': true}}

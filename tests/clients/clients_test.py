@@ -22,6 +22,7 @@ from harness import PYTHON, Failed, Steps, run  # noqa: E402
 
 FAMILIES = {
     "patroni": "patroni_cluster.Patroni",
+    "patroni-network": "patroni_network.PatroniNetwork",
     "mongodb": "mongo_replica_set.Mongodb",
     "vmagent": "scrapers.Vmagent",
     "prometheus": "scrapers.Prometheus",

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Sends generated HTTP traffic directly and through the mesh, and compares. See differential/README.md."""
+"""Sends generated traffic directly and through the mesh, and compares. See differential/README.md."""
 
 import argparse
 import collections
@@ -9,11 +9,13 @@ import sys
 
 from differential.cases import SERVICES, generate
 from differential.compare import compare_sessions
+from differential.episodes import Episode
 from differential.lab import Lab
 from differential.play import Stage
 from harness import expect
 from hosts import Network
 from mesh import run_steps
+from networks.testbed import PLACES, Testbed
 from sites import Wan
 
 
@@ -21,7 +23,8 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", help="the build folder; must come first")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--cases", type=int, default=300, help="number of cases (default: %(default)s)")
+    parser.add_argument("--network", choices=PLACES, help="generate network conditions instead of messages")
+    parser.add_argument("--cases", type=int, help="number of cases (default: 300, or 2 with --network)")
     parser.add_argument("--case", type=int, action="append", help="print and replay only this case")
     parser.add_argument("--peer", action="store_true", help="also call from a peered site")
     parser.add_argument("--clients", type=int, default=16, help="concurrent clients (default: %(default)s)")
@@ -72,7 +75,7 @@ class Differential:
         print(f" replay: {sys.argv[0]} {self.options.build} {replay}\n", flush=True)
 
     def both_ends_see_the_same(self):
-        numbers = self.options.case or range(self.options.cases)
+        numbers = self.options.case or range(self.options.cases or 300)
         exchanges = 0
         pool = concurrent.futures.ThreadPoolExecutor(self.options.clients)
         try:
@@ -87,7 +90,31 @@ class Differential:
         return f"{exchanges} exchanges in {len(numbers)} cases"
 
 
+class NetworkDifferential:
+    """Each episode is a step."""
+
+    def __init__(self, network, programs, options, cleanup):
+        self.options = options
+        self.bed = Testbed(network, programs, options.network, cleanup, options.seed)
+        self.hosts = self.bed.hosts
+
+    def steps(self):
+        return [self.bed.start, *map(self.step, self.options.case or range(self.options.cases or 2))]
+
+    def step(self, number):
+        episode = Episode(self.options.seed, number)
+
+        def play():
+            self.bed.link.set()
+            self.bed.await_service()
+            return episode.play(self.bed, self.options.patience)
+        replay = f"--network {self.options.network} --seed {self.options.seed} --case {number}"
+        play.__name__ = f"{replay} ({episode})"
+        return play
+
+
 if __name__ == "__main__":
     given = parse_options()
+    kind = NetworkDifferential if given.network else Differential
     with contextlib.ExitStack() as stack:
-        run_steps("diff", 2, lambda network, programs: Differential(network, programs, given, stack))
+        run_steps("diff", 2, lambda *made: kind(*made, given, stack), independent=True)

@@ -7,12 +7,10 @@
 Nothing can connect to the second site. Each network's bridge namespace is its router.
 """
 
-import os
-import subprocess
-import sys
 from pathlib import Path
 
-from harness import Daemon, expect, run, wait_until
+from harness import run, wait_until
+from link import Link
 
 GATEWAY_PORT = 8304
 ROUTER = "10.77.0.1"
@@ -34,8 +32,8 @@ class Wan:
     The hosts use `congestion` control between the sites. CUBIC is the usual default, and is slow under loss.
     """
 
-    def __init__(self, reachable, hidden, emulated=True, congestion="cubic"):
-        self.congestion = congestion
+    def __init__(self, reachable, hidden, emulated=True, congestion="cubic", seed=1):
+        self.congestion, self.seed = congestion, seed
         self.networks = reachable, hidden
         self.emulated = emulated
         self.link = None
@@ -44,10 +42,9 @@ class Wan:
     def __enter__(self):
         reachable, hidden = self.networks
         if self.emulated:
-            script = Path(__file__).with_name("wan_link.py")
-            self.link = Daemon([sys.executable, script, reachable.bridge, hidden.bridge],
-                               os.path.join(reachable.folder, "wan.log"), stdin=subprocess.PIPE)
-            self.link.read_ready_line()
+            ends = [(network.bridge, "wan") for network in (hidden, reachable)]
+            self.link = Link(reachable.folder, *ends, self.seed).__enter__()
+            self.set()
         else:
             reachable.in_bridge("link", "add", "wan", "type", "veth", "peer", "name", "wan",
                                 "netns", hidden.bridge)
@@ -66,9 +63,7 @@ class Wan:
 
     def __exit__(self, *_):
         if self.link:
-            self.link.process.stdin.close()
-            self.link.process.wait(10)
-            self.link.stop()
+            self.link.__exit__()
 
     def forward(self, host, port=GATEWAY_PORT):
         """Opens a port of a host in the first site to the second. Returns the public HOST:PORT."""
@@ -83,10 +78,8 @@ class Wan:
         self.networks[1].in_bridge("addr", "add", f"{address}/24", "dev", "wan")
 
     def set(self, round_trip=0.0, loss=0.0):
-        """The loss applies in each direction; 1 makes the link a black hole."""
-        self.link.process.stdin.write(f"{round_trip} {loss}\n".encode())
-        self.link.process.stdin.flush()
-        expect(self.link.process.stdout.readline() == b"ok\n", f"the link failed: {self.link.log_tail()}")
+        """At 200 Mbit/s. A loss of 1 makes the link a black hole. `link` offers further conditions."""
+        self.link.set(round_trip, loss, mbit=200)
 
 
 def peering_state(host, name):

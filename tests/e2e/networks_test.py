@@ -1,0 +1,248 @@
+#!/usr/bin/python3
+"""Calls that succeed directly also succeed in the mesh, despite gaps, slow readers and many long requests.
+
+    networks_test.py BUILD-FOLDER CASE...
+
+Each case gets a new mesh. CASES lists them.
+"""
+
+import asyncio
+import contextlib
+import json
+import re
+import signal
+import sys
+import time
+from pathlib import Path
+
+from deadlines import Fixed, scaled
+from differential.episodes import PROTOCOLS, Trouble
+from harness import PYTHON, Failed, expect, wait_until
+from mesh import run_steps
+from networks.calls import Call, Client, Target, finish_call, start_call
+from networks.testbed import PATIENCE, SERVICES, Testbed, paused
+from networks.wire import PATTERN
+from programs import find
+
+GRPC_STREAM = str(Path(__file__).with_name("networks") / "grpc_stream.py")
+OWN_PORT = 9100  # of an application that a case starts
+
+
+def crowd(service, count, **shape):
+    return [Client(service, [Call(at=number / 300, **shape)]) for number in range(count)]
+
+
+class Case:
+    place, threads = "cluster", 2
+    more_services = {}
+
+    def __init__(self, network, programs, cleanup):
+        self.bed = Testbed(network, programs, self.place, cleanup, threads=self.threads)
+        self.hosts = self.bed.hosts
+        # ASan retains freed memory, and reserves more address space than any limit allows.
+        self.is_sanitized = b"__asan_init" in Path(programs.steer).read_bytes()
+
+    def start_mesh(self):
+        self.bed.start(**self.more_services)
+
+
+class Gap(Case):
+    seconds = 3
+
+    def steps(self):
+        return [self.start_mesh, self.a_gap_fails_no_call]
+
+    def a_gap_fails_no_call(self):
+        span = self.seconds + 2
+        clients = [Client(service, calls) for service in PROTOCOLS for _ in range(5) for calls in (
+            [Call(size=20_000, pieces=20, pause=span / 20)],
+            [Call(upload=20_000, pieces=10, pause=span / 20)],
+            [Call(), Call(at=span)],
+            [Call(at=1.1, upload=100)],
+            [Call(at=self.seconds + 0.9, upload=100)])]
+        return self.bed.play(clients, Trouble("gap", 1, self.seconds).happen(self.bed))
+
+
+class LongGap(Gap):
+    seconds = 10
+
+
+class PeerGap(Gap):
+    place, seconds = "peers", 5
+
+
+class LongPeerGap(PeerGap):
+    seconds = 10
+
+
+class FrozenGrpc(Case):
+    more_services = {"grpc": ("grpc", OWN_PORT)}
+
+    def steps(self):
+        return [self.start_mesh, self.a_pinging_client_notices_a_frozen_application]
+
+    def a_pinging_client_notices_a_frozen_application(self):
+        bed = self.bed
+        server = bed.destination.host.start([PYTHON, GRPC_STREAM, "serve", str(OWN_PORT)], "grpc",
+                                            stop_signal=signal.SIGKILL)
+        server.read_ready_line(30)
+        clients = [bed.caller.host.start([PYTHON, GRPC_STREAM, "watch", f"{to.ip}:{to.port}"], "watch")
+                   for to in (bed.direct["grpc"], bed.mesh["grpc"])]
+        for client in clients:
+            expect(client.read_ready_line(30) == "open", f"the stream did not open: {client.first_line}")
+        time.sleep(12)  # six pings: a server that gets too many closes the connection after three
+        expect(all(client.process.poll() is None for client in clients), "the pings ended a healthy stream")
+        began, seconds = time.monotonic(), []
+        with paused(server):
+            for path, client in zip(("direct", "mesh"), clients):
+                # This is shorter than silence_timeout, so the client's own pings must end the stream.
+                wait_until(f"the end of the {path} stream", lambda: client.process.poll() is not None,
+                           Fixed(20))
+                status = client.process.stdout.read().decode().strip()
+                expect(status.startswith("UNAVAILABLE"), f"the {path} stream ended with {status}")
+                seconds.append(f"{path}: {time.monotonic() - began:.1f} s")
+        return ", ".join(seconds)
+
+
+class SlowReaders(Case):
+    def steps(self):
+        return [self.start_mesh, self.no_slow_download_is_reset, self.memory_returns]
+
+    def memory(self):
+        return [round(host.daemon.memory_mib("RssAnon")) for host in self.hosts]
+
+    def no_slow_download_is_reset(self):
+        async def note_peak():
+            await asyncio.sleep(15)
+            self.peak = self.memory()
+
+        self.before = self.memory()
+        return self.bed.play(crowd("http1", 700, size=1_800_000, slow_seconds=20), note_peak())
+
+    def memory_returns(self):
+        if self.is_sanitized:
+            return "not checked in a sanitized build"
+
+        def returned():
+            now = self.memory()
+            expect(all(mib <= before + 24 for before, mib in zip(self.before, now)),
+                   f"the agents grew from {self.before} to {self.peak} MiB, and still have {now}")
+            return f"{self.before}, then {self.peak}, then {now} MiB"
+        return wait_until("the release of memory", returned, 45, tolerate=Failed)
+
+
+class LimitedMemory(Case):
+    def steps(self):
+        if self.is_sanitized:
+            return [self.start_mesh]
+        return [self.start_mesh, self.limit_the_agent, self.paused_downloads_harm_nobody]
+
+    def limit_the_agent(self):
+        agent = self.bed.destination
+        kib = int(re.search(r"VmData:\s+(\d+)", Path(f"/proc/{agent.daemon.pid}/status").read_text())[1])
+        agent.daemon.stop(signal.SIGTERM, 40)
+        agent.start_daemon("agent", through=["prlimit", f"--data={(kib << 10) + (96 << 20)}"])
+        self.bed.await_service()
+        return f"{kib >> 10} MiB and 96 more"
+
+    def paused_downloads_harm_nobody(self):
+        bystanders = [Client(service, [Call(), Call(at=8), Call(at=16)]) for service in ("tcp", "other")]
+        return self.bed.play(crowd("http1", 400, size=1_800_000, slow_seconds=15, slow_rate=100) + bystanders)
+
+
+class EventStreams(Case):
+    def steps(self):
+        return [self.start_mesh, self.three_thousand_streams_and_a_request]
+
+    def three_thousand_streams_and_a_request(self):
+        ordinary = Client("http1", [Call(beside_held=True)])
+        return self.bed.play([*crowd("http1", 3000, pieces=2, held=True), ordinary])
+
+
+class Watches(Case):
+    def steps(self):
+        return [self.start_mesh, self.two_hundred_watches_and_a_call_share_a_connection]
+
+    def two_hundred_watches_and_a_call_share_a_connection(self):
+        watches = [Call(pieces=2, held=True) for _ in range(200)]
+        return self.bed.play([Client("http2", [*watches, Call(beside_held=True)])])
+
+
+class BlockedUploads(Case):
+    """Gated requests share one connection to Caddy's upstream. Uploads wait while a held call has it."""
+
+    threads = 1
+    more_services = {"caddy": ("http2", OWN_PORT)}
+
+    def steps(self):
+        return [self.start_mesh, self.start_caddy, self.waiting_uploads_block_no_other_caller]
+
+    def start_caddy(self):
+        def proxy(**transport):
+            return [{"handler": "reverse_proxy", "transport": {"protocol": "http", **transport},
+                     "flush_interval": -1, "upstreams": [{"dial": f"127.0.0.1:{SERVICES['other'][1]}"}]}]
+
+        host = self.bed.destination.host
+        routes = [{"match": [{"query": {"gate": ["*"]}}], "handle": proxy(max_conns_per_host=1)},
+                  {"handle": proxy()}]
+        server = {"listen": [f":{OWN_PORT}"], "protocols": ["h1", "h2c"], "routes": routes,
+                  "automatic_https": {"disable": True}}
+        config = Path(host.path("caddy.json"))
+        apps = {"http": {"servers": {"main": server}}}
+        config.write_text(json.dumps({"admin": {"disabled": True}, "apps": apps}))
+        host.start([find("caddy"), "run", "--config", str(config)], "caddy", stop_signal=signal.SIGKILL,
+                   env={"PATH": "/usr/sbin:/usr/bin", "HOME": host.folder})
+        for caller in self.hosts:
+            wait_until("Caddy responds", lambda: caller.curl("http://caddy.mesh/"), PATIENCE, tolerate=Failed)
+
+    def bytes_sent_to_caddy(self):
+        sockets = self.bed.destination.host.run(["ss", "-Htni", "sport", f"= :{OWN_PORT}"])[1]
+        return sum(map(int, re.findall(r"bytes_received:(\d+)", sockets)))
+
+    def waiting_uploads_block_no_other_caller(self):
+        bed = self.bed
+        target = Target(bed.mesh["caddy"].ip, 80)
+
+        async def held_call(call):
+            with contextlib.closing(await target.connect()) as connection:
+                await finish_call(await start_call(connection, call, "upstream"), call)
+
+        async def scenario():
+            first = Call(pieces=2, held=True)
+            occupant = await start_call(await target.connect(), first, "upstream")
+            uploads = asyncio.gather(*(held_call(Call(upload=600_000, held=True)) for _ in range(4)))
+            # That is the window which Go grants to a connection.
+            await asyncio.to_thread(wait_until, "1 MB at Caddy", lambda: self.bytes_sent_to_caddy() > 1e6, 30)
+            try:
+                post = ["--data-binary", f"@{body}", "-o", "/dev/null"]
+                await asyncio.to_thread(bed.destination.curl, "http://caddy.mesh/", *post)
+                expect(not uploads.done(), "the uploads did not wait")
+            finally:
+                bed.open_gate("upstream")
+                remaining = asyncio.gather(uploads, finish_call(occupant, first))
+                await asyncio.wait_for(remaining, scaled(PATIENCE))
+
+        body = Path(bed.destination.host.path("body"))
+        body.write_bytes(PATTERN[:100])
+        bed.run(scenario())
+
+
+CASES = {"gap": Gap, "long-gap": LongGap, "peer-gap": PeerGap, "long-peer-gap": LongPeerGap,
+         "frozen-grpc": FrozenGrpc, "slow-readers": SlowReaders, "limited-memory": LimitedMemory,
+         "event-streams": EventStreams, "watches": Watches, "blocked-uploads": BlockedUploads}
+
+
+def main():
+    if not sys.argv[2:] or not set(sys.argv[2:]) <= set(CASES):
+        sys.exit(f"{__doc__}\nCases: {' '.join(CASES)}")
+    with contextlib.ExitStack() as cleanup:
+        def maker(name):
+            def make(network, programs):
+                cleanup.close()  # the previous case's link and second site
+                return CASES[name](network, programs, cleanup)
+            return make
+        run_steps("nets", 2, *map(maker, sys.argv[2:]), independent=True)
+
+
+if __name__ == "__main__":
+    main()
