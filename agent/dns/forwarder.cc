@@ -101,7 +101,8 @@ bool Forwarder::evict_for(const Zones& newcomer) {
   const Duration age = now - pending.started;
   if (age < kForwardEvictionAge && load(pending.zones) < load(newcomer) + kZoneLoadMargin) return false;
   // Under a flood no question lives until its timeout, and a dead recursor would never be passed over.
-  if (age >= kForwardHedgeTime) pending.relays.front()->mark_silent();
+  const net::Address* recursor = pending.relays.front()->recursor();
+  if (recursor != nullptr && age >= kForwardHedgeTime && now - answered_at_[*recursor] >= options_.attempt_time) silent_.insert(*recursor);
   const auto stale = cache_.stale(now, victim->first);
   if (stale) cached_.with({"stale"}).add();
   for (Waiter& waiter : pending.waiters) {
@@ -149,6 +150,8 @@ void Forwarder::finished(const std::string& key, Result<Bytes> reply) {
   Pending pending = std::move(node.mapped());
   if (reply.ok()) {
     time_.observe(loop_.now() - pending.started);
+    if (const net::Address* recursor = pending.relays.front()->recursor(); recursor != nullptr && pending.relays.size() == 1)
+      answered_at_[*recursor] = loop_.now();
   } else {
     failures_.with({code_name(reply.error().code)}).add();
     if (reply.error().code == Code::Timeout && pending.waiters.size() > 1) {

@@ -111,6 +111,7 @@ class Forwarder {
   ForwarderOptions options_;
   Rng rng_;
   std::set<net::Address> silent_;          // recursors that timed out and have not responded since
+  std::map<net::Address, MonoTime> answered_at_;  // by recursor
   ClientTable<std::monostate> zones_;
   std::map<std::string, Pending> relays_;  // by packet without its id, and transport
   std::shared_ptr<Forwarder*> self_;  // for what was deferred and may outlive this object

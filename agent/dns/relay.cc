@@ -50,12 +50,8 @@ void Relay::attempt() {
   if (!connected.ok() || !udp_->send(to, query_)) timer_.start_after(Duration{0});
 }
 
-void Relay::mark_silent() {
-  if (on_done_) silent_.insert(recursors_[at_]);
-}
-
 void Relay::timed_out() {
-  mark_silent();
+  silent_.insert(recursors_[at_]);
   next_or_finish(error(Code::Timeout, "no response from {}", recursors_[at_].to_string()));
 }
 

@@ -34,8 +34,8 @@ class Relay final : private net::StreamObserver {
         bool over_tcp, std::set<net::Address>& silent, OnDone on_done);
   ~Relay() override;
 
-  // Treats the recursor that it waits for as if it had timed out. For a relay that is abandoned.
-  void mark_silent();
+  // The one that it waits for, or that has responded. Null once all have failed.
+  [[nodiscard]] const net::Address* recursor() const { return at_ < recursors_.size() ? &recursors_[at_] : nullptr; }
 
  private:
   void attempt();

@@ -17,8 +17,10 @@ bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   const bool has_grown = std::exchange(grew_, grows) && !grows;
   last_bytes_ = bytes;
   least_bytes_ = std::min(least_bytes_, bytes);
-  const bool is_time = ++looks_ >= kSmallLooks && (bytes < kSmallBytes || bytes - least_bytes_ >= least_bytes_ / 4);
+  if (grows || bytes < kSmallBytes) interval_ = kSmallLooks;
+  const bool is_time = ++looks_ >= interval_ && (bytes < kSmallBytes || bytes - least_bytes_ >= least_bytes_ / 4);
   if (!have_ended && !has_grown && !is_time) return false;
+  if (is_time) interval_ = std::min(2 * interval_, kLargeLooksMax);
   looks_ = 0;
   most_ = open;
   return true;
@@ -35,8 +37,9 @@ void BurstMemory::look() {
   timer_.start_after(kBurstLook);
   const std::size_t open = proxy_.open_connections();
   const Resident memory = resident();
+  if (baseline_.bytes == 0) baseline_ = memory;
   const bool can_read_limits = memory.bytes != 0;  // not while descriptors are exhausted
-  if (buffer_mib_ == 0 && can_read_limits) proxy_.set_queued_bytes_max(queued_bytes_within(usable_memory(), 0));
+  if (buffer_mib_ == 0 && can_read_limits) proxy_.set_queued_bytes_max(queued_bytes_within(usable_memory(baseline_), 0));
   if (open == 0) idle_.set(static_cast<double>(memory.bytes));
   const std::size_t load = open + proxy_.queued_bytes() / kBurstBytesPerConnection;
   if (end_.is_over(load, memory.anonymous_bytes)) trims_.run_latest("trim", [] { return malloc_trim(0); }, [](int) {});

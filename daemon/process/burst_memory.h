@@ -13,6 +13,7 @@
 #include "agent/service.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
+#include "daemon/process/process_metrics.h"
 #include "net/loop/work_queue.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
@@ -25,6 +26,7 @@ inline constexpr std::size_t kBurstBytesPerConnection = 8 << 10;  // so many que
 inline constexpr std::size_t kSmallBytes = std::size_t{64} << 20;
 inline constexpr std::size_t kSmallGrowthBytes = std::size_t{1} << 20;
 inline constexpr std::size_t kSmallLooks = 12;
+inline constexpr std::size_t kLargeLooksMax = 16 * kSmallLooks;
 
 // Whether a burst is over, from periodic samples of the load (in connections) and of the memory.
 class BurstEnd {
@@ -33,13 +35,14 @@ class BurstEnd {
   // - The load has halved from a peak of at least kBurstConnections.
   // - The process has just stopped growing. If it is larger than kSmallBytes, it must have grown by an eighth.
   // - It was last true kSmallLooks ago, and the process is small or a quarter above its smallest size. This covers idle streams and
-  //   other bursts that the load does not show.
+  //   other bursts that the load does not show. For a large process the interval doubles up to kLargeLooksMax, until it grows again.
   [[nodiscard]] bool is_over(std::size_t open, std::size_t bytes);
 
  private:
   std::size_t most_ = 0;
   std::size_t looks_ = 0;
   std::size_t last_bytes_ = SIZE_MAX;
+  std::size_t interval_ = kSmallLooks;
   std::size_t least_bytes_ = SIZE_MAX;
   bool grew_ = false;
 };
@@ -55,6 +58,7 @@ class BurstMemory final : public agent::AgentService {
   net::WorkQueue trims_;
   proxy::Proxy& proxy_;
   const std::uint32_t buffer_mib_;
+  Resident baseline_;  // at the first look, when the threads have started
   Gauge idle_;
   BurstEnd end_;
   net::Timer timer_;

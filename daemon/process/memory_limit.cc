@@ -8,7 +8,6 @@
 
 #include "base/os/file.h"
 #include "base/text/integer.h"
-#include "daemon/process/process_metrics.h"
 #include "model/config/config.h"
 #include "net/host/cgroup_tree.h"
 
@@ -19,10 +18,10 @@ constexpr std::size_t kBytesPerConnection = 16 << 10;  // an idle one, with its 
 constexpr std::size_t kFullSocketsPerBudget = 512;
 constexpr std::size_t kSocketBufferBytesMin = 128 << 10;  // a loopback segment has 64 KiB
 
-std::size_t growth_allowed(int resource, std::size_t used) {
+std::size_t resource_limit(int resource, std::size_t mapped, std::size_t resident_part) {
   rlimit limit{};
   if (getrlimit(resource, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return SIZE_MAX;
-  return limit.rlim_cur - std::min<std::size_t>(limit.rlim_cur, used);
+  return limit.rlim_cur - std::min<std::size_t>(limit.rlim_cur, mapped - std::min(mapped, resident_part));
 }
 
 }  // namespace
@@ -40,14 +39,13 @@ std::size_t cgroup_memory_max(const std::string& root, std::string path) {
   }
 }
 
-std::size_t usable_memory() {
+std::size_t usable_memory(const Resident& baseline) {
   const auto host = static_cast<std::size_t>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
   static const auto root = net::CgroupTree::find_root();
   const auto path = net::cgroup_path_of("self");
-  const Resident used = resident();
   return std::min({host, root && path ? cgroup_memory_max(*root, *path) : SIZE_MAX,
-                   growth_allowed(RLIMIT_DATA, used.data_bytes),
-                   growth_allowed(RLIMIT_AS, used.mapped_bytes)});
+                   resource_limit(RLIMIT_DATA, baseline.data_bytes, baseline.anonymous_bytes),
+                   resource_limit(RLIMIT_AS, baseline.mapped_bytes, baseline.anonymous_bytes)});
 }
 
 std::size_t queued_bytes_within(std::size_t memory, std::uint32_t buffer_mib) {

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "agent/proxy/limits/proxy_limits.h"
+#include "daemon/process/process_metrics.h"
 
 namespace mesh::daemon {
 
@@ -13,9 +14,9 @@ namespace mesh::daemon {
 // `root`.
 [[nodiscard]] std::size_t cgroup_memory_max(const std::string& root, std::string path);
 
-// The lowest of the host's memory, the limit of this process's unit or container, and the growth that
-// RLIMIT_DATA and RLIMIT_AS still allow.
-[[nodiscard]] std::size_t usable_memory();
+// The lowest of the host's memory, the limit of this process's unit or container, RLIMIT_DATA and RLIMIT_AS.
+// The last two are reduced by the mappings that were not resident in `baseline`, such as thread stacks.
+[[nodiscard]] std::size_t usable_memory(const Resident& baseline = resident());
 
 // For ProxyLimits::queued_bytes_max. `buffer_mib` is the setting, or 0.
 [[nodiscard]] std::size_t queued_bytes_within(std::size_t memory, std::uint32_t buffer_mib);

@@ -39,13 +39,6 @@ void set_default_keepalive(int descriptor) {
   set_keepalive(descriptor, keepalive_idle_time(), interval, (timeout + interval - Duration(1)) / interval);
 }
 
-// Neither limit restricts the bytes in flight between hosts, so a long path stays full.
-void limit_buffers(int descriptor, const Endpoint& address, int bytes) {
-  if (bytes == 0) return;
-  limit_unsent(descriptor, bytes / 2);
-  if (!is_other_host(address)) (void)setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof bytes);
-}
-
 }  // namespace
 
 void set_silence_timeout(Duration timeout) { process_silence_timeout.store(timeout, std::memory_order_relaxed); }
@@ -69,12 +62,15 @@ void set_stream_options(int descriptor, const Endpoint& address, int buffer_byte
   (void)setsockopt(descriptor, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
   if (is_other_host(address)) set_default_keepalive(descriptor);
   else set_tcp_option(descriptor, TCP_KEEPIDLE, kLoopbackIdleSeconds);
-  limit_buffers(descriptor, address, buffer_bytes);
+  if (buffer_bytes == 0) return;
+  // Neither limit restricts the bytes in flight between hosts, so a long path stays full.
+  limit_unsent(descriptor, buffer_bytes / 2);
+  if (!is_other_host(address)) (void)setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &buffer_bytes, sizeof buffer_bytes);
 }
 
 void renew_stream_options(int descriptor, const Endpoint& remote, int buffer_bytes) {
   if (remote.is_unix()) return;
-  limit_buffers(descriptor, remote, buffer_bytes);
+  if (buffer_bytes != 0) limit_unsent(descriptor, buffer_bytes / 2);  // a smaller SO_RCVBUF would drop what its window allowed
   if (is_other_host(remote) && tcp_option(descriptor, TCP_KEEPIDLE) == kOlderIdleSeconds && tcp_option(descriptor, TCP_USER_TIMEOUT) == 0)
     set_default_keepalive(descriptor);
 }

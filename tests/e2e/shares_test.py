@@ -141,7 +141,7 @@ class Shares:
         before = self.memory("RssAnon")
         limit = self.memory("VmData") + 96 * MIB
         resource.prlimit(self.b.daemon.pid, resource.RLIMIT_DATA, (limit, resource.RLIM_INFINITY))
-        wait_until("the budget follows the limit", lambda: self.budget() <= 24 * MIB)
+        wait_until("the budget follows the limit", lambda: self.budget() <= 40 * MIB)
         bystander, peaks = self.connect(), []
         for port in (RAW, WEB):
             pairs = [self.connect(port) for _ in range(400)]

@@ -33,7 +33,8 @@ TEST_CASE("a large process gives memory back after a burst of streams on few con
   BurstEnd end;
   for (const std::size_t bytes : {kSmallBytes / 3, 3 * kSmallBytes}) EXPECT_FALSE(end.is_over(2, bytes));
   EXPECT(end.is_over(2, 3 * kSmallBytes));
-  for (std::size_t look = 1; look <= 2 * kSmallLooks; ++look) EXPECT_EQ(end.is_over(2, 3 * kSmallBytes), look % kSmallLooks == 0);
+  for (std::size_t look = 1; look <= 6 * kSmallLooks; ++look)
+    EXPECT_EQ(end.is_over(2, 3 * kSmallBytes), look == kSmallLooks || look == 3 * kSmallLooks);
 }
 
 }  // namespace mesh::daemon::burst_memory_test

@@ -5,7 +5,6 @@
 #include <filesystem>
 
 #include "base/os/file.h"
-#include "daemon/process/process_metrics.h"
 #include "tests/test.h"
 
 namespace mesh::daemon::memory_limit_test {
@@ -51,17 +50,18 @@ TEST_CASE("the proxy's budgets fit the memory") {
   EXPECT_EQ(fitted(96, 512).client_bytes_max, 512 * kMiB);
 }
 
-TEST_CASE("resource limits leave only what the process has not mapped yet") {
+TEST_CASE("resource limits count without the mappings that hold no memory") {
   EXPECT_GT(usable_memory(), 128 * kMiB);
   for (const auto resource : {RLIMIT_DATA, RLIMIT_AS}) {
     rlimit before{};
     REQUIRE_EQ(getrlimit(resource, &before), 0);
-    const std::size_t used = resource == RLIMIT_DATA ? resident().data_bytes : resident().mapped_bytes;
+    const Resident baseline = resident();
+    const std::size_t used = resource == RLIMIT_DATA ? baseline.data_bytes : baseline.mapped_bytes;
     const rlimit lowered{used + 96 * kMiB, before.rlim_max};
     REQUIRE_EQ(setrlimit(resource, &lowered), 0);
-    const std::size_t usable = usable_memory();
+    const std::size_t usable = usable_memory(baseline);
     REQUIRE_EQ(setrlimit(resource, &before), 0);
-    EXPECT((usable > 64 * kMiB && usable < 128 * kMiB));
+    EXPECT_EQ(usable, 96 * kMiB + baseline.anonymous_bytes);
   }
 }
 
