@@ -191,6 +191,7 @@ foreach name, spec : {
   'memory': {'cases': ['slow-readers', 'limited-memory'], 'full': true, 'alone': true},
   'programs': {'cases': ['frozen-grpc', 'blocked-uploads'], 'needs': needs_link + ['[networks]'], 'full': true},
   'streams': {'cases': ['event-streams'], 'full': true, 'alone': true},
+  'waits': {'cases': ['late-calls', 'full-queue'], 'full': true, 'alone': true},
   'watches': {'cases': ['watches']},
 }
   e2e_tests += {'networks_' + name: {'script': 'networks', 'args': [build_root, spec['cases']], 'needs': needs_link} + spec}

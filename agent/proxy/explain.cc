@@ -647,7 +647,7 @@ class Explanation {
     }
     if (all.size() > kInstancesTold) add(FindingLevel::Ok, "instances", name, fmt::format("and {} more", all.size() - kInstancesTold));
     const bool waits = std::ranges::any_of(all, [](const MeshEndpoint& one) { return one.silent_since != 0; });
-    if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} ({})", port, waits ? "without a failover target, calls wait for silence_timeout: HOST_TIMEOUT" : "NO_HEALTHY_INSTANCE"), list_checks);
+    if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} ({})", port, waits ? "HOST_TIMEOUT while calls wait for a silent host, then NO_HEALTHY_INSTANCE" : "NO_HEALTHY_INSTANCE"), list_checks);
   }
 
   // Of the connection, or of the request that was asked about.

@@ -128,7 +128,8 @@ class WorkerContext : public TransportContext {
                        cgroups_,
                        budgets_.connections,
                        {limits().connections_per_service_max, limits().outbound_pending_max}};
-  EndpointSelector selector_{snapshot(), rng_, limits().candidates, limits().attempts_max};
+  EndpointSelector selector_{snapshot(), rng_, limits().candidates, limits().attempts_max,
+                             limits().silence_timeout};
   ServiceLoader loader_{snapshot()};
   ByteQuota collected_bodies_{limits().collected_bytes_max};
   Compressor compressor_;

@@ -75,6 +75,29 @@ class LongPeerGap(PeerGap):
     seconds = 10
 
 
+class LateCalls(Case):
+    """By the time of these calls, gossip reports the host of the only instance as failed."""
+
+    def steps(self):
+        return [self.start_mesh, self.new_calls_wait_for_the_host]
+
+    def new_calls_wait_for_the_host(self):
+        clients = [Client(service, [Call(at=at, upload=upload)])
+                   for service in PROTOCOLS for at in (3, 6, 9, 10.5) for upload in (0, 300_000)]
+        return self.bed.play(clients, Trouble("gap", 1, 10).happen(self.bed))
+
+
+class FullQueue(Case):
+    def steps(self):
+        self.bed.backlog = 128
+        return [self.start_mesh, self.calls_wait_for_a_paused_application]
+
+    def calls_wait_for_a_paused_application(self):
+        clients = [Client(service, [Call(at=1.2 + number / 250, upload=200_000 if number % 25 == 0 else 100)])
+                   for service in ("tcp", "http1") for number in range(250)]
+        return self.bed.play(clients, Trouble("application", 1, 4).happen(self.bed))
+
+
 class FrozenGrpc(Case):
     more_services = {"grpc": ("grpc", OWN_PORT)}
 
@@ -228,6 +251,7 @@ class BlockedUploads(Case):
 
 
 CASES = {"gap": Gap, "long-gap": LongGap, "peer-gap": PeerGap, "long-peer-gap": LongPeerGap,
+         "late-calls": LateCalls, "full-queue": FullQueue,
          "frozen-grpc": FrozenGrpc, "slow-readers": SlowReaders, "limited-memory": LimitedMemory,
          "event-streams": EventStreams, "watches": Watches, "blocked-uploads": BlockedUploads}
 

@@ -22,7 +22,7 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
   returned_ = true;
   find_candidates(selector, asked, now);
   const std::uint32_t id = std::exchange(postponed_id_, 0);
-  if (candidates_ != nullptr) chosen_ = candidates_->choose_again(id, now, /*any_health=*/true);
+  if (candidates_ != nullptr) chosen_ = pinned_ ? candidates_->choose_pinned(asked.pinned, {}, now) : candidates_->choose_again(id, now, /*or_silent=*/true);
   return has_chosen();
 }
 
@@ -58,7 +58,7 @@ bool Attempts::next_last_resort(EndpointSelector& selector, const Asked& asked, 
   more_ = false;
   for (at_ = 0; at_ < std::max<std::size_t>(asked.targets.size(), 1); ++at_) {
     find_candidates(selector, asked, now);
-    if (!lacks_link(selector, asked) && candidates_ != nullptr) chosen_ = candidates_->choose_last_resort(failed(), now);
+    if (!lacks_link(selector, asked) && candidates_ != nullptr) chosen_ = candidates_->choose_last_resort(failed(), now, selector.silence_timeout());
     if (!has_chosen()) continue;
     last_resorts_ = static_cast<std::uint8_t>(failed() + 1);
     return is_last_resort_ = true;
@@ -68,6 +68,7 @@ bool Attempts::next_last_resort(EndpointSelector& selector, const Asked& asked, 
 
 bool Attempts::has_other(EndpointSelector& selector, const Asked& asked, MonoTime now) const {
   if (pinned_ || returned_) return false;
+  if (prefers_postponed()) return true;
   Attempts probe;  // also applies the current snapshot to the candidates
   const std::size_t count = std::max<std::size_t>(asked.targets.size(), 1);
   for (probe.at_ = is_last_resort_ ? 0 : at_; probe.at_ < count; ++probe.at_) {
@@ -103,8 +104,11 @@ void Attempts::exclude(bool reached) {
 }
 
 void Attempts::postpone() {
-  postponed_at_ = static_cast<std::uint32_t>(at_);
-  postponed_id_ = chosen_.id;
+  if (!prefers_postponed()) {
+    postponed_at_ = static_cast<std::uint32_t>(at_);
+    postponed_id_ = chosen_.id;
+    postponed_ejected_ = chosen_.use.ejected();
+  }
   exclude();
 }
 

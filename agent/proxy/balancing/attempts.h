@@ -81,6 +81,8 @@ class Attempts {
   [[nodiscard]] bool next_usable(EndpointSelector& selector, const Asked& asked, MonoTime now);
   [[nodiscard]] bool next_last_resort(EndpointSelector& selector, const Asked& asked, MonoTime now);
   [[nodiscard]] bool lacks_link(const EndpointSelector& selector, const Asked& asked);
+  // An ejected instance gets an attempt, but the call waits for one that is not.
+  [[nodiscard]] bool prefers_postponed() const { return postponed_id_ != 0 && !postponed_ejected_ && chosen_.use.ejected(); }
   void find_candidates(EndpointSelector& selector, const Asked& asked, MonoTime now);
 
   std::size_t at_ = 0;                         // of the targets
@@ -96,6 +98,7 @@ class Attempts {
   std::uint8_t last_resorts_ = 0;              // chosen so far
   bool is_last_resort_ = false;
   bool returned_ = false;
+  bool postponed_ejected_ = false;
   bool more_ = false;                          // targets behind this one
   bool reached_ = false;                       // an instance of this one
   bool needs_load_ = false;

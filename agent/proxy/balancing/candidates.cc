@@ -34,6 +34,7 @@ constexpr double kCreditMax = 8;
 constexpr double kTimesUsual = 8;
 constexpr double kStalledNs = 100e6;
 constexpr double kDegradedNs = 250e6;
+constexpr Duration kTroubleTime = seconds(5);  // then it needs a call, since only a response can clear it
 constexpr std::uint32_t kUsualSamples = 256;
 constexpr Duration kTravelTimeMax = seconds(1);  // more than that is a bad path or a paused agent, not distance
 constexpr double kSlowStartShareMin = 0.1;
@@ -48,6 +49,9 @@ struct InstanceState {
   std::uint32_t open = 0;
   std::uint32_t waiting = 0;      // of those, not connected or answered yet
   MonoTime progress_at{};         // of the last response, or since when calls are waiting
+  MonoTime given_at{};            // of its last call
+  std::uint64_t silent_since = 0;  // as in the list
+  MonoTime silent_at{};           // when that changed
   bool unresponsive = false;      // a call ended without a response, and none came since
   double own_share = 0;           // of the last wait: the part that was not travel or setup
   double usual_ns = 0;            // the long-term average of a wait, including those
@@ -97,7 +101,9 @@ struct InstanceState {
   }
   // By other evidence than that another instance is faster.
   [[nodiscard]] bool in_trouble(MonoTime now) const {
-    if (unresponsive || now < rests_until || stalled(now)) return true;
+    if (now < rests_until) return true;
+    if (now - std::max(given_at, seen_at) > kTroubleTime) return false;
+    if (unresponsive || stalled(now)) return true;
     const double degraded = std::max(kDegradedNs, kTimesUsual * usual_ns);
     return (failing > kSharplyMore && failing * kept(now) > kSharplyMore) || (answer_ns > degraded && answer_ns * kept(now) > degraded);
   }
@@ -169,6 +175,7 @@ void Candidates::take(EndpointList list, MonoTime now) {
   list_ = std::move(list);
   for (std::size_t n = 0; n < states_.size(); ++n) {
     InstanceState& state = *states_[n];
+    if (const std::uint64_t since = (*list_)[n].silent_since; std::exchange(state.silent_since, since) != since) state.silent_at = now;
     const bool was_usable = std::exchange(state.usable, (*list_)[n].usable());
     if (was_usable || !state.usable || first) continue;
     // What its checks say now is newer than what made it be ejected.
@@ -237,6 +244,7 @@ void Candidates::add_member(Zone& zone, std::uint32_t at) {
 // ---- choosing ----
 
 Candidate Candidates::give(std::uint32_t at, MonoTime now) {
+  states_[at]->given_at = now;
   if (states_[at]->waiting == 0) states_[at]->progress_at = now;
   return {std::shared_ptr<const MeshEndpoint>(list_, &(*list_)[at]), states_[at]->id, InstanceUse(states_[at])};
 }
@@ -269,16 +277,16 @@ Candidate Candidates::choose(std::span<const std::uint32_t> tried, MonoTime now,
   return next == kNone ? Candidate{} : give(static_cast<std::uint32_t>(next), now);
 }
 
-Candidate Candidates::choose_again(std::uint32_t id, MonoTime now, bool any_health) {
+Candidate Candidates::choose_again(std::uint32_t id, MonoTime now, bool or_silent) {
   for (std::uint32_t at = 0; at < states_.size(); ++at)
-    if (states_[at]->id == id && (any_health || states_[at]->usable)) return give(at, now);
+    if (states_[at]->id == id && (states_[at]->usable || (or_silent && (*list_)[at].silent_since != 0))) return give(at, now);
   return {};
 }
 
-Candidate Candidates::choose_last_resort(std::size_t skip, MonoTime now) {
+Candidate Candidates::choose_last_resort(std::size_t skip, MonoTime now, Duration silence_timeout) {
   std::vector<std::uint32_t> ranked;
   for (std::uint32_t at = 0; at < states_.size(); ++at)
-    if (states_[at]->usable || (*list_)[at].silent_since != 0) ranked.push_back(at);
+    if (states_[at]->usable || (states_[at]->silent_since != 0 && now - states_[at]->silent_at < silence_timeout)) ranked.push_back(at);
   std::ranges::stable_sort(ranked, std::greater(), [this](std::uint32_t at) { return std::pair(states_[at]->usable, (*list_)[at].silent_since); });
   return skip < ranked.size() ? give(ranked[skip], now) : Candidate{};
 }
@@ -341,8 +349,9 @@ bool Candidates::yields_turn(const InstanceState& own, InstanceState& other, Mon
   if (policy_ == model::Balancer::RoundRobin || policy_ == model::Balancer::Random) return false;
   const bool by_count = policy_ == model::Balancer::LeastRequest;
   const bool less_loaded = by_count ? other.in_flight(now) + 0.5 < own.in_flight(now) : other.load(now) < own.load(now) * kClearlyLess;
-  if (less_loaded && own.in_trouble(now) && (other.errors <= own.errors + kSharplyMore || own.unresponsive || own.stalled(now))) return true;
-  if (other.errors > own.errors + kSharplyMore) return false;
+  const bool other_errs = other.errors > own.errors + kSharplyMore;
+  if (less_loaded && own.in_trouble(now)) return !other_errs || rng.below(2) == 0;
+  if (other_errs) return false;
   // It keeps half of its turns, because its clients may be the cause and its recovery must be seen.
   if (own.errors > other.errors + kSharplyMore && !other.in_trouble(now)) return rng.below(2) == 0;
   if (!less_loaded) return false;

@@ -90,10 +90,11 @@ class Candidates {
   // tried: ids of the instances that this connection has tried, which are not chosen again. sticky: of equal numbers comes the same
   // instance, on every host, and a change of the list moves no more of them than it must.
   [[nodiscard]] Candidate choose(std::span<const std::uint32_t> tried, MonoTime now, Rng& rng, std::optional<std::uint64_t> sticky = std::nullopt);
-  // The instance with this id, if it is still healthy or, with any_health, listed.
-  [[nodiscard]] Candidate choose_again(std::uint32_t id, MonoTime now, bool any_health = false);
-  // Usable instances, then those on silent hosts, the most recently heard first. Omits the first `skip`.
-  [[nodiscard]] Candidate choose_last_resort(std::size_t skip, MonoTime now);
+  // The instance with this id, if it is still healthy or, with or_silent, only its host is not.
+  [[nodiscard]] Candidate choose_again(std::uint32_t id, MonoTime now, bool or_silent = false);
+  // Usable instances, then those on silent hosts, the most recently heard first. Omits the first `skip`, and those that take() has
+  // known as silent for silence_timeout.
+  [[nodiscard]] Candidate choose_last_resort(std::size_t skip, MonoTime now, Duration silence_timeout);
   // Whether a usable instance is neither `own` nor in `tried`.
   [[nodiscard]] bool has_other(std::uint32_t own, std::span<const std::uint32_t> tried) const;
   // The given instance, whatever its health, weight and ejection. None if it is not listed or was tried.

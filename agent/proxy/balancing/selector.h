@@ -16,8 +16,12 @@ class EndpointSelector {
  public:
   // `snapshot` is the owner's pointer to the current snapshot. It and `rng` must outlive this object.
   EndpointSelector(const ProxySnapshotPtr& snapshot, Rng& rng, const CandidateOptions& options,
-                   std::size_t attempts_max)
-      : snapshot_(snapshot), rng_(rng), options_(options), attempts_max_(attempts_max) {}
+                   std::size_t attempts_max, Duration silence_timeout = kSilenceTimeout)
+      : snapshot_(snapshot),
+        rng_(rng),
+        options_(options),
+        attempts_max_(attempts_max),
+        silence_timeout_(silence_timeout) {}
 
   // A service must be retained while its state is in use. prune() drops the rest once they are deregistered.
   void retain(const std::string& service) { ++services_[service].users; }
@@ -31,6 +35,7 @@ class EndpointSelector {
   [[nodiscard]] RetryBudget& retries(const std::string& service) { return services_[service].retries; }
   [[nodiscard]] AnswerTimes& answer_times(const std::string& service) { return services_[service].latency; }
   [[nodiscard]] std::size_t attempts_max() const { return attempts_max_; }  // per route target
+  [[nodiscard]] Duration silence_timeout() const { return silence_timeout_; }
   [[nodiscard]] Rng& rng() { return rng_; }
 
  private:
@@ -45,6 +50,7 @@ class EndpointSelector {
   Rng& rng_;
   CandidateOptions options_;
   std::size_t attempts_max_;
+  Duration silence_timeout_;
   std::unordered_map<std::string, Service> services_;
 };
 

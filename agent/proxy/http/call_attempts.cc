@@ -143,7 +143,11 @@ void HttpCall::reconsider_silence() {
   const MonoTime now = worker.loop().now();
   const bool safe = status_ == 0 && body_.is_replayable() &&
                     (server_->waits() || (may_be_repeated() && !calls_.is_login(request_.head)));
-  if (safe && instances_.has_other(worker.selector(), selection_of(stage_context()), now))
+  // A copy that was sent may still arrive, even after later writes, so repeating a write is a retry.
+  const std::string& method = request_.head.method_text;
+  const bool harmless = server_->waits() || method == "GET" || method == "HEAD" || method == "OPTIONS";
+  if (safe && instances_.has_other(worker.selector(), selection_of(stage_context()), now) &&
+      (harmless || take_retry()))
     return try_elsewhere(silence_report(), /*may_wait_longer=*/true);
   avoid_instance(silence_report());
   if (safe && server_->waits()) reconsider_at(now + worker.limits().attempt_time);  // one may be registered

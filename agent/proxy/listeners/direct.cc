@@ -78,7 +78,8 @@ void DirectConnection::start_handshake() {
     return check_caller(peer.uris, {domain, datacenter});
   };
   if (snapshot.incoming_tls13) options.min_version = net::TlsVersion::Tls13;
-  options.deadline = worker_.loop().now() + worker_.limits().silence_timeout;
+  // The client is not authenticated yet, so a longer setting does not apply.
+  options.deadline = worker_.loop().now() + std::min(worker_.limits().silence_timeout, kSilenceTimeout);
   handshake_ = std::make_unique<net::TlsHandshake>(
       worker_.pool(), std::move(accepted_), std::move(options),
       [this](Result<std::unique_ptr<net::TlsStream>> result) { on_secured(std::move(result)); });

@@ -75,7 +75,8 @@ void InboundConnection::start() {
   };
   if (!snapshot->sites->by_alias.empty())
     options.select_trust = [snapshot](std::string_view server_name) { return select_site_trust(*snapshot, server_name); };
-  options.deadline = worker_.loop().now() + worker_.limits().silence_timeout;
+  // The client is not authenticated yet, so a longer setting does not apply.
+  options.deadline = worker_.loop().now() + std::min(worker_.limits().silence_timeout, kSilenceTimeout);
   handshake_ = std::make_unique<net::TlsHandshake>(
       worker_.pool(), std::move(accepted_), std::move(options),
       [this](Result<std::unique_ptr<net::TlsStream>> result) { secured(std::move(result)); });
@@ -92,7 +93,7 @@ Result<std::string> InboundConnection::count_by_site(std::string_view server_nam
   std::string label = '/' + site->trust->alias();
   std::string holder = *pending_host_ + label;
   no_longer_pending();
-  if (!table_.pending().take(holder, worker_.limits().inbound_pending_max))
+  if (!table_.take_pending(holder))
     return error(Code::Overloaded, "peer {} has too many pending connections", site->trust->alias());
   pending_host_ = std::move(holder);
   return label;

@@ -151,7 +151,8 @@ void IngressGreeting::end_tls() {
   if (allowed.max_version == model::EntryTlsVersion::V12) options.max_version = net::TlsVersion::Tls12;
   options.cipher_suites = allowed.cipher_suites;
   if (leads_to_http_alone(*worker_.snapshot(), bind_)) options.alpn = {"h2", "http/1.1", "http/1.0"};
-  options.deadline = worker_.loop().now() + worker_.limits().silence_timeout;
+  // The client is not authenticated yet, so a longer setting does not apply.
+  options.deadline = worker_.loop().now() + std::min(worker_.limits().silence_timeout, kSilenceTimeout);
   handshake_ = std::make_unique<net::TlsHandshake>(worker_.outside_pool(), std::move(client_), std::move(options),
                                                    [this](Result<std::unique_ptr<net::TlsStream>> result) { secured(std::move(result)); });
 }

@@ -168,7 +168,7 @@ void OutboundConnection::await_service(const std::string& service, UniqueFunctio
     snapshot_ = worker_.snapshot();
     next();
   };
-  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{service}, std::move(done), what);
+  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{service}, std::move(done), what, worker_.limits().silence_timeout);
 }
 
 // The wait does not count towards the time for attempts.
@@ -324,8 +324,6 @@ void OutboundConnection::next_attempt() {
   destination_ = tries_->attempts.service(tries_->service);
   tries_->began = now;
   tries_->waits = !tries_->attempts.has_other(worker_.selector(), asked(), now);
-  if (tries_->waits && !tries_->recheck) tries_->recheck.emplace(worker_.loop(), [this] { recheck_alternatives(); });
-  if (tries_->waits) tries_->recheck->start_after(worker_.limits().attempt_time);
   if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
   try_remote(tries_->attempts.endpoint());
 }
@@ -394,6 +392,8 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint) {
   Preface preface{.instance = endpoint.instance_id, .port = tries_->attempts.port(), .waits = tries_->waits};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
   tries_->dial = std::make_unique<RemoteDial>(worker_, source_, std::move(target), std::move(preface), *this);
+  if (tries_->waits && !tries_->recheck) tries_->recheck.emplace(worker_.loop(), [this] { recheck_alternatives(); });
+  if (tries_->waits) tries_->recheck->start_after(worker_.limits().attempt_time);
   if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
 }
 

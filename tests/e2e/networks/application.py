@@ -1,4 +1,4 @@
-"""The application: python3 -m networks.application PROTOCOL:PORT...
+"""The application: python3 -m networks.application PROTOCOL:PORT:BACKLOG...
 
 It reads each request's body, and then responds as the query specifies:
 
@@ -65,9 +65,9 @@ async def serve_http2(reader, writer):
 
 async def main():
     raise_descriptor_limit()
-    for protocol, port in (word.split(":") for word in sys.argv[1:]):
+    for protocol, port, backlog in (word.split(":") for word in sys.argv[1:]):
         serve = serve_http2 if protocol == "http2" else serve_http1
-        await asyncio.start_server(serve, "0.0.0.0", int(port), backlog=4096, limit=PIECE_BYTES)
+        await asyncio.start_server(serve, "0.0.0.0", int(port), backlog=int(backlog), limit=PIECE_BYTES)
     print("ready", flush=True)
     while name := await asyncio.to_thread(sys.stdin.readline):
         gates[name.strip()].set()

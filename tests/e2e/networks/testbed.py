@@ -69,7 +69,7 @@ class Testbed:
         for host in self.hosts:
             host.add_service_file("threads", f"limits: {{proxy_threads: {threads}}}\n")
         self.services = dict(SERVICES)
-        self.application = None
+        self.application, self.backlog = None, 4096
         self.direct, self.mesh = {}, {}
 
     def start(self, **more_services):
@@ -78,7 +78,7 @@ class Testbed:
         edge = {"name": "edge", "ingress": [{"bind": f"0.0.0.0:{INGRESS_PORT}", "service": "http1"}]}
         definitions = [edge, *(define(name, *rest) for name, rest in self.services.items())]
         self.destination.add_service_file("services", json.dumps({"services": definitions}))
-        ports = [f"{protocol}:{port}" for protocol, port in SERVICES.values()]
+        ports = [f"{protocol}:{port}:{self.backlog}" for protocol, port in SERVICES.values()]
         self.application = self.destination.host.start(
             [PYTHON, "-B", "-m", "networks.application", *ports], "application", stdin=subprocess.PIPE,
             env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])})

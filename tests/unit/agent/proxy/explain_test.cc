@@ -63,7 +63,7 @@ TEST_CASE("the balancing policy and a silent host are reported") {
   db->ports["main"][0].healthy = false;
   db->ports["main"][0].silent_since = 1;
   EXPECT(says("only as a last resort"));
-  EXPECT_FALSE(says("NO_HEALTHY_INSTANCE"));
+  EXPECT(says("HOST_TIMEOUT while calls wait"));
 }
 
 TEST_CASE("a service of another host and one that nobody knows") {

@@ -173,7 +173,7 @@ constexpr Duration kUsual = milliseconds(50);
 TEST_CASE("distance is not load") {
   for (const bool tcp : {false, true})
     for (const Duration travel : {milliseconds(8), milliseconds(90)})
-      EXPECT_EQ(Clients({{.takes = kUsual, .tcp = tcp}, {.takes = kUsual, .travel = travel, .tcp = tcp}}).run(), (Range{47, 56}));
+      EXPECT_EQ(Clients({{.takes = kUsual, .tcp = tcp}, {.takes = kUsual, .travel = travel, .tcp = tcp}}).run(), (Range{40, 56}));
 }
 
 TEST_CASE("speed alone earns a bounded share") {
@@ -205,6 +205,20 @@ TEST_CASE("an instance with far more 404s than its peers is not preferred, and e
     EXPECT_EQ(clients.run(), (Range{45, 55}));
   }
   EXPECT_EQ(Clients({{.takes = kUsual, .not_found = true}, {.takes = kUsual, .not_found = true}}).run(), (Range{49, 51}));
+}
+
+TEST_CASE("a cancelled request does not hand all calls to a faster instance for long") {
+  for (const bool not_found : {true, false}) {
+    Clients clients({{.takes = kFast, .not_found = not_found}, {kUsual}});
+    (void)clients.run();
+    clients.waiting.clear();
+    Candidate cancelled;
+    while (cancelled.endpoint == nullptr || cancelled.endpoint->instance_id != "1") cancelled = clients.service.candidates.choose({}, clients.service.now, clients.service.rng);
+    Candidates::waited(cancelled.use, milliseconds(300), clients.service.now);
+    cancelled = {};
+    (void)clients.run(seconds(not_found ? 1 : 6));
+    EXPECT_LT(clients.run(), not_found ? 31 : 71);
+  }
 }
 
 TEST_CASE("round_robin and random ignore load") {

@@ -90,6 +90,28 @@ TEST_CASE("instances on silent hosts are the last resort, the most recently hear
   EXPECT_EQ(attempts.endpoint().instance_id, "db2");
   host.add("standby", "", 1);
   EXPECT_EQ(host.exhaust(false), "standby: ");
+  host.table->erase("standby");
+  host.now += kSilenceTimeout;
+  EXPECT_EQ(host.exhaust(false), "");
+}
+
+TEST_CASE("a call waits for a silent instance rather than for one that was ejected") {
+  SelectorHost host;
+  host.add("db", "sql", 2);
+  const Asked asked{host.service, host.port};
+  Attempts attempts;
+  REQUIRE(attempts.next(host.selector, asked, host.now));
+  REQUIRE(attempts.candidates().failed(attempts.chosen().use, {}, host.now));
+  attempts.start_over();
+  for (const std::string expected : {"db1", "db0"}) {
+    REQUIRE(attempts.next(host.selector, asked, host.now));
+    EXPECT_EQ(attempts.endpoint().instance_id, expected);
+    EXPECT(attempts.has_other(host.selector, asked, host.now));
+    attempts.postpone();
+  }
+  REQUIRE(attempts.next(host.selector, asked, host.now));
+  EXPECT_EQ(attempts.endpoint().instance_id, "db1");
+  EXPECT_FALSE(attempts.has_other(host.selector, asked, host.now));
 }
 
 TEST_CASE("selection shares ejections, except with a caller that has its own passive health check") {
