@@ -304,7 +304,7 @@ TEST_CASE("streams count against their address, but do not reduce the mesh's con
   EXPECT(budget.take_outside({"192.0.2.8", greedy.listener}, {}).ok());
   std::size_t mesh = 0;
   while (budget.take({"web", "db"}, 1000).ok()) ++mesh;
-  EXPECT_EQ(mesh, 139u);
+  EXPECT_EQ(mesh, 122u);  // less the reserves for other services and callers
   EXPECT_FALSE(budget.take_outside(greedy, {}).ok());
   budget.leave_outside(greedy, streams);
   EXPECT(budget.take_outside(greedy, {}).ok());
