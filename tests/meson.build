@@ -177,6 +177,7 @@ foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'memb
     'full': group not in ['applications', 'policy']}}
 endforeach
 needs_link = needs_bpf + ['has:/dev/net/tun']
+e2e_tests += {'balancing': {'needs': needs_link, 'full': true}}
 foreach place : ['cluster', 'peers']
   differential = {'script': 'differential', 'needs': needs_link}
   e2e_tests += {
