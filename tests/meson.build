@@ -190,7 +190,8 @@ endforeach
 foreach name, spec : {
   'gaps': {'cases': ['gap', 'long-gap', 'peer-gap', 'long-peer-gap'], 'full': true},
   'memory': {'cases': ['slow-readers', 'limited-memory'], 'full': true, 'alone': true},
-  'programs': {'cases': ['frozen-grpc', 'blocked-uploads'], 'needs': needs_link + ['[networks]'], 'full': true},
+  'programs': {'cases': ['frozen-grpc', 'blocked-uploads', 'blocked-http2-uploads'],
+    'needs': needs_link + ['[networks]'], 'full': true},
   'streams': {'cases': ['event-streams'], 'full': true, 'alone': true},
   'waits': {'cases': ['late-calls', 'full-queue'], 'full': true, 'alone': true},
   'watches': {'cases': ['watches']},

@@ -194,11 +194,11 @@ class Watches(Case):
 class BlockedUploads(Case):
     """Gated requests share one connection to Caddy's upstream. Uploads wait while a held call has it."""
 
-    threads = 1
+    threads, has_http2_clients = 1, False
     more_services = {"caddy": ("http2", OWN_PORT)}
 
     def steps(self):
-        return [self.start_mesh, self.start_caddy, self.waiting_uploads_block_no_other_caller]
+        return [self.start_mesh, self.start_caddy, self.directly, self.waiting_uploads_block_no_other_call]
 
     def start_caddy(self):
         def proxy(**transport):
@@ -213,6 +213,8 @@ class BlockedUploads(Case):
         config = Path(host.path("caddy.json"))
         apps = {"http": {"servers": {"main": server}}}
         config.write_text(json.dumps({"admin": {"disabled": True}, "apps": apps}))
+        for caller in self.hosts:  # as during a restart of the application
+            expect(caller.curl("http://caddy.mesh/", check=False)[0] != 0, "Caddy responded before its start")
         host.start([find("caddy"), "run", "--config", str(config)], "caddy", stop_signal=signal.SIGKILL,
                    env={"PATH": "/usr/sbin:/usr/bin", "HOME": host.folder})
         for caller in self.hosts:
@@ -222,38 +224,48 @@ class BlockedUploads(Case):
         sockets = self.bed.destination.host.run(["ss", "-Htni", "sport", f"= :{OWN_PORT}"])[1]
         return sum(map(int, re.findall(r"bytes_received:(\d+)", sockets)))
 
-    def waiting_uploads_block_no_other_caller(self):
-        bed = self.bed
-        target = Target(bed.mesh["caddy"].ip, 80)
+    def directly(self):
+        target = self.bed.direct["caddy"]
+        self.bed.run(self.post_beside_uploads(target, f"http://{target.ip}:{target.port}/", "direct"))
 
-        async def held_call(call):
+    def waiting_uploads_block_no_other_call(self):
+        target = Target(self.bed.mesh["caddy"].ip, 80, self.has_http2_clients)
+        self.bed.run(self.post_beside_uploads(target, "http://caddy.mesh/", "mesh"))
+
+    async def post_beside_uploads(self, target, url, gate):
+        """Each upload has its own client connection. The POST comes from the application's host."""
+        async def upload():
+            call = Call(upload=600_000, held=True)
             with contextlib.closing(await target.connect()) as connection:
-                await finish_call(await start_call(connection, call, "upstream"), call)
+                await finish_call(await start_call(connection, call, gate), call)
 
-        async def scenario():
-            first = Call(pieces=2, held=True)
-            occupant = await start_call(await target.connect(), first, "upstream")
-            uploads = asyncio.gather(*(held_call(Call(upload=600_000, held=True)) for _ in range(4)))
-            # That is the window which Go grants to a connection.
-            await asyncio.to_thread(wait_until, "1 MB at Caddy", lambda: self.bytes_sent_to_caddy() > 1e6, 30)
-            try:
-                post = ["--data-binary", f"@{body}", "-o", "/dev/null"]
-                await asyncio.to_thread(bed.destination.curl, "http://caddy.mesh/", *post)
-                expect(not uploads.done(), "the uploads did not wait")
-            finally:
-                bed.open_gate("upstream")
-                remaining = asyncio.gather(uploads, finish_call(occupant, first))
-                await asyncio.wait_for(remaining, scaled(PATIENCE))
-
-        body = Path(bed.destination.host.path("body"))
+        body = Path(self.bed.destination.host.path("body"))
         body.write_bytes(PATTERN[:100])
-        bed.run(scenario())
+        with contextlib.closing(await target.connect()) as occupant:
+            await start_call(occupant, Call(pieces=2, held=True), gate)
+            before = self.bytes_sent_to_caddy()
+            uploads = [asyncio.create_task(upload()) for _ in range(4)]
+            # That is the window which Go grants to a connection.
+            await asyncio.to_thread(wait_until, "1 MiB at Caddy",
+                                    lambda: self.bytes_sent_to_caddy() > before + (1 << 20), 30)
+            post = ["--data-binary", f"@{body}", "-o", "/dev/null"]
+            await asyncio.to_thread(self.bed.destination.curl, url, *post)
+            expect(not any(task.done() for task in uploads), "the uploads did not wait")
+            self.bed.open_gate(gate)
+            stuck = (await asyncio.wait(uploads, timeout=scaled(20)))[1]
+            expect(not stuck, f"{len(stuck)} uploads did not finish after the upstream became free")
+            await asyncio.gather(*uploads)
+
+
+class BlockedHttp2Uploads(BlockedUploads):
+    has_http2_clients = True
 
 
 CASES = {"gap": Gap, "long-gap": LongGap, "peer-gap": PeerGap, "long-peer-gap": LongPeerGap,
          "late-calls": LateCalls, "full-queue": FullQueue,
          "frozen-grpc": FrozenGrpc, "slow-readers": SlowReaders, "limited-memory": LimitedMemory,
-         "event-streams": EventStreams, "watches": Watches, "blocked-uploads": BlockedUploads}
+         "event-streams": EventStreams, "watches": Watches, "blocked-uploads": BlockedUploads,
+         "blocked-http2-uploads": BlockedHttp2Uploads}
 
 
 def main():

@@ -231,3 +231,4 @@ class Http2Connection:
             self.h2.close_connection()
             self.flush()
         self.writer.transport.abort()
+        self.reading.cancel()
