@@ -5,6 +5,7 @@
 #include "federation/tunnel_set.h"
 #include "net/http2/receive_window.h"
 #include "net/loop/loop.h"
+#include "net/socket/tcp_path.h"
 
 namespace mesh::federation {
 namespace {
@@ -99,6 +100,7 @@ void Link::start_session(std::unique_ptr<net::TlsStream> stream) {
   leaf_ = *stream->peer();
   root_key_hash_ = stream->peer_root_key_hash();
   stream->forget_handshake();
+  long_ = net::shortest_round_trip(stream->descriptor()) >= kLongPathRoundTrip;
   if (!credentials_.trust->has_root(root_key_hash_) || !credentials_.trust->verify_gateway(leaf_).ok())
     return close(
         error(Code::Unauthenticated, "the gateway's certificate was withdrawn during the handshake"));

@@ -15,6 +15,7 @@ inline constexpr Duration kLinkPingInterval = seconds(1);
 // A link counts as silent before its peering becomes FAILING, which takes at least 8 s. It keeps its tunnels
 // until `silence_timeout`.
 inline constexpr Duration kLinkPingTimeout = seconds(7);
+inline constexpr Duration kLongPathRoundTrip = milliseconds(5);
 inline constexpr std::uint32_t kLinkStreamsMax = 4096;
 inline constexpr std::uint32_t kTunnelWindowBytes = 256 * 1024;  // at first
 
@@ -62,6 +63,7 @@ class Link final : net::Http2SessionObserver {
   [[nodiscard]] bool is_outbound() const { return is_dialed() != slot_.reverse; }  // we open the streams
   [[nodiscard]] bool is_up() const { return was_up_ && !down_ && session_->accepting(); }
   [[nodiscard]] bool is_responsive() const { return is_up() && !silent_; }
+  [[nodiscard]] bool is_long() const { return long_; }
   [[nodiscard]] bool was_up() const { return was_up_; }
   [[nodiscard]] bool is_down() const { return down_; }
   [[nodiscard]] net::Http2Session& session() const { return *session_; }  // REQUIRES was_up()
@@ -88,6 +90,7 @@ class Link final : net::Http2SessionObserver {
   Bytes root_key_hash_;
   bool was_up_ = false;
   bool down_ = false;
+  bool long_ = false;
   bool silent_ = false;
   bool vacated_ = false;
 };

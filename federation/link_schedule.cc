@@ -31,14 +31,21 @@ std::vector<std::string> link_addresses(const model::Catalog& catalog, const mod
   return addresses;
 }
 
-void LinkSchedule::set_addresses(const std::vector<std::string>& addresses) {
-  addresses_ = addresses;
-  set_lossy(lossy_);
+std::size_t lanes_for(std::size_t tunnels) {
+  constexpr std::size_t kFewLanes = 12;
+  if (tunnels < 2) return 0;
+  return tunnels < kFewLanes / 2 ? kFewLanes : kLinkLanesMax;
 }
 
-void LinkSchedule::set_lossy(bool lossy) {
-  lossy_ = lossy;
-  const std::size_t lanes = lossy && !addresses_.empty() ? kLinkLanesMax / addresses_.size() : 1;
+void LinkSchedule::set_addresses(const std::vector<std::string>& addresses) {
+  addresses_ = addresses;
+  set_lanes(lanes_, gateways_);
+}
+
+void LinkSchedule::set_lanes(std::size_t wanted, std::size_t gateways) {
+  gateways_ = gateways;
+  lanes_ = wanted;
+  const std::size_t lanes = wanted / std::max({addresses_.size(), gateways, std::size_t{1}});
   std::erase_if(slots_, [&](const auto& entry) {
     return std::ranges::count(addresses_, entry.first.address) == 0 ||
            (entry.first.lane != 0 && entry.first.lane >= lanes);
@@ -83,7 +90,7 @@ void LinkSchedule::on_down(const LinkSlot& slot, MonoTime now) {
   State& state = slots_.at(slot);
   if (state.up_since <= now - kLinkStableAfter) state.failures = 0;
   state.up_since = kNever;
-  const Duration delay = link_retry_delay(state.failures++);
+  const Duration delay = slot.lane == 0 ? link_retry_delay(state.failures++) : kLinkRetryMax;
   state.due = now + rng_.between(delay / 2, delay);
 }
 

@@ -17,7 +17,7 @@ struct Peering;
 namespace mesh::federation {
 
 inline constexpr std::size_t kLinkAddressesMax = 32;
-inline constexpr std::size_t kLinkLanesMax = 32;  // data links in each direction, over all addresses
+inline constexpr std::size_t kLinkLanesMax = 48;  // data links in each direction, over all addresses
 inline constexpr Duration kLinkRetryMax = seconds(10);
 
 struct LinkSlot {
@@ -36,6 +36,9 @@ struct LinkSlot {
                                                       const model::Peering& peering,
                                                       std::string_view node_id);
 
+// How many lanes this many tunnels need. Idle links cost a ping per second, so small sites get few.
+[[nodiscard]] std::size_t lanes_for(std::size_t tunnels);
+
 // Each address has four slots. The forward control link is dialed first, and the others only while it is up,
 // so an unreachable address costs one attempt at a time.
 class LinkSchedule {
@@ -44,9 +47,10 @@ class LinkSchedule {
 
   // The caller drains the links that are no longer wanted.
   void set_addresses(const std::vector<std::string>& addresses);
-  // On a lossy path, extra data links give the tunnels separate congestion windows.
-  void set_lossy(bool lossy);
-  [[nodiscard]] bool is_lossy() const { return lossy_; }
+  // Lanes are extra data links, which give the tunnels separate congestion windows. `gateways` is the number
+  // of local ones, which share the lanes.
+  void set_lanes(std::size_t wanted, std::size_t gateways);
+  [[nodiscard]] std::size_t lanes() const { return lanes_; }
   [[nodiscard]] bool wants(const LinkSlot& slot) const { return slots_.contains(slot); }
 
   // The slots to dial now. A slot is not returned again before on_down().
@@ -67,7 +71,8 @@ class LinkSchedule {
 
   Rng rng_;
   std::vector<std::string> addresses_;
-  bool lossy_ = false;
+  std::size_t lanes_ = 0;
+  std::size_t gateways_ = 1;
   std::map<LinkSlot, State> slots_;
 };
 

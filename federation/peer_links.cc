@@ -83,15 +83,20 @@ void PeerLinks::drain_unwanted() {
   timer_.start_after({});
 }
 
-// Both gateways see the losses, so the one that can dial adds links for both directions.
-void PeerLinks::watch_losses() {
+// A tunnel cannot leave its link, so on a long path they are separated before any packet is lost. Both
+// gateways see the same tunnels and losses, so the one that can dial adds lanes for both directions.
+void PeerLinks::update_lanes() {
   const MonoTime now = context_.loop.now();
-  for (const Link& link : links_)
-    if (link.was_up() && link.slot().data && link.session().poll_loss()) lossy_until_ = now + kLinkLossMemory;
-  const bool lossy = now < lossy_until_;
-  if (lossy == schedule_.is_lossy()) return;
-  if (lossy) lanes_due_ = now + kLinkLanesWait;
-  schedule_.set_lossy(lossy);
+  const auto needs_lanes = [](const Link& link) {
+    return link.was_up() && link.slot().data && (link.is_long() || link.session().poll_loss());
+  };
+  std::size_t wanted = lanes_for(data_.size() + waiting_.size());
+  if (wanted != 0 && std::ranges::none_of(links_, needs_lanes)) wanted = 0;
+  if (wanted >= schedule_.lanes()) lanes_until_ = now + kLinkLanesTime;
+  if (wanted == schedule_.lanes() || (wanted < schedule_.lanes() && now < lanes_until_)) return;
+  if (wanted > schedule_.lanes()) lanes_due_ = now + kLinkLanesWait;
+  lanes_until_ = now + kLinkLanesTime;
+  schedule_.set_lanes(wanted, context_.catalog.linked_gateways(alias_).size());
   drain_unwanted();
 }
 
@@ -209,7 +214,7 @@ bool PeerLinks::is_full(bool data) const {
 
 void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string node_id) {
   const bool data = !node_id.empty();
-  if (data) watch_losses();
+  if (data) update_lanes();
   const Link* link = best_link(data);
   const bool would_share = data && link != nullptr && link->session().streams() != 0;
   const MonoTime wait_until = link == nullptr ? wait_until_ : lanes_due_;
@@ -273,6 +278,8 @@ void PeerLinks::on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream, 
   }
   data_.accept_to_node(std::move(stream), std::string(authority), {*ip, node->mesh_port},
                        admit_inbound(std::string(authority)));
+  if (link.is_long() && lanes_for(data_.size()) > schedule_.lanes())
+    timer_.start_after({});  // see update_lanes()
 }
 
 void PeerLinks::maintain() {
@@ -280,9 +287,10 @@ void PeerLinks::maintain() {
   each_link([](Link& link) {  // a session that runs out of stream IDs shuts down without a callback
     if (link.was_up() && !link.is_up() && !link.is_down()) link.drain();
   });
-  watch_losses();
+  update_lanes();
   for (const LinkSlot& slot : schedule_.take_due(now)) {
-    if (make_room_for_link())
+    // Extra links must never displace one that is draining.
+    if ((slot.lane == 0 || links_.size() < kPeerLinksMax / 2) && make_room_for_link())
       add_link().dial(context_.loop, context_.pool, slot);
     else
       schedule_.on_down(slot, now);
@@ -307,7 +315,8 @@ void PeerLinks::maintain() {
   metrics_.links.set(static_cast<double>(std::ranges::count_if(links_, &Link::is_responsive)));
   metrics_.tunnels.set(static_cast<double>(data_.size() + control_.size()));
   metrics_.buffered_bytes.set(static_cast<double>(data_.buffered_bytes() + control_.buffered_bytes()));
-  timer_.start_at(std::min({schedule_.next_due(), next_sweep_, now < wait_until_ ? wait_until_ : kNever}));
+  timer_.start_at(std::min({schedule_.next_due(), next_sweep_, now < wait_until_ ? wait_until_ : kNever,
+                            now < lanes_due_ ? lanes_due_ : kNever}));
 }
 
 void PeerLinks::set_linked(bool linked) {

@@ -15,8 +15,8 @@ inline constexpr std::size_t kPeerLinksMax = 512;
 inline constexpr std::size_t kPeerControlTunnelsMax = 128;
 inline constexpr std::size_t kPeerControlBufferBytesMax = 32 * 1024 * 1024;
 inline constexpr Duration kLinkSuspectAfter = milliseconds(1500);
-inline constexpr Duration kLinkLossMemory = minutes(10);
-inline constexpr Duration kLinkLanesWait = seconds(1);  // of new tunnels, after the first losses
+inline constexpr Duration kLinkLanesTime = minutes(10);
+inline constexpr Duration kLinkLanesWait = seconds(1);  // of new tunnels, when lanes are added
 
 // What all peers of a gateway share.
 struct GatewayContext {
@@ -76,7 +76,7 @@ class PeerLinks final : Link::Owner {
   [[nodiscard]] TunnelSet::Admit admit_inbound(std::string node_id) const;
   void update_exports(const model::Peering& peering);
   void drain_unwanted();
-  void watch_losses();
+  void update_lanes();
   void maintain();
   void set_linked(bool linked);
 
@@ -91,7 +91,7 @@ class PeerLinks final : Link::Owner {
   TunnelSet control_;
   std::vector<Request> waiting_;
   MonoTime wait_until_;  // a link is expected by then
-  MonoTime lossy_until_{};
+  MonoTime lanes_until_{};
   MonoTime lanes_due_{};  // the extra links are expected by then
   MonoTime next_sweep_{};
   MonoTime next_warning_{};

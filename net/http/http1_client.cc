@@ -61,7 +61,7 @@ struct ClientCore final : Http1Core {
   bool answer_ended = false;
   bool idempotent = false;
   bool reusable = true;
-  std::optional<Duration> idle_stall_max;  // set while the stream has a request's options
+  std::unique_ptr<StreamOptions> unshared;  // set while the stream has a request's share
   Duration flush_poll{};
   std::optional<Timer> flush_timer;
   bool upgrading = false;                // asked for another protocol
@@ -130,8 +130,9 @@ bool ClientCore::half_close() {
 }
 
 void ClientCore::set_options(const StreamOptions& with) {
-  if (stream == nullptr || idle_stall_max) return;
-  idle_stall_max = with.write_stall_max;
+  if (stream == nullptr || unshared) return;
+  unshared = std::make_unique<StreamOptions>(with);
+  unshared->share = nullptr;
   stream->set_options(with);
 }
 
@@ -223,7 +224,7 @@ void ClientCore::maybe_free() {
   busy = false;
   ++complete;
   if (!reusable || !options.keep_alive || !parser.keep_alive() || stream->at_record_limit()) return finish({});
-  if (idle_stall_max) stream->set_options({.write_stall_max = *std::exchange(idle_stall_max, std::nullopt)});
+  if (unshared) stream->set_options(*std::exchange(unshared, nullptr));
   parser.start_next();
   stream->resume_reading();
   if (observer != nullptr) observer->on_free();

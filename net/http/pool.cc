@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "net/http/headers.h"
 #include "net/loop/loop.h"
 
 namespace mesh::net {
@@ -17,6 +18,7 @@ constexpr Duration kWaitPollInterval = milliseconds(100);
 constexpr std::size_t kEarlyBytesMax = 64 * 1024;  // taken of a body before there is a connection
 constexpr std::size_t kRenewalConnectionsMax = 32;  // long streams keep replaced connections open
 constexpr int kRenewalAttemptsPerAge = 10;
+constexpr std::uint64_t kLargeUploadBytes = 65'535;  // the smallest connection window
 constexpr std::size_t kShortQueueSize = 256;
 
 // A request that waits for a connection, and what it becomes.
@@ -27,6 +29,8 @@ struct Waiting {
   MonoTime since{};
   MonoTime until{};
   bool knows_silence = false;
+  bool is_upload = false;
+  std::shared_ptr<void> upload_mark{};  // of its connection
   Bytes early{};
   bool ended = false;
   bool full = false;  // the user waits for on_writable
@@ -40,6 +44,7 @@ class WaitingStream final : public HttpStream {
   ~WaitingStream() override {
     request_->observer = nullptr;
     request_->real.reset();
+    request_->upload_mark.reset();
   }
   void set_observer(HttpStreamObserver* observer) override {
     request_->observer = observer;
@@ -87,12 +92,13 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
     }
     void on_free() override { pool.freed(*this); }
     void on_silence() override { pool.silent = true; }
-    void on_closed(const Status&) override { pool.closed(*this); }
+    void on_closed(const Status& why) override { pool.closed(*this, why); }
     [[nodiscard]] bool awaits_limit() const { return cautious && !session->knows_upgrades(); }
 
     Core& pool;
     std::unique_ptr<HttpClientSession> session;
     Sessions::iterator place;
+    std::shared_ptr<void> upload_mark;  // shared with its large uploads
     MonoTime idle_since;
     bool closing = false;
     bool cautious = pool.options.await_stream_limit;
@@ -103,7 +109,9 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   Core(Loop& on_loop, const HttpPoolOptions& with, Connect how)
       : loop(on_loop), options(with), connect(std::move(how)), timer(loop, [this] { drop_idle(); }), wait_timer(loop, [this] { check_waiting(); }) {}
 
-  [[nodiscard]] Kept* free_one(bool for_upgrade = false) const;
+  [[nodiscard]] Kept* free_one(bool for_upgrade = false, bool for_upload = false) const;
+  [[nodiscard]] bool is_large_upload(const HttpRequest& head) const;
+  void start(Waiting& request, Kept& on);
   [[nodiscard]] bool waits_for_settings() const;
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
@@ -112,12 +120,13 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   void connect_one();
   void renew(Kept& one);
   void spread(Kept& one);
+  [[nodiscard]] std::size_t sharing_streams() const;
   [[nodiscard]] bool may_spread(std::size_t limit) const;
   [[nodiscard]] bool is_congested() const { return congested_until != MonoTime{} && loop.turn_began() < congested_until; }
   [[nodiscard]] std::size_t stale_dials() const;
   void connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result);
   void freed(Kept& one);
-  void closed(Kept& one);
+  void closed(Kept& one, const Status& why);
   void serve_waiting();
   void fail_waiting(const Error& why);
   void check_waiting();
@@ -146,33 +155,51 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   MonoTime spread_at{};          // not before
   MonoTime use_blocked_until{};  // after a failed dial
   MonoTime congested_until{};
+  MonoTime redial_at{};          // not before, while the server is silent
   bool silent = false;  // the server, since a connection or dial noticed it
 };
 
 // The first clear connection, or else the one with the fewest streams. Null: a new one would be faster.
-HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) const {
+HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, bool for_upload) const {
   Kept* loaded = nullptr;
   std::pair<bool, std::size_t> least;
+  std::optional<bool> avoids_blocked;
   Kept* aged = nullptr;
   for (const auto& one : sessions) {
     const std::size_t streams = one->session->streams();
     if (options.version == HttpPoolOptions::Version::Http1 && streams != 0 && !one->closing) break;  // the rest are busy too
     if (one->closing || !one->session->free() || streams >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
     if (streams != 0 && one->awaits_limit()) continue;
-    const Http2Load load = one->session->load();
+    Http2Load load = one->session->load();
+    if (for_upload && one->upload_mark.use_count() > 1) load = std::max(load, Http2Load::Blocked);
     if (load == Http2Load::Silent && options.spread_max != 0) continue;
     if (one->aged) {
       if (aged == nullptr || one->renew_at > aged->renew_at) aged = one.get();
       continue;
     }
     if (load == Http2Load::Clear && (streams == 0 || !is_congested())) return one.get();
-    if (load == Http2Load::Blocked && loop.now() >= use_blocked_until && may_spread(options.spread_max)) continue;
+    if (load == Http2Load::Blocked && !avoids_blocked) avoids_blocked = loop.now() >= use_blocked_until && may_spread(options.spread_max);
+    if (load == Http2Load::Blocked && *avoids_blocked) continue;
     const std::pair cost(load == Http2Load::Blocked, streams);
     if (loaded != nullptr && cost >= least) continue;
     loaded = one.get();
     least = cost;
   }
   return loaded != nullptr ? loaded : aged;
+}
+
+// Many servers return the connection's window only as they read. If they serve uploads in turn, those that wait would
+// starve the one that is being read. gRPC servers and agents return it immediately.
+bool HttpClientPool::Core::is_large_upload(const HttpRequest& head) const {
+  if (options.version == HttpPoolOptions::Version::Http1 || options.http2.paced) return false;
+  if (head.headers.get("content-type").value_or("").starts_with("application/grpc")) return false;
+  return content_length_of(head.headers).value_or(UINT64_MAX) > kLargeUploadBytes;
+}
+
+void HttpClientPool::Core::start(Waiting& request, Kept& on) {
+  if (request.is_upload && on.upload_mark == nullptr) on.upload_mark = std::make_shared<bool>();
+  if (request.is_upload) request.upload_mark = on.upload_mark;
+  request.real = ask(on, std::move(request.head), request.ends, *request.observer);
 }
 
 // The next request needs the server's settings, for which another connection would have to wait too.
@@ -199,8 +226,16 @@ void HttpClientPool::Core::spread(Kept& one) {
   const Http2Load load = one.session->load();
   if (!congested && load == Http2Load::Clear) return;
   const std::size_t limit = congested || load != Http2Load::Bulk ? options.spread_max : std::min(options.spread_max, kBulkConnectionsMax);
-  if (connecting.size() < (congested ? kParallelDialsMax : 1) && loop.now() >= spread_at && may_spread(limit - std::min(limit, connecting.size())))
-    connect_one();
+  if (loop.now() < spread_at || !may_spread(limit)) return;
+  const std::size_t dials = congested ? sharing_streams() : 1;
+  while (connecting.size() < dials && may_spread(limit - std::min(limit, connecting.size()))) connect_one();
+}
+
+// Those that have no connection to themselves.
+std::size_t HttpClientPool::Core::sharing_streams() const {
+  std::size_t count = 0;
+  for (const auto& one : sessions) count += std::max<std::size_t>(one->session->streams(), 1) - 1;
+  return count;
 }
 
 bool HttpClientPool::Core::may_spread(std::size_t limit) const {
@@ -221,10 +256,15 @@ void HttpClientPool::Core::renew(Kept& one) {
 }
 
 std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
-  if (waiting.empty())
-    if (Kept* one = free_one(!head.upgrade.empty())) return ask(*one, std::move(head), ends, observer);
+  const bool is_upload = !ends && is_large_upload(head);
+  Kept* const free = waiting.empty() ? free_one(!head.upgrade.empty(), is_upload) : nullptr;
+  if (free != nullptr && !is_upload) return ask(*free, std::move(head), ends, observer);
   const MonoTime now = loop.now();
-  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .since = now, .until = now + options.wait_time_max});
+  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .since = now, .until = now + options.wait_time_max, .is_upload = is_upload});
+  if (free != nullptr) {
+    start(*made, *free);
+    return std::make_unique<WaitingStream>(std::move(made));
+  }
   const MonoTime check_at = options.connect_silence == Duration::zero() ? made->until : std::min(made->until, now + (silent ? kWaitPollInterval : options.connect_silence));
   if (check_at < wait_timer.deadline()) wait_timer.start_at(check_at);
   waiting.push_back(made);
@@ -251,7 +291,7 @@ std::size_t HttpClientPool::Core::stale_dials() const {
 // HTTP/2: the kernel repeats a SYN less and less often, so a dial that takes long gets a successor.
 void HttpClientPool::Core::connect_more() {
   forget_abandoned();
-  if (waiting.empty() || waits_for_settings()) return;
+  if (waiting.empty() || waits_for_settings() || (silent && loop.now() < redial_at)) return;
   std::size_t wanted = waiting.size();
   if (options.version == HttpPoolOptions::Version::Http2)
     wanted = std::clamp<std::size_t>(wanted / kStreamsMax, 1, kParallelDialsMax) + std::min(stale_dials(), kStaleDialsMax);
@@ -269,9 +309,14 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   const auto found = std::ranges::find(connecting, id, &Dial::id);
   loop.defer([gone = std::move(found->handle)] {});  // it is calling
   const auto later = connecting.erase(found);
+  // A gap can also make dials fail. A direct client would wait on its open connection.
+  if (!result.ok() && silent && std::ranges::any_of(sessions, [](const auto& one) { return one->session->load() == Http2Load::Silent; })) {
+    redial_at = loop.now() + options.connect_silence / 2;
+    return;
+  }
   if (options.version == HttpPoolOptions::Version::Http2 && std::exchange(silent, false) && result.ok()) connecting.erase(connecting.begin(), later);
   if (!result.ok()) {
-    spread_at = use_blocked_until = loop.now() + options.spread_pause;
+    if (!sessions.empty()) spread_at = use_blocked_until = loop.now() + options.spread_pause;
     serve_waiting();
     return fail_waiting(result.error());
   }
@@ -326,7 +371,7 @@ void HttpClientPool::Core::waited_too_long() {
     for (const auto& one : waiting) one->until = loop.now() + options.wait_time_max;
     connect_more();
   }
-  const Duration grace = connecting.empty() ? Duration::zero() : options.connect_time_max;
+  const Duration grace = connecting.empty() && !silent ? Duration::zero() : options.connect_time_max;
   while (!waiting.empty() && waiting.front()->until + grace <= loop.now()) {
     const auto one = std::move(waiting.front());
     waiting.pop_front();
@@ -340,12 +385,12 @@ void HttpClientPool::Core::give_up(Waiting& one, const Error& why) {
 
 void HttpClientPool::Core::serve_waiting() {
   while (!waiting.empty()) {
-    Kept* const free = free_one(!waiting.front()->head.upgrade.empty());
+    Kept* const free = free_one(!waiting.front()->head.upgrade.empty(), waiting.front()->is_upload);
     if (free == nullptr) return;
     const auto one = std::move(waiting.front());
     waiting.pop_front();
     if (one->observer == nullptr) continue;
-    one->real = ask(*free, std::move(one->head), one->ends, *one->observer);
+    start(*one, *free);
     if (!one->early.empty()) one->real->send(std::exchange(one->early, {}));
     if (one->ended && !one->ends) one->real->end(std::move(one->trailers));
     one->observer->on_connection();  // may give it up, or the pool
@@ -364,12 +409,13 @@ void HttpClientPool::Core::freed(Kept& one) {
   if (options.version == HttpPoolOptions::Version::Http1 && timer.deadline() == kNever) timer.start_after(options.idle_time_max);
 }
 
-void HttpClientPool::Core::closed(Kept& one) {
+void HttpClientPool::Core::closed(Kept& one, const Status& why) {
   const auto keep = shared_from_this();
   // Other requests try the next connection. An upgrade is never sent on such a one, so it would dial without end.
   const bool unheard =
       !one.closing && !one.session->knows_upgrades() && !waiting.empty() && !waiting.front()->head.upgrade.empty();
-  if (!one.aged) spread_at = loop.now() + options.spread_pause;
+  if (sessions.size() == 1) spread_at = use_blocked_until = {};  // the server may be restarting
+  else if (!one.aged && !why.ok()) spread_at = loop.now() + options.spread_pause;
   if (connecting.empty()) silent = false;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);

@@ -1,6 +1,7 @@
 // Inside of session.h: what lives as long as nghttp2 may still call back. For the .cc files of this folder.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <map>
@@ -15,7 +16,7 @@
 #include "net/http2/receive_window.h"
 #include "net/http2/session.h"
 #include "net/loop/timer.h"
-#include "net/socket/packet_loss.h"
+#include "net/socket/tcp_path.h"
 
 struct nghttp2_session;
 
@@ -126,6 +127,8 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   [[nodiscard]] bool holds_too_much() const { return held_bytes > lent_bytes && held_bytes - lent_bytes > options.held_bytes_max; }
   void refill_connection_window();
   void refill_window(Http2StreamState& state);
+  [[nodiscard]] std::size_t window_bytes() const { return std::max(held_bytes, lent_bytes); }
+  void forget_idle_windows(MonoTime now);
   void charge_windows(std::size_t bytes);
   void adjust_initial_window();
   void on_settings_acknowledged();
@@ -185,6 +188,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   std::size_t window_charge = 0; // to options.window_budget
   std::uint32_t initial_window = options.stream_window_bytes;  // that the peer has acknowledged
   std::uint32_t requested_window = initial_window;
+  MonoTime idle_windows_at = kNever;
   Duration round_trip{};         // that windows must cover
   Duration shortest_round_trip = hours(1);
   PacketLoss packet_loss;

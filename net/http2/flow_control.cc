@@ -12,6 +12,7 @@ namespace {
 
 constexpr std::uint32_t kReducedWindowBytes = 32 * 1024;
 constexpr Duration kInputRatePeriod = milliseconds(250);
+constexpr Duration kIdleWindowTime = seconds(2);
 constexpr std::size_t kShedAtBudgets = 2;
 
 std::size_t free_bytes_of(const FairBudget& budget) {
@@ -44,17 +45,35 @@ void Http2Core::refill_window(Http2StreamState& state) {
   const std::int32_t size = nghttp2_session_get_stream_effective_local_window_size(nghttp2, state.id);
   if (size < 0 || state.last_frame || state.resetting) return;
   const std::int64_t unused = size - nghttp2_session_get_stream_effective_recv_data_length(nghttp2, state.id);
+  // Half of the budget is kept for stalled input, so that large windows alone do not shrink the others.
+  const std::size_t free = free_bytes_of(*options.window_budget);
+  const std::size_t lendable = free - std::min(free, options.window_budget->capacity / 2);
   lent_bytes -= state.window.extra_bytes();
   const std::size_t credit =
       state.window.refill({.now = loop.turn_began(),
                            .round_trip = round_trip,
                            .initial_bytes = initial_window,
-                           .free_bytes = free_bytes_of(*options.window_budget),
+                           .free_bytes = lendable,
                            .promised_bytes = unused + static_cast<std::int64_t>(state.held)});
   lent_bytes += state.window.extra_bytes();
-  charge_windows(held_bytes + lent_bytes);
+  charge_windows(window_bytes());
+  if (lent_bytes != 0 && idle_windows_at == kNever) {
+    idle_windows_at = loop.turn_began() + kIdleWindowTime;
+    arm_timer();
+  }
   if (credit != 0)
     nghttp2_submit_window_update(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::int32_t>(credit));
+}
+
+// Many long-lived streams are busy only once, and would otherwise use up the budget.
+void Http2Core::forget_idle_windows(MonoTime now) {
+  lent_bytes = 0;
+  for (const auto& [id, state] : states) {
+    if (state->held == 0) state->window.forget_extra_if_idle_since(now - kIdleWindowTime);
+    lent_bytes += state->window.extra_bytes();
+  }
+  charge_windows(window_bytes());
+  idle_windows_at = lent_bytes == 0 ? kNever : now + kIdleWindowTime;
 }
 
 void Http2Core::charge_windows(std::size_t bytes) {
@@ -65,14 +84,17 @@ void Http2Core::charge_windows(std::size_t bytes) {
 
 // A smaller initial window also takes back the unused credit of open streams (RFC 9113 section 6.9.2). A
 // connection may hold as much as it leaves free, so the one with the most stalled input is limited first.
+// Only our own peers get this: Go's client can send on the old credit after its acknowledgment, and Go's
+// server merges acknowledgments.
 void Http2Core::adjust_initial_window() {
-  if (requested_window != initial_window) return;
+  if (!options.paced || requested_window != initial_window) return;
   const std::size_t free = free_bytes_of(*options.window_budget);
   const std::size_t stalled = held_bytes - std::min(held_bytes, lent_bytes);
   if (initial_window == options.stream_window_bytes) {
     if (held_bytes > kReducedWindowBytes && (held_bytes >= free || stalled > options.held_bytes_max / 2))
       requested_window = std::min(kReducedWindowBytes, initial_window);
-  } else if (2 * states.size() * options.stream_window_bytes < std::min(free, options.held_bytes_max)) {
+  } else if (2 * (held_bytes + states.size() * options.stream_window_bytes) <
+             std::min(free, options.held_bytes_max)) {
     requested_window = options.stream_window_bytes;
   }
   if (requested_window == initial_window) return;

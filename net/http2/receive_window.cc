@@ -32,7 +32,8 @@ std::size_t ReceiveWindow::refill(const Conditions& conditions) {
   const std::size_t needed =
       kRoundTripsPerWindow * bytes_per_period(conditions.now, conditions.round_trip + kSchedulingDelay);
   // Equal readers converge on equal windows, and leave something for the next one.
-  const std::size_t allowed = conditions.initial_bytes + (conditions.free_bytes + extra_) / 4;
+  const std::size_t allowed =
+      std::max(kReceiveWindowBytesAssured, conditions.initial_bytes + (conditions.free_bytes + extra_) / 4);
   const std::size_t wanted =
       std::max(std::min({needed, allowed, kReceiveWindowBytesMax}), conditions.initial_bytes);
   const std::int64_t size = std::max(static_cast<std::int64_t>(wanted), conditions.promised_bytes);

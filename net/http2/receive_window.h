@@ -8,6 +8,7 @@
 
 namespace mesh::net {
 
+inline constexpr std::size_t kReceiveWindowBytesAssured = std::size_t{256} * 1024;  // for a fast reader
 inline constexpr std::size_t kReceiveWindowBytesMax = std::size_t{16} * 1024 * 1024;
 
 class ReceiveWindow {
@@ -29,6 +30,10 @@ class ReceiveWindow {
   [[nodiscard]] std::size_t refill(const Conditions& conditions);
   // The part of the window that exceeds the initial size.
   [[nodiscard]] std::size_t extra_bytes() const { return extra_; }
+  // An idle stream keeps its credit, but that no longer counts as extra until the next refill.
+  void forget_extra_if_idle_since(MonoTime time) {
+    if (period_began_ < time) extra_ = 0;
+  }
 
  private:
   [[nodiscard]] std::size_t bytes_per_period(MonoTime now, Duration period);

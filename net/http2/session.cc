@@ -301,7 +301,7 @@ void Http2Core::schedule_flush() {
 // Most input needs no reply. The conditions are those under which flush() has anything to do.
 void Http2Core::schedule_flush_if_needed() {
   if (nghttp2_session_want_write(nghttp2) != 0 || nghttp2_session_want_read(nghttp2) == 0 || options.relayed_window_bytes_max != 0 ||
-      charged_bytes != 0 || !round.empty() || (held_bytes + lent_bytes != window_charge && options.window_budget != nullptr))
+      charged_bytes != 0 || !round.empty() || (window_bytes() != window_charge && options.window_budget != nullptr))
     schedule_flush();
 }
 
@@ -326,7 +326,7 @@ void Http2Core::flush() {
   batch.write_to(*stream);
   if (result != 0) return finish(error(Code::Internal, "HTTP/2 to {}: {}", stream->remote().to_string(), nghttp2_strerror(result)));
   charge_share(queued_bytes);
-  if (held_bytes + lent_bytes != window_charge) charge_windows(held_bytes + lent_bytes);
+  if (window_bytes() != window_charge) charge_windows(window_bytes());
   if (charged_bytes != 0) shed_if_overflowing();
   tell_writable();
   end_if_done();
@@ -365,6 +365,7 @@ void Http2Core::on_timer() {
   if (now >= next_decline) decline_overdue(now);
   if (now >= notice_deadline) drain_further();
   if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection's drain timeout expired"));
+  if (now >= idle_windows_at) forget_idle_windows(now);
   if (now >= probe_deadline) expire_probes(now);
   if (!over) check_silence(now);
   if (over) return;
@@ -392,7 +393,7 @@ void Http2Core::arm_timer() {
   if (over) return;
   MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, next_decline, settings_deadline(), headers_deadline()});
   if (linger_deadline != kNever) return timer.start_at(next);
-  next = std::min({next, silence_deadline(), probe_deadline});
+  next = std::min({next, silence_deadline(), probe_deadline, idle_windows_at});
   if (options.idle_time_max != Duration::zero() && states.empty() && !draining)
     next = std::min(next, idle_since + options.idle_time_max);
   if (next != timer.deadline()) timer.start_at(next);

@@ -54,7 +54,8 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   options.http2.share = share_;
   options.http2.idle_time_max = options.http1.idle_time_max;
   options.http2.forwards_pings = !from_.is_agent();
-  options.http2.streams_max = options.http2.resets_burst = from_.ingress_client ? kIngressStreamsMax : kClientStreamsMax;
+  options.http2.queue_bytes_max = SIZE_MAX;  // the share limits it
+  if (!from_.is_agent()) options.http2.streams_max = options.http2.resets_burst = from_.ingress_client ? kIngressStreamsMax : kClientStreamsMax;
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
 

@@ -18,6 +18,7 @@ namespace {
 constexpr Duration kForgetEvery = seconds(30);
 constexpr Duration kAgentSpreadPause = seconds(1);
 constexpr std::size_t kApplicationHighMarkBytes = 64 * 1024;
+constexpr std::uint32_t kApplicationWindowBytes = 64 * 1024;  // at first; unlike an agent's, it cannot be reduced later
 constexpr std::size_t kApplicationLowMarkBytes = 16 * 1024;
 constexpr Duration kDrainPollInterval = milliseconds(20);
 constexpr std::string_view kClientReserveOwner = " clients";  // not a valid name of a caller
@@ -96,6 +97,7 @@ net::HttpPoolOptions HttpPools::program_options(const LocalInstance& instance, s
   if (protocol != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
   options.http1.window_bytes = 0;
   options.http2 = http2_options_for(HttpPeer::Application);
+  options.http2.stream_window_bytes = kApplicationWindowBytes;
   // Web servers close idle HTTP/2 connections as early as HTTP/1.1 ones, and a request can cross that.
   options.http2.idle_time_max = protocol == model::Protocol::Grpc ? kAgentIdleTimeMax : options.idle_time_max;
   options.connect_time_max = worker_.limits().silence_timeout;

@@ -38,18 +38,20 @@ TEST_CASE("an unreachable address is retried with one link, and recovers with fo
   }
 }
 
-TEST_CASE("a lossy path gets extra data links, which its addresses share") {
+TEST_CASE("lanes are extra data links, which addresses and gateways share") {
   LinkSchedule schedule{Rng(1)};
   schedule.set_addresses({"a:1", "b:1"});
   for (const LinkSlot& slot : schedule.take_due({})) schedule.on_up(slot, {});
   EXPECT_EQ(schedule.take_due({}).size(), 6);
-  schedule.set_lossy(true);
+  schedule.set_lanes(lanes_for(40), 1);
   const std::vector<LinkSlot> extra = schedule.take_due({});
   REQUIRE(extra.size() == 2 * (kLinkLanesMax - 2));
   EXPECT(std::ranges::all_of(extra, &LinkSlot::data));
   schedule.set_addresses({"a:1", "b:1"});
   EXPECT(schedule.wants(extra.back()));
-  schedule.set_lossy(false);
+  schedule.set_lanes(lanes_for(40), 8);
+  EXPECT_FALSE(schedule.wants({.address = "b:1", .data = true, .lane = kLinkLanesMax / 8}));
+  schedule.set_lanes(lanes_for(1), 1);
   EXPECT_FALSE(schedule.wants(extra.back()));
   EXPECT(schedule.wants({.address = "b:1", .data = true}));
 }

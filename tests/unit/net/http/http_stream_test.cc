@@ -559,7 +559,7 @@ struct Pooled {
         }) {}
   std::unique_ptr<HttpRecord> ask(const std::string& target) {
     auto made = std::make_unique<HttpRecord>();
-    made->stream = pool.request(http_request("POST", target), false, *made);
+    made->stream = pool.request(http_request("POST", target, {{"Content-Length", "5"}}), false, *made);
     made->stream->send("early");
     made->stream->end({});
     return made;
@@ -690,7 +690,7 @@ TEST_CASE("requests get out of the way of bulk, on four connections at most, and
   std::vector<std::unique_ptr<HttpRecord>> all;
   const auto ask = [&](std::size_t bytes) {
     HttpRecord& one = *all.emplace_back(std::make_unique<HttpRecord>());
-    one.stream = pooled.pool.request(http_request("POST", "/"), false, one);
+    one.stream = pooled.pool.request(http_request("POST", "/", {{"Content-Type", "application/grpc"}}), false, one);
     EXPECT((all.size() == 1 || !one.stream->waits()));
     REQUIRE(wait_for(pooled.loop, [&] { return pooled.server.requests.size() == all.size() && pooled.pool.connections() == static_cast<std::size_t>(pooled.dials); }));
     one.stream->send(Bytes(bytes, 'x'));

@@ -15,9 +15,10 @@ struct PlayedPool {
           return std::shared_ptr<void>();
         }) {}
 
-  HttpRecord& request(std::size_t body_bytes = 0) {
+  HttpRecord& request(std::size_t body_bytes = 0, const char* type = "application/grpc") {
     HttpRecord& record = requests.emplace_back();
-    record.stream = pool.request(http_request("POST", "/"), body_bytes == 0, record);
+    record.stream =
+        pool.request(http_request("POST", "/", {{"Content-Type", type}}), body_bytes == 0, record);
     if (body_bytes != 0) record.stream->send(Bytes(body_bytes, 'x'));
     settle(loop);
     return record;
@@ -56,6 +57,8 @@ HttpPoolOptions played_options() {
 
 TEST_CASE("a request avoids a connection whose window other uploads have used up") {
   PlayedPool played(played_options());
+  played.request();
+  for (auto& dial : std::exchange(played.dials, {})) dial(error(Code::Unavailable, "not listening yet"));
   played.request(70'000);
   played.connect();
   const HttpRecord& small = played.request(100);
@@ -65,10 +68,23 @@ TEST_CASE("a request avoids a connection whose window other uploads have used up
   EXPECT_EQ(played.requests_on(1), 1);
 }
 
+TEST_CASE("uploads of unknown size do not share a connection to an application") {
+  PlayedPool played(played_options());
+  HttpRecord& first = played.request(10, "text/plain");
+  played.connect();
+  const HttpRecord& second = played.request(10, "text/plain");
+  REQUIRE(second.stream->waits());
+  played.connect();
+  first.stream.reset();
+  EXPECT_FALSE(played.request(10, "text/plain").stream->waits());
+  EXPECT_EQ(played.requests_on(0), 2);
+  EXPECT_EQ(played.requests_on(1), 1);
+}
+
 TEST_CASE("during a gap, running requests continue and new ones take the first connection that works") {
   HttpPoolOptions options = played_options();
   options.http2.request_silence_max = milliseconds(5);
-  options.connect_silence = hours(1);
+  options.connect_silence = milliseconds(400);
   PlayedPool played(options);
   const HttpRecord& running = played.request();
   MemoryStream& server = played.connect();
@@ -77,8 +93,12 @@ TEST_CASE("during a gap, running requests continue and new ones take the first c
   const HttpRecord& later = played.request();
   REQUIRE(wait_for(played.loop, [&] { return later.silences == 1; }));
   EXPECT(later.stream->waits());
+  for (auto& dial : std::exchange(played.dials, {})) dial(error(Code::Unavailable, "no route to host"));
   SUBCASE("the old one") { server.feed(frame(http2_frames::kPing, http2_frames::kAck, 0, Bytes(8, '\0'))); }
-  SUBCASE("a new one") { played.connect(); }
+  SUBCASE("a new one") {
+    REQUIRE(wait_for(played.loop, [&] { return !played.dials.empty(); }));
+    played.connect();
+  }
   EXPECT_FALSE(later.stream->waits());
   EXPECT(std::ranges::none_of(played.requests, &HttpRecord::over));
 }

@@ -1,8 +1,8 @@
 #include <deque>
 
 #include "net/http2/receive_window.h"
-#include "net/socket/packet_loss.h"
 #include "net/socket/stream_share.h"
+#include "net/socket/tcp_path.h"
 #include "tests/unit/net/http2/http2_fixture.h"
 
 namespace mesh::net::http2_session_test {
@@ -61,6 +61,18 @@ TEST_CASE("http2: a window leaves most of a small budget to others") {
   EXPECT_EQ(path.window.extra_bytes(), kMib);
 }
 
+TEST_CASE(
+    "http2: an idle stream's window stops counting, and a fast reader needs no budget for the usual one") {
+  WindowPath path{milliseconds(100)};
+  (void)path.run(seconds(1), 50'000'000);
+  path.window.forget_extra_if_idle_since(path.now - seconds(1));
+  EXPECT_GT(path.window.extra_bytes(), kMib);
+  path.window.forget_extra_if_idle_since(path.now + seconds(1));
+  EXPECT_EQ(path.window.extra_bytes(), 0U);
+  REQUIRE(path.window.on_consumed(kReceiveWindowBytesMax, 32 * kKib));
+  EXPECT_EQ(path.window.refill({path.now, milliseconds(100), 32 * kKib, 0, 0}), kReceiveWindowBytesAssured);
+}
+
 TEST_CASE("http2: a reader that rarely takes a whole window does not earn a larger one") {
   ReceiveWindow window;
   for (MonoTime now = MonoTime{} + hours(1); now < MonoTime{} + hours(2); now += seconds(10)) {
@@ -71,7 +83,7 @@ TEST_CASE("http2: a reader that rarely takes a whole window does not earn a larg
 
 TEST_CASE("http2: stalled readers shrink their connection's windows, lose nothing, and return the budget") {
   const auto budget = std::make_shared<FairBudget>(kMib);
-  Pair pair({}, {.stream_window_bytes = kInitialWindow, .window_budget = budget});
+  Pair pair({}, {.stream_window_bytes = kInitialWindow, .paced = true, .window_budget = budget});
   pair.server.consume_at_once = false;
   std::vector<StreamRecord> senders(20);
   const auto received = [&](std::size_t index) { return pair.server.requests[index]->body.size(); };
@@ -145,14 +157,15 @@ TEST_CASE("http2: a slow reader pauses its source, and is reset only at twice th
   EXPECT_EQ(budget->total(), 0U);
 }
 
-TEST_CASE("packet loss is a run of disturbed segments, not a stray one") {
+TEST_CASE("packet loss takes two runs of disturbed segments") {
   PacketLoss loss;
-  EXPECT_FALSE(loss.update({.segments = 100, .disturbed = 3}));
-  EXPECT(loss.update({.segments = 400, .disturbed = 4}));
-  EXPECT_FALSE(loss.update({.segments = 500, .disturbed = 4}));
-  EXPECT_FALSE(loss.update({.segments = 600, .disturbed = 3}));  // a retransmission proved needless
-  EXPECT_FALSE(loss.update({.segments = 100'000, .disturbed = 50}));
-  EXPECT(loss.update({.segments = 101'000, .disturbed = 60}));
+  EXPECT_FALSE(loss.update({.segments = 10, .disturbed = 8}));  // a gap
+  EXPECT_FALSE(loss.update({.segments = 400, .disturbed = 50}));
+  EXPECT_FALSE(loss.update({.segments = 600, .disturbed = 49}));  // a retransmission proved needless
+  EXPECT(loss.update({.segments = 800, .disturbed = 54}));
+  EXPECT_FALSE(loss.update({.segments = 100'000, .disturbed = 100}));
+  EXPECT_FALSE(loss.update({.segments = 101'000, .disturbed = 110}));
+  EXPECT(loss.update({.segments = 102'000, .disturbed = 120}));
 }
 
 }  // namespace mesh::net::http2_session_test

@@ -1,4 +1,4 @@
-// Whether a TCP connection is losing packets in either direction, from the kernel's counters.
+// What the kernel knows about the path of a TCP connection: its length, and packet loss in either direction.
 #pragma once
 
 #include <cstdint>
@@ -7,6 +7,9 @@
 
 namespace mesh::net {
 
+// The shortest that the connection has seen; 0 if unknown.
+[[nodiscard]] Duration shortest_round_trip(int socket);
+
 class PacketLoss {
  public:
   struct Counters {  // both wrap around
@@ -14,7 +17,7 @@ class PacketLoss {
     std::uint32_t disturbed = 0;  // retransmitted for good reason, or received behind a gap
   };
 
-  // True once for each run of losses. At most four system calls a second.
+  // True for each run of losses that follows another. At most four system calls a second.
   [[nodiscard]] bool poll(int socket, MonoTime now) { return now >= next_poll_ && sample(socket, now); }
   [[nodiscard]] bool update(const Counters& counters);
 
@@ -23,6 +26,7 @@ class PacketLoss {
 
   MonoTime next_poll_{};
   Counters baseline_;
+  bool had_run_ = false;
 };
 
 }  // namespace mesh::net

@@ -1,16 +1,19 @@
-#include "net/socket/packet_loss.h"
+#include "net/socket/tcp_path.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <array>
+#include <utility>
 
 namespace mesh::net {
 namespace {
 
 constexpr Duration kLossPollInterval = milliseconds(250);
-// A stray retransmission says nothing about the path, so it takes a few, and one segment in a thousand.
+// One lost packet or one gap says nothing about the path. It takes two runs, each with a few disturbed
+// segments among others, and at least one in a thousand.
+constexpr std::uint32_t kRunSegmentsMin = 20;
 constexpr std::int32_t kDisturbedSegmentsMin = 4;
 constexpr std::uint32_t kSegmentsPerDisturbedMax = 1000;
 
@@ -21,26 +24,38 @@ enum TcpInfoWord : std::uint8_t {
   TotalRetrans = 25,
   SegsOut = 34,
   SegsIn = 35,
+  MinRtt = 37,
   DsackDups = 54,
   RcvOooPack = 56,
 };
 
+TcpInfoWords tcp_info_words(int socket) {
+  TcpInfoWords info{};
+  socklen_t size = sizeof info;
+  (void)getsockopt(socket, IPPROTO_TCP, TCP_INFO, info.data(), &size);
+  return info;
+}
+
 }  // namespace
+
+Duration shortest_round_trip(int socket) {
+  const std::uint32_t micros = tcp_info_words(socket)[MinRtt];
+  return microseconds(micros == UINT32_MAX ? 0 : micros);
+}
 
 bool PacketLoss::update(const Counters& counters) {
   const std::uint64_t segments = counters.segments - baseline_.segments;
   const auto disturbed = static_cast<std::int32_t>(counters.disturbed - baseline_.disturbed);
-  const bool enough = disturbed >= kDisturbedSegmentsMin;
-  if (enough || segments > std::uint64_t{kDisturbedSegmentsMin} * kSegmentsPerDisturbedMax)
-    baseline_ = counters;
-  return enough && static_cast<std::uint64_t>(disturbed) * kSegmentsPerDisturbedMax >= segments;
+  const bool enough = disturbed >= kDisturbedSegmentsMin && segments >= kRunSegmentsMin;
+  if (!enough && segments <= std::uint64_t{kDisturbedSegmentsMin} * kSegmentsPerDisturbedMax) return false;
+  baseline_ = counters;
+  const bool run = enough && static_cast<std::uint64_t>(disturbed) * kSegmentsPerDisturbedMax >= segments;
+  return std::exchange(had_run_, run) && run;
 }
 
 bool PacketLoss::sample(int socket, MonoTime now) {
   next_poll_ = now + kLossPollInterval;
-  TcpInfoWords info{};
-  socklen_t size = sizeof info;
-  if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, info.data(), &size) != 0) return false;
+  const TcpInfoWords info = tcp_info_words(socket);
   return update({.segments = info[SegsOut] + info[SegsIn],
                  .disturbed = info[TotalRetrans] - info[DsackDups] + info[RcvOooPack]});
 }
