@@ -89,14 +89,20 @@ class CheckRunner::Scheduled {
   void ttl_missed();
   void finished(const CheckResult& result);
   void expired();
-  [[nodiscard]] bool postponed_by_pause(net::Timer& timer, Duration grace);
-  void watch_expiry() { expiry_.start_at(status_.expires_at()); }
+  [[nodiscard]] bool postponed_by_pause(net::Timer& timer, Duration grace, bool& excused);
+  void watch_expiry() {
+    if (status_.expires_at() == kNever) expiry_excused_ = false;
+    if (!expiry_excused_ || expiry_.deadline() == kNever) expiry_.start_at(status_.expires_at());
+  }
 
   CheckRunner& runner_;
   model::CheckDefinition definition_;
   Source source_;
   StatusCore status_;
   MonoTime started_{};  // the last run
+  // A pause excuses each timeout only once, so that an agent that stalls all the time still reports failures.
+  bool result_excused_ = false;
+  bool expiry_excused_ = false;
   net::Timer timer_;
   net::Timer expiry_;
   std::unique_ptr<CheckRun> run_;
@@ -118,6 +124,7 @@ void CheckRunner::Scheduled::update(MonoTime now, const LocalCheck& check) {
 }
 
 void CheckRunner::Scheduled::restart_ttl() {
+  result_excused_ = false;
   if (is_ttl()) timer_.start_after(definition_.ttl);
 }
 
@@ -132,15 +139,15 @@ void CheckRunner::Scheduled::stop() {
 }
 
 // A paused agent could neither receive reports nor run checks.
-bool CheckRunner::Scheduled::postponed_by_pause(net::Timer& timer, Duration grace) {
+bool CheckRunner::Scheduled::postponed_by_pause(net::Timer& timer, Duration grace, bool& excused) {
   const MonoTime from = runner_.pauses_.resumed_at() + grace;
-  if (runner_.loop_.now() >= from) return false;
+  if (runner_.loop_.now() >= from || std::exchange(excused, true)) return false;
   timer.start_at(from);
   return true;
 }
 
 void CheckRunner::Scheduled::ttl_missed() {
-  if (postponed_by_pause(timer_, std::min(definition_.ttl, net::kPauseGrace))) return;
+  if (postponed_by_pause(timer_, std::min(definition_.ttl, net::kPauseGrace), result_excused_)) return;
   ++runner_.counts_.ttl_missed_total;
   status_.set_status(runner_.loop_.now(), model::CheckStatus::Critical);
   watch_expiry();
@@ -157,7 +164,9 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
   const MonoTime now = runner_.loop_.now();
   runner_.loop_.destroy_later(std::move(run_));
   timer_.start_at(next_run_at(started_, interval_of(definition_)));
-  if (result.status == model::CheckStatus::Critical && now - started_ >= run_time_of(definition_) && runner_.pauses_.resumed_at() > started_) {
+  const bool timed_out = result.status == model::CheckStatus::Critical && now - started_ >= run_time_of(definition_);
+  result_excused_ = timed_out && !result_excused_ && runner_.pauses_.resumed_at() > started_;
+  if (result_excused_) {
     timer_.start_at(now);  // it timed out while this process was paused, so it runs again
     return runner_.run_ended();
   }
@@ -183,7 +192,7 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
 }
 
 void CheckRunner::Scheduled::expired() {
-  if (postponed_by_pause(expiry_, net::kPauseGrace)) return;
+  if (postponed_by_pause(expiry_, net::kPauseGrace, expiry_excused_)) return;
   ++runner_.counts_.services_expired_total;
   runner_.options_.on_expired(definition_);
 }

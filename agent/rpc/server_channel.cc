@@ -40,10 +40,12 @@ struct ServerChannel::Parts {
     if (!std::exchange(started, true)) redial.set_endpoints(servers);
     else redial.renew();
   }
-  // The full backoff would add seconds to a gap.
+  // The full backoff would add seconds to a gap. In a longer outage, it protects the servers.
   void hasten_for(std::string_view path) {
+    constexpr Duration kGapMax = seconds(20);
     const MonoTime next = redial.state().next_attempt;
     if (next == kNever || next <= loop.now() + kAwaitedRedialMax || redial.refused()) return;
+    if (loop.now() - redial.state().since > kGapMax) return;
     if (path == model::kKvReadPath || path == model::kSessionRenewPath || path == model::kApplyPath) redial.dial_at_once();
   }
 

@@ -104,6 +104,7 @@ Status acquire(Client& client, Lock& lock, std::optional<Duration> patience) {
     if (answer.ok() && answer->body.starts_with("true")) {
       answer = client.call(net::HttpMethod::Get, lock_path(lock.key) + "?consistent");
       if (const auto holder = holder_in(answer); holder.ok() && *holder == lock.session) {
+        if (client.loop().now() + kRenewTimeout > lock.sure_until) continue;  // a gap used up the lease
         MESH_TRY(entries, parse_json(answer->body));
         lock.fencing_token = cell(entries.items().front(), "ModifyIndex");
         return {};

@@ -1,5 +1,6 @@
 #include "server/kv/session_service.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <utility>
 
@@ -67,6 +68,7 @@ void SessionService::begin() {
 }
 
 void SessionService::schedule() {
+  if (timers_.next_deadline() > parts_.loop.now()) excused_until_ = kNever;
   timer_.start_at(timers_.next_deadline());
   pauses_.set_active(leads_ && parts_.state().sessions().size() != 0);
   if (timers_.has_silent() && probe_timer_.deadline() == kNever) probe_timer_.start_after(kProbeInterval);
@@ -99,7 +101,9 @@ void SessionService::on_changes(const model::ChangeSet& changes) {
 void SessionService::look() {
   const MonoTime now = parts_.loop.now();
   // A sole server remains the leader through a pause, in which it could receive no renewals.
-  if (const MonoTime from = pauses_.resumed_at() + net::kPauseGrace; now < from) return timer_.start_at(from);
+  const MonoTime from = pauses_.resumed_at() + net::kPauseGrace;
+  excused_until_ = now < from ? std::min(excused_until_, now + kSilenceTimeout) : kNever;
+  if (now < std::min(from, excused_until_)) return timer_.start_at(std::min(from, excused_until_));
   std::optional<model::SessionEndCommand> command = timers_.due(now, parts_.state());
   if (!command) return timer_.start_at(timers_.next_deadline());
   std::size_t ended = 0;

@@ -50,6 +50,7 @@ class SessionService final : public Service {
   Gauge sessions_;
   Counter expired_;
   net::PauseWatch pauses_;
+  MonoTime excused_until_ = kNever;  // bounds the postponement on a server that stalls all the time
   net::Timer timer_;
   net::Timer probe_timer_;
 };

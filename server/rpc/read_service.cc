@@ -65,6 +65,9 @@ void ReadService::barrier(const Request<model::BarrierRequest>& request, net::Rp
 void ReadService::kv_read(Request<model::KvReadRequest>& request, net::RpcReply reply) {
   request.message.token = std::string(secret_for(request.peer, request.message.token));
   request.message.peering_id = request.caller.peering != nullptr ? request.peer.id : std::string();
+  // Released agents repeat a read with its full wait, but keep their first deadline.
+  const Duration left = request.deadline - parts_.loop.now();
+  request.message.wait = std::min(request.message.wait, left - left / 16);
   const model::ReadMode mode = request.message.mode;
   auto respond = [this, query = std::move(request.message), node_id = request.peer.id,
                   reply = std::move(reply)](const Result<raft::Index>& index) mutable {

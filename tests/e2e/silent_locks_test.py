@@ -20,8 +20,10 @@ from lifecycle import LifecycleHost
 from mesh import Servers, run_steps
 
 GAP = 10
+DONE = Event()  # ends the renewals and reports
 # Ignores SIGTERM, and logs its fencing token and the time from a child process.
-JOB = "trap '' TERM; (while :; do echo $MESHD_FENCING_TOKEN $(date +%s.%N) >> $0; sleep 0.1; done) & wait"
+JOB = """trap '' TERM
+(while :; do echo ${MESHD_FENCING_TOKEN:-0} $(date +%s.%N) >> $0; sleep 0.1; done) & wait"""
 # Responds slowly, so that a pause finds its check in progress.
 SLOW_SERVER = """
 import http.server, time
@@ -55,7 +57,7 @@ class SilentLocks(Servers):
         self.network, self.shortest = network, sys.argv[2] == "shortest"
         self.first, self.holder, self.rival = self.hosts = [LifecycleHost(h, programs) for h in network.hosts]
         self.servers = self.hosts if self.shortest else [self.first]
-        self.threads, self.done = ThreadPoolExecutor(4), Event()
+        self.threads = ThreadPoolExecutor(4)
         self.session = self.checked = self.read = self.job = None
 
     def steps(self):
@@ -72,7 +74,7 @@ class SilentLocks(Servers):
         for _ in range(int(200 / interval)):
             with contextlib.suppress(OSError):
                 self.holder.http.call("PUT", path, timeout=20)
-            if self.done.wait(interval):
+            if DONE.wait(interval):
                 return
 
     def blocking_read(self, index):
@@ -100,7 +102,7 @@ class SilentLocks(Servers):
         for host in (self.holder, self.rival):
             host.join(self.first.token("--server") if self.shortest else self.first.token())
             host.start("server" if self.shortest else "agent")
-        self.voters(len(self.servers))
+        self.voters(len(self.servers), self.first)
         return f"{len(self.servers)} servers"
 
     def take_locks(self):
@@ -149,7 +151,7 @@ class SilentLocks(Servers):
     def disconnect(self):
         self.network.partition(self.holder.host, True)
         began = time.time()
-        self.done.set()
+        DONE.set()
         session = create_session(self.rival)
         wait_until("the rival's lock", lambda: acquires(self.rival, session), 90, 0.1)
         taken = time.time()
@@ -167,4 +169,7 @@ class SilentLocks(Servers):
                 f"after {started[1] - began:.1f} s")
 
 
-run_steps("silent", 3, SilentLocks)
+try:
+    run_steps("silent", 3, SilentLocks)
+finally:
+    DONE.set()
