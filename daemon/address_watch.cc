@@ -44,13 +44,17 @@ void AddressWatch::poll() {
 
 std::optional<net::IpAddress> AddressWatch::replacement() const {
   if (awaited_ && net::is_assigned(*awaited_)) return awaited_;
-  if (net::is_assigned(current_)) {
-    // The servers' network may have come up after the daemon fell back to the default route.
-    if (servers_.empty()) return std::nullopt;
-    const auto routed = net::own_address();
-    return routed.ok() && *routed == current_ ? other_source_towards(servers_, routed) : std::nullopt;
+  const bool assigned = net::is_assigned(current_);
+  if (assigned && servers_.empty()) return std::nullopt;
+  auto next = net::own_address();
+  if (!servers_.empty()) {
+    // The servers' network may have come up after the daemon fell back to the default route. While that
+    // network is down, the default route is no replacement.
+    const auto source = other_source_towards(servers_, next);
+    if (assigned) return next.ok() && *next == current_ ? source : std::nullopt;
+    if (!source) return std::nullopt;
+    next = *source;
   }
-  const auto next = default_bind(servers_);
   // Staying in the address family rides out a lapsed DHCP lease on a dual-stack host.
   if (!next.ok() || next->is_v4() != current_.is_v4() || next->is_any() || next->is_loopback())
     return std::nullopt;

@@ -64,12 +64,6 @@ std::vector<std::string> route_servers(const model::Config& config) {
   return record.ok() ? record->servers : std::vector<std::string>();
 }
 
-Result<net::IpAddress> default_bind(const std::vector<std::string>& servers) {
-  auto routed = net::own_address();
-  if (const auto other = other_source_towards(servers, routed)) return *other;
-  return routed;
-}
-
 Status complete(model::Config& config) { return complete(config, route_servers(config)); }
 
 Status complete(model::Config& config, const std::vector<std::string>& servers) {
@@ -78,7 +72,8 @@ Status complete(model::Config& config, const std::vector<std::string>& servers) 
     return error(Code::Precondition, "this host's name \"{}\" is not a valid node name; set node in meshd.yaml, or --node", config.node);
   if (binds_advertised_address(config)) config.bind = config.advertise;
   if (config.bind.empty()) {
-    const auto own = config.advertise.empty() ? default_bind(servers) : net::own_address();
+    auto own = net::own_address();
+    if (const auto other = other_source_towards(servers, own); other && config.advertise.empty()) own = *other;
     config.bind = own.ok() ? own->to_string() : last_own_address(config);
     if (config.bind.empty())
       return error(Code::Precondition, "cannot determine this host's address ({}); set bind in meshd.yaml, or --bind",

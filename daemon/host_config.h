@@ -24,9 +24,6 @@ namespace mesh::daemon {
 // The servers whose route determines this host's address. Empty if the default route does.
 [[nodiscard]] std::vector<std::string> route_servers(const model::Config& config);
 
-// The source address of the route to these servers, or else of the default route.
-[[nodiscard]] Result<net::IpAddress> default_bind(const std::vector<std::string>& servers);
-
 // Fills in node, bind and advertise. Errors: Precondition, with the key to set, if the host has no usable name, or
 // neither a route nor its last address.
 [[nodiscard]] Status complete(model::Config& config);
