@@ -82,13 +82,20 @@ TEST_CASE("a session is renewed by its id, and read with the name of its node") 
   EXPECT(decode<model::KvReadResponse>(**ended)->sessions.empty());
 }
 
-TEST_CASE("a session that nobody renews ends, and its lock is free after the delay") {
+TEST_CASE("a session that nobody renews ends") {
   Rig rig;
   const std::string idle = rig.make_short("40ms", milliseconds(200));
-  const std::string other = rig.at.apply(Rig::session(""))->id;
-  REQUIRE(rig.lock("k", idle)->applied);
   REQUIRE(rig.at.wait([&] { return rig.sessions().find(idle) == nullptr; }));
   EXPECT(outcome_of(rig.renew(idle)) == Code::NotFound);
+}
+
+TEST_CASE("an ended session's lock is free after the delay") {
+  Rig rig;
+  model::SessionEndCommand end;
+  end.ids = {rig.make_short("", milliseconds(200))};
+  const std::string other = rig.at.apply(Rig::session(""))->id;
+  REQUIRE(rig.lock("k", end.ids[0])->applied);
+  REQUIRE(rig.at.apply(end).ok());
   const bool early = rig.lock("k", other)->applied;
   if (rig.at.server->state().lock_delays().size() != 0) EXPECT_FALSE(early);  // else this test was held up
   REQUIRE(rig.at.wait([&] { return rig.at.server->state().lock_delays().size() == 0; }));
