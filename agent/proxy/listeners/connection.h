@@ -102,6 +102,7 @@ class Connection : private Rounds::Visited {
   void go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination);
   void go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client);
   void finish(EndReport report);
+  void count_call(model::ReasonCode reason);
 
   // A connection that does not carry HTTP is a call. It is counted when it ends or has been open for a second,
   // unless it is still waiting for a response that the instance normally sends.
@@ -135,7 +136,6 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] bool record_response();
   void tally_open();
   void tally_end(model::ReasonCode reason) const;
-  void count_call(model::ReasonCode reason);
   Duration rest_if_silent();
   void wake(ByteView first);
   void end_rest();

@@ -331,6 +331,11 @@ void OutboundConnection::next_attempt() {
 // A replacement for a dead instance may be registered while the connection waits.
 void OutboundConnection::recheck_alternatives() {
   if (!tries_->waits || tries_->dial == nullptr || tries_->dial->maybe_delivered()) return;
+  // The client has probably given up, so `problems` must learn of it now. Its bytes are still delivered: it may only have half-closed.
+  if (client_ended_ && tries_->dial->is_connecting()) {
+    count_call(ReasonCode::HostTimeout);
+    call_state_ = CallState::None;
+  }
   if (!tries_->attempts.has_other(worker_.selector(), asked(), worker_.loop().now())) return tries_->recheck->start_after(worker_.limits().attempt_time);
   tries_->waits = false;
   tries_->dial->cancel();
