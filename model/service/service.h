@@ -94,8 +94,8 @@ struct Upstream {
 #define MESH_TIMEOUTS_FIELDS(F)                                                                              \
   F(1, Duration, idle, "Idle", "without a byte in either direction", kOmitEmpty)                             \
   F(2, Duration, half_close, "HalfClose", "the same once one side has ended its direction", kOmitEmpty)      \
-  F(3, Duration, tcp_user, "TCPUser", "another host does not acknowledge (TCP_USER_TIMEOUT); 0: the kernel's 15 minutes", kOmitEmpty) \
-  F(4, Duration, tcp_keepalive, "TCPKeepalive", "silence until another host is asked whether it is there; 0: 60s", kOmitEmpty)
+  F(3, Duration, tcp_user, "TCPUser", "another host does not acknowledge (TCP_USER_TIMEOUT); 0: silence_timeout applies", kOmitEmpty) \
+  F(4, Duration, tcp_keepalive, "TCPKeepalive", "silence until another host is asked whether it is there; 0: 15s", kOmitEmpty)
 struct Timeouts {
   MESH_MESSAGE(Timeouts, MESH_TIMEOUTS_FIELDS)
 };
