@@ -5,6 +5,7 @@
 #include "base/os/resources.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/descriptors.h"
+#include "daemon/process/memory_limit.h"
 #include "federation/gateway_metrics.h"
 
 namespace mesh::daemon {
@@ -82,6 +83,8 @@ Status FederationPart::start_gateway() {
                                          .seed = rng_.next(),
                                          .tunnels_max = allow_descriptors() / 4,
                                          .on_control = on_control_};
+  // As in the proxy, slow readers are reset only at twice the budget.
+  options.peer_buffer_bytes_max = 2 * queued_bytes_within(usable_memory(), config_.buffer_mib);
   options.on_linked = [this, back = loop_.ref(),
                        running = std::weak_ptr(running_)](std::vector<std::string> peers) {
     (void)back.post([this, running, linked = std::move(peers)] {
