@@ -139,6 +139,21 @@ TEST_CASE("calls that wait for a silent host move to an instance that appears") 
   EXPECT_EQ(call->body, "POST / x");
 }
 
+TEST_CASE("a connection whose client leaves while the host is silent counts as failed without delay") {
+  TwoHosts two({.silence_timeout = hours(1), .attempt_time = kShort});
+  const Program agent(two.loop, "127.0.0.34:0");
+  two.a.endpoints_of("db", {frozen_host(two.b, agent)});
+  two.a.publish();
+  CallingProgram caller(two.loop, two.a.mesh_address());
+  caller.write("x");
+  outlast_dial_time(two.loop);
+  EXPECT_EQ(two.a.metric("meshd_proxy_calls_total"), 0);
+  caller.stream->shutdown_write();
+  REQUIRE(two.until([&] { return two.a.metric("meshd_proxy_calls_total", {"failed"}) == 1; }));
+  outlast_dial_time(two.loop);
+  EXPECT_EQ(two.a.metric("meshd_proxy_calls_total"), 1);
+}
+
 TEST_CASE("a route's timeout ends the wait for a silent host, and the reason names the host") {
   HttpSite site({.attempt_time = milliseconds(1)});
   const Program agent(site.two.loop, "127.0.0.34:0");
