@@ -181,7 +181,7 @@ e2e_tests += {'balancing': {'needs': needs_link, 'full': true}}
 foreach place : ['cluster', 'peers']
   differential = {'script': 'differential', 'needs': needs_link}
   e2e_tests += {
-    'differential_' + place: differential + {'args': [build_root, '--network', place, '--seed', '7']},
+    'differential_' + place: differential + {'args': [build_root, '--network', place, '--seed', '10']},
     'differential_' + place + '_long': differential + {'args': [build_root, '--network', place, '--seed', '2', '--cases', '12'],
       'full': true, 'timeout': 1200},
   }
