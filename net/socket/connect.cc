@@ -1,5 +1,7 @@
 #include <sys/socket.h>
 
+#include <algorithm>
+
 #include "net/loop/loop.h"
 #include "net/socket/namespace_sockets.h"
 #include "net/socket/sockets.h"
@@ -10,14 +12,14 @@
 namespace mesh::net {
 
 struct StreamConnect::Operation {
-  Operation(Loop& on_loop, const Endpoint& target, OnDone done)
-      : loop(on_loop), to(target), on_done(std::move(done)), timer(on_loop, [this] { timed_out(); }) {}
+  Operation(Loop& on_loop, const Endpoint& target, const ConnectOptions& with, OnDone done)
+      : loop(on_loop), to(target), options(with), on_done(std::move(done)), timer(on_loop, [this] { timed_out(); }) {}
   ~Operation() {
     if (block != nullptr) block->close();
   }
 
-  void start(const ConnectOptions& options);
-  int connect(const ConnectOptions& options);
+  void start();
+  int connect();
   int connect_in_namespace();
   int connect_to(const Endpoint& target);
   void connected(int status);
@@ -26,6 +28,7 @@ struct StreamConnect::Operation {
 
   Loop& loop;
   Endpoint to;
+  ConnectOptions options;
   OnDone on_done;
   Timer timer;
   std::unique_ptr<Timer> retry;    // while a namespace's socket queue is empty
@@ -34,6 +37,9 @@ struct StreamConnect::Operation {
 };
 
 namespace {
+
+// The kernel repeats a SYN after 1, 3, 7, 15 and 31 s, so after a gap one lost packet could outlast the deadline.
+constexpr Duration kConnectRestartAfter = seconds(4);
 
 // libuv may finish after the operation was destroyed: the request finds it, or not, through a weak pointer.
 template <class Operation>
@@ -44,17 +50,18 @@ struct Request {
 
 }  // namespace
 
-void StreamConnect::Operation::start(const ConnectOptions& options) {
-  timer.start_at(options.deadline);
+void StreamConnect::Operation::start() {
+  const bool restarts = !to.is_unix() && !is_namespace_alias(to.address().ip);
+  timer.start_at(restarts ? std::min(options.deadline, loop.now() + kConnectRestartAfter) : options.deadline);
   block = Stream::Block::make(loop, to.is_unix());
-  const int code = connect(options);
+  const int code = connect();
   if (code == 0) return;
   loop.defer([weak = self, code] {
     if (auto operation = weak.lock()) operation->connected(code);
   });
 }
 
-int StreamConnect::Operation::connect(const ConnectOptions& options) {
+int StreamConnect::Operation::connect() {
   if (to.is_unix() && to.unix_path().size() > kUnixPathBytesMax) return UV_ENAMETOOLONG;
   if (!to.is_unix() && is_namespace_alias(to.address().ip)) return connect_in_namespace();
   if (options.source && !to.is_unix()) {
@@ -97,7 +104,7 @@ int StreamConnect::Operation::connect_to(const Endpoint& target) {
 }
 
 void StreamConnect::Operation::connected(int status) {
-  if (block == nullptr) return;
+  if (block == nullptr || status == UV_ECANCELED) return;  // the latter: of a socket that was replaced
   if (status != 0)
     return finish(socket_error("connect", -status).context("while connecting to {}", to.to_string()));
   auto stream = Stream::Block::finish(loop, std::exchange(block, nullptr));
@@ -110,6 +117,10 @@ void StreamConnect::Operation::timed_out() {
   sockaddr_storage peer{};
   socklen_t size = sizeof peer;
   if (block != nullptr && getpeername(block->descriptor(), reinterpret_cast<sockaddr*>(&peer), &size) == 0) return;
+  if (block != nullptr && loop.now() < options.deadline) {
+    block->close();
+    return start();
+  }
   finish(error(Code::Timeout, "while connecting to {}: timed out", to.to_string()));
 }
 
@@ -122,10 +133,10 @@ void StreamConnect::Operation::finish(Result<std::unique_ptr<Stream>> result) {
 }
 
 StreamConnect::StreamConnect(Loop& loop, const Endpoint& to, const ConnectOptions& options, OnDone on_done)
-    : operation_(std::make_shared<Operation>(loop, to, std::move(on_done))) {
+    : operation_(std::make_shared<Operation>(loop, to, options, std::move(on_done))) {
   CHECK(options.deadline != kNever, "a connect needs a deadline");
   operation_->self = operation_;
-  operation_->start(options);
+  operation_->start();
 }
 
 StreamConnect::~StreamConnect() = default;

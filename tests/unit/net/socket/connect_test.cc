@@ -1,0 +1,43 @@
+#include <fstream>
+#include <sstream>
+
+#include "tests/unit/net/net_fixture.h"
+
+namespace mesh::net::connect_test {
+
+// The local address of a socket in SYN_SENT to this port, as the kernel prints it. Empty: none.
+std::string connecting_from(std::uint16_t port) {
+  std::ifstream table("/proc/self/net/tcp");
+  for (std::string line; std::getline(table, line);) {
+    std::string number, local, remote, state;
+    std::istringstream(line) >> number >> local >> remote >> state;
+    if (state == "02" && remote.ends_with(fmt::format(":{:04X}", port))) return local;
+  }
+  return {};
+}
+
+TEST_CASE("an unanswered connect starts again, instead of waiting for the kernel's backoff") {
+  Loop loop("test");
+  const auto full = StreamListener::listen(loop, any_loopback_port(), {.backlog = 0, .paused = true},
+                                           [](std::unique_ptr<Stream>) {})
+                        .value();
+  std::unique_ptr<Stream> queued;
+  const StreamConnect filler(
+      loop, full->local(), {.deadline = loop.now() + kTestPatience},
+      [&](Result<std::unique_ptr<Stream>> result) { queued = std::move(result).value(); });
+  REQUIRE(wait_for(loop, [&] { return queued != nullptr; }));
+  std::optional<bool> connected;
+  const StreamConnect connect(loop, full->local(), {.deadline = loop.now() + minutes(5)},
+                              [&](Result<std::unique_ptr<Stream>> result) { connected = result.ok(); });
+  const std::uint16_t port = full->local().address().port;
+  const std::string first = connecting_from(port);
+  REQUIRE(!first.empty());
+  for (int second = 0; second < 20 && connecting_from(port) == first; ++second)
+    (void)loop.run_until([] { return false; }, seconds(1));
+  EXPECT_NE(connecting_from(port), first);
+  full->resume();
+  REQUIRE(wait_for(loop, [&] { return connected.has_value(); }));
+  EXPECT((connected == true));
+}
+
+}  // namespace mesh::net::connect_test
