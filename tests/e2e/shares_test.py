@@ -113,10 +113,10 @@ class Shares:
                 end.close()
 
     def kernel_bytes(self):
-        """What waits in the sockets of both agents."""
+        """What waits in both agents' sockets, except as input from a host, which the kernel sizes."""
         lines = [line.split() for host in self.hosts
                  for line in host.host.run(["ss", "-Htnp"])[1].splitlines() if '"meshd' in line]
-        return sum(int(words[1]) + int(words[2]) for words in lines)
+        return sum(int(words[1]) * words[3].startswith("127.") + int(words[2]) for words in lines)
 
     def memory(self, field):
         with open(f"/proc/{self.b.daemon.pid}/status") as status:

@@ -1,6 +1,6 @@
 // Runs oidc-provider for tests/e2e/oidc_provider.py. Arguments: the node_modules folder and the settings in JSON.
 // Prints the issuer when it listens. /test/state reads the counters and, with PUT, replaces the users.
-import { generateKeyPairSync, randomBytes } from 'node:crypto';
+import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
@@ -27,7 +27,9 @@ const LOGIN = page('<form method="post"><input name="login" aria-label="User"><b
 const claimsOf = (user, use) => (user.userinfo_only && use === 'id_token' ? {} : user);
 let users = settings.users;
 const grants = {};
-const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+// Node.js 20 can deadlock while it exports a key that it has just generated, so the key goes through PEM.
+const pem = { type: 'pkcs8', format: 'pem' };
+const privateKey = createPrivateKey(generateKeyPairSync('rsa', { modulusLength: 2048, privateKeyEncoding: pem }).privateKey);
 const provider = new Provider(issuer, {
   clients: settings.clients,
   clientAuthMethods: settings.auth_methods,
