@@ -20,7 +20,10 @@ std::string host_of(const net::Endpoint& from) {
 }  // namespace
 
 Result<std::unique_ptr<net::StreamListener>> ListenerManager::listen_outbound(const net::Endpoint& address) {
-  return net::StreamListener::listen(worker_.loop(), address, {.reuse_port = true, .paused = true},
+  // All local callers share this queue, so a longer one would let a flood delay the others more.
+  constexpr int kOutboundBacklog = 1024;
+  return net::StreamListener::listen(worker_.loop(), address,
+                                     {.backlog = kOutboundBacklog, .reuse_port = true, .paused = true},
                                      [this](Accepted stream) { accept(nullptr, std::move(stream)); });
 }
 

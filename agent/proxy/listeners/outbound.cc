@@ -22,8 +22,6 @@ using model::ReasonCode;
 
 namespace {
 
-constexpr int kEmptyConnectionAttempts = 2;  // attempt times for a client that has closed without sending anything
-
 // A long-lived connection must not keep a removed listener open.
 ServiceBind without_socket(ServiceBind bind) {
   bind.socket.reset();
@@ -337,9 +335,6 @@ void OutboundConnection::recheck_alternatives() {
   if (client_ended_ && tries_->dial->is_connecting()) {
     count_call(ReasonCode::HostTimeout);
     call_state_ = CallState::None;
-    // With nothing to deliver, it only holds a handshake slot, and a flood consists of such connections.
-    if (early_.empty() && worker_.loop().now() - tries_->began >= kEmptyConnectionAttempts * worker_.limits().attempt_time)
-      return cut({ReasonCode::HostTimeout, "the client closed the connection before the destination agent responded", {}, tries_->attempts.endpoint().instance_id});
   }
   if (!tries_->attempts.has_other(worker_.selector(), asked(), worker_.loop().now())) return tries_->recheck->start_after(worker_.limits().attempt_time);
   tries_->waits = false;
