@@ -167,7 +167,9 @@ TEST_CASE("a fast 404 attracts no requests, and round_robin keeps the shares equ
   for (const auto policy : {model::Balancer::Default, model::Balancer::RoundRobin}) {
     HttpSite site;
     net::HttpServer broken;
-    broken.handle = [](net::HttpRecord& one) { one.stream->answer({.status = 404}, true); };
+    broken.handle = [](net::HttpRecord& one) {
+      one.stream->answer({.status = 404, .headers = {}, .body = {}}, true);
+    };
     const net::HttpProgram program(site.two.loop, broken);
     site.declare({}, program.where());
     auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(site.two.a.next, "db"));
