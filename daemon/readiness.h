@@ -13,7 +13,8 @@ class AgentServices;
 inline constexpr Duration kSteeringWait = seconds(10);
 
 // Returns Unavailable with the first unmet condition. The message contains no names, because the route needs
-// no token. `mesh` is null if the agent has no proxy. `reached` is false until gossip from another host arrives.
+// no token. `mesh` is null if the agent has no proxy. `reached` is false until gossip from another host
+// arrives.
 [[nodiscard]] Status check_ready(const agent::AgentView& view, const AgentServices* mesh, bool reached,
                                  Duration uptime);
 

@@ -33,7 +33,8 @@ struct EndReport {
 
 // Released agents do not know CONNECTION_LIMIT, so it travels between agents as OVERLOADED with this mark.
 inline constexpr std::string_view kConnectionLimitMark = "max_inbound_connections";
-// Accompanies CONNECT_TIMEOUT between agents if the destination has waited as long as it may, so that the source does not try again.
+// Accompanies CONNECT_TIMEOUT between agents if the destination has waited as long as it may, so that the
+// source does not try again.
 inline constexpr std::string_view kFinalTimeoutMark = "connect_timeout";
 
 }  // namespace mesh::proxy

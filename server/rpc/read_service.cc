@@ -73,7 +73,8 @@ void ReadService::kv_read(Request<model::KvReadRequest>& request, net::RpcReply 
                   reply = std::move(reply)](const Result<raft::Index>& index) mutable {
     if (!index.ok()) return reply.finish(index.error());
     kv_reads_.read(std::move(query), std::move(reply), node_id);
-    if (kv_reads_.waiting() != 0 && contact_timer_.deadline() == kNever) contact_timer_.start_after(kContactCheckInterval);
+    if (kv_reads_.waiting() != 0 && contact_timer_.deadline() == kNever)
+      contact_timer_.start_after(kContactCheckInterval);
   };
   parts_.calls.read(mode, request.deadline, std::move(respond));
 }
