@@ -2,14 +2,14 @@
 //
 // The connection goes to the instance whose turn it is, by weight, unless another one, drawn at random, is clearly less
 // loaded: the power of two choices (Mitzenmacher, IEEE TPDS 12(10), 2001). Load is the peak-sensitive moving average of the
-// time that the instance takes to answer a request, times what it has under way, as Finagle's PeakEwma has it
+// time that the instance takes to answer a request, times its calls in flight, as Finagle's PeakEwma has it
 // (tower-rs/tower: tower/src/load/peak_ewma.rs), divided by the share of requests with which it succeeds: who fails at once is not fast.
 // One that asks to be left alone for a while (Retry-After) counts as many times as loaded until then.
 //
 // - Time on the network and in connection setup is not load, unless the instance has stopped responding.
 // - Speed is no proof of health. Each turn of its own entitles an instance to a bounded part of another one's, and to none while it returns
 //   far more error statuses. The bound does not protect an instance that is in trouble: stalled, much slower than it was, or failing.
-// - The policies round_robin and random ignore load and error statuses; least_request compares only what is under way.
+// - The policies round_robin and random ignore load and error statuses; least_request compares only the calls in flight.
 // - An instance that does not connect, or that fails with five HTTP requests in a row while others do not, is ejected: it gets no connection
 //   until its time is over. Then one connection tries it; if that fails it is ejected for twice as long. At most half of the instances
 //   (rounded up) are ejected, and never all. The same becomes of one that does clearly worse than the others (outliers.h).
