@@ -17,6 +17,6 @@ agent_proxy_lib = static_library('agent_proxy',
   'limits/client_key.cc', 'limits/client_rates.cc', 'http/client_address.cc', 'limits/ingress_client.cc',
   'transport/proxy_header.cc', 'listeners/proxy_header_reader.cc', 'http/filters/client_rate.cc',
   'balancing/frontends.cc', 'balancing/instance_route.cc', 'explain_instance.cc', 'http/external_host.cc',
-  'listeners/connection_table.cc', 'listeners/handover.cc', 'listeners/listener_manager.cc', 'snapshot/request_limits.cc', 'listeners/direct.cc', 'http/exposed_paths.cc',
+  'listeners/connection_table.cc', 'listeners/handover.cc', 'listeners/listener_manager.cc', 'snapshot/request_limits.cc', 'snapshot/socket_guard.cc', 'listeners/direct.cc', 'http/exposed_paths.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, cpp_args: profile_args, dependencies: [base, model, net, federation, shared_pch])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net, federation])

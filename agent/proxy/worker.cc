@@ -7,7 +7,9 @@ Worker::Worker(net::Loop& loop, const WorkerOptions& options, const ListenerOpti
     : reports_panics_(listening.primary),
       context_(loop, options, pool, proof, budgets, metrics,
                [this](PooledConnection connection, ByteView data) { listeners_.accept_pooled(std::move(connection), data); }),
-      listeners_(connections_, listening) {}
+      listeners_(connections_, listening) {
+  context_.socket_guard() = SocketGuard(listening.reserved_paths);
+}
 
 void Worker::take(ProxySnapshotPtr snapshot) {
   const ProxySnapshotPtr before = context_.set_snapshot(std::move(snapshot));

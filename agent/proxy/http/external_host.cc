@@ -32,7 +32,7 @@ void use_external_host(const LocalInstance& instance, std::string_view port, con
   if (std::ranges::none_of(instance.external->mesh_domains, is_under)) return;
   std::string replacement = instance.external->name;
   const net::Endpoint* address = find_dial(instance, port);
-  if (colon != std::string_view::npos && address != nullptr)
+  if (colon != std::string_view::npos && address != nullptr && !address->is_unix())
     replacement += fmt::format(":{}", address->address().port);
   headers.set("host", replacement);
 }

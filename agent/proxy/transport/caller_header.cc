@@ -34,9 +34,9 @@ Bytes binary_header(char family, ByteView addresses, std::string_view caller) {
 Bytes caller_header(model::ProxyProtocol version, const net::Endpoint& from, const net::Endpoint& to, std::string_view caller) {
   const bool text = version == model::ProxyProtocol::V1;
   if (version == model::ProxyProtocol::None) return {};
-  if (from.is_unix() || to.is_unix()) return text ? Bytes("PROXY UNKNOWN\r\n") : binary_header(kUnspecified, {}, caller);
+  if (from.is_unix()) return text ? Bytes("PROXY UNKNOWN\r\n") : binary_header(kUnspecified, {}, caller);
   const net::Address source = from.address();
-  net::Address target = to.address();
+  net::Address target = to.is_unix() ? net::Address{net::IpAddress::loopback(), 0} : to.address();
   // Both are of one family; the program knows where it listens.
   if (source.ip.is_v6() != target.ip.is_v6()) target.ip = source.ip.is_v6() ? *net::IpAddress::parse("::1") : net::IpAddress::loopback();
   if (text) return text_header(source, target);

@@ -4,24 +4,43 @@
 
 #include "agent/proxy/transport/transport_context.h"
 #include "net/host/own_address.h"
+#include "net/loop/loop.h"
 
 namespace mesh::proxy {
 
 Duration usual_dial_time(const ProxyLimits& limits, const LocalInstance& instance, const net::Endpoint& where) {
   if (instance.limits.connect_timeout != Duration{}) return instance.limits.connect_timeout;
-  return where.address().ip.is_loopback() && !instance.tls ? limits.dial_time : limits.outside_dial_time;
+  return (where.is_unix() || where.address().ip.is_loopback()) && !instance.tls ? limits.dial_time : limits.outside_dial_time;
 }
 
 ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done)
     : worker_(worker), on_done_(std::move(on_done)), tls_(instance.tls) {
   const bool usual = deadline == kNever || instance.limits.connect_timeout != Duration{};
   deadline_ = usual ? worker.loop().now() + usual_dial_time(worker.limits(), instance, where) : deadline;
+  if (where.is_unix()) {
+    dial_socket(instance.id, where);
+    return;
+  }
   for (auto ip = instance.more_addresses.rbegin(); ip != instance.more_addresses.rend(); ++ip) left_.emplace_back(*ip, where.address().port);
   left_.push_back(where);
   if (left_.size() > 1) next_.emplace(worker.loop(), [this] { try_next(); });
   if (where.address().ip == net::IpAddress::loopback() && worker.snapshot()->processes->accepts_ipv6_loopback(instance.id, where.address().port))
     ipv6_port_ = where.address().port;
   try_next();
+}
+
+void ProgramDial::dial_socket(const std::string& instance, const net::Endpoint& where) {
+  ++under_way_;
+  auto on_connected = [this, instance](Result<std::unique_ptr<net::Stream>> result) {
+    // A lack of permission is no failure of TLS, which is what Denied means to dial_reason().
+    if (!result.ok() && result.error().code == Code::Denied) return connected(Error(Code::Unavailable, result.error().message));
+    if (!result.ok()) return connected(std::move(result));
+    const net::Endpoint& peer = (*result)->remote();
+    const Status allowed = peer.is_unix() ? worker_.socket_guard().check(worker_.snapshot().get(), instance, peer.unix_path())
+                                          : Status(error(Code::Unavailable, "the socket has no peer"));
+    allowed.ok() ? connected(std::move(result)) : connected(allowed.error());
+  };
+  attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), where, net::ConnectOptions{.deadline = deadline_}, std::move(on_connected)));
 }
 
 void ProgramDial::try_next() {

@@ -3,6 +3,7 @@
 // RFC 8305 has it, one more every kNextAddressAfter until one answers, and the first that does is taken.
 //
 // If 127.0.0.1 refuses the connection, ::1 is tried, provided that ProcessRules accepts the listener there.
+// A connection to a Unix socket is used only if the worker's SocketGuard accepts its peer.
 //
 // Where the service says so (`tls`) it is called by TLS, with certificate, name and dates checked.
 //
@@ -39,6 +40,7 @@ class ProgramDial {
   ProgramDial& operator=(const ProgramDial&) = delete;
 
  private:
+  void dial_socket(const std::string& instance, const net::Endpoint& where);
   void try_next();
   void connected(Result<std::unique_ptr<net::Stream>> result);
   void finish(Result<std::unique_ptr<net::ByteStream>> result);

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "agent/proxy/limits/proxy_limits.h"
+#include "agent/proxy/snapshot/socket_guard.h"
 #include "agent/proxy/transport/http_pools.h"
 #include "agent/proxy/transport/tcp_pool.h"
 #include "net/tls/handshake.h"
@@ -27,6 +28,7 @@ class TransportContext {
   [[nodiscard]] WorkerMetrics& metrics() { return metrics_; }
   [[nodiscard]] HttpPools& http() { return http_; }
   [[nodiscard]] TcpPool& tcp_pool() { return tcp_pool_; }
+  [[nodiscard]] SocketGuard& socket_guard() { return socket_guard_; }
   [[nodiscard]] net::HandshakePool& pool() { return pool_; }
   // Separate from pool(), so that slow handshakes with external peers do not delay the mesh.
   [[nodiscard]] net::HandshakePool& outside_pool() {
@@ -51,6 +53,7 @@ class TransportContext {
   ProxySnapshotPtr snapshot_ = std::make_shared<const ProxySnapshot>();
   net::HandshakePool& pool_;
   std::unique_ptr<net::HandshakePool> outside_pool_;  // created on first use
+  SocketGuard socket_guard_;
   HttpPools http_{*this};
   TcpPool tcp_pool_;
 };

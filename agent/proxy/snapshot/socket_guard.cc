@@ -1,0 +1,40 @@
+#include "agent/proxy/snapshot/socket_guard.h"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "agent/proxy/snapshot/snapshot.h"
+
+namespace mesh::proxy {
+
+Status SocketGuard::check(const ProxySnapshot* snapshot, std::string_view instance,
+                          const std::string& bound) {
+  const auto belongs_to = [&bound](std::string_view owner) {
+    return error(Code::Unavailable, "{} belongs to {}; specify the application's own socket", bound, owner);
+  };
+  if (!cleared_.contains(bound)) {
+    if (!reserved_.check(bound).ok()) return belongs_to("meshd");
+    if (cleared_.size() == kClearedSocketsMax) cleared_.clear();
+    cleared_.insert(bound);
+  }
+  if (snapshot == nullptr) return {};
+  const auto is_bound = [&bound](const net::Endpoint* at) {
+    return at != nullptr && at->is_unix() && at->unix_path() == bound;
+  };
+  if (std::ranges::any_of(*snapshot->binds, [&](const ServiceBind& bind) { return is_bound(&bind.at); }))
+    return belongs_to("meshd");
+  const LocalInstance* own = find_instance(*snapshot, instance);
+  if (own == nullptr || is_bound(find_dial(*own, {}))) return {};
+  for (const auto& [id, other] : *snapshot->instances)
+    if (other.service != own->service && is_bound(find_dial(other, {}))) return belongs_to("another service");
+  return {};
+}
+
+Status SocketGuard::check_target(const ProxySnapshot* snapshot, std::string_view instance,
+                                 const std::string& path) {
+  std::error_code unresolved;
+  const std::string target = std::filesystem::canonical(path, unresolved).string();
+  return check(snapshot, instance, unresolved ? path : target);
+}
+
+}  // namespace mesh::proxy
