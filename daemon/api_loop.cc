@@ -268,10 +268,15 @@ void ApiLoop::follow_resolv_conf() {
   if (!text.ok()) resolv_conf_version_.reset();
   auto recursors = text.ok() ? net::recursors_of(*text) : std::vector<net::Address>();
   std::vector<net::Address> host_resolvers;
-  if (containers_enabled_ && recursors.empty()) host_resolvers = net::host_resolvers_of(text.ok() ? *text : "");
+  if (recursors.empty()) host_resolvers = net::host_resolvers_of(text.ok() ? *text : "");
   std::erase_if(host_resolvers, [this](const net::Address& one) { return !dns::Server::check_recursors({.recursors = {one}}, dns_addresses_).ok(); });
+  // The C library passes over a refusal to the next server, but not over a reverse name from the catalog.
+  std::vector<net::Address> local_resolvers;
+  if (text.ok() && net::lists_agent(*text)) local_resolvers = host_resolvers;
+  if (!containers_enabled_) host_resolvers.clear();
   const bool same_recursors = recursors == forwarder_.recursors;
-  if (same_recursors && host_resolvers == forwarder_.host_resolvers) return;
+  if (same_recursors && host_resolvers == forwarder_.host_resolvers && local_resolvers == forwarder_.local_resolvers) return;
+  forwarder_.local_resolvers = std::move(local_resolvers);
   forwarder_.recursors = std::move(recursors);
   forwarder_.host_resolvers = std::move(host_resolvers);
   const Status status = dns_->configure(dns_settings_, forwarder_);

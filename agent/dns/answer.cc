@@ -48,6 +48,7 @@ class Answering {
     const Location location = locate(query_.question.name, settings_, zone);
     place_ = location.place;
     if (place_ == Place::Outside) return outside();
+    if (zone == nullptr && may_forward(location)) return not_loaded(location, Miss::Unavailable);
     if (zone == nullptr) return finish(Rcode::ServFail, Note::NoCatalog);
     return inside(location, *zone, rng);
   }
@@ -64,19 +65,28 @@ class Answering {
     Lookup lookup{query_.question, location, zone, settings_, rng, writer_, kQuestionName, 0};
     const Found found = resolve(lookup);
     if (const Miss miss = zone.take_miss(); miss != Miss::None) return not_loaded(location, miss);
-    if (found == Found::NoName && place_ == Place::Reverse && !is_mesh_address(location.address)) return outside();
+    if (found == Found::NoName && is_site_address(location)) return outside();
     authoritative_ = true;
     if (writer_.records() == 0 && !writer_.truncated()) add_negative_soa(lookup);
-    return finish(found == Found::NoName ? Rcode::NxDomain : Rcode::NoError,
-                  place_ == Place::OtherDatacenter ? Note::OtherDatacenter : Note::None);
+    Outcome outcome = finish(found == Found::NoName ? Rcode::NxDomain : Rcode::NoError,
+                             place_ == Place::OtherDatacenter ? Note::OtherDatacenter : Note::None);
+    outcome.site_first = is_site_address(location) && query_.header.recursion_desired();
+    return outcome;
   }
 
   // Reverse lookups of other networks' addresses keep working without a server.
   Outcome not_loaded(const Location& location, Miss miss) {
     write_not_loaded(query_, recursion_, reply_);
-    const bool forward = place_ == Place::Reverse && !is_mesh_address(location.address) && recursion_ && query_.header.recursion_desired();
-    const Step step = miss == Miss::Loading ? Step::Wait : forward ? Step::Forward : Step::Reply;
+    const Step step = miss == Miss::Loading ? Step::Wait : may_forward(location) ? Step::Forward : Step::Reply;
     return {.step = step, .rcode = Rcode::ServFail, .note = Note::NotLoaded, .place = place_};
+  }
+
+  [[nodiscard]] bool may_forward(const Location& location) const {
+    return is_site_address(location) && recursion_ && query_.header.recursion_desired();
+  }
+
+  static bool is_site_address(const Location& location) {
+    return location.place == Place::Reverse && !is_mesh_address(location.address);
   }
 
   // 127.128.0.0/10: ours on every host, so that no question about it leaves this one.

@@ -57,6 +57,7 @@ struct Outcome {
   Note note = Note::None;
   Place place = Place::Outside;
   bool truncated = false;
+  bool site_first = false;  // `reply` is only the fallback if the site's DNS can be queried (site_lookups.h)
 };
 
 // `zone` null: no catalog has been seen yet. Never fails; `reply` is overwritten, its capacity reused. Deterministic

@@ -25,6 +25,8 @@ ForwarderOptions bounded(ForwarderOptions options) {
 
 std::uint16_t id_of(ByteView packet) { return read_be16(packet); }
 
+std::string key_of(ByteView forwarded, bool over_tcp) { return std::string(forwarded.substr(kIdSize)) + (over_tcp ? 't' : 'u'); }
+
 Bytes with_id(Bytes packet, std::uint16_t id) {
   store_be16(packet.data(), id);
   return packet;
@@ -56,8 +58,7 @@ Forwarder::~Forwarder() { *self_ = nullptr; }
 
 void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
   const Bytes forwarded = without_cookie(query);
-  std::string key(forwarded.substr(kIdSize));
-  key += over_tcp ? 't' : 'u';
+  const std::string key = key_of(forwarded, over_tcp);
   if (auto kept = cache_.fresh(loop_.now(), key)) {
     cached_.with({"fresh"}).add();
     return later(std::move(on_reply), with_id(std::move(*kept), id_of(query)));
@@ -75,6 +76,11 @@ void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
   pending.zones = std::move(zones);
   pending.waiters.push_back({id_of(query), std::move(on_reply)});
   start(key, forwarded, over_tcp);
+}
+
+std::optional<Bytes> Forwarder::stale_reply(ByteView query, bool over_tcp) {
+  auto kept = cache_.stale(loop_.now(), key_of(without_cookie(query), over_tcp));
+  return kept ? std::optional(with_id(std::move(*kept), id_of(query))) : std::nullopt;
 }
 
 Forwarder::Zones Forwarder::zones_of(ByteView query) {

@@ -62,6 +62,7 @@ struct ForwarderOptions {
   std::size_t partial_recursors = 0;    // so many of the first know only some names; their NXDOMAIN is passed over
   bool cache = true;
   std::vector<net::Address> host_resolvers{};  // for containers, if there are no recursors (container_recursion.h)
+  std::vector<net::Address> local_resolvers{};  // for the host's reverse lookups, if there are no recursors
 
   friend bool operator==(const ForwarderOptions&, const ForwarderOptions&) = default;
 };
@@ -80,6 +81,8 @@ class Forwarder {
   using OnReply = UniqueFunction<void(Result<Bytes>)>;
   // REQUIRES `query` was parsed without fault. `over_tcp`: how the client asked.
   void ask(ByteView query, bool over_tcp, OnReply on_reply);
+  // What ask() would return if no recursor responded.
+  [[nodiscard]] std::optional<Bytes> stale_reply(ByteView query, bool over_tcp);
 
   [[nodiscard]] const ForwarderOptions& options() const { return options_; }
 

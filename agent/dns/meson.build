@@ -1,6 +1,7 @@
 agent_dns_lib = static_library('agent_dns',
   'container_recursion.cc',
   'reverse_index.cc',
+  'site_lookups.cc',
   'catalog_zone_instances.cc',
   'alias.cc', 'answer.cc', 'catalog_zone.cc', 'catalog_zone_peers.cc', 'forwarder.cc', 'locate.cc', 'message.cc', 'name.cc', 'relay.cc', 'reply_cache.cc', 'resolve.cc',
   'resolve_service.cc', 'server.cc', 'server_lookups.cc', 'settings.cc', 'tcp_session.cc', 'writer.cc',

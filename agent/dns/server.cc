@@ -148,6 +148,12 @@ Status Server::configure(const Settings& settings, const ForwarderOptions& forwa
   if (settings_->recursion != Recursion::Nobody) {
     forwarder_ = std::make_unique<Forwarder>(loop_, forwarder, rng_.next(), metrics_);
   }
+  local_forwarder_.reset();
+  if (!forwarder.local_resolvers.empty()) {
+    ForwarderOptions local = forwarder;
+    local.recursors = forwarder.local_resolvers;
+    local_forwarder_ = std::make_unique<Forwarder>(loop_, std::move(local), rng_.next(), metrics_);
+  }
   container_recursion_.configure(forwarder);
   for (auto& [socket, listener] : containers_) listener.forwarder = container_recursion_.for_namespace(listener.network);
   return {};
@@ -216,15 +222,28 @@ Step Server::resolve_packet(ByteView packet, Origin& origin, bool may_wait) {
     return answer(packet, client, zone_.get(), *settings_, rng_, reply_);
   };
   Outcome outcome = respond();
-  if (outcome.note == Note::OutsideDomain && origin.steered && origin.address.ip.is_loopback() && origin.forwarder == nullptr) {
+  const bool lacks_recursors = outcome.note == Note::OutsideDomain || (outcome.site_first && site_forwarder(origin) == nullptr);
+  if (lacks_recursors && origin.steered && origin.address.ip.is_loopback() && origin.forwarder == nullptr) {
     origin.forwarder = container_recursion_.for_host_client(origin.address, origin.tcp);
     if (origin.forwarder != nullptr) outcome = respond();
   }
   if (outcome.step == Step::Wait && may_wait) return Step::Wait;
   if (outcome.step == Step::Wait) outcome.step = Step::Reply;
   not_loaded_ = outcome.note == Note::NotLoaded;
+  site_first_ = outcome.site_first && site_forwarder(origin) != nullptr && !site_lookups_.full();
+  if (site_first_) return Step::Forward;
   count(outcome);
   return outcome.step == Step::Reply && outside_alias(reply_, *settings_) ? Step::Forward : outcome.step;
+}
+
+Forwarder* Server::site_forwarder(const Origin& origin) const {
+  if (origin.forwarder != nullptr) return origin.forwarder.get();
+  if (forwarder_ == nullptr) return origin.steered ? local_forwarder_.get() : nullptr;
+  if (origin.address.ip.is_loopback()) return forwarder_.get();
+  // A recursor that queries the agent has delegated the name to it.
+  const auto is_client = [&origin](const net::Address& recursor) { return recursor.ip == origin.address.ip; };
+  const ForwarderOptions& options = forwarder_->options();
+  return options.only_this_host || std::ranges::any_of(options.recursors, is_client) ? nullptr : forwarder_.get();
 }
 
 void Server::answer_later(Step step, ByteView packet, const Origin& origin, UniqueFunction<void(Bytes)> on_reply) {
@@ -247,6 +266,10 @@ void Server::answer_waiting() {
 }
 
 void Server::forward(ByteView packet, const Origin& origin, UniqueFunction<void(Bytes)> on_reply) {
+  if (site_first_) {
+    const Counter& replies = counters_.replies[static_cast<std::size_t>(Rcode::NoError)];
+    return site_lookups_.ask(*site_forwarder(origin), {Bytes(packet), origin.tcp, reply_, replies, settings_, std::move(on_reply)});
+  }
   Forwarder& forwarder = origin.forwarder != nullptr ? *origin.forwarder : *forwarder_;
   if (const auto alias = outside_alias(reply_, *settings_)) {
     return forwarder.ask(query_of(alias->question), false, [alias, reply = reply_, on_reply = std::move(on_reply)](const Result<Bytes>& answered) mutable {

@@ -20,6 +20,7 @@
 #include "agent/dns/container_recursion.h"
 #include "agent/dns/forwarder.h"
 #include "agent/dns/settings.h"
+#include "agent/dns/site_lookups.h"
 #include "agent/dns/zone.h"
 #include "base/bytes.h"
 #include "base/fair_quota.h"
@@ -148,6 +149,8 @@ class Server {
   // May choose the origin's forwarder.
   Step answer_packet(ByteView packet, Origin& origin);
   Step resolve_packet(ByteView packet, Origin& origin, bool may_wait);
+  // Null if the catalog alone answers this client's reverse lookups.
+  [[nodiscard]] Forwarder* site_forwarder(const Origin& origin) const;
   // REQUIRES that answer_packet() has just returned `step`, which is Forward or Wait.
   void answer_later(Step step, ByteView packet, const Origin& origin, UniqueFunction<void(Bytes)> on_reply);
   void answer_waiting();
@@ -165,12 +168,15 @@ class Server {
   ContainerRecursion container_recursion_;
   Bytes reply_;
   bool not_loaded_ = false;  // the note of reply_
+  bool site_first_ = false;  // reply_ is a fallback
   std::vector<Listener> listeners_;
   std::map<net::SharedFd, Listener> containers_;  // by UDP socket
   FairQuota container_quota_{kContainerTcpConnectionsMax};
   std::optional<std::size_t> steered_;  // which of them
   std::map<TcpSession*, std::unique_ptr<TcpSession>> sessions_;
   std::unique_ptr<Forwarder> forwarder_;
+  std::unique_ptr<Forwarder> local_forwarder_;  // to ForwarderOptions::local_resolvers
+  SiteLookups site_lookups_{loop_};
   std::list<WaitingQuery> waiting_;  // oldest first
   net::Timer retry_{loop_, [this] { answer_waiting(); }};
 };

@@ -21,16 +21,17 @@ std::vector<std::string> nameservers_of(std::string_view text) {
   return out;
 }
 
+bool lists_agent(std::string_view resolv_conf) {
+  return std::ranges::count(nameservers_of(resolv_conf), kMeshDnsAddress.to_string()) != 0;
+}
+
 std::vector<Address> recursors_of(std::string_view resolv_conf) {
   std::vector<Address> others;
-  bool is_there = false;
   for (const std::string& server : nameservers_of(resolv_conf)) {
     const auto ip = IpAddress::parse(server);
-    if (!ip.ok()) continue;
-    is_there = is_there || *ip == kMeshDnsAddress;
-    if (!ip->is_loopback()) others.push_back({*ip, kDnsPort});
+    if (ip.ok() && !ip->is_loopback()) others.push_back({*ip, kDnsPort});
   }
-  return is_there ? others : std::vector<Address>();
+  return lists_agent(resolv_conf) ? others : std::vector<Address>();
 }
 
 std::vector<Address> host_resolvers_of(std::string_view resolv_conf) {

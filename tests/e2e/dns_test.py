@@ -8,6 +8,7 @@ import os
 import pty
 import subprocess
 import sys
+from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import expect, wait_until  # noqa: E402
@@ -117,6 +118,29 @@ class LegacyHost:
         wait_until("web.mesh is back", lambda: self.find("web.mesh"), seconds=10)
         return f"the agent asks the site's server for shop.example; without the agent the host does; asked {self.asked('shop.example')} times, for web.mesh {self.asked('web.mesh')}"
 
+    def reverse_names(self):
+        """The site's name for a member wins, also if the host's other server is on loopback."""
+        def name_of(address):
+            return self.b.host.run(["getent", "hosts", address], check=False)[1].split()[1:2]
+
+        def forwards():
+            return self.b.dig("shop.example", server="127.128.0.53") == [SHOP]
+
+        member, resolv_conf = self.a.host.address, Path(self.resolv_conf)
+        wait_until("the agent forwards", forwards)
+        expect(name_of(member) == ["host.site.example"], f"{member} is {name_of(member)}")
+        expect(name_of(self.find("web.mesh")) == ["web.mesh"], "a mesh address has lost its name")
+        local = self.b.host.start(["python3", SITE_DNS, "127.0.0.2", "shop.example", SHOP], "local-dns")
+        local.read_ready_line()
+        original = resolv_conf.read_text()
+        resolv_conf.write_text(original.replace(member, "127.0.0.2"))
+        wait_until("the agent has no recursors", lambda: not forwards())
+        expect(name_of(member) == ["host.site.example"], f"with a local resolver, {member} is {name_of(member)}")
+        local.stop()
+        expect(name_of(member) == [f"{self.a.name}.node.dc1.mesh"], f"without it, {member} is {name_of(member)}")
+        resolv_conf.write_text(original)
+        wait_until("the agent forwards again", forwards)
+
     def edited_in_place(self):
         """As by `cp -p`: the inode, size and modification time stay the same."""
         before, line = os.stat(self.resolv_conf), f"nameserver {self.a.host.address}"
@@ -179,8 +203,8 @@ class LegacyHost:
         return "'meshctl leave' takes it back, too"
 
     def steps(self):
-        return [self.before, self.asks, self.in_vain, self.enable, self.other_names, self.edited_in_place,
-                self.others, self.disable, self.alt_domains, self.leave]
+        return [self.before, self.asks, self.in_vain, self.enable, self.other_names, self.reverse_names,
+                self.edited_in_place, self.others, self.disable, self.alt_domains, self.leave]
 
 
 run_steps("dns", 2, LegacyHost)

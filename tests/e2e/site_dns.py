@@ -1,4 +1,5 @@
-"""A site's DNS server: knows one name, and no name of a mesh. Writes each name asked for on standard error.
+"""A site's DNS server: knows one name, and calls every address host.site.example.
+Writes each name asked for on standard error.
 
     site_dns.py ADDRESS NAME IP
 """
@@ -18,6 +19,9 @@ def name_in(query):
 def reply_to(query, known, ip):
     name, end = name_in(query)
     print(name, file=sys.stderr, flush=True)
+    if name.endswith(".in-addr.arpa"):
+        answer = b"\xc0\x0c\0\x0c\0\1\0\0\0\0\0\x13\4host\4site\7example\0"
+        return query[:2] + b"\x81\x80\0\1\0\1\0\0\0\0" + query[12:end + 4] + answer
     found = name == known and query[end:end + 2] == b"\0\1"  # A
     answer = b"\xc0\x0c\0\1\0\1\0\0\0\0\0\4" + socket.inet_aton(ip) if found else b""
     return query[:2] + (b"\x81\x80" if name == known else b"\x81\x83") + b"\0\1\0" + bytes([found]) + b"\0\0\0\0" + query[12:end + 4] + answer

@@ -169,6 +169,109 @@ TEST_CASE("without a server, a reverse lookup accepts only a positive response f
   }
 }
 
+constexpr std::string_view kMemberAddress = "1.0.0.10.in-addr.arpa";
+constexpr std::string_view kSiteName = "PTR ldap.example.";
+constexpr std::string_view kCatalogName = "PTR a.node.dc1.mesh.";
+
+// An empty `name` gives a response without records.
+Bytes ptr_reply(ByteView query, std::string_view name, std::uint32_t ttl_s = 0) {
+  const Query parsed = parse_query(query);
+  Bytes out;
+  Writer writer(out, 512, false);
+  writer.question(parsed.question);
+  if (!name.empty()) EXPECT(writer.add_name(Section::Answer, kQuestionName, Type::Ptr, ttl_s, Name::from_text(name).value()).has_value());
+  writer.finish(parsed.header, {.recursion_available = true}, 1232);
+  return out;
+}
+
+std::vector<Bytes> site_record(ByteView query) { return {ptr_reply(query, "ldap.example")}; }
+std::vector<Bytes> no_response(ByteView) { return {}; }
+Bytes ptr_query(std::string_view name = kMemberAddress) { return make_query({.name = name, .type = "PTR"}); }
+
+std::string look_up(Fixture& at, ByteView query) {
+  UdpClient client(at.loop);
+  client.socket->send(at.to, query);
+  REQUIRE(at.wait([&] { return !client.replies.empty(); }));
+  EXPECT_EQ(id_of(client.replies[0]), id_of(query));
+  return describe_reply(client.replies[0]);
+}
+
+bool has_record(const std::string& reply, std::string_view record) { return reply.find(record) != reply.npos; }
+
+TEST_CASE("the site's PTR record wins over UDP and TCP, also before there is a catalog") {
+  Fixture at;
+  FakeRecursor site(at.loop, site_record);
+  at.use({site.socket->local()});
+  EXPECT(has_record(look_up(at, ptr_query()), kSiteName));
+  TcpClient client(at.loop, at.to);
+  REQUIRE(at.wait([&] { return client.stream != nullptr; }));
+  client.stream->write(framed(ptr_query()));
+  REQUIRE(at.wait([&] { return !client.replies().empty(); }));
+  EXPECT(has_record(describe_reply(client.replies()[0]), kSiteName));
+  at.server.set_zone(nullptr);
+  EXPECT(has_record(look_up(at, ptr_query()), kSiteName));
+}
+
+TEST_CASE("the catalog names an address for which the site has no record") {
+  Fixture at;
+  FakeRecursor site(at.loop, no_response);
+  at.use({site.socket->local()}, milliseconds(50));
+  EXPECT(has_record(look_up(at, ptr_query()), kCatalogName));
+  at.use({site.socket->local()});
+  for (const Rcode rcode : {Rcode::NxDomain, Rcode::ServFail, Rcode::Refused}) {
+    site.reply = [rcode](ByteView query) { return std::vector{recursor_reply(query, false, rcode)}; };
+    EXPECT(has_record(look_up(at, ptr_query()), kCatalogName));
+  }
+  for (const std::string_view name : {"", "former.node.dc1.mesh"}) {
+    site.reply = [name](ByteView query) { return std::vector{ptr_reply(query, name)}; };
+    EXPECT(has_record(look_up(at, ptr_query()), kCatalogName));
+  }
+}
+
+TEST_CASE("the site is not queried for a mesh address or without recursion") {
+  Fixture at;
+  FakeRecursor site(at.loop, site_record);
+  at.use({site.socket->local()});
+  EXPECT(look_up(at, ptr_query("9.0.128.127.in-addr.arpa")).starts_with("NXDOMAIN"));
+  Bytes iterative = ptr_query();
+  iterative[2] = 0;  // RD
+  EXPECT(has_record(look_up(at, iterative), kCatalogName));
+  EXPECT(site.asked.empty());
+}
+
+TEST_CASE("the site's last record outlasts its failure") {
+  Fixture at;
+  FakeRecursor site(at.loop, [](ByteView query) { return std::vector{ptr_reply(query, "ldap.example", 1)}; });
+  at.use({site.socket->local()}, minutes(1));
+  EXPECT(has_record(look_up(at, ptr_query()), kSiteName));
+  site.reply = no_response;
+  while (site.asked.size() == 1) {  // until the record expires, and the wait after it
+    REQUIRE(has_record(look_up(at, ptr_query()), kSiteName));
+    (void)at.loop.run_until([] { return false; }, milliseconds(100));
+  }
+}
+
+TEST_CASE("a site that forwards reverse lookups back gets the catalog's name") {
+  Fixture at;
+  UdpClient upstream(at.loop);
+  FakeRecursor site(at.loop, [&](ByteView query) {
+    upstream.socket->send(at.to, query);
+    return std::vector<Bytes>{};
+  });
+  at.use({site.socket->local()}, milliseconds(300));
+  EXPECT(has_record(look_up(at, ptr_query()), kCatalogName));
+  REQUIRE(at.wait([&] { return !upstream.replies.empty(); }));
+  EXPECT(has_record(describe_reply(upstream.replies[0]), kCatalogName));
+  EXPECT_LE(site.asked.size(), 2U);
+}
+
+TEST_CASE("a truncated response of the site makes the client retry over TCP") {
+  Fixture at;
+  FakeRecursor site(at.loop, [](ByteView query) { return std::vector{recursor_reply(query, true)}; });
+  at.use({site.socket->local()});
+  EXPECT_FALSE(has_record(look_up(at, ptr_query()), kCatalogName));
+}
+
 TEST_CASE("a container cannot take the TCP connections of the host or of another container") {
   Fixture at;
   Server::ContainerSockets sockets;
