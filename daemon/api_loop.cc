@@ -12,6 +12,7 @@
 #include "daemon/host_config.h"
 #include "model/kv/kv.h"
 #include "net/host/resolv_conf.h"
+#include "net/host/resolv_source.h"
 #include "net/loop/loop_call.h"
 
 namespace mesh::daemon {
@@ -28,6 +29,11 @@ std::optional<FileVersion> version_of(const char* path) {
   return FileVersion{file.st_ino, static_cast<std::uint64_t>(file.st_size), file.st_ctim.tv_sec,
                      file.st_ctim.tv_nsec};
 }
+
+std::vector<std::optional<FileVersion>> resolver_versions() {
+  return {version_of(net::kResolvConf), version_of(net::kResolvConfBackup), version_of(net::kNetworkManagerResolvConf)};
+}
+
 constexpr std::size_t kHttpTargetBytesMax = 4 * model::kKvKeyMax;  // a percent-encoded key and parameters
 constexpr std::size_t kHttpConnectionsMax = 20'000;  // a blocking query holds one
 
@@ -252,7 +258,7 @@ void ApiLoop::commit_dns(DnsConfig config) {
   follow_again_.reset();
   if (!forwarder_.only_this_host) return;
   follow_again_ = std::make_unique<net::Timer>(loop(), [this] {
-    if (resolv_conf_version_ && resolv_conf_version_ == version_of(net::kResolvConf))
+    if (resolver_versions_ == resolver_versions())
       return follow_again_->start_after(kFollowEvery);
     follow_resolv_conf();
   });
@@ -263,16 +269,17 @@ void ApiLoop::commit_dns(DnsConfig config) {
 // at any time: by 'meshctl dns', by DHCP. Nobody has decided to offer these servers to others, so they are for this host alone.
 void ApiLoop::follow_resolv_conf() {
   follow_again_->start_after(kFollowEvery);
-  resolv_conf_version_ = version_of(net::kResolvConf);
-  const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax);
-  if (!text.ok()) resolv_conf_version_.reset();
-  auto recursors = text.ok() ? net::recursors_of(*text) : std::vector<net::Address>();
+  resolver_versions_ = resolver_versions();
+  const auto file = read_file(net::kResolvConf, net::kResolvConfBytesMax);
+  if (!file.ok()) resolver_versions_.clear();
+  const std::string text = net::with_current_nameservers(file.ok() ? *file : "");
+  auto recursors = net::recursors_of(text);
   std::vector<net::Address> host_resolvers;
-  if (recursors.empty()) host_resolvers = net::host_resolvers_of(text.ok() ? *text : "");
+  if (recursors.empty()) host_resolvers = net::host_resolvers_of(text);
   std::erase_if(host_resolvers, [this](const net::Address& one) { return !dns::Server::check_recursors({.recursors = {one}}, dns_addresses_).ok(); });
   // The C library passes over a refusal to the next server, but not over a reverse name from the catalog.
   std::vector<net::Address> local_resolvers;
-  if (text.ok() && net::lists_agent(*text)) local_resolvers = host_resolvers;
+  if (net::lists_agent(text)) local_resolvers = host_resolvers;
   if (!containers_enabled_) host_resolvers.clear();
   const bool same_recursors = recursors == forwarder_.recursors;
   if (same_recursors && host_resolvers == forwarder_.host_resolvers && local_resolvers == forwarder_.local_resolvers) return;

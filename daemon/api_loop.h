@@ -117,7 +117,7 @@ class ApiLoop {
   dns::Settings dns_settings_;
   dns::ForwarderOptions forwarder_;  // its recursors are the configured ones, or those of the host's resolv.conf
   std::unique_ptr<net::Timer> follow_again_;
-  std::optional<FileVersion> resolv_conf_version_;  // when it was last read
+  std::vector<std::optional<FileVersion>> resolver_versions_;  // when the files were last read
   bool containers_enabled_ = false;
   std::atomic<bool> dns_denied_ = false;
 };

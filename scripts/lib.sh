@@ -74,6 +74,19 @@ private_apt() {
   apt-get "${apt[@]}" --error-on=any update
 }
 
+# unpack_packages FOLDER SUITE PACKAGE...: unpacks the packages and their dependencies, with a merged /usr.
+unpack_packages() {
+  local download=$1.download folder package
+  mkdir -p "$download/archives/partial" "$download"/tree/usr/{bin,sbin,lib,lib64} &&
+    private_apt "$download" "$2" "$host_arch" &&
+    apt-get "${apt[@]}" install --yes --download-only --no-install-recommends "${@:3}" || return 1
+  for folder in bin sbin lib lib64; do ln -sfn "usr/$folder" "$download/tree/$folder"; done
+  for package in "$download"/archives/*.deb; do
+    dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$download/tree" || return 1
+  done
+  mv "$download/tree" "$1" && rm -rf "$download"
+}
+
 project_version() { sed -n "s/^  version: '\(.*\)',/\1/p" "$root/meson.build"; }
 
 meson_options=()  # from the command line

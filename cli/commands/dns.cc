@@ -68,14 +68,20 @@ Result<std::string> find_server(const Invocation& run, Ruler ruler, const std::s
   return error(Code::Precondition, "the agent's DNS server does not respond at {} or {}; run 'meshctl doctor'", steered, own.to_string());
 }
 
+// A removed script cannot run, and dhcpcd reads resolv.conf.head without resolvconf.
+bool has_command(const Place& place) {
+  if (place.command.empty()) return false;
+  return place.extent == Extent::File || place.extent == Extent::Folder || access(place.command.front().c_str(), F_OK) == 0;
+}
+
 std::string text_of_plan(const std::vector<Change>& changes) {
   std::string out;
   for (const Change& change : changes) {
-    std::string lines = "  + " + with_lines("", change.lines);
+    std::string lines = "  + " + own_file_text(*change.place, change.lines);
     lines.pop_back();
     for (std::size_t at = lines.find('\n'); at != lines.npos; at = lines.find('\n', at + 1)) lines.insert(at + 1, "  + ");
     out += fmt::format("{}{}\n{}\n", change.place->path, change.place->extent == Extent::Lines ? "" : " (new)", lines);
-    if (!change.place->command.empty()) out += fmt::format("  then: {}\n", fmt::join(change.place->command, " "));
+    if (change.place->extent == Extent::Script || has_command(*change.place)) out += fmt::format("  then: {}\n", fmt::join(change.place->command, " "));
   }
   return out;
 }
@@ -86,7 +92,7 @@ Status check_root() {
 }
 
 Status take_effect(const Place& place) {
-  if (place.command.empty()) return {};
+  if (!has_command(place)) return {};
   MESH_TRY(done, run_program(place.command.front(), {place.command.begin() + 1, place.command.end()}));
   if (done.exit_status != 0) return error(Code::Internal, "{} failed: {}", fmt::join(place.command, " "), done.err);
   return {};
@@ -179,6 +185,12 @@ Verdict judge(const Result<OwnName>& own, const std::string& address, const Resu
           ruler.ok() ? "'meshctl dns enable' makes this host's resolver query the agent" : ruler.error().message};
 }
 
+// Earlier releases installed none for NetworkManager and dhcpcd.
+bool lacks_hook(Ruler ruler, const ResolverFacts& facts) {
+  const auto is_missing = [](const Change& change) { return file_text(change.place->path).empty(); };
+  return std::ranges::any_of(plan(ruler, facts, {}, {}), is_missing);
+}
+
 Status dns_status(Invocation& run) {
   const ResolverFacts facts = look_at_resolver();
   const auto ruler = ruler_of(facts);
@@ -186,7 +198,9 @@ Status dns_status(Invocation& run) {
   const std::vector<std::string> servers = net::nameservers_of(facts.text), ours = our_paths();
   const auto own = own_name(run);
   const std::string address = own.ok() ? resolve(own->name) : std::string();
-  const Verdict verdict = judge(own, address, ruler);
+  Verdict verdict = judge(own, address, ruler);
+  if (verdict.fix.empty() && ruler.ok() && !ours.empty() && lacks_hook(*ruler, facts))
+    verdict.fix = "run 'meshctl dns enable' again, so that /etc/resolv.conf follows changes of the name servers";
   run.set_exit(verdict.exit);
   if (run.json()) {
     run.print_json(JsonValue(JsonMembers{{"RuledBy", JsonValue(ruled_by)}, {"Servers", json_list(servers)}, {"Enabled", JsonValue(!ours.empty())}, {"Changed", json_list(ours)},

@@ -90,7 +90,7 @@ std::string file_text(const std::string& path) {
 
 bool is_wired(const Place& place, std::string_view lines) {
   const std::string text = file_text(place.path);
-  if (place.extent != Extent::Lines) return text == with_lines("", lines);
+  if (place.extent != Extent::Lines) return text == own_file_text(place, lines);
   const auto servers = net::nameservers_of(text);
   return !servers.empty() && servers.front() == net::kMeshDnsAddress.to_string();
 }
@@ -107,7 +107,7 @@ Status wire(const Place& place, std::string_view lines) {
   if (place.extent != Extent::Lines) {
     if (exists(place.path) && !is_marked(text)) return error(Code::Precondition, "{} already exists and was not created by 'meshctl dns enable'; move it away first", place.path);
     MESH_TRY_STATUS(make_dirs(folder_of(place.path), 0755));
-    return write_file_atomic(place.path, with_lines("", lines), {.mode = 0644});
+    return write_file_atomic(place.path, own_file_text(place, lines), {.mode = place.extent == Extent::Script ? mode_t{0755} : mode_t{0644}});
   }
   const std::string rest = without_lines(text);
   const bool rewritten = rest != text && exists(kept_path(place.path));  // by a DHCP client, which writes the agent but no mark

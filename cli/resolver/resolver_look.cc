@@ -11,6 +11,7 @@
 #include "cli/program.h"
 #include "cli/resolver/resolver_files.h"
 #include "net/host/resolv_conf.h"
+#include "net/host/resolv_source.h"
 
 namespace mesh::cli {
 namespace {
@@ -49,6 +50,7 @@ ResolverFacts look_at_resolver() {
   facts.past_the_file = asks_resolved_first();
   facts.global_servers = has_global_servers(file_text("/etc/systemd/resolved.conf.d/meshd.conf"));
   facts.network_manager = is_there("/run/NetworkManager");
+  facts.network_manager_owns = facts.network_manager && net::network_manager_owns_resolv_conf();
   facts.dhclient = is_there("/etc/dhcp/dhclient-enter-hooks.d");
   return facts;
 }

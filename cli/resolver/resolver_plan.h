@@ -26,11 +26,13 @@ struct ResolverFacts {
   bool past_the_file = false;    // programs ask systemd-resolved before that file is looked at
   bool global_servers = false;   // systemd-resolved has servers for all links, ours not counted
   bool network_manager = false;  // it runs
+  bool network_manager_owns = false;  // it would maintain the file
   bool dhclient = false;         // its hooks are here: it may write the file
 };
 
 // How much of a place is ours: lines in a file of others, a file, or a file and its folder, which often exists for its sake alone.
-enum class Extent { Lines, File, Folder };
+// A script is an executable file, which takes effect by running.
+enum class Extent { Lines, File, Folder, Script };
 
 // Where something is written.
 struct Place {
@@ -53,6 +55,8 @@ struct Change {
 // `server` answers for `domains`, which are separated by spaces: IP or IP:PORT. REQUIRES net::kMeshDnsAddress unless systemd-resolved rules, since others know port 53 only.
 [[nodiscard]] std::vector<Change> plan(Ruler ruler, const ResolverFacts& facts, std::string_view server, std::string_view domains);
 
+// The content of a place that is entirely ours.
+[[nodiscard]] std::string own_file_text(const Place& place, std::string_view lines);
 // The text with mark and lines above its first nameserver, or else at its end.
 [[nodiscard]] std::string with_lines(std::string_view text, std::string_view lines);
 // Without what names the agent, in whatever order it stands there now.
