@@ -13,6 +13,7 @@ inline constexpr Duration kReapTimeoutMin = seconds(30);
 struct ReapTimeouts {
   Duration ordinary = hours(72);
   Duration ephemeral = minutes(5);
+  Duration removal = hours(90 * 24);  // of an ordinary host that was reaped
   friend bool operator==(const ReapTimeouts&, const ReapTimeouts&) = default;
 };
 

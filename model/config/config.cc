@@ -171,6 +171,7 @@ class Checker {
     if (file.autopilot) autopilot(*file.autopilot);
     reap_timeout("reap", "after", file.reap.after);
     reap_timeout("reap", "ephemeral_after", file.reap.ephemeral_after);
+    reap_timeout("reap", "remove_after", file.reap.remove_after);
     for (std::size_t i = 0; i < file.services.size(); ++i) service(i);
   }
 
@@ -448,7 +449,7 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
 
 // Releases know these keys only in Consul's files, so a file that has them keeps Consul's rules.
 bool has_consul_proxy_keys(const ServiceDefinition& service) {
-  if (service.proxy.config != SidecarConfig{}) return true;
+  if (service.proxy.config != SidecarConfig{} || !service.proxy.socket_path.empty() || !socket_path_of(service).empty()) return true;
   const std::optional<Sidecar>& sidecar = service.connect.sidecar;
   return sidecar && (sidecar->proxy.config != SidecarConfig{} || *sidecar != Sidecar{.proxy = sidecar->proxy});
 }
@@ -674,6 +675,7 @@ Config effective_config(const ConfigFile& file) {
   take(config.remove_dead_servers_after, autopilot.remove_dead_servers_after);
   take(config.reap.ordinary, file.reap.after);
   take(config.reap.ephemeral, file.reap.ephemeral_after);
+  take(config.reap.removal, file.reap.remove_after);
   take(config.autopilot.server_stabilization_time, autopilot.server_stabilization_time);
   take(config.command_level_max, autopilot.command_level_max);
   return config;

@@ -138,7 +138,8 @@ struct ConfigAutopilot {
 
 #define MESH_CONFIG_REAP_FIELDS(F)                                                                             \
   F(1, std::optional<Duration>, after, "After", "downtime before a host leaves the catalog; default 72h")      \
-  F(2, std::optional<Duration>, ephemeral_after, "EphemeralAfter", "downtime before an ephemeral host is removed; default 5m")
+  F(2, std::optional<Duration>, ephemeral_after, "EphemeralAfter", "downtime before an ephemeral host is removed; default 5m") \
+  F(3, std::optional<Duration>, remove_after, "RemoveAfter", "downtime before a reaped host is removed; default 2160h")
 struct ConfigReap {
   MESH_MESSAGE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
 };

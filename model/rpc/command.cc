@@ -122,6 +122,7 @@ std::uint32_t content_level(const Command& command) {
   if (const auto* body = command.config_delete()) return feature_of(body->kind).level;
   if (const auto* body = command.leaf_issued()) return body->on_demand ? 3 : 1;
   if (const auto* body = command.join_token_put()) return body->token.ephemeral ? kReapLevel : 1;
+  if (const auto* body = command.reap()) return body->pruned.empty() ? 1 : kMemberPruningLevel;
   if (const auto* body = command.init()) return body->level;
   if (const auto* body = command.peering_put()) return body->settings && !body->settings->capture_networks.empty() ? kCaptureNetworksLevel : 1;
   const std::uint32_t level = entries_level(command);

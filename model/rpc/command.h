@@ -302,7 +302,10 @@ struct NodeHealthCommand {
 
 // Removes vanished agents from the catalog, and revokes those that are ephemeral. Skips any that has recovered.
 inline constexpr std::uint32_t kReapLevel = 3;
-#define MESH_REAP_FIELDS(F) F(1, ListOf<NodeId>, node_ids, "NodeIDs", "")
+inline constexpr std::uint32_t kMemberPruningLevel = 5;
+#define MESH_REAP_FIELDS(F)                       \
+  F(1, ListOf<NodeId>, node_ids, "NodeIDs", "") \
+  F(2, ListOf<NodeId>, pruned, "Pruned", "reaped agents to revoke, and revoked ones to delete", kOmitEmpty)
 struct ReapCommand {
   MESH_MESSAGE(ReapCommand, MESH_REAP_FIELDS)
 };

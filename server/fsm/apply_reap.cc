@@ -7,18 +7,27 @@ namespace mesh::server {
 
 namespace {
 
-// Long after the last certificate has expired. Without pruning, autoscaling would grow the table forever.
-constexpr Duration kEphemeralRetention = hours(30 * 24);
 constexpr std::size_t kEphemeralPrunedMax = 128;
 
+// Below kMemberPruningLevel only.
 void prune_ephemeral_members(Transaction& tx) {
   std::vector<Bytes> expired;
   tx.state().members().each({}, [&](const Bytes& id, const model::Member& member) {
-    if (member.ephemeral && member.revoked_at && *member.revoked_at + kEphemeralRetention <= tx.time())
+    if (member.ephemeral && member.revoked_at && *member.revoked_at + kRevokedAgentRetention <= tx.time())
       expired.push_back(id);
     return expired.size() < kEphemeralPrunedMax;
   });
   for (Bytes& id : expired) tx.erase(model::kTableMembers, std::move(id));
+}
+
+// A revoked host can return only by joining again, which checks that it can enforce the rules in effect.
+void prune_member(Transaction& tx, const model::NodeId& id) {
+  const model::Member* member = tx.state().member(id);
+  if (member == nullptr || is_time_doubtful(tx)) return;
+  if (is_reaped(tx.state(), *member))
+    revoke_member(tx, id);
+  else if (is_record_expired(tx.state(), *member, tx.time()))
+    tx.erase(model::kTableMembers, id.text());
 }
 
 }  // namespace
@@ -44,7 +53,8 @@ Result<Applied> apply(Transaction& tx, const model::ReapCommand& body) {
       erase_node(tx, id);
     }
   }
-  prune_ephemeral_members(tx);
+  for (const model::NodeId& id : body.pruned) prune_member(tx, id);
+  if (level_in_force(tx.state()) < model::kMemberPruningLevel) prune_ephemeral_members(tx);
   return Applied{};
 }
 

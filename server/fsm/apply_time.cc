@@ -14,7 +14,6 @@ namespace mesh::server {
 namespace {
 
 constexpr Duration kTimeJumpMin = hours(24);  // hosts renew their certificates more often
-constexpr Duration kTimeJumpDoubt = hours(24);
 
 bool is_time_jump(const Transaction& tx) {
   const WallTime before = tx.state().time();
@@ -136,8 +135,7 @@ void advance_time(Transaction& tx) {
 }
 
 bool is_time_doubtful(const Transaction& tx) {
-  const std::optional<WallTime> jumped_at = tx.state().clock().jumped_at;
-  return is_time_jump(tx) || (jumped_at && tx.time() - *jumped_at < kTimeJumpDoubt);
+  return is_time_jump(tx) || follows_time_jump(tx.state(), tx.time());
 }
 
 Result<Applied> apply(Transaction& tx, const model::TimeResetCommand& body) {

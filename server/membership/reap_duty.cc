@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
+#include "server/state/members.h"
 
 namespace mesh::server {
 
@@ -52,6 +53,19 @@ void ReapDuty::on_timer() {
   if (!agents.empty()) return reap(std::move(agents));
   if (const model::Server* dead = dead_server_to_remove(membership_.view(), parts_.state(), options_))
     remove_server(*dead);
+  if (!in_flight_) prune(plan_.prunable(parts_.loop.now(), parts_.clock.now(), parts_.state()));
+}
+
+void ReapDuty::prune(std::vector<model::NodeId> agents) {
+  if (agents.empty()) return;
+  in_flight_ = true;
+  model::Command command = model::make_command(model::ReapCommand{.pruned = agents});
+  parts_.propose(std::move(command), [this, hosts = std::move(agents)](const Result<Bytes>& result) {
+    finish({}, status_of(result));
+    for (const model::NodeId& id : hosts)
+      if (is_removed(parts_.state(), id.text()) && status_of(result).ok())
+        LOG_INFO("reaped host removed", {"node", parts_.state().member(id)->name}, {"id", id.text()});
+  });
 }
 
 void ReapDuty::reap(std::vector<model::NodeId> agents) {

@@ -21,6 +21,7 @@ class ReapDuty final : public Service {
  private:
   void on_timer();
   void reap(std::vector<model::NodeId> agents);
+  void prune(std::vector<model::NodeId> agents);
   void remove_server(const model::Server& server);
   void revoke_server(const model::NodeId& node_id, Result<MembershipDuty::Leaving> leaving);
   void finish(const std::vector<model::NodeId>& hosts, const Status& status);

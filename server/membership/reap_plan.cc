@@ -1,6 +1,7 @@
 #include "server/membership/reap_plan.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "server/state/levels.h"
@@ -8,20 +9,24 @@
 
 namespace mesh::server {
 
-void ReapPlan::observe(MonoTime now, const State& state, const NodeHealth& health) {
+void ReapPlan::observe(MonoTime now, WallTime wall, const State& state, const NodeHealth& health) {
+  const bool prunes = level_in_force(state) >= model::kMemberPruningLevel;
+  expired_.clear();
   std::map<std::string, Downtime> down;
   std::size_t reachable = 0;
   std::size_t unreachable = 0;
   state.members().each({}, [&](const Bytes& id, const model::Member& member) {
+    if (prunes && expired_.size() < kReapBatchMax && is_record_expired(state, member, wall))
+      expired_.push_back(member.node_id);
     if (member.revoked_at) return;
     const NodeHealth::Standing standing = health.standing_of(id);
     if (standing == NodeHealth::Standing::Well) {
       ++reachable;
       return;
     }
-    // An ephemeral host can vanish between joining and its first registration.
+    // A host can vanish between joining and its first registration.
     const bool registered = state.catalog().node(id) != nullptr;
-    if (!registered && !member.ephemeral) return;
+    if (!registered && !member.ephemeral && !prunes) return;
     const auto known = down_.find(id);
     Downtime downtime = known == down_.end() ? Downtime{now, false} : known->second;
     if (standing != NodeHealth::Standing::Unknown) downtime.stopped = standing == NodeHealth::Standing::Left;
@@ -32,21 +37,48 @@ void ReapPlan::observe(MonoTime now, const State& state, const NodeHealth& healt
   if (std::exchange(paused_, unreachable > reachable)) resumed_at_ = now;
 }
 
+bool ReapPlan::is_due(const Downtime& downtime, Duration recorded, Duration timeout, MonoTime now) const {
+  const Duration confirmed = now - std::max(downtime.since, resumed_at_);
+  return timeout != Duration{} && std::max<Duration>(now - downtime.since, recorded) >= timeout &&
+         confirmed >= std::min(timeout, kReapConfirmation);
+}
+
 std::vector<model::NodeId> ReapPlan::decide(MonoTime now, WallTime wall, const State& state,
                                             const NodeHealth& health) {
-  observe(now, state, health);
+  observe(now, wall, state, health);
   std::vector<model::NodeId> due;
   if (paused_ || level_in_force(state) < model::kReapLevel) return due;
   for (const auto& [id, downtime] : down_) {
     const model::Member& member = *state.member(id);
     const Duration timeout = member.ephemeral ? timeouts_.ephemeral : timeouts_.ordinary;
-    if (timeout == Duration{}) continue;
-    const Duration total = std::max<Duration>(now - downtime.since, wall - member.down_since.value_or(wall));
-    const Duration confirmed = now - std::max(downtime.since, resumed_at_);
-    if (total >= timeout && confirmed >= std::min(timeout, kReapConfirmation) && is_reapable(state, member))
+    // For an ordinary host that is not in the catalog, reaping only records the start of its downtime.
+    const bool unlisted = !member.ephemeral && state.catalog().node(id) == nullptr;
+    if (unlisted && member.down_since) continue;
+    const WallTime since = member.down_since.value_or(unlisted ? member.joined_at : wall);
+    if (is_due(downtime, wall - since, timeout, now) && is_reapable(state, member))
       due.push_back(member.node_id);
     if (due.size() == kReapBatchMax) break;
   }
+  return due;
+}
+
+std::vector<model::NodeId> ReapPlan::prunable(MonoTime now, WallTime wall, const State& state) const {
+  if (paused_ || level_in_force(state) < model::kMemberPruningLevel || follows_time_jump(state, wall))
+    return {};
+  if (!expired_.empty()) return expired_;
+  std::set<std::string> gone;
+  for (const auto& [id, downtime] : down_) {
+    const model::Member& member = *state.member(id);
+    if (is_reaped(state, member) && is_due(downtime, wall - *member.down_since, timeouts_.removal, now))
+      gone.insert(id);
+  }
+  if (gone.empty()) return {};
+  // A host that renews its certificates is alive, even if gossip cannot reach it.
+  state.leaves().each({}, [&](const Bytes&, const model::Leaf& leaf) {
+    if (wall - leaf.not_before < timeouts_.removal) gone.erase(leaf.node_id.text());
+  });
+  std::vector<model::NodeId> due;
+  for (auto id = gone.begin(); id != gone.end() && due.size() < kReapBatchMax; ++id) due.emplace_back(*id);
   return due;
 }
 

@@ -25,6 +25,8 @@ inline constexpr std::uint64_t kLiveVotersMin = 3;
 //
 // Reaping pauses while more than half of the hosts are unreachable. Hosts that shut down cleanly count on
 // neither side: they are no sign of a partition.
+//
+// Later, a reaped agent is pruned: first revoked, and after kRevokedAgentRetention deleted.
 class ReapPlan {
  public:
   explicit ReapPlan(const model::ReapTimeouts& timeouts) : timeouts_(timeouts) {}
@@ -34,6 +36,8 @@ class ReapPlan {
   // Call periodically on the leader. Returns at most kReapBatchMax agents. O(members log members).
   [[nodiscard]] std::vector<model::NodeId> decide(MonoTime now, WallTime wall, const State& state,
                                                   const NodeHealth& health);
+  // Call after decide(). Returns at most kReapBatchMax agents for ReapCommand::pruned.
+  [[nodiscard]] std::vector<model::NodeId> prunable(MonoTime now, WallTime wall, const State& state) const;
   [[nodiscard]] bool paused() const { return paused_; }
 
  private:
@@ -42,10 +46,13 @@ class ReapPlan {
     bool stopped = false;  // remembered here because gossip forgets a member after a day
   };
 
-  void observe(MonoTime now, const State& state, const NodeHealth& health);
+  void observe(MonoTime now, WallTime wall, const State& state, const NodeHealth& health);
+  [[nodiscard]] bool is_due(const Downtime& downtime, Duration recorded, Duration timeout,
+                            MonoTime now) const;
 
   model::ReapTimeouts timeouts_;
   std::map<std::string, Downtime> down_;  // by node ID
+  std::vector<model::NodeId> expired_;    // revoked agents whose records may be deleted
   bool paused_ = false;
   MonoTime resumed_at_{};
 };

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "server/membership/server_status.h"
+#include "server/problems/acl_capacity.h"
 #include "server/problems/certificate_problems.h"
 #include "server/problems/cluster_problems.h"
 #include "server/problems/problem_events.h"
@@ -76,6 +77,7 @@ struct ProblemService::Evaluator {
         finder.evaluate({input.catalog, input.hosts.findings, events, input.now});
     add_cluster_problems(problems, input.servers, input.now);
     certificates.add_to(problems, certificate_states(input.catalog, input.now), input.now);
+    acl_capacity.add_to(problems, input.catalog, input.now);
     const bool active = !problems.empty() || !input.hosts.findings.empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Critical).empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Warning).empty();
@@ -90,6 +92,7 @@ struct ProblemService::Evaluator {
 
   ProblemFinder finder;
   CertificateProblems certificates;
+  AclCapacityProblem acl_capacity;
   WallTime traffic_until;
   bool after_gap = false;
   bool truncated = false;

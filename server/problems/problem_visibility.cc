@@ -45,6 +45,7 @@ bool shows_change_kind(model::Rights& rights, const model::Problem& problem, std
 }
 
 bool shows_details(model::Rights& rights, const model::Problem& problem) {
+  if (problem.rule == "acl-capacity") return rights.shows(model::to_read(model::AclResource::Acl));
   if (problem.rule == "certificate")  // the rule of /v1/mesh/gateway-certificates
     return rights.shows(need_of(model::ConfigKind::InlineCertificate, {}, model::AclAccess::Read));
   const auto all = [](const auto& items, const auto& test) { return std::ranges::all_of(items, test); };

@@ -269,7 +269,7 @@ Status validate_body(const model::NodeHealthCommand& body) {
 }
 
 Status validate_body(const model::ReapCommand& body) {
-  if (body.node_ids.size() > kVerdictsMax) return error(Code::Invalid, "more than {} hosts to reap", kVerdictsMax);
+  if (body.node_ids.size() + body.pruned.size() > kVerdictsMax) return error(Code::Invalid, "more than {} hosts to reap", kVerdictsMax);
   return {};
 }
 

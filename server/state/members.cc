@@ -135,6 +135,22 @@ bool is_reapable(const State& state, const model::Member& member) {
   return true;
 }
 
+bool follows_time_jump(const State& state, WallTime now) {
+  constexpr Duration kTimeJumpDoubt = hours(24);
+  return state.clock().jumped_at && now - *state.clock().jumped_at < kTimeJumpDoubt;
+}
+
+bool is_reaped(const State& state, const model::Member& member) {
+  return member.kind == model::JoinKind::Agent && !member.revoked_at && member.down_since &&
+         state.catalog().node(member.node_id) == nullptr && state.catalog().server_on(member.node_id) == nullptr;
+}
+
+bool is_record_expired(const State& state, const model::Member& member, WallTime now) {
+  if (member.kind != model::JoinKind::Agent || !member.revoked_at || *member.revoked_at + kRevokedAgentRetention > now) return false;
+  const model::Removal* removal = state.catalog().removal(member.node_id.text());
+  return removal == nullptr || removal->until <= now;
+}
+
 Status resolve_member_name(const State& state, model::MemberRevokeCommand& body) {
   if (body.name.empty()) return {};
   const model::NodeId* id = state.member_named(body.name);

@@ -19,6 +19,8 @@ static_assert(kServersMax < raft::kServersMax);
 inline constexpr Duration kLeafLife = model::kLeafTtlMax;
 // How long a replaced root stays trusted: a leaf's lifetime, and a day for clock skew.
 inline constexpr Duration kRootKept = kLeafLife + hours(24);
+// How long the record of a removed agent is retained: long after its last certificate has expired.
+inline constexpr Duration kRevokedAgentRetention = hours(30 * 24);
 
 // What a wrong token is answered with, whichever part was wrong.
 [[nodiscard]] Error bad_join_token();
@@ -38,6 +40,12 @@ inline constexpr Duration kRootKept = kLeafLife + hours(24);
 [[nodiscard]] bool is_down(const State& state, const model::NodeId& node_id);
 // An agent that is down and not revoked. Servers are never reaped.
 [[nodiscard]] bool is_reapable(const State& state, const model::Member& member);
+// Whether command time has recently jumped, so that a wrong clock may make things look old.
+[[nodiscard]] bool follows_time_jump(const State& state, WallTime now);
+// An agent that has left the catalog by reaping, and may still return.
+[[nodiscard]] bool is_reaped(const State& state, const model::Member& member);
+// Whether the record of a removed agent may be deleted. That of a server never may: other servers trust one that they do not know.
+[[nodiscard]] bool is_record_expired(const State& state, const model::Member& member, WallTime now);
 
 // Replaces the name in the command, if any, with that member's node ID. Errors: NotFound.
 [[nodiscard]] Status resolve_member_name(const State& state, model::MemberRevokeCommand& body);

@@ -1,3 +1,5 @@
+#include "server/problems/acl_capacity.h"
+#include "server/state/login_tokens.h"
 #include "tests/unit/server/command_maker.h"
 
 namespace mesh::server::acl_test {
@@ -78,6 +80,61 @@ TEST_CASE("with an auth method go its binding rules and tokens, and none is made
   EXPECT(a.catalog().token_with(Bytes(32, 'a')) == nullptr);
   EXPECT(a.catalog().token_with(Bytes(32, 'b')) != nullptr);
   EXPECT_EQ(code_of(a.run(by_login)), Code::Invalid);
+}
+
+// The padding makes about 1,500 tokens reach the limit in bytes, which is quicker than the limit in objects.
+struct Logins {
+  Applier log;
+  std::size_t count = 0;
+
+  explicit Logins(std::uint32_t level) {
+    model::InitCommand init = first_init();
+    init.level = level;
+    log.run(init);
+    log.run(model::AclPutCommand{.object = {.kind = AclKind::AuthMethod, .name = "ci", .method = model::AuthMethod{}}});
+  }
+  static Bytes secret(std::size_t n) { return fmt::format("{:032}", n); }
+  bool log_in(std::string service, Duration life = {}) {
+    model::AclPutCommand put{.object = {.description = std::string(5000, 'x'), .secret_hash = secret(count++), .auth_method = "ci"}};
+    put.object.services.push_back({.name = std::move(service)});
+    put.life = life;
+    return log.run(put).applied;
+  }
+  [[nodiscard]] bool has(std::size_t n) const { return log.catalog().token_with(secret(n)) != nullptr; }
+  [[nodiscard]] std::vector<model::Problem> problems() const {
+    std::vector<model::Problem> found;
+    AclCapacityProblem().add_to(found, log.catalog(), log.time);
+    return found;
+  }
+};
+
+TEST_CASE("from level 5, the oldest tokens of a client that never logs out make room for logins") {
+  for (const std::uint32_t level : {4U, 5U}) {
+    Logins at(level);
+    REQUIRE(at.log_in("web"));
+    while (at.count < 1000) REQUIRE(at.log_in("job"));
+    EXPECT(at.problems().empty());
+    while (at.count < 1300) REQUIRE(at.log_in("job"));
+    EXPECT_EQ(at.problems().at(0).evidence.at(0), "The auth method ci has issued 1300 tokens that never expire.");
+    EXPECT(at.has(1));
+    while (at.count < 1520) at.log_in("job");
+    EXPECT_EQ(at.log_in("other"), level == 5);
+    EXPECT_EQ(at.has(1), level == 4);
+    EXPECT(at.has(0));
+    EXPECT(at.has(1000));
+  }
+}
+
+TEST_CASE("a flood of logins evicts no token of a modest identity, and none that expires") {
+  Logins at(5);
+  while (at.count < 2 * kLoginTokensKept) REQUIRE(at.log_in("web"));
+  while (at.log_in("job", hours(1))) REQUIRE(at.count < 2000);
+  EXPECT(at.has(0));
+  EXPECT(at.log_in("web"));
+  EXPECT(!at.has(0));
+  EXPECT_EQ(at.problems().size(), 1);
+  at.log.time += hours(1);
+  EXPECT(at.problems().empty());
 }
 
 }  // namespace mesh::server::acl_test

@@ -79,6 +79,17 @@ struct Fleet {
         log.run(model::NodeHealthCommand{verdicts});
       if (auto due = plan.decide(now, log.time, log.state(), health); !due.empty())
         log.run(model::ReapCommand{due});
+      if (auto due = plan.prunable(now, log.time, log.state()); !due.empty())
+        log.run(model::ReapCommand{.pruned = due});
+    }
+  }
+  // Commands keep arriving, so that time does not appear to jump.
+  void pass_days(int days) {
+    for (int half = 0; half < 2 * days; ++half) {
+      now += hours(12) - minutes(1);
+      log.time += hours(12) - minutes(1);
+      log.run(model::NodeHealthCommand{});
+      pass(minutes(1));
     }
   }
   [[nodiscard]] bool listed(std::uint64_t n) const { return log.catalog().node(host(n)) != nullptr; }
@@ -181,9 +192,78 @@ TEST_CASE("an ephemeral host is revoked after five minutes whatever the wall clo
   EXPECT(fleet.listed(3));
   fleet.pass(minutes(1));
   for (const std::uint64_t n : {3U, 4U}) EXPECT(fleet.log.catalog().removal(host(n)) != nullptr);
-  fleet.log.time += hours(31 * 24);
-  fleet.log.run(model::ReapCommand{});
+  fleet.pass_days(31);
   EXPECT_EQ(fleet.log.state().members().size(), 2);
+}
+
+TEST_CASE("below level 5, Reap deletes old ephemeral members and nothing else is pruned") {
+  Fleet fleet(1, 2, 4);
+  REQUIRE(fleet.admit(4, 4, Fleet::token(JoinKind::Agent, true)));
+  fleet.report({2}, MemberState::Failed);
+  fleet.pass_days(100);
+  fleet.log.run(model::ReapCommand{});
+  EXPECT(fleet.member(4) == nullptr);
+  EXPECT(!fleet.member(2)->revoked_at);
+  const model::ReapCommand prune{.pruned = {host(2)}};
+  EXPECT(!check_level(fleet.log.state(), model::make_command(prune)).ok());
+}
+
+TEST_CASE("an older host that is gone for 90 days stops blocking rules, and cannot return") {
+  Fleet fleet(1, 2);
+  REQUIRE(fleet.admit(4, 4, Fleet::token(JoinKind::Agent)));  // it never starts
+  for (const std::uint64_t n : {2U, 4U}) fleet.log.run(model::AgentLevelCommand{host(n), 2});
+  fleet.report({2}, MemberState::Failed);
+  fleet.pass_days(89);
+  model::IntentionUpsertCommand deny;
+  deny.intention.source = "node/*";
+  deny.intention.all_nodes = true;
+  deny.intention.destination = "db";
+  deny.intention.action = model::IntentionAction::Deny;
+  EXPECT_NE(fleet.log.run(deny).code, 0);
+  EXPECT(check_may_have_leaf(fleet.log.state(), host(2), "").ok());
+  fleet.pass_days(6);
+  EXPECT_EQ(fleet.log.run(deny).code, 0);
+  EXPECT(!check_may_have_leaf(fleet.log.state(), host(2), "").ok());
+  fleet.pass_days(30);
+  EXPECT_EQ(fleet.log.state().members().size(), 2);
+  EXPECT(!check_may_have_leaf(fleet.log.state(), host(2), "").ok());
+}
+
+TEST_CASE("the record of a server's removal is never pruned, nor is a live host") {
+  Fleet fleet(3, 2);
+  for (const std::uint64_t n : {3U, 4U}) fleet.log.run(model::MemberRevokeCommand{host(n), {}});
+  fleet.pass_days(200);
+  fleet.log.run(model::ReapCommand{.pruned = {host(2), host(3), host(5)}});
+  EXPECT(is_removed(fleet.log.state(), host(3).text()));
+  EXPECT(fleet.member(4) == nullptr);
+  EXPECT(fleet.listed(2));
+  EXPECT(fleet.listed(5));
+}
+
+TEST_CASE(
+    "a reaped host is not removed by a time jump, with a zero timeout or while it renews certificates") {
+  Fleet fleet(1, 2);
+  fleet.report({2}, MemberState::Failed);
+  fleet.pass_days(4);
+  REQUIRE(!fleet.listed(2));
+  SUBCASE("jump") {
+    fleet.log.time += hours(365 * 24);
+    fleet.pass(hours(1));
+  }
+  SUBCASE("zero") {
+    fleet.plan = ReapPlan({.removal = {}});
+    fleet.pass_days(100);
+  }
+  SUBCASE("renewal") {
+    fleet.pass_days(85);
+    model::LeafIssuedCommand renewal;
+    renewal.leaf.node_id = host(2);
+    renewal.leaf.not_before = fleet.log.time;
+    renewal.leaf.not_after = fleet.log.time + hours(72);
+    REQUIRE_EQ(fleet.log.run(renewal).code, 0);
+    fleet.pass_days(3);
+  }
+  EXPECT(!fleet.member(2)->revoked_at);
 }
 
 TEST_CASE("a reaped host can be found by name, and a new host can take that name") {
