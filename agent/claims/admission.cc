@@ -5,6 +5,7 @@
 #include "agent/callers/host_view.h"
 #include "agent/claims/closed_ports.h"
 #include "base/text/integer.h"
+#include "base/text/unit_name.h"
 
 namespace mesh::agent {
 namespace {
@@ -47,8 +48,9 @@ struct ProcessClaim {
   std::string unit;
 
   [[nodiscard]] bool contains(const ProcessClaim& other) const {
+    const std::string part = is_template_unit(unit) ? unit.substr(0, unit.find('@') + 1) : unit + "/";
     return other.path.starts_with(path) ||
-           (!unit.empty() && other.path.find("/" + unit + "/") != std::string::npos);
+           (!unit.empty() && other.path.find("/" + part) != std::string::npos);
   }
   [[nodiscard]] bool overlaps(const ProcessClaim& other) const {
     if (!user.empty() && !other.user.empty() && user != other.user) return false;
@@ -61,7 +63,7 @@ ProcessClaim process_claim_of(const model::ProcessMatch& rule, const ProcessName
   ProcessClaim claim{rule.user, {}, rule.unit};
   if (const auto known = names.users.find(rule.user); known != names.users.end() && known->second)
     claim.user = std::to_string(*known->second);
-  if (!rule.unit.empty()) claim.path = "/system.slice/" + rule.unit + "/";
+  if (!rule.unit.empty()) claim.path = "/" + default_cgroup_of(rule.unit) + "/";
   if (!rule.cgroup.empty()) claim.path = (rule.cgroup.starts_with('/') ? "" : "/") + rule.cgroup + "/";
   return claim;
 }
@@ -77,7 +79,7 @@ ProcessNames find_process_names(const model::ProcessMatch& rule, ProcessNames kn
   known.cgroup_root = net::CgroupTree::find_root().value_or("");
   if (rule.unit.empty() || known.cgroup_root.empty()) return known;
   const net::CgroupTree tree = net::CgroupTree::read(known.cgroup_root);
-  if (const net::Cgroup* unit = tree.find_unit(rule.unit)) known.unit_path = unit->path;
+  if (const net::Cgroup* unit = tree.find_unit(canonical_unit(rule.unit))) known.unit_path = unit->path;
   return known;
 }
 
@@ -222,8 +224,9 @@ Status ClaimAdmission::check_port(const Claim& wanted, Claim held, const LocalSe
   };
   if (snapshot_ != nullptr && is_other_name(held)) {
     const auto known = snapshot_->instances->find(holder.instance.id);
-    if (known != snapshot_->instances->end() && !known->second.dial.empty())
-      held.host = known->second.dial.begin()->second.address().ip.to_string();
+    if (known != snapshot_->instances->end())
+      for (const auto& [name, at] : known->second.dial)
+        if (!at.is_unix()) held.host = at.address().ip.to_string();
   }
   if (wanted.host == held.host && is_other_name(held)) held.host.clear();  // not resolved yet
   if (is_other_name(wanted)) {                                             // DNS decides later where it leads

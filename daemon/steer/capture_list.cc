@@ -4,6 +4,8 @@
 
 #include <fmt/core.h>
 
+#include "base/text/unit_name.h"
+
 namespace mesh::steer {
 
 namespace {
@@ -53,7 +55,11 @@ Result<EgressPolicy> parse_egress(std::string_view line) {
 Status take_egress(std::string_view line, CaptureList& list) {
   MESH_TRY(policy, parse_egress(line));
   const auto same = [&](const EgressPolicy& other) { return other.target == policy.target; };
-  if (std::any_of(list.egress.begin(), list.egress.end(), same)) return error(Code::Invalid, "duplicate policy for {}", policy.target.to_string());
+  if (const auto first = std::find_if(list.egress.begin(), list.egress.end(), same); first != list.egress.end()) {
+    if (!policy.target.is_template()) return error(Code::Invalid, "duplicate policy for {}", policy.target.to_string());
+    if (policy.egress > first->egress) *first = std::move(policy);  // a released list may have both spellings of a template
+    return {};
+  }
   if (list.egress.size() == kEgressPoliciesMax) return error(Code::Invalid, "more than {} 'egress' lines", kEgressPoliciesMax);
   list.egress.push_back(std::move(policy));
   return {};
@@ -84,8 +90,10 @@ Result<CaptureTarget> CaptureTarget::parse(std::string_view text) {
   if (text.find('/') != std::string_view::npos || text.starts_with(kUser) || text.ends_with(".slice"))
     return error(Code::Invalid, "'{0}' is not a service or scope; write a control group as /PATH, as in /system.slice", text);
   const bool whole = text.ends_with(".service") || text.ends_with(".scope");
-  return CaptureTarget{Kind::Unit, whole ? std::string(text) : fmt::format("{}.service", text)};
+  return CaptureTarget{Kind::Unit, canonical_unit(whole ? std::string(text) : fmt::format("{}.service", text))};
 }
+
+bool CaptureTarget::is_template() const { return kind == Kind::Unit && is_template_unit(name); }
 
 std::string CaptureTarget::to_string() const {
   switch (kind) {

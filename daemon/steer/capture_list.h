@@ -25,9 +25,11 @@ struct CaptureTarget {
   Kind kind = Kind::Unit;
   std::string name{};  // legacy.service; system.slice/legacy; a user's name or number
 
-  // "legacy" or "legacy.service", "/system.slice/legacy", "user:shop". Error Invalid says what a target is.
+  // "legacy" or "legacy.service", "worker@.service" or "worker@*.service", "/system.slice/legacy", "user:shop".
+  // Error Invalid says what a target is.
   static Result<CaptureTarget> parse(std::string_view text);
   [[nodiscard]] std::string to_string() const;
+  [[nodiscard]] bool is_template() const;  // it covers all instances
 
   friend bool operator==(const CaptureTarget&, const CaptureTarget&) = default;
 };

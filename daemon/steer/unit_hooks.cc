@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/os/file.h"
+#include "base/text/unit_name.h"
 #include "cli/program.h"
 
 namespace mesh::steer {
@@ -98,13 +99,16 @@ Status enforce_for_unit(Capture& capture, const std::string& unit) {
         "not starting {}, because its {} cannot be enforced: {}. To run it unrestricted: 'meshctl {} {}'",
         unit, rule, applied.error().message, undo, target.to_string());
   };
+  const auto is_own = [&unit](const EgressPolicy& policy) { return service_of(policy.target) == unit; };
+  const bool has_own = std::ranges::any_of(list.egress, is_own);  // it overrides the template's policy
   for (const EgressPolicy& policy : list.egress)
-    if (service_of(policy.target) == unit && policy.egress == Egress::Mesh && !capture.enforced().egress)
+    if ((has_own ? is_own(policy) : covers_unit(service_of(policy.target), unit)) &&
+        policy.egress == Egress::Mesh && !capture.enforced().egress)
       return refuse("egress policy", "egress open", policy.target);
   // A host that has left the mesh has no addresses to capture.
   if (capture.enforced().capture || !capture.registered()) return {};
   for (const CaptureTarget& target : list.targets)
-    if (service_of(target) == unit) return refuse("capture", "capture off", target);
+    if (covers_unit(service_of(target), unit)) return refuse("capture", "capture off", target);
   return {};
 }
 

@@ -2,7 +2,8 @@
 //
 // A service gets a new control group at each start, and the kernel's rules name groups by ID. The helper
 // learns of a new group asynchronously, or not at all while it is down. So a systemd generator adds
-// `ExecCondition=meshd-steer enforce` to each listed service. Blocks; main thread only.
+// `ExecCondition=meshd-steer enforce` to each listed service. A template's drop-in applies to all of its
+// instances. Blocks; main thread only.
 #pragma once
 
 #include <string>

@@ -9,12 +9,15 @@
 #include <memory>
 
 #include "base/os/file.h"
+#include "base/text/unit_name.h"
 
 namespace mesh::net {
 
 namespace {
 
 bool is_unit(std::string_view name) { return name.ends_with(".service") || name.ends_with(".scope"); }
+
+bool is_system_slice(std::string_view name) { return name.ends_with(".slice") && name != "user.slice"; }
 
 // A control group that ended has no folder, or one that cannot be read any more.
 bool is_gone(int cause) { return cause == ENOENT || cause == ENOTDIR || cause == ENODEV; }
@@ -33,13 +36,36 @@ bool each_folder_in(const std::string& folder, Visit visit) {
   return true;
 }
 
+// Whether the cgroup is an instance of the template. If not, `instances` has their folders. Nothing: unknown.
+std::optional<bool> is_template_instance(std::uint64_t id, const std::string& root, std::string_view unit, std::vector<std::string>& instances) {
+  std::vector<std::string> slices{root};
+  bool found = false;
+  for (std::size_t i = 0; i < slices.size() && !found; ++i) {
+    const std::string here = slices[i];
+    const bool looked = each_folder_in(here, [&](const std::string& name, std::uint64_t one) {
+      if (is_system_slice(name)) slices.push_back(here + "/" + name);
+      if (!covers_unit(unit, name)) return true;
+      instances.push_back(here + "/" + name);
+      found = one == id;
+      return !found;
+    });
+    if (!looked || slices.size() > kCgroupsMax) return std::nullopt;
+  }
+  return found;
+}
+
 }  // namespace
 
 std::optional<bool> cgroup_is_below(std::uint64_t id, const std::string& folder, std::size_t folders_max) {
-  struct stat status {};
-  if (::stat(folder.c_str(), &status) != 0) return is_gone(errno) ? std::optional(false) : std::nullopt;
-  if (status.st_ino == id) return true;
-  std::vector<std::string> open{folder};
+  std::vector<std::string> open;
+  if (const std::size_t mark = folder.rfind("//"); mark != std::string::npos && is_template_unit(folder.substr(mark + 2))) {
+    if (const auto is_one = is_template_instance(id, folder.substr(0, mark), folder.substr(mark + 2), open); is_one != false) return is_one;
+  } else {
+    struct stat status {};
+    if (::stat(folder.c_str(), &status) != 0) return is_gone(errno) ? std::optional(false) : std::nullopt;
+    if (status.st_ino == id) return true;
+    open.push_back(folder);
+  }
   bool found = false;
   for (std::size_t i = 0; i < open.size() && !found; ++i) {
     if (i == folders_max) return std::nullopt;
@@ -76,7 +102,7 @@ void CgroupTree::read_folder(const std::string& folder, const Place& place, std:
     if (all_.size() >= (place.holds_units ? 2 * kCgroupsMax : kCgroupsMax)) return false;
     const std::string unit = place.holds_units && is_unit(name) ? name : place.unit;
     const Place below{place.path.empty() ? name : place.path + "/" + name, unit,
-                      place.holds_units && name.ends_with(".slice") && name != "user.slice"};
+                      place.holds_units && is_system_slice(name)};
     all_.push_back({id, below.path, unit, below.holds_units});
     read_folder(folder + "/" + name, below, depth + 1);
     return true;
@@ -89,13 +115,20 @@ const Cgroup* CgroupTree::find(std::uint64_t id) const {
 }
 
 const Cgroup* CgroupTree::find_unit(std::string_view unit) const {
-  const auto is_it = [&](const Cgroup& one) {
-    const auto slash = one.path.rfind('/');
-    const std::string_view name = slash == std::string::npos ? std::string_view(one.path) : std::string_view(one.path).substr(slash + 1);
-    return one.unit == unit && name == unit;
-  };
-  const auto found = std::find_if(all_.begin(), all_.end(), is_it);
-  return found == all_.end() ? nullptr : &*found;
+  const std::vector<const Cgroup*> found = find_units(unit);
+  return found.empty() ? nullptr : found.front();
+}
+
+std::vector<const Cgroup*> CgroupTree::find_units(std::string_view unit) const {
+  const bool all_instances = is_template_unit(unit);
+  std::vector<const Cgroup*> found;
+  for (const Cgroup& one : all_) {
+    const std::string_view name = std::string_view(one.path).substr(one.path.rfind('/') + 1);
+    if (name != one.unit || !covers_unit(unit, name)) continue;
+    found.push_back(&one);
+    if (!all_instances) break;
+  }
+  return found;
 }
 
 const Cgroup* CgroupTree::find_path(std::string_view path) const {

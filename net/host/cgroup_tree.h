@@ -29,7 +29,7 @@ struct Cgroup {
 };
 
 // Does the cgroup stand at this folder (absolute) or below it, now? Reads at most folders_max folders; nothing when the answer
-// lies beyond. Blocks for some 10 us a folder; any thread.
+// lies beyond. Blocks for some 10 us a folder; any thread. The folder may be a CgroupTree::template_folder().
 [[nodiscard]] std::optional<bool> cgroup_is_below(std::uint64_t id, const std::string& folder, std::size_t folders_max);
 
 // Of a process (its number, or "self"), below the root as in Cgroup::path; empty: the root itself. Nothing: it is in none, or gone.
@@ -44,7 +44,11 @@ class CgroupTree {
   static CgroupTree read(const std::string& root);
 
   [[nodiscard]] const Cgroup* find(std::uint64_t id) const;           // null: not there (any more), or the root
-  [[nodiscard]] const Cgroup* find_unit(std::string_view unit) const;  // its own folder; null: it does not run
+  [[nodiscard]] const Cgroup* find_unit(std::string_view unit) const;  // its own folder, or a template's first; null: it does not run
+  // Like find_unit(), but a template yields all of its running instances.
+  [[nodiscard]] std::vector<const Cgroup*> find_units(std::string_view unit) const;
+  // Stands for the folders of a template's instances, in any slice. No valid path has its two consecutive slashes.
+  [[nodiscard]] std::string template_folder(const std::string& unit) const { return root_ + "//" + unit; }
   [[nodiscard]] const Cgroup* find_path(std::string_view path) const;
   // Slices in which the system manager may make units.
   [[nodiscard]] std::vector<const Cgroup*> slices() const;

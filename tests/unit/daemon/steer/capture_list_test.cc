@@ -40,6 +40,18 @@ TEST_CASE("a unit without its ending is a service; what can be no target is refu
   EXPECT(list.error().message.find("line 3") != std::string::npos);
 }
 
+TEST_CASE("both spellings of a template are one target, and the stricter of their policies applies") {
+  for (const char* text : {"worker@.service", "worker@*.service", "worker@", "worker@*"}) {
+    EXPECT_EQ(CaptureTarget::parse(text)->to_string(), "worker@.service");
+    EXPECT(CaptureTarget::parse(text)->is_template());
+  }
+  for (const char* text : {"worker@1", "@.service", "worker@.scope", "/worker@.service"}) EXPECT_FALSE(CaptureTarget::parse(text)->is_template());
+  const auto list = CaptureList::parse("egress count worker@.service\negress mesh worker@*.service\n");
+  REQUIRE(list.ok());
+  REQUIRE(list->egress.size() == 1u);
+  EXPECT(list->egress[0].egress == Egress::Mesh);
+}
+
 TEST_CASE("a list longer than its limits is refused") {
   std::string text;
   for (std::size_t n = 0; n <= kCapturesMax; ++n) text += fmt::format("unit{}\n", n);

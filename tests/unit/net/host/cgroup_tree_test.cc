@@ -54,6 +54,28 @@ TEST_CASE("a folder that a user or a delegated unit made is no unit of that name
   EXPECT_EQ(tree.find(made.id("user.slice/db.service"))->unit, "");
 }
 
+TEST_CASE("a template covers its instances in any system slice, and no other unit") {
+  const std::vector<std::string> instances{"apps.slice/worker@b.service", "system.slice/system-worker.slice/worker@1.service"};
+  const std::vector<std::string> others{"system.slice/system-worker.slice/guest.service", "system.slice/worker.service", "system.slice/workers@1.service",
+                                        "user.slice/worker@2.service", "system.slice/docker.service/worker@3.service"};
+  std::vector<std::string> folders = others;
+  for (const std::string& instance : instances) folders.push_back(instance + "/child");
+  const Tree made(folders);
+  const CgroupTree tree = CgroupTree::read(made.dir.path());
+  const auto found = tree.find_units("worker@.service");
+  REQUIRE(found.size() == 2u);
+  EXPECT(found[0]->path == instances[0]);
+  EXPECT(found[1]->path == instances[1]);
+  EXPECT_EQ(tree.find_units("worker@1.service").size(), 1u);
+  const std::string all = tree.template_folder("worker@.service");
+  for (const std::string& instance : instances) {
+    EXPECT(cgroup_is_below(made.id(instance), all, 1) == true);
+    EXPECT(cgroup_is_below(made.id(instance + "/child"), all, 4) == true);
+  }
+  for (const std::string& other : others) EXPECT(cgroup_is_below(made.id(other), all, 4) == false);
+  EXPECT(cgroup_is_below(made.id(others[0]), all, 3) == std::nullopt);
+}
+
 TEST_CASE("a young cgroup is looked for below a folder, through so many folders and no more") {
   const Tree made({"web.service/a/b", "web.service/c", "other.service"});
   const std::string web = made.dir.file("web.service");
