@@ -68,7 +68,9 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
                .script_socket = options.script_socket,
                .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); },
                .namespace_of = [this](const model::CheckDefinition& check) { return container_alias_of(local_, check); },
-               .may_probe = [this](const std::string& id, const net::Address& target) { return check_probe_target(*view_, id, target); }}),
+               .may_probe = [this](const std::string& id, const net::Address& target) { return check_probe_target(*view_, id, target); },
+               .sockets = {[this](const std::string& id, const std::string& path) { return socket_guard_.check_target(options_.snapshot().get(), id, path); },
+                           [this](const std::string& id, const std::string& bound) { return socket_guard_.check(options_.snapshot().get(), id, bound); }}}),
       external_(loop, servers_, rng.fork(), options.node),
       rollout_(loop, servers_),
       metrics_(options.metrics),
@@ -372,6 +374,11 @@ void Agent::report_listeners(ListenerPlace place, ListenerStates states) {
 
 void Agent::set_host_names(HostNames names) {
   local_.set_host_names(std::move(names));
+  local_state_changed();
+}
+
+void Agent::set_found_addresses(AddressesByInstance found) {
+  local_.set_found_addresses(std::move(found));
   local_state_changed();
 }
 

@@ -29,6 +29,7 @@
 #include "agent/state/local_config.h"
 #include "agent/state/local_state.h"
 #include "agent/state/local_store.h"
+#include "agent/proxy/snapshot/socket_guard.h"
 #include "agent/reports/rollout_reports.h"
 #include "agent/rpc/server_client.h"
 #include "agent/view.h"
@@ -110,6 +111,7 @@ class Agent {
   // so it may be called while a view is being published.
   void report_listeners(ListenerPlace place, ListenerStates states);
   void set_host_names(HostNames names);
+  void set_found_addresses(AddressesByInstance found);
 
   [[nodiscard]] AgentViewPtr view() const { return view_; }
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a
@@ -167,6 +169,7 @@ class Agent {
   LocalState local_;
   ServerClient servers_;
   CatalogLink link_;
+  proxy::SocketGuard socket_guard_{options_.reserved_paths};
   CheckRunner checks_;
   ExternalChecks external_;
   RolloutReports rollout_;

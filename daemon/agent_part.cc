@@ -182,6 +182,9 @@ void AgentPart::open_containers() {
 Status AgentPart::open_services(AgentServices::Options options, net::HandshakePool& pool) {
   options.on_peer_connection = options_.on_peer_connection;
   options.on_host_names = [this](agent::HostNames names) { agent_->set_host_names(std::move(names)); };
+  options.on_addresses = [this](agent::AddressesByInstance found) {
+    agent_->set_found_addresses(std::move(found));
+  };
   options.on_direct_ports = [this](agent::ListenerStates states) {
     agent_->report_listeners(agent::ListenerPlace::Host, std::move(states));
   };

@@ -97,6 +97,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   // CallerWatch must not see the instances that GatewayKeys adds to the view. The sources after it must.
   auto& callers = add<agent::CallerWatch>(loop_, std::move(host), metrics, publish);
   if (options.dev) callers.disable_inference();
+  if (!options.dev) callers.report_addresses(std::move(options.on_addresses));
   if (!options.dev && !infers_ipv6_listeners(config)) callers.require_rule_for_ipv6();
   auto& keys = add<agent::GatewayKeys>(loop_, servers, config.data_dir, [this] { builder_.refresh(); });
   add<agent::LoginSource>(keys);

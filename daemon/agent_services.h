@@ -39,6 +39,7 @@ class AgentServices {
     federation::InboundControlHandler on_peer_connection{};         // set only on a server
     UniqueFunction<void(agent::ListenerStates)> on_direct_ports{};  // whether those on the host are open
     UniqueFunction<void(agent::HostNames)> on_host_names{};
+    UniqueFunction<void(agent::AddressesByInstance)> on_addresses{};
   };
 
   AgentServices(net::Loop& loop, const agent::NodeRecord& node);

@@ -1,12 +1,15 @@
 #include "daemon/doctor.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "agent/callers/caller_watch.h"
 #include "agent/dns/locate.h"
 #include "daemon/agent_services.h"
+#include "model/catalog/address_index.h"
 #include "net/host/own_address.h"
+#include "net/socket/client_address.h"
 
 namespace mesh::daemon {
 namespace {
@@ -79,15 +82,54 @@ std::string why_unguarded(const SteeringService& service, std::uint16_t port, mo
   return decide_steering(service.state()).mode == SteeringMode::SkLookup ? "" : "the running version of meshd-steer needs BPF to guard ports";
 }
 
+bool is_closed_service(const agent::LocalState& local, const net::Address& at) {
+  for (const auto& [id, service] : local.services()) {
+    const auto ip = net::IpAddress::parse(model::reachable_address(local.node(), service.instance));
+    if (service.instance.exposure == model::Exposure::Mesh && ip.ok() && *ip == at.ip &&
+        std::ranges::count(service.instance.ports, at.port, &model::ServicePort::port) != 0)
+      return true;
+  }
+  return false;
+}
+
 void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
   const auto own = net::IpAddress::parse(from.view.local.node().address);
   if (!own.ok() || own->is_loopback()) return;
   for (const auto& [id, service] : from.view.local.services()) {
     if (service.in_allocation() || !dialled(from.config, service.instance)) continue;
-    for (const model::ServicePort& port : service.instance.ports)
-      to.exposures.push_back({.id = id, .where = {*own, port.port}, .exposure = service.instance.exposure,
+    const auto found = from.view.local.found_addresses()->find(id);
+    const auto foreign = found == from.view.local.found_addresses()->end() ? std::set<net::Address>() : found->second.foreign;
+    const auto declared = net::IpAddress::parse(service.instance.address);
+    for (const model::ServicePort& port : service.instance.ports) {
+      if (port.port == 0) continue;
+      const net::IpAddress ip = declared.ok() && foreign.contains({*own, port.port}) ? *declared : *own;
+      to.exposures.push_back({.id = id, .where = {ip, port.port}, .exposure = service.instance.exposure,
                               .unguarded = why_unguarded(*from.mesh->steering(), port.port, service.instance.exposure)});
+      for (const net::Address& at : foreign)
+        if (at.port == port.port && !from.mesh->steering()->has_guard_override(at) && !is_closed_service(from.view.local, at))
+          to.exposures.back().bystanders.push_back(at.to_string());
+    }
   }
+}
+
+agent::ClientIpFact client_ip_fact(const DoctorSources& from, const SteeringService& steering) {
+  agent::ClientIpFact fact;
+  bool needs_route = false;  // meshd-netns adds those in namespaces
+  for (const auto& [id, service] : from.view.local.services()) {
+    const std::optional<bool> preserves = agent::preserves_client_ip(service, from.view.catalog);
+    if (!preserves && service.instance.proxy_protocol == model::ProxyProtocol::None) fact.undecided.insert(id);
+    if (!preserves.value_or(false) || service.instance.ports.empty()) continue;
+    fact.preserving.insert(id);
+    needs_route |= !service.in_namespace && dialled(from.config, service.dialled());
+  }
+  if (fact.preserving.empty() || net::is_client_table_awaited()) return fact;
+  fact.routed = !needs_route || net::has_client_route();
+  fact.fix = steering.uses_helper() ? "run 'systemctl restart meshd-steer'; it needs BPF and cgroup v2"
+                                    : "apply the output of 'meshctl kubernetes manifest'; the node needs BPF and cgroup v2";
+  if (net::has_client_table()) return fact;
+  if (!steering.uses_helper()) fact.failure = "meshd-netns has not loaded the BPF programs; see its log";
+  else fact.failure = steering.helper_runs() ? steering.state().answer.client_failure : "meshd-steer is not running";
+  return fact;
 }
 
 void add_listeners(const proxy::ProxySnapshot& snapshot, agent::DoctorFacts& to) {
@@ -167,6 +209,7 @@ agent::DoctorFacts facts_from(const DoctorSources& from, MonoTime now) {
   const SteeringService* steering = from.mesh->steering();
   if (steering == nullptr) return facts;
   add_exposures(from, facts);
+  facts.client_ip = client_ip_fact(from, *steering);
   facts.pool = from.pool;
   if (steering->uses_helper()) {
     facts.steering = steering_fact(*steering);

@@ -2,16 +2,19 @@
 
 #include <utility>
 
+#include "agent/doctor/balanced_capture.h"
 #include "agent/doctor/chains.h"
 #include "agent/doctor/clocks.h"
 #include "agent/doctor/cluster.h"
 #include "agent/doctor/findings.h"
 #include "agent/doctor/gateway_certificates.h"
+#include "agent/doctor/listeners.h"
 #include "agent/doctor/look.h"
 #include "agent/doctor/peer_references.h"
 #include "agent/doctor/peering.h"
 #include "agent/doctor/services.h"
 #include "agent/doctor/traffic.h"
+#include "daemon/own_paths.h"
 #include "model/acl/token_secrets.h"
 
 namespace mesh::daemon {
@@ -70,6 +73,9 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   if (input.snapshot != nullptr) {
     const model::Config* config = input.files ? &input.files->running : nullptr;  // none in `meshd dev`
     doctor::append(out, check_upstream_sockets(config, *input.snapshot));
+    ReservedPaths reserved = config != nullptr ? own_paths(*config) : ReservedPaths();
+    doctor::append(
+        out, doctor::application_listener_findings(input.view->local, *input.snapshot, std::move(reserved)));
   }
   doctor::append(out, std::move(input.containers));
   doctor::append(out, doctor::health_findings(input.view->local));
@@ -78,6 +84,8 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   if (input.snapshot != nullptr)
     doctor::append(out, doctor::gateway_findings(input.view->local, *input.snapshot));
   if (input.facts.captures) doctor::append(out, doctor::capture_findings(input.view->catalog));
+  if (input.facts.redirects) doctor::append(out, doctor::balanced_capture_findings(input.view->catalog));
+  doctor::append(out, doctor::older_caller_findings(input.view->catalog));
   doctor::test_reachability(input.network);
   doctor::append(out, doctor::peer_findings(*input.view, input.network, interface));
   const WallTime server_time = input.facts.now - input.facts.clock_ahead.value_or(Duration{});

@@ -23,7 +23,9 @@ class SteeringService final : public agent::SnapshotSource {
                   agent::SnapshotBuilder& builder, Dns dns);
 
   void update(const agent::AgentView& view) override {
+    registered_.set_found_addresses(view.local.found_addresses());
     if (view.replica_ready) registered_.update(view);
+    request_client_table(view);
   }
   void contribute(agent::ProxyFeedInput&, proxy::SourcedParts& parts) const override {
     parts.registered = registered_.addresses();
@@ -31,6 +33,7 @@ class SteeringService final : public agent::SnapshotSource {
   void reload(const model::Config& config) override { registered_.configure(config.services); }
   void add_facts(agent::DoctorFacts& facts) const override {
     facts.captures = helper_has_rules_ || containers_capture_;
+    facts.redirects = (helper_has_rules_ && !egress().no_captures) || containers_capture_;
   }
 
   // Call this before the listeners close, so that a restarted helper does not get their reused descriptors.
@@ -43,6 +46,7 @@ class SteeringService final : public agent::SnapshotSource {
   // Whether a container captures registered addresses, which meshd-netns then reads from the same file.
   void set_container_capture(bool captures);
 
+  [[nodiscard]] bool has_guard_override(const net::Address& at) const { return registered_.has_override(at); }
   // False with containers_only.
   [[nodiscard]] bool uses_helper() const { return uses_helper_; }
   [[nodiscard]] const SteerState& state() const { return client_.state(); }
@@ -52,11 +56,14 @@ class SteeringService final : public agent::SnapshotSource {
 
  private:
   void update_rules();
+  void request_client_table(const agent::AgentView& view);
 
   agent::SnapshotBuilder& builder_;
   const bool uses_helper_;
   bool helper_has_rules_ = false;
   bool containers_capture_ = false;
+  // The local revision and the hash of the defaults at which no service had preserve_client_ip.
+  std::optional<std::pair<std::uint64_t, std::uint64_t>> without_client_ip_;
   dns::Server::SteeredSockets dns_;
   EgressLog egress_;
   SteerClient client_;

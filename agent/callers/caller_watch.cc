@@ -63,6 +63,10 @@ std::vector<ServiceProcess> processes_of(const LocalState& local, const model::C
       one.listens.clear();
       one.ipv6_ports.clear();
     }
+    if (service.tracks_addresses()) {
+      const std::string resolved = local.host_address(service.instance.address, catalog.instance(local.node().id, id));
+      one.addresses = declared_addresses(local.node(), service.instance, resolved.empty() || resolved.starts_with("127.") ? service.instance.address : resolved);
+    }
     one.except_uids = service.claims.except_users;
     // Equal rules from files and operators stay ambiguous.
     if (service.source == Source::Api && one.rule != model::ProcessMatch{} && std::ranges::count(service.claims.approved, model::kAnyService) == 0)
@@ -126,6 +130,7 @@ void CallerWatch::found(FoundRules found) {
     if (!account_failures_.contains(failure))
       LOG_WARN("cannot grant the configured user or group access to an upstream's unix socket", {"cause", failure}, {"try", "create the account"});
   account_failures_ = std::move(found.account_failures);
+  if (on_addresses_ && std::exchange(addresses_, found.addresses) != found.addresses) on_addresses_(std::move(found.addresses));
   const bool first = !std::exchange(looked_, true);
   if (*found.rules == *rules_ && found.accounts == accounts_ && !first) return;
   accounts_ = std::move(found.accounts);

@@ -36,6 +36,8 @@ class CallerWatch final : public SnapshotSource {
   void disable_inference() { infer_ = false; }
   // Accepts a listener on ::1 only if it matches an explicit `process` rule. Call it before update().
   void require_rule_for_ipv6() { ipv6_needs_rule_ = true; }
+  // `on_addresses` runs when they have changed. It may call update(). Call this before update().
+  void report_addresses(UniqueFunction<void(AddressesByInstance)> on_addresses) { on_addresses_ = std::move(on_addresses); }
   // The services may have changed.
   void update(const LocalState& local, const model::Catalog& catalog = {});
   void update(const AgentView& view) override { update(view.local, view.catalog); }
@@ -54,6 +56,8 @@ class CallerWatch final : public SnapshotSource {
 
   std::shared_ptr<RuleFinder> finder_;  // used on the worker's thread alone
   UniqueFunction<void()> on_change_;
+  UniqueFunction<void(AddressesByInstance)> on_addresses_;
+  AddressesByInstance addresses_;  // as reported
   std::uint64_t revision_ = ~std::uint64_t{0};
   model::AclMode acl_mode_ = model::AclMode::Deny;  // see ClosedPorts
   std::vector<ServiceProcess> services_;

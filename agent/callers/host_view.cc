@@ -70,6 +70,16 @@ Result<net::SocketFacts> KernelHostView::listener_at(const net::Address& where) 
   return sockets_.listener_at(where);
 }
 
+std::vector<AddressListener> KernelHostView::listeners_on(std::uint16_t port) {
+  std::vector<AddressListener> out;
+  const auto addresses = net::assigned_addresses();
+  for (std::size_t i = 0; addresses.ok() && i < std::min(addresses->size(), kHostAddressesMax); ++i) {
+    const auto socket = sockets_.listener_at({(*addresses)[i].ip, port});
+    out.push_back({(*addresses)[i], socket.ok() ? std::optional(*socket) : std::nullopt});
+  }
+  return out;
+}
+
 net::CgroupTree KernelHostView::cgroups() { return root_ ? net::CgroupTree::read(*root_) : net::CgroupTree(); }
 
 }  // namespace mesh::agent

@@ -7,10 +7,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 #include "base/time.h"
 #include "net/host/cgroup_tree.h"
+#include "net/host/own_address.h"
 #include "net/host/socket_owner.h"
 
 namespace mesh::agent {
@@ -18,6 +20,13 @@ namespace mesh::agent {
 // Uncached lookups by name or number. Errors: NotFound; Io.
 [[nodiscard]] Result<uid_t> find_user(const std::string& name);
 [[nodiscard]] Result<gid_t> find_group(const std::string& name);
+
+inline constexpr std::size_t kHostAddressesMax = 256;
+
+struct AddressListener {
+  net::AssignedAddress address;
+  std::optional<net::SocketFacts> socket{};  // that would accept there
+};
 
 class HostView {
  public:
@@ -27,6 +36,8 @@ class HostView {
   [[nodiscard]] virtual Result<gid_t> gid_of(const std::string& group) = 0;
   // The socket of this host that would accept there. Errors: NotFound; Io.
   [[nodiscard]] virtual Result<net::SocketFacts> listener_at(const net::Address& where) = 0;
+  // One entry for each of the host's first kHostAddressesMax addresses.
+  [[nodiscard]] virtual std::vector<AddressListener> listeners_on(std::uint16_t port) = 0;
   [[nodiscard]] virtual net::CgroupTree cgroups() = 0;
 };
 
@@ -40,6 +51,7 @@ class KernelHostView final : public HostView {
   [[nodiscard]] Result<uid_t> uid_of(const std::string& user) override;
   [[nodiscard]] Result<gid_t> gid_of(const std::string& group) override;
   [[nodiscard]] Result<net::SocketFacts> listener_at(const net::Address& where) override;
+  [[nodiscard]] std::vector<AddressListener> listeners_on(std::uint16_t port) override;
   [[nodiscard]] net::CgroupTree cgroups() override;
 
  private:

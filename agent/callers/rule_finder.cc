@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/text/integer.h"
+#include "base/text/unit_name.h"
 #include "model/service/shared_unit.h"
 #include "net/host/own_address.h"
 
@@ -13,10 +14,23 @@ namespace mesh::agent {
 
 namespace {
 
-// path: of the cgroup below the root; empty: none is named.
-std::uint32_t rank_of(std::string_view path, bool user, bool written) {
+// path: of the cgroup below the root; empty: none is named. A template ranks between an instance and its slice.
+std::uint32_t rank_of(std::string_view path, bool user, bool written, bool is_template = false) {
   const auto depth = path.empty() ? 0 : 1 + std::count(path.begin(), path.end(), '/');
-  return static_cast<std::uint32_t>(depth) * 4 + (user ? 2U : 0U) + (written ? 1U : 0U);
+  return static_cast<std::uint32_t>(depth) * 8 + (is_template ? 0U : 4U) + (user ? 2U : 0U) + (written ? 1U : 0U);
+}
+
+// Also ranks the rule, by its shallowest instance. Returns whether an instance is running.
+bool name_template(const net::CgroupTree& tree, const std::string& unit, proxy::ProcessRule& rule) {
+  const auto rank_at = [&rule](std::string_view path) { return rank_of(path, rule.uid.has_value(), true, true); };
+  rule.folder = tree.template_folder(unit);
+  rule.rank = rank_at(default_cgroup_of(unit));
+  for (const net::Cgroup* instance : tree.find_units(unit)) {
+    rule.rank = rule.cgroups.empty() ? rank_at(instance->path) : std::min(rule.rank, rank_at(instance->path));
+    std::ranges::copy(tree.ids_of(*instance), std::back_inserter(rule.cgroups));
+  }
+  std::ranges::sort(rule.cgroups);
+  return !rule.cgroups.empty();
 }
 
 void name_folder(const net::CgroupTree& tree, std::string_view path, proxy::ProcessRule& rule) {
@@ -104,6 +118,7 @@ struct RuleFinder::Round {
   std::vector<std::string> guarded;
   proxy::InstancePorts on_ipv6_loopback;
   std::map<std::string, CallerNote> notes;
+  std::map<std::string, proxy::ProcessRule> written;  // of the services that track addresses, by instance ID
 };
 
 FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
@@ -129,6 +144,9 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
                                                                std::move(round.on_ipv6_loopback)),
                    std::move(round.notes)};
   for (const ServiceProcess& service : services) find_accounts(*host_, service, found);
+  for (const ServiceProcess& service : services)
+    if (service.addresses) found.addresses[service.id] = addresses_of(round, service, *found.rules);
+  addresses_ = found.addresses;
   return found;
 }
 
@@ -141,7 +159,7 @@ std::string_view RuleFinder::below_root(Round& round, const proxy::ProcessRule& 
 bool RuleFinder::name_unit(Round& round, const std::string& unit, proxy::ProcessRule& rule) {
   const net::Cgroup* folder = round.cgroups().find_unit(unit);
   if (folder != nullptr) units_.insert_or_assign(unit, folder->path);
-  const auto known = units_.emplace(unit, "system.slice/" + unit).first;  // where the system manager puts most of them
+  const auto known = units_.emplace(unit, default_cgroup_of(unit)).first;
   name_folder(round.cgroups(), known->second, rule);
   return folder != nullptr;
 }
@@ -161,7 +179,10 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
     rule.uid = *uid;
     round.services_of_user[*uid].insert(service.service);
   }
-  if (!match.unit.empty()) {
+  const bool is_template = is_template_unit(match.unit);
+  if (is_template) {
+    if (!name_template(round.cgroups(), match.unit, rule)) round.note(service, false, fmt::format("no instance of {} is running", match.unit));
+  } else if (!match.unit.empty()) {
     round.services_of_unit[match.unit].insert(service.service);
     if (!name_unit(round, match.unit, rule)) round.note(service, false, fmt::format("the unit {} is not running", match.unit));
   } else if (!match.cgroup.empty()) {
@@ -169,8 +190,9 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
     name_folder(round.cgroups(), path, rule);
     if (rule.cgroups.empty()) round.note(service, false, fmt::format("there is no cgroup {}", match.cgroup));
   }
-  rule.rank = rank_of(below_root(round, rule), rule.uid.has_value(), true);
+  if (!is_template) rule.rank = rank_of(below_root(round, rule), rule.uid.has_value(), true);
   find_ipv6_by_rule(round, service, rule);
+  if (service.addresses) round.written[service.id] = rule;
   round.rules.push_back(std::move(rule));
   round.since.push_back(service.since);
 }
@@ -209,6 +231,29 @@ void RuleFinder::find_ipv6_by_history(Round& round, const ServiceProcess& servic
       accepted = socket->inode != history.bystanders[port] && listener_of(round, *socket) == *history.ipv4;
     if (accepted || !history.ipv4) round.on_ipv6_loopback.emplace(service.id, port);
   }
+}
+
+// ---- the host's other addresses ----
+
+FoundAddresses RuleFinder::addresses_of(Round& round, const ServiceProcess& service, const proxy::ProcessRules& rules) {
+  FoundAddresses found;
+  if (service.listens.empty() || (!service.addresses->discover && service.addresses->tagged.empty())) return found;
+  const auto rule = round.written.find(service.id);
+  for (const std::uint16_t port : service.addresses->ports) {
+    PortListeners listeners{.port = port, .all = round.host.listeners_on(port), .has_rule = rule != round.written.end()};
+    const net::IpAddress dialed = rules.accepts_ipv6_loopback(service.id, port) ? net::ipv6_loopback() : service.listens.front().ip;
+    if (const auto& socket = round.listener_at({service.listens.front().ip, port}); socket.ok()) listeners.own = *socket;
+    for (const auto& [address, socket] : listeners.all) {
+      if (!socket) continue;
+      if (!listeners.own && address.ip == dialed) listeners.own = socket;
+      // The rule's control groups were read first, so it cannot exclude one that is newer.
+      const bool is_new = listeners.has_rule && !rule->second.folder.empty() && std::ranges::count(round.cgroups().ids(), socket->cgroup_id.value_or(0)) == 0;
+      if (listeners.has_rule && !is_new && !matches(rule->second, *socket)) listeners.unmatched.insert(address.ip);
+    }
+    listeners.own_unit_is_dedicated = listeners.own && !listeners.own->wildcard && !listener_of(round, *listeners.own).unit.empty();
+    find_addresses(*service.addresses, listeners, addresses_[service.id], found);
+  }
+  return found;
 }
 
 // ---- the default ----

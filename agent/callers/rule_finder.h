@@ -11,7 +11,8 @@
 // a listener there counts only if it matches the written rule. Without a rule, it counts if nothing has listened on
 // 127.0.0.1, or if it has the user and unit of what did and was not already there at that time.
 //
-// Of two rules the narrower decides: a deeper cgroup, then a written user, then a written rule before a default.
+// Of two rules the narrower decides: a deeper cgroup, then an instance before its template, then a written user,
+// then a written rule before a default.
 //
 // Thread: the one that may block; see HostView.
 #pragma once
@@ -24,6 +25,7 @@
 #include <vector>
 
 #include "agent/callers/accounts.h"
+#include "agent/callers/address_finder.h"
 #include "agent/callers/host_view.h"
 #include "agent/proxy/snapshot/process_rules.h"
 #include "model/service/service.h"
@@ -44,6 +46,7 @@ struct ServiceProcess {
   bool library_mode = false;
   std::vector<std::uint32_t> except_uids{};
   WallTime since{};  // of two equal written rules, the earlier applies
+  std::optional<DeclaredAddresses> addresses{};  // set if it tracks the host's addresses
 
   friend bool operator==(const ServiceProcess&, const ServiceProcess&) = default;
 };
@@ -62,6 +65,7 @@ struct FoundRules {
   std::map<std::string, CallerNote> notes;  // by instance id
   Accounts accounts{};
   std::set<std::string> account_failures{};  // why names are missing from accounts
+  AddressesByInstance addresses{};
 };
 
 class RuleFinder {
@@ -89,6 +93,7 @@ class RuleFinder {
   static Listener listener_of(Round& round, const net::SocketFacts& socket);
   void find_ipv6_by_rule(Round& round, const ServiceProcess& service, const proxy::ProcessRule& rule);
   void find_ipv6_by_history(Round& round, const ServiceProcess& service);
+  FoundAddresses addresses_of(Round& round, const ServiceProcess& service, const proxy::ProcessRules& rules);
   void look_at_listener(Round& round, const ServiceProcess& service);
   void find_written(Round& round, const ServiceProcess& service);
   void find_default(Round& round, const ServiceProcess& service);
@@ -101,6 +106,7 @@ class RuleFinder {
   std::unique_ptr<HostView> host_;
   std::map<std::string, Listener> listeners_;  // by instance id: the last one seen
   std::map<std::string, LoopbackHistory> loopback_;  // by instance id
+  AddressesByInstance addresses_;  // of the last look
   std::map<std::string, std::string> units_;   // path of the cgroup by unit, as it was seen last
 };
 

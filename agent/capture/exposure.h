@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "agent/capture/registered.h"
+#include "agent/state/found_addresses.h"
 
 namespace mesh::agent {
 
@@ -11,6 +12,10 @@ namespace mesh::agent {
 // with the exceptions that they have in common. REQUIRES valid definitions.
 //
 // Guards follow the configuration, not the registrations: deregistering a service must not open its port.
-[[nodiscard]] std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services);
+//
+// The ports are followed by overrides, for the foreign addresses of services with ExposureScope::Service. Every other
+// address stays guarded, also one that the host gets later.
+[[nodiscard]] std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services,
+                                                     const AddressesByInstance& found = {});
 
 }  // namespace mesh::agent

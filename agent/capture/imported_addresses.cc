@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "agent/capture/address_claims.h"
+#include "agent/proxy/balancing/instance_route.h"
 #include "model/catalog/address_index.h"
 #include "model/catalog/discovery_sites.h"
 #include "model/names.h"
@@ -22,7 +23,8 @@ bool replace_list(std::map<std::string, std::vector<T>>& lists, const std::strin
   return true;
 }
 
-// The address that DNS returns for an imported instance. A port replaces the instance's main port.
+}  // namespace
+
 model::ServiceAddress advertised_address(const model::Node& node, const model::ServiceInstance& instance,
                                          bool overlapping) {
   const std::string& address = model::reachable_address(node, instance);
@@ -31,8 +33,6 @@ model::ServiceAddress advertised_address(const model::Node& node, const model::S
   if (const model::ServiceAddress* wan = model::wan_address(instance)) return *wan;
   return {std::string(on_node ? model::wan_address(node) : std::string_view()), 0};
 }
-
-}  // namespace
 
 bool ImportedAddresses::update(const model::Catalog& catalog) {
   const bool rebuild =
@@ -91,6 +91,7 @@ bool ImportedAddresses::update_local_ips(const model::Catalog& catalog) {
     add(node.address);
     for (const model::InstanceAddress& port : node.ports)
       if (!port.address.empty()) add(port.address);
+    for (const model::InstanceAddress& port : node.secondary) add(port.address);
     changed = replace_list(local_ips_, node_id, {ips.begin(), ips.end()}) || changed;
   }
   return changed;
@@ -121,7 +122,8 @@ std::vector<ImportedAddresses::Claim> ImportedAddresses::claims_on(const model::
       const bool translated = advertised.port != 0 && port.port == instance->port;
       const net::Address address{*ip, translated ? advertised.port : port.port};
       if (address.port != 0)
-        claims.push_back({address, advertised.address != node->address, service, port.name, port.port});
+        claims.push_back({address, advertised.address != node->address, service, port.name, port.port,
+                          !model::has_dialed_directly(*instance)});
     }
   }
   return claims;
@@ -144,7 +146,10 @@ void ImportedAddresses::settle(const model::Catalog& catalog) {
       if (name == nullptr || (!addresses.empty() && addresses.back().address == claim->address)) continue;
       const auto mesh = net::IpAddress::parse(name->address);
       const std::uint16_t port = mesh_port_of(*name, claim->port_name, claim->port);
-      if (mesh.ok() && port != 0) addresses.push_back({claim->address, {*mesh, port}});
+      if (mesh.ok() && !claim->balanced)
+        addresses.push_back({claim->address, proxy::direct_capture_address(*mesh, claim->address)});
+      else if (mesh.ok() && port != 0)
+        addresses.push_back({claim->address, {*mesh, port}});
     }
   }
 }

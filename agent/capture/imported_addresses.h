@@ -14,6 +14,11 @@
 
 namespace mesh::agent {
 
+// The address that DNS returns for an imported instance. A port replaces the instance's main port.
+[[nodiscard]] model::ServiceAddress advertised_address(const model::Node& node,
+                                                       const model::ServiceInstance& instance,
+                                                       bool overlapping);
+
 class ImportedAddresses {
  public:
   // Returns whether add_to() may now give another result. A partial catalog must hold Topic::addresses() and
@@ -37,6 +42,7 @@ class ImportedAddresses {
     std::string service;   // the text of a ServiceKey
     std::string port_name;
     std::uint16_t port = 0;  // as registered
+    bool balanced = true;    // its definition does not have dialed_directly
 
     // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the implicit comparison with 0 for a pointer
     friend auto operator<=>(const Claim&, const Claim&) = default;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -18,6 +19,7 @@ namespace mesh::agent {
 
 inline constexpr std::size_t kRegisteredMax = 65'536;
 inline constexpr std::size_t kGuardedPortsMax = 1024;
+inline constexpr std::size_t kGuardOverridesMax = 256;
 inline constexpr ByteCount kRegisteredBytesMax{8 * 1024 * 1024};
 inline constexpr std::string_view kRegisteredFile = "registered";  // in RUN_DIR
 
@@ -27,6 +29,8 @@ struct GuardedPort {
   std::uint16_t port = 0;
   model::Exposure exposure = model::Exposure::Open;
   std::vector<net::IpNetwork> exceptions{};  // who may dial it all the same
+  // Set in an override, which replaces the port's guard at this address with a milder one, or with Exposure::Open.
+  std::optional<net::IpAddress> address{};
 
   friend bool operator==(const GuardedPort&, const GuardedPort&) = default;
 };

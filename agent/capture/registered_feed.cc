@@ -57,7 +57,8 @@ void RegisteredFeed::Target::resolve(const model::Catalog& catalog, const std::s
 }
 
 bool RegisteredFeed::Claim::operator<(const Claim& other) const {
-  return std::tie(address, foreign, target->first) < std::tie(other.address, other.foreign, other.target->first);
+  return std::tie(address, secondary, foreign, target->first, balanced) <
+         std::tie(other.address, other.secondary, other.foreign, other.target->first, other.balanced);
 }
 
 void RegisteredFeed::update_names(const model::Catalog& catalog) {
@@ -120,13 +121,15 @@ void RegisteredFeed::remove_claim(const Claim& claim) {
 }
 
 void RegisteredFeed::append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out) {
-  for (const model::InstanceAddress& port : node.ports) {
+  const auto append = [&](const model::InstanceAddress& port, bool secondary) {
     const auto ip = net::IpAddress::parse(port.address.empty() ? node.address : port.address);
-    if (!ip.ok() || !is_capturable(*ip)) continue;
+    if (!ip.ok() || !is_capturable(*ip)) return;
     const auto [target, is_new] = targets_.try_emplace({port.service, port.port_name});
     if (is_new) target->second.resolve(catalog, port.service);
-    out.push_back({{*ip, port.port}, !port.address.empty(), target});
-  }
+    out.push_back({{*ip, port.port}, !port.address.empty(), target, secondary, !port.dialed_directly});
+  };
+  for (const model::InstanceAddress& port : node.ports) append(port, false);
+  for (const model::InstanceAddress& port : node.secondary) append(port, true);
 }
 
 // Returns whether the table changed.
@@ -136,8 +139,8 @@ bool RegisteredFeed::settle(const net::IpAddress& ip, proxy::RegisteredTable& ta
   for (const Claim& claim : claims == claims_.end() ? std::span<const Claim>() : std::span<const Claim>(claims->second)) {
     const auto& [key, target] = *claim.target;
     if (target.name == nullptr || (!settled.empty() && settled.back().address == claim.address)) continue;
-    if (target.direct)
-      settled.push_back({claim.address, proxy::direct_capture_address(target.mesh, claim.address)});
+    if (target.direct || !claim.balanced)
+      settled.push_back({claim.address, proxy::direct_capture_address(target.mesh, claim.address), claim.secondary});
     else if (const std::uint16_t port = mesh_port_of(*target.name, key.second, claim.address.port); port != 0)
       settled.push_back({claim.address, {target.mesh, port}});
   }

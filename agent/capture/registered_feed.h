@@ -5,7 +5,8 @@
 // ports without a mesh port, and what is beyond kRegisteredMax. If two services claim one address, that on the node whose
 // address it is has it, else the first by name: whoever registers somebody else's address does not get their callers.
 //
-// An address leads to its service's mesh address, or with DialedDirectly to proxy::direct_capture_address().
+// An address leads to its service's mesh address, or with DialedDirectly to proxy::direct_capture_address(). A secondary
+// address always does the latter, and yields to every other claim.
 // For the addresses of peers, see imported_addresses.h.
 #pragma once
 
@@ -46,6 +47,8 @@ class RegisteredFeed {
     net::Address address;
     bool foreign = false;  // the address is not that of the instance's node
     Targets::iterator target;
+    bool secondary = false;
+    bool balanced = true;  // unless a config entry has DialedDirectly
 
     bool operator<(const Claim& other) const;  // by address, then precedence
   };

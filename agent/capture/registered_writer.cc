@@ -15,7 +15,19 @@ RegisteredWriter::RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, con
       timer_(loop, [this] { write(); }) {}
 
 void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services) {
-  guards_ = agent::guarded_ports(services);
+  guarded_.clear();
+  std::ranges::copy_if(services, std::back_inserter(guarded_), [](const auto& one) { return one.exposure != model::Exposure::Open; });
+  guards_ = agent::guarded_ports(guarded_, *found_);
+  const bool waits = found_->empty() && std::ranges::count(guarded_, model::ExposureScope::Service, &model::ServiceDefinition::exposure_scope) != 0;
+  timer_.start_after(waits ? kForeignAddressWait : Duration::zero());
+}
+
+void RegisteredWriter::set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found) {
+  if (found == found_) return;
+  found_ = found;
+  auto guards = agent::guarded_ports(guarded_, *found_);
+  if (guards == guards_) return;
+  guards_ = std::move(guards);
   timer_.start_after(Duration::zero());
 }
 

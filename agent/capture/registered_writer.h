@@ -1,6 +1,7 @@
 // Keeps RUN_DIR/registered as catalog and configured services are, for meshd-steer (agent/capture/registered.h). Agent loop only.
 #pragma once
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -17,6 +18,8 @@ namespace mesh::daemon {
 inline constexpr Duration kRegisteredRest = milliseconds(200);  // between a change and its file, so that several make one
 // The same per address, while no capture rule uses the addresses. It bounds the share of time spent on the file.
 inline constexpr Duration kUnusedAddressRest = milliseconds(1);
+// After a start, the wait for the addresses of other applications. The previous file stays in effect meanwhile.
+inline constexpr Duration kForeignAddressWait = seconds(1);
 
 class RegisteredWriter {
  public:
@@ -24,11 +27,16 @@ class RegisteredWriter {
 
   // Guarded ports are written immediately, even before there is a catalog.
   void configure(const std::vector<model::ServiceDefinition>& services);
+  void set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found);
   // Whether this host has capture or egress rules. In a large site, other hosts do not track addresses.
   // Returns true if update() must be called.
   bool set_has_rules(bool has_rules) { return std::exchange(has_rules_, has_rules) != has_rules; }
   void update(const agent::AgentView& view);
   [[nodiscard]] const std::shared_ptr<const proxy::RegisteredTable>& addresses() const { return feed_.shared(); }
+  // Whether a service's exposure spares this address.
+  [[nodiscard]] bool has_override(const net::Address& at) const {
+    return std::ranges::any_of(guards_, [&at](const agent::GuardedPort& guard) { return guard.port == at.port && guard.address == at.ip; });
+  }
 
  private:
   [[nodiscard]] bool tracks_addresses(const agent::AgentView& view) const;
@@ -38,6 +46,8 @@ class RegisteredWriter {
   std::string path_;
   Gauge addresses_;
   agent::RegisteredFeed feed_;
+  std::vector<model::ServiceDefinition> guarded_;  // the configured services that are not open
+  std::shared_ptr<const agent::AddressesByInstance> found_ = std::make_shared<const agent::AddressesByInstance>();
   std::vector<agent::GuardedPort> guards_;
   bool has_rules_ = false;
   bool addresses_known_ = false;

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -93,6 +94,7 @@ struct ServiceFact {
   bool listens = false;  // looked at
   bool unverified = false;  // the proxy does not accept a listener here as the service
   bool job_on_loopback = false;  // a Nomad job is never reached here
+  bool trusts_localhost = false;  // looked at: its listener belongs to one of kLocalhostTrustingUsers
 };
 
 // A service's own port, as other hosts see it.
@@ -102,6 +104,16 @@ struct ExposureFact {
   model::Exposure exposure = model::Exposure::Open;
   bool listens = false;  // looked at
   std::string unguarded{};  // why its exposure may not be enforced; empty: it is
+  std::vector<std::string> bystanders{};  // addresses of other applications that the exposure also applies to
+};
+
+// What the applications of this host see of their clients.
+struct ClientIpFact {
+  std::set<std::string> preserving{};  // the IDs of instances with preserve_client_ip
+  std::set<std::string> undecided{};   // and of those for which nothing sets it
+  bool routed = true;                  // the agent can connect to the former
+  std::string failure{};               // why they see a placeholder; empty: they do not
+  std::string fix{};
 };
 
 // An egress policy of this host.
@@ -178,9 +190,11 @@ struct DoctorFacts {
   std::optional<SnapshotsFact> snapshots{};  // of a server that keeps some
   std::vector<ServiceFact> services{};
   std::vector<ExposureFact> exposures{};  // of a host in a mesh
+  ClientIpFact client_ip{};               // likewise
   std::vector<model::Finding> contracts{};
   std::vector<EgressFact> egress{};
   bool captures = false;  // this host has capture or egress rules
+  bool redirects = false;  // it has captures
   std::vector<XdsFact> xds{};
   std::vector<TokenKeysFact> token_keys{};
   std::vector<model::Finding> logins{};

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "agent/doctor/client_ip.h"
 #include "agent/doctor/clocks.h"
 #include "agent/doctor/finding.h"
 #include "agent/identity/join.h"
@@ -218,6 +219,9 @@ Finding of_exposure(const ExposureFact& own) {
     return (own.exposure == model::Exposure::Mesh ? fault : warning)(
         std::move(place), fmt::format("exposure: {} may not be enforced on {}: {}", enum_text(own.exposure), where, own.unguarded),
         "run 'systemctl restart meshd-steer'; if BPF is unavailable, install nftables first");
+  if (own.exposure == model::Exposure::Mesh && !own.bystanders.empty())
+    return warning(std::move(place), fmt::format("exposure: mesh also closes {}, where another application listens", fmt::join(own.bystanders, ", ")),
+                   "add 'exposure_scope: service' to the definition; if the address is this service's, add it to tagged_addresses");
   if (own.exposure == model::Exposure::Mesh) return ok(std::move(place), fmt::format("{} refuses other hosts", where));
   if (own.exposure == model::Exposure::Count)
     return ok(std::move(place), fmt::format("other hosts can connect to {} bypassing the mesh; 'meshd-steer status' counts them", where));
@@ -280,7 +284,8 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   if (facts.dns) out.push_back(of_dns(*facts.dns, facts.steering && facts.steering->dns));
   for (const ServiceFact& service : facts.services) out.push_back(of_service(service));
   for (const ExposureFact& own : facts.exposures)
-    if (own.listens || !own.unguarded.empty()) out.push_back(of_exposure(own));
+    if (own.listens || !own.unguarded.empty() || (own.exposure == model::Exposure::Mesh && !own.bystanders.empty())) out.push_back(of_exposure(own));
+  doctor::append(out, doctor::client_ip_findings(facts.client_ip, facts.services));
   out.insert(out.end(), facts.contracts.begin(), facts.contracts.end());
   for (const EgressFact& policy : facts.egress) out.push_back(of_egress(policy));
   for (const XdsFact& clients : facts.xds) out.push_back(of_xds(clients));

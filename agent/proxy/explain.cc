@@ -141,7 +141,7 @@ class Explanation {
     if (!site(called_) || !(names_listener() ? listener() : address()) || !loaded(destination_)) return std::move(out_);
     protocol();
     if (const auto known = find_endpoints(snapshot_, destination_); known != nullptr && !known->direct.empty())
-      add(FindingLevel::Ok, "capture", destination_, "captured connections go to the instance that was dialed, without splits or failover (DialedDirectly)");
+      add(FindingLevel::Ok, "capture", destination_, describe_direct_addresses(*known));
     const std::vector<model::RouteTarget> targets = routes();
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;

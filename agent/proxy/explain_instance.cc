@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <set>
 #include <vector>
 
 #include "agent/proxy/balancing/instance_route.h"
@@ -102,15 +103,73 @@ void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::Instanc
   snapshot.endpoints = std::move(table);
 }
 
+struct CapturedDestination {
+  ServiceName service;
+  std::optional<net::Address> instance;  // in the service's block; empty: the connection is balanced
+};
+
+std::optional<CapturedDestination> captured_destination(const ProxySnapshot& snapshot,
+                                                        std::string_view text) {
+  const auto dialed = net::Address::parse(text);
+  if (!dialed.ok()) return std::nullopt;
+  const net::Address mesh = redirected_address(snapshot, *dialed);
+  if (mesh == *dialed) return std::nullopt;
+  if (const Route* route = find_route(snapshot, mesh)) return CapturedDestination{route->service, {}};
+  if (const ServiceName* service = find_block_service(snapshot, mesh.ip))
+    return CapturedDestination{*service, mesh};
+  return std::nullopt;
+}
+
+InstanceQuestion about_captured(const ProxySnapshot& snapshot, const model::ExplainQuestion& question,
+                                const CapturedDestination& to) {
+  InstanceQuestion out{snapshot, question, {}};
+  out.question.destination = to.service;
+  out.finding.check = "address";
+  out.finding.where = question.destination;
+  out.finding.level = model::FindingLevel::Ok;
+  out.finding.what = fmt::format("under capture, is an address of {}", to.service);
+  const auto endpoints = find_endpoints(snapshot, to.service);
+  if (!to.instance) {
+    out.finding.what += " and is balanced like its name; set dialed_directly to keep the instance";
+  } else if (const auto route = find_instance_route(snapshot, to.service, *to.instance)) {
+    const MeshEndpoint& one = *std::ranges::find(endpoints->ports.at(""), route->instance, hash_of);
+    const std::string name =
+        fmt::format("{} on {}", one.instance_id, host_name(snapshot, to.service, one.node_id.text()));
+    out.finding.what += fmt::format(" and reaches only {}, without splits or failover", name);
+    if (!one.usable() || one.by_panic) out.unusable = name;
+    keep_only(out.snapshot, *endpoints, route->instance);
+  } else if (endpoints != nullptr) {
+    out.finding.level = model::FindingLevel::Error;
+    out.finding.what += ", but no instance in the mesh has it (NO_ROUTE)";
+    out.finding.fix =
+        "register the instance with an agent, or exempt the address with 'meshctl capture on --except'";
+  }
+  return out;
+}
+
 }  // namespace
 
+std::string describe_direct_addresses(const ServiceEndpoints& service) {
+  std::set<std::string> all;
+  for (const DirectAddress& direct : service.direct) all.insert(direct.registered.to_string());
+  const auto shown = std::ranges::next(all.begin(), kSuggestedNamesMax, all.end());
+  return fmt::format(
+      "captured connections go to the instance that was dialed, without splits or failover "
+      "(DialedDirectly), at {}{}",
+      fmt::join(all.begin(), shown, ", "),
+      shown == all.end() ? "" : fmt::format(" and {} more", all.size() - kSuggestedNamesMax));
+}
+
 std::string explained_service(const ProxySnapshot& snapshot, const std::string& destination) {
+  if (const auto captured = captured_destination(snapshot, destination)) return captured->service.text();
   const auto name = parse_instance_name(snapshot, destination);
   return name ? name->service.text() : destination;
 }
 
 std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
                                                const model::ExplainQuestion& question) {
+  if (const auto captured = captured_destination(snapshot, question.destination))
+    return about_captured(snapshot, question, *captured);
   const auto name = parse_instance_name(snapshot, question.destination);
   if (!name) return std::nullopt;
   const ServiceName service(name->service);
@@ -168,7 +227,7 @@ model::Diagnosis explain_instance(const InstanceQuestion& instance) {
   for (model::Finding& step : out.findings) {
     if (step.check != "instances" || step.where != instance.unusable) continue;
     step.level = model::FindingLevel::Warning;
-    step.what = "is unhealthy or has weight 0, but accepts connections to its own name";
+    step.what = "is unhealthy or has weight 0, but accepts connections to its own name or address";
   }
   const auto after_caller = std::ranges::find_if(out.findings, [](const model::Finding& step) {
     return step.check != "caller" && step.check != "certificate";

@@ -1,5 +1,5 @@
-// Explains calls to the mesh name of one instance, by reducing them to calls to its service. Pure; any
-// thread.
+// Explains calls to the mesh name or the captured address of one instance, by reducing them to calls to its
+// service. Pure; any thread.
 #pragma once
 
 #include <optional>
@@ -12,8 +12,8 @@
 
 namespace mesh::proxy {
 
-// The key of the service in SELECTOR.SERVICE.virtual[.PEER][.DOMAIN][:PORT]. Other text is returned
-// unchanged.
+// The key of the service in SELECTOR.SERVICE.virtual[.PEER][.DOMAIN][:PORT], or at a captured IP:PORT. Other
+// text is returned unchanged.
 [[nodiscard]] std::string explained_service(const ProxySnapshot& snapshot, const std::string& destination);
 
 struct InstanceQuestion {
@@ -23,7 +23,10 @@ struct InstanceQuestion {
   std::string unusable{};           // "ID on HOST", if its health or weight excludes it from load balancing
 };
 
-// Empty if the destination is not an instance name.
+// Which captured connections to the service are not balanced. REQUIRES direct addresses.
+[[nodiscard]] std::string describe_direct_addresses(const ServiceEndpoints& service);
+
+// Empty if the destination is neither an instance name nor an address that capture redirects.
 [[nodiscard]] std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
                                                              const model::ExplainQuestion& question);
 [[nodiscard]] model::Diagnosis explain_instance(const InstanceQuestion& instance);

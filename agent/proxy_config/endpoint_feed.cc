@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <list>
 
+#include "agent/capture/imported_addresses.h"
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy_config/site_feed.h"
+#include "model/catalog/address_index.h"
 #include "model/peering/exports.h"
 #include "model/routing/subset_instances.h"
 #include "model/routing/terminating_gateway.h"
@@ -115,19 +117,38 @@ std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::Insta
   return http;
 }
 
+// `all`: a config entry sets DialedDirectly.
 std::vector<proxy::DirectAddress> direct_addresses(const std::vector<model::InstanceView>& instances,
-                                                   const model::Node& own) {
+                                                   bool all, bool imported, const model::Node& own) {
+  std::vector<const model::InstanceView*> views;
+  for (const model::InstanceView& view : instances)
+    if (all || !view.instance->tagged_addresses.empty()) views.push_back(&view);
+  // A host that has crashed still reports its floating address, so among equals the latest report wins.
+  std::ranges::stable_sort(views, std::greater(), [](const model::InstanceView* view) {
+    return model::secondary_addresses(*view->instance).empty() ? 0 : view->instance->modify_index;
+  });
   std::vector<proxy::DirectAddress> addresses;
-  for (const model::InstanceView& view : instances) {
-    const auto endpoint = endpoint_of(view, own, false);
-    const std::string& declared = view.instance->address;
-    const auto ip = net::IpAddress::parse(declared.empty() ? view.node->address : declared);
-    if (!endpoint || !ip.ok()) continue;
+  for (const model::InstanceView* view : views) {
+    const auto endpoint = endpoint_of(*view, own, imported);
+    if (!endpoint) continue;
     // An instance on the host that has the address precedes those that forward to it.
-    const bool on_that_host = declared.empty() || declared == view.node->address;
-    const int preference = (on_that_host ? 4 : 0) + (endpoint->usable() ? 2 : 0) + (endpoint->local ? 1 : 0);
-    for (const model::ServicePort& port : view.instance->ports)
-      addresses.push_back({{*ip, port.port}, proxy::hash_of(*endpoint), port.name, preference});
+    const auto add = [&](const std::string& address, std::uint16_t port, const std::string& name, bool held) {
+      const int preference = (held ? 4 : 0) + (endpoint->usable() ? 2 : 0) + (endpoint->local ? 1 : 0);
+      if (const auto ip = net::IpAddress::parse(address); ip.ok())
+        addresses.push_back({{*ip, port}, proxy::hash_of(*endpoint), name, preference});
+    };
+    for (const model::InstanceAddress& at : model::secondary_addresses(*view->instance))
+      add(at.address, at.port, at.port_name, true);
+    if (!all && !model::has_dialed_directly(*view->instance)) continue;
+    const std::string& address = model::reachable_address(*view->node, *view->instance);
+    for (const model::ServicePort& port : view->instance->ports)
+      add(address, port.port, port.name, address == view->node->address);
+    if (!imported) continue;
+    const model::ServiceAddress wan = advertised_address(*view->node, *view->instance, true);
+    for (const model::ServicePort& port : view->instance->ports) {
+      const std::uint16_t number = wan.port != 0 && port.port == view->instance->port ? wan.port : port.port;
+      if (wan.address != address || number != port.port) add(wan.address, number, port.name, false);
+    }
   }
   return addresses;
 }
@@ -358,8 +379,9 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     auto made = endpoints_of(service, targets, http, protocol, in_panic, own_);
     if (resolver != nullptr) made->balancer = resolver->load_balancer.policy;
     if (key.is_local()) made->inbound_limits = model::inbound_limits(catalog, service, {});
-    if (subset.empty() && model::is_dialed_directly(catalog, service))
-      made->direct = direct_addresses(targets, own_);
+    if (subset.empty())
+      made->direct =
+          direct_addresses(targets, model::is_dialed_directly(catalog, service), !key.is_local(), own_);
     if (subset.empty() && !key.is_local() && resolver != nullptr && !resolver->default_subset.empty())
       made->default_target = std::make_shared<const model::RouteTarget>(
           model::RouteTarget{key.name, resolver->default_subset, key.peer});

@@ -102,6 +102,7 @@ model::ServiceInstance LocalService::dialled() const {
   if (sidecar_target) target.address = sidecar_target->address;
   if (in_allocation()) target.address = allocation_alias(instance.id).to_string();
   if (sidecar_target && sidecar_target->port != 0 && !target.ports.empty()) target.port = target.ports.front().port = sidecar_target->port;
+  if (!socket_path.empty()) target.port = target.ports.front().port = 0;
   return target;
 }
 
@@ -133,6 +134,8 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   LocalService added = *next.services_.find(id);
   added.ignored_fields = options.ignored_fields;
   added.library_mode = definition.library_mode;
+  added.preserve_client_ip = definition.preserve_client_ip;
+  if (options.source == Source::File && !options.container) added.socket_path = model::socket_path_of(definition);
   added.sidecar_target = options.sidecar_target;
   if (const auto& sidecar = definition.connect.sidecar; sidecar && !options.in_namespace)
     added.sidecar_target = model::ServiceAddress{.address = sidecar->proxy.address, .port = sidecar->proxy.port};
@@ -189,6 +192,11 @@ LocalState LocalState::with_services(const std::vector<LocalService>& services, 
 
 void LocalState::set_host_names(HostNames names) {
   host_names_ = std::move(names);
+  ++revision_;
+}
+
+void LocalState::set_found_addresses(AddressesByInstance found) {
+  found_addresses_ = std::make_shared<const AddressesByInstance>(std::move(found));
   ++revision_;
 }
 

@@ -17,6 +17,7 @@
 #include <string_view>
 #include <vector>
 
+#include "agent/state/found_addresses.h"
 #include "base/persistent_map.h"
 #include "base/result.h"
 #include "model/routing/gateway_entry.h"
@@ -83,12 +84,18 @@ struct LocalService {
   bool sidecar_draining = false;
   bool draining = false;
   ClaimRecord claims{};
+  std::optional<bool> preserve_client_ip{};  // as in its definition
+  std::string socket_path{};  // at which this agent connects to the main port, unless it is empty
 
   // `key` is a bind, a gateway's address, direct_key() or kProcessClaimKey.
   [[nodiscard]] WallTime held_since(const std::string& key) const;
   [[nodiscard]] std::string direct_key() const;  // REQUIRES a direct port
   [[nodiscard]] bool is_nomad_job() const { return source == Source::Api && instance.id.starts_with("_nomad-task-"); }
   [[nodiscard]] bool lists_sidecar() const { return direct && !sidecar_draining; }
+  // Whether the agent looks for its FoundAddresses.
+  [[nodiscard]] bool tracks_addresses() const {
+    return !in_namespace && (instance.exposure != model::Exposure::Open || !instance.tagged_addresses.empty());
+  }
   // Whether it was registered as a Nomad allocation's service with a sidecar. It never listens on the host.
   [[nodiscard]] bool in_allocation() const { return in_namespace && !container; }
   // The instance with the address and main port at which this agent connects to the application.
@@ -147,6 +154,9 @@ class LocalState {
 
   void set_node_meta(MapOf<std::string> meta);
   void set_host_names(HostNames names);
+  void set_found_addresses(AddressesByInstance found);
+  // Of the services that track addresses, once the agent has looked. Never null; a change replaces the pointer.
+  [[nodiscard]] const std::shared_ptr<const AddressesByInstance>& found_addresses() const { return found_addresses_; }
   // The IP address of this host that a host name stands for, else empty. Until the name is resolved, as after a
   // restart, the instance's catalog `row` supplies the last result.
   [[nodiscard]] std::string host_address(const std::string& name, const model::ServiceInstance* row = nullptr) const;
@@ -203,6 +213,7 @@ class LocalState {
   Checks checks_;
   WallTime latest_claim_{};
   HostNames host_names_;
+  std::shared_ptr<const AddressesByInstance> found_addresses_ = std::make_shared<const AddressesByInstance>();
   std::uint64_t revision_ = 0;
 };
 

@@ -102,10 +102,26 @@ class Differ {
       wanted.tagged_addresses.erase(std::string(model::kHostAddressTag));  // a registration cannot set it
       if (std::string ip = local_.host_address(wanted.address, present); !ip.empty() && !service.claims.remote_only)
         wanted.tagged_addresses[std::string(model::kHostAddressTag)] = {.address = std::move(ip), .port = wanted.port};
+      tag_secondary_addresses(service, present, wanted);
       compare_instance(service.source, std::move(wanted), present);
       if (!service.lists_sidecar()) continue;
       if (full()) return;
       compare_instance(service.source, service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
+    }
+  }
+
+  // Until the agent has looked, as after a restart, the catalog's row has the last result.
+  void tag_secondary_addresses(const LocalService& service, const model::ServiceInstance* present, model::ServiceInstance& wanted) const {
+    auto& tags = wanted.tagged_addresses;
+    std::erase_if(tags, [](const auto& tag) { return model::is_secondary_tag(tag.first); });  // a registration cannot set them
+    if (!service.tracks_addresses()) return;
+    if (const auto found = local_.found_addresses()->find(wanted.id); found != local_.found_addresses()->end()) {
+      std::size_t number = 0;
+      for (const net::Address& at : found->second.secondary)
+        tags[fmt::format("{}{}", model::kSecondaryAddressTag, ++number)] = {.address = at.ip.to_string(), .port = at.port};
+    } else if (present != nullptr && present->owner == model::Owner::Agent) {
+      for (const auto& tag : present->tagged_addresses)
+        if (model::is_secondary_tag(tag.first)) tags.insert(tag);
     }
   }
 

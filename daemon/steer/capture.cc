@@ -49,13 +49,17 @@ std::optional<std::uint32_t> user_number(const std::string& name) {
   return entry == nullptr ? std::nullopt : std::optional<std::uint32_t>(entry->pw_uid);
 }
 
-const net::Cgroup* find_group(const net::CgroupTree& tree, const CaptureTarget& target) {
-  return target.kind == CaptureTarget::Kind::Unit ? tree.find_unit(target.name) : tree.find_path(target.name);
+std::vector<const net::Cgroup*> find_groups(const net::CgroupTree& tree, const CaptureTarget& target) {
+  if (target.kind == CaptureTarget::Kind::Unit) return tree.find_units(target.name);
+  if (const net::Cgroup* group = tree.find_path(target.name)) return {group};
+  return {};
 }
 
 std::string what_it_waits_for(const net::CgroupTree& tree, const CaptureTarget& target) {
   if (target.kind == CaptureTarget::Kind::User) return user_number(target.name) ? "" : "there is no such user";
-  if (find_group(tree, target) != nullptr) return "";
+  if (!find_groups(tree, target).empty()) return "";
+  if (target.is_template()) return "no instance is running";
+  if (target.name.find_first_of("*?[") != std::string::npos) return "the only supported pattern is NAME@*.service";
   return target.kind == CaptureTarget::Kind::Unit ? "it does not run" : "there is no such control group";
 }
 
@@ -79,8 +83,11 @@ bool is_led(const agent::RegisteredAddress& one, const std::vector<net::IpNetwor
 
 KnownAddresses known_addresses(const std::vector<agent::RegisteredAddress>& all, const std::vector<net::IpNetwork>& exceptions) {
   KnownAddresses out;
-  for (const agent::RegisteredAddress& one : all)
-    out.emplace(DialledAddress::of(one.address), is_led(one, exceptions) ? MeshTarget::of(one.mesh) : MeshTarget{});
+  for (const agent::RegisteredAddress& one : all) {
+    DialledAddress key = DialledAddress::of(one.address);
+    if (one.secondary) key.port |= DialledAddress::kCaptureOnly;
+    out.emplace(key, is_led(one, exceptions) ? MeshTarget::of(one.mesh) : MeshTarget{});
+  }
   return out;
 }
 
@@ -343,13 +350,15 @@ Callers Capture::find_callers(const CaptureList& list, const net::CgroupTree& tr
   const auto add = [&](const CaptureTarget& target, auto say) {
     if (target.kind == CaptureTarget::Kind::User) {
       if (const auto user = users_.find(target.name); user != users_.end()) say(callers.users[user->second]);
-    } else if (const net::Cgroup* group = find_group(tree, target)) {
-      say(callers.groups[group->id]);
+    } else {
+      for (const net::Cgroup* group : find_groups(tree, target)) say(callers.groups[group->id]);
     }
   };
   if (mode_ == by)
     for (const CaptureTarget& target : list.targets) add(target, [](CallerRule& rule) { rule.capture = CaptureRule::Always; });
-  for (const EgressPolicy& policy : list.egress) add(policy.target, [&](CallerRule& rule) { rule.egress = number_of(policy.target); });
+  for (const bool templates : {true, false})  // an instance's own policy overrides its template's
+    for (const EgressPolicy& policy : list.egress)
+      if (policy.target.is_template() == templates) add(policy.target, [&](CallerRule& rule) { rule.egress = number_of(policy.target); });
   // The agent dials the instances of this host where they are registered: led back to itself it would call in a circle. And it
   // carries what others may not. Its units are known by name until it has written down where it runs.
   for (const net::Cgroup* agent : {tree.find_path(agent_cgroup_), tree.find_unit("meshd.service"), tree.find_unit("meshd-server.service")})

@@ -76,6 +76,7 @@ class Capture {
   [[nodiscard]] Mode mode() const { return mode_; }
   [[nodiscard]] const std::vector<EgressPolicy>& egress() const { return egress_; }
   [[nodiscard]] bool has_rules() const { return !list_.empty(); }
+  [[nodiscard]] bool has_captures() const { return !list_.targets.empty(); }
   // Which rules hold after the last apply(), even if it returned an error.
   struct Enforced {
     bool capture = false;

@@ -45,7 +45,7 @@ void CaptureWatch::start() {
   resolvers_changed_ = change_of_resolvers();
   guarded_.reported = true;
   apply(Change::All);
-  egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules());  // whatever is refused from now on is reported
+  egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules(), capture_->has_captures());  // whatever is refused from now on is reported
 }
 
 void CaptureWatch::on_readable() { apply(read_changes()); }
@@ -92,7 +92,7 @@ bool CaptureWatch::look(MonoTime now) {
   if (changed != std::exchange(resolvers_changed_, changed) || capture_->missing_user_appeared() || (failing() && now >= next_retry_))
     apply(Change::All);
   next_look_ = capture_->has_rules() || failing() ? now + kEgressLookEvery : kNever;
-  return egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules());
+  return egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules(), capture_->has_captures());
 }
 
 void CaptureWatch::apply_all() {
@@ -113,7 +113,8 @@ void CaptureWatch::apply_all() {
 void CaptureWatch::report_guard(const std::vector<agent::GuardedPort>& ports, const Status& status) {
   guarded_.denied.clear();
   guarded_.counted.clear();
-  for (const agent::GuardedPort& port : ports) (port.exposure == model::Exposure::Count ? guarded_.counted : guarded_.denied).push_back(port.port);
+  for (const agent::GuardedPort& port : ports)
+    if (!port.address) (port.exposure == model::Exposure::Count ? guarded_.counted : guarded_.denied).push_back(port.port);
   const std::string failure = status.ok() ? "" : status.error().message;
   if (failure == std::exchange(guarded_.failure, failure)) return;
   if (status.ok()) LOG_INFO("`exposure` is enforced again");

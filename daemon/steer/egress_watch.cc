@@ -6,12 +6,13 @@
 
 namespace mesh::steer {
 
-bool EgressWatch::look(const std::vector<EgressPolicy>& policies, const std::string& trouble, const GuardReport& ports, bool has_rules) {
+bool EgressWatch::look(const std::vector<EgressPolicy>& policies, const std::string& trouble, const GuardReport& ports, bool has_rules, bool has_captures) {
   if (policies.empty()) looked_ = true;
   EgressReport now;
   now.trouble = trouble;
   now.guard = ports;
   now.no_rules = !has_rules;
+  now.no_captures = !has_captures;
   const std::vector<std::uint64_t> connections = guard_.connections(policies);
   for (std::size_t n = 0; n < policies.size(); ++n) {
     EgressState& state = now.states.emplace_back();

@@ -17,7 +17,7 @@ class EgressWatch {
   explicit EgressWatch(const std::string& bpf_folder) : guard_(bpf_folder) {}
 
   // True: there is something to tell. What was there at the first look is not fresh.
-  bool look(const std::vector<EgressPolicy>& policies, const std::string& trouble, const GuardReport& ports, bool has_rules);
+  bool look(const std::vector<EgressPolicy>& policies, const std::string& trouble, const GuardReport& ports, bool has_rules, bool has_captures);
   [[nodiscard]] const EgressReport& report() const { return report_; }
 
  private:

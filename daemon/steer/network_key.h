@@ -9,6 +9,9 @@
 
 namespace mesh::steer {
 
+// The network that contains only this address.
+[[nodiscard]] inline net::IpNetwork network_of_one(const net::IpAddress& ip) { return {ip, ip.is_v4() ? 32U : 128U}; }
+
 struct NetworkKey {
   std::uint32_t bits = 32;  // that count: the owner's alone mean any address
   std::uint32_t owner = 0;  // a guarded port, or an egress policy

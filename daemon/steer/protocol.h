@@ -40,7 +40,8 @@ MESH_ENUM(Fault, std::uint8_t, MESH_STEER_FAULT_VALUES)
   F(2, bool, dns_udp, "DnsUdp", "a UDP socket for DNS comes after them")            \
   F(3, bool, dns_tcp, "DnsTcp", "a listening socket for DNS comes last")            \
   F(4, bool, egress, "Egress", "reports of egress policies are understood")        \
-  F(5, std::uint16_t, ipv6_port, "Ipv6Port", "on ::1, for capture by nftables; 0: none")
+  F(5, std::uint16_t, ipv6_port, "Ipv6Port", "on ::1, for capture by nftables; 0: none") \
+  F(10, bool, client_addresses, "ClientAddresses", "a service has preserve_client_ip")
 struct HandOver {
   MESH_MESSAGE(HandOver, MESH_STEER_HAND_OVER_FIELDS)
 
@@ -56,7 +57,9 @@ struct HandOver {
   F(6, bool, dns_udp, "DnsUdp", "DNS over UDP is steered")                                  \
   F(7, bool, dns_tcp, "DnsTcp", "DNS over TCP is steered")                                  \
   F(8, bool, dns_answers, "DnsAnswers", "the socket for answers over UDP comes with this")  \
-  F(9, std::string, version, "Version", "of the helper")
+  F(9, std::string, version, "Version", "of the helper")                                    \
+  F(10, bool, client_table, "ClientTable", "the table of client addresses comes last")      \
+  F(11, std::string, client_failure, "ClientFailure", "why it does not, if it was requested")
 struct Answer {
   MESH_MESSAGE(Answer, MESH_STEER_ANSWER_FIELDS)
 };
@@ -98,7 +101,8 @@ struct GuardReport {
   F(2, ListOf<Departure>, fresh, "Fresh", "")                                                     \
   F(3, std::string, trouble, "Trouble", "why policies are not in force as they should be")   \
   F(4, GuardReport, guard, "Guard", "state of the exposure guard")                                \
-  F(5, bool, no_rules, "NoRules", "there is no capture or egress rule, so no addresses are needed")
+  F(5, bool, no_rules, "NoRules", "there is no capture or egress rule, so no addresses are needed") \
+  F(20, bool, no_captures, "NoCaptures", "nothing is captured; false if the helper predates this field")
 struct EgressReport {
   MESH_MESSAGE(EgressReport, MESH_EGRESS_REPORT_FIELDS)
 };

@@ -59,6 +59,8 @@ UserIds SavedState::users() const {
 Status SavedState::save(agent::Registered registered) const {
   // This group is exempt from every policy, and after a boot its name could belong to another process.
   registered.agent_cgroup.clear();
+  // After a boot, the service itself may listen on an address that another application had.
+  std::erase_if(registered.guards, [](const agent::GuardedPort& guard) { return guard.address.has_value(); });
   return write(agent::kRegisteredFile, agent::to_text(registered));
 }
 

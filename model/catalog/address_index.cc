@@ -31,6 +31,18 @@ const std::string& reachable_address(const Node& node, const ServiceInstance& in
   return ip.starts_with("127.") || ip == "::1" ? node.address : ip;
 }
 
+std::vector<InstanceAddress> secondary_addresses(const ServiceInstance& instance) {
+  std::vector<InstanceAddress> out;
+  if (instance.owner != Owner::Agent) return out;
+  for (const auto& [tag, at] : instance.tagged_addresses) {
+    if (!is_secondary_tag(tag) || at.address.empty()) continue;
+    for (const ServicePort& port : instance.ports)
+      if (port.port == at.port)
+        out.push_back({fold_name(instance.name), at.address, at.port, port.name, true});
+  }
+  return out;
+}
+
 NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
   if (catalog.is_partial()) {
     const PackedAddresses* row = catalog.address_rows().find(node_id);
@@ -40,7 +52,7 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
   }
   const Node* node = catalog.node(node_id);
   if (node == nullptr) return {};
-  NodeAddresses out{node->address, {}};
+  NodeAddresses out{node->address, {}, {}};
   for (const ServiceInstance* instance : catalog.instances_on(node_id)) {
     std::string address = reachable_address(*node, *instance);
     // These keep the address spelled out, so that they yield to the application that has the host's port.
@@ -48,8 +60,10 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
                             ? !node->version.empty()
                             : instance->address.empty() && !nomad_allocation_of(instance->id).empty();
     if (address == node->address && !yields) address.clear();
+    const bool direct = has_dialed_directly(*instance);
     for (const ServicePort& port : instance->ports)
-      out.ports.push_back({fold_name(instance->name), address, port.port, port.name});
+      out.ports.push_back({fold_name(instance->name), address, port.port, port.name, direct});
+    for (InstanceAddress& one : secondary_addresses(*instance)) out.secondary.push_back(std::move(one));
   }
   return out;
 }

@@ -9,14 +9,16 @@ namespace mesh::model {
   F(1, std::string, service, "Service", "lower case")              \
   F(2, std::string, address, "Address", "empty: that of the node") \
   F(3, std::uint16_t, port, "Port", "")                            \
-  F(4, std::string, port_name, "PortName", "")
+  F(4, std::string, port_name, "PortName", "")                     \
+  F(5, bool, dialed_directly, "DialedDirectly", "by the instance's definition", kOmitEmpty)
 struct InstanceAddress {
   MESH_MESSAGE(InstanceAddress, MESH_INSTANCE_ADDRESS_FIELDS)
 };
 
-#define MESH_NODE_ADDRESSES_FIELDS(F)                  \
-  F(1, std::string, address, "Address", "of the node") \
-  F(2, ListOf<InstanceAddress>, ports, "Ports", "in order of instance ID")
+#define MESH_NODE_ADDRESSES_FIELDS(F)                                      \
+  F(1, std::string, address, "Address", "of the node")                     \
+  F(2, ListOf<InstanceAddress>, ports, "Ports", "in order of instance ID") \
+  F(3, ListOf<InstanceAddress>, secondary, "Secondary", "released agents skip these", kOmitEmpty)
 struct NodeAddresses {
   MESH_MESSAGE(NodeAddresses, MESH_NODE_ADDRESSES_FIELDS)
 };
@@ -24,6 +26,20 @@ struct NodeAddresses {
 // The tagged address in which an agent reports that an instance's host name resolves to its own host.
 // Released servers and agents preserve tagged addresses, so this needs no command level.
 inline constexpr std::string_view kHostAddressTag = "meshd_host";
+
+// Followed by a number, the tagged addresses in which an agent reports an instance's secondary addresses: the
+// tagged and floating ones that its host has now.
+inline constexpr std::string_view kSecondaryAddressTag = "meshd_secondary_";
+
+[[nodiscard]] inline bool is_secondary_tag(std::string_view tag) {
+  return tag.starts_with(kSecondaryAddressTag);
+}
+[[nodiscard]] std::vector<InstanceAddress> secondary_addresses(const ServiceInstance& instance);
+
+// Whether its definition has dialed_directly. A config entry can set that too; see route_chain.h.
+[[nodiscard]] inline bool has_dialed_directly(const ServiceInstance& instance) {
+  return !instance.tagged_addresses.empty() && instance.tagged_addresses.contains(kDialedDirectlyTag);
+}
 
 // Whether `address` is the node's name, NODE.node.DOMAIN or NODE.node.DATACENTER.DOMAIN.
 [[nodiscard]] bool names_node(const Node& node, std::string_view address);

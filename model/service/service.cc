@@ -7,6 +7,7 @@
 
 #include "base/ascii.h"
 #include "base/text/integer.h"
+#include "base/text/unit_name.h"
 #include "base/text/time_text.h"
 #include "model/faults.h"
 #include "model/routing/http_match.h"
@@ -17,6 +18,7 @@ namespace mesh::model {
 MESH_ENUM_TABLE(Protocol, MESH_PROTOCOL_VALUES)
 MESH_ENUM_TABLE(ProxyProtocol, MESH_PROXY_PROTOCOL_VALUES)
 MESH_ENUM_TABLE(Exposure, MESH_EXPOSURE_VALUES)
+MESH_ENUM_TABLE(ExposureScope, MESH_EXPOSURE_SCOPE_VALUES)
 MESH_MESSAGE_TABLE(ServicePort, MESH_SERVICE_PORT_FIELDS)
 MESH_MESSAGE_TABLE(Weights, MESH_WEIGHTS_FIELDS)
 MESH_MESSAGE_TABLE(ServiceAddress, MESH_SERVICE_ADDRESS_FIELDS)
@@ -41,7 +43,6 @@ MESH_MESSAGE_TABLE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
 MESH_MESSAGE_TABLE(ServiceInstance, MESH_SERVICE_INSTANCE_FIELDS)
 namespace {
 
-constexpr std::size_t kUnixBindBytesMax = 107;  // sun_path with its end
 constexpr std::size_t kUnitNameMax = 255;
 constexpr std::uint32_t kGrpcStatusMax = 16;    // UNAUTHENTICATED
 constexpr std::size_t kCgroupPathMax = 4'096;
@@ -57,7 +58,7 @@ std::string_view port_name_of(const ServicePort& port) {
 
 void port_faults(const ServiceDefinition& definition, Faults& faults) {
   faults.at_most("ports", definition.ports.size(), kServicePortsMax);
-  if (definition.direct_port != 0 && definition.port == 0 && definition.ports.empty())
+  if (definition.direct_port != 0 && definition.port == 0 && definition.ports.empty() && socket_path_of(definition).empty())
     faults.add("direct_port requires port, to which it forwards connections");
   if (definition.direct_port != 0 && definition.kind != ServiceKind::Typical)
     faults.add("direct_port cannot be combined with kind {}", enum_text(definition.kind));
@@ -89,18 +90,6 @@ void check_faults(const ServiceDefinition& definition, Faults& faults) {
     const std::string fault = check_definition_fault(definition.checks[i]);
     if (!fault.empty()) faults.add("checks[{}]: {}", i, fault);
   }
-}
-
-bool is_port(std::string_view text) { return parse_integer<std::uint16_t>(text).value_or(0) != 0; }
-
-// ADDRESS:PORT, with brackets around IPv6.
-bool is_socket_address(std::string_view text) {
-  const auto colon = text.rfind(':');
-  if (colon == std::string_view::npos || !is_port(text.substr(colon + 1))) return false;
-  const std::string_view ip = text.substr(0, colon);
-  const bool brackets = ip.size() > 2 && ip.front() == '[' && ip.back() == ']';
-  const bool v6 = ip.find(':') != std::string_view::npos;
-  return brackets == v6 && is_ip(std::string(brackets ? ip.substr(1, ip.size() - 2) : ip));
 }
 
 bool is_account_name(std::string_view name) { return name.size() <= kUserNameMax && name.find_first_of(":/ \t\n") == name.npos; }
@@ -242,7 +231,7 @@ bool is_cgroup_path(std::string_view path) {
 }
 
 void process_faults(const ProcessMatch& process, Faults& faults) {
-  if (!process.unit.empty() && !is_unit_name(process.unit))
+  if (!process.unit.empty() && !is_unit_name(canonical_unit(process.unit)))
     faults.add("process.unit \"{}\" is not a unit that runs processes; write it as web.service or web.scope", shown(process.unit));
   if (!process.cgroup.empty() && !is_cgroup_path(process.cgroup))
     faults.add("process.cgroup \"{}\" is not a path below the cgroup root; write it as system.slice/web.service",
@@ -292,6 +281,13 @@ void http_faults(const ServiceDefinition& definition, Faults& faults) {
       faults.add("http.retry_on {} is not an error status; use an HTTP status from 400 to 599 or a gRPC status from 1 to {}", status, kGrpcStatusMax);
 }
 
+void socket_path_faults(const ServiceDefinition& definition, Faults& faults) {
+  const std::string& path = socket_path_of(definition);
+  if (path.empty()) return;
+  if (const std::string fault = socket_path_fault(path); !fault.empty()) faults.add("socket_path {}", fault);
+  if (!definition.netns.empty()) faults.add("socket_path and netns are mutually exclusive; specify only one");
+}
+
 void netns_faults(const ServiceDefinition& definition, Faults& faults) {
   if (definition.netns.empty()) return;
   if (!definition.netns.starts_with('/') || !text_fault(definition.netns, kServiceAddressMax).empty())
@@ -300,6 +296,8 @@ void netns_faults(const ServiceDefinition& definition, Faults& faults) {
     faults.add("process cannot be combined with netns: every process in the namespace calls as the service");
   if (definition.exposure != Exposure::Open)
     faults.add("exposure cannot be combined with netns; bind the application to 127.0.0.1 instead");
+  for (const CheckDefinition& check : checks_of(definition))
+    if (!check.listener.empty()) faults.add("a listener check cannot be combined with netns, because it sees only the host's sockets; use another type");
   if (!definition.ingress.empty())
     faults.add("ingress cannot be combined with netns; define the gateway as a separate service");
   if (!definition.address.empty() && !is_ip(definition.address))
@@ -339,12 +337,18 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
   http_faults(definition, faults);
   exposure_faults(definition, faults);
   netns_faults(definition, faults);
+  socket_path_faults(definition, faults);
   if (definition.library_mode && definition.process == ProcessMatch{})
     faults.add("library_mode requires a process rule, because the matching processes receive a private key");
   port_faults(definition, faults);
   faults.meta("meta", definition.meta);
   check_faults(definition, faults);
   return faults.take();
+}
+
+const std::string& socket_path_of(const ServiceDefinition& definition) {
+  const auto& sidecar = definition.connect.sidecar;
+  return sidecar && !sidecar->proxy.socket_path.empty() ? sidecar->proxy.socket_path : definition.socket_path;
 }
 
 std::string stored_datacenter(const std::string& datacenter, const std::string& peer) {
@@ -365,6 +369,7 @@ bool is_in_other_tenancy(const ProxyUpstream& upstream) {
 
 void trim_for_catalog(ServiceProxy& proxy) {
   proxy.config = {};
+  proxy.socket_path.clear();
   std::erase_if(proxy.upstreams, [](const ProxyUpstream& one) { return !one.peer.empty() || is_in_other_tenancy(one); });
   for (ProxyUpstream& upstream : proxy.upstreams) upstream.ns = upstream.partition = upstream.socket_mode = "";
 }
@@ -426,7 +431,11 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
   instance.upstreams = upstreams_of(definition);
   instance.connect = ServiceConnect{.native = definition.connect.native, .sidecar = {}};
   if (definition.proxy != ServiceProxy{}) trim_for_catalog(instance.proxy.edit());
+  if (!definition.process.unit.empty()) instance.process.edit().unit = canonical_unit(definition.process.unit);
   if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
+  const bool portless = instance.port == 0 && instance.ports.empty();
+  const bool socket_only = !definition.socket_path.empty() || (portless && !socket_path_of(definition).empty());
+  if (socket_only && portless) instance.port = kSocketMeshPortDefault;
   if (instance.ports.empty() && instance.port != 0) {
     instance.ports.push_back({.name = {}, .port = instance.port, .protocol = definition.protocol, .mesh_port = 0});
   }
@@ -434,7 +443,9 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
     port.name = port_name_of(port);
     port.mesh_port = mesh_port_of(port);
   }
+  if (socket_only) instance.ports[0].port = 0;
   if (!instance.ports.empty()) instance.port = instance.ports[0].port;
+  if (definition.dialed_directly) instance.tagged_addresses[kDialedDirectlyTag] = {.address = instance.address, .port = instance.port};
   return instance;
 }
 

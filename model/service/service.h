@@ -29,6 +29,10 @@ MESH_ENUM(ProxyProtocol, std::uint8_t, MESH_PROXY_PROTOCOL_VALUES)
 #define MESH_EXPOSURE_VALUES(E) E(0, Open, "open") E(1, Count, "count") E(2, Mesh, "mesh")
 MESH_ENUM(Exposure, std::uint8_t, MESH_EXPOSURE_VALUES)
 
+// The addresses of its host on which a service's exposure applies.
+#define MESH_EXPOSURE_SCOPE_VALUES(E) E(0, Host, "host") E(1, Service, "service")
+MESH_ENUM(ExposureScope, std::uint8_t, MESH_EXPOSURE_SCOPE_VALUES)
+
 // A port of a service: where the program listens and under which port the service's mesh address answers for it.
 #define MESH_SERVICE_PORT_FIELDS(F)                                                                          \
   F(1, std::string, name, "Name", "default main; unique in the service")                                     \
@@ -205,6 +209,7 @@ struct SidecarConfig {
   F(3, std::string, address, "LocalServiceAddress", "", kOmitEmpty)                         \
   F(4, std::uint16_t, port, "LocalServicePort", "", kOmitEmpty)                             \
   F(5, ListOf<ProxyUpstream>, upstreams, "Upstreams", "", kOmitEmpty)                       \
+  F(6, std::string, socket_path, "LocalServiceSocketPath", "never in the catalog", kOmitEmpty | kFilesOnly) \
   F(10, SidecarConfig, config, "Config", "never in the catalog", kOmitEmpty | kOpaque)      \
   F(20, std::string, json, "JSON", "the complete object as registered through the API", kHidden)
 struct ServiceProxy {
@@ -273,6 +278,10 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   MESH_SERVICE_MORE_FIELDS(F, Inline) \
   F(130, std::uint16_t, direct_port, "DirectPort", "mutual TLS port that leads to the main port; 0: none", kOmitEmpty) \
   F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty | kSecurity) \
+  F(150, bool, dialed_directly, "DialedDirectly", "captured connections to its address reach this instance and are not balanced", kOmitEmpty) \
+  F(151, ExposureScope, exposure_scope, "ExposureScope", "service: exposure spares other applications on the same port at other addresses", kOmitEmpty) \
+  F(160, std::string, socket_path, "SocketPath", "Unix socket that replaces the main port, which then exists only at the mesh address", kOmitEmpty | kFilesOnly) \
+  F(165, std::optional<bool>, preserve_client_ip, "PreserveClientIP", "its application sees the addresses of its clients; default: as in service-defaults or proxy-defaults", kOmitEmpty | kSecurity) \
   F(170, bool, library_mode, "LibraryMode", "its processes may use the Workload API and xDS; configuration files only", kOmitEmpty)
 struct ServiceDefinition {
   MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
@@ -280,6 +289,7 @@ struct ServiceDefinition {
 
 // A row of the catalog. Invariants (instance_of makes them): id, name and weights are set; port == ports[0].port, or 0
 // and no ports; each port has a name and a mesh_port. A sidecar's row has a port but no ports (sidecar.h).
+// A main port on a Unix socket has the port 0, so that it claims no port of its host.
 #define MESH_SERVICE_INSTANCE_FIELDS(F)                                                                      \
   F(1, NodeId, node_id, "NodeID", "where it runs", kHidden)                                                  \
   F(2, std::string, id, "ID", "unique on its node")                                                          \
@@ -293,7 +303,10 @@ struct ServiceInstance {
   [[nodiscard]] InstanceKey key() const { return {node_id, id}; }
 };
 
+inline constexpr std::string_view kPodIpMeta = "pod-ip";  // the key in Meta of a pod's address
+
 inline constexpr std::size_t kServicePortsMax = 64;
+inline constexpr std::uint16_t kSocketMeshPortDefault = 80;  // of a service that has a Unix socket and no port
 inline constexpr std::size_t kServiceTagsMax = 256;
 inline constexpr std::size_t kServiceMetaMax = 64;          // pairs, as in Consul
 inline constexpr std::size_t kServiceMetaKeyMax = 128;      // bytes
@@ -320,6 +333,9 @@ inline constexpr Duration kTcpKeepaliveMax = hours(9);
 // All that is wrong with a definition, each fault as one sentence that names the field; empty: it can be registered.
 [[nodiscard]] std::vector<std::string> service_definition_faults(const ServiceDefinition& definition);
 
+// The Unix socket at which the agent reaches the main port: the sidecar's, or else the service's. Empty: it uses TCP.
+[[nodiscard]] const std::string& socket_path_of(const ServiceDefinition& definition);
+
 // REQUIRES no faults. The row with all defaults filled in (indexes 0).
 [[nodiscard]] ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& node_id);
 // Removes the settings that only the instance's host uses. Servers of earlier releases could not store them.
@@ -343,6 +359,10 @@ void trim_for_catalog(ServiceProxy& proxy);
 
 // 10.9.0.0/16, fd00::/8, or one address.
 [[nodiscard]] bool is_network(const std::string& text);
+
+// The tagged address that marks an instance with dialed_directly. Released servers and agents preserve tagged addresses, so
+// this needs no command level.
+inline constexpr const char* kDialedDirectlyTag = "meshd_dialed_directly";
 
 // The name of the main port when nobody gives one.
 inline constexpr std::string_view kMainPort = "main";

@@ -58,6 +58,8 @@ Value attribute_of(int type, const char* attributes, std::size_t size) {
 SocketFacts facts_of(const inet_diag_msg& found, const char* attributes, std::size_t size) {
   SocketFacts facts;
   facts.inode = found.idiag_inode;
+  facts.wildcard = ip_of(found.idiag_family, found.id.idiag_src).is_any();
+  facts.accept_queue_full = found.idiag_state == TCP_LISTEN && found.idiag_rqueue > found.idiag_wqueue;
   // Of a socket that no process holds, older kernels say uid 0.
   if (found.idiag_inode != 0 || found.idiag_uid != 0) facts.uid = found.idiag_uid;
   if (const auto id = attribute_of<std::uint64_t>(INET_DIAG_CGROUP_ID, attributes, size); id != 0) facts.cgroup_id = id;

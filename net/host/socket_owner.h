@@ -28,6 +28,8 @@ struct SocketFacts {
   std::optional<std::uint32_t> uid{};
   std::uint64_t inode = 0;  // 0: no process holds the socket any more
   std::optional<std::uint64_t> cgroup_id{};
+  bool wildcard = false;  // it is bound to 0.0.0.0 or ::
+  bool accept_queue_full = false;  // of a listener
 };
 
 // A TCP socket of this host that is bound to a port.

@@ -110,7 +110,8 @@ class Test:
         return [self.capture_needs_steering, self.a_unit_is_captured, self.getpeername_tells_what_was_dialled, self.only_that_unit,
                 self.a_unit_that_starts_again, self.a_socket_that_is_for_IPv6_only, self.a_socket_with_an_address_of_its_own,
                 self.a_user_and_a_control_group, self.exceptions, self.new_addresses, self.the_agent_is_gone, self.the_helper_restarts,
-                self.another_network_namespace, self.what_is_wrong_is_said, self.egress_is_counted, self.egress_is_refused, self.what_may_leave_all_the_same,
+                self.another_network_namespace, self.what_is_wrong_is_said, self.egress_is_counted, self.egress_is_refused,
+                self.a_secondary_address_is_only_captured, self.a_template, self.what_may_leave_all_the_same,
                 self.egress_of_a_user_and_a_control_group, self.egress_while_nobody_runs, self.off_leaves_nothing]
 
     def capture_needs_steering(self):
@@ -263,6 +264,31 @@ class Test:
         self.legacy = self.units.group("legacy.service")
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "a unit that starts again may leave")
         return self.host.egress("status").replace("\n", "; ")
+
+    def a_secondary_address_is_only_captured(self):
+        self.host.register([*REGISTERED, f"agent /secondary {ELSEWHERE}:5432 {MESH}:80", "agent "])
+        wait_until("the address is in force", lambda: self.host.captured()["Addresses"] == 3)
+        expect_led(self.host, self.legacy, ELSEWHERE)
+        self.host.egress("mesh", "neighbour")
+        line = self.host.call(self.neighbour, ELSEWHERE, 5432)
+        expect(line == "Connection refused", f"the egress policy allows the address: {line}")
+        self.host.egress("open", "neighbour")
+        self.host.register(REGISTERED)
+        wait_until("the address is gone", lambda: self.host.captured()["Addresses"] == 2)
+
+    def a_template(self):
+        self.host.capture("on", "pool@*.service")
+        self.host.egress("count", "pool@0.service")
+        self.host.egress("mesh", "pool@.service")
+        instances = [self.units.group(f"pool@{number}.service") for number in range(200)]
+        wait_until("the last instance is captured", lambda: "listener=" in self.host.call(instances[-1], FOUR, 5432))
+        expect(self.host.call(instances[-1], ELSEWHERE, 5432) == "Connection refused", "an instance may leave")
+        expect_direct(self.host, instances[0], ELSEWHERE)  # its own policy overrides the template's
+        self.host.capture("off", "pool@.service")
+        for target in ("pool@*.service", "pool@0.service"):
+            self.host.egress("open", target)
+        for instance in instances:
+            instance.remove()
 
     def what_may_leave_all_the_same(self):
         expect_led(self.host, self.legacy, FOUR)

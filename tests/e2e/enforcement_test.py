@@ -39,7 +39,8 @@ class Test:
     def steps(self):
         return [self.guard_without_a_catalog, self.port_forwarded_by_nat, self.guard_after_boot,
                 self.user_created_later, self.user_lookup_fails_at_boot, self.invalid_list_at_boot,
-                self.unit_starts_without_helper, self.boot_without_bpf, self.firewall_reload,
+                self.unit_starts_without_helper, self.instance_starts_without_helper,
+                self.boot_without_bpf, self.firewall_reload,
                 self.new_policy_without_bpf, self.agent_port_reused, self.unit_that_cannot_be_confined,
                 self.verifier_rejects_the_program, self.removal]
 
@@ -127,9 +128,21 @@ class Test:
         expect(self.enforce(self.flags)[0] == 0, "the unit may not start")
         expect(self.outbound(group=self.group) == REFUSED, "the unit is not confined")
 
-    def enforce(self, flags):
+    def instance_starts_without_helper(self):
+        template, instance = (UNIT.replace(".service", f"@{name}.service") for name in ("", "1"))
+        self.steer("egress", "mesh", template)
+        self.steer("generate", self.host.path("units"))
+        expect(Path(self.host.path("units", f"{template}.d", "meshd-steer.conf")).exists(), "no drop-in")
+        group = self.units.group(instance)
+        status, _, error = self.enforce(self.flags[:2], instance)  # without control groups
+        expect(status == 255 and f"egress open {template}" in error, f"{status}: {error}")
+        expect(self.enforce(self.flags, instance)[0] == 0, "the instance may not start")
+        expect(self.outbound(group=group) == REFUSED, "the instance is not confined")
+        self.steer("egress", "open", template)
+
+    def enforce(self, flags, unit=UNIT):
         """In a PID namespace, where this host's network is that of process 1."""
-        command = [self.a.programs.steer, "enforce", UNIT, *self.a.steer_place, *flags]
+        command = [self.a.programs.steer, "enforce", unit, *self.a.steer_place, *flags]
         return self.host.run(["unshare", "--pid", "--fork", "--mount-proc", *command], check=False)
 
     def all_blocked(self):

@@ -1,6 +1,6 @@
 // Connections that are addressed to one instance instead of its service: to an instance's mesh address, or by
-// capture to a service with DialedDirectly. Both arrive at an address in the service's model::InstanceBlock.
-// Pure; any thread.
+// capture with DialedDirectly or of a secondary address. Both arrive at an address in the service's
+// model::InstanceBlock. Pure; any thread.
 #pragma once
 
 #include <memory>

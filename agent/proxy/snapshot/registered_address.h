@@ -12,6 +12,7 @@ namespace mesh::proxy {
 struct RegisteredAddress {
   net::Address address;  // where an instance can be dialled past the mesh
   net::Address mesh;     // where its service is dialled in the mesh; with DialedDirectly, the instance
+  bool secondary = false;  // a tagged or floating address: it is captured, but egress policies do not allow it
 
   friend auto operator<=>(const RegisteredAddress&, const RegisteredAddress&) = default;
 };

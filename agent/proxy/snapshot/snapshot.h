@@ -44,6 +44,10 @@
 #include "net/socket/socket_access.h"
 #include "net/tls/grace.h"
 
+namespace mesh::model {
+class Catalog;
+}  // namespace mesh::model
+
 namespace mesh::model::openapi {
 class Contract;
 }  // namespace mesh::model::openapi
@@ -83,7 +87,7 @@ struct MeshEndpoint {
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
   friend bool operator==(const MeshEndpoint&, const MeshEndpoint&) = default;
 };
-// A registered address of a service with DialedDirectly.
+// A registered address of an instance with DialedDirectly, or a secondary address.
 struct DirectAddress {
   net::Address registered;
   model::InstanceHash instance = model::kAnyInstance;
@@ -99,7 +103,7 @@ struct ServiceEndpoints {
   std::set<std::string, std::less<>> http_ports{};  // by name: every instance in use says that HTTP is spoken there
   std::set<std::string, std::less<>> grpc_ports{};  // of these: every instance says gRPC
   std::shared_ptr<const model::ServiceHttp> http{};  // what is declared, retry_on filled in; null: nothing
-  std::vector<DirectAddress> direct{};  // empty without DialedDirectly
+  std::vector<DirectAddress> direct{};  // captured connections to these are not balanced
   // Of an imported service: the peer's default subset, which gets all calls that are not for one instance.
   std::shared_ptr<const model::RouteTarget> default_target{};
   model::InboundLimits inbound_limits{};  // of instances whose sidecar does not override them; for `explain`
@@ -156,6 +160,21 @@ struct ExposedPath {
   friend bool operator==(const ExposedPath&, const ExposedPath&) = default;
 };
 
+// Of an instance with preserve_client_ip.
+struct ClientIpSetting {
+  net::IpAddress own_ip{};      // of its pod, or else of its node
+  bool in_namespace = false;    // it is on this host, though its address is not the host's
+  bool at_any_address = false;  // it declares no address, so loopback stands for own_ip
+
+  friend bool operator==(const ClientIpSetting&, const ClientIpSetting&) = default;
+};
+
+// What determines the addresses of callers (auth/client_ip.h).
+struct CallerDirectory {
+  std::shared_ptr<const model::Catalog> catalog;  // only its instances are current
+  net::IpAddress node_ip{};
+};
+
 struct LocalInstance {
   std::string id;
   std::string service;
@@ -175,6 +194,7 @@ struct LocalInstance {
   std::vector<ExposedPath> exposed{};
   bool has_filters = false;    // in ProxySnapshot::service_filters
   bool requires_http = false;  // they can reject requests, so opaque connections must not bypass them
+  std::optional<ClientIpSetting> client_ip{};
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -213,6 +233,8 @@ struct ServiceBind {
   // rejected if that is empty. If `to` is empty, the listener receives connections to mesh addresses.
   net::SharedFd socket{};
   std::string container{};  // for messages
+  net::IpAddress container_ip{};  // 0.0.0.0 if it is unknown
+  bool reports_container_ip = false;  // it replaces the address of the listener's clients, also towards other hosts
   bool any_port = false;    // every port of a mesh address leads to the service, as in Consul's transparent mode
   // Set for a listener that leads to this local instance of `owner`; `to` is then unused. It is the instance's
   // direct port or, if exposed_port is not 0, serves the exposed paths with that listener port.
@@ -314,6 +336,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const std::vector<ServiceBind>> binds;
   std::shared_ptr<const model::IntentionRules> rules;
   std::shared_ptr<const NodeNames> node_names;
+  std::shared_ptr<const CallerDirectory> callers;  // null unless an instance has client_ip
   std::shared_ptr<const RemovedNodes> removed;
   std::shared_ptr<const RevokedCertificates> revoked;
   std::shared_ptr<const Identities> identities;

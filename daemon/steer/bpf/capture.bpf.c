@@ -14,7 +14,9 @@
 #define ADDRESSES_MAX 66000
 #define CAPTURES_MAX 64
 #define CALLERS_MAX (2 * CAPTURES_MAX + 4)
+#define CGROUPS_MAX 16384  // each instance of a template has an entry
 #define CGROUP_LEVELS_MAX 32
+#define CAPTURE_ONLY 0x10000  // in the port of a key of `addresses`: egress policies do not allow the address
 #define CAPTURE_NEVER 1  // of a caller_rule
 #define CAPTURE_ALWAYS 2
 
@@ -54,10 +56,11 @@ struct caller_rule {
 // By id of the control group. Of those that hold a program the deepest that says something decides, before its user.
 struct {
   __uint(type, BPF_MAP_TYPE_HASH);
-  __uint(max_entries, CALLERS_MAX);
+  __uint(max_entries, CGROUPS_MAX);
+  __uint(map_flags, BPF_F_NO_PREALLOC);
   __type(key, __u64);
   __type(value, struct caller_rule);
-} groups SEC(".maps");
+} cgroups SEC(".maps");
 
 struct {
   __uint(type, BPF_MAP_TYPE_HASH);
@@ -164,7 +167,7 @@ static __always_inline struct caller_rule rule_of_caller(void) {
     const __u64 group = bpf_get_current_ancestor_cgroup_id(level);
     if (group == 0) break;
     stack_word key = group;
-    override(&rule, lookup(&groups, &key));
+    override(&rule, lookup(&cgroups, &key));
   }
   return rule;
 }
@@ -216,11 +219,18 @@ static __always_inline int judge(struct bpf_sock_addr* call, const struct addres
   stack_word address[] = {pair(dialled->ip[0], dialled->ip[1]), pair(dialled->ip[2], dialled->ip[3]),
                           pair(dialled->port, 0)};
   const struct mesh_address* known = lookup(&addresses, address);
-  if (!known) return rule.egress ? may_leave(call, dialled, rule.egress) : 1;
-  if (known->ip && rule.capture == CAPTURE_ALWAYS && call->protocol == IPPROTO_TCP) {
-    *to = *known;
-    lead(call, dialled, to);
+  const int captured = rule.capture == CAPTURE_ALWAYS && call->protocol == IPPROTO_TCP;
+  if (known) {
+    if (captured) *to = *known;
+  } else {
+    address[2] = pair(dialled->port | CAPTURE_ONLY, 0);
+    if (captured) {
+      const struct mesh_address* secondary = lookup(&addresses, address);
+      if (secondary) *to = *secondary;
+    }
+    if (!to->ip) return rule.egress ? may_leave(call, dialled, rule.egress) : 1;
   }
+  if (to->ip) lead(call, dialled, to);
   return 1;
 }
 

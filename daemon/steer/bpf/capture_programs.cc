@@ -2,7 +2,6 @@
 
 #include <arpa/inet.h>
 #include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <bpf/bpf.h>
@@ -29,11 +28,9 @@ namespace {
 
 struct Hook {
   const char* name;  // of the program's function
-  bpf_attach_type type;
 };
 // What tells the dialled address comes first: nobody is led without it.
-constexpr Hook kHooks[] = {{"getpeername4", BPF_CGROUP_INET4_GETPEERNAME}, {"getpeername6", BPF_CGROUP_INET6_GETPEERNAME},
-                           {"connect4", BPF_CGROUP_INET4_CONNECT}, {"connect6", BPF_CGROUP_INET6_CONNECT}};
+constexpr Hook kHooks[] = {{"getpeername4"}, {"getpeername6"}, {"connect4"}, {"connect6"}};
 
 std::string link_name(const Hook& hook) { return fmt::format("link_{}", hook.name); }
 
@@ -63,27 +60,11 @@ Trouble set_network(const bpf_object* object) {
   return {Fault::Failed, fmt::format("{} failed", kWhat), "run meshd-steer in a control group below --cgroup-dir"};
 }
 
-// Of the control group that a pinned link is attached to; 0: none any more.
-std::uint64_t group_of(int link) {
-  bpf_link_info info{};
-  std::uint32_t size = sizeof info;
-  return bpf_obj_get_info_by_fd(link, &info, &size) == 0 && info.type == BPF_LINK_TYPE_CGROUP ? info.cgroup.cgroup_id : 0;
-}
-
 Trouble attach(const bpf_object* object, const Hook& hook, const std::string& pin, int root) {
   const bpf_program* program = bpf_object__find_program_by_name(object, hook.name);
   if (program == nullptr) return {Fault::Failed, fmt::format("the built-in capture has no function {}", hook.name), ""};
-  struct stat status {};
-  if (fstat(root, &status) != 0) return kernel_trouble("the root of the control groups", errno);
-  if (const UniqueFd old(bpf_obj_get(pin.c_str())); old) {
-    if (group_of(old.get()) == status.st_ino && bpf_link_update(old.get(), bpf_program__fd(program), nullptr) == 0) return {};
-    bpf_link_detach(old.get());
-    ::unlink(pin.c_str());
-  }
-  const UniqueFd link(bpf_link_create(bpf_program__fd(program), root, hook.type, nullptr));
-  if (!link) return kernel_trouble(fmt::format("attaching {} to the control groups", hook.name), errno);
-  if (bpf_obj_pin(link.get(), pin.c_str()) == 0) return {};
-  return kernel_trouble(fmt::format("pinning {}", pin), errno);
+  UniqueFd link;
+  return attach_to_cgroup(*program, root, pin, link);
 }
 
 }  // namespace
@@ -110,14 +91,19 @@ Trouble CapturePrograms::put(const Rules& rules, const std::string& cgroup_root)
   if (Trouble failed = load_over_pins("the capture programs", compiled_for_this_kernel(), folder_, object); failed.any()) return failed;
   if (Trouble failed = rules.all_addresses ? make_equal(pin("addresses"), rules.addresses) : put_all(pin("addresses"), rules.addresses); failed.any()) return failed;
   if (Trouble failed = EgressGuard(bpf_folder_).put(rules.egress); failed.any()) return failed;
+  // The programs of releases up to 0.3.0 read a smaller map. Its successor must be full before it takes over.
+  const std::string released_groups = pin("groups");
+  if (::access(released_groups.c_str(), F_OK) == 0)
+    if (Trouble failed = put_callers(rules.callers); failed.any()) return failed;
   for (const Hook& hook : kHooks)
     if (Trouble failed = attach(object.get(), hook, pin(link_name(hook)), root.get()); failed.any()) return failed;
+  ::unlink(released_groups.c_str());
   if (Trouble failed = set_network(object.get()); failed.any()) return failed;
   return put_callers(rules.callers);
 }
 
 Trouble CapturePrograms::put_callers(const Callers& callers) {
-  if (Trouble failed = make_equal(pin("groups"), callers.groups); failed.any()) return failed;
+  if (Trouble failed = make_equal(pin("cgroups"), callers.groups); failed.any()) return failed;
   return make_equal(pin("users"), callers.users);
 }
 
@@ -125,7 +111,7 @@ Status CapturePrograms::remove() {
   std::error_code failure;
   if (!std::filesystem::exists(folder_, failure)) return {};
   for (const Hook& hook : kHooks)
-    if (const UniqueFd link(bpf_obj_get(pin(link_name(hook)).c_str())); link && group_of(link.get()) != 0)
+    if (const UniqueFd link(bpf_obj_get(pin(link_name(hook)).c_str())); link && cgroup_of_link(link.get()) != 0)
       if (bpf_link_detach(link.get()) != 0) return io_error(fmt::format("detaching {}", hook.name), errno);
   std::filesystem::remove_all(folder_, failure);
   ::rmdir(bpf_folder_.c_str());  // where nothing else of ours is in it
@@ -139,7 +125,7 @@ Result<std::optional<CaptureCounts>> CapturePrograms::counts() const {
   if (!addresses || !total) return std::optional<CaptureCounts>();
   // A failed load leaves the maps pinned.
   for (const Hook& hook : kHooks)
-    if (const UniqueFd link(bpf_obj_get(pin(link_name(hook)).c_str())); !link || group_of(link.get()) == 0) return std::optional<CaptureCounts>();
+    if (const UniqueFd link(bpf_obj_get(pin(link_name(hook)).c_str())); !link || cgroup_of_link(link.get()) == 0) return std::optional<CaptureCounts>();
   CaptureCounts counts;
   for (const DialledAddress& address : keys_of<DialledAddress>(addresses))
     if (MeshTarget to; bpf_map_lookup_elem(addresses.get(), &address, &to) == 0 && to.ip != 0) ++counts.addresses;

@@ -19,6 +19,8 @@ namespace mesh::steer {
 
 // Keys and values as capture.bpf.c has them.
 struct DialledAddress {
+  static constexpr std::uint32_t kCaptureOnly = 1U << 16;  // in `port`: egress policies do not allow the address
+
   std::array<std::uint32_t, 4> ip{};
   std::uint32_t port = 0;
   static DialledAddress of(const net::Address& address);

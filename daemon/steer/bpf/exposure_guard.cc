@@ -4,6 +4,7 @@
 #include <array>
 #include <map>
 
+#include "base/hash.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/bpf/bpf_map.h"
 #include "daemon/steer/network_key.h"
@@ -19,6 +20,7 @@ namespace {
 struct Caller {
   std::uint32_t port = 0;
   std::array<std::uint8_t, 16> ip{};
+  friend auto operator<=>(const Caller&, const Caller&) = default;
 };
 enum class Rule : std::uint32_t { Refuse = 1, Count, Pass };
 
@@ -47,11 +49,20 @@ Status ExposureGuard::put_map(const std::vector<agent::GuardedPort>& ports) cons
   if (const auto program = SkLookup(bpf_folder_).status(); !program.ok() || !program->attached)
     return error(Code::Precondition, "the sk_lookup program is not attached");
   std::map<NetworkKey, Rule> rules;
+  std::map<Caller, std::uint32_t> overrides;
   for (const agent::GuardedPort& port : ports) {
-    rules[{.owner = port.port}] = rules[NetworkKey::all_ipv4(port.port)] = port.exposure == model::Exposure::Count ? Rule::Count : Rule::Refuse;
-    for (const net::IpNetwork& network : port.exceptions) rules[NetworkKey::of(port.port, network)] = Rule::Pass;
+    std::uint32_t owner = port.port;
+    if (port.address) {  // a hash, so that an update does not move the rules of other addresses
+      owner |= static_cast<std::uint32_t>(1 + (xxh3_64(port.address->to_string()) % 0xffff)) << 16;
+      while (rules.contains({.owner = owner}) || owner == port.port) owner += 1U << 16;
+      overrides[{port.port, NetworkKey::of(0, network_of_one(*port.address)).ip}] = owner;
+    }
+    const Rule rule = port.exposure == model::Exposure::Open ? Rule::Pass : port.exposure == model::Exposure::Count ? Rule::Count : Rule::Refuse;
+    rules[{.owner = owner}] = rules[NetworkKey::all_ipv4(owner)] = rule;
+    for (const net::IpNetwork& network : port.exceptions) rules[NetworkKey::of(owner, network)] = Rule::Pass;
   }
-  return status_of(make_equal(folder_ + "/guards", rules));
+  MESH_TRY_STATUS(status_of(make_equal(folder_ + "/guards", rules)));
+  return status_of(make_equal(folder_ + "/guard_overrides", overrides));
 }
 
 std::vector<Outsider> ExposureGuard::outsiders() const {

@@ -47,6 +47,7 @@ struct {
 
 // The same numbers stand in exposure_guard.cc.
 #define GUARD_ENTRIES_MAX 32768
+#define GUARD_OVERRIDES_MAX 256
 #define OUTSIDERS_MAX 1024
 enum guard_rule { GUARD_REFUSE = 1, GUARD_COUNT, GUARD_PASS };
 
@@ -69,6 +70,14 @@ struct {
   __type(value, __u32);
 } guards SEC(".maps");
 
+// By port and local address: the number that replaces the port in `guards`. Its rules are never stricter than the port's.
+struct {
+  __uint(type, BPF_MAP_TYPE_HASH);
+  __uint(max_entries, GUARD_OVERRIDES_MAX);
+  __type(key, struct caller);
+  __type(value, __u32);
+} guard_overrides SEC(".maps");
+
 // Connections by port and source. The one seen least lately makes room.
 struct {
   __uint(type, BPF_MAP_TYPE_LRU_HASH);
@@ -76,6 +85,14 @@ struct {
   __type(key, struct caller);
   __type(value, __u64);
 } outsiders SEC(".maps");
+
+// Not 0 once the placeholders of client.bpf.c have local routes. No other host can connect from them then.
+struct {
+  __uint(type, BPF_MAP_TYPE_ARRAY);
+  __uint(max_entries, 1);
+  __type(key, __u32);
+  __type(value, __u32);
+} client_routes SEC(".maps");
 
 static __always_inline void count(__u32 what) {
   __u64* counter = lookup32(&counters, what);
@@ -113,17 +130,48 @@ static __always_inline int caller_of(const struct bpf_sk_lookup* packet, struct 
   return other != 0 && (caller->ip[0] | caller->ip[1] | caller->ip[2] | caller->ip[3]) != 0;
 }
 
+// Null if the dialed address has no rules of its own.
+static __always_inline const __u32* override_of(const struct bpf_sk_lookup* packet) {
+  // Volatile, or the compiler would select between the two families' fields by pointer, which the verifier rejects.
+  const volatile struct bpf_sk_lookup* fields = packet;
+  stack_word key[] = {pair(fields->local_port, 0), pair(0, bpf_htonl(0xffff)), pair(fields->local_ip4, 0)};
+  if (fields->family != FAMILY_IPV4) {
+    key[0] = pair(fields->local_port, fields->local_ip6[0]);
+    key[1] = pair(fields->local_ip6[1], fields->local_ip6[2]);
+    key[2] = pair(fields->local_ip6[3], 0);
+  }
+  return lookup(&guard_overrides, key);
+}
+
+// The agent connects from 247.0.0.1 or 100:0:0:1::1 to a service with preserve_client_ip. The latter is exempt
+// without a route only where IPv6 is disabled.
+static __always_inline int is_agent_for_client(const struct caller* from) {
+  const __u32 not_v4 = from->ip[0] | from->ip[1] | (from->ip[2] ^ bpf_htonl(0xffff)) | (from->ip[3] ^ bpf_htonl(0xf7000001));
+  const __u32 not_v6 = (from->ip[0] ^ bpf_htonl(0x01000000)) | (from->ip[1] ^ bpf_htonl(1)) | from->ip[2] | (from->ip[3] ^ bpf_htonl(1));
+  if (not_v4 && not_v6) return 0;
+  const __u32* routed = lookup32(&client_routes, 0);
+  return routed && *routed;
+}
+
 static __always_inline int guard(const struct bpf_sk_lookup* packet) {
   if (packet->protocol != IPPROTO_TCP) return SK_PASS;
   struct caller from;
-  if (!caller_of(packet, &from)) return SK_PASS;
+  if (!caller_of(packet, &from) || is_agent_for_client(&from)) return SK_PASS;
   stack_word guarded[] = {pair(8 * sizeof from, from.port), pair(from.ip[0], from.ip[1]),
                           pair(from.ip[2], from.ip[3])};
   const __u32* rule = lookup(&guards, guarded);
   if (!rule || *rule == GUARD_PASS) return SK_PASS;
+  stack_word verdict = *rule;
   stack_word caller[] = {pair(from.port, from.ip[0]), pair(from.ip[1], from.ip[2]), pair(from.ip[3], 0)};
+  const __u32* number = override_of(packet);
+  if (number) {
+    guarded[0] = pair(8 * sizeof from, *number);
+    const __u32* milder = lookup(&guards, guarded);
+    if (milder) verdict = *milder;
+  }
+  if (verdict == GUARD_PASS) return SK_PASS;
   increment(&outsiders, caller);
-  return *rule == GUARD_COUNT ? SK_PASS : SK_DROP;
+  return verdict == GUARD_COUNT ? SK_PASS : SK_DROP;
 }
 
 SEC("sk_lookup")

@@ -46,7 +46,8 @@ std::string policy_jump(const std::string& match, const CallerRule& rule) {
 Status nft_block_egress(const CapturePrograms::Rules& rules, const net::CgroupTree& tree) {
   std::vector<net::Address> addresses;
   addresses.reserve(rules.addresses.size());
-  for (const auto& entry : rules.addresses) addresses.push_back(entry.first.address());
+  for (const auto& [key, target] : rules.addresses)
+    if ((key.port & DialledAddress::kCaptureOnly) == 0) addresses.push_back(key.address());
   std::string chains = fmt::format(kEgressChains, kNftEgressTable, kFreeEgress) +
                        nft_address_commands(kNftEgressTable, addresses);
   for (const EgressPolicy& policy : rules.egress) chains += policy_chain(policy);

@@ -5,6 +5,7 @@
 #include <fmt/core.h>
 
 #include "base/telemetry/log.h"
+#include "daemon/steer/network_key.h"
 #include "daemon/steer/nft/nftables.h"
 
 namespace mesh::steer {
@@ -39,13 +40,21 @@ add rule {0} before_nat {1} fib daddr type local jump counted_ports
 constexpr std::string_view kOutsideSyn = "iif != lo tcp flags & (syn | ack) == syn";
 
 std::string port_rules(const agent::GuardedPort& port) {
-  const bool deny = port.exposure != model::Exposure::Count;
-  const std::string rule = fmt::format("add rule {} {} tcp dport {}", kNftExposureTable,
-                                       deny ? "denied_ports" : "counted_ports", port.port);
+  const std::string address = port.address ? nft_match("daddr", network_of_one(*port.address)) + " " : "";
   std::string out;
-  for (const net::IpNetwork& network : port.exceptions)
-    out += fmt::format("{} {} return\n", rule, nft_match("saddr", network));
-  return out + fmt::format("{} jump {}\n", rule, deny ? "deny" : "record");
+  for (const model::Exposure chain : {model::Exposure::Mesh, model::Exposure::Count}) {
+    const bool deny = chain == model::Exposure::Mesh;
+    const std::string rule = fmt::format("add rule {} {} {}tcp dport {}", kNftExposureTable,
+                                         deny ? "denied_ports" : "counted_ports", address, port.port);
+    if (port.exposure == chain) {
+      for (const net::IpNetwork& network : port.exceptions)
+        if (!port.address || port.address->is_v4() == network.ip.is_v4())  // nft rejects mixed families
+          out += fmt::format("{} {} return\n", rule, nft_match("saddr", network));
+      out += fmt::format("{} jump {}\n", rule, deny ? "deny" : "record");
+    }
+    if (port.address) out += rule + " return\n";
+  }
+  return out;
 }
 
 // An element is listed as "ADDRESS . PORT counter packets N bytes N", with its expiry before or after the
@@ -66,7 +75,9 @@ void parse_outsiders(const std::string& listing, std::vector<Outsider>& found) {
 Status nft_guard(const std::vector<agent::GuardedPort>& ports) {
   if (ports.empty()) return nft_delete_table(kNftExposureTable);
   std::string rules = fmt::format(kGuardChains, kNftExposureTable, kOutsideSyn);
-  for (const agent::GuardedPort& port : ports) rules += port_rules(port);
+  for (const bool overrides : {true, false})
+    for (const agent::GuardedPort& port : ports)
+      if (port.address.has_value() == overrides) rules += port_rules(port);
   const auto complete = nft_run(rules + fmt::format(kBeforeNat, kNftExposureTable, kOutsideSyn));
   if (complete.ok()) return {};
   // Kernels before 5.9 cannot reject packets in the prerouting hook.

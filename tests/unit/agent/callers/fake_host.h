@@ -14,6 +14,7 @@ namespace mesh::agent {
 struct FakeHost {
   std::map<std::string, uid_t> users;
   std::map<std::uint16_t, net::SocketFacts> listeners;  // by port
+  std::vector<AddressListener> addresses;               // for every port
   TempDir cgroup_root = TempDir::make().value();
   int cgroup_reads = 0;
   int listener_reads = 0;
@@ -40,6 +41,7 @@ class FakeHostView final : public HostView {
     if (const auto found = host_->listeners.find(where.port); found != host_->listeners.end()) return found->second;
     return error(Code::NotFound, "nobody listens");
   }
+  std::vector<AddressListener> listeners_on(std::uint16_t) override { return host_->addresses; }
   net::CgroupTree cgroups() override {
     ++host_->cgroup_reads;
     return net::CgroupTree::read(host_->cgroup_root.path());

@@ -71,6 +71,85 @@ TEST_CASE("a written unit is its cgroup and all below; it follows a restart, and
   EXPECT_EQ(world.who({.uid = 5, .cgroup = first}), "node");
 }
 
+TEST_CASE("a template ranks below a rule for one instance and above a rule for its slice") {
+  World world;
+  world.add("pool", 1, unit("my-worker@.service"));
+  world.add("first", 2, unit("my-worker@1.service"));
+  world.look();
+  EXPECT_EQ(world.note("pool-0"), "no instance of my-worker@.service is running");
+  const std::string slice = "system.slice/system-my\\x2dworker.slice";
+  EXPECT_EQ(world.last.rules->rules()[1].folder, world.host->cgroup_root.file(slice + "/my-worker@1.service"));
+  world.add("slice", 3, {.unit = {}, .cgroup = slice, .user = "5", .exe = {}});
+  const auto first = world.host->cgroup(slice + "/my-worker@1.service");
+  const auto second = world.host->cgroup(slice + "/my-worker@2.service/child");
+  const auto guest = world.host->cgroup(slice + "/guest.service");
+  world.look();
+  EXPECT_EQ(world.who({.uid = 5, .cgroup = first}), "first");
+  EXPECT_EQ(world.who({.uid = 5, .cgroup = second}), "pool");
+  EXPECT_EQ(world.who({.uid = 5, .cgroup = guest}), "slice");
+}
+
+// A closed service on port 80 of a host with a floating address and a container bridge.
+struct Multihomed : World {
+  explicit Multihomed(model::ProcessMatch rule = {}, const std::string& tagged = {}) {
+    model::Node node;
+    node.address = "10.0.0.1";
+    model::ServiceDefinition web;
+    web.name = "web";
+    web.port = 80;
+    web.exposure = model::Exposure::Mesh;
+    if (!tagged.empty()) web.tagged_addresses["vip"].address = tagged;
+    add("web", 80, std::move(rule));
+    services[0].addresses = declared_addresses(node, model::instance_of(web, {}), "");
+  }
+  // "SECONDARY... / FOREIGN...", with `own` on loopback and the node's address, and `other` on the rest.
+  std::string sort(const std::optional<net::SocketFacts>& own, const std::optional<net::SocketFacts>& other) {
+    host->listeners.clear();
+    if (own) host->listeners[80] = *own;
+    const auto on = [](const char* ip, const char* interface) { return net::AssignedAddress{*net::IpAddress::parse(ip), interface, false}; };
+    host->addresses = {{on("127.0.0.1", "lo"), own}, {on("10.0.0.1", "eth0"), own}, {on("10.0.0.50", "eth0:1"), other},
+                       {on("fe80::1", "eth0"), other}, {on("172.17.0.1", "docker0"), other}};
+    look();
+    std::string out;
+    for (const net::Address& at : last.addresses.at("web-0").secondary) out += at.ip.to_string() + " ";
+    out += "/";
+    for (const net::Address& at : last.addresses.at("web-0").foreign) out += " " + at.ip.to_string();
+    return out;
+  }
+};
+
+constexpr net::SocketFacts kOnWildcard{.uid = 5, .inode = 1, .cgroup_id = 7, .wildcard = true};
+constexpr net::SocketFacts kOnOneAddress{.uid = 5, .inode = 2, .cgroup_id = 7, .wildcard = false};
+constexpr net::SocketFacts kOtherApplication{.uid = 6, .inode = 3, .cgroup_id = 8, .wildcard = false};
+
+TEST_CASE("a wildcard listener has the floating addresses of the node's interface, also while it restarts") {
+  Multihomed world;
+  EXPECT_EQ(world.sort({}, {}), "/");
+  EXPECT_EQ(world.sort(kOnWildcard, kOnWildcard), "10.0.0.50 /");
+  EXPECT_EQ(world.sort({}, {}), "10.0.0.50 /");
+  EXPECT_EQ(world.sort({}, kOtherApplication), "/");
+  EXPECT_EQ(world.sort(kOnOneAddress, {}), "/");
+}
+
+TEST_CASE("a tagged address is secondary only while the host has it, and is never foreign") {
+  EXPECT_EQ(Multihomed({}, "172.17.0.1").sort(kOnOneAddress, {}), "172.17.0.1 /");
+  EXPECT_EQ(Multihomed({}, "192.0.2.1").sort(kOnOneAddress, {}), "/");
+  EXPECT_EQ(Multihomed({}, "172.17.0.1").sort(kOnOneAddress, kOtherApplication), "/ 10.0.0.50");
+}
+
+TEST_CASE("an address is foreign only if its listener cannot be the service's") {
+  EXPECT_EQ(Multihomed().sort(kOnOneAddress, kOtherApplication), "/ 10.0.0.50 172.17.0.1");
+  net::SocketFacts other = kOnOneAddress;
+  other.inode = 4;
+  EXPECT_EQ(Multihomed().sort(kOnOneAddress, other), "/");
+  other = kOtherApplication;
+  other.wildcard = true;
+  EXPECT_EQ(Multihomed().sort(kOnOneAddress, other), "/");
+  EXPECT_EQ(Multihomed(user("6")).sort(kOnOneAddress, kOtherApplication), "/");
+  EXPECT_EQ(Multihomed(user("5")).sort({}, kOtherApplication), "/ 10.0.0.50 172.17.0.1");
+  EXPECT_EQ(Multihomed(unit("web.service")).sort({}, kOtherApplication), "/");  // its cgroup is newer than the look
+}
+
 TEST_CASE("unit and user both hold or the rule does not; the narrowest of several rules decides") {
   World world;
   world.host->users = {{"shop", 1000}};

@@ -1,6 +1,7 @@
 #include "agent/capture/exposure.h"
 #include "agent/state/local_config.h"
 #include "agent/capture/registered_feed.h"
+#include "agent/doctor/balanced_capture.h"
 #include "model/catalog/tables.h"
 #include "tests/test.h"
 
@@ -194,6 +195,77 @@ TEST_CASE("a shared port admits only the networks that all of its services admit
   const auto ports = guarded_ports({guarded_service("a", 80, {"10.0.0.0/8", "fd00::/8"}),
                                     guarded_service("b", 80, {"10.9.0.0/16", "192.0.2.1"})});
   EXPECT(ports.at(0).exceptions == std::vector{*net::IpNetwork::parse("10.9.0.0/16")});
+}
+
+TEST_CASE("only exposure_scope: service spares another application, and not from the guards of other services") {
+  const net::Address other = *net::Address::parse("10.0.0.50:80");
+  const AddressesByInstance found{{"a", {.secondary = {}, .foreign = {other}}}};
+  std::vector services{guarded_service("a", 80, {})};
+  EXPECT_EQ(guarded_ports(services, found).size(), 1u);
+  services[0].exposure_scope = model::ExposureScope::Service;
+  EXPECT_EQ(guarded_ports(services).size(), 1u);
+  EXPECT(guarded_ports(services, found) == std::vector<GuardedPort>{{80, model::Exposure::Mesh, {}, {}}, {80, model::Exposure::Open, {}, other.ip}});
+  services.push_back(guarded_service("b", 80, {"10.9.0.0/16"}));
+  EXPECT(guarded_ports(services, found).at(1) == GuardedPort{80, model::Exposure::Mesh, {*net::IpNetwork::parse("10.9.0.0/16")}, other.ip});
+}
+
+TEST_CASE("overrides and secondary addresses are written as lines that a released helper ignores") {
+  const net::Address floating = *net::Address::parse("10.0.0.50:80");
+  const Registered registered{.addresses = {{floating, *net::Address::parse("127.128.0.5:80"), true}},
+                              .guards = {{80, model::Exposure::Mesh, {}, {}}, {80, model::Exposure::Open, {}, floating.ip}}};
+  const std::string text = to_text(registered);
+  EXPECT_EQ(text, "guard 80 mesh\nagent /override 10.0.0.50 80 open\nagent /secondary 10.0.0.50:80 127.128.0.5:80\nagent \n");
+  const auto back = parse_registered(text);
+  REQUIRE(back.ok());
+  EXPECT_EQ(back->agent_cgroup, "");
+  EXPECT(back->addresses == registered.addresses);
+  EXPECT(back->guards == registered.guards);
+  for (const char* line : {"agent /override x 80 open\n", "agent /override 10.0.0.1 80\n", "agent /secondary 10.0.0.1:80\n"})
+    EXPECT_FALSE(parse_registered(line).ok());
+}
+
+RowChange redis(const model::NodeId& on, bool dialed_directly) {
+  model::ServiceDefinition made;
+  made.name = "redis";
+  made.port = 6379;
+  made.dialed_directly = dialed_directly;
+  return {model::kTableInstances, model::key_on_node(on, made.name), encode(model::instance_of(made, on))};
+}
+
+RowChange redis_defaults(bool dialed_directly) {
+  model::ConfigEntry entry;
+  entry.kind = model::ConfigKind::ServiceDefaults;
+  entry.name = "redis";
+  entry.transparent_proxy.dialed_directly = dialed_directly;
+  return {model::kTableConfig, model::config_key(entry.kind, entry.name), encode(entry)};
+}
+
+TEST_CASE("a definition's dialed_directly applies to its own address, and doctor names services without it") {
+  World world;
+  world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), redis(kOne, false), name("redis", "127.128.1.5", {6379})});
+  EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
+  world.apply({redis(kTwo, true)});
+  const net::Address service = *net::Address::parse("127.128.1.5:6379");
+  EXPECT(world.feed.addresses().at(0).mesh == service);
+  EXPECT(world.feed.addresses().at(1).mesh != service);
+  EXPECT(doctor::balanced_capture_findings(world.catalog).at(0).what.ends_with("another instance of redis"));
+  world.apply({redis(kOne, true)});
+  EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
+  world.apply({redis(kOne, false), redis_defaults(false)});
+  EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
+  EXPECT(world.feed.addresses().at(1).mesh != service);
+}
+
+TEST_CASE("doctor names released agents, which know dialed_directly only from config entries") {
+  World world;
+  world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), redis(kOne, true), redis(kTwo, true), name("redis", "127.128.1.5", {6379})});
+  EXPECT(doctor::older_caller_findings(world.catalog).empty());
+  model::Node released = *world.catalog.node(kTwo);
+  released.version = "0.3.0";
+  world.apply({{model::kTableNodes, Bytes(kTwo.text()), encode(released)}});
+  EXPECT(doctor::older_caller_findings(world.catalog).at(0).what.starts_with("connections captured on host-10.0.0.2 ignore"));
+  world.apply({redis_defaults(true)});
+  EXPECT(doctor::older_caller_findings(world.catalog).empty());
 }
 
 TEST_CASE("a configuration with too many guarded ports is rejected") {

@@ -16,9 +16,10 @@ struct FieldClasses {
 
 const std::map<std::string_view, FieldClasses> kClasses{
     {"ServiceDefinition",
-     {"address port direct_port", "id name exposure exposure_except netns library_mode",
+     {"address port direct_port", "id name exposure exposure_except exposure_scope netns library_mode",
       "tags tagged_addresses meta weights enable_tag_override ports process upstreams timeouts "
-      "proxy_protocol limits ingress protocol check checks token tls http kind proxy connect"}},
+      "dialed_directly preserve_client_ip proxy_protocol limits ingress protocol check checks token tls http kind proxy "
+      "connect"}},
     {"ServiceAddress", {"address port", "", ""}},
     {"ServicePort", {"port", "", "name protocol mesh_port"}},
     {"ProcessMatch", {"unit cgroup user", "", "exe"}},
@@ -62,7 +63,7 @@ std::string unclassified(const MessageTable& table) {
   if (found == kClasses.end()) return fmt::format("{} ", table.name);
   std::string missing;
   for (const FieldRow& row : table.rows) {
-    if (lists(found->second.authorized, row.name)) continue;
+    if (row.has(kFilesOnly) || lists(found->second.authorized, row.name)) continue;
     if (!lists(found->second.claims, row.name) && !lists(found->second.free, row.name))
       missing += fmt::format("{}.{} ", table.name, row.name);
     if (row.element->message != nullptr) missing += unclassified(row.element->message());

@@ -157,6 +157,21 @@ RowChange from_west(RowChange row) {
   return row;
 }
 
+TEST_CASE("of two hosts that report a floating address, the later one is listed first") {
+  World world;
+  const model::NodeId third("cccccccc-0000-4000-8000-000000000003");
+  world.apply({row_of(node(third, "host-c", "10.0.0.3"))});
+  for (const model::NodeId& holder : {kOther, third, kOther}) {
+    model::ServiceInstance row = model::instance_of(definition("db", 5432), holder);
+    row.tagged_addresses["meshd_secondary_1"] = {.address = "10.0.0.50", .port = 5432};
+    row.modify_index = world.index + 1;
+    world.apply({row_of(row)});
+    const auto endpoints = proxy::find_endpoints(*world.update(), "db");
+    EXPECT_EQ(endpoints->direct.at(0).registered.to_string(), "10.0.0.50:5432");
+    EXPECT_EQ(endpoints->direct.at(0).instance, model::instance_hash(holder.text(), row.id));
+  }
+}
+
 TEST_CASE("an endpoint has the direct port of its catalog row") {
   World world;
   model::ServiceInstance row = model::instance_of(definition("db", 5432), kOther);
