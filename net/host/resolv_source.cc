@@ -13,11 +13,6 @@
 namespace mesh::net {
 namespace {
 
-std::string resolver_file_text(const std::string& path) {
-  auto text = read_file(path, kResolvConfBytesMax);
-  return text.ok() ? std::move(*text) : std::string();
-}
-
 // In the order of NetworkManager.conf(5), where later files override earlier ones.
 std::vector<std::string> network_manager_files(const std::string& root) {
   std::vector<std::string> files;
@@ -47,7 +42,10 @@ std::string original_link_target(const std::string& root) {
 bool network_manager_owns_resolv_conf(const std::string& root) {
   std::map<std::string, std::string> settings;
   for (const std::string& path : network_manager_files(root)) {
-    std::string text = resolver_file_text(path);
+    auto file = read_file(path, kResolvConfBytesMax);
+    if (!file.ok() && file.error().code == Code::NotFound) continue;
+    if (!file.ok()) return false;  // it may say dns=none
+    std::string& text = *file;
     std::erase_if(text, [](char c) { return c == ' ' || c == '\t' || c == '\r'; });
     bool in_main = false;
     for (std::string_view rest = text; !rest.empty();) {
@@ -77,9 +75,9 @@ std::string with_current_nameservers(std::string text, const std::string& root) 
   if (std::filesystem::last_write_time(source, failure) <
       std::filesystem::last_write_time(root + kResolvConf, failure))
     return text;
-  const std::string current = resolver_file_text(source);
-  if (nameservers_of(current).empty()) return text;
-  return "nameserver " + kMeshDnsAddress.to_string() + "\n" + current;
+  const auto current = read_file(source, kResolvConfBytesMax);
+  if (!current.ok() || nameservers_of(*current).empty()) return text;
+  return "nameserver " + kMeshDnsAddress.to_string() + "\n" + *current;
 }
 
 }  // namespace mesh::net
