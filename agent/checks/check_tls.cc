@@ -30,10 +30,13 @@ Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOpti
   if (!where.ok()) return where.error();
   if (const auto ip = net::IpAddress::parse(where->host); ip.ok() && net::is_namespace_alias(*ip) && options.own_namespace != *ip)
     return error(Code::Denied, "{} is reserved for another instance's network namespace; use the application's address", where->host);
-  if (options.tls == nullptr) return net::DialTarget{*where, options.deadline};
+  net::DialTarget target{*where, options.deadline};
+  if (!options.check.socket_path.empty()) target.endpoint = net::UnixPath{options.check.socket_path};
+  if (options.tls == nullptr) return target;
   MESH_TRY(tls, options.tls->options(options.check, where->host, options.client_certificate));
   tls.alpn = std::move(options.alpn);
-  return net::DialTarget{*where, options.deadline, std::move(tls)};
+  target.tls = std::move(tls);
+  return target;
 }
 
 }  // namespace mesh::agent

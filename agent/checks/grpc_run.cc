@@ -44,12 +44,14 @@ GrpcRun::GrpcRun(const RunParts& parts, OnDone on_done)
     : where_(parts.check.grpc),
       tls_(parts.check.grpc_use_tls),
       deadline_(parts.deadline),
+      check_peer_(parts.peer_check()),
       on_done_(std::move(on_done)),
       dial_(parts.loop, dial_target(parse_host_port(std::string_view(where_).substr(0, where_.find('/'))), {parts.check, deadline_, tls_ ? &parts.tls : nullptr, {"h2"}, parts.client_certificate, parts.own_namespace}),
             [this](Result<std::unique_ptr<net::ByteStream>> connected) { ask(std::move(connected)); }) {}
 
 void GrpcRun::ask(Result<std::unique_ptr<net::ByteStream>> connected) {
   if (!connected.ok()) return finish(CheckStatus::Critical, connected.error().message);
+  if (const Status allowed = check_peer_((*connected)->remote()); !allowed.ok()) return finish(CheckStatus::Critical, allowed.error().message);
   const std::size_t slash = std::min(where_.find('/'), where_.size());
   net::RpcHttp2ChannelOptions options;
   options.authority = where_.substr(0, slash);

@@ -26,6 +26,7 @@ class GrpcRun final : public CheckRun {
   const std::string where_;
   const bool tls_;
   const MonoTime deadline_;
+  const PeerCheck check_peer_;
   OnDone on_done_;
   net::Dial dial_;
   std::unique_ptr<net::RpcHttp2Channel> channel_;

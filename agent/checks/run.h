@@ -29,6 +29,14 @@ class CheckTls;
 // Whether a check may send its request to the address that it has reached. Null: yes.
 using MayProbe = std::function<Status(const std::string& check_id, const net::Address& target)>;
 
+// Whether a check of this instance may use a Unix socket (agent/proxy/snapshot/socket_guard.h). Null: yes.
+struct SocketRules {
+  using Rule = std::function<Status(const std::string& service_id, const std::string& name)>;
+  Rule check_path{};  // without a connection
+  Rule check_peer{};  // by the name of the connected socket
+};
+using PeerCheck = std::function<Status(const net::Endpoint& peer)>;
+
 // What a run is made with. All of it outlives the run, but for the definition, which is read while it is made.
 struct RunParts {
   net::Loop& loop;
@@ -39,6 +47,12 @@ struct RunParts {
   bool client_certificate = false;  // whether the check may present check_tls.certificate
   std::optional<net::IpAddress> own_namespace{};  // the only namespace alias that the check may connect to
   MayProbe may_probe{};
+  SocketRules sockets{};
+
+  // To be called once the run has connected.
+  [[nodiscard]] PeerCheck peer_check() const {
+    return [rule = sockets.check_peer, id = check.service_id](const net::Endpoint& peer) { return rule && peer.is_unix() ? rule(id, peer.unix_path()) : Status(); };
+  }
 };
 
 // Agent loop. A run reports once, by its deadline, never from inside its constructor. Destroying it cancels; it may not be

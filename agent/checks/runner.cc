@@ -9,6 +9,7 @@
 #include "agent/checks/docker_run.h"
 #include "agent/checks/grpc_run.h"
 #include "agent/checks/http_run.h"
+#include "agent/checks/listener_run.h"
 #include "agent/checks/status.h"
 #include "agent/checks/tcp_run.h"
 #include "agent/checks/udp_run.h"
@@ -242,11 +243,12 @@ void CheckRunner::ttl_reported(std::string_view check_id) {
 
 std::unique_ptr<CheckRun> CheckRunner::start_run(const model::CheckDefinition& definition, Source source, CheckRun::OnDone on_done) {
   const RunParts parts{loop_, http_, tls_, definition, loop_.now() + run_time_of(definition), source == Source::File || certificate_for_api_checks_,
-                       options_.namespace_of ? options_.namespace_of(definition) : std::nullopt, options_.may_probe};
+                       options_.namespace_of ? options_.namespace_of(definition) : std::nullopt, options_.may_probe, options_.sockets};
   if (!definition.http.empty()) return std::make_unique<HttpRun>(parts, std::move(on_done));
   if (!definition.tcp.empty() || !definition.h2ping.empty()) return std::make_unique<TcpRun>(parts, std::move(on_done));
   if (!definition.grpc.empty()) return std::make_unique<GrpcRun>(parts, std::move(on_done));
   if (!definition.udp.empty()) return std::make_unique<UdpRun>(parts, std::move(on_done));
+  if (!definition.listener.empty()) return std::make_unique<ListenerRun>(parts, std::move(on_done));
   const Status allowed = check_script(definition, source, options_.scripts);
   if (allowed.ok() && !definition.args.empty() && !options_.script_socket.empty()) return std::make_unique<DelegatedRun>(parts, options_.script_socket, std::move(on_done));
   return start_script(loop_, definition, parts.deadline, killed_, allowed, std::move(on_done));

@@ -71,6 +71,7 @@ class CheckRunner {
     // The alias of the network namespace that a check may enter, if any. Null: none.
     std::function<std::optional<net::IpAddress>(const model::CheckDefinition&)> namespace_of = nullptr;
     MayProbe may_probe = nullptr;
+    SocketRules sockets{};
   };
 
   CheckRunner(net::Loop& loop, Rng rng, Options options);

@@ -22,12 +22,14 @@ TcpRun::TcpRun(const RunParts& parts, OnDone on_done)
     : pings_(!parts.check.h2ping.empty()),
       where_(pings_ ? parts.check.h2ping : parts.check.tcp),
       deadline_(parts.deadline),
+      check_peer_(parts.peer_check()),
       on_done_(std::move(on_done)),
       timer_(parts.loop, [this] { finish(model::CheckStatus::Critical, "timed out"); }),
       dial_(parts.loop, dial_target(parse_host_port(where_), dial_of(parts)), [this](Result<std::unique_ptr<net::ByteStream>> stream) { connected(std::move(stream)); }) {}
 
 void TcpRun::connected(Result<std::unique_ptr<net::ByteStream>> stream) {
   if (!stream.ok()) return finish(model::CheckStatus::Critical, stream.error().message);
+  if (const Status allowed = check_peer_((*stream)->remote()); !allowed.ok()) return finish(model::CheckStatus::Critical, allowed.error().message);
   stream_ = std::move(*stream);
   if (!pings_) return finish(model::CheckStatus::Passing, "connected to " + stream_->remote().to_string());
   timer_.start_at(deadline_);

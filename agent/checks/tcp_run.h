@@ -24,6 +24,7 @@ class TcpRun final : public CheckRun, net::StreamObserver {
   const bool pings_;
   const std::string where_;
   const MonoTime deadline_;
+  const PeerCheck check_peer_;
   OnDone on_done_;
   net::Timer timer_;
   net::Dial dial_;

@@ -205,6 +205,9 @@ Finding application_finding(const ProbeResult& result, proxy::ApplicationReport 
     case ReasonCode::Connected:
       return ok(std::move(place), "accepts connections at " + report.address);
     case ReasonCode::ConnectRefused:
+      if (report.address.starts_with("unix:"))
+        return fault(std::move(place), "the application's socket does not accept connections: " + cause,
+                     fmt::format("start the application, or run 'meshctl doctor' on {}", node));
       return fault(std::move(place), "the application does not accept connections: " + cause,
                    fmt::format("start the application at {} on {}, or correct {}", report.address, node,
                                in_namespace ? "the port in its job, labels or service definition"

@@ -70,6 +70,8 @@ inline constexpr FieldFlags kOpaque = 128;    // untyped in Consul: a number may
 // Omitting the field lifts a restriction, so null and "", as from an unset template variable, are errors. kSecuritySince implies it.
 inline constexpr FieldFlags kSecurity = 256;
 inline constexpr FieldFlags kConsulSecurity = 512;  // the same for a field that Consul has; see TreeOptions::consul_blanks
+// Only a file can set it. In JSON it is an unknown field, so no API client can.
+inline constexpr FieldFlags kFilesOnly = 1024;
 
 // For a message that has several kinds: the kinds that accept a field. All zero: every kind.
 using FieldOwners = std::array<std::uint8_t, 3>;

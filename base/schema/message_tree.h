@@ -44,6 +44,7 @@ struct TreeOptions {
   bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
   std::string_view (*replacement)(const MessageTable& table, std::string_view name) = nullptr;  // see FromJsonOptions
   bool consul_blanks = false;  // a kConsulSecurity field may be unset as by Consul's clients: null, or "" if it is text
+  bool from_file = false;      // kFilesOnly fields are known
 };
 
 // Parts that do not depend on the syntax. `row_named`: null if unknown or hidden; alternatives of a JSON name are
@@ -105,6 +106,7 @@ class TreeReader {
     for (std::size_t i = 0; i < view.size(); ++i) {
       const std::string_view name = view.name(i);
       const FieldRow* row = row_named(table, name);
+      if (row != nullptr && row->has(kFilesOnly) && !options_.from_file) row = nullptr;
       const Step step(path_, name);
       if (row != nullptr && is_blank_restriction(*row, view.value(i))) {
         fault(view.name_mark(i), "a security setting cannot be blank", "give it a value, or remove it");

@@ -125,7 +125,7 @@ void read_yaml_message(const YamlNode& node, std::string_view file, const Messag
   std::vector<TreeFault<YamlMark>> faults;
   YamlNode shaped = node.from_hcl ? node : YamlNode();
   shape_blocks(shaped, table);
-  TreeReader<YamlView> reader({.strict = true, .snake_case = true, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore, .replacement = options.replacement, .consul_blanks = options.consul_blanks}, faults);
+  TreeReader<YamlView> reader({.strict = true, .snake_case = true, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore, .replacement = options.replacement, .consul_blanks = options.consul_blanks, .from_file = true}, faults);
   reader.message(table, message, YamlView(node.from_hcl ? shaped : node));
   if (options.ignored != nullptr)
     for (const auto& field : reader.ignored())

@@ -107,6 +107,7 @@ void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode&
 // Releases ignored these fields of a sidecar, so a mistyped value must not keep the agent from starting.
 std::string ConsulWriter::ignorable_error(const MessageTable& table, const FieldRow& row,
                                           const YamlNode::Entry& entry) {
+  if (row.name == "socket_path") return socket_path_fault(entry.value.scalar);
   if (!row.has(kOpaque)) return {};
   if (row.kind == FieldKind::Message) {
     const auto is_block = [](const YamlNode* one) { return one->kind == YamlNode::Kind::Map; };

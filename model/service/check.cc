@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/text/integer.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -26,10 +27,38 @@ auto check_kinds(const CheckDefinition& check) {
                     Kind{"h2ping", !check.h2ping.empty()},
                     Kind{check.container.empty() ? "script" : "docker", !check.args.empty()},
                     Kind{"os_service", !check.os_service.empty()},
+                    Kind{"listener", !check.listener.empty()},
                     Kind{"alias", !check.alias_service.empty() || !check.alias_node.empty()}};
 }
 
+std::string check_socket_fault(const CheckDefinition& check) {
+  if (check.listener.starts_with('/')) {
+    if (const std::string fault = socket_path_fault(check.listener); !fault.empty()) return "listener " + fault;
+  } else if (!check.listener.empty() && !is_socket_address(check.listener)) {
+    return fmt::format("listener \"{}\" is not a valid address; write it as 10.0.0.5:3306, [::1]:3306 or /run/app.sock", check.listener.substr(0, 64));
+  }
+  if (check.socket_path.empty()) return {};
+  if (!check.http.starts_with("http://") && check.tcp.empty() && check.grpc.empty() && check.h2ping.empty())
+    return "socket_path is valid only with tcp, grpc, h2ping or an http:// URL";
+  const std::string fault = socket_path_fault(check.socket_path);
+  return fault.empty() ? fault : "socket_path " + fault;
+}
+
 }  // namespace
+
+bool is_socket_address(std::string_view text) {
+  const auto colon = text.rfind(':');
+  if (colon == std::string_view::npos || parse_integer<std::uint16_t>(text.substr(colon + 1)).value_or(0) == 0) return false;
+  const std::string_view ip = text.substr(0, colon);
+  const bool brackets = ip.size() > 2 && ip.front() == '[' && ip.back() == ']';
+  const bool v6 = ip.find(':') != std::string_view::npos;
+  return brackets == v6 && is_ip(std::string(brackets ? ip.substr(1, ip.size() - 2) : ip));
+}
+
+std::string socket_path_fault(std::string_view path) {
+  if (path.starts_with('/') && !path.ends_with('/') && text_fault(path, kUnixBindBytesMax).empty()) return {};
+  return fmt::format("\"{}\" is not a valid socket path; use an absolute path of at most {} bytes, such as /run/app.sock", path.substr(0, 64), kUnixBindBytesMax);
+}
 
 std::string_view check_type(const CheckDefinition& definition) {
   for (const auto& [name, set] : check_kinds(definition))
@@ -38,7 +67,7 @@ std::string_view check_type(const CheckDefinition& definition) {
 }
 
 std::string check_definition_fault(const CheckDefinition& definition) {
-  constexpr std::string_view kKinds = "http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service";
+  constexpr std::string_view kKinds = "http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service, or in a configuration file listener";
   if (const auto fault = text_fault(definition.check_id, kCheckIdMax); !fault.empty()) return "check_id " + fault;
   const std::string id = fold_name(definition.check_id);
   if (same_name(id, kSerfHealth) || id == "_node_maintenance" || id.starts_with("_service_maintenance:")) return "check_id is reserved for a built-in check";
@@ -57,7 +86,7 @@ std::string check_definition_fault(const CheckDefinition& definition) {
   }
   const bool web = definition.http.starts_with("http://") || definition.http.starts_with("https://");
   if (!definition.http.empty() && !web) return "http is not a URL that starts with http:// or https://";
-  return {};
+  return check_socket_fault(definition);
 }
 
 }  // namespace mesh::model

@@ -64,7 +64,9 @@ struct Flap {
   F(29, std::string, os_service, "OSService", "a unit of systemd; passing while it is active", kOmitEmpty)   \
   F(30, std::string, alias_service, "AliasService", "id of an instance: as healthy as that one", kOmitEmpty) \
   F(31, std::string, alias_node, "AliasNode", "of that instance, or alone; default: this node", kOmitEmpty)  \
-  F(32, Flap, flap, "Flap", "of a service's check that the agent runs", kOmitEmpty)
+  F(32, Flap, flap, "Flap", "of a service's check that the agent runs", kOmitEmpty)                  \
+  F(33, std::string, listener, "Listener", "IP:port or Unix socket; passing while a process listens; makes no connection", kOmitEmpty | kFilesOnly) \
+  F(34, std::string, socket_path, "SocketPath", "Unix socket that an http, tcp, grpc or h2ping check connects to instead", kOmitEmpty | kFilesOnly)
 
 struct CheckDefinition {
   MESH_MESSAGE(CheckDefinition, MESH_CHECK_DEFINITION_FIELDS)
@@ -78,13 +80,20 @@ inline constexpr Duration kCheckIntervalMin = milliseconds(100);     // shorter 
 inline constexpr std::size_t kCheckIdMax = 512;                       // bytes
 inline constexpr std::size_t kCheckOutputMax = std::size_t{4} << 10;  // bytes kept of a check's output
 
-// "http", "tcp", "grpc", "ttl", "udp", "h2ping", "script", "docker", "os_service" or "alias"; "" if none is set. Consul's field Type.
+// "http", "tcp", "grpc", "ttl", "udp", "h2ping", "script", "docker", "os_service", "listener" or "alias"; "" if none is set. Consul's field Type.
 [[nodiscard]] std::string_view check_type(const CheckDefinition& definition);
 [[nodiscard]] inline Duration interval_of(const CheckDefinition& definition) { return definition.interval == Duration{} ? kCheckIntervalDefault : definition.interval; }
 
 // Whose checks may run programs: nobody's, those of the configuration, or also those registered through the API.
 #define MESH_SCRIPT_CHECKS_VALUES(E) E(0, Off, "off") E(1, Local, "local") E(2, All, "all")
 MESH_ENUM(ScriptChecks, std::uint8_t, MESH_SCRIPT_CHECKS_VALUES)
+
+inline constexpr std::size_t kUnixBindBytesMax = 107;  // sun_path with its end
+
+// ADDRESS:PORT, with brackets around IPv6.
+[[nodiscard]] bool is_socket_address(std::string_view text);
+// Why this is not the path of a Unix socket, starting with the quoted value; empty if it is one.
+[[nodiscard]] std::string socket_path_fault(std::string_view path);
 
 // What is wrong with it, in words that name the fields; empty: nothing.
 [[nodiscard]] std::string check_definition_fault(const CheckDefinition& definition);

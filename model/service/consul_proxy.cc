@@ -132,8 +132,8 @@ void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {
   out.begin_object();
   write_members(out, typed);
   for (const auto& [name, value] : registered.members()) {
-    if (name != "Upstreams" && name != "Config" && row_named(ServiceProxy::table(), name) != nullptr)
-      continue;
+    const FieldRow* row = row_named(ServiceProxy::table(), name);
+    if (name != "Upstreams" && name != "Config" && row != nullptr && !row->has(kFilesOnly)) continue;
     out.key(name);
     write_json(out, value);
   }

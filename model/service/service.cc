@@ -286,6 +286,8 @@ void socket_path_faults(const ServiceDefinition& definition, Faults& faults) {
   if (path.empty()) return;
   if (const std::string fault = socket_path_fault(path); !fault.empty()) faults.add("socket_path {}", fault);
   if (!definition.netns.empty()) faults.add("socket_path and netns are mutually exclusive; specify only one");
+  if (definition.preserve_client_ip == true && definition.ports.size() < 2)
+    faults.add("socket_path cannot be combined with preserve_client_ip, because a Unix socket has no client address; use proxy_protocol");
 }
 
 void netns_faults(const ServiceDefinition& definition, Faults& faults) {

@@ -171,7 +171,7 @@ Status check_connect_support(const ServiceDefinition& definition) {
   for (std::size_t i = 0; i < typed.upstreams.size() && i < kServiceUpstreamsMax; ++i)
     sidecar_upstream_faults(typed.upstreams[i], in_allocation, faults);
   if (!proxy.view_at("LocalServiceSocketPath").empty())
-    faults.add("Proxy.LocalServiceSocketPath is not supported; have the application listen on a TCP port");
+    faults.add("Proxy.LocalServiceSocketPath is not supported in the API; set socket_path in conf.d");
   if (in_allocation && !typed.address.empty() && typed.address != "127.0.0.1" && typed.address != "localhost")
     faults.add("Proxy.LocalServiceAddress must be 127.0.0.1 in an allocation");
   if (in_allocation) exposed_path_faults(registered_paths(proxy), faults);

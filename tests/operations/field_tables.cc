@@ -52,7 +52,7 @@ void print_tables(std::vector<const MessageTable*> pending) {
     pending.pop_back();
     if (!tables.try_emplace(table.name).second) continue;
     for (const FieldRow& row : table.rows) {
-      if (row.has(kHidden | kOutput)) continue;
+      if (row.has(kHidden | kOutput | kFilesOnly)) continue;
       tables[table.name].push_back(field_json(row));
       if (row.kind == FieldKind::Message) pending.push_back(&row.element->message());
     }

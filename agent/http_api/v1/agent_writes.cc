@@ -7,6 +7,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
+#include "base/schema/message_tree.h"
 #include "base/telemetry/log.h"
 #include "model/service/consul_proxy.h"
 #include "net/loop/loop.h"
@@ -139,7 +140,9 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
     return with_topics(std::move(call), std::move(topics), &agent_service_register);
   for (const model::CheckDefinition& check : checks)
     if (!may_add_check(*call, check)) return record_denial(*call, id);
-  const std::string_view warning = served ? model::sidecar_warning(*definition) : model::connect_warning(*definition);
+  std::string_view warning = served ? model::sidecar_warning(*definition) : model::connect_warning(*definition);
+  if (!call->json_body().value().at("SocketPath", same_spelling).string().value_or("").empty())
+    warning = "SocketPath has no effect in the API: define the service in the agent's configuration (conf.d)";
   // Nomad does not show the response to the job's author.
   const bool logs_failure = call->view().local.sidecars_enabled() && !model::nomad_allocation_of(definition->id).empty();
   AgentControl::ServiceRegistration registration{

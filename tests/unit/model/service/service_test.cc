@@ -135,8 +135,8 @@ TEST_CASE("what cannot be registered is told in words") {
   EXPECT_EQ(first_fault(R"({"Name":"a","Ports":[{"Port":1},{"Name":"MAIN","Port":2}]})"), "ports[1].name MAIN is used twice");
   EXPECT_EQ(first_fault(R"({"Name":"a","Ports":[{"Port":1},{"Name":"b","Port":2,"MeshPort":1}]})"),
             "ports[1].mesh_port 1 is used twice");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Checks":[{}]})"), "checks[0]: a check needs one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"x","TTL":"1s"}})"), "check: a check can have only one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Checks":[{}]})"), "checks[0]: a check needs one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service, or in a configuration file listener");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"x","TTL":"1s"}})"), "check: a check can have only one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service, or in a configuration file listener");
   EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"localhost/x"}})"),
             "check: http is not a URL that starts with http:// or https://");
   EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"TCP":"x:1","Interval":"1ms"}})"), "check: interval must be at least 100ms");
@@ -238,6 +238,42 @@ TEST_CASE("a port is found by name, the main one without") {
   EXPECT_EQ(find_port(instance)->port, 1);
   EXPECT_EQ(find_port(instance, "Admin")->port, 2);
   EXPECT(find_port(instance, "x") == nullptr);
+}
+
+TEST_CASE("a port on a Unix socket exists only at the mesh address") {
+  ServiceDefinition service = definition(R"({"Name":"a","Ports":[{"Port":9000},{"Name":"admin","Port":9001}]})");
+  service.socket_path = "/run/a.sock";
+  EXPECT(service_definition_faults(service).empty());
+  ServiceInstance row = instance_of(service, {});
+  EXPECT_EQ(row.port, 0);
+  EXPECT_EQ(row.ports.at(0).mesh_port, 9000);
+  EXPECT_EQ(row.ports.at(1).port, 9001);
+  service.ports.clear();
+  EXPECT_EQ(instance_of(service, {}).ports.at(0).mesh_port, kSocketMeshPortDefault);
+  for (const std::string& path : {std::string("a.sock"), std::string("/run/"), "/" + std::string(107, 'a')}) {
+    service.socket_path = path;
+    EXPECT_EQ(service_definition_faults(service).size(), 1u);
+  }
+}
+
+TEST_CASE("a sidecar's socket replaces the connection, but not the registered port") {
+  ServiceDefinition service = definition(R"({"Name":"a","Port":8080})");
+  service.connect.sidecar.emplace().proxy.socket_path = "/run/a.sock";
+  EXPECT_EQ(socket_path_of(service), "/run/a.sock");
+  EXPECT_EQ(instance_of(service, {}).port, 8080);
+}
+
+TEST_CASE("JSON cannot name a socket or a listener") {
+  EXPECT(definition(R"({"Name":"a","SocketPath":"/a","Proxy":{"LocalServiceSocketPath":"/a"},
+                        "Check":{"TCP":"a:1","SocketPath":7,"Listener":"/a"}})") ==
+         definition(R"({"Name":"a","Check":{"TCP":"a:1"}})"));
+}
+
+TEST_CASE("a check's listener and socket are validated") {
+  for (const char* good : {"10.0.0.5:3306", "[::1]:22", "/run/a.sock"}) EXPECT_EQ(check_definition_fault({.listener = good}), "");
+  for (const char* bad : {"db:3306", "10.0.0.5", "10.0.0.5:0", "/run/"}) EXPECT_NE(check_definition_fault({.listener = bad}), "");
+  EXPECT_EQ(check_definition_fault({.http = "http://a/", .socket_path = "/run/a.sock"}), "");
+  EXPECT_NE(check_definition_fault({.http = "https://a/", .socket_path = "/run/a.sock"}), "");
 }
 
 }  // namespace mesh::model::service_test

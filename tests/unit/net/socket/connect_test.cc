@@ -1,6 +1,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "base/os/file.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::net::connect_test {
@@ -38,6 +39,25 @@ TEST_CASE("an unanswered connect starts again, instead of waiting for the kernel
   full->resume();
   REQUIRE(wait_for(loop, [&] { return connected.has_value(); }));
   EXPECT((connected == true));
+}
+
+TEST_CASE("a connect to a Unix socket waits for room in its accept queue, until the deadline") {
+  Loop loop("test");
+  const TempDir dir = TempDir::make().value();
+  const Endpoint at = UnixPath{dir.file("app.sock")};
+  const auto full =
+      StreamListener::listen(loop, at, {.backlog = 0, .paused = true}, [](std::unique_ptr<Stream>) {
+      }).value();
+  std::vector<Result<std::unique_ptr<Stream>>> results;
+  const auto keep = [&](Result<std::unique_ptr<Stream>> result) { results.push_back(std::move(result)); };
+  const StreamConnect filler(loop, at, {.deadline = loop.now() + kTestPatience}, keep);
+  const StreamConnect patient(loop, at, {.deadline = loop.now() + kTestPatience}, keep);
+  const StreamConnect hasty(loop, at, {.deadline = loop.now() + milliseconds(20)}, keep);
+  REQUIRE(wait_for(loop, [&] { return results.size() >= 2; }));
+  full->resume();
+  REQUIRE(wait_for(loop, [&] { return results.size() == 3; }));
+  EXPECT_EQ(std::ranges::count_if(results, [](const auto& result) { return result.ok(); }), 2);
+  for (const auto& result : results) EXPECT((result.ok() || result.error().code == Code::Timeout));
 }
 
 }  // namespace mesh::net::connect_test

@@ -14,6 +14,7 @@ TEST_CASE("version 1 is a line of text, with both addresses of one family") {
   EXPECT_EQ(caller_header(ProxyProtocol::V1, at("[fd00::1]:41000"), at("[::1]:80"), "web"), "PROXY TCP6 fd00::1 ::1 41000 80\r\n");
   EXPECT_EQ(caller_header(ProxyProtocol::V1, at("10.0.0.1:1"), at("[::1]:80"), "web"), "PROXY TCP4 10.0.0.1 127.0.0.1 1 80\r\n");
   EXPECT_EQ(caller_header(ProxyProtocol::V1, at("unix:/run/a.sock"), at("127.0.0.1:80"), "web"), "PROXY UNKNOWN\r\n");
+  EXPECT_EQ(caller_header(ProxyProtocol::V1, at("10.0.0.1:1"), at("unix:/run/a.sock"), "web"), "PROXY TCP4 10.0.0.1 127.0.0.1 1 0\r\n");
   EXPECT_EQ(caller_header(ProxyProtocol::None, at("10.0.0.1:1"), at("127.0.0.1:80"), "web"), "");
 }
 
