@@ -6,6 +6,7 @@
 #include <set>
 #include <vector>
 
+#include "agent/callers/kernel_cgroups.h"
 #include "agent/doctor/facts.h"
 #include "agent/doctor/finding.h"
 #include "agent/library/access.h"
@@ -36,15 +37,6 @@ struct Quota {
 
   bool take_token(MonoTime now) {
     return requests.try_take(now, TokenBucket::cost(1, kGrpcRequestsPerSecond));
-  }
-};
-
-class KernelCgroups final : public proxy::CgroupNow {
- public:
-  [[nodiscard]] proxy::Below is_below(std::uint64_t cgroup, const std::string& folder) const override {
-    const auto below = net::cgroup_is_below(cgroup, folder, proxy::kCgroupWalkMax);
-    if (!below) return proxy::Below::Unknown;
-    return *below ? proxy::Below::Yes : proxy::Below::No;
   }
 };
 
