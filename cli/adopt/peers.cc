@@ -100,6 +100,19 @@ std::uint16_t mesh_port_for(const Registered& one, const net::Address& dialled) 
   return there && port != ports.end() ? model::mesh_port_of(*port) : std::uint16_t{0};
 }
 
+Status find_other_nodes(Client& client, const std::string& service, Sight& sight) {
+  MESH_TRY(self, read_self(client));
+  MESH_TRY(rows, client.get_json(fmt::format("/v1/catalog/service/{}?stale", url_escape(service))));
+  std::set<std::string> nodes;
+  for (const JsonValue& row : rows.items()) {
+    const std::string id = cell(row, "ServiceID");
+    const bool own = cell(row, "Node") == self.node && (id == service || id.starts_with(service + "-port-"));  // from an earlier run
+    if (!own && nodes.size() < kSeenCallersMax) nodes.insert(cell(row, "Node"));
+  }
+  sight.other_nodes.assign(nodes.begin(), nodes.end());
+  return {};
+}
+
 Status name_peers(Client& client, Sight& sight) {
   MESH_TRY(self, read_self(client));
   MESH_TRY_STATUS(name_callers(client, self, sight));

@@ -24,5 +24,7 @@ struct Registered {
 
 // Fills in names. Errors: the agent's; what has no name is none. Main thread; blocks.
 [[nodiscard]] Status name_peers(Client& client, Sight& sight);
+// Fills in Sight::other_nodes. Errors and thread as above.
+[[nodiscard]] Status find_other_nodes(Client& client, const std::string& service, Sight& sight);
 
 }  // namespace mesh::cli

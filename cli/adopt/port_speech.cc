@@ -75,6 +75,7 @@ std::string greeting_text(std::string_view said) {
 }
 
 void listen_to(SeenPort& port) {
+  if (!is_http_by_habit(port.port)) return;
   const net::Address at = address_to_dial(port);
   const net::SocketName name = net::to_socket_name(at);
   const UniqueFd fd(::socket(name.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
@@ -83,7 +84,7 @@ void listen_to(SeenPort& port) {
   if (::connect(fd.get(), name.get(), name.size) != 0) return;
   const std::string greeting = hear(fd, kGreetingWait);
   if (!greeting.empty()) port.greeting = greeting_text(greeting);
-  if (!greeting.empty() || !is_http_by_habit(port.port)) return;
+  if (!greeting.empty()) return;
   const std::string question = fmt::format("HEAD / HTTP/1.1\r\nHost: {}\r\nUser-Agent: meshctl\r\nConnection: close\r\n\r\n", at.to_string());
   if (::send(fd.get(), question.data(), question.size(), MSG_NOSIGNAL) > 0) port.http_status = status_of(hear(fd, kHttpWait));
 }

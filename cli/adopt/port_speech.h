@@ -21,8 +21,8 @@ inline constexpr Duration kHttpWait = seconds(2);
 // What can be read of a program's first words, in ASCII and cut; some are binary with a version in them. Never empty.
 [[nodiscard]] std::string greeting_text(std::string_view said);
 
-// Connects once, as a check does, and keeps what the program says by itself. If that is nothing, and HTTP is customary at this
-// port, asks HEAD /. Blocks for the two times above at most.
+// Where HTTP is customary, connects once and records the application's greeting, or else its response to HEAD /. Other ports
+// get no connection: many servers penalize a client that leaves without logging in. Blocks for the two times above at most.
 void listen_to(SeenPort& port);
 
 }  // namespace mesh::cli

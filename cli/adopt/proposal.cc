@@ -1,11 +1,14 @@
 #include "cli/adopt/proposal.h"
 
-#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
+#include <map>
 
 #include "base/ascii.h"
 #include "base/text/time_text.h"
+#include "base/text/unit_name.h"
+#include "base/text/yaml_writer.h"
 #include "cli/adopt/port_speech.h"
 #include "cli/output.h"
 #include "model/names.h"
@@ -15,6 +18,7 @@ namespace mesh::cli {
 namespace {
 
 constexpr std::uint16_t kRandomPortsBegin = 32768;  // what Linux gives to programs that ask for any port
+constexpr std::uint16_t kSocketMeshPort = 9000;     // customary for FastCGI and other application servers
 
 // Names are others' words, and root pastes what stands here into a shell.
 std::string shell_word(const std::string& text) {
@@ -48,9 +52,7 @@ std::string doubt_about(const SeenPort& port, const SeenPort& main) {
   return {};
 }
 
-Ports ports_of(const Sight& sight) {
-  std::vector<const SeenPort*> all;
-  for (const SeenPort& port : sight.ports) all.push_back(&port);
+Ports ports_of(std::vector<const SeenPort*> all) {
   std::stable_sort(all.begin(), all.end(), [](const SeenPort* a, const SeenPort* b) { return is_on_loopback(*a) < is_on_loopback(*b); });
   Ports ports;
   for (const SeenPort* port : all) {
@@ -61,6 +63,16 @@ Ports ports_of(const Sight& sight) {
   return ports;
 }
 
+// The ports of each instance to define. A template's units that share no port are separate instances, so that each has its check.
+std::vector<Ports> ports_by_instance(const Sight& sight) {
+  const bool separate = std::ranges::all_of(sight.ports, [](const SeenPort& port) { return port.units.size() == 1; });
+  std::map<std::string, std::vector<const SeenPort*>> by_unit;
+  for (const SeenPort& port : sight.ports) by_unit[separate ? port.units.front() : std::string()].push_back(&port);
+  std::vector<Ports> instances;
+  for (const auto& [unit, ports] : by_unit) instances.push_back(ports_of(ports));
+  return instances;
+}
+
 // "protocol" is a promise to the agent, so it is http only where the program has answered so.
 std::string_view protocol_of(const SeenPort& port) { return port.http_status != 0 ? "http" : "tcp"; }
 
@@ -68,7 +80,7 @@ std::string reason_of(const SeenPort& port) {
   if (port.http_status != 0) return fmt::format("it responds to HEAD / with HTTP status {}", port.http_status);
   if (!port.greeting.empty()) return fmt::format("it sends the banner '{}'", port.greeting);
   if (const std::string_view known = protocol_of_port(port.port); !known.empty()) return fmt::format("the standard port for {}", known);
-  return "it sends no banner; if it speaks HTTP, specify http, http2 or grpc";
+  return "the protocol is unknown; if it speaks HTTP, specify http, http2 or grpc";
 }
 
 std::string text_of_ports(const std::vector<const SeenPort*>& ports) {
@@ -85,18 +97,83 @@ std::string text_of_ports(const std::vector<const SeenPort*>& ports) {
 std::string text_of_check(const SeenPort& port) {
   const std::string at = address_to_dial(port).to_string();
   const bool well = port.http_status >= 200 && port.http_status < 300;
-  const std::string check = well ? fmt::format("http: \"http://{}/\"", at) : fmt::format("tcp: \"{}\"", at);
-  const std::string_view remark = port.http_status != 0 && !well ? "  # prefer an http check on a path that returns 200" : "";
+  const std::string check = well ? fmt::format("http: \"http://{}/\"", at) : fmt::format("listener: \"{}\"", at);
+  const std::string_view remark = port.http_status != 0 && !well ? "  # prefer an http check on a path that returns 200"
+                                  : well                          ? ""
+                                                                  : "  # makes no connection, which servers can count as a failed login";
   return fmt::format("    checks:\n      - {{{}, interval: 10s, timeout: 2s}}{}\n", check, remark);
 }
 
-std::string text_of_offer(const Sight& sight) {
-  if (sight.ports.empty()) return "    # The unit listens on no TCP port, so this service is a client only.\n";
-  const Ports ports = ports_of(sight);
-  const SeenPort& main = *ports.offered.front();
-  std::string out = text_of_ports(ports.offered) + ports.left_out;
+// ---- addresses ----
+
+bool listens_on(const SeenPort& port, std::string_view address) { return std::ranges::count(port.addresses, address) != 0; }
+
+bool has_wildcard(const SeenPort* port) { return listens_on(*port, "0.0.0.0") || listens_on(*port, "::"); }
+
+// The agent itself finds the addresses of a wildcard listener. Those of a bridge or a link can exist on other hosts too.
+std::string text_of_other_addresses(const Sight& sight, const std::vector<const SeenPort*>& ports) {
+  const SeenPort& main = *ports.front();
+  std::string out;
+  std::size_t count = 0;
+  for (const std::string& address : main.addresses) {
+    const net::IpAddress ip = *net::IpAddress::parse(address);
+    if (ip.is_any() || ip.is_loopback() || ip == address_to_dial(main).ip || main.units.size() > 1) continue;
+    if (address.starts_with("169.254.") || address.starts_with("fe80:") || std::ranges::count(sight.bridge_addresses, address) != 0) continue;
+    if (std::ranges::all_of(ports, [&address](const SeenPort* port) { return listens_on(*port, address) || has_wildcard(port); }))
+      out += fmt::format("      address-{}: {{address: \"{}\", port: {}}}\n", ++count, address, main.port);
+  }
+  return out.empty() ? out : "    tagged_addresses:  # it also listens there, so capture covers them\n" + out;
+}
+
+std::string text_of_addresses(const Sight& sight, const std::vector<const SeenPort*>& ports) {
+  const SeenPort& main = *ports.front();
+  std::string out;
   if (const net::IpAddress at = address_to_dial(main).ip; at != net::IpAddress::loopback()) out += fmt::format("    address: \"{}\"  # where it listens\n", at.to_string());
-  return out + text_of_check(main);
+  out += text_of_other_addresses(sight, ports);
+  out += "    dialed_directly: true  # a captured connection to this address reaches this instance, and no other\n";
+  if (is_on_loopback(main)) return out;
+  out += "    preserve_client_ip: true  # the application sees each caller's address instead of localhost\n";
+  if (std::ranges::none_of(ports, has_wildcard)) out += "    exposure_scope: service  # 'exposure' spares other applications that use the port on other addresses\n";
+  return out;
+}
+
+// ---- Unix sockets ----
+
+std::string text_of_omitted_sockets(std::span<const SeenSocket> sockets) {
+  std::string out;
+  for (const SeenSocket& socket : sockets) out += fmt::format("    # Omitted: the Unix socket {}; a separate service can name it as socket_path.\n", printable(socket.path));
+  return out;
+}
+
+std::string text_of_socket(const Sight& sight, const std::string& name) {
+  if (sight.sockets.empty()) return "    # The unit listens on no TCP port or Unix socket, so this service is a client only.\n";
+  return fmt::format("    socket_path: {0}\n"
+                     "    port: {1}  # exists only in the mesh: callers connect to {2} on this port\n"
+                     "    protocol: tcp  # a guess: if it speaks HTTP, specify http, http2 or grpc\n"
+                     "    checks:\n      - {{listener: {0}, interval: 10s, timeout: 2s}}\n",
+                     yaml_text(sight.sockets.front().path), kSocketMeshPort, printable(name)) +
+         text_of_omitted_sockets(std::span(sight.sockets).subspan(1));
+}
+
+// ---- warnings ----
+
+std::vector<std::string> warnings_of(const Sight& sight, const std::vector<Ports>& instances, const std::string& name) {
+  std::vector<std::string> all;
+  const std::string deny_first = fmt::format("Run \"meshctl intentions deny '*' {}\" first, and allow only trusted callers", shell_word(name));
+  if (std::ranges::any_of(instances, [](const Ports& ports) { return is_on_loopback(*ports.offered.front()); }))
+    all.push_back(fmt::format("{} listens only on loopback, so it may trust every client, and every caller from the mesh will look local. {}; "
+                              "or set preserve_client_ip: true, and give the application address rules", sight.unit, deny_first));
+  if (instances.empty() && !sight.sockets.empty()) {
+    const SeenSocket& socket = sight.sockets.front();
+    all.push_back(fmt::format("every caller from the mesh will reach {} as the local user meshd. {}. If it is a control socket, remove "
+                              "socket_path, port and checks", socket.path, deny_first));
+    if (!socket.advice.empty()) all.push_back(socket.advice);
+  }
+  if (!sight.other_nodes.empty())
+    all.push_back(fmt::format("{} already has instances on {}, and calls by name are balanced across all instances. Unless they are "
+                              "interchangeable, choose another name with --name", name, fmt::join(sight.other_nodes, ", ")));
+  for (std::string& warning : all) warning = printable(warning);
+  return all;
 }
 
 // ---- who it is, whom it calls ----
@@ -105,7 +182,9 @@ std::string text_of_process(const Sight& sight) {
   if (!model::stands_for_itself(sight.unit))
     return fmt::format("    # No 'process:': {} starts unrelated processes, which would all get this service's identity.\n", sight.unit);
   const std::string below = sight.groups_below == 0 ? "" : fmt::format("  # includes the processes in its {} child cgroups", sight.groups_below);
-  return fmt::format("    process: {{unit: {}}}{}\n", yaml_text(sight.unit), below);
+  const std::string out = fmt::format("    process: {{unit: {}}}{}\n", yaml_text(sight.unit), below);
+  if (is_template_unit(sight.unit) || sight.instances.size() < 2) return out;
+  return out + fmt::format("    # To make all {} running instances one service, adopt {} instead.\n", sight.instances.size(), template_of_unit(sight.unit));
 }
 
 bool is_named_before(const std::vector<SeenCall>& calls, const SeenCall& call) {
@@ -172,10 +251,21 @@ std::string NeededIntention::command() const { return fmt::format("meshctl inten
 Proposal propose(const Sight& sight, const std::string& name) {
   Proposal proposal;
   proposal.intentions = intentions_of(sight, name);
-  proposal.yaml = fmt::format("# {} as observed by 'meshctl adopt' for {}. To undo: remove this file and reload the agent.\nservices:\n  - name: {}\n", sight.unit,
-                              format_duration(sight.watched), yaml_text(name)) +
-                  text_of_process(sight) + text_of_offer(sight) + text_of_upstreams(sight.calls) + text_of_strangers(sight.calls) +
-                  text_of_intentions(proposal.intentions);
+  const std::vector<Ports> instances = ports_by_instance(sight);
+  proposal.warnings = warnings_of(sight, instances, name);
+  std::string& yaml = proposal.yaml;
+  yaml = fmt::format("# {} as observed by 'meshctl adopt' for {}. To undo: remove this file and reload the agent.\n", sight.unit, format_duration(sight.watched));
+  for (const std::string& warning : proposal.warnings) yaml += fmt::format("# Warning: {}.\n", warning);
+  const std::string start = fmt::format("  - name: {}\n", yaml_text(name)) + text_of_process(sight);
+  const auto text_of_instance = [&sight](const Ports& ports) {
+    return text_of_ports(ports.offered) + ports.left_out + text_of_addresses(sight, ports.offered) + text_of_check(*ports.offered.front());
+  };
+  yaml += "services:\n" + start;
+  yaml += instances.empty() ? text_of_socket(sight, name) : text_of_instance(instances.front()) + text_of_omitted_sockets(sight.sockets);
+  yaml += text_of_upstreams(sight.calls) + text_of_strangers(sight.calls);
+  for (std::size_t i = 1; i < instances.size(); ++i)
+    yaml += start + fmt::format("    id: {}\n", yaml_text(fmt::format("{}-port-{}", name, instances[i].offered.front()->port))) + text_of_instance(instances[i]);
+  yaml += text_of_intentions(proposal.intentions);
   return proposal;
 }
 

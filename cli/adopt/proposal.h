@@ -24,6 +24,7 @@ struct NeededIntention {
 struct Proposal {
   std::string yaml;
   std::vector<NeededIntention> intentions;
+  std::vector<std::string> warnings;  // also in the YAML, as comments
 };
 // name: of the service.
 [[nodiscard]] Proposal propose(const Sight& sight, const std::string& name);

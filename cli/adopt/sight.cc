@@ -1,13 +1,18 @@
 #include "cli/adopt/sight.h"
 
 #include <algorithm>
+#include <sstream>
 #include <unordered_map>
 
+#include "base/text/unit_name.h"
+#include "base/text/utf8.h"
+#include "model/service/check.h"
 #include "net/mesh_range.h"
 
 namespace mesh::cli {
 
 MESH_MESSAGE_TABLE(SeenPort, MESH_SEEN_PORT_FIELDS)
+MESH_MESSAGE_TABLE(SeenSocket, MESH_SEEN_SOCKET_FIELDS)
 MESH_MESSAGE_TABLE(SeenCall, MESH_SEEN_CALL_FIELDS)
 MESH_MESSAGE_TABLE(SeenCaller, MESH_SEEN_CALLER_FIELDS)
 MESH_MESSAGE_TABLE(Sight, MESH_SIGHT_FIELDS)
@@ -39,6 +44,21 @@ net::Address address_to_dial(const SeenPort& port) {
   return {*net::IpAddress::parse(first == "::" ? "::1" : first), port.port};
 }
 
+// proc_net(5): Num RefCount Protocol Flags Type St Inode Path
+std::set<std::string> unix_listeners_of(const UnitSockets& own, std::istream& table) {
+  std::set<std::string> paths;
+  for (std::string line; std::getline(table, line);) {
+    std::istringstream words(line);
+    std::string skipped, flags, type, path;
+    std::uint64_t inode = 0;
+    words >> skipped >> skipped >> skipped >> flags >> type >> skipped >> inode >> std::ws;
+    std::getline(words, path);
+    const bool listens = flags == "00010000" && type == "0001" && own.inodes.contains(inode);
+    if (listens && is_utf8(path) && model::socket_path_fault(path).empty()) add_up_to(kSeenPortsMax, paths, path);
+  }
+  return paths;
+}
+
 // Listeners first: by them one knows which connections the unit has accepted.
 void SocketSorter::add(const std::vector<net::SocketEntry>& all) {
   for (const net::SocketEntry& socket : all) {
@@ -46,6 +66,7 @@ void SocketSorter::add(const std::vector<net::SocketEntry>& all) {
     if (ports_.size() == kSeenPortsMax && !ports_.contains(socket.local.port)) continue;
     auto& addresses = ports_[socket.local.port];
     addresses.insert(socket.local.ip);
+    if (const std::string unit = unit_of(socket); !template_of_unit(unit).empty()) instances_[socket.local.port].insert(unit);
     if (socket.local.ip.is_any() && socket.local.ip.is_v6() && !socket.v6_only) addresses.insert(net::IpAddress());
   }
   std::unordered_map<net::Address, const net::SocketEntry*> callers;  // of this host, by the address that the unit sees
@@ -77,6 +98,7 @@ Sight SocketSorter::sight() const {
   for (const auto& [port, addresses] : ports_) {
     SeenPort seen;
     seen.port = port;
+    if (const auto units = instances_.find(port); units != instances_.end()) seen.units.assign(units->second.begin(), units->second.end());
     for (const net::IpAddress& address : addresses) seen.addresses.push_back(address.to_string());
     sight.ports.push_back(std::move(seen));
   }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <iosfwd>
 #include <map>
 #include <set>
 #include <string>
@@ -19,12 +20,20 @@ namespace mesh::cli {
   F(1, std::uint16_t, port, "Port", "")                                                     \
   F(2, ListOf<std::string>, addresses, "Addresses", "at which it listens")                  \
   F(3, std::string, greeting, "Greeting", "what it says by itself, as far as it is text", kOmitEmpty) \
-  F(4, std::uint32_t, http_status, "HTTPStatus", "its answer to HEAD /; 0: none, or not asked", kOmitEmpty)
+  F(4, std::uint32_t, http_status, "HTTPStatus", "its answer to HEAD /; 0: none, or not asked", kOmitEmpty) \
+  F(5, ListOf<std::string>, units, "Units", "the instances of a template that listen there", kOmitEmpty)
 struct SeenPort {
   MESH_MESSAGE(SeenPort, MESH_SEEN_PORT_FIELDS)
 };
 // Where a program of this host reaches it: 127.0.0.1 if it listens there. REQUIRES addresses.
 [[nodiscard]] net::Address address_to_dial(const SeenPort& port);
+
+#define MESH_SEEN_SOCKET_FIELDS(F)                                                          \
+  F(1, std::string, path, "Path", "of a Unix stream socket on which it listens")            \
+  F(2, std::string, advice, "Advice", "what to change so that the agent can connect", kOmitEmpty)
+struct SeenSocket {
+  MESH_MESSAGE(SeenSocket, MESH_SEEN_SOCKET_FIELDS)
+};
 
 #define MESH_SEEN_CALL_FIELDS(F)                                                            \
   F(1, std::string, address, "Address", "that it dials, with the port")                     \
@@ -48,7 +57,11 @@ struct SeenCaller {
   F(3, std::uint32_t, groups_below, "GroupsBelow", "control groups inside of its own", kOmitEmpty) \
   F(4, ListOf<SeenPort>, ports, "Ports", "by number")                                       \
   F(5, ListOf<SeenCall>, calls, "Calls", "")                                                \
-  F(6, ListOf<SeenCaller>, callers, "Callers", "")
+  F(6, ListOf<SeenCaller>, callers, "Callers", "")                                          \
+  F(7, ListOf<SeenSocket>, sockets, "Sockets", "by path", kOmitEmpty)                       \
+  F(8, ListOf<std::string>, instances, "Instances", "the running units of its template", kOmitEmpty) \
+  F(9, ListOf<std::string>, bridge_addresses, "BridgeAddresses", "of this host's bridges; other hosts may have them too", kOmitEmpty) \
+  F(10, ListOf<std::string>, other_nodes, "OtherNodes", "that already have an instance of the service", kOmitEmpty)
 struct Sight {
   MESH_MESSAGE(Sight, MESH_SIGHT_FIELDS)
 };
@@ -67,6 +80,9 @@ struct UnitSockets {
   }
 };
 
+// The paths of the unit's listening stream sockets in the text of /proc/net/unix; at most kSeenPortsMax.
+[[nodiscard]] std::set<std::string> unix_listeners_of(const UnitSockets& own, std::istream& table);
+
 // Collects looks at all sockets of a host. What is beyond the limits above is left out.
 class SocketSorter {
  public:
@@ -83,6 +99,7 @@ class SocketSorter {
   UnitSockets own_;
   const net::CgroupTree& tree_;
   std::map<std::uint16_t, std::set<net::IpAddress>> ports_;
+  std::map<std::uint16_t, std::set<std::string>> instances_;  // of templates, by port
   std::map<net::Address, std::string> calls_;  // and the unit that listens there
   std::set<net::IpAddress> callers_;
 };

@@ -10,7 +10,10 @@
 #include "base/clock.h"
 #include "base/near_miss.h"
 #include "base/text/time_text.h"
+#include "base/text/unit_name.h"
 #include "cli/adopt/port_speech.h"
+#include "net/host/own_address.h"
+#include "net/socket/unix_listener.h"
 
 namespace mesh::cli {
 namespace {
@@ -76,13 +79,32 @@ Status look_for(Duration length, SocketSorter& sorter, UniqueFunction<void(Durat
   }
 }
 
+void add_unix_listeners(const UnitSockets& own, Sight& sight) {
+  std::ifstream table("/proc/self/net/unix");
+  for (const std::string& path : unix_listeners_of(own, table)) {
+    std::string advice = net::agent_access_advice(path);
+    std::error_code ignored;
+    if (advice.empty() && !fs::is_socket(path, ignored)) advice = "the socket is not visible outside the unit; move it below /run";
+    sight.sockets.push_back({.path = path, .advice = std::move(advice)});
+  }
+}
+
+void add_bridge_addresses(Sight& sight) {
+  const auto assigned = net::assigned_addresses();
+  if (!assigned.ok()) return;
+  std::error_code ignored;
+  for (const net::AssignedAddress& address : *assigned)
+    if (fs::exists(fmt::format("/sys/class/net/{}/bridge", address.interface), ignored)) sight.bridge_addresses.push_back(address.ip.to_string());
+}
+
 }  // namespace
 
 Result<std::string> find_unit(std::string_view wanted, std::span<const std::string> units) {
-  const std::string unit = unit_meant(wanted);
-  if (std::find(units.begin(), units.end(), unit) != units.end()) return unit;
+  const std::string unit = canonical_unit(unit_meant(wanted));
+  if (std::ranges::any_of(units, [&unit](const std::string& one) { return covers_unit(unit, one); })) return unit;
   if (const std::string instances = instances_of(without_ending(unit), units); !instances.empty())
-    return error(Code::NotFound, "{} has no processes; adopt one of its instances: {}", unit, instances);
+    return error(Code::NotFound, "{} has no processes; adopt one of its instances: {}; or all of them as one service: 'meshctl adopt {}@.service'",
+                 unit, instances, without_ending(unit));
   std::vector<std::string_view> names;
   for (const std::string& one : units) names.push_back(without_ending(one));
   if (const auto near = near_miss(without_ending(unit), names))
@@ -96,15 +118,22 @@ Result<Sight> watch_unit(WatchOptions options) {
   if (!root) return error(Code::Io, "cgroup v2 is required to identify units, but is not mounted on this host");
   const net::CgroupTree tree = net::CgroupTree::read(*root);
   MESH_TRY(unit, find_unit(options.unit, running_units(tree)));
-  const std::vector<std::uint64_t> ids = tree.ids_of(*tree.find_unit(unit));
-  SocketSorter sorter(sockets_of(tree, ids), tree);
+  const std::vector<const net::Cgroup*> folders = tree.find_units(unit);
+  std::vector<std::uint64_t> ids;
+  for (const net::Cgroup* folder : folders) std::ranges::copy(tree.ids_of(*folder), std::back_inserter(ids));
+  const UnitSockets own = sockets_of(tree, ids);
+  SocketSorter sorter(own, tree);
   MESH_TRY_STATUS(look_for(options.length, sorter, options.pause));
   Sight sight = sorter.sight();
   sight.unit = unit;
   sight.watched = options.length;
-  sight.groups_below = static_cast<std::uint32_t>(ids.size() - 1);
-  if (sight.ports.empty() && sight.calls.empty())
-    return error(Code::NotFound, "{} neither listened on a TCP port nor opened a connection for {}; observe "
+  sight.groups_below = static_cast<std::uint32_t>(ids.size() - folders.size());
+  if (const std::string pattern = template_of_unit(unit); !pattern.empty())
+    for (const net::Cgroup* folder : tree.find_units(pattern)) sight.instances.push_back(folder->unit);
+  add_unix_listeners(own, sight);
+  add_bridge_addresses(sight);
+  if (sight.ports.empty() && sight.sockets.empty() && sight.calls.empty())
+    return error(Code::NotFound, "{} neither listened on a TCP port or Unix socket nor opened a connection for {}; observe "
                                  "it under load and for longer, with --for 1m (UDP is not supported)", unit,
                  format_duration(options.length));
   for (SeenPort& port : sight.ports) listen_to(port);

@@ -17,7 +17,7 @@ inline constexpr Duration kWatchDefault = seconds(5);
 inline constexpr Duration kWatchMax = hours(24);
 inline constexpr Duration kLookPause = milliseconds(1);  // at least; and nine times as long as a look takes
 
-// The unit that is meant: with or without its ending. units: all that run. Errors: NotFound, with the near miss or what to
+// The unit that is meant: with or without its ending, or a template. units: all that run. Errors: NotFound, with the near miss or what to
 // try. Pure.
 [[nodiscard]] Result<std::string> find_unit(std::string_view wanted, std::span<const std::string> units);
 

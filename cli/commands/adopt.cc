@@ -12,8 +12,10 @@
 #include "cli/adopt/watch.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
+#include "cli/output.h"
 #include "cli/self.h"
 #include "model/config/config.h"
+#include "model/names.h"
 
 namespace mesh::cli {
 namespace {
@@ -84,15 +86,20 @@ std::string text_of(const std::string& name, const Applied& applied) {
   return out + fmt::format("To undo: rm {}; systemctl reload meshd (on a server: meshd-server)\n", applied.path);
 }
 
-Result<JsonValue> json_of(const Sight& sight, const std::string& name, const std::vector<NeededIntention>& intentions) {
+Result<JsonValue> json_of(const Sight& sight, const std::string& name, const Proposal& proposal) {
   MESH_TRY(seen, parse_json(to_json(sight)));
   JsonMembers members = seen.members();
   JsonList commands;
-  for (const NeededIntention& one : intentions) commands.push_back(JsonValue(one.command()));
+  for (const NeededIntention& one : proposal.intentions) commands.push_back(JsonValue(one.command()));
   members.emplace_back("Service", JsonValue(name));
   members.emplace_back("Intentions", JsonValue(std::move(commands)));
+  JsonList warnings;
+  for (const std::string& one : proposal.warnings) warnings.push_back(JsonValue(one));
+  members.emplace_back("Warnings", JsonValue(std::move(warnings)));
   return JsonValue(std::move(members));
 }
+
+std::string name_for(const Invocation& run, const Sight& sight) { return run.flag("name", service_name_of(sight.unit)); }
 
 Result<Sight> look(Invocation& run) {
   MESH_TRY(length, length_of(run));
@@ -100,7 +107,8 @@ Result<Sight> look(Invocation& run) {
   if (run.has("apply")) MESH_TRY_STATUS(client->agent_process());  // before anybody waits
   if (!run.json()) tell(fmt::format("watching {} for {}\n", run.argument(0), format_duration(length)));
   MESH_TRY(sight, watch_unit({.unit = run.argument(0), .length = length, .pause = [client](Duration pause) { client->pause(pause); }}));
-  const Status named = name_peers(*client, sight);
+  Status named = name_peers(*client, sight);
+  if (const std::string name = name_for(run, sight); named.ok() && model::is_dns_label(name)) named = find_other_nodes(*client, name, sight);
   if (!named.ok() && run.has("apply")) return named.error();
   if (!named.ok()) tell(fmt::format("cannot map addresses to mesh names: {}\n", named.error().message));
   return sight;
@@ -108,7 +116,7 @@ Result<Sight> look(Invocation& run) {
 
 Status adopt(Invocation& run) {
   MESH_TRY(sight, look(run));
-  const std::string name = run.flag("name", service_name_of(sight.unit));
+  const std::string name = name_for(run, sight);
   Proposal proposal = propose(sight, name);
   if (const auto read = model::read_service_file(proposal.yaml, "the proposal"); !read.ok())
     return Status(read.error()).context("'{}' is not a valid service name; choose one with --name", name);
@@ -116,10 +124,11 @@ Status adopt(Invocation& run) {
   if (run.has("apply")) {
     MESH_TRY(applied, adopt_all(run, name, proposal));
     text = text_of(name, applied);
+    print_warnings(proposal.warnings);
     proposal.intentions = std::move(applied.intentions);
   }
   if (run.json()) {
-    MESH_TRY(json, json_of(sight, name, proposal.intentions));
+    MESH_TRY(json, json_of(sight, name, proposal));
     run.print_json(json);
   } else {
     run.print(text);
@@ -132,14 +141,14 @@ Status adopt(Invocation& run) {
 std::vector<Command> adopt_commands() {
   return {{.path = "adopt",
            .summary = "Generate a service definition from a running systemd unit",
-           .details = "Observes the unit's listening ports and connections, then prints a conf.d file\n"
-                      "with ports, protocols (marked as guesses), a health check, upstreams and the\n"
-                      "required intentions. Requires root. The application is not modified: each port\n"
-                      "gets one test connection, and common HTTP ports get a 'HEAD /' request.\n\n"
+           .details = "Observes the unit's TCP ports, Unix sockets and connections, then prints a conf.d\n"
+                      "file with ports, protocols (marked as guesses), address settings, a health check,\n"
+                      "upstreams and the required intentions. Requires root. Common HTTP ports get one\n"
+                      "'HEAD /' request; other ports and sockets get no connection.\n\n"
                       "--apply writes the file and reloads the agent. It never overwrites a file that\n"
                       "was edited by hand. To undo, remove the file and reload the agent. See\n"
                       "docs/onboarding.md.",
-           .arguments = {{.name = "UNIT", .help = "a running unit, such as nginx or postgresql@15-main.service"}},
+           .arguments = {{.name = "UNIT", .help = "a running unit or template, such as nginx, postgresql@15-main or worker@.service"}},
            .flags = {{.name = "for", .value = "TIME", .help = "observation time; increase it to catch rare connections (default: 5s)"},
                      {.name = "name", .value = "NAME", .help = "service name (default: derived from the unit name)"},
                      {.name = "apply", .help = "write the file and reload the agent"},

@@ -6,13 +6,15 @@ command makes each a service that the other host reaches by name, and removing i
 """
 
 import atexit
+import json
 import os
 import signal
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import expect, run, waiter  # noqa: E402
-from mesh import MeshHost, run_steps  # noqa: E402
+from mesh import ECHO, MeshHost, run_steps  # noqa: E402
+from programs import MariaDB  # noqa: E402
 
 PATIENCE = 30.0
 WEB_PORT, DB_PORT, CACHE_PORT = 8080, 5432, 6379
@@ -55,6 +57,15 @@ class Page(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("0.0.0.0", int(sys.argv[1])), Page).serve_forever()
 """
 
+# Listens on each argument: a port, or the path of a Unix socket that only its group can use.
+LISTEN = """
+import os, signal, socket, sys
+os.umask(0o117)
+held = [socket.create_server(("", int(at))) if at.isdigit() else socket.create_server(at, family=socket.AF_UNIX)
+        for at in sys.argv[1:]]
+signal.pause()
+"""
+
 # A host's programs have a /sys of their own, without control groups.
 WITH_GROUPS = ["bash", "-c", 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"', "--"]
 IN_GROUP = ["bash", "-c", 'mkdir -p "$1" && echo 0 > "$1/cgroup.procs" && shift && exec "$@"', "--"]
@@ -71,11 +82,12 @@ class Units:
         atexit.register(self.remove)
 
     def name(self, program):
-        return f"{program}-{os.getpid()}"
+        template, at, instance = program.partition("@")
+        return f"{template}-{os.getpid()}{at}{instance}"
 
     def start(self, host, program, command):
         self.folders.append(f"{self.slice}/{self.name(program)}.service")
-        host.start([*WITH_GROUPS, *IN_GROUP, self.folders[-1], *command], program)
+        return host.start([*WITH_GROUPS, *IN_GROUP, self.folders[-1], *command], program)
 
     def remove(self):
         """When all hosts are gone. Some machines take empty groups away by themselves."""
@@ -117,7 +129,9 @@ class Adopt:
         expect("db is in the catalog" in out and "To undo: rm" in out, out)
         expect([row["Service"]["Port"] for row in self.a.ctl_json("services", "show", "db")] == [DB_PORT], "db has another port")
         with open(os.path.join(self.a.conf_dir, "db.yaml")) as written:
-            expect("it sends the banner 'hello from db'" in written.read(), "the file does not tell the greeting")
+            text = written.read()
+        for part in ("preserve_client_ip: true", "dialed_directly: true", f'listener: "127.0.0.1:{DB_PORT}"'):
+            expect(part in text, f"the file lacks {part!r}:\n{text}")
         return out.split("\n")[0].replace(self.a.host.folder, "")
 
     def load(self):
@@ -181,8 +195,69 @@ class Adopt:
         expect(self.from_a(f"http://{self.b.host.address}:{WEB_PORT}/") == "hello from db", "the program does not answer any more")
         return "file removed, agent reloaded: no service web; the program goes on"
 
+    def adopt_when_listening(self, program, name, listener):
+        def proposed():
+            return listener in self.adopt(self.b, program, "--for", "10ms", check=False)[1]
+        wait_until(f"{program} listens", proposed)
+        return self.adopt(self.b, program, "--name", name, "--for", "10ms", "--apply", "--yes")
+
+    def edit(self, name, old, new):
+        with open(os.path.join(self.b.conf_dir, f"{name}.yaml")) as before:
+            text = before.read()
+        self.b.add_service_file(name, text.replace(old, new))
+        self.b.reload()
+
+    def wait_check(self, service, status):
+        wait_until(f"{service} is {status}",
+                   lambda: self.b.http.json("/v1/agent/checks")[f"service:{service}"]["Status"] == status)
+
+    def mariadb_counts_no_error(self):
+        server = MariaDB(self.b)
+        server.bind = self.b.host.address
+        as_its_user = ["setpriv", f"--reuid={server.user}", f"--regid={server.user}", "--clear-groups"]
+        running = self.units.start(self.b.host, "sql", [*as_its_user, *server.command()])
+        self.adopt_when_listening("sql", "sql", f'listener: "{server.bind}:3306"')
+        self.edit("sql", "interval: 10s", "interval: 100ms")
+        self.wait_check("sql", "passing")
+        query = ["mariadb", "--no-defaults", "-S", f"{server.folder}/socket", "-Ne",
+                 "show global status like 'Aborted_connects'"]
+        aborted = wait_until("a login", lambda: self.b.host.run(query, check=False)[1].split())
+        expect(aborted == ["Aborted_connects", "0"], aborted)
+        running.stop(signal.SIGTERM, PATIENCE)
+        self.wait_check("sql", "critical")
+
+    def a_template_and_a_name_in_use(self):
+        for number in (1, 2):
+            self.units.start(self.b.host, f"worker@{number}", [sys.executable, "-c", ECHO, "0.0.0.0", f"700{number}"])
+        self.adopt_when_listening("worker@", "worker", "port-7002")
+        wait_until("two instances", lambda: sorted(
+            row["ServicePort"] for row in self.b.http.json("/v1/catalog/service/worker")) == [7001, 7002])
+        _, out, _ = self.adopt(self.b, "worker@1", "--name", "db", "--for", "10ms")
+        expect(f"db already has instances on {self.a.name}" in out and "all 2 running instances" in out, out)
+        _, out, _ = self.adopt(self.b, "worker@", "--name", "worker", "--for", "10ms")
+        expect("Warning" not in out, out)
+
+    def a_unix_socket(self):
+        path = self.b.host.path("fpm.sock")
+        self.units.start(self.b.host, "fpm", [sys.executable, "-c", LISTEN, path])
+        _, _, err = self.adopt_when_listening("fpm", "php", f'socket_path: "{path}"')
+        expect("as the local user meshd" in err and "the user meshd needs" in err, err)
+
+    def open_listeners_of_a_closed_service(self):
+        self.units.start(self.b.host, "node", [sys.executable, "-c", LISTEN, "4369", "61001", "61002"])
+        self.adopt_when_listening("node", "erlang", "Omitted: port 61002")
+        self.edit("erlang", "    port: 4369\n", "    port: 4369\n    exposure: mesh\n")
+
+        def named():
+            found = json.loads(self.b.ctl("doctor", "--json", check=False))["Findings"]
+            return [one["What"] for one in found if "also listen" in one["What"]]
+        what, = wait_until("doctor names them", named)
+        expect("listen on 0.0.0.0:61001, 0.0.0.0:61002, where" in what, what)
+
     def steps(self):
-        return [self.legacy_hosts, self.asked, self.adopt_the_called_one, self.proposal, self.apply, self.again, self.refused, self.undone]
+        return [self.legacy_hosts, self.asked, self.adopt_the_called_one, self.proposal, self.apply, self.again, self.refused, self.undone,
+                self.mariadb_counts_no_error, self.a_template_and_a_name_in_use, self.a_unix_socket,
+                self.open_listeners_of_a_closed_service]
 
 
 run_steps("adopt", 2, Adopt)

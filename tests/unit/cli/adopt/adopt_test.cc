@@ -1,3 +1,5 @@
+#include <sstream>
+
 #include "base/os/file.h"
 #include "cli/adopt/config_file.h"
 #include "cli/adopt/peers.h"
@@ -110,6 +112,8 @@ TEST_CASE("a unit is found with and without its ending; who mistypes it gets the
   EXPECT_EQ(find_unit("nginx", units).value(), "nginx.service");
   EXPECT_EQ(find_unit("session-4.scope", units).value(), "session-4.scope");
   EXPECT_EQ(find_unit("nginx.socket", units).value(), "nginx.service");
+  for (const char* all : {"postgresql@", "postgresql@.service", "postgresql@*.service"}) EXPECT_EQ(find_unit(all, units).value(), "postgresql@.service");
+  EXPECT_FALSE(find_unit("nginx@", units).ok());
   EXPECT(has(error_text(find_unit("ngnix", units)), "did you mean 'nginx'?"));
   EXPECT(has(error_text(find_unit("postgresql.service", units)), "one of its instances: 'meshctl adopt postgresql@15-main.service'"));
   EXPECT(has(error_text(find_unit("xyzzy", units)), "'systemctl status xyzzy.service'"));
@@ -134,7 +138,7 @@ TEST_CASE("a port that answers HTTP is http, with a check that asks; every other
   sight.ports[0].http_status = 404;
   service = definition_of(propose(sight, "shop"));
   EXPECT_EQ(service.protocol, model::Protocol::Http);
-  EXPECT_EQ(service.checks.at(0).tcp, "127.0.0.1:8080");
+  EXPECT_EQ(service.checks.at(0).listener, "127.0.0.1:8080");
   sight.ports[0].http_status = 0;
   EXPECT_EQ(definition_of(propose(sight, "shop")).protocol, model::Protocol::Tcp);
 }
@@ -170,7 +174,66 @@ TEST_CASE("a program that listens at one address only is dialled there") {
   const model::ServiceDefinition service = definition_of(propose(sight_of({port(80, {"10.0.0.5"}), port(81, {"10.0.0.6"})}), "shop"));
   EXPECT_EQ(service.address, "10.0.0.5");
   EXPECT_EQ(service.port, 80);
-  EXPECT_EQ(definition_of(propose(sight_of({port(80, {"fd00::5"})}), "shop")).checks.at(0).tcp, "[fd00::5]:80");
+  EXPECT_EQ(definition_of(propose(sight_of({port(80, {"fd00::5"})}), "shop")).checks.at(0).listener, "[fd00::5]:80");
+}
+
+TEST_CASE("an application beyond loopback gets its callers' addresses, and one on loopback a warning") {
+  const Proposal open = propose(sight_of({port(5432)}), "db");
+  EXPECT((definition_of(open).preserve_client_ip == true));
+  EXPECT(definition_of(open).dialed_directly);
+  EXPECT_EQ(definition_of(open).exposure_scope, model::ExposureScope::Host);
+  EXPECT(open.warnings.empty());
+  const Proposal local = propose(sight_of({port(5432, {"127.0.0.1", "::1"})}), "db");
+  EXPECT_FALSE(definition_of(local).preserve_client_ip.has_value());
+  EXPECT(has(local.yaml, "# Warning: shop.service listens only on loopback"));
+}
+
+TEST_CASE("further addresses are tagged, unless other hosts can have them too") {
+  Sight sight = sight_of({port(5432, {"10.0.0.5", "10.0.0.6", "172.17.0.1", "fe80::1"})});
+  sight.bridge_addresses = {"172.17.0.1"};
+  const model::ServiceDefinition service = definition_of(propose(sight, "db"));
+  EXPECT_EQ(service.address, "10.0.0.5");
+  REQUIRE_EQ(service.tagged_addresses.size(), 1u);
+  EXPECT_EQ(service.tagged_addresses.begin()->second.address, "10.0.0.6");
+  EXPECT_EQ(service.exposure_scope, model::ExposureScope::Service);
+}
+
+TEST_CASE("a template's units are separate instances, unless they share a port") {
+  Sight sight = sight_of({port(8001), port(8002)});
+  sight.unit = "worker@.service";
+  sight.ports[0].units = {"worker@1.service"};
+  sight.ports[1].units = {"worker@2.service"};
+  const auto services = model::read_service_file(propose(sight, "worker").yaml, "worker.yaml").value().services;
+  REQUIRE_EQ(services.size(), 2u);
+  EXPECT_EQ(services[1].id, "worker-port-8002");
+  EXPECT_EQ(services[1].process.unit, "worker@.service");
+  EXPECT_EQ(services[1].checks.at(0).listener, "127.0.0.1:8002");
+  sight.ports[0].units.emplace_back("worker@2.service");
+  EXPECT_EQ(definition_of(propose(sight, "worker")).ports.size(), 2u);
+}
+
+TEST_CASE("only the unit's listening stream sockets with a path count") {
+  std::istringstream table(
+      "Num       RefCount Protocol Flags    Type St Inode Path\n"
+      "0000000000000000: 00000002 00000000 00010000 0001 01     7 /run/my app.sock\n"
+      "0000000000000000: 00000002 00000000 00010000 0001 01     7 @abstract\n"
+      "0000000000000000: 00000002 00000000 00010000 0001 01     7 /run/a\rb\n"
+      "0000000000000000: 00000002 00000000 00010000 0005 01     7 /run/packets\n"
+      "0000000000000000: 00000003 00000000 00000000 0001 03     7 /run/connected\n"
+      "0000000000000000: 00000002 00000000 00010000 0001 01     8 /run/other\n");
+  EXPECT((unix_listeners_of({.inodes = {7}}, table) == std::set<std::string>{"/run/my app.sock"}));
+}
+
+TEST_CASE("a Unix socket is proposed only if there is no TCP port") {
+  Sight sight = sight_of({});
+  sight.sockets = {{.path = "/run/a: {b}.sock", .advice = "grant it"}, {.path = "/run/second.sock"}};
+  const Proposal proposal = propose(sight, "php");
+  EXPECT_EQ(definition_of(proposal).socket_path, "/run/a: {b}.sock");
+  EXPECT_EQ(definition_of(proposal).checks.at(0).listener, "/run/a: {b}.sock");
+  EXPECT_EQ(proposal.warnings.back(), "grant it");
+  EXPECT(has(proposal.yaml, "# Omitted: the Unix socket /run/second.sock"));
+  sight.ports = {port(5432)};
+  EXPECT_EQ(definition_of(propose(sight, "db")).socket_path, "");
 }
 
 TEST_CASE("what is dialled becomes an upstream and an intention once for each service, or a comment") {
