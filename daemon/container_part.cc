@@ -7,6 +7,7 @@
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
 #include "net/host/resolv_conf.h"
+#include "net/socket/client_address.h"
 
 namespace mesh::daemon {
 
@@ -116,6 +117,10 @@ Result<bool> ContainerPart::on_packet(net::Packet packet) {
   // A restarted helper that has not read the requests yet. Its state would close the sidecars' listeners.
   if (next.awaits_sidecars && requests_) return false;
   MESH_TRY_STATUS(read_frontends(next.frontends));
+  // The descriptor is among those received only once.
+  if (const auto table = received_.find(next.client_table); table != received_.end())
+    if (const Status mapped = net::set_client_table(table->second->get()); !mapped.ok())
+      LOG_WARN("pods cannot see the addresses of their clients", {"error", mapped.error()});
   helper_failure_.clear();
   helper_absent_ = false;
   expiry_timer_.stop();
@@ -207,6 +212,12 @@ void ContainerPart::add_binds(const Container& container, const Descriptors& ava
     if (admitted) bind.owner = model::fold_name(container.service.name);
     bind.socket = use(available, id);
     bind.container = container.name;
+    if (const auto ip = net::IpAddress::parse(container.ip); ip.ok()) {
+      bind.container_ip = *ip;
+      // Unlike a container's, a pod's address is valid on other hosts.
+      bind.reports_container_ip =
+          container.firewall.scheduled && container.service.preserve_client_ip.value_or(false);
+    }
     // A direct port selects its instance by ID, which another service may have registered since.
     if (bind.socket != nullptr && (admitted || bind.instance.empty())) binds.push_back(std::move(bind));
   };

@@ -197,6 +197,7 @@ agent::AgentOptions NodeProcess::agent_options() const {
   options.node.version = std::string(version());
   options.node.mesh_port = static_cast<std::uint16_t>(std::max(config_.ports.mesh, 0));
   if (!config_.zone.empty()) options.node.meta.emplace(model::kZoneMeta, config_.zone);
+  if (config_.containers_only) options.node.meta.emplace(model::kContainersOnlyMeta, "true");
   options.domain = config_.domain;
   options.data_dir = config_.data_dir;
   options.cluster_id = identity_->record.cluster_id;

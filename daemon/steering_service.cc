@@ -39,6 +39,17 @@ void SteeringService::set_container_capture(bool captures) {
   update_rules();
 }
 
+// The hooks cost every connection on the host a little, so they are loaded only once a service needs them.
+void SteeringService::request_client_table(const agent::AgentView& view) {
+  if (!uses_helper_ || client_.requests_client_table()) return;
+  const std::pair state(view.local.revision(),
+                        view.catalog.table_hash(model::config_table(model::ConfigKind::ServiceDefaults)));
+  if (std::exchange(without_client_ip_, state) == state) return;
+  for (const auto& [id, service] : view.local.services())
+    if (agent::preserves_client_ip(service, view.catalog).value_or(false))
+      return client_.request_client_table();
+}
+
 void SteeringService::update_rules() {
   if (registered_.set_has_rules(helper_has_rules_ || containers_capture_)) builder_.refresh();
 }

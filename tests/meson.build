@@ -105,6 +105,7 @@ e2e_tests = {
   'gateway_filters': {'needs': needs_bpf + ['[http]']},
   'gateway_settings': {'full': true},
   'client_address': {'needs': needs_bpf + ['[http]']},
+  'client_ip': {'needs': needs_bpf + ['[programs]']},
   'client_isolation': {'alone': true, 'full': true, 'timeout': 600},
   'consul_entries': {},
   'harness': {},

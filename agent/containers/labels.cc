@@ -19,7 +19,7 @@ constexpr std::size_t kContainerLabelBytesMax = 4096;
 constexpr auto kKnownLabels = std::to_array<std::string_view>(
     {kServiceLabel, "mesh.port", "mesh.protocol", "mesh.tags", "mesh.upstreams", "mesh.check",
      "mesh.check.interval", "mesh.network", "mesh.loopback", "mesh.exposure", "mesh.open-ports",
-     "mesh.capture", kGuardLabel});
+     "mesh.capture", kPreserveClientIpLabel, kGuardLabel});
 
 class LabelReader {
  public:
@@ -35,6 +35,7 @@ class LabelReader {
     MESH_TRY_STATUS(listeners);
     MESH_TRY_STATUS(host_network ? read_cgroup(cgroups) : read_network());
     MESH_TRY_STATUS(read_check());
+    MESH_TRY_STATUS(read_client_ip());
     MESH_TRY_STATUS(read_tags(image));
     const auto faults = model::service_definition_faults(service_);
     if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
@@ -122,6 +123,13 @@ class LabelReader {
     if (is_blank("mesh.capture")) return invalid("mesh.capture", "true or false");
     MESH_TRY(capture, switch_label("mesh.capture"));
     firewall.capture = capture;
+    return {};
+  }
+
+  Status read_client_ip() {
+    if (is_blank(kPreserveClientIpLabel)) return invalid(kPreserveClientIpLabel, "true or false");
+    MESH_TRY(preserves, switch_label(kPreserveClientIpLabel));
+    if (!label(kPreserveClientIpLabel).empty()) service_.preserve_client_ip = preserves;
     return {};
   }
 

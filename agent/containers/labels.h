@@ -11,6 +11,7 @@ namespace mesh::agent::containers {
 
 inline constexpr std::string_view kServiceLabel = "mesh.service";
 inline constexpr std::string_view kGuardLabel = "mesh.guard";
+inline constexpr std::string_view kPreserveClientIpLabel = "mesh.preserve-client-ip";
 
 // Trims spaces and omits empty items.
 [[nodiscard]] std::vector<std::string> split_items(std::string_view text, char separator);

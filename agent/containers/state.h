@@ -65,19 +65,20 @@ struct Firewall {
   [[nodiscard]] bool is_needed() const { return closed || capture || scheduled; }
 };
 
-#define MESH_CONTAINER_FIELDS(F)                                                               \
-  F(1, std::string, name, "Name", "container NAME, or namespace PATH")                         \
-  F(2, model::ServiceDefinition, service, "Service", "netns is empty with host networking")    \
-  F(3, std::string, failure, "Failure", "why it is not in the mesh")                           \
-  F(4, std::string, steering_failure, "SteeringFailure", "why it cannot use mesh addresses")   \
-  F(5, bool, other_resolver, "OtherResolver", "it was started without --dns 127.128.0.53")     \
-  F(6, Sockets, sockets, "Sockets", "")                                                        \
-  F(7, ListOf<std::string>, network_resolvers, "NetworkResolvers", "resolve its siblings")     \
-  F(8, bool, host_resolvers, "HostResolvers", "it may use the host's name servers")            \
-  F(9, std::optional<SidecarRequest>, sidecar, "Sidecar", "set in State.Sidecars")             \
-  F(10, Firewall, firewall, "Firewall", "")                                                    \
-  F(11, std::string, firewall_failure, "FirewallFailure", "why those rules are not in effect") \
-  F(12, std::string, dial_address, "DialAddress", "of its alias, inside; empty means 127.0.0.1")
+#define MESH_CONTAINER_FIELDS(F)                                                                 \
+  F(1, std::string, name, "Name", "container NAME, or namespace PATH")                           \
+  F(2, model::ServiceDefinition, service, "Service", "netns is empty with host networking")      \
+  F(3, std::string, failure, "Failure", "why it is not in the mesh")                             \
+  F(4, std::string, steering_failure, "SteeringFailure", "why it cannot use mesh addresses")     \
+  F(5, bool, other_resolver, "OtherResolver", "it was started without --dns 127.128.0.53")       \
+  F(6, Sockets, sockets, "Sockets", "")                                                          \
+  F(7, ListOf<std::string>, network_resolvers, "NetworkResolvers", "resolve its siblings")       \
+  F(8, bool, host_resolvers, "HostResolvers", "it may use the host's name servers")              \
+  F(9, std::optional<SidecarRequest>, sidecar, "Sidecar", "set in State.Sidecars")               \
+  F(10, Firewall, firewall, "Firewall", "")                                                      \
+  F(11, std::string, firewall_failure, "FirewallFailure", "why those rules are not in effect")   \
+  F(12, std::string, dial_address, "DialAddress", "of its alias, inside; empty means 127.0.0.1") \
+  F(13, std::string, ip, "IP", "the source of its own connections; empty if it is unknown")
 struct Container {
   MESH_MESSAGE(Container, MESH_CONTAINER_FIELDS)
 };
@@ -91,7 +92,8 @@ struct Container {
   F(6, ListOf<Container>, sidecars, "Sidecars", "one for each request")                        \
   F(7, bool, awaits_sidecars, "AwaitsSidecars", "no agent has sent its requests yet")          \
   F(8, std::uint64_t, frontends, "Frontends", "a memory file with the FrontendTable")          \
-  F(9, ListOf<model::Finding>, findings, "Findings", "about a scheduler, for the doctor")
+  F(9, ListOf<model::Finding>, findings, "Findings", "about a scheduler, for the doctor")      \
+  F(10, std::uint64_t, client_table, "ClientTable", "see net/socket/client_address.h")
 struct State {
   MESH_MESSAGE(State, MESH_CONTAINER_STATE_FIELDS)
 };

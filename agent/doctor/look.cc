@@ -12,6 +12,8 @@
 #include <cstring>
 #include <memory>
 
+#include "agent/callers/host_view.h"
+#include "agent/doctor/client_ip.h"
 #include "agent/doctor/findings.h"
 #include "base/clock.h"
 #include "base/os/file.h"
@@ -46,6 +48,17 @@ Status look_for_listeners(std::vector<Fact>& services) {
     }
   }
   return {};
+}
+
+void look_at_listener_users(std::vector<ServiceFact>& services) {
+  std::set<uid_t> users;
+  for (const std::string_view name : doctor::kLocalhostTrustingUsers)
+    if (const auto uid = find_user(std::string(name)); uid.ok()) users.insert(*uid);
+  auto kernel = net::SocketOwner::open();
+  if (!kernel.ok() || users.empty()) return;
+  for (ServiceFact& service : services)
+    if (const auto listener = kernel->listener_at(service.where); listener.ok() && listener->uid)
+      service.trusts_localhost = users.contains(*listener->uid);
 }
 
 void look_at_data_dir(DataDirFact& data) {
@@ -138,6 +151,7 @@ doctor::Findings look_at_host(DoctorFacts& facts) {
   if (skips("ports", look_at_ports(facts.ports))) facts.ports.clear();
   if (skips("services", look_for_listeners(facts.services))) facts.services.clear();
   if (skips("exposure", look_for_listeners(facts.exposures))) facts.exposures.clear();
+  if (!facts.client_ip.undecided.empty()) look_at_listener_users(facts.services);
   if (facts.data_dir) look_at_data_dir(*facts.data_dir);
   if (facts.snapshots && skips("snapshots", look_at_snapshots(*facts.snapshots))) facts.snapshots.reset();
   if (facts.dns && skips("dns", ask_resolver(*facts.dns))) facts.dns.reset();

@@ -24,7 +24,8 @@ void Worker::take(ProxySnapshotPtr snapshot) {
   if (before->identities->trust != now.identities->trust || before->removed != now.removed || before->revoked != now.revoked || before->sites != now.sites)
     connections_.recheck_peers(*before);
   if (before->endpoints != now.endpoints) update_endpoints(*before->endpoints);
-  if (before->unloaded != now.unloaded || before->compiling != now.compiling || before->identities != now.identities || before->instances != now.instances)
+  if (before->unloaded != now.unloaded || before->compiling != now.compiling || before->identities != now.identities || before->instances != now.instances ||
+      before->callers != now.callers)
     context_.loader().on_snapshot();
   if (before->demand != now.demand) report_services_in_use();
 }

@@ -83,6 +83,19 @@ std::optional<ServiceBind> direct_bind_of(const LocalService& service, const Pro
   return ServiceBind{.at = net::Endpoint(*ip, service.direct->bind_port), .owner = model::fold_name(service.instance.name), .to = {}, .instance = service.instance.id};
 }
 
+net::IpAddress ip_or_any(std::string_view text) {
+  const auto ip = net::IpAddress::parse(text);
+  return ip.ok() ? *ip : net::IpAddress();
+}
+
+// row: the service as it is dialed.
+proxy::ClientIpSetting client_ip_setting(const LocalService& service, const model::ServiceInstance& row, const model::Node& node) {
+  const auto pod_ip = row.meta.find(std::string(model::kPodIpMeta));
+  return {.own_ip = ip_or_any(service.in_namespace && pod_ip != row.meta.end() ? pod_ip->second : node.address),
+          .in_namespace = service.in_namespace,
+          .at_any_address = !service.in_namespace && row.address.empty() && service.instance.address.empty()};
+}
+
 LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input, const ClosedPorts& closed) {
   const model::ServiceInstance row = service.dialled();
   LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
@@ -97,8 +110,9 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   instance.requires_http = defaults != nullptr && restricts_requests(*defaults);
   instance.has_filters = instance.requires_http || (defaults != nullptr && defaults->openapi);
   instance.limits = model::inbound_limits(input.catalog, row.name, service.sidecar ? service.sidecar->proxy->config : model::SidecarConfig{});
-  if (!service.link && !service.container) instance.external = external_host(row, input);
+  if (!service.link && !service.container && service.socket_path.empty()) instance.external = external_host(row, input);
   instance.is_told_caller = row.http->client_cert_header;
+  if (preserves_client_ip(service, input.catalog).value_or(false)) instance.client_ip = client_ip_setting(service, row, input.local.node());
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
   // Without local_service_address, an application that listens only on its registered address works too.
   if (row.address.empty() && !service.instance.address.empty())
@@ -107,15 +121,16 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   if (service.is_nomad_job())
     for (net::IpAddress& ip : ips) ip = nomad_job_ip(ip, input.local.node());
   if (service.claims.remote_only) std::erase_if(ips, net::is_assigned);
-  if (ips.empty() || !closed.winners_over(service).empty()) return instance;
-  if (service.direct) instance.exposed = exposed_paths_of(*service.direct, ips.front());
+  if ((ips.empty() && service.socket_path.empty()) || !closed.winners_over(service).empty()) return instance;
+  if (service.direct && !ips.empty()) instance.exposed = exposed_paths_of(*service.direct, ips.front());
   const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
   for (const model::ServicePort& port : row.ports) {
-    instance.dial.emplace(port.name, net::Endpoint(ips.front(), port.port));
+    if (port.port == 0 && !service.socket_path.empty()) instance.dial.emplace(port.name, net::UnixPath{service.socket_path});
+    else if (!ips.empty()) instance.dial.emplace(port.name, net::Endpoint(ips.front(), port.port));
     const model::Protocol protocol = protocol_of(row, port, by_default);
     if (protocol != model::Protocol::Tcp) instance.protocols.emplace(port.name, protocol);
   }
-  ips.erase(ips.begin());
+  if (!ips.empty()) ips.erase(ips.begin());
   instance.more_addresses = std::move(ips);
   return instance;
 }
@@ -248,6 +263,15 @@ net::IpAddress nomad_job_ip(const net::IpAddress& ip, const model::Node& node) {
   return own.ok() && (ip.is_loopback() || ip.is_any()) ? *own : ip;
 }
 
+std::optional<bool> preserves_client_ip(const LocalService& service, const model::Catalog& catalog) {
+  if (service.link != nullptr) return false;  // its application is on another machine
+  if (service.preserve_client_ip) return service.preserve_client_ip;
+  const model::ConfigEntry* own = catalog.config_entry(model::ConfigKind::ServiceDefaults, service.instance.name);
+  if (own != nullptr && own->preserve_client_ip) return own->preserve_client_ip;
+  const model::ConfigEntry* global = catalog.config_entry(model::ConfigKind::ProxyDefaults, model::kProxyDefaultsName);
+  return global != nullptr ? global->preserve_client_ip : std::nullopt;
+}
+
 std::optional<TlsFileNames> files_of(const model::IngressTls& tls) {
   return tls == model::IngressTls{} ? std::nullopt : std::optional(TlsFileNames{tls.certificate, tls.key});
 }
@@ -273,6 +297,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   take_revoked(input, next);
   if (changed(input, {model::kTablePeerings, model::kTableMeshGateways})) next.sites = remote_sites(input.catalog, next.sites);
   take_local(input, next);
+  take_callers(input, next);
   if (input.identities != nullptr) next.identities = input.identities;
   if (input.parts != nullptr) static_cast<proxy::SourcedParts&>(next) = *input.parts;
   chains_.update_bound(input.catalog, next);
@@ -345,6 +370,16 @@ void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& 
     revoked.node_ids.insert(row.node_id.text());
   });
   assign(next.revoked, std::move(revoked));
+}
+
+// After take_local().
+void ProxyFeed::take_callers(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
+  const bool same_instances = last_ != nullptr && last_->instances == next.instances;
+  const auto preserves = [](const auto& entry) { return entry.second.client_ip.has_value(); };
+  if (same_instances ? next.callers == nullptr : std::ranges::none_of(*next.instances, preserves)) return next.callers.reset();
+  if (same_instances && !changed(input, {model::kTableInstances, model::kTableNodes})) return;
+  next.callers = std::make_shared<const proxy::CallerDirectory>(
+      proxy::CallerDirectory{std::make_shared<const model::Catalog>(input.catalog), ip_or_any(input.local.node().address)});
 }
 
 void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {

@@ -81,6 +81,9 @@ struct ProxyFeedInput {
 // loopback, and its registration does not show the mode, so the node's address takes the place of loopback.
 [[nodiscard]] net::IpAddress nomad_job_ip(const net::IpAddress& ip, const model::Node& node);
 
+// Its own setting, or else that of service-defaults or proxy-defaults. Empty if none has one, which means false.
+[[nodiscard]] std::optional<bool> preserves_client_ip(const LocalService& service, const model::Catalog& catalog);
+
 class ProxyFeed {
  public:
   // The snapshot for this input; the one before if nothing changed. Never null.
@@ -95,6 +98,7 @@ class ProxyFeed {
   void take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   void take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   void take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
+  void take_callers(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
 
   // What the parts of last_ were made from.
   model::Catalog previous_;

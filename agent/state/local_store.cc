@@ -61,6 +61,7 @@ LocalRecord service_record(const LocalService& service, bool with_sidecar) {
   record.sidecar_target = service.sidecar_target;
   record.ignored_fields = service.ignored_fields;
   record.claims = service.claims;
+  record.preserve_client_ip = service.preserve_client_ip;
   return record;
 }
 
@@ -90,7 +91,9 @@ class Restorer {
  private:
   void add_service(const model::ServiceInstance& instance, const LocalRecord& record) {
     if (local_.services().contains(instance.id)) return;
-    note("service", instance.id, local_.add_service(definition_of(instance), {.source = Source::Api, .now = record.registered_at, .restored = true,
+    model::ServiceDefinition definition = definition_of(instance);
+    definition.preserve_client_ip = record.preserve_client_ip;
+    note("service", instance.id, local_.add_service(definition, {.source = Source::Api, .now = record.registered_at, .restored = true,
                                                                               .ignored_fields = record.ignored_fields, .sidecar_target = record.sidecar_target,
                                                                               .in_namespace = record.in_allocation}));
   }

@@ -50,6 +50,7 @@ inline constexpr Duration kStoredStatusAgeMax = minutes(5);     // of a check th
   F(22, bool, in_allocation, "InAllocation", "the service runs in a Nomad allocation's namespace") \
   F(23, std::optional<ClaimRecord>, claims, "Claims", "of the service, or of the one named by ConfiguredID") \
   F(24, std::string, configured_id, "ConfiguredID", "a service from a file or a container") \
+  F(30, std::optional<bool>, preserve_client_ip, "PreserveClientIP", "of the service") \
   F(120, std::optional<model::ServiceAddress>, sidecar_target, "SidecarTarget", "of the service") \
   F(121, std::string, ignored_fields, "IgnoredFields", "of the service")
 struct LocalRecord {

@@ -107,7 +107,8 @@ Status print_kubernetes_manifest(Invocation& run) {
                                       .join_token = std::move(token),
                                       .services = run.flags("service"),
                                       .cni_config_dir = run.flag("cni-conf-dir", kCniConfigDir),
-                                      .cni_program_dir = run.flag("cni-bin-dir", kCniProgramDir)}));
+                                      .cni_program_dir = run.flag("cni-bin-dir", kCniProgramDir),
+                                      .preserve_client_ip = !run.has("no-preserve-client-ip")}));
   run.show(JsonValue(JsonMembers{{"Manifest", JsonValue(text)}}), text);
   return {};
 }
@@ -145,22 +146,21 @@ std::vector<Command> kubernetes_commands() {
       {.path = "kubernetes manifest",
        .summary = "Print the DaemonSet that runs the agent on Kubernetes nodes",
        .details = "Needs no agent. Apply the output with kubectl; deleting it uninstalls the agents.",
-       .flags = {{.name = "image",
-                  .value = "IMAGE",
-                  .help = "the release's image in your registry; required"},
-                 {.name = "token-file",
-                  .value = "FILE",
-                  .help = "the output of 'kubernetes trust', or - for standard input; required"},
-                 {.name = "service",
-                  .value = "NS/ACCOUNT=NAME",
-                  .help = "service name for a service account (default: NS--ACCOUNT); repeatable",
-                  .repeated = true},
-                 {.name = "cni-conf-dir",
-                  .value = "DIR",
-                  .help = "the nodes' CNI configuration (default: /etc/cni/net.d)"},
-                 {.name = "cni-bin-dir",
-                  .value = "DIR",
-                  .help = "the nodes' CNI plugins (default: /opt/cni/bin)"}},
+       .flags =
+           {{.name = "image", .value = "IMAGE", .help = "the release's image in your registry; required"},
+            {.name = "token-file",
+             .value = "FILE",
+             .help = "the output of 'kubernetes trust', or - for standard input; required"},
+            {.name = "service",
+             .value = "NS/ACCOUNT=NAME",
+             .help = "service name for a service account (default: NS--ACCOUNT); repeatable",
+             .repeated = true},
+            {.name = "cni-conf-dir",
+             .value = "DIR",
+             .help = "the nodes' CNI configuration (default: /etc/cni/net.d)"},
+            {.name = "cni-bin-dir", .value = "DIR", .help = "the nodes' CNI plugins (default: /opt/cni/bin)"},
+            {.name = "no-preserve-client-ip",
+             .help = "pods see mesh clients at their own address, as up to 0.3.0"}},
        .examples =
            {{"meshctl kubernetes manifest --image registry.example.com/meshd:1 --token-file join-token",
              "print YAML for 'kubectl apply'"}},

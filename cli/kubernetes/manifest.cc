@@ -147,6 +147,8 @@ spec:
             - {{name: cni-config, mountPath: {config_dir}}}
             - {{name: cni-programs, mountPath: {program_dir}}}
             - {{name: cni-cache, mountPath: /var/lib/cni, readOnly: true}}
+            - {{name: bpf, mountPath: /host/bpf}}
+            - {{name: cgroup, mountPath: /host/cgroup, readOnly: true}}
             - {{name: config, mountPath: /etc/meshd/conf.d, readOnly: true}}
             - {{name: secrets, mountPath: /run/secrets/meshd, readOnly: true}}
 )";
@@ -159,6 +161,8 @@ constexpr std::string_view kManifestVolumes = R"(      volumes:
         - {{name: cni-config, hostPath: {{path: {config_dir}, type: DirectoryOrCreate}}}}
         - {{name: cni-programs, hostPath: {{path: {program_dir}, type: DirectoryOrCreate}}}}
         - {{name: cni-cache, hostPath: {{path: /var/lib/cni, type: DirectoryOrCreate}}}}
+        - {{name: bpf, hostPath: {{path: /sys/fs/bpf}}}}
+        - {{name: cgroup, hostPath: {{path: /sys/fs/cgroup}}}}
         - {{name: config, configMap: {{name: meshd, optional: true}}}}
         - name: secrets
           projected:
@@ -193,6 +197,7 @@ Result<std::string> kubernetes_manifest(const ManifestOptions& options) {
       return error(Code::Invalid, "{:?} is not an absolute path without spaces", path);
   std::vector<std::string> arguments{"kubernetes", "--cni-conf-dir=" + options.cni_config_dir,
                                      "--cni-bin-dir=" + options.cni_program_dir};
+  if (options.preserve_client_ip) arguments.emplace_back("--preserve-client-ip");
   for (const std::string& mapping : options.services) arguments.push_back("--service=" + mapping);
   const std::string config_dir = yaml_string(options.cni_config_dir);
   const std::string program_dir = yaml_string(options.cni_program_dir);

@@ -21,6 +21,7 @@ struct ManifestOptions {
   std::vector<std::string> services{};  // see PodIdentities
   std::string cni_config_dir{kCniConfigDir};
   std::string cni_program_dir{kCniProgramDir};
+  bool preserve_client_ip = true;
 };
 
 // YAML for 'kubectl apply'. Error Invalid.

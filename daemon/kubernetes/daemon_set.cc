@@ -122,40 +122,48 @@ Result<Node::Options> node_options(const cli::Parsed& parsed, const model::Confi
                 std::move(mappings), std::move(identities)},
       .cni = {flag_of(parsed, "cni-conf-dir", cli::kCniConfigDir),
               flag_of(parsed, "cni-bin-dir", cli::kCniProgramDir), state_dir},
-      .pods = {state_dir, flag_of(parsed, "cni-cache-dir", "/var/lib/cni"), net::nameservers_of(resolv_conf)},
+      .pods = {state_dir, flag_of(parsed, "cni-cache-dir", "/var/lib/cni"), net::nameservers_of(resolv_conf),
+               parsed.flags.contains("preserve-client-ip"), flag_of(parsed, "bpf-dir", "/host/bpf"),
+               flag_of(parsed, "cgroup-dir", "/host/cgroup")},
       .config = {}};
 }
 
 }  // namespace
 
 cli::Command daemon_set_command() {
-  return {.path = "kubernetes",
-          .summary = "Run the agent and attach the pods of a Kubernetes node",
-          .details =
-              "This is the command of the DaemonSet that 'meshctl kubernetes manifest' prints.\n"
-              "It joins the mesh, installs the CNI plugin and supervises the agent.",
-          .flags = {{.name = "service",
-                     .value = "NS/ACCOUNT=NAME",
-                     .help = "service name for a service account; repeatable",
-                     .repeated = true},
-                    {.name = "cni-conf-dir",
-                     .value = "DIR",
-                     .help = "CNI configuration (default: /etc/cni/net.d)"},
-                    {.name = "cni-bin-dir", .value = "DIR", .help = "CNI plugins (default: /opt/cni/bin)"},
-                    {.name = "cni-cache-dir",
-                     .value = "DIR",
-                     .help = "the runtime's CNI cache (default: /var/lib/cni)"},
-                    {.name = "state-dir",
-                     .value = "DIR",
-                     .help = "the node's records (default: /var/lib/meshd-kubernetes)"},
-                    {.name = "secrets-dir",
-                     .value = "DIR",
-                     .help = "tokens and the cluster's CA (default: /run/secrets/meshd)"},
-                    {.name = "ready-link",
-                     .value = "PATH",
-                     .help = "link for the readiness probe (default: /run/meshd-ready/agent.sock)"}},
-          .examples = {{"meshd-netns kubernetes --service shop/web=web",
-                        "call the account web of the namespace shop 'web'"}}};
+  return {
+      .path = "kubernetes",
+      .summary = "Run the agent and attach the pods of a Kubernetes node",
+      .details =
+          "This is the command of the DaemonSet that 'meshctl kubernetes manifest' prints.\n"
+          "It joins the mesh, installs the CNI plugin and supervises the agent.",
+      .flags = {{.name = "service",
+                 .value = "NS/ACCOUNT=NAME",
+                 .help = "service name for a service account; repeatable",
+                 .repeated = true},
+                {.name = "cni-conf-dir",
+                 .value = "DIR",
+                 .help = "CNI configuration (default: /etc/cni/net.d)"},
+                {.name = "cni-bin-dir", .value = "DIR", .help = "CNI plugins (default: /opt/cni/bin)"},
+                {.name = "cni-cache-dir",
+                 .value = "DIR",
+                 .help = "the runtime's CNI cache (default: /var/lib/cni)"},
+                {.name = "preserve-client-ip", .help = "pods see the addresses of their clients by default"},
+                {.name = "bpf-dir", .value = "DIR", .help = "the node's /sys/fs/bpf (default: /host/bpf)"},
+                {.name = "cgroup-dir",
+                 .value = "DIR",
+                 .help = "the node's /sys/fs/cgroup (default: /host/cgroup)"},
+                {.name = "state-dir",
+                 .value = "DIR",
+                 .help = "the node's records (default: /var/lib/meshd-kubernetes)"},
+                {.name = "secrets-dir",
+                 .value = "DIR",
+                 .help = "tokens and the cluster's CA (default: /run/secrets/meshd)"},
+                {.name = "ready-link",
+                 .value = "PATH",
+                 .help = "link for the readiness probe (default: /run/meshd-ready/agent.sock)"}},
+      .examples = {{"meshd-netns kubernetes --service shop/web=web",
+                    "call the account web of the namespace shop 'web'"}}};
 }
 
 Status run_daemon_set(const cli::Parsed& parsed, model::ConfigSources sources, uid_t user) {

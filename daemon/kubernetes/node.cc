@@ -138,6 +138,7 @@ void Node::uninstall() {
     LOG_ERROR("cannot remove the CNI plugin's configuration", {"error", removed.error()});
   next_plan_.reset();
   pods_->set_plan({});
+  pods_->remove_client_hooks();
   helper_->reconcile();
   helper_->remove_host_rules();
   on_event_(Event::Uninstalled);

@@ -64,6 +64,7 @@ bool set_protocols(const std::string& text, std::vector<model::ServicePort>& por
 }
 
 Status apply_annotation(const MapOf<std::string>::value_type& setting, Container& container) {
+  using agent::containers::kPreserveClientIpLabel;
   const auto& [key, value] = setting;
   if (key == "mesh.open-ports") {
     auto ports = agent::containers::parse_open_ports(value);
@@ -72,12 +73,14 @@ Status apply_annotation(const MapOf<std::string>::value_type& setting, Container
   } else if (key == "mesh.protocol") {
     if (!set_protocols(value, container.service.ports))
       return invalid_annotation(setting, "tcp, http, http2 or grpc, or a list such as 80=http,9090=grpc");
-  } else if (key == "mesh.capture" || key == kEnabledKey) {
+  } else if (key == "mesh.capture" || key == kEnabledKey || key == kPreserveClientIpLabel) {
     if (value != "true" && value != "false") return invalid_annotation(setting, "true or false");
-    if (key != kEnabledKey) container.firewall.capture = value == "true";
+    if (key == "mesh.capture") container.firewall.capture = value == "true";
+    if (key == kPreserveClientIpLabel) container.service.preserve_client_ip = value == "true";
   } else if (key.find('/') == std::string::npos) {  // a key with a prefix belongs to another project
     return error(Code::Invalid,
-                 "unknown annotation {:?}; use mesh.enabled, mesh.protocol, mesh.open-ports or mesh.capture",
+                 "unknown annotation {:?}; use mesh.enabled, mesh.protocol, mesh.open-ports, mesh.capture or "
+                 "mesh.preserve-client-ip",
                  key);
   }
   return {};
@@ -210,6 +213,7 @@ bool is_valid_pod(const std::string& key, const LocalPod& pod, const cli::PodIde
   Container allowed = closed_workload(key, identities.service_of(namespace_of(key), pod.account));
   allowed.failure = given.failure;
   allowed.service.ports = given.service.ports;
+  allowed.service.preserve_client_ip = given.service.preserve_client_ip;
   allowed.firewall.open_ports = given.firewall.open_ports;
   allowed.firewall.probe_ports = given.firewall.probe_ports;
   allowed.firewall.capture = given.firewall.capture;

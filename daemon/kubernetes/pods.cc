@@ -1,6 +1,8 @@
 #include "daemon/kubernetes/pods.h"
 
 #include <fmt/ranges.h>
+#include <linux/magic.h>
+#include <sys/vfs.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -16,6 +18,21 @@ namespace {
 
 constexpr ByteCount kSandboxFileBytesMax{std::size_t{4} << 20};
 constexpr Duration kSandboxSearchInterval = seconds(5);
+constexpr Duration kClientHookRetryInterval = minutes(1);
+
+bool has_file_system(const std::string& path, std::uint32_t magic) {
+  struct statfs system{};
+  return statfs(path.c_str(), &system) == 0 && static_cast<std::uint32_t>(system.f_type) == magic;
+}
+
+// Without a BPF file system, connections that outlive this pod lose their addresses.
+steer::ClientHookDirs client_hook_dirs(const Pods::Options& options) {
+  steer::ClientHookDirs dirs;
+  if (has_file_system(options.bpf_dir, BPF_FS_MAGIC)) dirs.bpf_folder = options.bpf_dir + "/meshd-kubernetes";
+  for (const std::string& root : {options.cgroup_dir + "/unified", options.cgroup_dir})
+    if (has_file_system(root, CGROUP2_SUPER_MAGIC)) dirs.cgroup_root = root;
+  return dirs;
+}
 
 }  // namespace
 
@@ -82,6 +99,8 @@ void Pods::collect(netns::Inventory& inventory) {
     if (sandbox == sandboxes_.by_uid.end() && !pod.runs) continue;
     netns::Workload workload{.created = WallTime::max(), .container = pod.container, .health = pod.health};
     agent::containers::Container& container = workload.container;
+    if (options_.preserve_client_ip && !container.service.preserve_client_ip)
+      container.service.preserve_client_ip = true;
     if (sandbox == sandboxes_.by_uid.end()) {
       if (container.failure.empty())
         container.failure = "its network namespace was not found; restart the pod";
@@ -90,7 +109,7 @@ void Pods::collect(netns::Inventory& inventory) {
     } else {
       container.service.netns = sandbox->second.netns;
       container.dial_address = sandbox->second.ip;
-      container.service.meta["pod-ip"] = sandbox->second.ip;
+      container.service.meta[std::string(model::kPodIpMeta)] = sandbox->second.ip;
       container.network_resolvers = options_.resolvers;
     }
     inventory.workloads.push_back(std::move(workload));
@@ -98,6 +117,28 @@ void Pods::collect(netns::Inventory& inventory) {
   inventory.frontends = frontends_;
   inventory.state.findings = findings_;
   inventory.poll = true;
+  attach_client_hooks(inventory);
+}
+
+// No meshd-steer runs on a node, so this process loads the programs.
+void Pods::attach_client_hooks(netns::Inventory& inventory) {
+  const bool needed = std::ranges::any_of(inventory.workloads, [](const netns::Workload& workload) {
+    return workload.container.service.preserve_client_ip.value_or(false);
+  });
+  if (needed && (!client_hooks_ || !client_hooks_->ok()) && mono_now() >= next_attach_) {
+    next_attach_ = mono_now() + kClientHookRetryInterval;
+    client_hooks_.emplace(steer::attach_client_hooks(client_hook_dirs(options_)));
+    if (!client_hooks_->ok())
+      LOG_WARN("pods cannot see the addresses of their clients", {"error", client_hooks_->error()});
+  }
+  if (client_hooks_ && client_hooks_->ok()) inventory.client_table = (*client_hooks_)->table.get();
+}
+
+void Pods::remove_client_hooks() {
+  client_hooks_.reset();
+  const std::string folder = client_hook_dirs(options_).bpf_folder;
+  if (const Status removed = folder.empty() ? Status() : steer::remove_client_hooks(folder); !removed.ok())
+    LOG_WARN("cannot remove the client address programs", {"error", removed.error()});
 }
 
 void Pods::on_attached(const agent::containers::State& state) {

@@ -9,6 +9,7 @@
 #include "daemon/kubernetes/cni_messages.h"
 #include "daemon/kubernetes/plan.h"
 #include "daemon/netns/runtime.h"
+#include "daemon/steer/bpf/client_hooks.h"
 
 namespace mesh::kubernetes {
 
@@ -18,6 +19,9 @@ class Pods final : public netns::Runtime {
     std::string state_dir;
     std::string cni_cache_dir;
     std::vector<std::string> resolvers;  // the cluster's
+    bool preserve_client_ip = false;     // for pods without the annotation
+    std::string bpf_dir{};               // the node's BPF file system
+    std::string cgroup_dir{};            // and its control groups
   };
 
   // Loads the stored sandboxes. `options` outlives this object.
@@ -32,12 +36,15 @@ class Pods final : public netns::Runtime {
   // The result of the last attempt to attach the pod.
   [[nodiscard]] Status outcome(const std::string& pod) const;
 
+  void remove_client_hooks();
+
   void collect(netns::Inventory& inventory) override;
   void on_attached(const agent::containers::State& state) override;
 
  private:
   [[nodiscard]] bool has_left_mesh(const std::string& key, const std::string& uid) const;
   void find_running_pods();
+  void attach_client_hooks(netns::Inventory& inventory);
   [[nodiscard]] Status store() const;
 
   const Options& options_;
@@ -49,6 +56,8 @@ class Pods final : public netns::Runtime {
   std::vector<model::Finding> findings_;
   std::map<std::string, std::string> failures_;  // by container name; empty if it is attached
   MonoTime next_search_{};
+  std::optional<Result<steer::ClientHooks>> client_hooks_;  // set once a pod has preserve_client_ip
+  MonoTime next_attach_{};
 };
 
 }  // namespace mesh::kubernetes

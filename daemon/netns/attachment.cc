@@ -17,9 +17,11 @@
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/bpf/namespace_steering.h"
+#include "daemon/steer/client_route.h"
 #include "net/host/own_address.h"
 #include "net/host/resolv_conf.h"
 #include "net/mesh_range.h"
+#include "net/socket/client_address.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::netns {
@@ -84,7 +86,21 @@ Status Attachment::open(std::unique_ptr<Attachment> early) {
   MESH_TRY_STATUS(listening);
   if (uses_loopback || attached_.sidecar) MESH_TRY_STATUS(open_queue());
   open_steering();
+  prepare_client_addresses();
   return {};
+}
+
+// The agent may turn preserve_client_ip on at any time, so every namespace with a queue gets the route.
+void Attachment::prepare_client_addresses() {
+  attached_.ip = requested_.dial_address;
+  Status routed;
+  const Status entered = context_.run_in(target_, [&] {
+    if (queue_) routed = steer::add_client_route(net::kUnknownClientInNamespace);
+    if (!attached_.ip.empty()) return;
+    if (const auto own = net::own_address(); own.ok()) attached_.ip = own->to_string();
+  });
+  if (const Status& done = entered.ok() ? routed : entered; !done.ok())
+    LOG_WARN("preserve_client_ip will not work", {"for", attached_.name}, {"error", done.error()});
 }
 
 Status Attachment::open_early() {

@@ -61,6 +61,7 @@ class Attachment {
   Status open_listeners();
   Status open_sidecar_ports(const agent::containers::SidecarRequest& sidecar);
   void open_steering();
+  void prepare_client_addresses();
   Status open_queue();
   void refill_queue();
   std::uint64_t add(UniqueFd descriptor);

@@ -128,6 +128,10 @@ void Helper::reconcile() {
   for (const auto& [inode, guard] : guards_)
     if (guard.link.ok()) descriptors[guard.id] = guard.link->get();
   if (frontends_file_) descriptors[state.frontends = frontends_id_] = frontends_file_.get();
+  if (inventory.client_table >= 0) {
+    if (client_table_id_ == 0) client_table_id_ = ++context_.last_id;
+    descriptors[state.client_table = client_table_id_] = inventory.client_table;
+  }
   publisher_.publish(state, std::move(descriptors));
   log_changes(state);
   // No event reports that a namespace was created or deleted.

@@ -81,6 +81,7 @@ class Helper {
   std::shared_ptr<const proxy::FrontendTable> frontends_;
   UniqueFd frontends_file_;
   std::uint64_t frontends_id_ = 0;
+  std::uint64_t client_table_id_ = 0;
   MonoTime redirect_dns_until_ = mono_now() + kDnsRedirectPatience;
   Guards guards_;
   std::unique_ptr<StartWatcher> starts_;                  // null without engines

@@ -7,6 +7,8 @@
 #include "base/telemetry/log.h"
 #include "base/version.h"
 #include "daemon/steer/bpf/capture_programs.h"
+#include "daemon/steer/bpf/client_hooks.h"
+#include "daemon/steer/client_route.h"
 #include "daemon/steer/loopback_address.h"
 #include "daemon/steer/nft/nft_egress.h"
 #include "daemon/steer/nft/nft_exposure.h"
@@ -97,7 +99,27 @@ Backend::Outcome Backend::hand_over(const HandOver& message, std::vector<UniqueF
   }
   outcome.answer = steer(*sockets);
   if (outcome.answer.mode == Mode::SkLookup && sockets->dns_udp) add_dns_answers(outcome);
+  if (!message.client_addresses) return outcome;
+  auto table = open_client_table();
+  outcome.answer.client_table = table.ok();
+  if (table.ok()) outcome.client_table = std::move(*table);
+  else outcome.answer.client_failure = table.error().message;
   return outcome;
+}
+
+// The routes come first: with them alone, applications are reachable and see a placeholder.
+Result<UniqueFd> Backend::open_client_table() {
+  routes_clients_ = true;
+  MESH_TRY_STATUS(add_client_routes());
+  if (const Trouble failed = sk_lookup_.admit_placeholders(); failed.any()) return Error(Code::Io, failed.message);
+  if (choice_ == Choice::Nftables) return error(Code::Unsupported, "meshd-steer runs with --mode nftables");
+  MESH_TRY(hooks, attach_client_hooks({sk_lookup_.folder(), cgroup_root_}));
+  return std::move(hooks.table);
+}
+
+void Backend::restore_client_routes() const {
+  if (const Status added = routes_clients_ ? add_client_routes() : Status(); !added.ok())
+    LOG_WARN("services with preserve_client_ip are unreachable", {"cause", added.error()});
 }
 
 Answer Backend::steer(const Sockets& sockets) {
@@ -146,11 +168,13 @@ void Backend::add_dns_answers(Outcome& outcome) const {
 Status remove_all(const std::string& bpf_folder) {
   // First: what is captured must not be led to where nobody steers.
   MESH_TRY_STATUS(CapturePrograms(bpf_folder).remove());
+  MESH_TRY_STATUS(remove_client_hooks(bpf_folder));
   const Status steered = SkLookup(bpf_folder).remove();
   const Status redirected = nft_present() ? nft_remove() : Status();
   MESH_TRY_STATUS(nft_delete_table(kNftExposureTable));
   MESH_TRY_STATUS(nft_delete_table(kNftEgressTable));
   MESH_TRY_STATUS(remove_loopback_address());
+  MESH_TRY_STATUS(remove_client_routes());
   return steered.ok() ? redirected : steered;
 }
 

@@ -21,8 +21,9 @@ class Backend {
   struct Options {
     std::string bpf_folder;
     Choice choice = Choice::Auto;
+    std::string cgroup_root{};
   };
-  explicit Backend(const Options& options) : choice_(options.choice), sk_lookup_(options.bpf_folder) {}
+  explicit Backend(const Options& options) : choice_(options.choice), cgroup_root_(options.cgroup_root), sk_lookup_(options.bpf_folder) {}
 
   // Puts steering in force before any agent comes, so that mesh addresses are refused rather than answered by a program
   // that listens on 0.0.0.0. Listeners that are in force already stay.
@@ -31,17 +32,23 @@ class Backend {
   struct Outcome {
     Answer answer{};
     UniqueFd dns_answers{};  // goes with the answer if answer.dns_answers
+    UniqueFd client_table{};  // follows it if answer.client_table
   };
   [[nodiscard]] Outcome hand_over(const HandOver& message, std::vector<UniqueFd> descriptors);
   // Reinstalls the redirect if another program has deleted it. True if it did.
   [[nodiscard]] bool restore_nftables();
+  // Reinstalls the routes for preserve_client_ip, which go when the loopback interface goes down.
+  void restore_client_routes() const;
 
  private:
   [[nodiscard]] Answer steer(const Sockets& sockets);
   [[nodiscard]] Answer redirect(const Sockets& sockets, const Trouble& why);
   void add_dns_answers(Outcome& outcome) const;
+  [[nodiscard]] Result<UniqueFd> open_client_table();
 
   Choice choice_;
+  std::string cgroup_root_;
+  bool routes_clients_ = false;
   SkLookup sk_lookup_;
   std::optional<RedirectPorts> redirected_;
 };

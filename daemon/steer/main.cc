@@ -182,7 +182,8 @@ Status serve(const cli::Parsed& parsed) {
   if (const std::string path = socket_path(parsed); path.find('/') != std::string::npos)
     MESH_TRY_STATUS(create_run_dir(path.substr(0, path.rfind('/')), user));
   Backend backend({.bpf_folder = bpf_folder(parsed),
-                   .choice = mode == "sk_lookup" ? Choice::SkLookup : mode == "nftables" ? Choice::Nftables : Choice::Auto});
+                   .choice = mode == "sk_lookup" ? Choice::SkLookup : mode == "nftables" ? Choice::Nftables : Choice::Auto,
+                   .cgroup_root = places_of(parsed).cgroup_root});
   Capture capture(places_of(parsed));
   MESH_TRY(captures, CaptureWatch::open(capture));
   MESH_TRY(service, Service::open({.socket_path = socket_path(parsed), .user = user, .listening = activated_socket(), .captures = &captures,

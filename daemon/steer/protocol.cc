@@ -21,7 +21,7 @@ namespace {
 
 enum class Kind : std::uint8_t { HandOver = 1, Answer = 2, EgressReport = 3 };
 
-constexpr std::size_t kTextBytesMax = 1000;  // three texts and the numbers stay below kAnswerBytesMax
+constexpr std::size_t kTextBytesMax = 1000;  // four texts and the numbers stay below kAnswerBytesMax
 constexpr std::size_t kTargetBytesMax = 256;  // 64 states and what is fresh stay below kEgressReportBytesMax
 
 struct FrameRule {
@@ -77,6 +77,7 @@ Bytes frame_of(Answer message) {
   cut(message.message);
   cut(message.hint);
   cut(message.version);
+  cut(message.client_failure);
   return framed(kAnswerRule, encode(message));
 }
 

@@ -102,6 +102,7 @@ void Service::restore_nftables() {
 }
 
 void Service::follow_addresses() const {
+  backend_.restore_client_routes();
   const Status updated = options_.loopback_address ? update_loopback_address() : remove_loopback_address();
   if (!updated.ok()) LOG_WARN("mesh names may not resolve while this host has only IPv6 addresses", {"cause", updated.error()});
 }
@@ -145,8 +146,10 @@ Status Service::answer(Client& client, const HandOver& message) {
   const Answer& answer = outcome.answer;
   LOG_INFO("received the agent's listeners", {"mode", enum_text(answer.mode)}, {"listeners", answer.listeners}, {"dns_udp", answer.dns_udp},
            {"dns_tcp", answer.dns_tcp}, {"fault", enum_text(answer.fault)}, {"message", answer.message});
-  const int raw = outcome.dns_answers.get();
-  MESH_TRY_STATUS(send_frame(client.fd.get(), frame_of(answer), std::span(&raw, answer.dns_answers ? 1u : 0u)));
+  std::vector<int> descriptors;
+  if (answer.dns_answers) descriptors.push_back(outcome.dns_answers.get());
+  if (answer.client_table) descriptors.push_back(outcome.client_table.get());
+  MESH_TRY_STATUS(send_frame(client.fd.get(), frame_of(answer), descriptors));
   client.reports = message.egress;
   if (!client.reports || options_.captures == nullptr) return {};
   EgressReport known = options_.captures->egress_report();

@@ -353,6 +353,7 @@ struct ProxyConfig {
   F(170, std::optional<AcmeState>, acme, "ACME", "written by the leader", kHidden, kSecuritySince<4>, only_in(ConfigKind::AcmeCertificate)) \
   \
   F(180, std::optional<OidcClient>, oidc, "OIDC", "for browser login", kOmitEmpty, kSecuritySince<4>, only_in(ConfigKind::JwtProvider)) \
+  F(185, std::optional<bool>, preserve_client_ip, "PreserveClientIP", "applications see the addresses of their clients", kOmitEmpty, kSecuritySince<5>, only_in(ConfigKind::ServiceDefaults, ConfigKind::ProxyDefaults)) \
   F(190, std::uint64_t, max_request_bytes, "MaxRequestBytes", "limit on request bodies at each instance; 0: none", kOmitEmpty, kSecuritySince<5>, only_in(ConfigKind::ServiceDefaults)) \
   F(191, std::optional<RouteContract>, openapi, "OpenAPI", "validates requests at each instance", kOmitEmpty, kSecuritySince<5>, only_in(ConfigKind::ServiceDefaults))
 struct ConfigEntry {

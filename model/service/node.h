@@ -33,6 +33,7 @@ inline constexpr std::string_view kPlaceholderIdPrefix = "00000000-0000-8000-";
 
 inline constexpr const char* kZoneMeta = "zone";  // pair of `meta`: which hosts are near each other
 inline constexpr const char* kExternalChecksMeta = "external-checks";  // likewise; "true": its agent checks hosts that have none
+inline constexpr const char* kContainersOnlyMeta = "meshd-containers-only";  // likewise; "true": it is a Kubernetes node
 inline constexpr std::size_t kWithdrawnMax = 256;  // of one node; further instances come back
 // Empty: none. Borrowed from the node.
 [[nodiscard]] inline std::string_view zone_of(const Node& node) {

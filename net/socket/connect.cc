@@ -21,6 +21,8 @@ struct StreamConnect::Operation {
   void start();
   int connect();
   int connect_in_namespace();
+  int connect_as_client();
+  int connect_later();
   int connect_to(const Endpoint& target);
   void connected(int status);
   void timed_out();
@@ -31,7 +33,9 @@ struct StreamConnect::Operation {
   ConnectOptions options;
   OnDone on_done;
   Timer timer;
-  std::unique_ptr<Timer> retry;    // while a namespace's socket queue is empty
+  std::unique_ptr<Timer> retry;    // while a namespace's socket queue is empty, or a Unix socket's accept queue is full
+  Duration retry_pause = milliseconds(1);
+  ClientSlot slot;                 // with options.shown
   Stream::Block* block = nullptr;  // until it becomes a Stream
   std::weak_ptr<Operation> self;
 };
@@ -40,6 +44,7 @@ namespace {
 
 // The kernel repeats a SYN after 1, 3, 7, 15 and 31 s, so after a gap one lost packet could outlast the deadline.
 constexpr Duration kConnectRestartAfter = seconds(4);
+constexpr Duration kUnixRetryPauseMax = milliseconds(50);
 
 // libuv may finish after the operation was destroyed: the request finds it, or not, through a weak pointer.
 template <class Operation>
@@ -63,7 +68,9 @@ void StreamConnect::Operation::start() {
 
 int StreamConnect::Operation::connect() {
   if (to.is_unix() && to.unix_path().size() > kUnixPathBytesMax) return UV_ENAMETOOLONG;
+  if (options.shown && is_client_table_awaited()) return connect_later();
   if (!to.is_unix() && is_namespace_alias(to.address().ip)) return connect_in_namespace();
+  if (options.shown && !to.is_unix()) return connect_as_client();
   if (options.source && !to.is_unix()) {
     const SocketName source = to_socket_name(Address{*options.source, 0});
     if (const int code = uv_tcp_bind(&block->uv.tcp, source.get(), 0); code != 0) return code;
@@ -76,12 +83,29 @@ int StreamConnect::Operation::connect_in_namespace() {
   if (socket.ok()) {
     if (const int code = uv_tcp_open(&block->uv.tcp, socket->get()); code != 0) return code;
     const IpAddress bound = local_endpoint(socket->release()).address().ip;
+    // The socket has no port yet, so it can be bound again.
+    if (const int failure = options.shown ? slot.claim(block->descriptor(), kUnknownClientInNamespace, *options.shown, options.deadline) : 0; failure != 0)
+      return -failure;
     return connect_to({bound.is_any() ? IpAddress::loopback() : bound, to.address().port});
   }
-  if (socket.error().code == Code::NotFound) return UV_ENETUNREACH;
+  return socket.error().code == Code::NotFound ? UV_ENETUNREACH : connect_later();
+}
+
+int StreamConnect::Operation::connect_as_client() {
+  const bool v4 = to.address().ip.is_v4();
+  UniqueFd socket(::socket(v4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (!socket) return -errno;
+  if (const int failure = slot.claim(socket.get(), v4 ? kUnknownClientV4 : unknown_client_v6(), *options.shown, options.deadline); failure != 0)
+    return -failure;
+  if (const int code = uv_tcp_open(&block->uv.tcp, socket.get()); code != 0) return code;
+  (void)socket.release();
+  return connect_to(to);
+}
+
+int StreamConnect::Operation::connect_later() {
   if (retry == nullptr)
     retry = std::make_unique<Timer>(loop, [this] {
-      if (const int code = block == nullptr ? 0 : connect_in_namespace(); code != 0) connected(code);
+      if (const int code = block == nullptr ? 0 : connect(); code != 0) connected(code);
     });
   retry->start_after(milliseconds(2));
   return 0;
@@ -105,6 +129,14 @@ int StreamConnect::Operation::connect_to(const Endpoint& target) {
 
 void StreamConnect::Operation::connected(int status) {
   if (block == nullptr || status == UV_ECANCELED) return;  // the latter: of a socket that was replaced
+  if (status == UV_EAGAIN && to.is_unix()) {  // a blocking client would wait, and so does TCP
+    std::exchange(block, nullptr)->close();
+    if (retry == nullptr) retry = std::make_unique<Timer>(loop, [this] { start(); });
+    retry_pause = std::min(2 * retry_pause, kUnixRetryPauseMax);
+    return retry->start_after(retry_pause);
+  }
+  if (status == UV_EADDRNOTAVAIL && options.shown && !is_namespace_alias(to.address().ip) && !has_client_route())
+    return finish(error(Code::Unavailable, "cannot connect to {} with preserve_client_ip: meshd-steer has not added its route; run 'meshctl doctor' on that host", to.to_string()));
   if (status != 0)
     return finish(socket_error("connect", -status).context("while connecting to {}", to.to_string()));
   auto stream = Stream::Block::finish(loop, std::exchange(block, nullptr));
@@ -119,6 +151,7 @@ void StreamConnect::Operation::timed_out() {
   if (block != nullptr && getpeername(block->descriptor(), reinterpret_cast<sockaddr*>(&peer), &size) == 0) return;
   if (block != nullptr && loop.now() < options.deadline) {
     block->close();
+    if (retry != nullptr) retry->stop();
     return start();
   }
   finish(error(Code::Timeout, "while connecting to {}: timed out", to.to_string()));
@@ -126,6 +159,8 @@ void StreamConnect::Operation::timed_out() {
 
 void StreamConnect::Operation::finish(Result<std::unique_ptr<Stream>> result) {
   timer.stop();
+  slot.release();
+  if (retry != nullptr) retry->stop();
   if (block != nullptr) std::exchange(block, nullptr)->close();
   // The callback may destroy the StreamConnect.
   OnDone fn = std::move(on_done);

@@ -27,6 +27,7 @@
 #include "base/time.h"
 #include "net/address.h"
 #include "net/socket/byte_stream.h"
+#include "net/socket/client_address.h"
 #include "net/loop/send_batch.h"
 #include "net/socket/socket_access.h"
 #include "net/socket/stream_share.h"
@@ -210,6 +211,7 @@ class StreamListener {
 struct ConnectOptions {
   MonoTime deadline = kNever;            // REQUIRES a real time: every wait has a deadline
   std::optional<IpAddress> source{};     // bind to this address first
+  std::optional<ShownAddresses> shown{};  // instead: what the listener, which is on this host, sees
 };
 
 // One attempt. on_done is called once with the stream or with Timeout, Unavailable (refused, unreachable), Io.

@@ -7,9 +7,12 @@
 
 import contextlib
 import os
+import tempfile
 import time
+from collections.abc import Iterator
+from pathlib import Path
 
-from harness import Failed
+from harness import Failed, run
 
 
 def cgroup_root():
@@ -56,3 +59,18 @@ class Slice:
         for folder, _, _ in sorted(os.walk(self.folder), reverse=True):
             with contextlib.suppress(OSError):
                 os.rmdir(folder)
+
+
+@contextlib.contextmanager
+def own_group(name: str) -> Iterator[str]:
+    """Moves this process into a new group, and yields a path to it that a host's own /sys does not hide."""
+    before = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
+    with contextlib.ExitStack() as cleanup:
+        root = tempfile.mkdtemp(prefix=f"{name}-groups-")
+        cleanup.callback(os.rmdir, root)
+        run(["mount", "-t", "cgroup2", "cgroup2", root])
+        cleanup.callback(run, ["umount", root])
+        group = cleanup.enter_context(Slice(root + before.rstrip("/"), name))
+        Path(group.folder, "cgroup.procs").write_text("0")
+        cleanup.callback(Path(root + before, "cgroup.procs").write_text, "0")
+        yield group.folder

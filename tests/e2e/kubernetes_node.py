@@ -16,6 +16,7 @@ from processes import Process
 NETWORK = {"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "ptp"}]}
 YAML_TO_JSON = "import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(sys.argv[1]))))"
 IMAGE_USERS = "root:x:0:0::/:/nonexistent\nmeshd:x:65532:65532::/:/nonexistent\n"
+CLIENT_ADDRESS = '#!/bin/sh\nprintf "\\r\\n%s" "$REMOTE_ADDR" | tr -d "[]" | sed s/::ffff://\n'
 APPLICATION_PORT, PROBE_PORT = 8080, 8081
 
 
@@ -40,10 +41,10 @@ def install(programs, folder):
 class Node(MeshHost):
     """container is from the manifest, and gives the arguments and capabilities."""
 
-    def __init__(self, host, programs, api, program, container, join_token):
+    def __init__(self, host, programs, api, program, container, join_token, cgroup):
         super().__init__(host, programs)
         self.api, self.program, self.container = api, program, container
-        self.starts = 0
+        self.starts, self.cgroup = 0, cgroup
         self.folders = {name: Path(host.path(name))
                         for name in ("cni-conf", "cni-bin", "cni-cache", "state", "secrets")}
         for folder in self.folders.values():
@@ -78,6 +79,7 @@ class Node(MeshHost):
              f"MESHD_NODE={self.name}", f"MESHD_BIND={self.host.address}",
              f"KUBERNETES_SERVICE_HOST={self.api.host.address}", f"KUBERNETES_SERVICE_PORT={PORT}",
              self.program, *arguments, *self.place, f"--ready-link={self.ready_link}",
+             f"--bpf-dir={self.host.path('bpf')}", f"--cgroup-dir={self.cgroup}",
              *(f"--{name}-dir={path}" for name, path in self.folders.items())],
             f"daemon-set-{self.starts}", stop_signal=signal.SIGKILL)
 
@@ -166,6 +168,9 @@ class Pod:
         site = Path(self.node.host.path("sites", self.key))
         site.mkdir(parents=True)
         (site / "index.html").write_text(self.name)
+        (site / "cgi-bin").mkdir()
+        (site / "cgi-bin" / "client").write_text(CLIENT_ADDRESS)
+        (site / "cgi-bin" / "client").chmod(0o755)
         for port in (APPLICATION_PORT, PROBE_PORT):
             self.spawn(["busybox", "httpd", "-f", "-p", str(port), "-h", site])
             eventually(f"{self.key} listens", lambda: run([*self.inside, "ss", "-Hltn", f"sport {port}"])[1])

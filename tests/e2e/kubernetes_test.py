@@ -14,6 +14,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+from control_groups import own_group
 from harness import PYTHON, expect, run
 from kubernetes_api import KINDS, ApiServer, metadata
 from kubernetes_node import NETWORK, Node, Pod, eventually, install, parse_yaml, plugin_result
@@ -75,14 +76,15 @@ class Kubernetes:
         self.network, self.programs, self.cleanup = network, programs, cleanup
         self.vm = MeshHost(network.hosts[0], programs)
         self.hosts, self.on_vm = [self.vm], self.vm.host.inside([])
+        self.cgroup = cleanup.enter_context(own_group("kube"))
         self.pod_numbers = itertools.count(1)
 
     def steps(self):
         return [self.trust, self.manifest, self.bad_manifest_input, self.joining, self.running_pod,
                 self.cni_commands, self.add_waits_for_the_watch, self.cluster_ip, self.closed_ports,
                 self.capture, self.routing, self.new_destinations, self.bookmarks, self.expired_watch,
-                self.partial_catalog, self.removed_node, self.killed_watch, self.rotated_token,
-                self.takeover, self.retaking,
+                self.partial_catalog, self.client_addresses, self.removed_node, self.killed_watch,
+                self.rotated_token, self.takeover, self.retaking,
                 self.plugin_without_daemon, self.restart_without_api_server, self.uninstall]
 
     def allow(self, source, destination):
@@ -142,6 +144,8 @@ class Kubernetes:
         self.container, = spec["containers"]
         mounts = {mount["name"]: mount["mountPath"] for mount in self.container["volumeMounts"]}
         same((list(mounts), mounts["cni-programs"]), ([volume["name"] for volume in spec["volumes"]], folder))
+        has(self.container["args"], "--preserve-client-ip")
+        same(self.print_manifest("--no-preserve-client-ip")[1].count("preserve-client-ip"), 0)
         same(base64.b64decode(objects["Secret", "join-token"]["data"]["join-token"]).decode(), self.token)
 
     def bad_manifest_input(self):
@@ -155,7 +159,7 @@ class Kubernetes:
 
     def add_node(self, number):
         self.hosts.append(Node(self.network.hosts[number], self.programs, self.api, self.program,
-                               self.container, self.token))
+                               self.container, self.token, self.cgroup))
         return self.hosts[-1]
 
     def joining(self):
@@ -342,6 +346,12 @@ class Kubernetes:
         self.put_service("remote", REMOTE, "remote")
         serves(self.client.inside, REMOTE, "remote")
 
+    def client_addresses(self):
+        """Over HTTP and TCP, on one node and between two, by ClusterIP and by mesh name."""
+        for caller, address in ((self.client, WEB), (self.remote, WEB), (self.client, REMOTE),
+                                (self.client, "shop--remote.mesh:8080")):
+            same(fetch(caller.inside, f"{address}/cgi-bin/client"), caller.address)
+
     def removed_node(self):
         def node_id():
             return {node["Node"]: node["ID"] for node in self.vm.http.json("/v1/catalog/nodes")}.get(name)
@@ -414,6 +424,7 @@ class Kubernetes:
             eventually("the new pod takes over", call_until_replaced)
             self.node.await_ready()
             has(self.predecessor.log_text(), "next pod is taking over")
+            same(fetch(self.client.inside, f"{WEB}/cgi-bin/client"), self.client.address)
             echo()
         stream.stop(signal.SIGKILL)
 
@@ -464,6 +475,7 @@ class Kubernetes:
             eventually("the configuration is removed", lambda: not node.chained_config.exists())
             node.terminate()
             same(os.listdir(node.folders["state"]), [])
+            same(list(Path(node.host.path("bpf")).glob("meshd*")), [])
             same(os.listdir(node.folders["cni-conf"]), ["10-pods.conflist"])
         for inside in (self.node.host.inside([]), self.web.inside, self.client.inside, self.remote.inside):
             same(run([*inside, "nft", "list", "tables"])[1], "")

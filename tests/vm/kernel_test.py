@@ -50,6 +50,7 @@ After=db.service
 Type=oneshot
 ExecStart=sh -c 'xargs get </etc/legacy >/run/legacy'
 {INSTALL}""",
+    "srv/cgi-bin/client": "#!/bin/sh\nprintf '\\r\\n%s\\n' \"$REMOTE_ADDR\" | tr -d '[]' | sed s/::ffff://\n",
     "usr/bin/engine": Path(__file__).with_name("engine").read_text(),
     "etc/systemd/system/engine.socket": "[Socket]\nListenStream=/run/engine.sock\nAccept=yes\n",
     "etc/systemd/system/engine@.service": "[Service]\nExecStart=-/usr/bin/engine\nStandardInput=socket\n",
@@ -67,7 +68,8 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
-                self.egress, self.other_namespaces, self.declared_namespace, self.container_rules,
+                self.egress, self.other_namespaces, self.client_addresses,
+                self.declared_namespace, self.container_rules,
                 self.crash, self.daemons_stopped,
                 self.reboot, self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf,
                 self.removal]
@@ -130,6 +132,27 @@ class Test:
     def other_namespaces(self):
         self.run("meshctl egress mesh legacy --except ::/0")
         return same(self.run(f"{OUTSIDER} {SHOP} get {UNGUARDED}"), "hello")
+
+    def client_addresses(self):
+        """An outsider reaches an IPv4 and a dual-stack listener, both closed, through an ingress."""
+        file, page = "/etc/meshd/conf.d/seen.yaml", "cgi-bin/client?"
+        services = [{"name": name, "port": port, "exposure": "mesh", "preserve_client_ip": True}
+                    for name, port in (("four", 84), ("both", 86))]
+        listeners = {"0.0.0.0:8094": "four", "0.0.0.0:8096": "both", "[::]:8096": "both"}
+        services.append({"name": "edge", "ingress": [{"bind": bind, "service": name}
+                                                     for bind, name in listeners.items()]})
+        self.run("httpd -p 0.0.0.0:84 -h /srv && httpd -p 86 -h /srv")
+        self.run(f"echo '{json.dumps({'services': services})}' >{file} && meshctl reload")
+        self.run("meshctl intentions allow edge four && meshctl intentions allow edge both")
+        targets = " ".join(f"'{at}/{page}'" for at in ("10.77.0.1:8094", "10.77.0.1:8096", "[fd77::1]:8096"))
+        expected = f"{REMOTE} {REMOTE} {REMOTE6.strip('[]')}"
+        wait_until("a response", lambda: self.run(f"{OUTSIDER} get 10.77.0.1:8094 10.77.0.1:8096").split()
+                   == ["hello"] * 2, 90, 2)
+        for command in ("true", "systemctl restart meshd-steer"):
+            self.run(command)
+            same(self.run(f"{OUTSIDER} get {targets}"), expected)
+        self.run(f"rm {file} && meshctl reload")
+        return expected
 
     def declared_namespace(self):
         """The namespace is created after the unit has started, so its mount must propagate."""

@@ -60,10 +60,26 @@ ServiceWait::ServiceWait(net::Loop& loop, ServiceLoader& loader, std::set<std::s
       loader_.report_use(service);
     }
   }
+  timer_.start_after(enlist() ? time_to_wait(loop.now(), silence_timeout) : Duration{});
+}
+
+ServiceWait::ServiceWait(net::Loop& loop, ServiceLoader& loader, const std::string& service,
+                         std::function<bool(const ProxySnapshot&)> condition, Duration timeout,
+                         OnDone on_done)
+    : loader_(loader),
+      services_({service}),
+      on_done_(std::move(on_done)),
+      what_(For::Condition),
+      condition_(std::move(condition)),
+      timer_(loop, [this] { finish(); }) {
+  timer_.start_after(enlist() ? timeout : Duration{});
+}
+
+// Returns whether there is something to wait for, and room to do so.
+bool ServiceWait::enlist() {
   if (loader_.slots_.take(*services_.begin(), kServiceWaitersMax))
     position_ = loader_.waiters_.insert(loader_.waiters_.end(), this);
-  const bool waits = position_ && first_missing() != nullptr;
-  timer_.start_after(waits ? time_to_wait(loop.now(), silence_timeout) : Duration{});
+  return position_ && first_missing() != nullptr;
 }
 
 Duration ServiceWait::time_to_wait(MonoTime now, Duration silence_timeout) const {
@@ -86,6 +102,7 @@ ServiceWait::~ServiceWait() {
 
 const std::string* ServiceWait::first_missing() const {
   const ProxySnapshot& snapshot = *loader_.snapshot_;
+  if (what_ == For::Condition) return condition_(snapshot) ? nullptr : &*services_.begin();
   for (const std::string& service : services_)
     if (what_ == For::Instances ? !is_loaded(snapshot, service)
         : what_ == For::Regexes ? is_compiling(snapshot, service)

@@ -56,12 +56,15 @@ class ServiceWait {
   // Called once, from the loop, and may destroy the wait.
   using OnDone = UniqueFunction<void(std::optional<EndReport> failure)>;
 
-  enum class For : std::uint8_t { Instances, Certificate, Regexes };
+  enum class For : std::uint8_t { Instances, Certificate, Regexes, Condition };
 
   // REQUIRES at least one service. A wait for a certificate follows ServiceLoader::expects_certificate().
   // A wait for instances lasts until the servers have been silent for `silence_timeout`, if that is later.
   ServiceWait(net::Loop& loop, ServiceLoader& loader, std::set<std::string> services, OnDone on_done,
               For what = For::Instances, Duration silence_timeout = {});
+  // Waits up to `timeout` for a snapshot that meets the condition, which concerns this service.
+  ServiceWait(net::Loop& loop, ServiceLoader& loader, const std::string& service,
+              std::function<bool(const ProxySnapshot&)> condition, Duration timeout, OnDone on_done);
   ~ServiceWait();
   ServiceWait(const ServiceWait&) = delete;
   ServiceWait& operator=(const ServiceWait&) = delete;
@@ -70,12 +73,14 @@ class ServiceWait {
   friend class ServiceLoader;
   [[nodiscard]] const std::string* first_missing() const;
   [[nodiscard]] Duration time_to_wait(MonoTime now, Duration silence_timeout) const;
+  [[nodiscard]] bool enlist();
   void finish();
 
   ServiceLoader& loader_;
   std::set<std::string> services_;
   OnDone on_done_;
   For what_;
+  std::function<bool(const ProxySnapshot&)> condition_;
   std::optional<std::list<ServiceWait*>::iterator> position_;  // none if there were too many waiters
   net::Timer timer_;
 };

@@ -90,6 +90,17 @@ Step select_instance(StageContext& context) {
   return Step::Continue;
 }
 
+// The response is not sent: HttpCall waits, and repeats the attempt.
+Step check_reported_client(StageContext& context) {
+  HttpStages::CallerWait& wait = context.call.stages().caller_wait;
+  const LocalInstance* instance = context.call.local_instance();
+  if (wait != HttpStages::CallerWait::None || instance == nullptr || !instance->client_ip ||
+      reported_client(*context.worker.snapshot(), reported_call(context)))
+    return Step::Continue;
+  wait = HttpStages::CallerWait::Due;
+  return context.respond({ReasonCode::ServiceNotLoaded, "the caller's instances are not loaded", {}});
+}
+
 // The caller's agent or the listener has already selected the instance.
 Step read_selection(StageContext& context) {
   if (context.from.direct) {
@@ -101,7 +112,15 @@ Step read_selection(StageContext& context) {
   if (context.attempt.instance.empty())
     return context.respond({ReasonCode::ProtocolError, "the source agent did not specify an instance", {}});
   context.port = headers.get(kPortHeader).value_or("");
-  return Step::Continue;
+  return context.worker.snapshot()->callers == nullptr ? Step::Continue : check_reported_client(context);
+}
+
+ClientIp client_ip_of(const StageContext& context) {
+  const HttpOrigin& from = context.from;
+  const ProxySnapshot& snapshot = *context.worker.snapshot();
+  if (from.is_agent()) return reported_client(snapshot, reported_call(context)).value_or(ClientIp{});
+  if (from.outsider || from.direct) return connected_client(from.address);
+  return local_client(snapshot, from.address, from.container_ip);
 }
 
 Bytes proxy_protocol_header(const StageContext& context) {
@@ -165,10 +184,14 @@ Step forward_to_application(StageContext& context) {
   const bool needs_continue = !context.call.ends() && head.headers.has_token("expect", "100-continue") &&
                               protocol_of(instance, port) != model::Protocol::Http;
   const auto* dedicated =
-      login == nullptr ? nullptr : login->application(pools, instance, port, greeting, logs_in);
-  const Step step = dedicated != nullptr
-                        ? open_dedicated(context, *login, *dedicated, std::move(head))
-                        : open_upstream(context, application_pool(context, port, greeting), std::move(head));
+      login == nullptr ? nullptr
+                       : login->application(pools, instance, port, greeting,
+                                            instance.client_ip ? client_ip_of(context) : ClientIp{}, logs_in);
+  const Step step =
+      dedicated != nullptr ? open_dedicated(context, *login, *dedicated, std::move(head))
+      : instance.client_ip
+          ? open_for_client(context, instance, port, greeting, client_ip_of(context), std::move(head))
+          : open_upstream(context, application_pool(context, port, greeting), std::move(head));
   if (needs_continue && step == Step::Continue)
     context.upstream = std::make_unique<ContinueStream>(context.worker.loop(), std::move(context.upstream),
                                                         context.call.observer());
@@ -204,6 +227,28 @@ Step forward_to_agent(StageContext& context) {
 }
 
 }  // namespace
+
+ReportedCall reported_call(const StageContext& context) {
+  const HttpOrigin& from = context.from;
+  return {from.source, from.node_id, from.address.address().ip,
+          context.request.head.headers.get(kSourceHeader).value_or("")};
+}
+
+// There can be any number of addresses, so their connections count against the caller's budget. An HTTP/1.1
+// request occupies a connection, and an HTTP/2 request may open one.
+Step open_for_client(StageContext& context, const LocalInstance& instance, std::string_view port,
+                     const Bytes& greeting, const ClientIp& client, net::HttpRequest&& head) {
+  net::HttpClientPool& pool = context.worker.http().for_client(instance, port, greeting, client);
+  const bool counted = !context.from.is_agent() && context.call.has_own_connection();
+  if (!counted && (protocol_of(instance, port) == model::Protocol::Http || !pool.ready())) {
+    context.attempt.reserve_slot =
+        context.worker.admission().try_enter({context.from.share_holder(), instance.service});
+    if (!context.attempt.reserve_slot && !pool.ready())
+      return context.respond(
+          {ReasonCode::Overloaded, "the caller has too many connections to the application", {}});
+  }
+  return open_upstream(context, pool, std::move(head));
+}
 
 net::HttpRequest head_for_application(const StageContext& context) {
   const ProxySnapshot& snapshot = *context.worker.snapshot();

@@ -35,11 +35,12 @@ BoundLogin::~BoundLogin() {
 }
 
 HttpPools::Agent* BoundLogin::application(HttpPools& pools, const LocalInstance& instance,
-                                          std::string_view port, const Bytes& greeting, bool create) {
+                                          std::string_view port, const Bytes& greeting,
+                                          const ClientIp& client, bool create) {
   std::string destination = fmt::format("{}\n{}\n{}", instance.service, instance.id, port);
   if (HttpPools::Agent* found = find(destination, create); found != nullptr || !create) return found;
   return add(std::move(destination),
-             pools.dedicated_program(instance, port, greeting, sequential_, on_closed_));
+             pools.dedicated_program(instance, port, greeting, client, sequential_, on_closed_));
 }
 
 HttpPools::Agent* BoundLogin::agent(HttpPools& pools, HttpPools::AgentKey key, const Attempts& selected,

@@ -36,7 +36,8 @@ class BoundLogin {
   // The connections that reach this destination for this client alone. Unless it has logged in there, they
   // are created only if `create` is set; otherwise the result is null.
   [[nodiscard]] HttpPools::Agent* application(HttpPools& pools, const LocalInstance& instance,
-                                              std::string_view port, const Bytes& greeting, bool create);
+                                              std::string_view port, const Bytes& greeting,
+                                              const ClientIp& client, bool create);
   [[nodiscard]] HttpPools::Agent* agent(HttpPools& pools, HttpPools::AgentKey key, const Attempts& selected,
                                         bool create);
 

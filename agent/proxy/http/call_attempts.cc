@@ -36,12 +36,26 @@ Step HttpCall::open(StageContext& context) {
   return local_response_ ? context.respond(*local_response_) : stages_.on_attempt(context);
 }
 
+void HttpCall::await_caller(const StageContext& context) {
+  stages_.caller_wait = HttpStages::CallerWait::Over;
+  --tries_;
+  current_.instance.clear();  // nothing is authorized yet, so there is nothing to recheck
+  hold_body();
+  WorkerContext& worker = calls_.worker_;
+  loading_ = await_reported_client(worker.loop(), worker.loader(), *worker.snapshot(), reported_call(context),
+                                   [this] {
+                                     loading_.reset();
+                                     attempt();
+                                   });
+}
+
 void HttpCall::opened(Step step, StageContext& context) {
   if (step == Step::Pause) {  // the previous attempt's timeout and hedge end here
     hedge_.reset();
     return await_filter();
   }
   if (auto& why_not = context.response; step == Step::Respond) {
+    if (stages_.caller_wait == HttpStages::CallerWait::Due) return await_caller(context);
     const bool uncertified =
         why_not->reason == ReasonCode::NoIdentity &&
         calls_.worker_.loader().expects_certificate(calls_.from_.source.text(), calls_.worker_.loop().now());

@@ -15,6 +15,7 @@ LocalInstance exposed_application(const LocalInstance& instance, const ExposedPa
   LocalInstance application{
       .id = instance.id, .service = instance.service, .dial = {{port, exposed.to}}, .main_port = port};
   application.more_addresses = instance.more_addresses;
+  application.client_ip = instance.client_ip;
   application.protocols.emplace(port, exposed.http2 ? model::Protocol::Http2 : model::Protocol::Http);
   if (std::ranges::any_of(instance.dial, [&](const auto& own) { return own.second == exposed.to; })) {
     application.tls = instance.tls;
@@ -46,6 +47,9 @@ Step forward_exposed(StageContext& context) {
   drop_payload_headers(*snapshot.tokens, head.headers, target.service);
   const LocalInstance application = exposed_application(*instance, *exposed);
   const Bytes greeting = caller_header(application.proxy_protocol, context.from.address, exposed->to, {});
+  if (application.client_ip)
+    return open_for_client(context, application, application.main_port, greeting,
+                           connected_client(context.from.address), std::move(head));
   net::HttpClientPool& pool = context.worker.http().shared(application, application.main_port, greeting);
   context.upstream = pool.request(std::move(head), context.call.ends(), context.call.observer());
   return Step::Continue;

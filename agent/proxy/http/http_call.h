@@ -157,6 +157,7 @@ class HttpCall : public Recycled {
   [[nodiscard]] model::Decision reauthorize();
   void arrive(StageContext& context, Duration waited);
   void routed(StageContext& context, Duration waited);
+  void await_caller(const StageContext& context);
   void await_service(const std::string& name, UniqueFunction<void()> then, ServiceWait::For what = ServiceWait::For::Instances);
   void before_forward(StageContext& context, std::size_t first);
   void hold_body();  // until an attempt has a stream

@@ -87,7 +87,8 @@ std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpOrigin& from, const HttpCal
   }
   Mirror& mirror = *made;
   const bool has_port = offers_port(*worker_.snapshot(), way->targets.front(), from.port);  // else its main one
-  const HttpOrigin asker{Direction::Outbound, from.source, service, has_port ? from.port : std::string(), from.address};
+  HttpOrigin asker{Direction::Outbound, from.source, service, has_port ? from.port : std::string(), from.address};
+  asker.container_ip = from.container_ip;
   mirror.calls = std::make_unique<HttpCalls>(worker_, asker, [this, &mirror](const EndReport& report) { ended(mirror, report.reason == model::ReasonCode::Connected); });
   running_.emplace(&mirror, std::move(made));
   std::shared_ptr<MirrorFeed> feed = mirror.feed;

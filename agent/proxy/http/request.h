@@ -30,6 +30,8 @@ struct HttpOrigin {
   std::shared_ptr<const DirectTarget> direct{};     // inbound: set if the listener selects the instance
   std::shared_ptr<IngressClient> ingress_client{};  // as `outsider`, but null in `explain`
   net::Address frontend{};                          // outbound: selects `pinned`; port 0 if none
+  std::optional<net::IpAddress> container_ip{};     // outbound: set if the client is in a container
+  std::string node_id{};                            // inbound: from the client's certificate
 
   // Only agents get the protocol extensions and headers of docs/internals/formats/http.md.
   [[nodiscard]] bool is_agent() const { return direction == Direction::Inbound && direct == nullptr; }

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "agent/proxy/auth/client_ip.h"
 #include "agent/proxy/balancing/attempts.h"
 #include "agent/proxy/balancing/sticky.h"
 #include "agent/proxy/http/bound_login.h"
@@ -169,6 +170,12 @@ class DestinationStage {
 [[nodiscard]] Asked selection_of(const StageContext& context);
 // Sets context.address, or responds if the local instance is unknown or has no such HTTP port.
 [[nodiscard]] Step resolve_port(StageContext& context);
+// REQUIRES a request from another agent.
+[[nodiscard]] ReportedCall reported_call(const StageContext& context);
+// Sends the request on a connection on which the application sees `client`. REQUIRES instance.client_ip.
+[[nodiscard]] Step open_for_client(StageContext& context, const LocalInstance& instance,
+                                   std::string_view port, const Bytes& greeting, const ClientIp& client,
+                                   net::HttpRequest&& head);
 // REQUIRES context.instance.
 [[nodiscard]] net::HttpRequest head_for_application(const StageContext& context);
 [[nodiscard]] std::size_t forwarded_header_bytes(const net::HttpRequest& head);
@@ -195,6 +202,8 @@ struct HttpStages {
   FilterChain filters;  // after `route`, to which they may refer
   BreakerStage breaker;
   RequestAccess access;
+  // For the catalog to confirm the client's address. A request waits only once.
+  enum class CallerWait : std::uint8_t { None, Due, Over } caller_wait = CallerWait::None;
   DestinationStage destination;
   std::unique_ptr<BoundLogin>
       single_use_login;  // for credentials from a client that cannot be told from others

@@ -179,7 +179,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
   call_state_ = CallState::None;
   if (direction_ == Direction::Outbound) table_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_, direct_, ingress_client_, frontend_}, std::move(client), std::move(early), worker_.share_of(party_),
+      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_, direct_, ingress_client_, frontend_, container_ip_, std::string(peer_node_id())}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) {
         if (report.endpoint.starts_with(kUnexpectedProxyHeader)) destination_ = {};  // a fault of the listener, not of its service
         finish(std::move(report));
@@ -358,6 +358,7 @@ void Connection::fill_state(ConnectionState& state) const {
   state.instance = instance_;
   state.pinned = pinned_;
   if (frontend_.port != 0) state.frontend = frontend_.to_string();
+  if (container_ip_) state.container_ip = container_ip_->to_string();
   state.peer = peer_;
   state.from_elsewhere = from_elsewhere();
   if (ingress_client_) state.listener = ingress_client_->listener().to_string();
@@ -374,6 +375,7 @@ void Connection::take_state(const ConnectionState& before, const net::Endpoint& 
   instance_ = before.instance;
   pinned_ = before.pinned;
   if (const auto frontend = net::Address::parse(before.frontend); frontend.ok()) frontend_ = *frontend;
+  if (const auto ip = net::IpAddress::parse(before.container_ip); ip.ok()) container_ip_ = *ip;
   peer_ = before.peer;
   accepted_at_ -= before.age;
   call_state_ = before.request ? CallState::None : CallState::Counted;

@@ -77,6 +77,8 @@ class Connection : private Rounds::Visited {
   virtual void release() = 0;
 
   [[nodiscard]] bool finished() const { return finished_; }
+  // That of the other agent's certificate; empty if there is none.
+  [[nodiscard]] std::string_view peer_node_id() const { return peer_ ? std::string_view(peer_->node_id) : std::string_view(); }
   // Takes a place of the caller's budget at the service. Error Overloaded. Once.
   // `client` gives one user or network behind source_ a separate budget, such as " uid 7".
   [[nodiscard]] Status admit(const ServiceName& service, std::string_view client = {}, bool anyway = false);
@@ -114,6 +116,7 @@ class Connection : private Rounds::Visited {
   ServiceName destination_;  // service called; empty: not known yet
   model::InstanceHash pinned_ = model::kAnyInstance;  // outbound: the instance that the client addressed
   net::Address frontend_;                             // outbound: the frontend that selected it; port 0 if none
+  std::optional<net::IpAddress> container_ip_;        // outbound: set if the client is in a container
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
   InboundSlot inbound_slot_;

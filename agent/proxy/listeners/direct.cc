@@ -1,5 +1,6 @@
 #include "agent/proxy/listeners/direct.h"
 
+#include "agent/proxy/auth/client_ip.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/transport/host_dial.h"
@@ -144,7 +145,8 @@ void DirectConnection::dial(const LocalInstance& instance) {
   proxy_header_ = caller_header(instance.proxy_protocol, stream_->remote(), *port.address, source_.text());
   dial_ = std::make_unique<ProgramDial>(
       worker_, instance, *port.address, worker_.loop().now() + worker_.limits().silence_timeout,
-      [this](Result<std::unique_ptr<net::ByteStream>> result) { on_dialed(std::move(result)); });
+      [this](Result<std::unique_ptr<net::ByteStream>> result) { on_dialed(std::move(result)); },
+      connected_client(stream_->remote()));
 }
 
 void DirectConnection::on_dialed(Result<std::unique_ptr<net::ByteStream>> result) {

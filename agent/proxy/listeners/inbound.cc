@@ -1,5 +1,6 @@
 #include "agent/proxy/listeners/inbound.h"
 
+#include "agent/proxy/auth/client_ip.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/transport/remote_dial.h"
@@ -209,6 +210,16 @@ void InboundConnection::serve_probe(const Preface& preface) {
 void InboundConnection::call(const Preface& preface) {
   call_state_ = CallState::Pending;
   const LocalInstance* instance = find_instance(*worker_.snapshot(), preface.instance, destination_.text());
+  std::optional<ClientIp> client;
+  if (instance != nullptr && instance->client_ip) {
+    const ReportedCall reported{source_, peer_node_id(), stream_->remote().address().ip, preface.source_address};
+    client = reported_client(*worker_.snapshot(), reported);
+    if (!client && caller_wait_ == nullptr) {
+      caller_wait_ = await_reported_client(worker_.loop(), worker_.loader(), *worker_.snapshot(), reported, [this, preface] { call(preface); });
+      return;
+    }
+  }
+  caller_wait_.reset();
   const model::Decision decision = decide(preface.instance, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
   const LocalPort port = select_port(instance, preface.port, Payload::Opaque);
@@ -220,7 +231,7 @@ void InboundConnection::call(const Preface& preface) {
   timeout_is_final_ = preface.waits || instance->limits.connect_timeout != Duration{};
   const MonoTime deadline = preface.waits ? worker_.loop().now() + worker_.limits().silence_timeout : kNever;
   connect_ = std::make_unique<ProgramDial>(worker_, *instance, *port.address, deadline,
-                                           [this](Result<std::unique_ptr<net::ByteStream>> result) { dialled(std::move(result)); });
+                                           [this](Result<std::unique_ptr<net::ByteStream>> result) { dialled(std::move(result)); }, client.value_or(ClientIp{}));
 }
 
 // ---- the program ----
@@ -285,6 +296,7 @@ void InboundConnection::release() {
   no_longer_pending();
   certificate_wait_.reset();
   handshake_.reset();
+  caller_wait_.reset();
   connect_.reset();
   probe_.reset();
   timer_.reset();

@@ -56,6 +56,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::shared_ptr<const net::TrustBundle> trust_;  // of the time of the accept
   std::unique_ptr<net::TlsHandshake> handshake_;
   std::unique_ptr<ServiceWait> certificate_wait_;  // pauses the handshake
+  std::unique_ptr<ServiceWait> caller_wait_;       // for the catalog to confirm the client's address
   std::unique_ptr<net::TlsStream> stream_;
   std::unique_ptr<net::Timer> timer_;
   std::unique_ptr<ProgramDial> connect_;

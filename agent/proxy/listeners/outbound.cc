@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/auth/client_ip.h"
 #include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/balancing/sticky.h"
@@ -54,6 +55,8 @@ OutboundConnection::~OutboundConnection() = default;
 void OutboundConnection::start() {
   call_state_ = CallState::Pending;
   if (from_elsewhere()) return let_in();
+  if (bind_ && !bind_->container.empty()) container_ip_ = bind_->container_ip;
+  if (bind_ && bind_->reports_container_ip) accepted_->set_remote({bind_->container_ip, accepted_->remote().address().port});
   const net::Stream& client = *accepted_;
   client_ = std::move(accepted_);
   client_->set_observer(this);
@@ -365,9 +368,12 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
   if (auto full = take_inbound_slot(*instance)) return attempt_failed(std::move(*full));
+  ClientIp client;
+  if (instance->client_ip)
+    client = from_elsewhere() ? connected_client(client_->remote()) : local_client(*worker_.snapshot(), client_->remote(), container_ip_);
   tries_->connect = std::make_unique<ProgramDial>(
       worker_, *instance, *port.address, tries_->waits ? tries_->deadline : kNever,
-      [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
+      [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); }, client);
 }
 
 void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header) {

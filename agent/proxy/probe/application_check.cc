@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "agent/proxy/auth/client_ip.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/worker_context.h"
 
@@ -72,9 +73,11 @@ void ApplicationCheck::start() {
 }
 
 void ApplicationCheck::connect() {
+  const bool local = options_.source.empty();
   dial_ = std::make_unique<ProgramDial>(
       worker_, instance_, *find_dial(instance_, options_.port), kNever,
-      [this](Result<std::unique_ptr<net::ByteStream>> result) { on_connected(std::move(result)); });
+      [this](Result<std::unique_ptr<net::ByteStream>> result) { on_connected(std::move(result)); },
+      local ? local_client(*worker_.snapshot(), net::Endpoint(), std::nullopt) : ClientIp{});
 }
 
 void ApplicationCheck::on_connected(Result<std::unique_ptr<net::ByteStream>> result) {

@@ -171,7 +171,7 @@ struct ClientIpSetting {
 
 // What determines the addresses of callers (auth/client_ip.h).
 struct CallerDirectory {
-  std::shared_ptr<const model::Catalog> catalog;  // only its instances are current
+  std::shared_ptr<const model::Catalog> catalog;  // only its nodes and instances are current
   net::IpAddress node_ip{};
 };
 

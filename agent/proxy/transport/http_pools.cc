@@ -7,6 +7,7 @@
 #include "agent/proxy/transport/program_dial.h"
 #include "agent/proxy/transport/transport_context.h"
 #include "base/recycling.h"
+#include "net/loop/loop.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
@@ -131,38 +132,81 @@ net::HttpClientPool* HttpPools::client_reserve(const LocalInstance& instance, st
   return slot ? reserve.pool.get() : nullptr;
 }
 
+bool HttpPools::is_current(Program& program, const LocalInstance& instance) const {
+  const auto& instances = worker_.snapshot()->instances;
+  if (program.seen_in != instances && program.instance != instance) return false;
+  program.seen_in = instances;
+  return true;
+}
+
+net::HttpClientPool& HttpPools::for_client(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client) {
+  auto known = clients_.find(ClientPoolKey(client, instance.id, port, greeting));
+  if (known != clients_.end() && !is_current(known->second.program, instance)) {
+    former_.push_back(std::move(known->second.program.pool));
+    clients_.erase(std::exchange(known, clients_.end()));
+  }
+  if (known == clients_.end()) {
+    // No budget counts idle connections, so the number of pools follows the limit on descriptors.
+    if (clients_.size() >= std::min(kClientPoolsMax, worker_.limits().connections_max / 16 + 2)) retire_client_pools();
+    net::HttpPoolOptions options = program_options(instance, port);
+    options.idle_max = kClientPoolIdleMax;
+    Program program{instance, worker_.snapshot()->instances, make_program_pool(instance, port, greeting, client, options)};
+    known = clients_.emplace(std::tuple(client, instance.id, std::string(port), greeting), ClientPool{std::move(program)}).first;
+    stay_active();
+  }
+  known->second.used = ++client_requests_;
+  return *known->second.program.pool;
+}
+
+// Retires the half that was used least recently. Their requests continue.
+void HttpPools::retire_client_pools() {
+  std::vector<std::uint64_t> uses;
+  uses.reserve(clients_.size());
+  for (const auto& [key, client] : clients_) uses.push_back(client.used);
+  const auto median = uses.begin() + std::ssize(uses) / 2;
+  std::ranges::nth_element(uses, median);
+  for (auto at = clients_.begin(); at != clients_.end();) {
+    if (at->second.used >= *median) {
+      ++at;
+      continue;
+    }
+    former_.emplace_back(std::move(at->second.program.pool))->retire();
+    at = clients_.erase(at);
+  }
+  for (auto& pool : former_)
+    if (pool->empty()) worker_.loop().destroy_later(std::move(pool));  // it may be calling
+  std::erase(former_, nullptr);
+}
+
 HttpPools::Program& HttpPools::program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner) {
   const auto& instances = worker_.snapshot()->instances;
   const auto known = programs_.find(ProgramKey(instance.id, port, greeting, owner));
   if (known != programs_.end()) {
     Program& program = known->second;
-    if (program.seen_in == instances || program.instance == instance) {
-      program.seen_in = instances;
-      return program;
-    }
+    if (is_current(program, instance)) return program;
     former_.push_back(std::move(program.pool));
     programs_.erase(known);
   }
   net::HttpPoolOptions options = program_options(instance, port);
   if (!owner.empty()) options.connections_max = owner == kClientReserveOwner ? kClientReserveConnectionsMax : kConnectionsMax;
-  auto pool = make_program_pool(instance, port, greeting, options);
+  auto pool = make_program_pool(instance, port, greeting, {}, options);
   stay_active();
   return programs_.emplace(std::tuple(instance.id, std::string(port), greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second;
 }
 
-std::unique_ptr<net::HttpClientPool> HttpPools::make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed) {
-  return std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, name = std::string(port), greeting](net::HttpClientPool::OnConnected done) {
-    return dial_program(instance, name, greeting, std::move(done));
+std::unique_ptr<net::HttpClientPool> HttpPools::make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed) {
+  return std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, name = std::string(port), greeting, client](net::HttpClientPool::OnConnected done) {
+    return dial_program(instance, name, greeting, client, std::move(done));
   }, std::move(on_closed));
 }
 
-std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done) {
+std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, const ClientIp& client, net::HttpClientPool::OnConnected done) {
   return std::make_shared<ProgramDial>(worker_, instance, *find_dial(instance, port), worker_.loop().now() + worker_.limits().silence_timeout,
                                        [greeting, done = std::move(done)](Result<std::unique_ptr<net::ByteStream>> result) mutable {
                                          if (result.ok()) (*result)->set_options(stream_options_for(HttpPeer::Application));
                                          if (result.ok() && !greeting.empty()) (*result)->write(greeting);
                                          done(std::move(result));
-                                       });
+                                       }, client);
 }
 
 const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
@@ -180,9 +224,9 @@ std::string HttpPools::location_of(const AgentCall& call) const {
   return " at " + (call.node_id.empty() ? call.host.to_string() : host_name(*worker_.snapshot(), call.service, call.node_id));
 }
 
-std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, bool sequential, const std::function<void()>& on_closed) {
+std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client, bool sequential, const std::function<void()>& on_closed) {
   const auto added = dedicated_.emplace_back(std::make_shared<Agent>());
-  added->pool = make_program_pool(instance, port, greeting, dedicate(program_options(instance, port), sequential), on_closed);
+  added->pool = make_program_pool(instance, port, greeting, client, dedicate(program_options(instance, port), sequential), on_closed);
   stay_active();
   return added;
 }
@@ -258,6 +302,7 @@ bool HttpPools::close_idle() {
     empty = empty && pool->empty();
   };
   for (const auto& [key, program] : programs_) retire(program.pool);
+  for (const auto& [key, client] : clients_) retire(client.program.pool);
   for (const auto& [call, agent] : agents_) {
     retire(agent.pool);
     std::ranges::for_each(agent.draining, retire);
@@ -309,6 +354,7 @@ void HttpPools::stay_active() {
 void HttpPools::forget_idle() {
   stop_recycling();  // frees what a burst left behind
   std::erase_if(programs_, [](const auto& entry) { return entry.second.pool->empty(); });
+  std::erase_if(clients_, [](const auto& entry) { return entry.second.program.pool->empty(); });
   std::erase_if(former_, [](const auto& pool) { return pool->empty(); });
   for (auto& [call, agent] : agents_)
     std::erase_if(agent.draining, [](const auto& pool) { return pool->empty(); });
@@ -316,7 +362,7 @@ void HttpPools::forget_idle() {
       agents_, [](const auto& entry) { return entry.second.pool->empty() && entry.second.draining.empty(); });
   std::erase_if(dedicated_, [](const auto& agent) { return agent.use_count() == 1 && (!agent->pool || agent->pool->empty()); });
   std::erase_if(authorizers_, [](const auto& entry) { return entry.second->empty(); });
-  if (!programs_.empty() || !former_.empty() || !agents_.empty() || !dedicated_.empty() || !authorizers_.empty()) stay_active();
+  if (!programs_.empty() || !clients_.empty() || !former_.empty() || !agents_.empty() || !dedicated_.empty() || !authorizers_.empty()) stay_active();
 }
 
 }  // namespace mesh::proxy

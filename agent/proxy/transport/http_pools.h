@@ -12,6 +12,7 @@
 
 #include "agent/proxy/snapshot/snapshot.h"
 #include "agent/proxy/transport/peer.h"
+#include "agent/proxy/transport/shown_addresses.h"
 #include "base/clock.h"
 #include "base/fair_quota.h"
 #include "net/http/pool.h"
@@ -29,6 +30,8 @@ inline constexpr std::size_t kAgentHeadersBytesMax = 136 * 1024;  // the longest
 inline constexpr std::size_t kCallersOwnConnectionsMax = 64;  // that need no slot of the connection budget
 inline constexpr std::size_t kAuthorizerConnectionsMax = 64;  // of a worker, at one port; more requests wait
 inline constexpr std::size_t kClientReserveConnectionsMax = 512;
+inline constexpr std::size_t kClientPoolsMax = 1024;   // of a worker, for preserve_client_ip
+inline constexpr std::size_t kClientPoolIdleMax = 64;  // connections in each
 // Of programs by HTTP/2: servers of gRPC close a connection whose client asks often whether they are there.
 inline constexpr Duration kNoPings = hours(24 * 365);
 // Of an error of agent(): our own handshakes are what is short, no other instance would do better.
@@ -68,6 +71,8 @@ class HttpPools {
   [[nodiscard]] net::HttpClientPool* client_reserve(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::IpAddress& client, FairQuota::Slot& slot);
   // The connections that all callers share.
   [[nodiscard]] net::HttpClientPool& shared(const LocalInstance& instance, std::string_view port, const Bytes& greeting) { return *program_pool(instance, port, greeting, {}).pool; }
+  // For an instance with preserve_client_ip: the connections on which it sees this client. The caller limits their number.
+  [[nodiscard]] net::HttpClientPool& for_client(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client);
   struct AgentKey {
     const CallerName& source;
     const ServiceName& service;
@@ -103,7 +108,7 @@ class HttpPools {
   // Of a program at this port of the host, which is asked about requests (authorization.h). single_use: each connection carries one request.
   [[nodiscard]] net::HttpClientPool& authorizer(std::uint16_t port, bool single_use);
   // Connections for one client alone (bound_login.h), which stay open until it retires the pool. It may then reset an empty one.
-  [[nodiscard]] std::shared_ptr<Agent> dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, bool sequential, const std::function<void()>& on_closed);
+  [[nodiscard]] std::shared_ptr<Agent> dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client, bool sequential, const std::function<void()>& on_closed);
   [[nodiscard]] std::shared_ptr<Agent> dedicated_agent(const AgentKey& key, const std::function<void()>& on_closed);
 
   // For a worker without clients: closes idle connections and returns whether none is left. The end of an upload can still be
@@ -134,10 +139,21 @@ class HttpPools {
     std::unique_ptr<net::HttpClientPool> pool;
     std::unique_ptr<FairQuota> clients{};  // only of the reserve
   };
+  struct ClientPool {
+    Program program;
+    std::uint64_t used = 0;  // the value of client_requests_ at its last request
+  };
+  using ClientPoolKey = std::tuple<ClientIp, std::string_view, std::string_view, ByteView>;  // then instance, port and greeting
+  struct ClientOrder {
+    using is_transparent = void;
+    bool operator()(const ClientPoolKey& a, const ClientPoolKey& b) const { return a < b; }
+  };
+  [[nodiscard]] bool is_current(Program& program, const LocalInstance& instance) const;
+  void retire_client_pools();
   [[nodiscard]] Program& program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner);
-  [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
+  [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, const ClientIp& client, net::HttpClientPool::OnConnected done);
   [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, Agent& agent, net::HttpClientPool::OnConnected done);
-  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
+  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
   [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_agent_pool(const AgentCall& call, Agent& agent, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
   [[nodiscard]] net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_view port) const;
   [[nodiscard]] net::HttpPoolOptions agent_options(const AgentCall& call) const;
@@ -149,6 +165,8 @@ class HttpPools {
   TransportContext& worker_;
   std::shared_ptr<FairBudget> window_budget_;
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
+  std::map<std::tuple<ClientIp, std::string, std::string, Bytes>, ClientPool, ClientOrder> clients_;
+  std::uint64_t client_requests_ = 0;
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
   std::map<AgentCall, Agent, AgentOrder> agents_;
   std::vector<std::shared_ptr<Agent>> dedicated_;

@@ -13,8 +13,9 @@ Duration usual_dial_time(const ProxyLimits& limits, const LocalInstance& instanc
   return (where.is_unix() || where.address().ip.is_loopback()) && !instance.tls ? limits.dial_time : limits.outside_dial_time;
 }
 
-ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done)
-    : worker_(worker), on_done_(std::move(on_done)), tls_(instance.tls) {
+ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done,
+                         const ClientIp& client)
+    : worker_(worker), on_done_(std::move(on_done)), setting_(instance.client_ip), client_(client), tls_(instance.tls) {
   const bool usual = deadline == kNever || instance.limits.connect_timeout != Duration{};
   deadline_ = usual ? worker.loop().now() + usual_dial_time(worker.limits(), instance, where) : deadline;
   if (where.is_unix()) {
@@ -23,6 +24,8 @@ ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance
   }
   for (auto ip = instance.more_addresses.rbegin(); ip != instance.more_addresses.rend(); ++ip) left_.emplace_back(*ip, where.address().port);
   left_.push_back(where);
+  if (setting_ && setting_->at_any_address && client.ip.is_v6() && where.address().ip.is_loopback() && has_ipv6_twin(where.address().port))
+    left_.emplace_back(net::ipv6_loopback(), where.address().port);
   if (left_.size() > 1) next_.emplace(worker.loop(), [this] { try_next(); });
   if (where.address().ip == net::IpAddress::loopback() && worker.snapshot()->processes->accepts_ipv6_loopback(instance.id, where.address().port))
     ipv6_port_ = where.address().port;
@@ -47,7 +50,9 @@ void ProgramDial::try_next() {
   const net::Endpoint to = std::move(left_.back());
   left_.pop_back();
   ++under_way_;
-  attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), to, net::ConnectOptions{.deadline = deadline_},
+  net::ConnectOptions options{.deadline = deadline_};
+  if (setting_) options.shown = shown_addresses(*setting_, to.address().ip, client_);
+  attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), to, options,
                                                            [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); }));
   if (!left_.empty()) next_->start_after(kNextAddressAfter);
 }

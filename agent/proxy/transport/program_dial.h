@@ -5,6 +5,8 @@
 // If 127.0.0.1 refuses the connection, ::1 is tried, provided that ProcessRules accepts the listener there.
 // A connection to a Unix socket is used only if the worker's SocketGuard accepts its peer.
 //
+// With preserve_client_ip the application sees `client` (shown_addresses.h), and an IPv6 client prefers its IPv6 listener.
+//
 // Where the service says so (`tls`) it is called by TLS, with certificate, name and dates checked.
 //
 // Worker loop only. on_done is called once, never from inside the constructor, and may destroy the object. Destroying cancels.
@@ -16,6 +18,7 @@
 #include <vector>
 
 #include "agent/proxy/snapshot/snapshot.h"
+#include "agent/proxy/transport/shown_addresses.h"
 #include "base/function.h"
 #include "model/reason_code.h"
 #include "net/socket/byte_stream.h"
@@ -35,7 +38,8 @@ class ProgramDial {
   using OnDone = UniqueFunction<void(Result<std::unique_ptr<net::ByteStream>>)>;
 
   // where: find_dial() of the instance. deadline: kNever for usual_dial_time(). The instance's own connect timeout replaces it.
-  ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done);
+  ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done,
+              const ClientIp& client = {});
   ProgramDial(const ProgramDial&) = delete;
   ProgramDial& operator=(const ProgramDial&) = delete;
 
@@ -54,6 +58,8 @@ class ProgramDial {
   std::optional<net::Timer> next_;  // where there are several addresses
   std::optional<std::uint16_t> ipv6_port_;  // set until ::1 has been tried
   std::optional<Error> ipv4_failure_;
+  std::optional<ClientIpSetting> setting_;
+  ClientIp client_;
   std::optional<OutsideServer> tls_;
   std::unique_ptr<net::TlsHandshake> handshake_;
 };

@@ -1,6 +1,7 @@
 #include "daemon/steer/bpf/bpf_object.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <bpf/bpf.h>
 
@@ -61,6 +62,29 @@ Trouble load_over_pins(std::string_view what, std::span<const unsigned char> com
   if (const int code = bpf_object__load(object.get()); code != 0) return load_trouble(what, *object, -code, log.get());
   out = std::move(object);
   return {};
+}
+
+std::uint64_t cgroup_of_link(int link) {
+  bpf_link_info info{};
+  std::uint32_t size = sizeof info;
+  return bpf_obj_get_info_by_fd(link, &info, &size) == 0 && info.type == BPF_LINK_TYPE_CGROUP ? info.cgroup.cgroup_id : 0;
+}
+
+Trouble attach_to_cgroup(const bpf_program& program, int cgroup, const std::string& pin, UniqueFd& link) {
+  struct stat status {};
+  if (fstat(cgroup, &status) != 0) return kernel_trouble("the root of the control groups", errno);
+  link = UniqueFd(pin.empty() ? -1 : bpf_obj_get(pin.c_str()));
+  if (link) {
+    if (cgroup_of_link(link.get()) == status.st_ino && bpf_link_update(link.get(), bpf_program__fd(&program), nullptr) == 0) return {};
+    bpf_link_detach(link.get());
+    link.reset();
+    ::unlink(pin.c_str());
+  }
+  const int created = bpf_link_create(bpf_program__fd(&program), cgroup, bpf_program__expected_attach_type(&program), nullptr);
+  if (created < 0) return kernel_trouble(fmt::format("attaching {} to the control groups", bpf_program__name(&program)), errno);
+  link = UniqueFd(created);
+  if (pin.empty() || bpf_obj_pin(created, pin.c_str()) == 0) return {};
+  return kernel_trouble(fmt::format("pinning {}", pin), errno);
 }
 
 bool make_folder(const std::string& path) { return ::mkdir(path.c_str(), 0700) == 0 || errno == EEXIST; }

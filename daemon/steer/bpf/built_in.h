@@ -10,5 +10,6 @@ namespace mesh::steer {
 // For kernels without bpf_set_retval(), where a blocked connect() fails with EPERM.
 [[nodiscard]] std::span<const unsigned char> built_in_capture_eperm();
 [[nodiscard]] std::span<const unsigned char> built_in_netns();
+[[nodiscard]] std::span<const unsigned char> built_in_client();
 
 }  // namespace mesh::steer

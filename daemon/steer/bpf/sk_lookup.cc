@@ -21,6 +21,7 @@
 
 #include <fmt/core.h>
 
+#include "daemon/steer/bpf/bpf_map.h"
 #include "daemon/steer/bpf/bpf_object.h"
 #include "daemon/steer/bpf/built_in.h"
 #include "net/mesh_range.h"
@@ -176,6 +177,11 @@ Trouble SkLookup::put(const Sockets& sockets) {
   if (Trouble failed = put_dns(loaded.sockets, kSlotDnsUdp, sockets.dns_udp); failed.any()) return failed;
   if (Trouble failed = put_dns(loaded.sockets, kSlotDnsTcp, sockets.dns_tcp); failed.any()) return failed;
   return put_in_force(loaded, link_pin());
+}
+
+Trouble SkLookup::admit_placeholders() const {
+  if (::access(pin("client_routes").c_str(), F_OK) != 0) return {};  // the program is not in use
+  return put_all(pin("client_routes"), std::map<std::uint32_t, std::uint32_t>{{0, 1}});
 }
 
 Status SkLookup::remove() {

@@ -31,6 +31,8 @@ class SkLookup {
   [[nodiscard]] Trouble attach();
   // Fills the maps, then attaches. Sockets that were in force before give way after the new ones are.
   [[nodiscard]] Trouble put(const Sockets& sockets);
+  // Lets connections from the placeholders of client_route.h pass the exposure guard. REQUIRES their routes.
+  [[nodiscard]] Trouble admit_placeholders() const;
   // Detaches at once, wherever the program is attached, and removes the folder. Fine if there is nothing.
   [[nodiscard]] Status remove();
   // Denied: the folder may not be read by this user.

@@ -8,6 +8,7 @@
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
 #include "net/loop/readable.h"
+#include "net/socket/client_address.h"
 #include "net/socket/sockets.h"
 #include "net/loop/timer.h"
 
@@ -30,6 +31,12 @@ void SteerClient::hand_over(SteerSockets sockets) {
   readable_.reset();
   connection_.reset();
   timer_->start_after(Duration::zero());
+}
+
+void SteerClient::request_client_table() {
+  if (std::exchange(requests_client_table_, true) || !sockets_) return;
+  net::await_client_table(true);
+  hand_over(*sockets_);
 }
 
 Status SteerClient::connect() {
@@ -61,6 +68,7 @@ Status SteerClient::send() {
   message.dns_udp = sockets_->dns_udp.has_value();
   message.dns_tcp = sockets_->dns_tcp.has_value();
   message.egress = true;
+  message.client_addresses = requests_client_table_;
   message.ipv6_port = sockets_->ipv6_port;
   std::vector<int> descriptors = sockets_->listeners;
   if (sockets_->dns_udp) descriptors.push_back(*sockets_->dns_udp);
@@ -98,9 +106,18 @@ Status SteerClient::read_some() {
 
 void SteerClient::on_answer(steer::Answer answer) {
   retry_.reset();
-  if (answer.mode == steer::Mode::SkLookup && answer.fault == steer::Fault::None) timer_->stop();
-  else timer_->start_after(kSteerAgainAfter);
   std::vector<UniqueFd> received = std::exchange(received_, {});
+  if (requests_client_table_) {
+    const bool sent = answer.client_table && !received.empty();
+    const Status mapped = net::set_client_table(sent ? received.back().get() : -1);
+    if (sent) received.pop_back();
+    if (!mapped.ok()) answer.client_failure = mapped.error().message;
+    if (!sent && answer.client_failure.empty()) answer.client_failure = "the running version of meshd-steer does not support it";
+    if (!answer.client_failure.empty() && answer.client_failure != state_.answer.client_failure)
+      LOG_WARN("applications cannot see the addresses of their clients", {"cause", answer.client_failure});
+  }
+  if (answer.mode == steer::Mode::SkLookup && answer.fault == steer::Fault::None && answer.client_failure.empty()) timer_->stop();
+  else timer_->start_after(kSteerAgainAfter);
   if (answer.dns_answers && received.size() == 1 && options_.on_dns_answers) options_.on_dns_answers(std::move(received.front()));
   state_.link = Link::Answered;
   state_.failure.clear();
@@ -111,6 +128,7 @@ void SteerClient::on_answer(steer::Answer answer) {
 void SteerClient::lost(Link link, const Error& cause) {
   readable_.reset();
   connection_.reset();
+  if (requests_client_table_) net::await_client_table(false);
   timer_->start_after(retry_.next());
   state_.link = link;
   state_.failure = cause.message;

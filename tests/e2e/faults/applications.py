@@ -98,3 +98,14 @@ def ttl_check_not_reported(lab):
 def left_in_maintenance(lab):
     lab.b.http.put("/v1/agent/service/maintenance/web?enable=true")
     lab.b.http.put(*printed(r"PUT (\S+)", lab.doctor(lab.b, "health", "web: in maintenance mode")))
+
+
+@case("applications")
+def mail_server_sees_only_localhost(lab):
+    lab.start_http(25)
+    lab.define(lab.b, "name: mail, port: 25")
+    fix = lab.doctor(lab.b, "client addresses", "mail: every mesh client appears to come from this host")
+    expect('"preserve_client_ip: true"' in fix, fix)
+    # These hosts hide the control groups, which true would need. client_ip_test.py covers that.
+    lab.define(lab.b, "name: mail, port: 25, preserve_client_ip: false", reload=False)
+    lab.run_fix(lab.b, fix, "meshctl reload")

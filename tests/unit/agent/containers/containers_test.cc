@@ -103,6 +103,13 @@ TEST_CASE("a blank label does not turn a protection off") {
   EXPECT(labelled(R"("mesh.capture":"")").failure.starts_with("label mesh.capture"));
 }
 
+TEST_CASE("a label decides whether a container sees the addresses of its clients") {
+  EXPECT(labelled(R"("mesh.preserve-client-ip":"true")").service.preserve_client_ip == true);
+  EXPECT(labelled(R"("mesh.preserve-client-ip":"false")").service.preserve_client_ip == false);
+  EXPECT_FALSE(labelled(R"("mesh.capture":"true")").service.preserve_client_ip.has_value());
+  EXPECT(labelled(R"("mesh.preserve-client-ip":"")").failure.starts_with("label mesh.preserve-client-ip"));
+}
+
 TEST_CASE("a container with closed ports is dialled from inside its namespace") {
   EXPECT_FALSE(labelled(R"("mesh.exposure":"open","mesh.capture":"false")").firewall.is_needed());
   const Container container = labelled(R"("mesh.exposure":"mesh","mesh.open-ports":"81, 82")");

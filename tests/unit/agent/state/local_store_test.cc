@@ -58,12 +58,14 @@ TEST_CASE("services and checks that were registered through the API come back as
   web.ports = {{.name = "main", .port = 8080, .protocol = model::Protocol::Grpc, .mesh_port = 80},
                {.name = "admin", .port = 9090, .protocol = model::Protocol::Tcp, .mesh_port = 0}};
   web.meta = {{"team", "shop"}};
+  web.preserve_client_ip = true;
   REQUIRE(local.add_service(web, {}).ok());
   REQUIRE(local.add_check(tcp_check("disk"), Source::Api).ok());
   REQUIRE(local.add_check(tcp_check("extra", "web"), Source::Api).ok());
   const LocalState next = after_restart(local, seconds(1));
   REQUIRE_EQ(next.services().size(), 1);
   EXPECT(next.services().find("web")->instance == local.services().find("web")->instance);
+  EXPECT(next.services().find("web")->preserve_client_ip == true);
   EXPECT(next.services().find("web")->source == Source::Api);
   REQUIRE_EQ(next.checks().size(), 3);
   for (const auto& [id, check] : local.checks()) {

@@ -214,11 +214,9 @@ TEST_CASE("a protocol annotation applies to all ports or to the listed ones") {
 }
 
 TEST_CASE("a pod with an invalid annotation is no backend, and its ports stay closed") {
-  const MapOf<std::string> cases = {{"mesh.protocol", "x=http"},
-                                    {"mesh.open-ports", "8080,0"},
-                                    {"mesh.capture", "yes"},
-                                    {"mesh.enabled", "no"},
-                                    {"mesh.service", "db"}};
+  const MapOf<std::string> cases = {{"mesh.protocol", "x=http"}, {"mesh.open-ports", "8080,0"},
+                                    {"mesh.capture", "yes"},     {"mesh.preserve-client-ip", ""},
+                                    {"mesh.enabled", "no"},      {"mesh.service", "db"}};
   for (const auto& setting : cases) {
     CAPTURE(setting.first);
     Shop shop;

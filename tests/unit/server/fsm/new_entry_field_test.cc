@@ -155,6 +155,13 @@ TEST_CASE("a service's size limit and contract are rejected while a level-4 agen
   EXPECT(cluster.write(contract).find("OpenAPI in") != std::string::npos);
 }
 
+TEST_CASE("a default for preserve_client_ip is rejected while a level-4 agent is a member") {
+  Cluster cluster(ConfigEntry::table());
+  REQUIRE_EQ(cluster.join(4), "");
+  const ConfigEntry global{.kind = ConfigKind::ProxyDefaults, .name = "global", .preserve_client_ip = true};
+  EXPECT(cluster.write(global).find("PreserveClientIP in") != std::string::npos);
+}
+
 TEST_CASE("an error names the first security setting, at any depth") {
   ConfigEntry gateway{.kind = ConfigKind::ApiGateway, .listeners = {{}, {}, {}}};
   gateway.listeners[2].services.emplace_back().request_headers.set["x"] = "%%";

@@ -1,0 +1,37 @@
+// What an application with preserve_client_ip sees of a connection, given its client's address and the
+// addresses and listeners of this host. Any thread.
+#pragma once
+
+#include <optional>
+
+#include "agent/proxy/snapshot/snapshot.h"
+#include "net/socket/client_address.h"
+
+namespace mesh::proxy {
+
+struct ClientIp {
+  enum class Origin : std::uint8_t {
+    Remote,     // another host or an ingress client; it is never shown with an address of the destination
+    Host,       // a process of this host; `ip` is the node's address
+    Container,  // a container or pod on this host, which may be the destination itself
+  };
+  net::IpAddress ip = net::kUnknownClientV4;
+  Origin origin = Origin::Remote;
+
+  friend auto operator<=>(const ClientIp&, const ClientIp&) = default;
+};
+
+// Whether a client can have this address: it is not loopback, unspecified, multicast or synthetic.
+[[nodiscard]] bool is_plausible_client(const net::IpAddress& ip);
+// Whether an interface of this host has the address. The result may be a second old.
+[[nodiscard]] bool is_host_address(const net::IpAddress& ip);
+
+// For a connection to the instance at `to`. Empty if that is another machine, which sees this host.
+[[nodiscard]] std::optional<net::ShownAddresses> shown_addresses(const ClientIpSetting& setting,
+                                                                 const net::IpAddress& to,
+                                                                 const ClientIp& client);
+
+// Whether the user who listens on 127.0.0.1 has a separate listener for IPv6, to which ::1 leads.
+[[nodiscard]] bool has_ipv6_twin(std::uint16_t port);
+
+}  // namespace mesh::proxy

@@ -1,0 +1,70 @@
+#include "daemon/steer/client_route.h"
+
+#include <sys/socket.h>
+
+#include <linux/netlink.h>
+#include <linux/rtnetlink.h>
+
+#include <cerrno>
+#include <cstddef>
+
+#include "daemon/steer/nft/netlink.h"
+#include "net/socket/client_address.h"
+
+namespace mesh::steer {
+namespace {
+
+struct LocalRouteRequest {
+  nlmsghdr header;
+  rtmsg route;
+  rtattr interface_attribute;
+  std::uint32_t interface;
+  rtattr destination_attribute;
+  std::array<std::uint8_t, 16> destination;
+};
+
+// Returns 0 or an errno.
+int change_local_route(std::uint16_t operation, const net::IpAddress& ip) {
+  const std::uint8_t bytes = ip.is_v4() ? 4 : 16;
+  LocalRouteRequest request{};
+  request.header.nlmsg_len = static_cast<std::uint32_t>(offsetof(LocalRouteRequest, destination) + bytes);
+  request.header.nlmsg_type = operation;
+  request.header.nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
+  if (operation == RTM_NEWROUTE) request.header.nlmsg_flags |= NLM_F_CREATE | NLM_F_EXCL;
+  request.route.rtm_family = ip.is_v4() ? AF_INET : AF_INET6;
+  request.route.rtm_dst_len = static_cast<std::uint8_t>(8 * bytes);
+  request.route.rtm_table = RT_TABLE_LOCAL;
+  request.route.rtm_protocol = RTPROT_KERNEL;  // network managers delete other routes that they do not know
+  request.route.rtm_scope = RT_SCOPE_HOST;
+  request.route.rtm_type = RTN_LOCAL;
+  request.interface_attribute = {.rta_len = RTA_LENGTH(sizeof request.interface), .rta_type = RTA_OIF};
+  request.interface = 1;  // lo, in every network namespace
+  request.destination_attribute = {.rta_len = static_cast<std::uint16_t>(RTA_LENGTH(bytes)),
+                                   .rta_type = RTA_DST};
+  request.destination = ip.bytes();
+  return netlink_request(NETLINK_ROUTE,
+                         std::as_bytes(std::span(&request, 1)).first(request.header.nlmsg_len));
+}
+
+}  // namespace
+
+Status add_client_route(const net::IpAddress& placeholder) {
+  const int cause = change_local_route(RTM_NEWROUTE, placeholder);
+  if (cause == 0 || cause == EEXIST) return {};
+  return io_error("adding a local route for " + placeholder.to_string(), cause);
+}
+
+Status add_client_routes() {
+  (void)add_client_route(net::unknown_client_v6());
+  return add_client_route(net::kUnknownClientV4);
+}
+
+Status remove_client_routes() {
+  if (!net::has_client_route()) return {};
+  (void)change_local_route(RTM_DELROUTE, net::unknown_client_v6());
+  const int cause = change_local_route(RTM_DELROUTE, net::kUnknownClientV4);
+  if (cause == 0 || cause == ESRCH) return {};
+  return io_error("removing the local route for " + net::kUnknownClientV4.to_string(), cause);
+}
+
+}  // namespace mesh::steer

@@ -1,0 +1,153 @@
+#include "net/socket/client_address.h"
+
+#include <netinet/in.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/monitor.h"
+#include "net/host/own_address.h"
+#include "net/socket/sockets.h"
+
+namespace mesh::net {
+
+// The layout, the size and the hash are those of client.bpf.c. During a restart, two agents share the table.
+struct ClientSlot::Entry {
+  std::atomic<std::uint64_t> cookie;     // of the socket
+  std::atomic<std::int64_t> held_until;  // monotonic seconds; the entry is free afterwards
+  std::array<std::uint8_t, 16> client;   // IPv4 as ::ffff:a.b.c.d
+  std::array<std::uint8_t, 16> server;   // likewise; all zero: unchanged
+  std::uint32_t client_v4;               // for an IPv4 socket; network order
+  std::array<std::uint32_t, 3> padding;
+};
+static_assert(sizeof(ClientSlot::Entry) == 64);
+
+namespace {
+
+constexpr unsigned kClientSlotBits = 14;
+constexpr std::size_t kClientSlots = std::size_t{1} << kClientSlotBits;
+constexpr std::size_t kClientSlotProbes = 4;
+constexpr std::size_t kClientTableBytes = kClientSlots * sizeof(ClientSlot::Entry);
+constexpr std::uint32_t kSyntheticNetwork = 0xf7000000;  // 247.0.0.0/8
+
+using ClientTable = std::shared_ptr<ClientSlot::Entry>;  // its first entry
+
+std::atomic<bool> client_table_awaited{false};
+
+Monitor<ClientTable>& shared_client_table() {
+  static Monitor<ClientTable> table;
+  return table;
+}
+
+ClientTable current_client_table() {
+  return shared_client_table().change([](const ClientTable& table) { return table; });
+}
+
+std::array<std::uint8_t, 16> as_ipv6_bytes(const IpAddress& ip) {
+  if (ip.is_v6() || ip.is_any()) return ip.bytes();
+  std::array<std::uint8_t, 16> mapped{};
+  mapped[10] = mapped[11] = 0xff;
+  std::copy_n(ip.bytes().begin(), 4, mapped.begin() + 12);
+  return mapped;
+}
+
+// connect() chooses the port, so that different destinations can share one. IPv6 needs IP_FREEBIND for an
+// address that has only a route.
+int bind_client_source(int socket, const IpAddress& source) {
+  const int on = 1;
+  const SocketName name = to_socket_name(Address{source, 0});
+  if (setsockopt(socket, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof on) != 0 ||
+      (source.is_v6() && setsockopt(socket, IPPROTO_IP, IP_FREEBIND, &on, sizeof on) != 0) ||
+      ::bind(socket, name.get(), name.size) != 0)
+    return errno;
+  return 0;
+}
+
+std::int64_t whole_seconds(MonoTime time) {
+  return std::chrono::duration_cast<std::chrono::seconds>(time.time_since_epoch()).count();
+}
+
+}  // namespace
+
+IpAddress unknown_client_v6() { return IpAddress::v6({1, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1}); }
+
+IpAddress pseudo_address(std::string_view name) {
+  return IpAddress::v4(kSyntheticNetwork | 0x10000 | static_cast<std::uint32_t>(xxh3_64(name) & 0xffff));
+}
+
+IpAddress pseudo_ipv4(const IpAddress& ipv6) {
+  const std::uint64_t hash = xxh3_64({reinterpret_cast<const char*>(ipv6.bytes().data()), 16});
+  return IpAddress::v4(kSyntheticNetwork | 0x800000 | static_cast<std::uint32_t>(hash & 0x7fffff));
+}
+
+bool is_synthetic_client(const IpAddress& ip) {
+  return ip.is_v4() ? (ip.v4_value() & 0xff000000) == kSyntheticNetwork : ip == unknown_client_v6();
+}
+
+Status set_client_table(int descriptor) {
+  ClientTable table;
+  Status status;
+  if (descriptor >= 0) {
+    void* const memory = mmap(nullptr, kClientTableBytes, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
+    if (memory == MAP_FAILED)
+      status = io_error("mapping the table of client addresses", errno);
+    else
+      table = ClientTable(static_cast<ClientSlot::Entry*>(memory),
+                          [](ClientSlot::Entry* first) { munmap(first, kClientTableBytes); });
+  }
+  shared_client_table().change([&table](ClientTable& current) { current.swap(table); });
+  client_table_awaited = false;
+  return status;
+}
+
+void await_client_table(bool awaited) { client_table_awaited = awaited; }
+bool is_client_table_awaited() { return client_table_awaited; }
+bool has_client_table() { return current_client_table() != nullptr; }
+
+// bind() would not tell, because it accepts any address with net.ipv4.ip_nonlocal_bind.
+bool has_client_route() { return is_own_address(kUnknownClientV4); }
+
+int ClientSlot::claim(int socket, const IpAddress& placeholder, const ShownAddresses& shown,
+                      MonoTime deadline) {
+  release();
+  const ClientTable table = current_client_table();
+  if (table == nullptr) {
+    if (placeholder == kUnknownClientInNamespace) return bind_client_source(socket, placeholder);
+    if (shown.client_is_own && shown.client.is_v4() == placeholder.is_v4())
+      return bind_client_source(socket, shown.client);
+    return has_client_route() ? bind_client_source(socket, placeholder) : EADDRNOTAVAIL;
+  }
+  if (const int failure = bind_client_source(socket, placeholder); failure != 0) return failure;
+  std::uint64_t cookie = 0;
+  socklen_t size = sizeof cookie;
+  if (getsockopt(socket, SOL_SOCKET, SO_COOKIE, &cookie, &size) != 0) return errno;
+  const std::int64_t now = whole_seconds(mono_now());
+  held_until_ = whole_seconds(deadline) + 2;
+  const std::uint64_t first = cookie * 0x9e3779b97f4a7c15 >> (64 - kClientSlotBits);
+  for (std::size_t probe = 0; probe < kClientSlotProbes; ++probe) {
+    Entry& entry = table.get()[(first + probe) % kClientSlots];
+    std::int64_t before = entry.held_until.load();
+    if (before >= now || !entry.held_until.compare_exchange_strong(before, held_until_)) continue;
+    entry.cookie = 0;
+    entry.client = as_ipv6_bytes(shown.client);
+    entry.server = as_ipv6_bytes(shown.server);
+    entry.client_v4 = htonl((shown.client.is_v4() ? shown.client : pseudo_ipv4(shown.client)).v4_value());
+    entry.cookie = cookie;
+    entry_ = std::shared_ptr<Entry>(table, &entry);
+    return 0;
+  }
+  return ENOBUFS;
+}
+
+// An entry that has expired may belong to another socket.
+void ClientSlot::release() {
+  if (entry_ != nullptr) entry_->held_until.compare_exchange_strong(held_until_, 0);
+  entry_.reset();
+}
+
+}  // namespace mesh::net
