@@ -1,5 +1,8 @@
 #include "agent/callers/caller_watch.h"
 
+#include <linux/rtnetlink.h>
+#include <sys/socket.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -90,6 +93,7 @@ CallerWatch::CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, Metric
       on_change_(std::move(on_change)),
       unknown_(metrics.gauge({.name = "meshd_proxy_services_without_processes",
                               .help = "Local services whose processes cannot be identified."})),
+      loop_(loop),
       timer_(loop, [this] { look(); }),
       worker_(loop.ref(), net::WorkerPool::blocking()) {}
 
@@ -104,7 +108,22 @@ void CallerWatch::update(const LocalState& local, const model::Catalog& catalog)
   }
   if (services == services_) return;  // a check has changed
   services_ = std::move(services);
+  if (on_addresses_ && !address_events_ && std::ranges::any_of(services_, [](const auto& one) { return one.addresses.has_value(); })) follow_host_addresses();
   look();
+}
+
+// Captured connections follow a floating address only once it is reported. If this fails, the periodic look finds it.
+void CallerWatch::follow_host_addresses() {
+  address_events_ = UniqueFd(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_ROUTE));
+  sockaddr_nl name{};
+  name.nl_family = AF_NETLINK;
+  name.nl_groups = RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR;
+  if (!address_events_ || ::bind(address_events_.get(), reinterpret_cast<const sockaddr*>(&name), sizeof name) != 0) return;
+  auto watch = net::Readable::watch(loop_, address_events_.get(), [this] {
+    (void)::recv(address_events_.get(), nullptr, 0, MSG_TRUNC);  // discards one message
+    look();
+  });
+  if (watch.ok()) address_watch_ = std::move(*watch);
 }
 
 void CallerWatch::contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) const {

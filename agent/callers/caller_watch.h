@@ -14,7 +14,9 @@
 #include "agent/service.h"
 #include "agent/state/local_state.h"
 #include "base/function.h"
+#include "base/os/fd.h"
 #include "base/telemetry/metrics.h"
+#include "net/loop/readable.h"
 #include "net/loop/work_queue.h"
 #include "net/loop/timer.h"
 
@@ -49,6 +51,7 @@ class CallerWatch final : public SnapshotSource {
   [[nodiscard]] bool loading() const override { return !looked_ && !services_.empty(); }
 
  private:
+  void follow_host_addresses();
   void look();
   void found(FoundRules found);
   void tell(const std::map<std::string, CallerNote>& notes);
@@ -71,6 +74,9 @@ class CallerWatch final : public SnapshotSource {
   bool looked_ = false;
   bool looking_ = false;
   bool again_ = false;
+  net::Loop& loop_;
+  UniqueFd address_events_;  // netlink; open once a service tracks addresses
+  std::unique_ptr<net::Readable> address_watch_;
   net::Timer timer_;
   net::WorkQueue worker_;  // last: its end waits for the look under way
 };
