@@ -11,12 +11,14 @@ namespace mesh::server {
 namespace {
 
 constexpr DecodeLimits kRenewMax{.size_max = 64 * 1024};  // a sibling's request includes ACL rules
+// With the default lock delay, a holder then hears of the loss in time whatever its own agent's silence_timeout is.
+constexpr Duration kSessionSilenceMin = seconds(6);
 
 }  // namespace
 
 SessionService::SessionService(ServiceParts parts, Duration silence_timeout, const HealthDuty::Addresses& failed_members)
     : parts_(std::move(parts)),
-      timers_(silence_timeout),
+      timers_(std::max(silence_timeout, kSessionSilenceMin)),
       failed_members_(failed_members),
       pauses_(parts_.loop),
       timer_(parts_.loop, [this] { look(); }),

@@ -3,7 +3,8 @@
 
     silent_locks_test.py BUILD-FOLDER defaults|shortest
 
-`defaults` has one server. `shortest` has three, the lowest silence_timeout, and the holder on a server.
+`defaults` has one server. `shortest` has three: the holder is one, with the default silence_timeout, and the
+others have the lowest.
 """
 
 import contextlib
@@ -95,7 +96,7 @@ class SilentLocks(Servers):
         expect(not job_log(self.rival), "the rival's job has started")
 
     def create_mesh(self):
-        for host in self.hosts:
+        for host in (self.first, self.rival):
             host.configure("silence_timeout", "3s" if self.shortest else None)
         self.first.init("allow")
         self.first.start("server")
