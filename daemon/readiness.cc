@@ -32,7 +32,8 @@ Status check_ready(const agent::AgentView& view, const AgentServices* mesh, bool
     return waiting_for("this node to appear in the catalog");
   if (mesh == nullptr) return {};
   // serfHealth is no proof: an unreachable host refutes its failure over connections that it opens itself.
-  if (!reached) return waiting_for("another host to reach this host's address (see bind in meshd.yaml)");
+  if (!reached)
+    return waiting_for("another host to reach this host's address (see bind and advertise in meshd.yaml)");
   const model::Check* health = view.catalog.check(self.id, model::kSerfHealth);
   if (health == nullptr || health->status != model::CheckStatus::Passing)
     return waiting_for("the leader to reach this node by gossip");

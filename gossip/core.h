@@ -45,6 +45,7 @@ struct Counts {
   std::uint64_t packets_refused = 0;    // not opened or not decoded
   std::uint64_t unknown_key = 0;        // among them: sealed with a key that is not here
   std::uint64_t foreign = 0;            // among them: of another pool
+  std::uint64_t pings_answered = 0;
   std::uint64_t probes = 0;
   std::uint64_t probes_failed = 0;
   std::uint64_t suspicions = 0;

@@ -163,12 +163,17 @@ void Driver::start_core(Keyring keys) {
   timer_.start_at(core_->next_deadline());
 }
 
+// Only probes are certain to go to the advertised address. Replies go to a packet's source, which is the bound one.
+void Driver::note_contact(bool is_probe) {
+  if (!reached_) reached_ = is_probe || options_.bind.ip == options_.advertise->ip;
+}
+
 void Driver::receive(const net::Address& from, ByteView data) {
   const Counts before = core_->counts();
   metrics_->packets_received.add();
   happen(ReceivePacket{to_peer(from), Bytes(data)});
   const Counts after = core_->counts();
-  if (after.packets_refused == before.packets_refused) reached_ = true;
+  if (after.packets_refused == before.packets_refused) note_contact(after.pings_answered != before.pings_answered);
   if (after.foreign != before.foreign) stream_refused(error(Code::Precondition, "gossip from another mesh or datacenter"), from);
   if (after.unknown_key != before.unknown_key) stream_refused(error(Code::NotFound, "gossip encrypted with a key that this host does not have"), from);
 }
@@ -192,7 +197,7 @@ void Driver::stream_refused(const Error& why, const net::Address& peer) {
 std::optional<Bytes> Driver::answer(StreamQuestion question) {
   const Bytes id = id_bytes(options_.id);
   const StreamMessage& request = question.message;
-  if (request.sender != id) reached_ = true;
+  if (request.sender != id) note_contact(request.kind == StreamKind::Probe);
   if (request.kind != StreamKind::Probe || request.sender != id || request.target != id) return step(std::move(question));
   StreamMessage response;
   response.sender = response.target = id;

@@ -80,7 +80,7 @@ class Driver final : private StreamUser {
   [[nodiscard]] std::optional<MemberView> find(const NodeId& id) const { return core_->find(id); }
   [[nodiscard]] std::shared_ptr<const Seal> seal() const { return core_->seal(); }
   [[nodiscard]] Counts counts() const { return core_->counts(); }
-  // Whether a member's packet or connection has arrived since the start, which shows that the address works.
+  // Whether a member's packet or connection has arrived at the advertised address since the start.
   [[nodiscard]] bool reached() const { return reached_; }
 
   // The last host of another pool that talked to this one, or that this one talked to.
@@ -105,6 +105,7 @@ class Driver final : private StreamUser {
   void stream_ended(Event event) override { happen(std::move(event)); }
   void stream_refused(const Error& why, const net::Address& peer) override;
   void receive(const net::Address& from, ByteView data);
+  void note_contact(bool is_probe);
 
   net::Loop& loop_;
   DriverOptions options_;

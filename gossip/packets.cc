@@ -46,6 +46,7 @@ void Node::take_packet(const PeerAddress& from, const Packet& packet) {
 
 void Node::answer_ping(const PeerAddress& from, const NodeId& sender, const Ping& ping) {
   if (ping.target != self_bytes_) return;
+  ++counts_.pings_answered;
   Packet answer = packet();
   answer.ack = Answer{ping.sequence, self_bytes_, vivaldi_.here()};
   send(from, answer, find_member(sender));

@@ -57,8 +57,18 @@ class ServerRoute:
         expect("firewall" not in self.agent.problems("peers"), "doctor blames a firewall")
         return "wait and doctor name bind"
 
+    def wrong_advertise_is_not_ready(self):
+        self.agent.kill()
+        self.agent.configure("bind", self.address)
+        self.agent.configure("advertise", self.wrong)
+        self.agent.start_daemon("agent")
+        wait_until("doctor's advice", lambda: "correct advertise" in self.agent.problems("address"), 30, 0.1)
+        self.agent.fails(["wait", "--timeout", "3s"], 6, "advertise")  # replies to its probes arrive meanwhile
+        return "wait and doctor name advertise"
+
     def steps(self):
-        return [self.create_mesh, self.agent_uses_route_to_servers, self.upgraded_agent_keeps_address]
+        steps = [self.create_mesh, self.agent_uses_route_to_servers, self.upgraded_agent_keeps_address]
+        return steps if self.ipv6 else [*steps, self.wrong_advertise_is_not_ready]
 
 
 run_steps("route", 2, partial(ServerRoute, ipv6=False), partial(ServerRoute, ipv6=True))
