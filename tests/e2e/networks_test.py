@@ -20,7 +20,7 @@ from differential.episodes import PROTOCOLS, Trouble
 from harness import PYTHON, Failed, expect, wait_until
 from mesh import run_steps
 from networks.calls import Call, Client, Target, finish_call, start_call
-from networks.testbed import PATIENCE, SERVICES, Testbed, paused
+from networks.testbed import INGRESS_PORT, PATIENCE, SERVICES, Testbed, paused
 from networks.wire import PATTERN
 from programs import find
 
@@ -173,6 +173,47 @@ class LimitedMemory(Case):
         return self.bed.play(crowd("http1", 400, size=1_800_000, slow_seconds=15, slow_rate=100) + bystanders)
 
 
+class IngressClients(Case):
+    """The application's agent sees all clients of an ingress on another host as one caller."""
+
+    threads = 1
+
+    def steps(self):
+        return [self.start_mesh, self.paused_downloads_get_no_other_client_rejected]
+
+    def start_mesh(self):
+        self.bed.destination.add_service_file("threads", "limits: {proxy_threads: 1, buffer_mib: 8}\n")
+        front = {"name": "front", "ingress": [{"bind": f"0.0.0.0:{INGRESS_PORT}", "service": "http1"}]}
+        self.bed.caller.add_service_file("front", json.dumps({"services": [front]}))
+        super().start_mesh()
+
+    def paused_downloads_get_no_other_client_rejected(self):
+        bed = self.bed
+        ingress = Target(bed.caller.host.address, INGRESS_PORT)
+
+        def call():
+            return bed.destination.curl(f"http://{ingress.ip}:{ingress.port}/", "-o", "/dev/null")
+
+        def queued_mib():
+            metrics = bed.destination.http.call("GET", "/metrics")[2].decode()
+            return float(re.search(r"^meshd_proxy_queued_bytes (\S+)$", metrics, re.M)[1]) / 2**20
+
+        async def pause_downloads():
+            with contextlib.ExitStack() as connections:
+                for _ in range(60):
+                    batch = [await ingress.connect(small_buffers=True) for _ in range(5)]
+                    for connection in batch:
+                        connections.enter_context(contextlib.closing(connection))
+                    downloads = (start_call(connection, Call(size=4_000_000)) for connection in batch)
+                    await asyncio.gather(*downloads, return_exceptions=True)
+                    if await asyncio.to_thread(queued_mib) > 9:
+                        return await asyncio.to_thread(call)
+                raise Failed("the downloads did not fill the budget")
+
+        wait_until("the ingress", call, PATIENCE, tolerate=Failed)
+        bed.run(pause_downloads())
+
+
 class EventStreams(Case):
     def steps(self):
         return [self.start_mesh, self.three_thousand_streams_and_a_request]
@@ -265,7 +306,7 @@ CASES = {"gap": Gap, "long-gap": LongGap, "peer-gap": PeerGap, "long-peer-gap": 
          "late-calls": LateCalls, "full-queue": FullQueue,
          "frozen-grpc": FrozenGrpc, "slow-readers": SlowReaders, "limited-memory": LimitedMemory,
          "event-streams": EventStreams, "watches": Watches, "blocked-uploads": BlockedUploads,
-         "blocked-http2-uploads": BlockedHttp2Uploads}
+         "blocked-http2-uploads": BlockedHttp2Uploads, "ingress-clients": IngressClients}
 
 
 def main():

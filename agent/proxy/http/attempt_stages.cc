@@ -78,6 +78,14 @@ Asked selection_of(const StageContext& context) {
   return asked;
 }
 
+std::optional<net::IpAddress> ingress_client_ip(const StageContext& context) {
+  const HttpOrigin& from = context.from;
+  if (from.outsider) return client_address(*context.worker.snapshot(), from, context.request).ip;
+  if (!from.is_agent() || from.source.is_remote()) return std::nullopt;
+  const auto client = net::Address::parse(context.request.head.headers.get(kSourceHeader).value_or(""));
+  return client.ok() && !client->ip.is_loopback() ? std::optional(client->ip) : std::nullopt;
+}
+
 namespace {
 
 Step select_instance(StageContext& context) {
@@ -119,15 +127,6 @@ Step open_dedicated(StageContext& context, BoundLogin& login, const HttpPools::A
   context.attempt.dedicated = &connections;
   context.attempt.bound_to_client = &login == context.connection.login();
   return open_upstream(context, *connections.pool, std::move(head));
-}
-
-// Nothing for a caller inside the mesh, whose agent reports a loopback address, or in another site.
-std::optional<net::IpAddress> ingress_client_ip(const StageContext& context) {
-  const HttpOrigin& from = context.from;
-  if (from.outsider) return client_address(*context.worker.snapshot(), from, context.request).ip;
-  if (!from.is_agent() || from.source.is_remote()) return std::nullopt;
-  const auto client = net::Address::parse(context.request.head.headers.get(kSourceHeader).value_or(""));
-  return client.ok() && !client->ip.is_loopback() ? std::optional(client->ip) : std::nullopt;
 }
 
 net::HttpClientPool& application_pool(StageContext& context, std::string_view port, const Bytes& greeting) {

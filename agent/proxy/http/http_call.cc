@@ -125,9 +125,10 @@ void HttpCall::recheck() {
 }
 
 void HttpCall::start() {
-  if (calls_.overflows())
-    return refuse({ReasonCode::Overloaded, "the caller's unread responses exceed this agent's buffer budget (limits.buffer_mib)", {}});
   StageContext context = stage_context();
+  // Behind an ingress, all its clients share one quota, so a rejection would mostly hit those that do read.
+  if (calls_.overflows() && !(calls_.from_.is_agent() && ingress_client_ip(context)))
+    return refuse({ReasonCode::Overloaded, "the caller's unread responses exceed this agent's buffer budget (limits.buffer_mib)", {}});
   const std::optional<std::string> compiling = awaited_regexes(context);
   if (!compiling) return arrive(context, {});
   await_service(*compiling, [this] {

@@ -167,6 +167,8 @@ class DestinationStage {
 
 // What the request selects among. Outbound only.
 [[nodiscard]] Asked selection_of(const StageContext& context);
+// Nothing for a caller inside the mesh, whose agent reports a loopback address, or in another site.
+[[nodiscard]] std::optional<net::IpAddress> ingress_client_ip(const StageContext& context);
 // Sets context.address, or responds if the local instance is unknown or has no such HTTP port.
 [[nodiscard]] Step resolve_port(StageContext& context);
 // REQUIRES context.instance.
