@@ -4,7 +4,6 @@
 #include "model/acl/permit.h"
 #include "server/fsm/apply.h"
 #include "server/state/levels.h"
-#include "server/state/login_tokens.h"
 
 namespace mesh::server {
 namespace {
@@ -73,18 +72,13 @@ Status check_acl_place(const model::Catalog& catalog, const model::AclPutCommand
   return check_not_built_in(object.kind, object.id);
 }
 
-bool exceeds_acl_share(const model::Catalog& catalog, std::size_t percent) {
-  return 100 * catalog.acl_rows().size() > percent * model::kAclObjectsMax || 100 * catalog.acl_bytes() > percent * model::kAclBytesMax;
-}
-
-// Other objects may have filled the reserve. It is then enough that the login does not add to the total.
-bool make_room_for_login(Transaction& tx, const model::AclObject& login, std::size_t bytes_before) {
-  if (level_in_force(tx.state()) < kLoginEvictionLevel) return false;
-  for (Bytes& key : evictable_login_tokens(tx.catalog(), login)) {
-    tx.erase(model::kTableAcl, std::move(key));
-    if (100 * tx.catalog().acl_bytes() <= model::kAclLoginsShare * model::kAclBytesMax || tx.catalog().acl_bytes() <= bytes_before) return true;
-  }
-  return false;
+// The percentage of the limits that a write may fill. Clients that never log out leave tokens without expiry behind, which must not
+// block other logins. Deleting them could break a client that still runs.
+std::size_t acl_share(const State& state, const model::AclObject& object) {
+  constexpr std::uint32_t kExpiringLoginsLevel = 5;
+  constexpr std::size_t kAclExpiringLoginsShare = 95;
+  if (object.kind != model::AclKind::Token || object.auth_method.empty()) return 100;
+  return object.expires_at && level_in_force(state) >= kExpiringLoginsLevel ? kAclExpiringLoginsShare : model::kAclLoginsShare;
 }
 
 bool acl_cas_matches(const model::AclObjectPtr& stored, std::optional<std::uint64_t> cas) {
@@ -108,10 +102,9 @@ Result<Applied> apply(Transaction& tx, const model::AclPutCommand& body) {
   const std::size_t bytes_before = tx.catalog().acl_bytes();
   tx.upsert(model::kTableAcl, model::acl_key(object.kind, object.id), object, existing.get());
   store_token_secret(tx, {model::token_secret_owner(object.id), object.secret_hash, body.sealed_secret});
-  const bool is_login = object.kind == model::AclKind::Token && !object.auth_method.empty();
-  const bool full = exceeds_acl_share(tx.catalog(), is_login ? model::kAclLoginsShare : 100);
+  const std::size_t share = acl_share(tx.state(), object);
+  const bool full = 100 * tx.catalog().acl_rows().size() > share * model::kAclObjectsMax || 100 * tx.catalog().acl_bytes() > share * model::kAclBytesMax;
   if (!full || tx.catalog().acl_bytes() <= bytes_before) return Applied{true, object.id};
-  if (is_login && existing == nullptr && make_room_for_login(tx, object, bytes_before)) return Applied{true, object.id};
   return error(Code::Overloaded, "tokens, policies and roles are {} and take {} MiB at most: delete some", model::kAclObjectsMax, model::kAclBytesMax >> 20);
 }
 

@@ -41,14 +41,15 @@ void AclCapacityProblem::add_to(std::vector<model::Problem>& problems, const mod
   if (!since_) since_ = std::chrono::floor<seconds>(now);
   model::Problem& problem = problems.emplace_back();
   problem.id = "cluster/acl-capacity";
-  problem.severity = model::ProblemSeverity::Warning;
+  // The last login that fits may leave the total just below its share.
+  const bool full = usage.percent() + 1 >= model::kAclLoginsShare && !usage.permanent_logins.empty();
+  problem.severity = full ? model::ProblemSeverity::Critical : model::ProblemSeverity::Warning;
   problem.kind = "cluster";
   problem.rule = "acl-capacity";
   problem.since = *since_;
   problem.title = fmt::format("ACL objects use {}% of their capacity", usage.percent());
   problem.cause = fmt::format(
-      "The limit is {} tokens, policies and roles, or {} MiB. At {}%, a login deletes an old login token or "
-      "fails.",
+      "The limit is {} tokens, policies and roles, or {} MiB. At {}%, logins without MaxTokenTTL fail.",
       model::kAclObjectsMax, model::kAclBytesMax >> 20, model::kAclLoginsShare);
   problem.actions.push_back(command_action("Find unused tokens, and delete them.", "acl token list"));
   const auto most =
@@ -58,6 +59,7 @@ void AclCapacityProblem::add_to(std::vector<model::Problem>& problems, const mod
       fmt::format("The auth method {} has issued {} tokens that never expire.", most->first, most->second));
   problem.actions.push_back(advice_action(
       fmt::format("Set MaxTokenTTL on the auth method {}, or make its clients log out.", most->first)));
+  std::ranges::stable_sort(problems, std::greater(), &model::Problem::severity);
 }
 
 }  // namespace mesh::server

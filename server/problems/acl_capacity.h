@@ -12,7 +12,7 @@ inline constexpr std::size_t kAclWarningShare = 75;  // percent of either limit
 
 class AclCapacityProblem {
  public:
-  // Appends a warning, which keeps `problems` sorted by severity.
+  // Keeps `problems` sorted by severity.
   void add_to(std::vector<model::Problem>& problems, const model::Catalog& catalog, WallTime now);
 
  private:

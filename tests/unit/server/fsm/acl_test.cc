@@ -1,5 +1,4 @@
 #include "server/problems/acl_capacity.h"
-#include "server/state/login_tokens.h"
 #include "tests/unit/server/command_maker.h"
 
 namespace mesh::server::acl_test {
@@ -94,13 +93,11 @@ struct Logins {
     log.run(model::AclPutCommand{.object = {.kind = AclKind::AuthMethod, .name = "ci", .method = model::AuthMethod{}}});
   }
   static Bytes secret(std::size_t n) { return fmt::format("{:032}", n); }
-  bool log_in(std::string service, Duration life = {}) {
+  bool log_in(Duration life = {}) {
     model::AclPutCommand put{.object = {.description = std::string(5000, 'x'), .secret_hash = secret(count++), .auth_method = "ci"}};
-    put.object.services.push_back({.name = std::move(service)});
     put.life = life;
     return log.run(put).applied;
   }
-  [[nodiscard]] bool has(std::size_t n) const { return log.catalog().token_with(secret(n)) != nullptr; }
   [[nodiscard]] std::vector<model::Problem> problems() const {
     std::vector<model::Problem> found;
     AclCapacityProblem().add_to(found, log.catalog(), log.time);
@@ -108,30 +105,25 @@ struct Logins {
   }
 };
 
-TEST_CASE("from level 5, the oldest tokens of a client that never logs out make room for logins") {
+TEST_CASE("login tokens without expiry cause a warning, and from level 5 leave room for those that expire") {
   for (const std::uint32_t level : {4U, 5U}) {
     Logins at(level);
-    REQUIRE(at.log_in("web"));
-    while (at.count < 1000) REQUIRE(at.log_in("job"));
+    while (at.count < 1000) REQUIRE(at.log_in());
     EXPECT(at.problems().empty());
-    while (at.count < 1300) REQUIRE(at.log_in("job"));
+    while (at.count < 1300) REQUIRE(at.log_in());
+    EXPECT(at.problems().at(0).severity == model::ProblemSeverity::Warning);
     EXPECT_EQ(at.problems().at(0).evidence.at(0), "The auth method ci has issued 1300 tokens that never expire.");
-    EXPECT(at.has(1));
-    while (at.count < 1520) at.log_in("job");
-    EXPECT_EQ(at.log_in("other"), level == 5);
-    EXPECT_EQ(at.has(1), level == 4);
-    EXPECT(at.has(0));
-    EXPECT(at.has(1000));
+    while (at.log_in()) REQUIRE(at.count < 2000);
+    EXPECT(at.problems().at(0).severity == model::ProblemSeverity::Critical);
+    EXPECT_EQ(at.log_in(hours(1)), level == 5);
+    EXPECT(at.log.catalog().token_with(Logins::secret(0)) != nullptr);
   }
 }
 
-TEST_CASE("a flood of logins evicts no token of a modest identity, and none that expires") {
+TEST_CASE("logins that expire leave room for other tokens, and their warning ends with them") {
   Logins at(5);
-  while (at.count < 2 * kLoginTokensKept) REQUIRE(at.log_in("web"));
-  while (at.log_in("job", hours(1))) REQUIRE(at.count < 2000);
-  EXPECT(at.has(0));
-  EXPECT(at.log_in("web"));
-  EXPECT(!at.has(0));
+  while (at.log_in(hours(1))) REQUIRE(at.count < 2000);
+  EXPECT(at.log.run(token('a')).applied);
   EXPECT_EQ(at.problems().size(), 1);
   at.log.time += hours(1);
   EXPECT(at.problems().empty());
