@@ -23,15 +23,16 @@ std::string dhclient_hook() {
   return out;
 }
 
-// For NetworkManager-dispatcher(8). It runs at every event, because older versions have no dns-change. 'enable' runs it without
-// arguments, which must not replace a handwritten file. SELinux labels a file named resolv.conf.tmp correctly.
+// For NetworkManager-dispatcher(8). It runs at every event, because older versions have no dns-change. It does nothing once an
+// earlier release has removed the drop-in, or an administrator has taken over the file. SELinux labels resolv.conf.tmp correctly.
 std::string network_manager_hook() {
-  return fmt::format("[ $# -gt 0 ] || grep -q '^{header}' {file} || exit 0\n"
+  return fmt::format("[ -e {drop_in} ] && grep -qs '^{header}' {file} || exit 0\n"
+                     "/usr/sbin/NetworkManager --print-config 2>/dev/null | grep -qx dns=none && exit 0\n"
                      "grep -qs ^nameserver {source} || exit 0\n"
                      "umask 022\n"
                      "sed -e \"1a {mark}\" -e '1a nameserver {agent}' {source} >{file}.tmp || exit\n"
                      "if cmp -s {file}.tmp {file}; then rm {file}.tmp; else mv {file}.tmp {file}; fi\n",
-                     fmt::arg("header", net::kNetworkManagerHeader), fmt::arg("file", net::kResolvConf),
+                     fmt::arg("drop_in", net::kNetworkManagerDropIn), fmt::arg("header", net::kNetworkManagerHeader), fmt::arg("file", net::kResolvConf),
                      fmt::arg("source", net::kNetworkManagerResolvConf), fmt::arg("mark", kDnsMark), fmt::arg("agent", steered_dns()));
 }
 

@@ -125,6 +125,24 @@ class ManagedHost:
         self.b.start_daemon("server")
         wait_until("mesh names", lambda: self.find(f"{self.b.name}.node.mesh"))
 
+    def stops_following(self):
+        """The script checks at each event that the file is still NetworkManager's."""
+        def expect_no_change():
+            self.b.host.run(self.from_tree("/etc/NetworkManager/dispatcher.d/00-meshd", "site0", "up"))
+            expect(self.resolv_conf.read_text() == edited, self.resolv_conf.read_text())
+
+        original = self.resolv_conf.read_text()
+        edited = original.replace(FIRST, THIRD)
+        settings = self.etc / "NetworkManager/conf.d"
+        (settings / "10-site.conf").write_text("[main]\ndns=none\n")
+        self.resolv_conf.write_text(edited)
+        expect_no_change()
+        (settings / "10-site.conf").unlink()
+        (settings / "meshd.conf").rename(settings / "removed")  # as by an earlier release's `dns disable`
+        expect_no_change()
+        (settings / "removed").rename(settings / "meshd.conf")
+        self.resolv_conf.write_text(original)
+
     def disabled(self):
         self.b.ctl("dns", "disable", "--yes")
         expect(not list(self.etc.rglob("*meshd*")), f"left behind: {list(self.etc.rglob('*meshd*'))}")
@@ -143,7 +161,7 @@ class ManagedHost:
 
     def steps(self):
         return [self.start, self.enabled_by_a_release, self.enabled_again, self.follows,
-                self.follows_without_the_agent, self.disabled, self.own_file_is_retained]
+                self.follows_without_the_agent, self.stops_following, self.disabled, self.own_file_is_retained]
 
 
 run_steps("nm", 2, ManagedHost)
