@@ -12,11 +12,6 @@ std::string_view device_of(const net::AssignedAddress& address) {
   return std::string_view(address.interface).substr(0, address.interface.find(':'));
 }
 
-bool is_link_local_address(const net::IpAddress& ip) {
-  const auto& bytes = ip.bytes();
-  return ip.is_v4() ? bytes[0] == 169 && bytes[1] == 254 : bytes[0] == 0xfe && (bytes[1] & 0xc0) == 0x80;
-}
-
 // Other interfaces, such as a container bridge or a crossover link, often have one address on many hosts.
 bool is_on_service_interface(const DeclaredAddresses& declared, const std::vector<AddressListener>& all,
                              const net::AssignedAddress& address) {
@@ -39,7 +34,8 @@ DeclaredAddresses declared_addresses(const model::Node& node, const model::Servi
     if (const auto ip = net::IpAddress::parse(at.address); ip.ok() && !tag.starts_with("meshd_"))
       out.tagged.insert(*ip);
   for (const model::ServicePort& port : instance.ports) out.ports.push_back(port.port);
-  out.discover = instance.exposure != model::Exposure::Open || model::has_dialed_directly(instance);
+  out.is_guarded = instance.exposure != model::Exposure::Open;
+  out.has_secondary = instance.exposure == model::Exposure::Mesh || model::has_dialed_directly(instance);
   return out;
 }
 
@@ -48,7 +44,7 @@ void find_addresses(const DeclaredAddresses& declared, const PortListeners& list
   const auto& own = listeners.own;
   for (const auto& [address, socket] : listeners.all) {
     const net::Address at{address.ip, listeners.port};
-    if (at.ip.is_loopback() || is_link_local_address(at.ip)) continue;
+    if (at.ip.is_loopback()) continue;
     const bool tagged = declared.tagged.contains(at.ip);
     const bool same_owner = socket && own && socket->uid == own->uid && socket->cgroup_id == own->cgroup_id;
     // A wildcard listener, or one that may be the service's, never opens an address.
@@ -56,16 +52,14 @@ void find_addresses(const DeclaredAddresses& declared, const PortListeners& list
                           (listeners.has_rule ? listeners.unmatched.contains(at.ip) : own.has_value());
     if (is_other && !tagged && at.ip != declared.registered) found.foreign.insert(at);
 
-    // Two applications can have one user and control group, but they cannot share a wildcard address.
-    const bool same_application =
-        same_owner && (listeners.own_unit_is_dedicated || (socket->wildcard && own->wildcard) ||
-                       socket->inode == own->inode);
-    const bool discovered =
-        declared.discover && same_application && is_on_service_interface(declared, listeners.all, address);
+    // The mesh delivers to `own`. Another socket, even of the same process, may serve something else.
+    const bool is_own = same_owner && (socket->inode == own->inode || (socket->wildcard && own->wildcard));
+    const bool discovered = is_own && is_on_service_interface(declared, listeners.all, address);
     const bool reaches =
         own ? discovered || (tagged && (!socket || same_owner)) : !socket && before.secondary.contains(at);
     const bool is_primary = at.ip == declared.node && at.ip == declared.registered;
-    if (reaches && !is_primary && found.secondary.size() < kSecondaryAddressesMax) found.secondary.insert(at);
+    if (declared.has_secondary && reaches && !is_primary && found.secondary.size() < kSecondaryAddressesMax)
+      found.secondary.insert(at);
   }
 }
 

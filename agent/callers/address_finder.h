@@ -20,7 +20,9 @@ struct DeclaredAddresses {
   net::IpAddress registered{};
   std::set<net::IpAddress> tagged{};
   std::vector<std::uint16_t> ports{};
-  bool discover = false;  // untagged addresses count too
+  // Only if direct calls are refused, or the definition has dialed_directly. Otherwise they stay direct.
+  bool has_secondary = false;
+  bool is_guarded = false;
 
   friend bool operator==(const DeclaredAddresses&, const DeclaredAddresses&) = default;
 };
@@ -34,7 +36,6 @@ struct PortListeners {
   std::uint16_t port = 0;
   std::vector<AddressListener> all{};
   std::optional<net::SocketFacts> own{};  // the one to which the agent connects
-  bool own_unit_is_dedicated = false;     // its control group runs only one application
   std::set<net::IpAddress> unmatched{};   // their listeners do not match the written process rule
   bool has_rule = false;
 };

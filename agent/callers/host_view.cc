@@ -70,12 +70,22 @@ Result<net::SocketFacts> KernelHostView::listener_at(const net::Address& where) 
   return sockets_.listener_at(where);
 }
 
-std::vector<AddressListener> KernelHostView::listeners_on(std::uint16_t port) {
+std::vector<net::AssignedAddress> KernelHostView::addresses() {
+  auto all = net::assigned_addresses();
+  if (!all.ok()) return {};
+  std::erase_if(*all, [](const net::AssignedAddress& one) {
+    const auto& bytes = one.ip.bytes();
+    return one.ip.is_v4() ? bytes[0] == 169 && bytes[1] == 254 : bytes[0] == 0xfe && (bytes[1] & 0xc0) == 0x80;
+  });
+  all->resize(std::min(all->size(), kHostAddressesMax));
+  return std::move(*all);
+}
+
+std::vector<AddressListener> KernelHostView::listeners_on(std::uint16_t port, const std::vector<net::AssignedAddress>& addresses) {
   std::vector<AddressListener> out;
-  const auto addresses = net::assigned_addresses();
-  for (std::size_t i = 0; addresses.ok() && i < std::min(addresses->size(), kHostAddressesMax); ++i) {
-    const auto socket = sockets_.listener_at({(*addresses)[i].ip, port});
-    out.push_back({(*addresses)[i], socket.ok() ? std::optional(*socket) : std::nullopt});
+  for (const net::AssignedAddress& address : addresses) {
+    const auto socket = sockets_.listener_at({address.ip, port});
+    out.push_back({address, socket.ok() ? std::optional(*socket) : std::nullopt});
   }
   return out;
 }

@@ -36,8 +36,9 @@ class HostView {
   [[nodiscard]] virtual Result<gid_t> gid_of(const std::string& group) = 0;
   // The socket of this host that would accept there. Errors: NotFound; Io.
   [[nodiscard]] virtual Result<net::SocketFacts> listener_at(const net::Address& where) = 0;
-  // One entry for each of the host's first kHostAddressesMax addresses.
-  [[nodiscard]] virtual std::vector<AddressListener> listeners_on(std::uint16_t port) = 0;
+  // The first kHostAddressesMax that are not link-local.
+  [[nodiscard]] virtual std::vector<net::AssignedAddress> addresses() = 0;
+  [[nodiscard]] virtual std::vector<AddressListener> listeners_on(std::uint16_t port, const std::vector<net::AssignedAddress>& addresses) = 0;
   [[nodiscard]] virtual net::CgroupTree cgroups() = 0;
 };
 
@@ -51,7 +52,8 @@ class KernelHostView final : public HostView {
   [[nodiscard]] Result<uid_t> uid_of(const std::string& user) override;
   [[nodiscard]] Result<gid_t> gid_of(const std::string& group) override;
   [[nodiscard]] Result<net::SocketFacts> listener_at(const net::Address& where) override;
-  [[nodiscard]] std::vector<AddressListener> listeners_on(std::uint16_t port) override;
+  [[nodiscard]] std::vector<net::AssignedAddress> addresses() override;
+  [[nodiscard]] std::vector<AddressListener> listeners_on(std::uint16_t port, const std::vector<net::AssignedAddress>& addresses) override;
   [[nodiscard]] net::CgroupTree cgroups() override;
 
  private:

@@ -85,6 +85,10 @@ struct RuleFinder::Round {
     if (!tree) tree = host.cgroups();
     return *tree;
   }
+  bool has_cgroup(std::uint64_t id) {
+    if (cgroup_ids.empty()) cgroup_ids = cgroups().ids();
+    return cgroups().find(id) != nullptr || (!cgroup_ids.empty() && id == cgroup_ids.front());  // the root is first
+  }
   // Several rules, and several services, can depend on one address.
   const Result<net::SocketFacts>& listener_at(const net::Address& where) {
     const auto known = listeners.find(where);
@@ -110,6 +114,8 @@ struct RuleFinder::Round {
 
   HostView& host;
   std::optional<net::CgroupTree> tree;
+  std::vector<std::uint64_t> cgroup_ids;
+  std::optional<std::vector<net::AssignedAddress>> addresses;
   std::map<net::Address, Result<net::SocketFacts>> listeners;
   std::map<std::string, std::set<std::string>> services_of_unit;
   std::map<uid_t, std::set<std::string>> services_of_user;
@@ -181,6 +187,7 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
   }
   const bool is_template = is_template_unit(match.unit);
   if (is_template) {
+    for (const net::Cgroup* instance : round.cgroups().find_units(match.unit)) round.services_of_unit[instance->unit].insert(service.service);
     if (!name_template(round.cgroups(), match.unit, rule)) round.note(service, false, fmt::format("no instance of {} is running", match.unit));
   } else if (!match.unit.empty()) {
     round.services_of_unit[match.unit].insert(service.service);
@@ -237,20 +244,20 @@ void RuleFinder::find_ipv6_by_history(Round& round, const ServiceProcess& servic
 
 FoundAddresses RuleFinder::addresses_of(Round& round, const ServiceProcess& service, const proxy::ProcessRules& rules) {
   FoundAddresses found;
-  if (service.listens.empty() || (!service.addresses->discover && service.addresses->tagged.empty())) return found;
+  if (service.listens.empty() || (!service.addresses->has_secondary && !service.addresses->is_guarded)) return found;
   const auto rule = round.written.find(service.id);
   for (const std::uint16_t port : service.addresses->ports) {
-    PortListeners listeners{.port = port, .all = round.host.listeners_on(port), .has_rule = rule != round.written.end()};
+    if (!round.addresses) round.addresses = round.host.addresses();
+    PortListeners listeners{.port = port, .all = round.host.listeners_on(port, *round.addresses), .has_rule = rule != round.written.end()};
     const net::IpAddress dialed = rules.accepts_ipv6_loopback(service.id, port) ? net::ipv6_loopback() : service.listens.front().ip;
     if (const auto& socket = round.listener_at({service.listens.front().ip, port}); socket.ok()) listeners.own = *socket;
     for (const auto& [address, socket] : listeners.all) {
       if (!socket) continue;
       if (!listeners.own && address.ip == dialed) listeners.own = socket;
       // The rule's control groups were read first, so it cannot exclude one that is newer.
-      const bool is_new = listeners.has_rule && !rule->second.folder.empty() && std::ranges::count(round.cgroups().ids(), socket->cgroup_id.value_or(0)) == 0;
+      const bool is_new = listeners.has_rule && !rule->second.folder.empty() && !round.has_cgroup(socket->cgroup_id.value_or(0));
       if (listeners.has_rule && !is_new && !matches(rule->second, *socket)) listeners.unmatched.insert(address.ip);
     }
-    listeners.own_unit_is_dedicated = listeners.own && !listeners.own->wildcard && !listener_of(round, *listeners.own).unit.empty();
     find_addresses(*service.addresses, listeners, addresses_[service.id], found);
   }
   return found;

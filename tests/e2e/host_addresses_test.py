@@ -63,6 +63,11 @@ class Test(CapturingMesh):
                 self.released_definition_closes_every_address, self.service_scope,
                 self.wildcard_listener_closes_again, self.template]
 
+    def start_daemon(self, host):
+        """With the control groups visible, so that the agent can identify units."""
+        mount = ["sh", "-c", 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"', "sh"]
+        host.start_daemon("server" if host is self.server else "agent", through=self.agents.inside(mount))
+
     def serve(self, host, name, port, *addresses, user=None):
         command = [PYTHON, "-c", SERVER, name, str(port), *addresses]
         self.processes[name, port] = host.host.start(command, f"{name}{port}", user)

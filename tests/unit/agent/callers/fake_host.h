@@ -41,7 +41,8 @@ class FakeHostView final : public HostView {
     if (const auto found = host_->listeners.find(where.port); found != host_->listeners.end()) return found->second;
     return error(Code::NotFound, "nobody listens");
   }
-  std::vector<AddressListener> listeners_on(std::uint16_t) override { return host_->addresses; }
+  std::vector<net::AssignedAddress> addresses() override { return {}; }
+  std::vector<AddressListener> listeners_on(std::uint16_t, const std::vector<net::AssignedAddress>&) override { return host_->addresses; }
   net::CgroupTree cgroups() override {
     ++host_->cgroup_reads;
     return net::CgroupTree::read(host_->cgroup_root.path());

@@ -87,6 +87,10 @@ TEST_CASE("a template ranks below a rule for one instance and above a rule for i
   EXPECT_EQ(world.who({.uid = 5, .cgroup = first}), "first");
   EXPECT_EQ(world.who({.uid = 5, .cgroup = second}), "pool");
   EXPECT_EQ(world.who({.uid = 5, .cgroup = guest}), "slice");
+  world.host->listeners[4] = {.uid = 5, .inode = 1, .cgroup_id = second};
+  world.add("inferred", 4);
+  world.look();
+  EXPECT_EQ(world.who({.uid = 5, .cgroup = second}), "pool");
 }
 
 // A closed service on port 80 of a host with a floating address and a container bridge.
@@ -108,7 +112,7 @@ struct Multihomed : World {
     if (own) host->listeners[80] = *own;
     const auto on = [](const char* ip, const char* interface) { return net::AssignedAddress{*net::IpAddress::parse(ip), interface, false}; };
     host->addresses = {{on("127.0.0.1", "lo"), own}, {on("10.0.0.1", "eth0"), own}, {on("10.0.0.50", "eth0:1"), other},
-                       {on("fe80::1", "eth0"), other}, {on("172.17.0.1", "docker0"), other}};
+                       {on("172.17.0.1", "docker0"), other}};
     look();
     std::string out;
     for (const net::Address& at : last.addresses.at("web-0").secondary) out += at.ip.to_string() + " ";
