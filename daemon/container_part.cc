@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/balancing/frontends.h"
+#include "agent/proxy_config/proxy_feed.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
@@ -56,7 +57,23 @@ void ContainerPart::reload(const model::Config& config) {
   if (const Status sent = helper_->send({}); !sent.ok()) disconnect(sent.error());
 }
 
+void ContainerPart::follow_client_ip(const agent::AgentView& view) {
+  const std::pair inputs(view.local.revision(),
+                         view.catalog.table_hash(model::config_table(model::ConfigKind::ServiceDefaults)));
+  if (!enabled_ || std::exchange(preserving_inputs_, inputs) == inputs) return;
+  std::set<std::string> ids;
+  for (const auto& [id, service] : view.local.services())
+    if (service.in_namespace && agent::preserves_client_ip(service, view.catalog).value_or(false))
+      ids.insert(service.instance.id);
+  if (ids == preserving_) return;
+  const bool was_empty = std::exchange(preserving_, std::move(ids)).empty();
+  if (!containers_only_) return;  // elsewhere meshd-steer has the table, and there are no pods
+  if (was_empty) send_requests();
+  use_sockets(Descriptors(in_use_));
+}
+
 void ContainerPart::update(const agent::AgentView& view) {
+  follow_client_ip(view);
   if (!sidecars_enabled_ || (requests_ && services_.same_version(view.local.services()))) return;
   services_ = view.local.services();
   auto requests = agent::containers::sidecar_requests(view.local);
@@ -67,8 +84,11 @@ void ContainerPart::update(const agent::AgentView& view) {
 }
 
 void ContainerPart::send_requests() {
-  if (helper_ == nullptr || !requests_) return;
-  const auto file = write_memory_file(encode(*requests_));
+  const bool wants_table = containers_only_ && !preserving_.empty();
+  if (helper_ == nullptr || (!requests_ && !wants_table)) return;
+  auto requests = requests_.value_or(agent::containers::SidecarRequests());
+  requests.client_table = wants_table;
+  const auto file = write_memory_file(encode(requests));
   const Status sent = file.ok() ? helper_->send({}, file->get()) : Status(file.error());
   if (!sent.ok()) disconnect(sent.error());
 }
@@ -216,7 +236,8 @@ void ContainerPart::add_binds(const Container& container, const Descriptors& ava
       bind.container_ip = *ip;
       // Unlike a container's, a pod's address is valid on other hosts.
       bind.reports_container_ip =
-          container.firewall.scheduled && container.service.preserve_client_ip.value_or(false);
+          container.firewall.scheduled &&
+          container.service.preserve_client_ip.value_or(preserving_.contains(container.service.id));
     }
     // A direct port selects its instance by ID, which another service may have registered since.
     if (bind.socket != nullptr && (admitted || bind.instance.empty())) binds.push_back(std::move(bind));
@@ -302,6 +323,15 @@ agent::doctor::Findings ContainerPart::findings() const {
     out.push_back(agent::doctor::fault({"containers", "meshd-netns"}, "is unavailable: " + helper_failure_,
                                        "run 'systemctl enable --now meshd-netns'"));
   agent::doctor::append(out, agent::containers::container_findings(state()));
+  for (const auto* list : {&reported_.containers, &reported_.sidecars})
+    for (const Container& container : *list)
+      if (container.failure.empty() && !container.routes_clients &&
+          preserving_.contains(container.service.id))
+        out.push_back(agent::doctor::fault(
+            {"client addresses", container.name},
+            "preserve_client_ip is set, so calls to it fail: it has no route to the agent's source address",
+            "run 'systemctl restart meshd-netns'; a container without a default route needs "
+            "mesh.exposure=mesh"));
   // A Nomad client has an engine, but does not need container_engines.
   if (!has_engines_ && !sidecars_enabled_ && !containers_only_)
     agent::doctor::append(out, agent::containers::unknown_engine_findings());

@@ -179,12 +179,13 @@ class LabelReader {
                    "the engine reports no network namespace for it; connect it to a bridge, or label the "
                    "container whose network it shares");
     MESH_TRY(loopback, switch_label("mesh.loopback"));
-    if (loopback || service_.port == 0) return {};
     const std::string wanted = label("mesh.network");
     for (const auto& [name, network] : details_.at({"NetworkSettings", "Networks"}).members())
       for (const std::string_view family : {"IPAddress", "GlobalIPv6Address"})
-        if (service_.address.empty() && (wanted.empty() || wanted == name))
-          service_.address = network.string_at(family);
+        if (container_.ip.empty() && (wanted.empty() || wanted == name))
+          container_.ip = network.string_at(family);
+    if (loopback || service_.port == 0) return {};
+    service_.address = container_.ip;
     if (service_.address.empty() && !wanted.empty())
       return invalid("mesh.network", "a network in which the container has an address");
     if (!container_.firewall.closed) return {};

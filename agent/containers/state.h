@@ -48,7 +48,9 @@ struct SidecarRequest {
 };
 
 // The agent sends the complete list in a memory file.
-#define MESH_SIDECAR_REQUESTS_FIELDS(F) F(1, ListOf<SidecarRequest>, sidecars, "Sidecars", "")
+#define MESH_SIDECAR_REQUESTS_FIELDS(F)                  \
+  F(1, ListOf<SidecarRequest>, sidecars, "Sidecars", "") \
+  F(2, bool, client_table, "ClientTable", "a pod has preserve_client_ip, perhaps from an entry")
 struct SidecarRequests {
   MESH_MESSAGE(SidecarRequests, MESH_SIDECAR_REQUESTS_FIELDS)
 };
@@ -78,7 +80,8 @@ struct Firewall {
   F(10, Firewall, firewall, "Firewall", "")                                                      \
   F(11, std::string, firewall_failure, "FirewallFailure", "why those rules are not in effect")   \
   F(12, std::string, dial_address, "DialAddress", "of its alias, inside; empty means 127.0.0.1") \
-  F(13, std::string, ip, "IP", "the source of its own connections; empty if it is unknown")
+  F(13, std::string, ip, "IP", "the source of its own connections; empty if it is unknown")      \
+  F(14, bool, routes_clients, "RoutesClients", "it can respond to the source address of preserve_client_ip")
 struct Container {
   MESH_MESSAGE(Container, MESH_CONTAINER_FIELDS)
 };

@@ -265,6 +265,7 @@ net::IpAddress nomad_job_ip(const net::IpAddress& ip, const model::Node& node) {
 
 std::optional<bool> preserves_client_ip(const LocalService& service, const model::Catalog& catalog) {
   if (service.link != nullptr) return false;  // its application is on another machine
+  if (!service.socket_path.empty() && service.instance.ports.size() == 1) return false;  // it has no TCP port
   if (service.preserve_client_ip) return service.preserve_client_ip;
   const model::ConfigEntry* own = catalog.config_entry(model::ConfigKind::ServiceDefaults, service.instance.name);
   if (own != nullptr && own->preserve_client_ip) return own->preserve_client_ip;

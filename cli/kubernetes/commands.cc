@@ -160,7 +160,7 @@ std::vector<Command> kubernetes_commands() {
              .help = "the nodes' CNI configuration (default: /etc/cni/net.d)"},
             {.name = "cni-bin-dir", .value = "DIR", .help = "the nodes' CNI plugins (default: /opt/cni/bin)"},
             {.name = "no-preserve-client-ip",
-             .help = "pods see mesh clients at their own address, as up to 0.3.0"}},
+             .help = "pods see mesh clients at their own address, as in 0.3.0"}},
        .examples =
            {{"meshctl kubernetes manifest --image registry.example.com/meshd:1 --token-file join-token",
              "print YAML for 'kubectl apply'"}},

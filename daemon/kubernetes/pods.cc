@@ -122,9 +122,10 @@ void Pods::collect(netns::Inventory& inventory) {
 
 // No meshd-steer runs on a node, so this process loads the programs.
 void Pods::attach_client_hooks(netns::Inventory& inventory) {
-  const bool needed = std::ranges::any_of(inventory.workloads, [](const netns::Workload& workload) {
-    return workload.container.service.preserve_client_ip.value_or(false);
-  });
+  const bool needed = inventory.wants_client_table ||
+                      std::ranges::any_of(inventory.workloads, [](const netns::Workload& workload) {
+                        return workload.container.service.preserve_client_ip.value_or(false);
+                      });
   if (needed && (!client_hooks_ || !client_hooks_->ok()) && mono_now() >= next_attach_) {
     next_attach_ = mono_now() + kClientHookRetryInterval;
     client_hooks_.emplace(steer::attach_client_hooks(client_hook_dirs(options_)));

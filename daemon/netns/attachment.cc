@@ -22,6 +22,7 @@
 #include "net/host/resolv_conf.h"
 #include "net/mesh_range.h"
 #include "net/socket/client_address.h"
+#include "net/socket/namespace_sockets.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::netns {
@@ -92,15 +93,24 @@ Status Attachment::open(std::unique_ptr<Attachment> early) {
 
 // The agent may turn preserve_client_ip on at any time, so every namespace with a queue gets the route.
 void Attachment::prepare_client_addresses() {
-  attached_.ip = requested_.dial_address;
+  const model::ServiceDefinition& service = attached_.service;
+  if (attached_.ip.empty()) attached_.ip = requested_.dial_address;
   Status routed;
+  std::optional<net::IpAddress> source;  // of its default route
   const Status entered = context_.run_in(target_, [&] {
     if (queue_) routed = steer::add_client_route(net::kUnknownClientInNamespace);
-    if (!attached_.ip.empty()) return;
-    if (const auto own = net::own_address(); own.ok()) attached_.ip = own->to_string();
+    if (const auto own = net::own_address(); own.ok()) source = *own;
   });
-  if (const Status& done = entered.ok() ? routed : entered; !done.ok())
+  if (const Status& done = entered.ok() ? routed : entered; !done.ok()) {
     LOG_WARN("preserve_client_ip will not work", {"for", attached_.name}, {"error", done.error()});
+    return;
+  }
+  // A container may be able to change its routes, so only its engine can give its address.
+  if (attached_.ip.empty() && source && !service.meta.contains("container"))
+    attached_.ip = source->to_string();
+  const auto address = net::IpAddress::parse(service.address);
+  const bool dialed_from_host = !attached_.sidecar && address.ok() && !net::is_namespace_alias(*address);
+  attached_.routes_clients = !dialed_from_host || source.has_value();
 }
 
 Status Attachment::open_early() {

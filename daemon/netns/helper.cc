@@ -115,6 +115,7 @@ void Helper::reconcile() {
   if (awaits_engines_ && !std::ranges::all_of(all, &Runtime::complete)) return;
   awaits_engines_ = false;
   Inventory inventory;
+  inventory.wants_client_table = requests_ && requests_->client_table;
   for (Runtime* runtime : all) runtime->collect(inventory);
   agent::containers::State& state = inventory.state;
   state.config_failure = config_failure_;

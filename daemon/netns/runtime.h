@@ -43,6 +43,7 @@ struct Inventory {
   agent::containers::State state;                         // a runtime sets only its own status
   std::shared_ptr<const proxy::FrontendTable> frontends;  // the same pointer while it is unchanged
   std::vector<std::string> released;  // namespaces that have left the mesh, and may still have rules
+  bool wants_client_table = false;    // the agent does; set before collect()
   int client_table = -1;              // the descriptor, if the runtime has attached the BPF programs
   bool poll = false;                  // collect again in a second, even without workloads
 };

@@ -117,10 +117,10 @@ int ClientSlot::claim(int socket, const IpAddress& placeholder, const ShownAddre
   release();
   const ClientTable table = current_client_table();
   if (table == nullptr) {
-    if (placeholder == kUnknownClientInNamespace) return bind_client_source(socket, placeholder);
-    if (shown.client_is_own && shown.client.is_v4() == placeholder.is_v4())
-      return bind_client_source(socket, shown.client);
-    return has_client_route() ? bind_client_source(socket, placeholder) : EADDRNOTAVAIL;
+    if (placeholder == kUnknownClientInNamespace || has_client_route())
+      return bind_client_source(socket, placeholder);
+    const bool can_bind = shown.client_is_own && shown.client.is_v4() == placeholder.is_v4();
+    return can_bind ? bind_client_source(socket, shown.client) : EADDRNOTAVAIL;
   }
   if (const int failure = bind_client_source(socket, placeholder); failure != 0) return failure;
   std::uint64_t cookie = 0;

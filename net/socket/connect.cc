@@ -154,7 +154,8 @@ void StreamConnect::Operation::timed_out() {
     if (retry != nullptr) retry->stop();
     return start();
   }
-  finish(error(Code::Timeout, "while connecting to {}: timed out", to.to_string()));
+  const std::string_view hint = options.shown ? "; with preserve_client_ip, packet filters must admit 247.0.0.0/30" : "";
+  finish(error(Code::Timeout, "while connecting to {}: timed out{}", to.to_string(), hint));
 }
 
 void StreamConnect::Operation::finish(Result<std::unique_ptr<Stream>> result) {

@@ -73,7 +73,7 @@ class ClientIp:
     def steps(self):
         return [self.start, self.without_the_setting, self.cluster_default, self.ingress, self.ipv6,
                 self.databases, self.closed_port, self.other_users, self.namespace, self.restarts,
-                self.without_bpf, self.without_helper]
+                self.without_cgroups, self.without_bpf, self.without_helper]
 
     def define(self, **more):
         services = {name: {"name": name, "port": port} for name, port in PORTS.items()}
@@ -99,6 +99,7 @@ class ClientIp:
             host.run(["ip", "address", "add", f"fd77::{number}/64", "dev", "eth0", "nodad"])
         listeners = [{"bind": f"{ip}:{1000 + PORTS[name]}", "service": name}
                      for name in ("any", "dual", "web", "split") for ip in ("0.0.0.0", "[::]")]
+        listeners.append({"bind": "0.0.0.0:8080", "service": "box"})
         self.a.add_service_file("edge", json.dumps({"services": [{"name": "edge", "ingress": listeners}]}))
         self.a.be_first("allow")
         self.a.use_subscriptions()
@@ -196,6 +197,9 @@ class ClientIp:
             eventually("it is called", lambda: seen(self.on_a, "box.mesh") == expected)
             for service in ("any", "web"):
                 same(self.mesh(service, box), seen(box, f"{self.b_ip}:{PORTS[service]}"))
+            same([level for level, _ in self.findings()], ["ok"])
+            self.network.hosts[2].run(["ip", "address", "add", "10.88.0.2/32", "dev", "eth0"])
+            same(seen(self.outside, f"{self.a_ip}:8080", "--interface", "10.88.0.2").split()[0], UNKNOWN)
             self.define()
             self.b.ctl("reload")
             helper.stop(signal.SIGTERM)
@@ -225,6 +229,17 @@ class ClientIp:
         self.b.steer.stop(signal.SIGTERM)
         self.b.host.run([self.programs.steer, "remove", *self.b.steer_place[:4]])
         same(list(Path(self.b.host.path("bpf")).glob("meshd*")), [])
+
+    def without_cgroups(self):
+        """The BPF guard of the closed port must admit local callers too."""
+        self.remove_helper()
+        self.define(split={"exposure": "mesh"})
+        self.b.ctl("reload")
+        self.b.start_steer()
+        eventually("the placeholder", lambda: self.mesh("split") == f"{UNKNOWN} {UNKNOWN} 127.0.0.1")
+        probe = ["curl", "-s", "--noproxy", "*", f"{self.b_ip}:7006"]
+        eventually("the port is closed", lambda: self.a.host.run(probe, check=False)[0] == 7)
+        same(self.mesh("split", self.on_b), f"{UNKNOWN} {UNKNOWN} 127.0.0.1")
 
     def without_bpf(self):
         self.remove_helper()

@@ -339,6 +339,8 @@ class Kubernetes:
         self.allow("shop--remote", "db")
         self.allow("shop--client", "shop--remote")
         self.second = self.add_node(2)
+        self.second.container = {**self.container, "args": [  # see client_addresses()
+            word for word in self.container["args"] if word != "--preserve-client-ip"]}
         self.second.start()
         self.second.await_ready()
         self.remote = self.pod("shop/remote", "remote", node=self.second).start()
@@ -347,7 +349,11 @@ class Kubernetes:
         serves(self.client.inside, REMOTE, "remote")
 
     def client_addresses(self):
-        """Over HTTP and TCP, on one node and between two, by ClusterIP and by mesh name."""
+        """Over HTTP and TCP, on one node and between two, by ClusterIP and by mesh name.
+        The second node was installed without the setting, so it follows the cluster's default."""
+        same(fetch(self.client.inside, f"{REMOTE}/cgi-bin/client"), self.remote.address)
+        self.vm.http.put("/v1/config", {"Kind": "proxy-defaults", "Name": "global", "PreserveClientIP": True})
+        serves(self.client.inside, f"{REMOTE}/cgi-bin/client", self.client.address)
         for caller, address in ((self.client, WEB), (self.remote, WEB), (self.client, REMOTE),
                                 (self.client, "shop--remote.mesh:8080")):
             same(fetch(caller.inside, f"{address}/cgi-bin/client"), caller.address)

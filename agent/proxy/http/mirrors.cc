@@ -89,6 +89,8 @@ std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpOrigin& from, const HttpCal
   const bool has_port = offers_port(*worker_.snapshot(), way->targets.front(), from.port);  // else its main one
   HttpOrigin asker{Direction::Outbound, from.source, service, has_port ? from.port : std::string(), from.address};
   asker.container_ip = from.container_ip;
+  // An ingress client with an address of this host must not pass for a local process: its address counts as unknown.
+  if (from.outsider && !from.address.is_unix() && is_host_address(from.address.address().ip)) asker.container_ip.emplace();
   mirror.calls = std::make_unique<HttpCalls>(worker_, asker, [this, &mirror](const EndReport& report) { ended(mirror, report.reason == model::ReasonCode::Connected); });
   running_.emplace(&mirror, std::move(made));
   std::shared_ptr<MirrorFeed> feed = mirror.feed;

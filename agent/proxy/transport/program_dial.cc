@@ -22,6 +22,10 @@ ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance
     dial_socket(instance.id, where);
     return;
   }
+  // The address that is dialed may be an alias, and another host's container can have this one's own.
+  const auto has_its_address = [&](const ServiceBind& bind) { return bind.container_ip == client.ip && bind.owner == instance.service; };
+  if (setting_ && setting_->in_namespace && client.origin == ClientIp::Origin::Remote && std::ranges::any_of(*worker.snapshot()->containers, has_its_address))
+    client_ = {};
   for (auto ip = instance.more_addresses.rbegin(); ip != instance.more_addresses.rend(); ++ip) left_.emplace_back(*ip, where.address().port);
   left_.push_back(where);
   if (setting_ && setting_->at_any_address && client.ip.is_v6() && where.address().ip.is_loopback() && has_ipv6_twin(where.address().port))

@@ -69,7 +69,8 @@ bool has_ipv6_twin(std::uint16_t port) {
   const auto ipv6 = kernel->listener_at({net::ipv6_loopback(), port});
   if (!ipv6.ok()) return false;
   const auto ipv4 = kernel->listener_at({net::IpAddress::loopback(), port});
-  return ipv4.ok() && ipv4->inode != ipv6->inode && ipv4->uid && ipv4->uid == ipv6->uid;
+  return ipv4.ok() && ipv4->inode != ipv6->inode && ipv4->uid && ipv4->uid == ipv6->uid &&
+         ipv4->cgroup_id == ipv6->cgroup_id;
 }
 
 }  // namespace mesh::proxy

@@ -116,6 +116,7 @@ TEST_CASE("a container with closed ports is dialled from inside its namespace") 
   REQUIRE_EQ(container.failure, "");
   EXPECT(container.firewall == Firewall{.closed = true, .open_ports = {81, 82}});
   EXPECT_EQ(container.dial_address, "10.0.0.2");
+  EXPECT_EQ(container.ip, "10.0.0.2");
   EXPECT_EQ(container.service.address, "");
   EXPECT(labelled(R"("mesh.capture":"true")").firewall == Firewall{.capture = true});
 }
