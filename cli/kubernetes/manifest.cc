@@ -138,7 +138,7 @@ spec:
               type: spc_t
             capabilities:
               drop: [ALL]
-              add: [CHOWN, DAC_OVERRIDE, KILL, NET_ADMIN, NET_BIND_SERVICE, SETGID, SETUID, SYS_ADMIN, SYS_RESOURCE]
+              add: [CHOWN, DAC_OVERRIDE, KILL, NET_ADMIN, NET_BIND_SERVICE, SETGID, SETUID, SYS_ADMIN]
           volumeMounts:
             - {{name: state, mountPath: /var/lib/meshd-kubernetes}}
             - {{name: run, mountPath: /run/meshd}}
