@@ -194,7 +194,7 @@ endforeach
 # The cases of networks_test.py. Those with hundreds of clients use all processors.
 foreach name, spec : {
   'gaps': {'cases': ['gap', 'long-gap', 'peer-gap', 'long-peer-gap'], 'full': true},
-  'ingress': {'cases': ['ingress-clients']},
+  'ingress': {'cases': ['ingress-clients'], 'full': true},
   'memory': {'cases': ['slow-readers', 'limited-memory'], 'full': true, 'alone': true},
   'programs': {'cases': ['frozen-grpc', 'blocked-uploads', 'blocked-http2-uploads'],
     'needs': needs_link + ['[networks]'], 'full': true},

@@ -201,14 +201,14 @@ class IngressClients(Case):
         async def pause_downloads():
             with contextlib.ExitStack() as connections:
                 for _ in range(60):
-                    batch = [await ingress.connect(small_buffers=True) for _ in range(5)]
+                    batch = [await ingress.connect(small_buffers=True) for _ in range(25)]
                     for connection in batch:
                         connections.enter_context(contextlib.closing(connection))
                     downloads = (start_call(connection, Call(size=4_000_000)) for connection in batch)
                     await asyncio.gather(*downloads, return_exceptions=True)
                     if await asyncio.to_thread(queued_mib) > 9:
                         return await asyncio.to_thread(call)
-                raise Failed("the downloads did not fill the budget")
+                raise Failed(f"the downloads hold only {queued_mib():.1f} MiB")
 
         wait_until("the ingress", call, PATIENCE, tolerate=Failed)
         bed.run(pause_downloads())
