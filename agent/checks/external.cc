@@ -20,7 +20,7 @@ bool has_live_agent(const model::Catalog& catalog, const model::Node& node) {
 
 bool is_over_network(const model::CheckDefinition& check) {
   const std::string_view type = model::check_type(check);
-  return type == "http" || type == "tcp" || type == "udp" || type == "grpc" || type == "h2ping";
+  return check.socket_path.empty() && (type == "http" || type == "tcp" || type == "udp" || type == "grpc" || type == "h2ping");
 }
 
 }  // namespace

@@ -29,8 +29,8 @@ Status check_tcp_listener(const std::string& where) {
 Status check_listener_at(const std::string& where) {
   if (!where.starts_with('/')) return check_tcp_listener(where);
   Status listens = net::check_unix_listener(where);
-  if (listens.ok() || listens.error().errno_value == ECONNREFUSED) return listens;
-  const std::string advice = net::agent_access_advice(where);
+  if (listens.ok()) return listens;
+  const std::string advice = net::agent_access_advice(where, listens.error());
   return advice.empty() ? listens : error(listens.error().code, "{}; {}", listens.error().message, advice);
 }
 

@@ -1,6 +1,6 @@
 // A listener check asks the kernel whether the application listens, and makes no connection. Many servers
 // penalize a client that connects and then leaves, and the check shares its address with the mesh's callers.
-// Like a TCP check, it fails if the accept queue of a TCP port stays full until the deadline.
+// Like a TCP check, it fails if the accept queue stays full until the deadline.
 #pragma once
 
 #include <string>

@@ -2,7 +2,6 @@
 
 #include <fmt/ranges.h>
 
-#include <cerrno>
 #include <map>
 #include <set>
 
@@ -25,7 +24,7 @@ model::Finding unix_socket_finding(const LocalService& service, const proxy::Pro
   if (listens.ok()) return ok(place, "listens on " + path);
   const Error& why = listens.error();
   if (is_resource_shortage(why)) return model::not_checked(place.check, place.where, why);
-  const std::string advice = why.errno_value == ECONNREFUSED ? "" : net::agent_access_advice(path);
+  const std::string advice = net::agent_access_advice(path, why);
   const std::string what = "cannot connect to its socket: " + why.message;
   if (!advice.empty()) return fault(place, what, advice);
   return (why.code == Code::Unavailable ? warning : fault)(

@@ -119,6 +119,9 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     return error(Code::Invalid, "library_mode of {} can be set only in /etc/meshd/conf.d", definition.name);
   auto instance = model::instance_of(definition, node_.id);
   const auto checks = model::checks_of(definition);
+  const auto names_path = [](const model::CheckDefinition& check) { return !check.socket_path.empty() || check.listener.starts_with('/'); };
+  if ((options.source == Source::Api || options.container) && std::ranges::any_of(checks, names_path))
+    return error(Code::Invalid, "a check of {} names a Unix socket, which only a host's service in /etc/meshd/conf.d can", definition.name);
   if (!services_.contains(instance.id) && find_instance(instance.id) != nullptr)
     return error(Code::Conflict, "a sidecar on this host has the ID {}; deregister it, or use a different ID", instance.id);
   const bool connects = sidecars_.enabled && options.source == Source::Api && !options.restored;

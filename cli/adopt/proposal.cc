@@ -139,20 +139,29 @@ std::string text_of_addresses(const Sight& sight, const std::vector<const SeenPo
 
 // ---- Unix sockets ----
 
-std::string text_of_omitted_sockets(std::span<const SeenSocket> sockets) {
+// Null: none. A unit that makes calls may be a mere client with a control socket, so its socket counts only if it is reserved for
+// a group, such as a web server's. The agent cannot use such a socket until the administrator allows it.
+const SeenSocket* offered_socket(const Sight& sight) {
+  if (!sight.ports.empty()) return nullptr;
+  const auto found = std::ranges::find_if(sight.sockets, [&sight](const SeenSocket& one) { return one.for_group || sight.calls.empty(); });
+  return found == sight.sockets.end() ? nullptr : &*found;
+}
+
+std::string text_of_omitted_sockets(const Sight& sight) {
   std::string out;
-  for (const SeenSocket& socket : sockets) out += fmt::format("    # Omitted: the Unix socket {}; a separate service can name it as socket_path.\n", printable(socket.path));
+  for (const SeenSocket& socket : sight.sockets)
+    if (&socket != offered_socket(sight))
+      out += fmt::format("    # Omitted: the Unix socket {}; unless it is a control socket, a service can name it as socket_path.\n", printable(socket.path));
   return out;
 }
 
-std::string text_of_socket(const Sight& sight, const std::string& name) {
-  if (sight.sockets.empty()) return "    # The unit listens on no TCP port or Unix socket, so this service is a client only.\n";
+std::string text_of_socket(const SeenSocket* socket, const std::string& name) {
+  if (socket == nullptr) return "    # The unit listens on no TCP port, so this service is a client only.\n";
   return fmt::format("    socket_path: {0}\n"
-                     "    port: {1}  # exists only in the mesh: callers connect to {2} on this port\n"
+                     "    port: {1}  # any number: it exists only at the mesh address of {2}\n"
                      "    protocol: tcp  # a guess: if it speaks HTTP, specify http, http2 or grpc\n"
                      "    checks:\n      - {{listener: {0}, interval: 10s, timeout: 2s}}\n",
-                     yaml_text(sight.sockets.front().path), kSocketMeshPort, printable(name)) +
-         text_of_omitted_sockets(std::span(sight.sockets).subspan(1));
+                     yaml_text(socket->path), kSocketMeshPort, printable(name));
 }
 
 // ---- warnings ----
@@ -163,11 +172,10 @@ std::vector<std::string> warnings_of(const Sight& sight, const std::vector<Ports
   if (std::ranges::any_of(instances, [](const Ports& ports) { return is_on_loopback(*ports.offered.front()); }))
     all.push_back(fmt::format("{} listens only on loopback, so it may trust every client, and every caller from the mesh will look local. {}; "
                               "or set preserve_client_ip: true, and give the application address rules", sight.unit, deny_first));
-  if (instances.empty() && !sight.sockets.empty()) {
-    const SeenSocket& socket = sight.sockets.front();
+  if (const SeenSocket* socket = offered_socket(sight)) {
     all.push_back(fmt::format("every caller from the mesh will reach {} as the local user meshd. {}. If it is a control socket, remove "
-                              "socket_path, port and checks", socket.path, deny_first));
-    if (!socket.advice.empty()) all.push_back(socket.advice);
+                              "socket_path, port and checks", socket->path, deny_first));
+    if (!socket->advice.empty()) all.push_back("unless this is already arranged, " + socket->advice);
   }
   if (!sight.other_nodes.empty())
     all.push_back(fmt::format("{} already has instances on {}, and calls by name are balanced across all instances. Unless they are "
@@ -261,8 +269,8 @@ Proposal propose(const Sight& sight, const std::string& name) {
     return text_of_ports(ports.offered) + ports.left_out + text_of_addresses(sight, ports.offered) + text_of_check(*ports.offered.front());
   };
   yaml += "services:\n" + start;
-  yaml += instances.empty() ? text_of_socket(sight, name) : text_of_instance(instances.front()) + text_of_omitted_sockets(sight.sockets);
-  yaml += text_of_upstreams(sight.calls) + text_of_strangers(sight.calls);
+  yaml += instances.empty() ? text_of_socket(offered_socket(sight), name) : text_of_instance(instances.front());
+  yaml += text_of_omitted_sockets(sight) + text_of_upstreams(sight.calls) + text_of_strangers(sight.calls);
   for (std::size_t i = 1; i < instances.size(); ++i)
     yaml += start + fmt::format("    id: {}\n", yaml_text(fmt::format("{}-port-{}", name, instances[i].offered.front()->port))) + text_of_instance(instances[i]);
   yaml += text_of_intentions(proposal.intentions);

@@ -30,7 +30,8 @@ struct SeenPort {
 
 #define MESH_SEEN_SOCKET_FIELDS(F)                                                          \
   F(1, std::string, path, "Path", "of a Unix stream socket on which it listens")            \
-  F(2, std::string, advice, "Advice", "what to change so that the agent can connect", kOmitEmpty)
+  F(2, std::string, advice, "Advice", "what to change so that the agent can connect", kOmitEmpty) \
+  F(3, bool, for_group, "ForGroup", "a group other than root's may connect, but other users may not", kOmitEmpty)
 struct SeenSocket {
   MESH_MESSAGE(SeenSocket, MESH_SEEN_SOCKET_FIELDS)
 };

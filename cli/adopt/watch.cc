@@ -1,5 +1,6 @@
 #include "cli/adopt/watch.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -83,9 +84,11 @@ void add_unix_listeners(const UnitSockets& own, Sight& sight) {
   std::ifstream table("/proc/self/net/unix");
   for (const std::string& path : unix_listeners_of(own, table)) {
     std::string advice = net::agent_access_advice(path);
-    std::error_code ignored;
-    if (advice.empty() && !fs::is_socket(path, ignored)) advice = "the socket is not visible outside the unit; move it below /run";
-    sight.sockets.push_back({.path = path, .advice = std::move(advice)});
+    struct stat file {};
+    const bool visible = stat(path.c_str(), &file) == 0 && S_ISSOCK(file.st_mode);
+    if (advice.empty() && !visible) advice = "the socket is not visible outside the unit; move it below /run";
+    const bool for_group = visible && file.st_gid != 0 && (file.st_mode & (S_IWGRP | S_IWOTH)) == S_IWGRP;
+    sight.sockets.push_back({.path = path, .advice = std::move(advice), .for_group = for_group});
   }
 }
 

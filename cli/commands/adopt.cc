@@ -122,9 +122,9 @@ Status adopt(Invocation& run) {
     return Status(read.error()).context("'{}' is not a valid service name; choose one with --name", name);
   std::string text = proposal.yaml;
   if (run.has("apply")) {
+    if (run.has("yes")) print_warnings(proposal.warnings);  // otherwise the prompt shows them
     MESH_TRY(applied, adopt_all(run, name, proposal));
     text = text_of(name, applied);
-    print_warnings(proposal.warnings);
     proposal.intentions = std::move(applied.intentions);
   }
   if (run.json()) {

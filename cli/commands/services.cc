@@ -110,10 +110,25 @@ Status show_service(Invocation& run) {
   return {};
 }
 
+// The API drops these fields, which would leave a service at the wrong address or without its check.
+Status omit_file_settings(model::ServiceFile& file) {
+  const auto needs_file = [](const model::CheckDefinition& check) { return !check.listener.empty() || !check.socket_path.empty(); };
+  bool needed = std::ranges::any_of(file.checks, needs_file);
+  for (model::ServiceDefinition& service : file.services) {
+    const bool has_port = service.port != 0 || !service.ports.empty();
+    needed = needed || (has_port && !service.socket_path.empty()) || std::ranges::any_of(model::checks_of(service), needs_file);
+    if (service.connect.sidecar && !std::exchange(service.connect.sidecar->proxy.socket_path, {}).empty())
+      file.warnings.push_back(service.name + ": local_service_socket_path has no effect outside conf.d");
+  }
+  if (!needed) return {};
+  return error(Code::Invalid, "socket_path and listener checks cannot be registered through the API; move the file to /etc/meshd/conf.d and run 'meshctl reload'");
+}
+
 Status register_file(Invocation& run) {
   const std::string& path = run.argument(0);
   MESH_TRY(text, read_input_file(path, kDefinitionBytesMax));
   MESH_TRY(file, model::read_service_file(text, path));
+  MESH_TRY_STATUS(omit_file_settings(file));
   print_warnings(file.warnings);
   MESH_TRY(client, run.client());
   JsonList done;

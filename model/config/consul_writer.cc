@@ -38,6 +38,20 @@ bool is_blank_value(const YamlNode& value) {
   return std::ranges::all_of(value.entries, is_blank_value, &YamlNode::Entry::value);
 }
 
+// Consul proxies to a service's socket only through a sidecar, and only if the service has no port.
+bool is_proxied_socket(const YamlNode& service) {
+  bool sidecar = false;
+  for (const YamlNode::Entry& entry : service.entries) {
+    const bool is_port = same_spelling(entry.name, "port") || same_spelling(entry.name, "ports");
+    if (is_port && !is_unset_value(entry.value) && entry.value.scalar != "0") return false;
+    if (!same_spelling(entry.name, "connect")) continue;
+    for (const YamlNode* block : blocks_of(entry.value))
+      for (const YamlNode::Entry& inner : block->entries)
+        sidecar = sidecar || same_spelling(inner.name, "sidecar_service");
+  }
+  return sidecar;
+}
+
 }  // namespace
 
 void ConsulWriter::put(std::string_view path, const YamlNode& value) {
@@ -97,6 +111,10 @@ void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode&
              "give it a value, or remove it");
     else if (is_unset_value(entry.value))
       continue;
+    else if (inner->name == "socket_path" && &row.element->message() == &ServiceDefinition::table() &&
+             !is_proxied_socket(value))
+      warn(entry.mark, inner_path + " has no effect",
+           "it needs a sidecar_service and no port; or define the service in YAML");
     else if (const std::string why = ignorable_error(row.element->message(), *inner, entry); !why.empty())
       warn(entry.mark, inner_path + " has no effect", why);
     else

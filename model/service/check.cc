@@ -67,7 +67,7 @@ std::string_view check_type(const CheckDefinition& definition) {
 }
 
 std::string check_definition_fault(const CheckDefinition& definition) {
-  constexpr std::string_view kKinds = "http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service, or in a configuration file listener";
+  constexpr std::string_view kKinds = "http, tcp, grpc, ttl, udp, h2ping, args, os_service, alias_service and listener (conf.d only)";
   if (const auto fault = text_fault(definition.check_id, kCheckIdMax); !fault.empty()) return "check_id " + fault;
   const std::string id = fold_name(definition.check_id);
   if (same_name(id, kSerfHealth) || id == "_node_maintenance" || id.starts_with("_service_maintenance:")) return "check_id is reserved for a built-in check";

@@ -299,7 +299,8 @@ void netns_faults(const ServiceDefinition& definition, Faults& faults) {
   if (definition.exposure != Exposure::Open)
     faults.add("exposure cannot be combined with netns; bind the application to 127.0.0.1 instead");
   for (const CheckDefinition& check : checks_of(definition))
-    if (!check.listener.empty()) faults.add("a listener check cannot be combined with netns, because it sees only the host's sockets; use another type");
+    if (!check.listener.empty() || !check.socket_path.empty())
+      faults.add("a check's listener or socket_path cannot be combined with netns, because it names a socket of the host; use a network check");
   if (!definition.ingress.empty())
     faults.add("ingress cannot be combined with netns; define the gateway as a separate service");
   if (!definition.address.empty() && !is_ip(definition.address))

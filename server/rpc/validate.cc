@@ -82,6 +82,8 @@ Status check_service(const model::ServiceInstance& service) {
 Status check_check(const model::Check& check) {
   MESH_TRY_STATUS(check_id("the check id", check.check_id));
   if (model::same_name(check.check_id, model::kSerfHealth) && !check.service_id.empty()) return error(Code::Invalid, "{} is reserved for a node check", model::kSerfHealth);
+  if (!check.definition->listener.empty() || !check.definition->socket_path.empty())
+    return error(Code::Invalid, "check {} has listener or socket_path, which only an agent's configuration can set", check.check_id);
   if (check.output.size() > model::kCheckOutputMax) {
     return error(Code::Invalid, "the output of check {} is longer than {} bytes", check.check_id,
                  model::kCheckOutputMax);

@@ -34,13 +34,13 @@ server.serve_forever()
 
 # Responds after the client's half-close, with everything that it has received.
 STREAM = """
-import os, socket, sys
+import contextlib, os, socket, sys
 listener = socket.socket(socket.AF_UNIX)
 listener.bind(sys.argv[1])
 os.chmod(sys.argv[1], 0o666)
 listener.listen()
 while True:
-    with listener.accept()[0] as client:
+    with listener.accept()[0] as client, contextlib.suppress(OSError):
         client.sendall(client.makefile("rb").read())
 """
 
@@ -54,7 +54,7 @@ with socket.create_connection((sys.argv[1], int(sys.argv[2])), 5) as s:
 
 SERVICES = """services:
   - name: web
-    socket_path: {folder}/web.sock
+    socket_path: {folder}/../app/web.sock
     protocol: http
     check: {{http: "http://localhost/health", socket_path: {folder}/web.sock, interval: 100ms, flap: {{off: true}}}}
   - name: stream
@@ -149,6 +149,12 @@ class Test:
         expect("refused" in output, output)
         expect("no effect: SocketPath" in self.findings("api"), self.findings("api"))
         expect(self.b.http.json("/v1/agent/services")["api"]["Port"] == 9002, "it is not a TCP service")
+        body = {"Name": "unchecked", "Port": 9003, "Check": {"Listener": "127.0.0.1:9003"}}
+        expect(self.b.http.call("PUT", "/v1/agent/service/register", body)[0] == 400, "the check was dropped")
+        file = os.path.join(self.b.conf_dir, "all.yaml")
+        command = [self.b.programs.meshctl, "services", "register", file, "--address", self.b.socket]
+        status, _, err = self.b.host.run(command, check=False)
+        expect(status != 0 and "conf.d" in err, f"{status}: {err}")
 
     def stopped_applications(self):
         for service, application in (("web", self.web), ("stream", self.stream)):

@@ -126,7 +126,10 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind)))
     return record_denial(*call, id);
   model::retain_proxy_json(call->json_body().value(), *definition, model::Owner::Agent);
-  if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
+  const JsonValue body = call->json_body().value();
+  // Some clients always send an empty check. One that has only lost its Listener must fail validation.
+  if (definition->check == model::CheckDefinition{} && body.at("Check", same_spelling).at("Listener", same_spelling).is_null())
+    definition->check.reset();
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return record_denial(*call, id);
   const bool served = call->view().local.serves_sidecar(*definition);
   const auto sidecar = served || call->rights().is_migrated() ? model::sidecar_of(*definition) : std::nullopt;
@@ -141,7 +144,7 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   for (const model::CheckDefinition& check : checks)
     if (!may_add_check(*call, check)) return record_denial(*call, id);
   std::string_view warning = served ? model::sidecar_warning(*definition) : model::connect_warning(*definition);
-  if (!call->json_body().value().at("SocketPath", same_spelling).string().value_or("").empty())
+  if (!body.at("SocketPath", same_spelling).string().value_or("").empty())
     warning = "SocketPath has no effect in the API: define the service in the agent's configuration (conf.d)";
   // Nomad does not show the response to the job's author.
   const bool logs_failure = call->view().local.sidecars_enabled() && !model::nomad_allocation_of(definition->id).empty();

@@ -1,11 +1,24 @@
 #include "agent/proxy/snapshot/socket_guard.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <filesystem>
 
 #include "agent/proxy/snapshot/snapshot.h"
 
 namespace mesh::proxy {
+namespace {
+
+// std::filesystem::equivalent() does not compare sockets.
+bool is_same_socket_file(const std::string& a, const std::string& b) {
+  struct stat first{};
+  struct stat second{};
+  return ::stat(a.c_str(), &first) == 0 && ::stat(b.c_str(), &second) == 0 && first.st_dev == second.st_dev &&
+         first.st_ino == second.st_ino;
+}
+
+}  // namespace
 
 Status SocketGuard::check(const ProxySnapshot* snapshot, std::string_view instance,
                           const std::string& bound) {
@@ -25,8 +38,17 @@ Status SocketGuard::check(const ProxySnapshot* snapshot, std::string_view instan
     return belongs_to("meshd");
   const LocalInstance* own = find_instance(*snapshot, instance);
   if (own == nullptr || is_bound(find_dial(*own, {}))) return {};
+  // The definitions may spell one socket differently. A service whose path is not a link has the better
+  // claim.
+  std::error_code ignored;
+  const auto leads_there = [&](const net::Endpoint* at) {
+    return is_bound(at) || (at != nullptr && at->is_unix() && is_same_socket_file(at->unix_path(), bound));
+  };
+  const net::Endpoint* path = find_dial(*own, {});
+  if (leads_there(path) && !std::filesystem::is_symlink(path->unix_path(), ignored)) return {};
   for (const auto& [id, other] : *snapshot->instances)
-    if (other.service != own->service && is_bound(find_dial(other, {}))) return belongs_to("another service");
+    if (other.service != own->service && leads_there(find_dial(other, {})))
+      return belongs_to("another service");
   return {};
 }
 

@@ -66,7 +66,8 @@ TEST_CASE("listener check: a Unix socket passes only while a process holds it") 
   const std::string path = dir.file("app.sock");
   auto listener = f.listen(net::UnixPath{path});
   for (int i = 0; i < 3; ++i) EXPECT_EQ(f.run(path).status, CheckStatus::Passing);
-  EXPECT(f.connect(net::UnixPath{path}) != nullptr);  // the queue was empty
+  const auto client = f.connect(net::UnixPath{path});
+  EXPECT(f.run(path, milliseconds(1)).output.ends_with("accept queue is full"));
   listener.reset();
   EXPECT_EQ(f.run(path).status, CheckStatus::Critical);
 }

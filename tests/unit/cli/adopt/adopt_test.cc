@@ -230,8 +230,12 @@ TEST_CASE("a Unix socket is proposed only if there is no TCP port") {
   const Proposal proposal = propose(sight, "php");
   EXPECT_EQ(definition_of(proposal).socket_path, "/run/a: {b}.sock");
   EXPECT_EQ(definition_of(proposal).checks.at(0).listener, "/run/a: {b}.sock");
-  EXPECT_EQ(proposal.warnings.back(), "grant it");
+  EXPECT(has(proposal.warnings.back(), "grant it"));
   EXPECT(has(proposal.yaml, "# Omitted: the Unix socket /run/second.sock"));
+  sight.calls = {call("10.0.0.2:5432", "db")};
+  EXPECT_EQ(definition_of(propose(sight, "exporter")).socket_path, "");  // they may be control sockets
+  sight.sockets[1].for_group = true;
+  EXPECT_EQ(definition_of(propose(sight, "php")).socket_path, "/run/second.sock");
   sight.ports = {port(5432)};
   EXPECT_EQ(definition_of(propose(sight, "db")).socket_path, "");
 }

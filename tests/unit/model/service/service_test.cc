@@ -135,8 +135,8 @@ TEST_CASE("what cannot be registered is told in words") {
   EXPECT_EQ(first_fault(R"({"Name":"a","Ports":[{"Port":1},{"Name":"MAIN","Port":2}]})"), "ports[1].name MAIN is used twice");
   EXPECT_EQ(first_fault(R"({"Name":"a","Ports":[{"Port":1},{"Name":"b","Port":2,"MeshPort":1}]})"),
             "ports[1].mesh_port 1 is used twice");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Checks":[{}]})"), "checks[0]: a check needs one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service, or in a configuration file listener");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"x","TTL":"1s"}})"), "check: a check can have only one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service, or in a configuration file listener");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Checks":[{}]})"), "checks[0]: a check needs one of http, tcp, grpc, ttl, udp, h2ping, args, os_service, alias_service and listener (conf.d only)");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"x","TTL":"1s"}})"), "check: a check can have only one of http, tcp, grpc, ttl, udp, h2ping, args, os_service, alias_service and listener (conf.d only)");
   EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"localhost/x"}})"),
             "check: http is not a URL that starts with http:// or https://");
   EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"TCP":"x:1","Interval":"1ms"}})"), "check: interval must be at least 100ms");
