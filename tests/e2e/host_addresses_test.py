@@ -144,6 +144,7 @@ class Test(CapturingMesh):
         expect(self.call(FLOATING, 7000, STRANGER) == [REFUSED], "the floating address is open")
         self.address(self.one, "del", FLOATING)
         self.address(self.two, "add", FLOATING)
+        self.client.host.run(["ip", "neigh", "flush", "all"])  # as a gratuitous ARP would
         for port in (7000, 7001):
             self.await_result(FLOATING, port, "two")
 
@@ -190,7 +191,8 @@ class Test(CapturingMesh):
                 eventually(f"instance {name} is captured and calls as the service",
                            lambda group=instance: self.call(FLOATING, 7000, STRANGER, group) == ["two"])
             other = units.group(f"{WORKER}.service")
-            expect(self.call(FLOATING, 7000, STRANGER, other) == [REFUSED], "another unit is captured")
+            results = self.call(FLOATING, 7000, STRANGER, other)
+            expect(results == [REFUSED], f"another unit got {results}")
             expect(self.call("db.mesh", 7000, STRANGER, other) == ["reset"], "another unit is the service")
 
 
