@@ -122,7 +122,7 @@ std::string text_of_other_addresses(const Sight& sight, const std::vector<const 
     if (std::ranges::all_of(ports, [&address](const SeenPort* port) { return listens_on(*port, address) || has_wildcard(port); }))
       out += fmt::format("      address-{}: {{address: \"{}\", port: {}}}\n", ++count, address, main.port);
   }
-  return out.empty() ? out : "    tagged_addresses:  # it also listens there, so capture covers them\n" + out;
+  return out.empty() ? out : "    tagged_addresses:  # captured calls to these reach its main address; remove any that serves something else\n" + out;
 }
 
 std::string text_of_addresses(const Sight& sight, const std::vector<const SeenPort*>& ports) {
