@@ -1,7 +1,6 @@
 #include "server/kv/session_service.h"
 
 #include <algorithm>
-#include <cerrno>
 #include <utility>
 
 #include "base/telemetry/log.h"
@@ -11,8 +10,8 @@ namespace mesh::server {
 namespace {
 
 constexpr DecodeLimits kRenewMax{.size_max = 64 * 1024};  // a sibling's request includes ACL rules
-// With the default lock delay, a holder then hears of the loss in time whatever its own agent's silence_timeout is.
-constexpr Duration kSessionSilenceMin = seconds(6);
+// A disconnected holder needs up to that long to hear of it, and a semaphore has no lock delay to cover the difference.
+constexpr Duration kSessionSilenceMin = seconds(10);
 
 }  // namespace
 
@@ -77,20 +76,18 @@ void SessionService::schedule() {
 }
 
 void SessionService::probe_silent_nodes() {
-  probes_.clear();
   const MonoTime now = parts_.loop.now();
+  for (const auto& [node, probe] : std::exchange(probes_, {}))
+    if (leads_ && probe.was_reset()) timers_.on_agent_gone(now, node, parts_.state());
   for (const Bytes& id : timers_.silent_for(now, kProbeAfter)) {
     const model::Session* session = parts_.state().sessions().find(id);
     const auto member = session == nullptr ? failed_members_.end() : failed_members_.find(session->node_id.text());
     if (member == failed_members_.end() || probes_.size() == kProbesMax) continue;
-    probes_.try_emplace(member->first, parts_.loop, member->second, net::ConnectOptions{.deadline = now + kProbeInterval},
-                        [this, node = session->node_id](const Result<std::unique_ptr<net::Stream>>& stream) {
-                          if (stream.ok() || stream.error().errno_value != ECONNREFUSED) return;
-                          timers_.on_agent_gone(parts_.loop.now(), node, parts_.state());
-                          schedule();
-                        });
+    probes_.try_emplace(session->node_id, member->second);
   }
-  if (timers_.has_silent()) probe_timer_.start_after(kProbeInterval);
+  if (!timers_.has_silent()) probes_.clear();
+  probe_timer_.stop();
+  schedule();
 }
 
 void SessionService::on_changes(const model::ChangeSet& changes) {

@@ -10,7 +10,7 @@
 #include "model/rpc/protocol.h"
 #include "net/loop/pause_watch.h"
 #include "net/loop/timer.h"
-#include "net/socket/tcp.h"
+#include "net/socket/port_probe.h"
 #include "server/membership/health_duty.h"
 #include "server/rpc/service_parts.h"
 #include "server/kv/session_timers.h"
@@ -20,8 +20,8 @@ namespace mesh::server {
 class SessionService final : public Service {
  public:
   static constexpr Duration kRetry = seconds(1);  // after a command that failed
-  // A silent node's gossip port is probed, because a refusal proves that its agent is gone. A firewall can refuse
-  // too, so the first probe waits until that agent must have noticed the loss of its server connection.
+  // A silent node's gossip port is probed, because a reset proves that its agent is gone. A few firewalls send
+  // one too, so the first probe waits until that agent must have noticed the loss of its server connection.
   static constexpr Duration kProbeAfter = seconds(5);
   static constexpr Duration kProbeInterval = seconds(1);
   static constexpr std::size_t kProbesMax = 64;  // the other nodes wait for the timeout
@@ -44,7 +44,7 @@ class SessionService final : public Service {
   ServiceParts parts_;
   SessionTimers timers_;
   const HealthDuty::Addresses& failed_members_;
-  std::map<std::string, net::StreamConnect> probes_;  // by node ID
+  std::map<model::NodeId, net::PortProbe> probes_;
   bool leads_ = false;
   std::uint64_t term_ = 0;  // what was proposed in an earlier one is not listened to
   Gauge sessions_;

@@ -64,22 +64,22 @@ class SilentLocks(Servers):
     def steps(self):
         if self.shortest:
             return [self.create_mesh, self.take_locks, self.disconnect]
-        return [self.create_mesh, self.take_locks, self.gap, self.agent_pause, self.server_pause,
-                self.disconnect]
+        return [self.create_mesh, self.take_locks, self.gap, self.rejecting_firewall, self.agent_pause,
+                self.server_pause, self.disconnect]
 
     def start_job(self, host):
         words = [host.programs.meshctl, "lock", "job", "--address", host.socket, "--"]
         return host.host.start([*words, "sh", "-c", JOB, host.host.path("job")], "lock")
 
     def repeat(self, path, interval):
-        for _ in range(int(200 / interval)):
+        for _ in range(int(300 / interval)):
             with contextlib.suppress(OSError):
                 self.holder.http.call("PUT", path, timeout=20)
             if DONE.wait(interval):
                 return
 
     def blocking_read(self, index):
-        status = self.holder.http.call("GET", f"/v1/kv/leader?consistent&index={index}", timeout=200)[0]
+        status = self.holder.http.call("GET", f"/v1/kv/leader?consistent&index={index}", timeout=300)[0]
         return status, time.time()
 
     def health(self):
@@ -135,6 +135,15 @@ class SilentLocks(Servers):
         expect(renewal.result()[0] == 200, f"a renewal got {renewal.result()}")
         self.expect_unharmed()
         return "the node was critical, and nothing was lost"
+
+    def rejecting_firewall(self):
+        rules = ("add table inet wall; add chain inet wall input { type filter hook input priority 0; }; "
+                 "add rule inet wall input iifname eth0 reject")
+        self.holder.host.run(["nft", rules])
+        time.sleep(GAP)
+        self.holder.host.run(["nft", "delete table inet wall"])
+        self.expect_unharmed()
+        return "nothing was lost"
 
     def pause(self, host):
         host.daemon.process.send_signal(signal.SIGSTOP)
