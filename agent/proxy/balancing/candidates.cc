@@ -34,7 +34,7 @@ constexpr double kCreditMax = 8;
 constexpr double kTimesUsual = 8;
 constexpr double kStalledNs = 100e6;
 constexpr double kDegradedNs = 250e6;
-constexpr Duration kTroubleTime = seconds(5);  // then it needs a call, since only a response can clear it
+constexpr Duration kTroubleTime = seconds(5);  // without a call or response, after which the next response alone counts
 constexpr std::uint32_t kUsualSamples = 256;
 constexpr Duration kTravelTimeMax = seconds(1);  // more than that is a bad path or a paused agent, not distance
 constexpr double kSlowStartShareMin = 0.1;
@@ -84,7 +84,8 @@ struct InstanceState {
   void observe(Duration took, MonoTime now) {
     const double ns = static_cast<double>(took.count());
     const double left = kept(now);
-    answer_ns = ns >= answer_ns * left ? ns : answer_ns * left + ns * (1 - left);
+    const bool replaces = ns >= answer_ns * left || now - seen_at > kTroubleTime;
+    answer_ns = replaces ? ns : answer_ns * left + ns * (1 - left);
     failing *= left * (1 - kFailureWeight);
     seen_at = now;
   }
@@ -99,10 +100,12 @@ struct InstanceState {
   [[nodiscard]] bool stalled(MonoTime now) const {
     return waiting != 0 && static_cast<double>((now - progress_at).count()) > std::max(kStalledNs, kTimesUsual * usual_ns);
   }
+  // What is known of it is old, and only a response can correct that.
+  [[nodiscard]] bool needs_call(MonoTime now) const { return now - std::max(given_at, seen_at) > kTroubleTime; }
   // By other evidence than that another instance is faster.
   [[nodiscard]] bool in_trouble(MonoTime now) const {
     if (now < rests_until) return true;
-    if (now - std::max(given_at, seen_at) > kTroubleTime) return false;
+    if (needs_call(now)) return false;
     if (unresponsive || stalled(now)) return true;
     const double degraded = std::max(kDegradedNs, kTimesUsual * usual_ns);
     return (failing > kSharplyMore && failing * kept(now) > kSharplyMore) || (answer_ns > degraded && answer_ns * kept(now) > degraded);
@@ -357,7 +360,7 @@ bool Candidates::yields_turn(const InstanceState& own, InstanceState& other, Mon
   if (!less_loaded) return false;
   // Established connections and streams say nothing about speed.
   if (by_count && (own.open - own.waiting) / own.weight > (other.open - other.waiting) / other.weight + kOpenFloor) return true;
-  if (other.credit < 1) return false;
+  if (other.credit < 1 || own.needs_call(now)) return false;
   other.credit -= 1;
   return true;
 }

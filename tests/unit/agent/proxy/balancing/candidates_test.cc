@@ -196,6 +196,16 @@ TEST_CASE("a slow instance is avoided, also in a pair once it freezes or degrade
   }
 }
 
+TEST_CASE("one slow response keeps an instance out of a group for only 5 s") {
+  Clients clients({{kFast}, {kFast}, {kFast}});
+  (void)clients.run();
+  clients.instances[0].takes = milliseconds(900);
+  (void)clients.run(milliseconds(10));
+  clients.instances[0].takes = kFast;
+  (void)clients.run(seconds(7));
+  EXPECT_EQ(clients.run(seconds(1)), (Range{25, 40}));
+}
+
 TEST_CASE("an instance with far more 404s than its peers is not preferred, and equal ones are left alone") {
   for (const auto policy : {model::Balancer::Default, model::Balancer::LeastRequest}) {
     Clients clients({{.takes = kFast, .not_found = true}, {kUsual}}, policy);
