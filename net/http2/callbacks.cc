@@ -132,6 +132,7 @@ int on_ping(Http2Core& core, const nghttp2_ping& ping) {
   const Http2Core::PingPayload payload = std::to_array(ping.opaque_data);
   if ((ping.hd.flags & NGHTTP2_FLAG_ACK) == 0) {
     if (core.options.forwards_pings) core.on_ping(payload);
+    else if (core.role == Http2Session::Role::Client && !core.options.agent_extensions) core.probe_clients();
   } else if (payload[0] == Http2Core::kHeartbeatMark) {
     core.on_heartbeat_acknowledged(payload);
   } else {
@@ -253,10 +254,8 @@ int on_frame_send(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   }
   if (frame->hd.type == NGHTTP2_HEADERS) core.earn_frames(kFramesPerHead);
   const bool body = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
-  if (body && core.options.forwards_pings) {
-    core.last_sent = core.loop.turn_began();
-    core.acknowledge_pings();
-  }
+  if (body) core.last_sent = core.loop.turn_began();
+  if (body && core.options.forwards_pings) core.acknowledge_pings();
   if (!body || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
   const Http2StatePtr state = core.find(frame->hd.stream_id);
   if (state == nullptr) return 0;

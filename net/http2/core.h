@@ -149,6 +149,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   [[nodiscard]] Duration delay() const;  // of a new request, as the heartbeats show it
   void on_ping(const PingPayload& payload);
   void acknowledge_pings();
+  void probe_clients();
   void on_probe_frame(std::int32_t id, bool acknowledgment);
   void send_probe(std::int32_t id, Http2Probe probe);
   void expire_probes(MonoTime now);
@@ -201,7 +202,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   Timer timer;
   MonoTime last_received;
   const MonoTime opened_at = last_received;
-  MonoTime last_sent{};              // a head or body; only with forwards_pings
+  MonoTime last_sent{};              // a head or body
   MonoTime ping_deadline = kNever;   // a ping is out
   MonoTime asked_at = kNever;        // the first request since anything was received
   MonoTime idle_since;

@@ -148,13 +148,26 @@ void Http2Core::acknowledge_pings() {
   schedule_flush();
 }
 
+// An application pings to learn whether its client is alive. Its clients share the connection, so the ping
+// is acknowledged as usual and each of them is checked separately.
+void Http2Core::probe_clients() {
+  if (last_received < last_sent + kRecentOutput) return;
+  last_sent = last_received;
+  std::vector<Http2StatePtr> open;
+  for (const auto& [id, state] : states) open.push_back(state);
+  for (const Http2StatePtr& state : open)
+    if (!over && state->observer != nullptr) state->observer->on_probe(nullptr);
+}
+
 void Http2Core::on_probe_frame(std::int32_t id, bool acknowledgment) {
-  if (role == Http2Session::Role::Client) {
-    if (const auto found = probes.find(id); acknowledgment && found != probes.end()) probes.erase(found);
+  const bool is_client = role == Http2Session::Role::Client;
+  if (is_client && acknowledgment) {
+    probes.erase(id);
     return;
   }
   const Http2StatePtr state = find(id);
   if (state == nullptr || state->observer == nullptr) return;
+  if (is_client) return state->observer->on_probe(nullptr);
   state->observer->on_probe(on_release(*this, [id](Http2Core& core) {
     if (core.find(id) == nullptr) return;
     nghttp2_submit_extension(core.nghttp2, kProbeFrame, NGHTTP2_FLAG_ACK, id, nullptr);
@@ -164,9 +177,13 @@ void Http2Core::on_probe_frame(std::int32_t id, bool acknowledgment) {
 
 // ---- probes: the forwarding side ----
 
-// An application gets empty SETTINGS, which it must acknowledge. gRPC servers close a connection that pings
-// too often, and other callers share this one.
+// An application or client gets empty SETTINGS, which it must acknowledge. gRPC servers close a connection
+// that pings too often, and other callers share this one.
 void Http2Core::send_probe(std::int32_t id, Http2Probe probe) {
+  if (options.agent_extensions && role == Http2Session::Role::Server) {  // not acknowledged
+    nghttp2_submit_extension(nghttp2, kProbeFrame, NGHTTP2_FLAG_NONE, id, nullptr);
+    return schedule_flush();
+  }
   if (options.agent_extensions && !peer_takes_probes) return;
   if (const auto found = probes.find(id); found != probes.end()) {
     found->second.probe = std::move(probe);

@@ -516,7 +516,10 @@ void Http2Stream::consume(std::size_t bytes) {
 }
 
 void Http2Stream::probe(Http2Probe probe) {
-  if (state_->core != nullptr && !state_->resetting && !state_->remote_ended) state_->core->send_probe(state_->id, std::move(probe));
+  if (state_->core == nullptr || state_->resetting) return;
+  // A slow reader would see the probe only after the data before it.
+  const bool skipped = state_->core->role == Http2Session::Role::Client ? state_->remote_ended : state_->queue.bytes() != 0;
+  if (!skipped) state_->core->send_probe(state_->id, std::move(probe));
 }
 
 std::size_t Http2Stream::queued_bytes() const { return state_->queue.bytes(); }

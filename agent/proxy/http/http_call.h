@@ -148,6 +148,9 @@ class HttpCall : public Recycled {
     void on_writable() override;
     void on_connection() override;
     void on_silence() override { call.server_silent(); }
+    void on_probe(net::Http2Probe probe) override {
+      if (call.client_) call.client_->probe(std::move(probe));
+    }
     void on_reset(net::HttpReset reset) override { call.server_reset(std::move(reset)); }
     HttpCall& call;
   };

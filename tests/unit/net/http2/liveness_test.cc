@@ -37,8 +37,9 @@ TEST_CASE("http2: a silent peer is reported early, and loses its streams only at
 
 // A client's connection to its agent, that agent's to another, and the other's to an application.
 struct ProbeChain {
-  explicit ProbeChain(Duration silence_timeout)
-      : application({.keepalive_interval = hours(1), .silence_timeout = silence_timeout},
+  explicit ProbeChain(Duration silence_timeout, Duration client_timeout = hours(1))
+      : client({.forwards_pings = true, .keepalive_interval = hours(1), .silence_timeout = client_timeout}),
+        application({.keepalive_interval = hours(1), .silence_timeout = silence_timeout},
                     Http2Session::Role::Client) {
     client.feed(frame(1, 5, 1, get()));
     StreamRecord& at_destination = agents.ask(to_agent);
@@ -47,6 +48,8 @@ struct ProbeChain {
       to_agent.stream->probe(std::move(probe));
     };
     at_destination.on_probed = [this](Http2Probe probe) { to_application.stream->probe(std::move(probe)); };
+    to_application.on_probed = [&at_destination](const Http2Probe&) { at_destination.stream->probe({}); };
+    to_agent.on_probed = [this](const Http2Probe&) { client.server.requests.back()->stream->probe({}); };
     settle(application.loop);
     application.output.clear();
     (void)agents.loop.run_until([] { return false; }, kQuietBeforeProbe);
@@ -58,7 +61,7 @@ struct ProbeChain {
     return condition();
   }
 
-  RawPeer client{{.forwards_pings = true, .keepalive_interval = hours(1)}};
+  RawPeer client;
   Pair agents{{.agent_extensions = true}, {.agent_extensions = true}};
   RawPeer application;
   StreamRecord to_agent, to_application;
@@ -84,6 +87,16 @@ TEST_CASE("http2: an application that ignores a probe loses that stream, but not
   REQUIRE(chain.until([&] { return chain.to_application.reset.has_value(); }));
   EXPECT_EQ(chain.to_application.reason->code, Code::Timeout);
   EXPECT_FALSE(other_caller.reset.has_value());
+  EXPECT_FALSE(chain.application.server.closed.has_value());
+}
+
+TEST_CASE("http2: an application's ping ends the stream of a client that ignores the probe") {
+  ProbeChain chain(hours(1), milliseconds(10));
+  chain.application.feed(kClientPing);
+  EXPECT_EQ(chain.application.sent(http2_frames::kPing), 1);
+  const StreamRecord& request = *chain.client.server.requests.back();
+  REQUIRE(chain.until([&] { return request.reset.has_value(); }));
+  EXPECT_EQ(request.reason->code, Code::Timeout);
   EXPECT_FALSE(chain.application.server.closed.has_value());
 }
 
