@@ -161,7 +161,8 @@ class ManagedHost:
 
     def steps(self):
         return [self.start, self.enabled_by_a_release, self.enabled_again, self.follows,
-                self.follows_without_the_agent, self.stops_following, self.disabled, self.own_file_is_retained]
+                self.follows_without_the_agent, self.stops_following, self.disabled,
+                self.own_file_is_retained]
 
 
 run_steps("nm", 2, ManagedHost)

@@ -63,7 +63,7 @@ class ServerRoute:
         self.agent.configure("advertise", self.wrong)
         self.agent.start_daemon("agent")
         wait_until("doctor's advice", lambda: "correct advertise" in self.agent.problems("address"), 30, 0.1)
-        self.agent.fails(["wait", "--timeout", "3s"], 6, "advertise")  # replies to its probes arrive meanwhile
+        self.agent.fails(["wait", "--timeout", "3s"], 6, "advertise")  # its own probes get replies
         return "wait and doctor name advertise"
 
     def steps(self):

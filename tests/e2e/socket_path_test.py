@@ -56,7 +56,8 @@ SERVICES = """services:
   - name: web
     socket_path: {folder}/../app/web.sock
     protocol: http
-    check: {{http: "http://localhost/health", socket_path: {folder}/web.sock, interval: 100ms, flap: {{off: true}}}}
+    check: {{http: "http://localhost/health", socket_path: {folder}/web.sock,
+            interval: 100ms, flap: {{off: true}}}}
   - name: stream
     socket_path: {folder}/stream.sock
     port: 9000
@@ -89,7 +90,8 @@ class Test:
     def wait_check(self, service, status):
         def current():
             return self.b.http.json("/v1/agent/checks")[f"service:{service}"]
-        return wait_until(f"{service} is {status}", lambda: (check := current())["Status"] == status and check)
+        return wait_until(f"{service} is {status}",
+                          lambda: (check := current())["Status"] == status and check)
 
     def findings(self, service):
         found = json.loads(self.b.ctl("doctor", "--json", check=False))["Findings"]
@@ -97,7 +99,8 @@ class Test:
 
     def http_and_tcp(self):
         self.web = self.b.host.start([sys.executable, "-c", WEB, f"{self.folder}/web.sock"], "web")
-        self.stream = self.b.host.start([sys.executable, "-c", STREAM, f"{self.folder}/stream.sock"], "stream")
+        self.stream = self.b.host.start([sys.executable, "-c", STREAM, f"{self.folder}/stream.sock"],
+                                        "stream")
         self.b.add_service_file("all", SERVICES.format(folder=self.folder, run=self.b.host.path("run")))
         self.a.be_first("allow")
         self.b.enter(self.a)
@@ -113,7 +116,7 @@ class Test:
     def the_hosts_port_is_not_claimed(self):
         self.b.host.start([sys.executable, "-c", ECHO, "0.0.0.0", "9000"], "other")
         wait_until("an unrelated application", lambda: self.call(self.b.host.address, 9000) == "ping\n")
-        expect(self.a.http.json("/v1/catalog/service/stream")[0]["ServicePort"] == 0, "the catalog has a port")
+        expect(self.a.http.json("/v1/catalog/service/stream")[0]["ServicePort"] == 0, "the row has a port")
 
     def permissions(self):
         os.chown(f"{self.folder}/stream.sock", 0, 4001)

@@ -18,7 +18,8 @@ const std::map<std::string_view, FieldClasses> kClasses{
     {"ServiceDefinition",
      {"address port direct_port", "id name exposure exposure_except exposure_scope netns library_mode",
       "tags tagged_addresses meta weights enable_tag_override ports process upstreams timeouts "
-      "dialed_directly preserve_client_ip proxy_protocol limits ingress protocol check checks token tls http kind proxy "
+      "dialed_directly preserve_client_ip proxy_protocol limits ingress protocol check checks token tls http "
+      "kind proxy "
       "connect"}},
     {"ServiceAddress", {"address port", "", ""}},
     {"ServicePort", {"port", "", "name protocol mesh_port"}},
