@@ -33,6 +33,13 @@ def retried_errors(mesh):
     mesh.misbehave("search", status=503, share=0.15)
 
 
+def acl_tables_fill_up(mesh):
+    rules = "# padding\n" * 6400 + 'key "a" { policy = "read" }'
+    for number in range(102):
+        policy = json.loads(mesh.server.http.put("/v1/acl/policy", {"Name": f"p{number}", "Rules": rules}))
+        mesh.repairs.callback(mesh.server.http.call, "DELETE", f"/v1/acl/policy/{policy['ID']}")
+
+
 def outage_before_traffic(mesh):
     mesh.misbehave("archive", status=500)
     mesh.misbehave("importer", rate=3)
@@ -149,4 +156,6 @@ WIDE_INCIDENTS = [
              ("history show",), clears=50),
     Incident("three unrelated faults", three_faults,
              [["redis", LISTENER], ["ledger", "13"], ["search", "intention"]], "redis catalog ledger client"),
+    Incident("the ACL tables are filling up", acl_tables_fill_up, [["ACL", "capacity"]], "",
+             ("acl token list",), clears=50),
 ]
