@@ -53,7 +53,7 @@ class HttpStreamObserver {
   // Client: the server has been silent for a few seconds, on this stream's connection or on the one being opened
   // for it. The stream continues until the pool's timeouts end it. If waits() is true, no server has seen it.
   virtual void on_silence() {}
-  // Server, HTTP/2: the client is asking whether its server is alive. Pass it to HttpStream::probe(), or drop it.
+  // HTTP/2: the peer is asking whether the other end of the call is alive. Pass it to HttpStream::probe(), or drop it.
   virtual void on_probe(Http2Probe /*probe*/) {}
   // After send() had said false: more may be sent.
   virtual void on_writable() {}
@@ -93,7 +93,7 @@ class HttpStream : public Recycled {
   virtual void consume(std::size_t bytes) = 0;
   // Client: passes on_half_close() on to the server, and may be repeated. False: this connection cannot express it.
   virtual bool half_close() { return false; }
-  // Client: see Http2Stream::probe().
+  // See Http2Stream::probe().
   virtual void probe(Http2Probe /*probe*/) {}
   // Client: a connection that is the stream's own takes these options until the request is complete. Later calls have no effect.
   virtual void set_options(const StreamOptions& /*options*/) {}

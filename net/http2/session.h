@@ -139,7 +139,7 @@ class Http2Stream : public Recycled {
   bool half_close();
   // So many bytes of on_data are dealt with: the peer may send as many more.
   void consume(std::size_t bytes);
-  // Client: keeps the probe until the server responds. An application that stays silent for silence_timeout loses the stream.
+  // Keeps the probe until the peer responds. An application or client that stays silent for silence_timeout loses the stream.
   void probe(Http2Probe probe);
 
   [[nodiscard]] std::size_t queued_bytes() const;

@@ -18,7 +18,7 @@ struct ClientIp {
   net::IpAddress ip = net::kUnknownClientV4;
   Origin origin = Origin::Remote;
 
-  friend auto operator<=>(const ClientIp&, const ClientIp&) = default;
+  friend auto operator<=>(const ClientIp&, const ClientIp&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 // Whether a client can have this address: it is not loopback, unspecified, multicast or synthetic.
