@@ -267,7 +267,7 @@ class Test:
 
     def a_secondary_address_is_only_captured(self):
         self.host.register([*REGISTERED, f"agent /secondary {ELSEWHERE}:5432 {MESH}:80", "agent "])
-        wait_until("the address is in force", lambda: self.host.captured()["Addresses"] == 3)
+        wait_until("the address is captured", lambda: self.host.captured()["Addresses"] == 3)
         expect_led(self.host, self.legacy, ELSEWHERE)
         self.host.egress("mesh", "neighbour")
         line = self.host.call(self.neighbour, ELSEWHERE, 5432)
