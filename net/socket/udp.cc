@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "net/loop/loop.h"
+#include "net/socket/kept_sockets.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::net {
@@ -172,6 +173,7 @@ bool UdpSocket::send_now(const Address& to, ByteView data) {
 void UdpSocket::answer_through(UniqueFd raw, std::uint16_t source_port) {
   raw_ = std::move(raw);
   raw_port_ = source_port;
+  count_bound_change();  // after a crash, the next process needs it to answer the queries that waited
 }
 
 // RFC 768: source port, destination port, length, checksum; 0 means that none was made, which IPv4 allows.

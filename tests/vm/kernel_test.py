@@ -201,7 +201,7 @@ class Test:
         self.wait_for_mesh()
         pid = self.run("systemctl show -P MainPID meshd-server")
         self.run(f"kill -ABRT {pid}; while kill -0 {pid} 2>/dev/null; do sleep 1; done")
-        same(self.run(f"{SHOP} get db.mesh:5432"), "hello")
+        same(self.run(f"RES_OPTIONS='timeout:30 attempts:1' {SHOP} get db.mesh:5432"), "hello")
         return self.run("grep -m1 -A1 Backtrace: /run/meshd/crashes | tail -n 1")
 
     def daemons_stopped(self):

@@ -5,6 +5,7 @@
 
 #include "base/mailbox.h"
 #include "base/monitor.h"
+#include "net/socket/kept_sockets.h"
 #include "net/socket/resolver.h"
 #include "tests/unit/net/net_fixture.h"
 
@@ -29,6 +30,14 @@ TEST_CASE("datagrams arrive whole with their sender") {
     EXPECT_EQ(got[39], "39");
     EXPECT_EQ(got[40], "");
   }
+}
+
+TEST_CASE("a response socket that arrives late is stored for the process after a crash") {
+  Loop loop("test");
+  const auto socket = UdpSocket::bind(loop, Address{IpAddress::loopback(), 0}, {}, [](const Address&, ByteView) {}).value();
+  const std::uint64_t before = bound_changes();
+  socket->answer_through(UniqueFd(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)), 53);
+  EXPECT(bound_changes() != before);
 }
 
 TEST_CASE("answers to a batch arrive in order, short and long ones, and more than the batch has") {
