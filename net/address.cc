@@ -75,6 +75,10 @@ bool IpAddress::is_any() const {
 
 bool IpAddress::is_multicast() const { return v6_ ? bytes_[0] == 0xff : (bytes_[0] & 0xf0) == 0xe0; }
 
+bool IpAddress::is_link_local() const {
+  return v6_ ? bytes_[0] == 0xfe && (bytes_[1] & 0xc0) == 0x80 : bytes_[0] == 169 && bytes_[1] == 254;
+}
+
 std::uint32_t IpAddress::v4_value() const {
   CHECK(!v6_, "v4_value of {}", to_string());
   return (std::uint32_t{bytes_[0]} << 24) | (std::uint32_t{bytes_[1]} << 16) | (std::uint32_t{bytes_[2]} << 8) |

@@ -39,6 +39,7 @@ class IpAddress {
   [[nodiscard]] bool is_loopback() const;  // 127.0.0.0/8, ::1
   [[nodiscard]] bool is_any() const;       // 0.0.0.0, ::
   [[nodiscard]] bool is_multicast() const;
+  [[nodiscard]] bool is_link_local() const;  // 169.254.0.0/16, fe80::/10
   // REQUIRES is_v4(). Host byte order.
   [[nodiscard]] std::uint32_t v4_value() const;
   // Network order; for IPv4 the first four count and the others are zero.

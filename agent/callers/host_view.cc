@@ -73,10 +73,7 @@ Result<net::SocketFacts> KernelHostView::listener_at(const net::Address& where) 
 std::vector<net::AssignedAddress> KernelHostView::addresses() {
   auto all = net::assigned_addresses();
   if (!all.ok()) return {};
-  std::erase_if(*all, [](const net::AssignedAddress& one) {
-    const auto& bytes = one.ip.bytes();
-    return one.ip.is_v4() ? bytes[0] == 169 && bytes[1] == 254 : bytes[0] == 0xfe && (bytes[1] & 0xc0) == 0x80;
-  });
+  std::erase_if(*all, [](const net::AssignedAddress& one) { return one.ip.is_link_local(); });
   all->resize(std::min(all->size(), kHostAddressesMax));
   return std::move(*all);
 }

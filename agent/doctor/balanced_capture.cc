@@ -1,30 +1,18 @@
 #include "agent/doctor/balanced_capture.h"
 
-#include <fmt/ranges.h>
-
 #include <algorithm>
 #include <map>
 #include <set>
 
 #include "agent/capture/address_claims.h"
+#include "agent/doctor/name_list.h"
 #include "model/catalog/address_index.h"
+#include "model/peering/exports.h"
 #include "model/routing/config_entry.h"
+#include "model/routing/route_chain.h"
 
 namespace mesh::agent::doctor {
 namespace {
-
-std::string first_five_of(const std::set<std::string>& names) {
-  const auto shown = std::ranges::next(names.begin(), 5, names.end());
-  return fmt::format("{}{}", fmt::join(names.begin(), shown, ", "),
-                     shown == names.end() ? "" : fmt::format(" and {} more", names.size() - 5));
-}
-
-std::optional<bool> dialed_directly_entry(const model::Catalog& catalog, const std::string& service) {
-  const model::ConfigEntry* own = catalog.config_entry(model::ConfigKind::ServiceDefaults, service);
-  if (own != nullptr && own->transparent_proxy.dialed_directly) return own->transparent_proxy.dialed_directly;
-  const auto* all = catalog.config_entry(model::ConfigKind::ProxyDefaults, model::kProxyDefaultsName);
-  return all == nullptr ? std::nullopt : all->transparent_proxy.dialed_directly;
-}
 
 bool can_leave_service(const model::Catalog& catalog, const std::string& service) {
   const model::ConfigEntry* resolver = catalog.config_entry(model::ConfigKind::ServiceResolver, service);
@@ -64,12 +52,13 @@ std::set<std::string> services_with_choice(const model::Catalog& catalog, bool d
 
 Findings balanced_capture_findings(const model::Catalog& catalog) {
   std::set<std::string> services = services_with_choice(catalog, false);
-  std::erase_if(services, [&](const auto& name) { return dialed_directly_entry(catalog, name).has_value(); });
+  std::erase_if(services,
+                [&](const auto& name) { return model::dialed_directly_entry(catalog, name).has_value(); });
   if (services.empty()) return {};
   return {
       warning({"services", "capture"},
               fmt::format("a captured connection to one instance's address can reach another instance of {}",
-                          first_five_of(services)),
+                          abbreviated_names(services)),
               "add 'dialed_directly: true' to their definitions; if the instances are interchangeable, set "
               "'transparent_proxy: {dialed_directly: false}' in service-defaults or proxy-defaults")};
 }
@@ -81,13 +70,14 @@ Findings older_caller_findings(const model::Catalog& catalog) {
       if (node->version.starts_with(release)) hosts.insert(node->name);
   if (hosts.empty()) return {};
   std::set<std::string> services = services_with_choice(catalog, true);
-  std::erase_if(services, [&](const auto& name) { return dialed_directly_entry(catalog, name) == true; });
+  std::erase_if(services,
+                [&](const auto& name) { return model::dialed_directly_entry(catalog, name) == true; });
   if (services.empty()) return {};
   return {warning(
       {"services", "capture"},
       fmt::format("connections captured on {} ignore dialed_directly in the definitions of {}, and can "
                   "reach another instance",
-                  first_five_of(hosts), first_five_of(services)),
+                  abbreviated_names(hosts), abbreviated_names(services)),
       "upgrade those agents; for 0.3.0, 'transparent_proxy: {dialed_directly: true}' in "
       "service-defaults also works")};
 }

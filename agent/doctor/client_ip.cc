@@ -1,35 +1,33 @@
 #include "agent/doctor/client_ip.h"
 
-#include <fmt/ranges.h>
-
 #include <algorithm>
 #include <set>
 
+#include "agent/doctor/name_list.h"
 #include "net/socket/client_address.h"
 
 namespace mesh::agent::doctor {
 namespace {
 
 constexpr std::string_view kClientIpCheck = "client addresses";
-constexpr std::size_t kClientIpNamesMax = 5;
 // FTP, SSH, SMTP and SMB. Their servers run as root, and decide by the client's address.
 constexpr std::uint16_t kAddressRulePorts[] = {21, 22, 25, 139, 445, 465, 587};
 
-std::string some_service_ids(const std::set<std::string>& ids) {
-  const std::size_t shown = std::min(ids.size(), kClientIpNamesMax);
-  const std::string names = fmt::to_string(
-      fmt::join(ids.begin(), std::next(ids.begin(), static_cast<std::ptrdiff_t>(shown)), ", "));
-  return shown == ids.size() ? names : fmt::format("{} and {} more", names, ids.size() - shown);
-}
-
 model::Finding of_preserving_services(const ClientIpFact& host) {
-  Place place{kClientIpCheck, some_service_ids(host.preserving)};
+  Place place{kClientIpCheck, abbreviated_names(host.preserving)};
   if (!host.routed)
     return fault(std::move(place),
                  fmt::format("preserve_client_ip is set, so other hosts' calls are refused: there is no "
                              "local route for {}",
                              net::kUnknownClientV4.to_string()),
                  host.fix);
+  if (!host.filtered.empty())
+    return fault({kClientIpCheck, abbreviated_names(host.filtered)},
+                 fmt::format("preserve_client_ip is set, so calls fail: a packet filter blocks the agent's "
+                             "connections from {}",
+                             net::kUnknownClientV4.to_string()),
+                 fmt::format("allow {} on the interface lo in the firewall and in the unit's IPAddressAllow=",
+                             net::kUnknownClientV4.to_string()));
   if (host.failure.empty()) return ok(std::move(place), "applications see the addresses of their clients");
   return warning(std::move(place),
                  fmt::format("preserve_client_ip is set, but applications see their clients as {} or {}: {}",
@@ -61,7 +59,7 @@ Findings client_ip_findings(const ClientIpFact& host, const std::vector<ServiceF
                           "this) and run 'meshctl reload'"));
   }
   if (!others.empty())
-    out.push_back(ok({kClientIpCheck, some_service_ids(others)},
+    out.push_back(ok({kClientIpCheck, abbreviated_names(others)},
                      "mesh clients appear to come from this host; set 'preserve_client_ip: true' if an "
                      "application trusts localhost or has address rules"));
   return out;

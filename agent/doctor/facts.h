@@ -114,6 +114,7 @@ struct ClientIpFact {
   bool routed = true;                  // the agent can connect to the former
   std::string failure{};               // why they see a placeholder; empty: they do not
   std::string fix{};
+  std::set<std::string> filtered{};  // looked at: those that the placeholder cannot reach
 };
 
 // An egress policy of this host.

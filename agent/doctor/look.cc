@@ -15,10 +15,13 @@
 #include "agent/callers/host_view.h"
 #include "agent/doctor/client_ip.h"
 #include "agent/doctor/findings.h"
+#include "agent/doctor/name_list.h"
 #include "base/clock.h"
 #include "base/os/file.h"
+#include "net/host/own_address.h"
 #include "net/host/resolv_conf.h"
 #include "net/host/socket_owner.h"
+#include "net/socket/client_address.h"
 
 namespace mesh::agent {
 namespace {
@@ -59,6 +62,18 @@ void look_at_listener_users(std::vector<ServiceFact>& services) {
   for (ServiceFact& service : services)
     if (const auto listener = kernel->listener_at(service.where); listener.ok() && listener->uid)
       service.trusts_localhost = users.contains(*listener->uid);
+}
+
+void look_for_client_filters(ClientIpFact& host, const std::vector<ServiceFact>& services) {
+  std::map<net::IpAddress, bool> suspect;
+  for (const ServiceFact& service : services) {
+    const net::IpAddress& ip = service.where.ip;
+    if (!service.listens || !host.preserving.contains(service.id) || !ip.is_v4() || !net::is_own_address(ip)) continue;
+    // The application is dialed only on suspicion, because some count connections that say nothing.
+    if (!suspect.contains(ip)) suspect[ip] = net::is_placeholder_filtered({ip, 0});
+    if (suspect[ip] && net::is_placeholder_filtered(service.where)) host.filtered.insert(service.id);
+    if (host.filtered.size() == doctor::kFindingNamesMax) return;
+  }
 }
 
 void look_at_data_dir(DataDirFact& data) {
@@ -152,6 +167,7 @@ doctor::Findings look_at_host(DoctorFacts& facts) {
   if (skips("services", look_for_listeners(facts.services))) facts.services.clear();
   if (skips("exposure", look_for_listeners(facts.exposures))) facts.exposures.clear();
   if (!facts.client_ip.undecided.empty()) look_at_listener_users(facts.services);
+  if (facts.client_ip.routed) look_for_client_filters(facts.client_ip, facts.services);
   if (facts.data_dir) look_at_data_dir(*facts.data_dir);
   if (facts.snapshots && skips("snapshots", look_at_snapshots(*facts.snapshots))) facts.snapshots.reset();
   if (facts.dns && skips("dns", ask_resolver(*facts.dns))) facts.dns.reset();

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <span>
 
+#include "agent/doctor/name_list.h"
 #include "base/text/message_decoder.h"
 #include "model/peering/commands.h"
 #include "model/peering/exports.h"
@@ -17,12 +18,6 @@ using model::PeeringState;
 
 // A peering can fail before the gateways report the loss of their links.
 constexpr Duration kLinkReportDelay = seconds(20);
-
-std::string abbreviated_names(std::span<const std::string> names) {
-  const std::size_t shown = std::min<std::size_t>(names.size(), 8);
-  const std::string rest = shown == names.size() ? "" : fmt::format(" and {} more", names.size() - shown);
-  return fmt::format("{}{}", fmt::join(names.first(shown), ", "), rest);
-}
 
 model::Finding pending_peering_finding(const model::Peering& peering, WallTime now) {
   const Place place{"peering", peering.name};

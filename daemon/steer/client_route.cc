@@ -7,6 +7,7 @@
 
 #include <cerrno>
 #include <cstddef>
+#include <cstring>
 
 #include "daemon/steer/nft/netlink.h"
 #include "net/socket/client_address.h"
@@ -20,7 +21,7 @@ struct LocalRouteRequest {
   rtattr interface_attribute;
   std::uint32_t interface;
   rtattr destination_attribute;
-  std::array<std::uint8_t, 16> destination;
+  std::array<std::uint8_t, 16> destination;  // for IPv4, followed by RTA_PREFSRC if there is one
 };
 
 // Returns 0 or an errno.
@@ -42,6 +43,12 @@ int change_local_route(std::uint16_t operation, const net::IpAddress& ip) {
   request.destination_attribute = {.rta_len = static_cast<std::uint16_t>(RTA_LENGTH(bytes)),
                                    .rta_type = RTA_DST};
   request.destination = ip.bytes();
+  if (ip == net::kUnknownClientV4) {  // UDP replies must come from the address that the agent dialed
+    const rtattr source{.rta_len = RTA_LENGTH(4), .rta_type = RTA_PREFSRC};
+    std::memcpy(&request.destination[4], &source, sizeof source);
+    std::memcpy(&request.destination[8], net::IpAddress::loopback().bytes().data(), 4);
+    request.header.nlmsg_len += source.rta_len;
+  }
   return netlink_request(NETLINK_ROUTE,
                          std::as_bytes(std::span(&request, 1)).first(request.header.nlmsg_len));
 }

@@ -544,12 +544,15 @@ Protocol default_protocol(const Catalog& catalog, std::string_view service) {
   return all == nullptr ? Protocol::Tcp : all->config.protocol.value_or(Protocol::Tcp);
 }
 
-bool is_dialed_directly(const Catalog& catalog, std::string_view service) {
-  if (is_peer_key(service)) return false;
+std::optional<bool> dialed_directly_entry(const Catalog& catalog, std::string_view service) {
   const ConfigEntry* own = catalog.config_entry(ConfigKind::ServiceDefaults, service);
-  if (own != nullptr && own->transparent_proxy.dialed_directly) return *own->transparent_proxy.dialed_directly;
+  if (own != nullptr && own->transparent_proxy.dialed_directly) return own->transparent_proxy.dialed_directly;
   const ConfigEntry* all = catalog.config_entry(ConfigKind::ProxyDefaults, kProxyDefaultsName);
-  return all != nullptr && all->transparent_proxy.dialed_directly.value_or(false);
+  return all == nullptr ? std::nullopt : all->transparent_proxy.dialed_directly;
+}
+
+bool is_dialed_directly(const Catalog& catalog, std::string_view service) {
+  return !is_peer_key(service) && dialed_directly_entry(catalog, service).value_or(false);
 }
 
 }  // namespace mesh::model

@@ -181,8 +181,9 @@ struct EntryCheck {
 // What a service speaks where its definition does not say: by its service-defaults, else by proxy-defaults, else Tcp.
 [[nodiscard]] Protocol default_protocol(const Catalog& catalog, std::string_view service);
 
-// Whether a captured connection to an instance's own address goes to that instance: TransparentProxy.DialedDirectly
-// of its service-defaults, else of proxy-defaults. False for an imported service.
+// TransparentProxy.DialedDirectly of the service's service-defaults, else of proxy-defaults.
+[[nodiscard]] std::optional<bool> dialed_directly_entry(const Catalog& catalog, std::string_view service);
+// Whether that sends a captured connection to the instance that has the address. False for an imported service.
 [[nodiscard]] bool is_dialed_directly(const Catalog& catalog, std::string_view service);
 
 }  // namespace mesh::model

@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "base/monitor.h"
 #include "net/host/own_address.h"
+#include "net/socket/namespace_sockets.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::net {
@@ -33,6 +34,7 @@ constexpr unsigned kClientSlotBits = 14;
 constexpr std::size_t kClientSlots = std::size_t{1} << kClientSlotBits;
 constexpr std::size_t kClientSlotProbes = 4;
 constexpr std::size_t kClientTableBytes = kClientSlots * sizeof(ClientSlot::Entry);
+constexpr int kDatagramPortAttempts = 16;  // the hook rejects a port that a flow of the other family has
 constexpr std::uint32_t kSyntheticNetwork = 0xf7000000;  // 247.0.0.0/8
 
 using ClientTable = std::shared_ptr<ClientSlot::Entry>;  // its first entry
@@ -56,13 +58,11 @@ std::array<std::uint8_t, 16> as_ipv6_bytes(const IpAddress& ip) {
   return mapped;
 }
 
-// connect() chooses the port, so that different destinations can share one. IPv6 needs IP_FREEBIND for an
-// address that has only a route.
+// IPv6 needs IP_FREEBIND for an address that has only a route.
 int bind_client_source(int socket, const IpAddress& source) {
   const int on = 1;
   const SocketName name = to_socket_name(Address{source, 0});
-  if (setsockopt(socket, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof on) != 0 ||
-      (source.is_v6() && setsockopt(socket, IPPROTO_IP, IP_FREEBIND, &on, sizeof on) != 0) ||
+  if ((source.is_v6() && setsockopt(socket, IPPROTO_IP, IP_FREEBIND, &on, sizeof on) != 0) ||
       ::bind(socket, name.get(), name.size) != 0)
     return errno;
   return 0;
@@ -110,7 +110,44 @@ bool is_client_table_awaited() { return client_table_awaited; }
 bool has_client_table() { return current_client_table() != nullptr; }
 
 // bind() would not tell, because it accepts any address with net.ipv4.ip_nonlocal_bind.
-bool has_client_route() { return is_own_address(kUnknownClientV4); }
+bool has_client_route() {
+  const auto source = source_towards(kUnknownClientV4);
+  return source.ok() && *source == IpAddress::loopback();
+}
+
+bool is_placeholder_filtered(const Address& to) {
+  const UniqueFd client(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const UniqueFd listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  SocketName name = to_socket_name(to);
+  if (to.port == 0) {
+    if (::bind(listener.get(), name.get(), name.size) != 0 || ::listen(listener.get(), 1) != 0) return false;
+    name = to_socket_name(local_endpoint(listener.get()));
+  }
+  const timeval wait{.tv_sec = 0, .tv_usec = 250'000};
+  return bind_client_source(client.get(), kUnknownClientV4) == 0 &&
+         setsockopt(client.get(), SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait) == 0 &&
+         ::connect(client.get(), name.get(), name.size) != 0 && errno != EINTR;
+}
+
+Result<UniqueFd> connect_datagram_socket(const Address& to, const std::optional<ShownAddresses>& shown) {
+  if (is_namespace_alias(to.ip)) return error(Code::Unsupported, "UDP cannot enter this network namespace");
+  const SocketName name = to_socket_name(to);
+  const IpAddress placeholder = to.ip.is_v4() ? kUnknownClientV4 : unknown_client_v6();
+  std::optional<ShownAddresses> addresses = shown;
+  // A reply to an IPv4 address cannot be redirected to an IPv6 socket.
+  if (addresses && to.ip.is_v6() && addresses->client.is_v4()) addresses = {.client = placeholder};
+  int failure = 0;
+  for (int attempt = 0; attempt < kDatagramPortAttempts; ++attempt) {
+    UniqueFd socket(::socket(name.get()->sa_family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    if (!socket) return socket_error("socket", errno);
+    ClientSlot slot;
+    failure = addresses ? slot.claim(socket.get(), placeholder, *addresses, mono_now()) : 0;
+    if (failure == 0 && ::connect(socket.get(), name.get(), name.size) != 0) failure = errno;
+    if (failure == 0) return socket;
+    if (failure != EPERM || !addresses) break;
+  }
+  return socket_error("connecting UDP to " + to.to_string(), failure);
+}
 
 int ClientSlot::claim(int socket, const IpAddress& placeholder, const ShownAddresses& shown,
                       MonoTime deadline) {

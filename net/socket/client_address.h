@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 
 #include "base/os/fd.h"
 #include "base/result.h"
@@ -45,7 +46,16 @@ void await_client_table(bool awaited);
 // Whether a helper has routed the placeholders in this network namespace.
 [[nodiscard]] bool has_client_route();
 
-// One entry of the table. The kernel copies it when the connection is established.
+// Whether a TCP connection from the IPv4 placeholder to `to`, on this host, is dropped or rejected. Port 0
+// tries a temporary listener. Blocks for up to 250 ms.
+[[nodiscard]] bool is_placeholder_filtered(const Address& to);
+
+// A non-blocking UDP socket that is connected to `to`. With `shown`, the application sees that client in
+// recvfrom() for as long as the socket is open, provided that `to` can represent its address.
+[[nodiscard]] Result<UniqueFd> connect_datagram_socket(const Address& to,
+                                                       const std::optional<ShownAddresses>& shown);
+
+// One entry of the table. The kernel copies it when the socket connects.
 class ClientSlot {
  public:
   ClientSlot() = default;
@@ -53,7 +63,7 @@ class ClientSlot {
   ClientSlot(const ClientSlot&) = delete;
   ClientSlot& operator=(const ClientSlot&) = delete;
 
-  // Binds a TCP socket to `placeholder` and enters it in the table. Returns 0 or an errno: ENOBUFS if the
+  // Binds a socket to `placeholder` and enters it in the table. Returns 0 or an errno: ENOBUFS if the
   // table is full, EADDRNOTAVAIL without the route. The entry expires after `deadline`, in case of a crash.
   [[nodiscard]] int claim(int socket, const IpAddress& placeholder, const ShownAddresses& shown,
                           MonoTime deadline);

@@ -1,3 +1,4 @@
+#include <netinet/in.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -94,7 +95,8 @@ int StreamConnect::Operation::connect_in_namespace() {
 int StreamConnect::Operation::connect_as_client() {
   const bool v4 = to.address().ip.is_v4();
   UniqueFd socket(::socket(v4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  if (!socket) return -errno;
+  const int on = 1;  // connect() chooses the port, so that different destinations can share one
+  if (!socket || setsockopt(socket.get(), IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof on) != 0) return -errno;
   if (const int failure = slot.claim(socket.get(), v4 ? kUnknownClientV4 : unknown_client_v6(), *options.shown, options.deadline); failure != 0)
     return -failure;
   if (const int code = uv_tcp_open(&block->uv.tcp, socket.get()); code != 0) return code;

@@ -51,6 +51,28 @@ for _ in sys.stdin:
     stream.write(b"\\r\\n")
     print([stream.readline() for _ in range(4)][-1].decode().strip(), flush=True)
 """
+# Replies to each datagram with its sender's address. The arguments are as above.
+UDP_REPORTER = """
+import select, socket, sys
+sockets = []
+for word in sys.argv[1:]:
+    ip, _, port = word.rpartition(":")
+    sockets.append(socket.socket(socket.AF_INET6 if ip == "*" else socket.AF_INET, socket.SOCK_DGRAM))
+    sockets[-1].bind((ip.strip("*"), int(port)))
+print("ready", flush=True)
+while True:
+    for one in select.select(sockets, [], [])[0]:
+        sender = one.recvfrom(100)[1]
+        one.sendto(sender[0].encode(), sender)
+"""
+UDP_CLIENT = """
+import socket, sys
+one = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+one.settimeout(5)
+one.connect((sys.argv[1], int(sys.argv[2])))
+one.send(b"?")
+print(one.recv(100).decode())
+"""
 PORTS = {"plain": 7000, "any": 7001, "dual": 7002, "web": 7003, "own": 7004, "local": 7005, "split": 7006}
 
 
@@ -72,8 +94,8 @@ class ClientIp:
 
     def steps(self):
         return [self.start, self.without_the_setting, self.cluster_default, self.ingress, self.ipv6,
-                self.databases, self.closed_port, self.other_users, self.namespace, self.restarts,
-                self.without_cgroups, self.without_bpf, self.without_helper]
+                self.databases, self.closed_port, self.datagrams, self.packet_filter, self.other_users,
+                self.namespace, self.restarts, self.without_cgroups, self.without_bpf, self.without_helper]
 
     def define(self, **more):
         services = {name: {"name": name, "port": port} for name, port in PORTS.items()}
@@ -171,6 +193,32 @@ class ClientIp:
             eventually("the port is closed", lambda: self.a.host.run(probe, check=False)[0] == 7)
         same(self.mesh("own"), self.real)
         same(seen(self.outside, "[fd77::1]:8006"), "fd77::3 fd77::3 fd77::2")
+
+    def datagrams(self):
+        """The last application listens on every address, so the kernel chooses its replies' source."""
+        ports = {"any": 7001, "dual": 7002, "own": 7004, "wide": 7007}
+        self.b.host.start(["python3", "-c", UDP_REPORTER, "0.0.0.0:7001", "*:7002", f"{self.b_ip}:7004",
+                           "0.0.0.0:7007"], "udp-reporter", stop_signal=signal.SIGKILL).read_ready_line()
+        settings = {name: {"udp_ports": [port]} for name, port in ports.items()}
+        settings["wide"]["address"] = self.b_ip
+        self.define(**settings)
+        self.b.ctl("reload")
+
+        def ask(host, address, port):
+            return host.host.run(["python3", "-c", UDP_CLIENT, address, str(port)])[1].strip()
+        for name, port in ports.items():
+            direct = eventually("a direct reply", lambda: ask(self.a, self.b_ip, port))
+            expect(direct.endswith(self.a_ip), direct)
+            same(eventually("a reply", lambda: ask(self.a, f"{name}.mesh", port)), direct)
+
+    def packet_filter(self):
+        """This is kube-proxy's rule. It leaves the service that has an address reachable."""
+        self.b.host.run(["nft", "add table ip site; "
+                         "add chain ip site guard { type filter hook input priority 0; }; "
+                         "add rule ip site guard ip daddr 127.0.0.0/8 ip saddr != 127.0.0.0/8 drop"])
+        ((level, where),) = self.findings()
+        expect(level == "error" and "any" in where and "own" not in where, (level, where))
+        self.b.host.run(["nft", "delete table ip site"])
 
     def other_users(self):
         same(self.mesh("any"), self.real)

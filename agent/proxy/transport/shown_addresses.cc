@@ -26,15 +26,11 @@ const std::vector<net::IpAddress>& recent_host_addresses() {
   return addresses;
 }
 
-bool is_link_local_v6(const net::IpAddress& ip) {
-  return ip.is_v6() && ip.bytes()[0] == 0xfe && (ip.bytes()[1] & 0xc0) == 0x80;
-}
-
 // The node's address, or another of this host if the client has the other family.
 net::IpAddress server_address_for(const net::IpAddress& client, const net::IpAddress& node) {
   if (client.is_v4() == node.is_v4()) return node;
   for (const net::IpAddress& own : recent_host_addresses())
-    if (own.is_v4() == client.is_v4() && !own.is_loopback() && !is_link_local_v6(own)) return own;
+    if (own.is_v4() == client.is_v4() && !own.is_loopback() && !own.is_link_local()) return own;
   return node;
 }
 

@@ -3,42 +3,11 @@
 //
 // The addresses move from the agent's table to `handshakes` when its end of the connection is established,
 // and from there into the accepted socket. They then last as long as that socket, whatever the agent does.
-#include <linux/bpf.h>
+#include "daemon/steer/bpf/client.bpf.h"
 
-#include <bpf/bpf_endian.h>
-#include <bpf/bpf_helpers.h>
+#include "daemon/steer/bpf/client_udp.bpf.h"
 
-#include "daemon/steer/bpf/stack.bpf.h"
-
-// The same numbers stand in net/socket/client_address.cc.
-#define SLOT_BITS 14
-#define SLOT_PROBES 4
-#define PLACEHOLDERS 0xf7000000u  // 247.0.0.0/30
 #define HANDSHAKES_MAX 16384
-#define FAMILY_IPV4 2
-
-// Network order, and IPv4 as ::ffff:a.b.c.d.
-struct shown {
-  __u32 client[4];
-  __u32 server[4];  // all zero: unchanged
-  __u32 client_v4;
-  __u32 padding[3];
-};
-
-struct slot {
-  __u64 cookie;      // of the agent's socket
-  __u64 held_until;  // only the agent uses it
-  struct shown shown;
-};
-
-// Only the agent has a descriptor of it, so binding a placeholder gives another process nothing.
-struct {
-  __uint(type, BPF_MAP_TYPE_ARRAY);
-  __uint(max_entries, 1 << SLOT_BITS);
-  __uint(map_flags, BPF_F_MMAPABLE);
-  __type(key, __u32);
-  __type(value, struct slot);
-} slots SEC(".maps");
 
 // Both ends know the sequence numbers. Unlike addresses, they are unpredictable, differ between network
 // namespaces and survive NAT.
@@ -62,30 +31,16 @@ struct {
   __type(value, struct shown);
 } accepted SEC(".maps");
 
-static __always_inline int is_placeholder4(__u32 ip) { return (bpf_ntohl(ip) & ~3u) == PLACEHOLDERS; }
-
-static __always_inline int is_mapped(__u32 first, __u32 second, __u32 third) {
-  return (first | second | (third ^ bpf_htonl(0xffff))) == 0;
-}
-
-// 100:0:0:1::1, or a mapped IPv4 placeholder.
-static __always_inline int is_placeholder6(__u32 first, __u32 second, __u32 third, __u32 last) {
-  if (is_mapped(first, second, third)) return is_placeholder4(last);
-  return ((first ^ bpf_htonl(0x01000000)) | (second ^ bpf_htonl(1)) | third | (last ^ bpf_htonl(1))) == 0;
-}
-
-// The contexts are volatile, because the verifier rejects the computed pointers of merged accesses.
 static __always_inline void on_connected(volatile struct bpf_sock_ops* socket) {
   if (socket->family == FAMILY_IPV4 ? !is_placeholder4(socket->local_ip4)
                                     : !is_placeholder6(socket->local_ip6[0], socket->local_ip6[1],
                                                        socket->local_ip6[2], socket->local_ip6[3]))
     return;
   const __u64 cookie = bpf_get_socket_cookie((void*)socket);
-  const __u32 first = (__u32)(cookie * 0x9e3779b97f4a7c15ull >> (64 - SLOT_BITS));
   stack_word handshake = pair(socket->snd_una, socket->rcv_nxt);
 #pragma unroll
   for (__u32 probe = 0; probe < SLOT_PROBES; ++probe) {
-    const struct slot* slot = lookup32(&slots, (first + probe) % (1 << SLOT_BITS));
+    const struct slot* slot = probe_slot(cookie, probe);
     if (!slot || slot->cookie != cookie) continue;
     bpf_map_update_elem(&handshakes, (const void*)&handshake, &slot->shown, BPF_ANY);
     return;
@@ -117,17 +72,11 @@ static __always_inline const struct shown* shown_on(struct bpf_sock_addr* call) 
   return bpf_sk_storage_get(&accepted, call->sk, 0, 0);
 }
 
-static __always_inline void show6(volatile struct bpf_sock_addr* call, const __u32* ip) {
-  call->user_ip6[0] = ip[0];
-  call->user_ip6[1] = ip[1];
-  call->user_ip6[2] = ip[2];
-  call->user_ip6[3] = ip[3];
-}
-
 // These two also run in accept().
 SEC("cgroup/getpeername4")
 int client4(struct bpf_sock_addr* call) {
   if (!is_placeholder4(call->user_ip4)) return 1;
+  if (call->protocol == IPPROTO_UDP) return datagram_from4(call);
   const struct shown* shown = shown_on(call);
   if (shown) call->user_ip4 = shown->client_v4;
   return 1;
@@ -136,6 +85,7 @@ int client4(struct bpf_sock_addr* call) {
 SEC("cgroup/getpeername6")
 int client6(struct bpf_sock_addr* call) {
   if (!is_placeholder6(call->user_ip6[0], call->user_ip6[1], call->user_ip6[2], call->user_ip6[3])) return 1;
+  if (call->protocol == IPPROTO_UDP) return datagram_from6(call);
   const struct shown* shown = shown_on(call);
   if (shown) show6(call, shown->client);
   return 1;
