@@ -6,6 +6,7 @@
 #include "base/text/time_text.h"
 #include "model/catalog/discovery.h"
 #include "model/names.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::dns {
 namespace {
@@ -136,6 +137,7 @@ void CatalogZone::add_instances(const model::Site& site, std::span<const model::
                    .zone = zone_of(*view.node),
                    .distance = near.empty() ? Duration{} : nearness(near).distance_to(view.node->id),
                    .peer = site.alias()});
+    if (const auto udp = model::udp_ports_of(*view.instance); port == nullptr && !udp.empty()) out.back().udp_port = udp.front().port;
     if (!translate_address(site, view, out.back())) out.pop_back();
   }
 }

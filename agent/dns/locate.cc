@@ -68,7 +68,8 @@ void locate_service(Labels parts, Location& out) {
   if (underscores) {
     const std::string_view tag = parts[1].substr(1);
     out.name = parts[0].substr(1);
-    if (!same_text(tag, "tcp") && !same_text(tag, "udp")) out.tag = tag;
+    out.udp = same_text(tag, "udp");
+    if (!same_text(tag, "tcp") && !out.udp) out.tag = tag;
     return;
   }
   out.name = parts.back();

@@ -50,6 +50,7 @@ struct Location {
   std::string port;              // Service: its name; empty for the main one
   std::string address;           // Address, Reverse: 4 or 16 bytes
   std::string peer;              // empty for this cluster
+  bool udp = false;              // Service: the name has the label _udp
   bool names_site = false;       // an explicit datacenter disables failover
 };
 

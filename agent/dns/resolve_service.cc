@@ -138,6 +138,8 @@ Found resolve_service(Lookup& lookup) {
   keep_usable(lookup, instances);
   if (instances.empty()) fail_over(lookup, instances);
   if (instances.empty()) return Found::NoName;
+  for (Instance& instance : instances)
+    if (instance.udp_port != 0 && (location.udp || instance.port == 0)) instance.port = instance.udp_port;
   const std::uint32_t ttl_s = ttl_seconds(own_ttl ? *own_ttl : lookup.settings.ttl_of(location.name));
   if (lookup.question.type == static_cast<std::uint16_t>(Type::Txt)) return add_node_meta(lookup, instances, ttl_s);
   order_instances(lookup, instances);

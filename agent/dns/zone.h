@@ -30,6 +30,7 @@ struct Instance {
   std::string_view zone{};  // of its node
   Duration distance{};      // nearer ones come first; equal if that is not wanted
   std::string_view peer{};  // empty for a local instance
+  std::uint16_t udp_port = 0;
 };
 
 // Which instances a name stands for: a service's own, those that speak Consul's Connect for it, those of the ingress gateways before it, or

@@ -67,6 +67,23 @@ TEST_CASE("the catalog's instances, nodes and mesh names are answered") {
   EXPECT_EQ(ask(catalog, "web.mesh", "A"), "NOERROR aa | web.mesh. 0 A 127.128.0.5 | - | -");
 }
 
+TEST_CASE("SRV records give the UDP port for _udp, and for an instance that has no other") {
+  model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
+  const auto has_port = [&catalog](std::string_view name, std::string_view port) {
+    return ask(catalog, name, "SRV").find(fmt::format("SRV 1 5 {} ", port)) != std::string::npos;
+  };
+  EXPECT(has_port("_web._udp.service.mesh", "8080"));
+  model::ServiceInstance web = *catalog.instance(kNode, "web-1");
+  web.tagged_addresses["meshd_udp_53"].port = 5353;
+  put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), "web-1"), web);
+  EXPECT(has_port("_web._udp.service.mesh", "5353"));
+  EXPECT(has_port("_web._tcp.service.mesh", "8080"));
+  EXPECT(has_port("web.service.mesh", "8080"));
+  web.port = 0;
+  put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), "web-1"), web);
+  EXPECT(has_port("web.service.mesh", "5353"));
+}
+
 TEST_CASE("a node whose name ends with a dot gets an addr target") {
   model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
   model::Node node = *catalog.node(kNode);
