@@ -2,6 +2,7 @@
 // as the service, so the files belong to the service and the agent needs no privilege.
 #include <unistd.h>
 
+#include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -22,6 +23,11 @@ namespace {
 
 constexpr std::size_t kSvidResponseBytesMax = std::size_t{4} * 1024 * 1024;
 constexpr Duration kSvidRetryDelay = milliseconds(500);
+constexpr Duration kSvidRewriteDelay = seconds(12);  // two of gRPC's refresh intervals
+
+// A symbolic link to one of two directories, so that one rename replaces all the files that gRPC reads.
+constexpr std::string_view kTlsLink = "grpc-tls";
+constexpr std::array<std::string_view, 2> kTlsVersions = {".grpc-tls-0", ".grpc-tls-1"};
 
 // One FetchX509SVID call, which runs only during next().
 class SvidStream final : private net::Http2SessionObserver, private net::Http2StreamObserver {
@@ -32,10 +38,14 @@ class SvidStream final : private net::Http2SessionObserver, private net::Http2St
             loop, agent, {.deadline = loop.now() + seconds(10)},
             [this](Result<std::unique_ptr<net::Stream>> connected) { on_connected(std::move(connected)); }) {}
 
+  // Whether next() would return without waiting, now or within the timeout.
+  bool wait(Duration timeout) {
+    return loop_.run_until([this] { return latest_ || failure_; }, timeout);
+  }
+
   // The latest state that has not been returned yet.
   Result<model::X509Svid> next(Duration timeout) {
-    if (!loop_.run_until([this] { return latest_ || failure_; }, timeout))
-      return error(Code::Timeout, "the agent sent no certificate");
+    if (!wait(timeout)) return error(Code::Timeout, "the agent sent no certificate");
     if (failure_) return *failure_;
     return model::decode_x509_svid_response(*std::exchange(latest_, std::nullopt));
   }
@@ -106,24 +116,48 @@ Result<net::Endpoint> workload_endpoint(const Invocation& run) {
       .context("while reading --socket");
 }
 
-// The key shares a file with its chain, so a reader never sees a mismatched pair. The roots are written
-// first, because the new certificate may depend on them.
+// Java rejects a certificate file that contains a key, and applies a certificate only together with new
+// roots. The previous directory stays until the next change, because a reader may just have entered it.
+Status switch_tls_files(const std::filesystem::path& folder, ByteView chain, ByteView key, ByteView roots) {
+  std::error_code failure;
+  const bool first_in_use = std::filesystem::read_symlink(folder / kTlsLink, failure) == kTlsVersions[0];
+  const std::string_view version = kTlsVersions[first_in_use ? 1 : 0];
+  MESH_TRY_STATUS(make_dirs(folder / version, 0700));
+  MESH_TRY_STATUS(write_file_atomic(folder / version / "chain.pem", chain, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder / version / "key.pem", key, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder / version / "bundle.pem", roots, {.mode = 0600}));
+  const std::filesystem::path next = folder / ".grpc-tls.tmp";
+  MESH_TRY_STATUS(remove_tree(next));
+  std::filesystem::create_symlink(version, next, failure);
+  if (!failure) std::filesystem::rename(next, folder / kTlsLink, failure);
+  if (!failure) return {};
+  return error(Code::Io, "cannot create the symbolic link {}: {}", (folder / kTlsLink).string(),
+               failure.message());
+}
+
+void remove_keys(const std::filesystem::path& folder) {
+  unlink((folder / "svid.pem").c_str());
+  for (const std::string_view version : kTlsVersions) unlink((folder / version / "key.pem").c_str());
+}
+
+// In svid.pem, the key shares a file with its chain, so a reader never sees a mismatched pair. The roots are
+// written first, because the new certificate may depend on them.
 Status write_svid_files(const std::string& folder, const model::X509Svid& svid, const net::Endpoint& agent) {
   MESH_TRY(id, model::SpiffeId::parse(svid.id));
   MESH_TRY(roots, net::der_to_pem("CERTIFICATE", svid.roots));
   MESH_TRY(chain, net::der_to_pem("CERTIFICATE", svid.chain));
   MESH_TRY(key, net::der_to_pem("PRIVATE KEY", svid.key));
-  const std::string svid_file = folder + "/svid.pem";
-  const std::string roots_file = folder + "/bundle.pem";
+  const std::string tls = fmt::format("{}/{}", folder, kTlsLink);
   const std::string server = agent.is_unix() ? "unix://" + agent.unix_path() : agent.to_string();
   const std::string bootstrap = model::grpc_bootstrap({.server_uri = server,
                                                        .service = id.name,
-                                                       .certificate_file = svid_file,
-                                                       .key_file = svid_file,
-                                                       .roots_file = roots_file});
+                                                       .certificate_file = tls + "/chain.pem",
+                                                       .key_file = tls + "/key.pem",
+                                                       .roots_file = tls + "/bundle.pem"});
   MESH_TRY_STATUS(make_dirs(folder, 0700));
-  MESH_TRY_STATUS(write_file_atomic(roots_file, roots, {.mode = 0600}));
-  MESH_TRY_STATUS(write_file_atomic(svid_file, chain + key, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder + "/bundle.pem", roots, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder + "/svid.pem", chain + key, {.mode = 0600}));
+  MESH_TRY_STATUS(switch_tls_files(folder, chain, key, roots));
   return write_file_atomic(folder + "/grpc-bootstrap.json", bootstrap, {.mode = 0600});
 }
 
@@ -153,8 +187,12 @@ Status watch_svid_files(net::Loop& loop, const net::Endpoint& agent, const std::
     for (; svid.ok(); svid = stream.next(hours(365 * 24))) {
       MESH_TRY_STATUS(write_svid_files(folder, *svid, agent));
       reported.clear();
+      // After two changes in quick succession, Java may have used the new roots with the older certificate.
+      // It then ignores the newer certificate until the roots' modification time changes again.
+      if (stream.wait(kSvidRewriteDelay)) continue;
+      MESH_TRY_STATUS(write_svid_files(folder, *svid, agent));
     }
-    if (svid.error().code == Code::Denied) unlink((folder + "/svid.pem").c_str());
+    if (svid.error().code == Code::Denied) remove_keys(folder);
     if (std::exchange(reported, svid.error().message) != svid.error().message)
       fmt::print(stderr, "warning: {}; retrying\n", reported);
     loop.run_until([] { return false; }, kSvidRetryDelay);
@@ -178,7 +216,8 @@ std::vector<Command> workload_commands() {
       {.path = "workload files",
        .summary = "Write the calling service's certificate and gRPC bootstrap file",
        .details = "Run it as the service, which must set library_mode. It writes svid.pem (chain and key),\n"
-                  "bundle.pem (CA roots) and grpc-bootstrap.json, readable only by the calling user.",
+                  "bundle.pem (CA roots), grpc-bootstrap.json and grpc-tls/ (chain, key and roots as\n"
+                  "separate files), readable only by the calling user.",
        .arguments = {{.name = "DIRECTORY", .help = "where to write the files"}},
        .flags = {{.name = "watch", .help = "keep running, and replace the files after each renewal"},
                  {.name = "socket",

@@ -82,6 +82,7 @@ class SpiffeGrpc(LibraryHost):
         self.reload([{**each, "library_mode": False} for each in self.definitions()])
         becomes("the end of the stream", lambda: self.last().get("error"), "PERMISSION_DENIED")
         becomes("the key file", lambda: os.path.exists(self.path("files", "web", "svid.pem")), False)
+        becomes("the other keys", lambda: list(Path(self.path("files", "web")).rglob("key.pem")), [])
         return "a reload without library_mode ends the stream and removes the key file"
 
     def steps(self):
