@@ -17,6 +17,8 @@ Status check_library_mode(const LocalState& local, std::string_view service) {
       return error(Code::Denied, "the instance {} of {} does not set library_mode", id, service);
     found = true;
   }
+  for (const LocalService& reservation : local.reservations())
+    found = found || (reservation.library_mode && model::same_name(reservation.instance.name, service));
   if (!found) return error(Code::Denied, "the service {} is not registered on this host", service);
   return {};
 }
@@ -50,8 +52,8 @@ Result<std::string> library_service_of(const LibraryCaller& caller, const proxy:
 
 std::vector<model::Finding> library_mode_findings(const LocalState& local, bool enabled) {
   std::set<std::string> services;
-  for (const auto& [id, each] : local.services())
-    if (each.library_mode) services.insert(model::fold_name(each.instance.name));
+  for (const LocalService* each : local.claim_holders())
+    if (each->library_mode) services.insert(model::fold_name(each->instance.name));
   std::vector<model::Finding> findings;
   for (const std::string& service : services) {
     const doctor::Place place{"library", service};

@@ -11,6 +11,7 @@
 #include "agent/doctor/finding.h"
 #include "agent/library/access.h"
 #include "agent/library/unix_peer.h"
+#include "base/os/resources.h"
 #include "base/telemetry/log.h"
 #include "base/token_bucket.h"
 #include "model/config/config.h"
@@ -27,17 +28,43 @@ namespace {
 constexpr Duration kIdentifyTimeout = seconds(10);
 constexpr std::size_t kStatusMessageBytesMax = 1024;
 
+constexpr std::string_view kWholeHost = "this host";  // not a valid service name
+
 class Call;
+class Connection;
+
+class RateLimit {
+ public:
+  explicit RateLimit(std::size_t burst) : bucket_(TokenBucket::cost(burst, kGrpcRequestsPerSecond)) {}
+  bool take(MonoTime now) { return bucket_.try_take(now, TokenBucket::cost(1, kGrpcRequestsPerSecond)); }
+  [[nodiscard]] bool is_full(MonoTime now) const { return bucket_.is_full(now); }
+
+ private:
+  TokenBucket bucket_;
+};
 
 // The limits that the connections and calls of one service, or of one user without a service, share.
 struct Quota {
   std::size_t connections = 0;
   std::set<const Call*> calls;
-  TokenBucket requests{TokenBucket::cost(kGrpcRequestBurst, kGrpcRequestsPerSecond)};
+  std::size_t buffered_bytes = 0;  // an upper bound: only Call::reserve lowers it
+  RateLimit connects{kGrpcOpenBurst};
+  RateLimit xds_streams{kGrpcOpenBurst};
+  RateLimit requests{kGrpcRequestBurst};
 
-  bool take_token(MonoTime now) {
-    return requests.try_take(now, TokenBucket::cost(1, kGrpcRequestsPerSecond));
+  [[nodiscard]] bool is_rested(MonoTime now) const {
+    return connects.is_full(now) && xds_streams.is_full(now) && requests.is_full(now);
   }
+};
+
+struct Method {
+  GrpcApi api = GrpcApi::Workload;
+  GrpcMethod start;
+};
+
+struct ReachedLimit {
+  std::string message;
+  MonoTime expires;
 };
 
 // What the server shares with its connections and calls.
@@ -45,17 +72,50 @@ struct Context {
   net::Loop& loop;
   GrpcMetrics metrics;
   net::Timer& cleanup;  // destroys finished calls and closed connections
-  std::map<std::string, GrpcMethod, std::less<>> methods{};
+  std::size_t connections_max =
+      std::clamp(own_descriptor_usage().limit / 4, kGrpcConnectionsMin, kGrpcConnectionsMax);
+  std::size_t connections = 0;
+  std::uint64_t accepted = 0;
+  std::map<std::uint64_t, Connection*> anonymous{};  // open and without an identity, oldest first
+  std::map<std::string, Method, std::less<>> methods{};
   std::map<std::string, std::shared_ptr<Quota>> quotas{};
+  std::map<std::string, ReachedLimit> reached{};  // the latest of each service, and of kWholeHost
   proxy::ProxySnapshotPtr snapshot{};
   AgentViewPtr view{};
+
+  [[nodiscard]] std::size_t service_connections_max() const { return connections_max / 2; }
+  [[nodiscard]] std::size_t anonymous_max() const { return connections_max / kGrpcAnonymousDivisor; }
 
   std::shared_ptr<Quota> quota_of(const std::string& caller) {
     std::shared_ptr<Quota>& quota = quotas[caller];
     if (quota == nullptr) quota = std::make_shared<Quota>();
     return quota;
   }
+
+  void report_limit(std::string_view service, std::string_view message) {
+    ReachedLimit& latest = reached[std::string(service.empty() ? kWholeHost : service)];
+    if (latest.expires <= loop.now()) LOG_WARN("library mode has reached a limit", {"limit", message});
+    latest = {std::string(message), loop.now() + kGrpcLimitReportTime};
+  }
+
+  // xDS leaves a reserve, so that a service with too many channels still gets its certificates.
+  [[nodiscard]] Status check_room(GrpcApi api, const std::string& service, const Quota& quota) const {
+    const auto allowed = [api](std::size_t limit) {
+      return api == GrpcApi::Xds ? limit - limit / kGrpcReserveDivisor : limit;
+    };
+    if (const std::size_t limit = allowed(kGrpcCallsPerService); quota.calls.size() >= limit)
+      return error(Code::Overloaded, "{} has reached its limit of {} open streams", service, limit);
+    if (const std::size_t limit = allowed(service_connections_max()); quota.connections > limit)
+      return error(Code::Overloaded, "{} has reached its limit of {} connections", service, limit);
+    if (const std::size_t limit = allowed(connections_max); connections - anonymous.size() > limit)
+      return error(Code::Overloaded, "this host has reached its limit of {} connections", limit);
+    return {};
+  }
 };
+
+GrpcStatus status_of(const Error& rejection) {
+  return rejection.code == Code::Overloaded ? GrpcStatus::ResourceExhausted : GrpcStatus::PermissionDenied;
+}
 
 class Call final : public GrpcCall, private net::Http2StreamObserver {
  public:
@@ -69,19 +129,26 @@ class Call final : public GrpcCall, private net::Http2StreamObserver {
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
 
-  void start(const Result<std::string>& identity) {
-    if (header(":method") != "POST" || !net::is_grpc_content_type(header("content-type").value_or("")))
-      return finish(GrpcStatus::InvalidArgument, "this endpoint accepts only gRPC");
+  // `quota` is the connection's. Fails if the caller has no identity or no room for the call.
+  Status start(const Result<std::string>& identity, const std::shared_ptr<Quota>& quota) {
     const auto method = context_.methods.find(header(":path").value_or(""));
-    if (method == context_.methods.end()) return finish(GrpcStatus::Unimplemented, "unknown method");
-    method_name_ = std::string_view(method->first).substr(method->first.rfind('/') + 1);
-    if (!identity.ok()) return finish(GrpcStatus::PermissionDenied, identity.error().message);
-    service_ = *identity;
-    quota_ = context_.quota_of(service_);
-    if (quota_->calls.size() >= kGrpcCallsPerService)
-      return finish(GrpcStatus::ResourceExhausted, "the service has too many open calls");
-    quota_->calls.insert(this);
-    handler_ = method->second(*this);
+    const bool known = method != context_.methods.end();
+    if (known) method_name_ = std::string_view(method->first).substr(method->first.rfind('/') + 1);
+    if (known) api_ = method->second.api;
+    if (identity.ok()) service_ = *identity;
+    if (!take_token(api_ == GrpcApi::Xds ? quota->xds_streams : quota->requests)) return {};
+    if (header(":method") != "POST" || !net::is_grpc_content_type(header("content-type").value_or(""))) {
+      finish(GrpcStatus::InvalidArgument, "this endpoint accepts only gRPC");
+    } else if (!known) {
+      finish(GrpcStatus::Unimplemented, "unknown method");
+    } else {
+      if (!identity.ok()) return identity.error();
+      MESH_TRY_STATUS(context_.check_room(api_, service_, *quota));
+      quota_ = quota;
+      quota_->calls.insert(this);
+      handler_ = method->second.start(*this);
+    }
+    return {};
   }
 
   void update() {
@@ -100,16 +167,20 @@ class Call final : public GrpcCall, private net::Http2StreamObserver {
   [[nodiscard]] bool writable() const override { return writable_; }
 
   void send(Bytes message) override {
-    if (finished_ || !reserve(message.size())) return;
+    if (finished_) return;
+    message.insert(0, net::grpc_prefix(message.size()));
+    if (!reserve(message.size())) return;
     if (!std::exchange(responded_, true)) {
       const net::Http2Header head[] = {{":status", "200"}, {"content-type", "application/grpc"}};
       stream_->respond(head, false);
     }
-    writable_ = stream_->send(net::grpc_prefix(message.size()) + message);
+    writable_ = stream_->send(std::move(message));
   }
 
   void finish(GrpcStatus status, std::string_view message) override {
     if (finished_) return;
+    if (status == GrpcStatus::ResourceExhausted && !service_.empty())
+      context_.report_limit(service_, message);
     const std::string code = std::to_string(static_cast<int>(status));
     const std::string text = net::encode_grpc_message(message, kStatusMessageBytesMax);
     const net::Http2Header head[] = {{":status", "200"},
@@ -130,11 +201,26 @@ class Call final : public GrpcCall, private net::Http2StreamObserver {
     context_.cleanup.start_after({});
   }
 
+  // Finishes the call if there is no token.
+  bool take_token(RateLimit& limit) {
+    if (limit.take(context_.loop.now())) return true;
+    finish(GrpcStatus::ResourceExhausted,
+           fmt::format("the caller has reached its limit of {} requests per second", kGrpcRequestsPerSecond));
+    return false;
+  }
+
   // Resets the call if its service would buffer too much.
   bool reserve(std::size_t bytes) {
-    for (const Call* call : quota_->calls)
-      bytes += call->stream_->queued_bytes() + call->reader_.unfinished_bytes();
-    if (bytes <= kGrpcQueuedBytesPerService) return true;
+    std::size_t& total = quota_->buffered_bytes;
+    if (total + bytes > kGrpcQueuedBytesPerService) {
+      total = 0;
+      for (const Call* call : quota_->calls)
+        total += call->stream_->queued_bytes() + call->reader_.unfinished_bytes();
+    }
+    total += bytes;
+    if (total <= kGrpcQueuedBytesPerService) return true;
+    context_.report_limit(service_, fmt::format("{} has reached its limit of {} buffered bytes", service_,
+                                                kGrpcQueuedBytesPerService));
     stream_->reset(net::Http2Error::EnhanceYourCalm);
     close("8");
     return false;
@@ -144,12 +230,11 @@ class Call final : public GrpcCall, private net::Http2StreamObserver {
 
   void on_data(ByteView data) override {
     stream_->consume(data.size());
-    while (!finished_ && handler_ != nullptr) {
+    if (finished_ || handler_ == nullptr || !reserve(data.size())) return;
+    while (!finished_) {
       const Result<bool> complete = reader_.next(data);
       if (!complete.ok()) return finish(GrpcStatus::InvalidArgument, complete.error().message);
-      if (!*complete) return static_cast<void>(reserve(0));
-      if (!quota_->take_token(context_.loop.now()))
-        return finish(GrpcStatus::ResourceExhausted, "the service sends too many requests");
+      if (!*complete || (api_ == GrpcApi::Workload && !take_token(quota_->requests))) return;
       has_message_ = true;
       handler_->on_message(reader_.message());
     }
@@ -173,6 +258,7 @@ class Call final : public GrpcCall, private net::Http2StreamObserver {
   std::unique_ptr<net::Http2Stream> stream_;
   net::GrpcReader reader_{kGrpcRequestBytesMax};
   std::string_view method_name_ = "unknown";
+  GrpcApi api_ = GrpcApi::Workload;
   std::string service_;
   std::shared_ptr<Quota> quota_;
   bool has_message_ = false;
@@ -187,8 +273,13 @@ class Connection final : private net::Http2SessionObserver {
   Connection(Context& context, std::unique_ptr<net::Stream> stream)
       : context_(context), stream_(std::move(stream)), deadline_(context.loop, [this] {
           reject(error(Code::Timeout, "the caller could not be identified in time"));
-        }) {}
+        }) {
+    ++context_.connections;
+    context_.anonymous.emplace(number_, this);
+  }
   ~Connection() override {
+    --context_.connections;
+    context_.anonymous.erase(number_);
     if (quota_ != nullptr) --quota_->connections;
   }
   Connection(const Connection&) = delete;
@@ -196,7 +287,7 @@ class Connection final : private net::Http2SessionObserver {
 
   [[nodiscard]] Status start_unix(net::WorkQueue& queue, int listener) {
     const auto peer = stream_->peer_credentials();
-    MESH_TRY_STATUS(charge(fmt::format("uid {}", peer ? peer->uid : 0)));
+    MESH_TRY_STATUS(charge_user(peer ? peer->uid : 0));
     cgroup_skipped_ = !needs_cgroup(*context_.snapshot->processes);
     auto on_caller = [this](const Result<LibraryCaller>& caller, Bytes early) {
       if (closed_) return;
@@ -210,7 +301,7 @@ class Connection final : private net::Http2SessionObserver {
 
   [[nodiscard]] Status start_tcp(net::SocketOwner& sockets) {
     MESH_TRY(owner, sockets.client_of({stream_->remote().address(), stream_->local().address()}));
-    MESH_TRY_STATUS(charge(fmt::format("uid {}", owner.uid.value_or(0))));
+    MESH_TRY_STATUS(charge_user(owner.uid.value_or(0)));
     // TCP does not reveal the process, which could be in a container that uses the host's network.
     return serve({.facts = {.uid = owner.uid, .cgroup = owner.cgroup_id}, .isolated = true}, {});
   }
@@ -218,25 +309,31 @@ class Connection final : private net::Http2SessionObserver {
   void reject(const Error& why) {
     if (closed_) return;
     LOG_DEBUG("library mode: connection rejected", {"reason", why.message});
+    if (why.code == Code::Overloaded) context_.report_limit(kWholeHost, why.message);
     context_.metrics.rejected_connections.add();
     on_closed({});
   }
 
   // Applies the current rules, and ends the calls that they no longer allow.
   void identify(const proxy::CgroupNow& cgroups) {
-    if (!caller_) return;
+    if (!caller_ || closed_) return;
     if (cgroup_skipped_ && needs_cgroup(*context_.snapshot->processes)) {
       for (Call& call : calls_)
         call.finish(GrpcStatus::Unavailable, "the process rules have changed; reconnect");
       return on_closed({});
     }
     identity_ = library_service_of(*caller_, *context_.snapshot->processes, cgroups, context_.view->local);
-    for (Call& call : calls_)
-      if (!identity_.ok() || *identity_ != call.service())
-        call.finish(GrpcStatus::PermissionDenied,
-                    identity_.ok() ? "the caller's identity has changed" : identity_.error().message);
-    if (!identity_.ok()) return;
-    if (const Status charged = charge(*identity_); !charged.ok()) reject(charged.error());
+    if (identity_.ok()) charge_service();
+    for (Call& call : calls_) {
+      if (!identity_.ok())
+        call.finish(status_of(identity_.error()), identity_.error().message);
+      else if (*identity_ != call.service())
+        call.finish(GrpcStatus::PermissionDenied, "the caller's identity has changed");
+    }
+    if (!identity_.ok())
+      context_.anonymous.emplace(number_, this);
+    else if (context_.anonymous.erase(number_) != 0 && session_ != nullptr)
+      shut_down();  // the session may allow too few streams
   }
 
   void update() {
@@ -246,27 +343,47 @@ class Connection final : private net::Http2SessionObserver {
     calls_.remove_if([](const Call& call) { return call.finished(); });
   }
   [[nodiscard]] bool closed() const { return closed_; }
-  [[nodiscard]] bool anonymous() const { return !closed_ && !identity_.ok(); }
 
  private:
   // Moves the connection to this caller's quota.
-  Status charge(const std::string& caller) {
+  Status charge(const std::string& caller, std::size_t connections_max) {
     std::shared_ptr<Quota> quota = context_.quota_of(caller);
     if (quota == quota_) return {};
-    if (quota->connections >= kGrpcConnectionsPerCaller || !quota->take_token(context_.loop.now()))
-      return error(Code::Overloaded, "{} opens too many connections", caller);
+    if (quota->connections >= connections_max)
+      return error(Code::Overloaded, "{} has reached its limit of {} connections", caller, connections_max);
+    if (!quota->connects.take(context_.loop.now()))
+      return error(Code::Overloaded, "{} has reached its limit of {} connections per second", caller,
+                   kGrpcRequestsPerSecond);
     if (quota_ != nullptr) --quota_->connections;
     quota_ = std::move(quota);
     ++quota_->connections;
     return {};
   }
 
+  Status charge_user(uid_t uid) {
+    return charge(fmt::format("the unidentified user {}", uid), context_.anonymous_max() / 2);
+  }
+
+  // Beyond the limit, the connection stays open without an identity, so that its calls get the reason.
+  void charge_service() {
+    const Status charged = charge(*identity_, context_.service_connections_max());
+    if (charged.ok()) return;
+    context_.report_limit(*identity_, charged.error().message);
+    context_.metrics.rejected_connections.add();
+    identity_ = charged.error();
+  }
+
+  void shut_down() { session_->shut_down(context_.loop.now() + kIdentifyTimeout); }
+
   Status serve(const LibraryCaller& caller, Bytes early) {
     deadline_.stop();
     caller_ = caller;
     identify(KernelCgroups());
     net::Http2Options options;
-    options.streams_max = kGrpcCallsPerConnection;
+    options.any_authority = true;  // Java's libraries send the socket's path
+    // A client waits silently at this limit, so the service's limit must come first.
+    options.streams_max = identity_.ok() ? 2 * kGrpcCallsPerService : kGrpcCallsPerAnonymousConnection;
+    options.resets_burst = std::max(options.resets_burst, options.streams_max);
     options.stream_window_bytes = 64 * 1024;
     options.headers_bytes_max = std::size_t{8} * 1024;
     options.queue_bytes_max = kGrpcQueuedBytesPerService;
@@ -284,17 +401,21 @@ class Connection final : private net::Http2SessionObserver {
   void on_request(std::unique_ptr<net::Http2Stream> stream, net::Http2Headers head, bool /*ended*/) override {
     if (closed_) return;
     Call& call = calls_.emplace_back(context_, std::move(stream), std::move(head));
-    if (!quota_->take_token(context_.loop.now()))
-      return call.finish(GrpcStatus::ResourceExhausted, "the caller sends too many requests");
-    call.start(identity_);
+    const Status started = call.start(identity_, quota_);
+    if (started.ok()) return;
+    call.finish(status_of(started.error()), started.error().message);
+    // A client would hold the idle connection for its retries, and so use up the reserve.
+    if (started.error().code == Code::Overloaded && std::ranges::all_of(calls_, &Call::finished)) shut_down();
   }
 
   void on_closed(const Status& /*why*/) override {
     closed_ = true;
+    context_.anonymous.erase(number_);
     context_.cleanup.start_after({});
   }
 
   Context& context_;
+  std::uint64_t number_ = ++context_.accepted;
   std::shared_ptr<Quota> quota_;
   std::optional<LibraryCaller> caller_;
   Result<std::string> identity_ = error(Code::Denied, "the caller is not identified yet");
@@ -328,8 +449,8 @@ class Server final : public GrpcServer {
     return {};
   }
 
-  void add_method(std::string path, GrpcMethod method) override {
-    context_.methods.emplace(std::move(path), std::move(method));
+  void add_method(GrpcApi api, std::string path, GrpcMethod method) override {
+    context_.methods.emplace(std::move(path), Method{api, std::move(method)});
   }
 
   void publish(proxy::ProxySnapshotPtr snapshot) override {
@@ -357,18 +478,27 @@ class Server final : public GrpcServer {
       facts.library_mode.push_back(doctor::ok(doctor::Place{"library", service},
                                               fmt::format("open Workload API streams: {}", streams)));
     }
+    for (const auto& [where, limit] : context_.reached) {
+      if (limit.expires <= context_.loop.now()) continue;
+      facts.library_mode.push_back(doctor::warning(
+          doctor::Place{"library", where}, fmt::format("a client was rejected: {}", limit.message),
+          "reuse gRPC channels and SPIFFE clients in each process, or call some services through the proxy"));
+    }
   }
 
  private:
   void accept(std::unique_ptr<net::Stream> stream) {
-    clean_up();
-    const auto is_anonymous = [](const Connection& each) { return each.anonymous(); };
-    const auto anonymous = std::count_if(connections_.begin(), connections_.end(), is_anonymous);
-    const bool full = connections_.size() >= kGrpcConnectionsMax;
-    if (full && anonymous == 0) return context_.metrics.rejected_connections.add();
-    if (full || static_cast<std::size_t>(anonymous) >= kGrpcAnonymousConnectionsMax)
-      std::find_if(connections_.begin(), connections_.end(), is_anonymous)
-          ->reject(error(Code::Overloaded, "too many connections without an identity"));
+    if (connections_.size() >= context_.connections_max) clean_up();
+    const bool full = connections_.size() >= context_.connections_max;
+    if (full && context_.anonymous.empty()) {
+      context_.report_limit(kWholeHost, fmt::format("this host has reached its limit of {} connections",
+                                                    context_.connections_max));
+      return context_.metrics.rejected_connections.add();
+    }
+    if (full || context_.anonymous.size() >= context_.anonymous_max())
+      context_.anonymous.begin()->second->reject(
+          error(Code::Overloaded, "this host has reached its limit of {} connections without an identity",
+                context_.anonymous.size()));
 
     const bool is_tcp = sockets_ && !stream->local().is_unix();
     Connection& connection = connections_.emplace_back(context_, std::move(stream));
@@ -392,7 +522,7 @@ class Server final : public GrpcServer {
     for (Connection& connection : connections_) connection.remove_finished_calls();
     context_.metrics.connections.set(static_cast<double>(connections_.size()));
     std::erase_if(context_.quotas, [now = context_.loop.now()](const auto& entry) {
-      return entry.second.use_count() == 1 && entry.second->requests.is_full(now);
+      return entry.second.use_count() == 1 && entry.second->is_rested(now);
     });
   }
 

@@ -28,15 +28,25 @@ class Loop;
 
 namespace mesh::agent {
 
-inline constexpr std::size_t kGrpcConnectionsMax = 1024;
-inline constexpr std::size_t kGrpcAnonymousConnectionsMax = 256;  // then the oldest is closed
-inline constexpr std::size_t kGrpcConnectionsPerCaller = 128;     // per service, or per user without one
-inline constexpr std::uint32_t kGrpcCallsPerConnection = 32;
-inline constexpr std::size_t kGrpcCallsPerService = 512;
+// gRPC opens an xDS stream for each target of each process, and some libraries a connection for each stream.
+// The connection limit is a quarter of the descriptor limit, within these bounds. A service may use half.
+inline constexpr std::size_t kGrpcConnectionsMin = 2048;
+inline constexpr std::size_t kGrpcConnectionsMax = 16384;
+inline constexpr std::size_t kGrpcAnonymousDivisor = 8;  // share without an identity; a user may use half
+inline constexpr std::size_t kGrpcCallsPerService = 8192;
+inline constexpr std::size_t kGrpcReserveDivisor = 8;  // share of connections and calls that xDS leaves free
+inline constexpr std::uint32_t kGrpcCallsPerAnonymousConnection = 32;
 inline constexpr std::size_t kGrpcRequestBytesMax = std::size_t{256} * 1024;
 inline constexpr std::size_t kGrpcQueuedBytesPerService = std::size_t{16} * 1024 * 1024;
-inline constexpr std::size_t kGrpcRequestsPerSecond = 500;  // calls and messages of one caller
-inline constexpr std::size_t kGrpcRequestBurst = 2000;
+inline constexpr std::size_t kGrpcRequestsPerSecond = 500;    // of one caller, for each of these bursts
+inline constexpr std::size_t kGrpcRequestBurst = 2000;        // Workload API calls and messages
+inline constexpr std::size_t kGrpcOpenBurst = 10'000;         // connections; xDS streams
+inline constexpr Duration kGrpcLimitReportTime = minutes(5);  // clients retry at least every 2 minutes
+
+enum class GrpcApi : std::uint8_t {
+  Workload,
+  Xds,  // its handlers limit the cost of their messages
+};
 
 enum class GrpcStatus : std::uint8_t {
   Ok = 0,
@@ -67,6 +77,7 @@ class GrpcCall {
   // False while the client is not reading. Handlers that send complete state wait for on_update().
   [[nodiscard]] virtual bool writable() const = 0;
   // Later sends are ignored. The handler gets no more events, and is destroyed on a later turn of the loop.
+  // The message of ResourceExhausted is also logged and reported to `doctor`, so it must name the limit.
   virtual void finish(GrpcStatus status, std::string_view message) = 0;
 };
 
@@ -101,7 +112,7 @@ class GrpcServer : public AgentService {
 
   // `path` is "/package.Service/Method". Other paths get UNIMPLEMENTED. The method outlives its handlers,
   // so it can own the state that they share.
-  virtual void add_method(std::string path, GrpcMethod method) = 0;
+  virtual void add_method(GrpcApi api, std::string path, GrpcMethod method) = 0;
   // Connections wait in the kernel's queue until the first snapshot. Handlers run on a later turn.
   virtual void publish(proxy::ProxySnapshotPtr snapshot) = 0;
 };

@@ -278,11 +278,12 @@ void serve_workload_api(GrpcServer& server, net::Loop& loop, net::RpcChannel& se
   namespace api = workload_api;
   const auto shared = std::make_shared<api::Api>(loop, servers, rng, std::move(jwt_issuer));
   const auto add = [&](std::string_view path, api::HandlerPtr (*make)(api::Api&, GrpcCall&)) {
-    server.add_method(std::string(path), [shared, make](GrpcCall& call) -> api::HandlerPtr {
-      if (call.header(model::kWorkloadApiHeader) == "true") return make(*shared, call);
-      call.finish(GrpcStatus::InvalidArgument, "the metadata workload.spiffe.io: true is required");
-      return nullptr;
-    });
+    server.add_method(
+        GrpcApi::Workload, std::string(path), [shared, make](GrpcCall& call) -> api::HandlerPtr {
+          if (call.header(model::kWorkloadApiHeader) == "true") return make(*shared, call);
+          call.finish(GrpcStatus::InvalidArgument, "the metadata workload.spiffe.io: true is required");
+          return nullptr;
+        });
   };
   add(model::kFetchX509SvidPath, api::make_svid_stream);
   add("/SpiffeWorkloadAPI/FetchX509Bundles", api::make_bundle_stream);

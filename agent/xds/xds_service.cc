@@ -67,7 +67,7 @@ class Stream final : public GrpcHandler {
 
   void on_update() override {
     if (finished_) return;
-    if (loop_.now() < cpu_.available_at()) return deadline_timer_.start_at(cpu_.available_at());
+    if (loop_.now() < cpu_.available_at()) return deadline_timer_.start_at(cpu_.resume_at());
     const Duration before = thread_cpu_time();
     update();
     cpu_.charge(thread_cpu_time() - before, loop_.now());
@@ -80,11 +80,10 @@ class Stream final : public GrpcHandler {
   void apply(ByteView message) {
     const auto request = parse_request(message);
     if (!request.ok()) return finish(GrpcStatus::InvalidArgument, request.error().message);
-    if (client_.empty()) client_ = request->client;
     if (session_.on_request(*request)) {
       streams_->metrics.rejections.add();
-      LOG_WARN("a gRPC client rejected its xDS configuration", {"service", service_}, {"client", client_},
-               {"type", request->type_url}, {"error", *request->error});
+      LOG_WARN("a gRPC client rejected its xDS configuration", {"service", service_},
+               {"client", session_.client()}, {"type", request->type_url}, {"error", *request->error});
     }
   }
 
@@ -94,7 +93,6 @@ class Stream final : public GrpcHandler {
     const bool fits = session_.update(call_.snapshot(), kBytesPerService - std::min(total, kBytesPerService));
     total += session_.bytes();
     if (!fits) {
-      LOG_WARN("the xDS subscriptions of a service exceed their memory limit", {"service", service_});
       return finish(GrpcStatus::ResourceExhausted,
                     fmt::format("the xDS subscriptions of {} exceed {} bytes; use fewer targets or processes",
                                 service_, kBytesPerService));
@@ -143,7 +141,6 @@ class Stream final : public GrpcHandler {
   std::string service_;
   Session session_;
   CpuBudget& cpu_;
-  std::string client_;
   std::set<std::string> reported_;
   bool finished_ = false;
   net::Timer deadline_timer_{loop_, [this] { on_update(); }};
@@ -158,7 +155,8 @@ XdsMetrics::XdsMetrics(MetricRegistry& registry)
 
 XdsService::XdsService(net::Loop& loop, GrpcServer& server, const XdsMetrics& metrics)
     : streams_(std::make_shared<Streams>(Streams{metrics})) {
-  server.add_method("/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
+  server.add_method(GrpcApi::Xds,
+                    "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
                     [&loop, streams = streams_](GrpcCall& call) -> std::unique_ptr<GrpcHandler> {
                       return std::make_unique<Stream>(loop, call, streams);
                     });
