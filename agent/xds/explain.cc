@@ -44,7 +44,7 @@ std::vector<model::Finding> explain(const proxy::ProxySnapshot& snapshot, const 
   if (!model::is_mesh_name(destination))
     return {xds_warning(destination, "is not a service name, which an xds:/// target requires", kUseProxy)};
   std::vector<Note> notes;
-  const Resource routes = Translation(snapshot, caller, &notes).routes(destination);
+  const Resource routes = Translation(snapshot, caller, Library::Other, &notes).routes(destination);
   std::vector<model::Finding> findings;
   findings.reserve(notes.size());
   for (const Note& note : notes) findings.push_back(xds_warning(note.where, note.what, fix_for(note)));

@@ -17,6 +17,8 @@ namespace mesh::agent::xds {
 namespace {
 
 constexpr std::uint32_t kGrpcRetriesMax = 4;  // clients make at most five attempts
+// The C core measures a call's start from an epoch that is 1 to 2 s earlier than that of its clock.
+constexpr std::uint64_t kCoreTimeoutSkewSeconds = 2;
 constexpr std::pair<std::uint32_t, std::string_view> kRetryConditions[] = {{1, "cancelled"},
                                                                            {4, "deadline-exceeded"},
                                                                            {8, "resource-exhausted"},
@@ -70,7 +72,7 @@ void restrict_to(model::ServiceHttp& common, const model::ServiceHttp& other) {
                 [&other](std::uint32_t status) { return std::ranges::count(other.retry_on, status) == 0; });
 }
 
-void add_timeout_and_retries(Proto& action, const model::ServiceHttp& http) {
+void add_timeout_and_retries(Proto& action, const model::ServiceHttp& http, Library library) {
   std::vector<std::string_view> conditions;
   for (const auto& [status, name] : kRetryConditions)
     if (std::ranges::count(http.retry_on, status) != 0) conditions.push_back(name);
@@ -81,7 +83,8 @@ void add_timeout_and_retries(Proto& action, const model::ServiceHttp& http) {
   if (http.timeout <= Duration{}) return;
   constexpr std::uint64_t kNanosPerSecond = 1'000'000'000;
   const auto nanos = static_cast<std::uint64_t>(nanoseconds(http.timeout).count());
-  const Proto duration = Proto().number(1, nanos / kNanosPerSecond).number(2, nanos % kNanosPerSecond);
+  const std::uint64_t skew = library == Library::Core ? kCoreTimeoutSkewSeconds : 0;
+  const Proto duration = Proto().number(1, nanos / kNanosPerSecond + skew).number(2, nanos % kNanosPerSecond);
   action.message(36, Proto().message(1, duration));  // max_stream_duration
 }
 
@@ -122,8 +125,17 @@ Resource Translation::routes(const std::string& name) && {
   }
   const bool too_large = host.bytes().size() > kRoutesBytesMax;
   if (too_large) note(true, service, fmt::format("its routes exceed {} bytes", kRoutesBytesMax));
-  out_.body = Proto().text(1, name).message(2, has_cluster_ && !too_large ? host : failing).bytes();
+  if (too_large) out_.clusters.clear();
+  out_.body = Proto().text(1, name).message(2, out_.clusters.empty() ? failing : host).bytes();
   return std::move(out_);
+}
+
+// The path of every call starts with a slash.
+Bytes unmatched_routes(const std::set<std::string>& clusters) {
+  Proto host;
+  for (const std::string& cluster : clusters)
+    host.message(3, Proto().message(1, Proto().text(2, "unmatched")).message(2, Proto().text(1, cluster)));
+  return host.bytes();
 }
 
 std::vector<model::RouteChain::Rule> Translation::rules_of(const std::string& service) {
@@ -222,7 +234,7 @@ Proto Translation::action(const Rule& rule, const std::string& where) {
       split.message(1, Proto().text(1, cluster).wrapped(2, weight));
     out.message(3, split.wrapped(3, draws));  // weighted_clusters{clusters, total_weight}
   }
-  add_timeout_and_retries(out, *common);
+  add_timeout_and_retries(out, *common, library_);
   if (hashed != nullptr) add_hash_policies(out, hashed->sticky_by);
   return out;
 }
@@ -280,9 +292,8 @@ std::string Translation::cluster_for(const Targets& targets, const std::string& 
     }
     if (names.empty()) return std::string(kFailingCluster);
   }
-  has_cluster_ = true;
   if (!is_loaded(snapshot_, targets.front().service)) out_.gap = Gap::Service;
-  return fmt::format("{}", fmt::join(names, ","));
+  return *out_.clusters.insert(fmt::format("{}", fmt::join(names, ","))).first;
 }
 
 void Translation::note_settings(const model::ServiceHttp& http, const std::string& where) {

@@ -1,6 +1,7 @@
 #include "agent/xds/session.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "base/hash.h"
@@ -41,6 +42,12 @@ Status add_name(std::set<std::string>& names, ByteView name) {
   names.emplace(name);
   if (names.size() > kNamesMax) return error(Code::Invalid, "more than {} resource names", kNamesMax);
   return {};
+}
+
+Library library_of(std::string_view client) {
+  if (client.starts_with("gRPC C-core")) return Library::Core;
+  if (client.starts_with("gRPC Go")) return Library::Go;
+  return client.starts_with("gRPC Java") ? Library::Java : Library::Other;
 }
 
 Resource translate(std::size_t type, Translation translation, const std::string& name) {
@@ -91,6 +98,10 @@ Result<DiscoveryRequest> parse_request(ByteView message) {
 }
 
 bool Session::on_request(const DiscoveryRequest& request) {
+  if (client_.empty()) {
+    client_ = request.client;
+    library_ = library_of(client_);
+  }
   const auto url = std::ranges::find(kTypeUrls, request.type_url);
   if (url == kTypeUrls.end()) return false;
   Type& type = types_[static_cast<std::size_t>(url - kTypeUrls.begin())];
@@ -106,7 +117,7 @@ bool Session::on_request(const DiscoveryRequest& request) {
 }
 
 bool Session::update(const proxy::ProxySnapshot& snapshot, std::size_t bytes_max) {
-  constexpr std::size_t kOverheadBytes = 256;  // of a subscription, and of each of its inputs
+  constexpr std::size_t kOverheadBytes = 512;  // of a subscription, and of each of its inputs
   const Policy previous = std::exchange(policy_, policy_of(snapshot));
   const bool policy_changed = previous != policy_;
   bytes_ = 0;
@@ -114,10 +125,11 @@ bool Session::update(const proxy::ProxySnapshot& snapshot, std::size_t bytes_max
     for (auto& [name, subscription] : types_[type].subscriptions) {
       std::optional<Resource>& resource = subscription.resource;
       if (!resource || policy_changed || !has_current_inputs(*resource, snapshot)) {
-        resource = translate(type, Translation(snapshot, caller_), name);
+        resource = translate(type, Translation(snapshot, caller_, library_), name);
         subscription.changed = subscription.sent_hash != xxh3_64(resource->body);
       }
-      bytes_ += name.size() + resource->body.size() + (1 + resource->inputs.size()) * kOverheadBytes;
+      bytes_ += name.size() + resource->body.size() + subscription.active.body.size() +
+                (1 + resource->inputs.size()) * kOverheadBytes;
       if (bytes_ > bytes_max) return false;
     }
   }
@@ -143,6 +155,28 @@ bool Session::is_withheld(Subscription& subscription, MonoTime now) {
   return true;
 }
 
+std::optional<Bytes> Session::announce_clusters(const std::string& name, Subscription& routes, MonoTime now) {
+  ActiveRoutes& active = routes.active;
+  if (active.body.empty() || !types_[kRoutes].rejection.empty() || now >= active.wait_until)
+    return std::nullopt;
+  std::set<std::string> added;
+  std::ranges::set_difference(routes.resource->clusters, active.clusters, std::inserter(added, added.end()));
+  if (!std::ranges::includes(active.announced, added)) {
+    active.announced = added;
+    active.wait_until = std::min(active.wait_until, now + kAnnounceWaitMax);
+    routes.sent_hash.reset();  // the client no longer has any version of the resource
+    const Bytes host = Bytes(string_field(active.body, 2)) + unmatched_routes(added);
+    return Proto().text(1, name).text(2, host).bytes();
+  }
+  const auto is_loaded = [&endpoints = types_[kEndpoints].subscriptions](const std::string& cluster) {
+    const auto found = endpoints.find(cluster);
+    return found != endpoints.end() && found->second.cached;
+  };
+  if (std::ranges::all_of(added, is_loaded)) return std::nullopt;
+  deadline_ = std::min(deadline_, active.wait_until);
+  return Bytes();
+}
+
 std::optional<Bytes> Session::respond(std::size_t type, MonoTime now) {
   Type& state = types_[type];
   const bool any_changed =
@@ -154,6 +188,14 @@ std::optional<Bytes> Session::respond(std::size_t type, MonoTime now) {
   for (auto& [name, subscription] : state.subscriptions) {
     if (!complete && response.bytes().size() >= kBatchBytes) break;
     if (!complete && (!subscription.changed || is_withheld(subscription, now))) continue;
+    if (type == kRoutes && library_ == Library::Go) {
+      if (const auto first = announce_clusters(name, subscription, now)) {
+        if (!first->empty()) response.any(2, kTypeUrls[type], *first);
+        continue;
+      }
+      subscription.active = {.body = subscription.resource->body,
+                             .clusters = subscription.resource->clusters};
+    }
     response.any(2, kTypeUrls[type], subscription.resource->body);
     subscription.sent_hash = xxh3_64(subscription.resource->body);
     subscription.changed = false;

@@ -2,6 +2,10 @@
 //
 // Each resource type has at most one unacknowledged response. Changes in the meantime are combined into the
 // next one. A rejected response is not repeated.
+//
+// grpc-go fails calls for a moment if a route selects a cluster that it has not loaded. It therefore gets its
+// current routes again, with the new clusters in routes that match nothing, and the new routes only after
+// those clusters' endpoints.
 #pragma once
 
 #include <array>
@@ -21,10 +25,11 @@ namespace mesh::agent::xds {
 
 inline constexpr std::size_t kNamesMax = 1'024;  // of one type on one stream
 inline constexpr std::size_t kNameBytesMax = 1'024;
-inline constexpr std::size_t kClientTextBytesMax = 512;    // longer errors and client names are truncated
-inline constexpr std::size_t kBatchBytes = 1 << 20;        // of routes or endpoints in one response
-inline constexpr std::size_t kBytesPerService = 32 << 20;  // in the sessions of one caller
-inline constexpr Duration kLoadWaitMax = seconds(5);       // clients give up on a resource after 15 s
+inline constexpr std::size_t kClientTextBytesMax = 512;     // longer errors and client names are truncated
+inline constexpr std::size_t kBatchBytes = 1 << 20;         // of routes or endpoints in one response
+inline constexpr std::size_t kBytesPerService = 128 << 20;  // in the sessions of one caller
+inline constexpr Duration kLoadWaitMax = seconds(5);        // clients give up on a resource after 15 s
+inline constexpr Duration kAnnounceWaitMax = 2 * kLoadWaitMax;  // for a client to load new clusters
 
 // In the order of sending: a client learns of a new route before the old one's endpoints disappear.
 inline constexpr std::array<std::string_view, 4> kTypeUrls = {
@@ -66,14 +71,24 @@ class Session {
   [[nodiscard]] std::set<std::string> services() const;
   // The error of a rejection that no acknowledgment has followed; empty if there is none.
   [[nodiscard]] std::string rejection() const;
+  // From the first request that names it.
+  [[nodiscard]] const std::string& client() const { return client_; }
 
  private:
+  // The routes that a Go client uses. Empty until this stream has sent some.
+  struct ActiveRoutes {
+    Bytes body{};
+    std::set<std::string> clusters{};
+    std::set<std::string> announced{};
+    MonoTime wait_until = kNever;
+  };
   struct Subscription {
     std::optional<Resource> resource;
     std::optional<std::uint64_t> sent_hash;
     bool cached = false;  // by the client, from this stream or an earlier one
     bool changed = false;
     MonoTime wait_until = kNever;
+    ActiveRoutes active;
   };
   struct Type {
     std::map<std::string, Subscription> subscriptions;
@@ -83,9 +98,14 @@ class Session {
   };
 
   [[nodiscard]] bool is_withheld(Subscription& subscription, MonoTime now);
+  // Returns nothing if the new routes can be sent. Otherwise returns the routes to send first, or no bytes.
+  [[nodiscard]] std::optional<Bytes> announce_clusters(const std::string& name, Subscription& routes,
+                                                       MonoTime now);
   [[nodiscard]] std::optional<Bytes> respond(std::size_t type, MonoTime now);
 
   std::string caller_;
+  std::string client_;
+  Library library_ = Library::Other;
   std::array<Type, kTypeUrls.size()> types_;
   Policy policy_;
   std::size_t bytes_ = 0;

@@ -113,6 +113,15 @@ std::uint32_t add_target(Proto& assignment, const std::string& target, const End
   return priority;
 }
 
+// Nothing can listen on port 0, so calls fail as they do without endpoints. A route to kFailingCluster or a
+// drop policy would also fail the calls that wait for an instance (wait-for-ready).
+void add_unreachable_endpoint(Proto& assignment) {
+  proxy::MeshEndpoint nowhere;
+  nowhere.direct_address = {net::IpAddress::loopback(), 0};
+  nowhere.weight = 1;
+  add_localities(assignment, "no-healthy-instance", {&nowhere}, 0, 1);
+}
+
 }  // namespace
 
 Policy policy_of(const proxy::ProxySnapshot& snapshot) {
@@ -190,6 +199,7 @@ Resource Translation::endpoints(const std::string& name) && {
     if (!silent.empty()) add_localities(assignment, target.text(), silent, priority++, 1);
   }
   if (out_.gap == Gap::Failover && priority != 0) out_.gap = Gap::None;
+  if (priority == 0 && !targets.empty() && library_ == Library::Java) add_unreachable_endpoint(assignment);
   out_.body = assignment.bytes();
   return std::move(out_);
 }

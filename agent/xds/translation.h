@@ -28,6 +28,14 @@ inline constexpr std::size_t kRoutesBytesMax = 1 << 20;
 // Has no endpoints, so its calls fail immediately. Clients print the name in their errors.
 inline constexpr std::string_view kFailingCluster = "no-route:run-meshctl-explain";
 
+// The gRPC implementations whose faults the resources avoid.
+enum class Library : std::uint8_t {
+  Other,
+  Core,  // C++, Python, Ruby and PHP: expires a route's timeout 1 to 2 s early
+  Go,    // selects a new cluster before its balancer knows it
+  Java,  // keeps its endpoints after an update without any
+};
+
 // What a resource lacks because the catalog is partial or has just changed.
 enum class Gap : std::uint8_t {
   None,
@@ -42,6 +50,7 @@ struct Resource {
   // The entries of the endpoint table that it was built from. Null if there was none.
   std::map<std::string, std::shared_ptr<const proxy::ServiceEndpoints>> inputs;
   std::set<std::string> services;  // to load and keep loaded
+  std::set<std::string> clusters;  // that its routes name, except kFailingCluster
 };
 
 // A difference between what the proxy and a proxyless client do.
@@ -62,8 +71,8 @@ using Policy = std::array<std::shared_ptr<const void>, 5>;
 class Translation {
  public:
   Translation(const proxy::ProxySnapshot& snapshot, const std::string& caller,
-              std::vector<Note>* notes = nullptr)
-      : snapshot_(snapshot), caller_(caller), notes_(notes) {}
+              Library library = Library::Other, std::vector<Note>* notes = nullptr)
+      : snapshot_(snapshot), caller_(caller), library_(library), notes_(notes) {}
 
   [[nodiscard]] Resource listener(const std::string& name) &&;
   [[nodiscard]] Resource routes(const std::string& name) &&;
@@ -93,9 +102,12 @@ class Translation {
 
   const proxy::ProxySnapshot& snapshot_;
   const std::string& caller_;
+  Library library_;
   std::vector<Note>* notes_;
   Resource out_;
-  bool has_cluster_ = false;  // some route leads to a service that the caller may call
 };
+
+// Routes for a virtual host that match no call, but make the client load these clusters.
+[[nodiscard]] Bytes unmatched_routes(const std::set<std::string>& clusters);
 
 }  // namespace mesh::agent::xds

@@ -10,6 +10,7 @@ open and one when it ends.
 
 import concurrent.futures
 import json
+import signal
 import sys
 import threading
 import time
@@ -52,6 +53,7 @@ def serve(instances):
         servers.append(grpc.server(concurrent.futures.ThreadPoolExecutor(8), handlers(name.encode())))
         servers[-1].add_insecure_port(address)
         servers[-1].start()
+    signal.signal(signal.SIGTERM, lambda *_: [server.stop(grace=1) for server in servers])
     print("ready", flush=True)
     servers[0].wait_for_termination()
 

@@ -7,10 +7,13 @@ The service web runs on the agent's host, as root. Its destinations listen on th
 import collections
 import json
 import os
+import re
 import select
 import signal
+import ssl
 import subprocess
 import time
+from pathlib import Path
 
 from clustered import configure, eventually
 from harness import PYTHON, expect
@@ -19,6 +22,7 @@ from mesh import MeshHost
 
 PEER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "grpc_peer.py")
 DEBIAN_CLIENT = [PYTHON, "-B", PEER, "call"]
+LOAD = os.path.join(os.path.dirname(PEER), "xds_load.py")
 REPLY_SECONDS_MAX = 90
 INSTANCES = {"v1": ("api", 9001), "v2": ("api", 9002), "backup": ("backup", 9003), "secret": ("secret", 9004)}
 STRANGER = 4501
@@ -76,11 +80,16 @@ class Proxyless:
         self.client = None
         self.command, self.environment = None, None
         self.replaced = []
+        self.v2 = None
+
+    def serve(self, *names):
+        addresses = [f"{name}=127.0.0.1:{INSTANCES[name][1]}" for name in names]
+        return self.server.host.start([PYTHON, "-B", PEER, "serve", *addresses], f"backend-{names[0]}")
 
     def mesh(self):
         become_subreaper()
-        addresses = [f"{name}=127.0.0.1:{port}" for name, (_, port) in INSTANCES.items()]
-        backends = self.server.host.start([PYTHON, "-B", PEER, "serve", *addresses], "backends")
+        backends = self.serve("v1", "backup", "secret")
+        self.v2 = self.serve("v2")
         configure(self.server, *(
             {"name": service, "id": name, "port": port, "direct_port": port + 12000, "protocol": "grpc",
              "meta": {"version": name}, "check": {"ttl": "1h", "status": "passing"}}
@@ -96,6 +105,7 @@ class Proxyless:
         eventually("web gets its files", lambda: self.agent.host.run(command, 60, check=False)[0] == 0)
         self.agent.host.start([*command, "--watch"], "files")
         backends.read_ready_line()
+        self.v2.read_ready_line()
         return "web has a certificate and a bootstrap file"
 
     def new_client(self):
@@ -168,7 +178,7 @@ class Proxyless:
     def routes(self):
         self.use_subsets()
         self.client.reaches("UNAVAILABLE", method="Flaky", count=2)
-        # gRPC's C core expires a route's timeout about 1 s early. Slow responds after 5 s.
+        # Slow responds after 5 s.
         self.route(("Other", {"ServiceSubset": "v2"}), ("Flaky", {"NumRetries": 2}),
                    ("Slow", {"RequestTimeout": "3s"}))
         self.client.reaches("v2", method="Other")
@@ -177,6 +187,70 @@ class Proxyless:
         self.client.reaches("DEADLINE_EXCEEDED", method="Slow", count=1)
         self.delete("router", "resolver")
         return "method routes, retries and timeouts apply"
+
+    def short_timeout(self):
+        """Without a correction, grpcio expires every call of such a route immediately."""
+        self.route(("Other", {"Service": "backup", "RequestTimeout": "1s"}),
+                   ("Slow", {"RequestTimeout": "1s"}))
+        self.client.reaches("backup", method="Other")
+        self.client.reaches("DEADLINE_EXCEEDED", method="Slow", count=1)
+        self.delete("router")
+        return "a timeout of 1 s fails only slow calls"
+
+    def graceful_stop(self):
+        self.client.reaches("v1", "v2")
+        self.v2.stop(signal.SIGTERM)
+        outcomes = self.client.call(count=60)
+        expect(set(outcomes) == {"v1"}, f"{dict(outcomes)}\n{self.client.program.log_tail(5)}")
+        self.v2 = self.serve("v2")
+        self.v2.read_ready_line()
+        self.client.reaches("v1", "v2")
+        return "no call fails while an instance with a passing check is down"
+
+    def certificate_files(self):
+        """Java needs a chain without a key, and applies it only if the roots file changes too."""
+        folder = Path(self.agent.host.path("once"))
+
+        def write():
+            self.agent.host.run([self.programs.meshctl, "workload", "files", str(folder),
+                                 "--socket", self.socket], 60)
+            provider, = json.loads((folder / "grpc-bootstrap.json").read_text())[
+                "certificate_providers"].values()
+            return [Path(provider["config"][f"{name}_file"])
+                    for name in ("certificate", "private_key", "ca_certificate")]
+        chain, key, roots = files = write()
+        expect("PRIVATE KEY" not in chain.read_text(), "the certificate file contains the key")
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(chain, key)
+        expect((folder / "svid.pem").read_text() == chain.read_text() + key.read_text(), "svid.pem differs")
+        expect((folder / "bundle.pem").read_text() == roots.read_text(), "bundle.pem differs")
+        expect({file.stat().st_mode & 0o777 for file in files} == {0o600}, "a file is not private")
+        for _ in range(2):
+            before = {file.resolve(): file.stat().st_mtime_ns for file in files}
+            expect(write() == files, "the bootstrap file names other files")
+            expect(len({file.resolve().parent for file in files}) == 1, "the files are not switched together")
+            expect(all(file.stat().st_mtime_ns > max(before.values()) for file in files), "a file is stale")
+            expect(all(file.stat().st_mtime_ns == then for file, then in before.items()),
+                   "a file that was in use has changed")
+        return "the chain, key and roots are separate files that change together"
+
+    def stream_limits(self):
+        results = []
+        for mode, served_min in (("connections", 800), ("streams", 7000)):
+            load = self.agent.host.start([PYTHON, "-B", LOAD, self.socket, mode], mode)
+            result = json.loads(load.process.stdout.readline() or "{}")
+            expect(result.get("served", 0) >= served_min, f"{result}\n{load.log_tail()}")
+            status, _, message = (result["reason"] or "").partition(": ")
+            expect(status == "status 8" and "web has reached its limit" in message, result)
+            self.agent.host.run([self.programs.meshctl, "workload", "files", self.agent.host.path("once"),
+                                 "--socket", self.socket], 60)
+            report = json.loads(self.agent.ctl("doctor", "--json", check=False))
+            expect(any(one["Check"] == "library" and one["Level"] == "warning" and message in one["What"]
+                       for one in report["Findings"]), report)
+            load.stop(signal.SIGKILL)
+            eventually("the streams end", lambda: not re.search(
+                r"gRPC clients: \d\d", self.agent.ctl("doctor", "--json", check=False)))
+            results.append(f"{result['served']} {mode}")
+        return f"after {' or '.join(results)}, the error and doctor name the limit, and certificates arrive"
 
     def failover(self):
         self.use_subsets(Failover={"*": {"Targets": [{"Service": "secret"}, {"Service": "backup"}]}})

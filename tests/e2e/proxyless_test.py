@@ -4,13 +4,18 @@
 Argument: the build folder.
 """
 
+import resource
+
 from mesh import run_steps
 from proxyless import Proxyless
 
 
 class Short(Proxyless):
     def steps(self):
-        return [self.mesh, self.connect, self.health, self.split, self.hidden_services, self.diagnostics]
+        return [self.mesh, self.connect, self.health, self.split, self.hidden_services, self.diagnostics,
+                self.short_timeout, self.certificate_files, self.graceful_stop, self.stream_limits]
 
 
+# The agent's connection limit follows its descriptor limit.
+resource.setrlimit(resource.RLIMIT_NOFILE, (min(8192, resource.getrlimit(resource.RLIMIT_NOFILE)[1]),) * 2)
 run_steps("xds", 2, Short)

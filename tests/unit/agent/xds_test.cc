@@ -51,6 +51,7 @@ struct World {
   proxy::ProxySnapshot snapshot;
   Session session{"web"};
   MonoTime now{};
+  std::string client;
 
   World() {
     snapshot.datacenter = "dc1";
@@ -125,6 +126,7 @@ struct World {
     DiscoveryRequest next;
     next.type_url = kTypeUrls[type];
     next.names = std::move(names);
+    next.client = client;
     if (!acknowledged.empty()) next.nonce = text_at(acknowledged.front(), {5});
     EXPECT_FALSE(session.on_request(next));
     return poll();
@@ -322,6 +324,75 @@ TEST_CASE("the endpoints of a deleted subset stay until the xDS client has chang
   EXPECT(world.poll().empty());
 }
 
+TEST_CASE("only gRPC's C core gets a longer timeout") {
+  for (const auto& [name, expected] :
+       {std::pair{"gRPC C-core linux", "2"}, {"gRPC Go", "0"}, {"gRPC Java", "0"}}) {
+    World world;
+    world.route(R"({"Destination": {"RequestTimeout": "250ms"}})");
+    const Proto request = Proto().message(2, Proto().text(6, name)).text(3, "api").text(4, kTypeUrls[kRds]);
+    EXPECT_FALSE(world.session.on_request(*parse_request(request.bytes())));
+    const Bytes response = world.poll().at(0);
+    EXPECT_EQ(text_at(response, {2, 2, 2, 3, 2, 36, 1, 1}), expected);
+    EXPECT_EQ(text_at(response, {2, 2, 2, 3, 2, 36, 1, 2}), "250000000");
+  }
+}
+
+TEST_CASE("grpc-java gets an unreachable endpoint in place of none") {
+  World world;
+  world.client = "gRPC Java 1.85.1";
+  const auto first = world.request(kEds, {"api"});
+  EXPECT(world.request(kEds, {"api"}, first).empty());
+  SUBCASE("the last instance is unhealthy") { world.set("api", {instance(1, 0)}); }
+  SUBCASE("the service is gone") { world.remove("api"); }
+  SUBCASE("the caller is denied") { world.deny("api"); }
+  const Bytes assignment = at(world.poll().at(0), {2, 2}).at(0);
+  EXPECT_EQ(ports(assignment), "0");
+  EXPECT_EQ(text_at(assignment, {2, 2, 1, 1, 1, 2}), "127.0.0.1");
+  EXPECT_EQ(text_at(assignment, {2, 3, 1}), "1000000");  // Java skips a locality without a weight
+}
+
+TEST_CASE("grpc-go loads a new cluster before a route selects it") {
+  World world;
+  world.client = "gRPC Go 1.85.0";
+  world.set("backup", {instance(2)});
+  const auto clusters = [](const std::vector<Bytes>& sent) {
+    return text_at(sent.at(0), {2, 2, 2, 3, 2, 1});
+  };
+  EXPECT(world.request(kRds, {"api"}, world.request(kRds, {"api"})).empty());
+  EXPECT(world.request(kEds, {"api"}, world.request(kEds, {"api"})).empty());
+  world.configure(
+      R"([{"Kind": "service-resolver", "Name": "api", "Failover": {"*": {"Service": "backup"}}}])");
+  const auto announced = world.poll();
+  EXPECT_EQ(clusters(announced), "api api,backup");
+  EXPECT_EQ(text_at(announced.at(0), {2, 2, 2, 3, 1, 2}), "unmatched");
+  EXPECT(world.request(kRds, {"api"}, announced).empty());
+  SUBCASE("the routes follow the endpoints") {
+    const auto endpoints = world.request(kEds, {"api", "api,backup"});
+    REQUIRE_EQ(endpoints.size(), 1U);
+    EXPECT_EQ(text_at(endpoints[0], {4}), kTypeUrls[kEds]);
+    const auto routes = world.request(kEds, {"api", "api,backup"}, endpoints);
+    EXPECT_EQ(clusters(routes), "api,backup");
+    EXPECT(world.request(kRds, {"api"}, routes).empty());
+  }
+  SUBCASE("or the deadline") {
+    world.now = world.session.next_deadline();
+    EXPECT(world.now == MonoTime{} + kAnnounceWaitMax);
+    EXPECT_EQ(clusters(world.poll()), "api,backup");
+  }
+  SUBCASE("another change is announced too") {
+    world.route(R"({"Destination": {"Service": "backup"}})");
+    EXPECT_EQ(clusters(world.poll()), "api backup");
+  }
+  SUBCASE("an undone change is withdrawn") {
+    world.snapshot.chains = std::make_shared<proxy::ChainTable>();
+    EXPECT_EQ(clusters(world.poll()), "api");
+  }
+  SUBCASE("a denial does not wait") {
+    world.deny("api");
+    EXPECT_EQ(clusters(world.poll()), kFailingCluster);
+  }
+}
+
 TEST_CASE("an xDS session stops building resources at its memory limit") {
   World world;
   EXPECT_EQ(world.request(kEds, {"api,a", "api,b", "api,c"}).size(), 1U);
@@ -338,6 +409,7 @@ TEST_CASE("the xDS CPU budget allows a burst, then delays updates, then rejects 
   EXPECT(budget.available_at() == now);
   budget.charge(milliseconds(100), now);
   EXPECT(budget.available_at() == now + seconds(1));
+  EXPECT(budget.resume_at() == budget.available_at() + kCpuBatch * kCpuShareDivisor);
   EXPECT_FALSE(budget.is_exhausted(now));
   budget.charge(kCpuDebtMax, now);
   EXPECT(budget.is_exhausted(now));
