@@ -6,6 +6,7 @@ rate_shares = declare_dependency(link_with: rate_shares_lib, include_directories
 server_lib = static_library('server',
   'fsm/apply_token_secrets.cc',
   'fsm/apply_quotas.cc',
+  'fsm/kv_tombstones.cc',
   'state/long_keys.cc',
   'state/agent_levels.cc', 'fsm/apply_acl.cc', 'fsm/apply_catalog.cc', 'fsm/apply_config.cc', 'fsm/apply_grants.cc',
   'fsm/apply_health.cc', 'fsm/apply_intentions.cc', 'fsm/apply_kv.cc', 'fsm/apply_members.cc', 'fsm/apply_names.cc',

@@ -102,6 +102,7 @@ Result<ClusterImage> copy_as_new_cluster(const State& original, WallTime now) {
   }));
   original.catalog().name_rows().each(
       {}, [&](const Bytes& name, const model::Name&) { update_mesh_name(tx, name); });
+  drop_tombstones(tx);
   CaKey ca_key = CaKey::make();
   tx.insert(model::kTableRoots, root.row.id, root.row);
   tx.insert(model::kTableSealedKeys, root.row.id, ca_key.seal(root.row.id, root.key_pem));

@@ -104,4 +104,9 @@ inline constexpr std::uint32_t kMeshAddressDns = 0x7f800035;    // 127.128.0.53:
 inline constexpr std::uint32_t kImportedAddressFirst = 0x7fa00001;  // 127.160.0.1
 inline constexpr Duration kQuarantine = hours(30 * 24);
 
+// From kKvTombstonesLevel: stores a tombstone for each key that the transaction has deleted, or drops all at their limit.
+void record_tombstones(Transaction& tx);
+// Likewise: replaces the tombstones with one that stands for every deletion so far.
+void drop_tombstones(Transaction& tx);
+
 }  // namespace mesh::server

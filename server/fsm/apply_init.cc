@@ -83,6 +83,7 @@ Result<Applied> apply(Transaction& tx, const model::LevelRaiseCommand& body) {
     return error(Code::Conflict, "a server joined meanwhile, and has not told what it knows");
   if (body.level <= before.level) return Applied{};
   MESH_TRY_STATUS(change_cluster(tx, [&body](model::Cluster& cluster) { cluster.level = body.level; }));
+  if (tx.state().kv_tombstones().size() == 0) drop_tombstones(tx);  // the earlier deletions were not stored
   move_management_tokens(tx);
   return Applied{};
 }

@@ -63,6 +63,7 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   const model::CommandResult result = result_of(applied, index.value());
   end_broken_sessions(tx);
   if (!certain) drop_unused_token_secrets(tx);
+  record_tombstones(tx);
   advance_time(tx);
   drop_stale_restore(tx);
   remember(tx, *command, result);

@@ -47,12 +47,24 @@ Status KvTable::change(const model::RowChange& row, std::uint64_t index) {
     tombstones_.set(row.key, index);
     rows_.erase(row.key);
   }
-  if (tombstones_.size() > kTombstonesMax || tombstone_bytes_ > kTombstoneBytesMax) {
-    tombstones_.clear();
-    tombstone_bytes_ = 0;
-    floor_ = std::max(floor_, index);
-  }
+  if (tombstones_.size() > kTombstonesMax || tombstone_bytes_ > kTombstoneBytesMax) forget_deletions(index);
   return {};
+}
+
+void KvTable::loaded_at(std::uint64_t index) {
+  if (cutover_ == std::uint64_t{0}) imported_ = index;
+}
+
+void KvTable::recall_deletion(const Bytes& key, std::uint64_t index) {
+  if (index <= floor_ || rows_.find(key) != nullptr) return;
+  if (tombstones_.find(key) == nullptr) tombstone_bytes_ += key.size();
+  tombstones_.set(key, index);
+}
+
+void KvTable::forget_deletions(std::uint64_t index) {
+  tombstones_.clear();
+  tombstone_bytes_ = 0;
+  floor_ = std::max(floor_, index);
 }
 
 void KvTable::note_holder(const Bytes& key, ByteView before, ByteView after) {

@@ -28,7 +28,11 @@ class KvTable {
   // Errors: Corrupt (row); nothing is changed then.
   [[nodiscard]] Status change(const model::RowChange& row, std::uint64_t index);
   // All rows so far came from a snapshot of `index`.
-  void loaded_at(std::uint64_t index) { floor_ = index == 0 ? 1 : index; }
+  void loaded_at(std::uint64_t index);
+  // A deletion from before that snapshot.
+  void recall_deletion(const Bytes& key, std::uint64_t index);
+  // Any key may have been deleted up to `index`.
+  void forget_deletions(std::uint64_t index);
   // The last restore of a saved state: rows with older indexes may have come by it, so every index is at least this.
   void restored_at(std::uint64_t index) { restored_ = index; }
   // A migration from Consul has begun; `cutover_index` is 0 until it ends.

@@ -7,6 +7,7 @@ namespace mesh::server {
 MESH_MESSAGE_TABLE(Clock, MESH_CLOCK_FIELDS)
 MESH_MESSAGE_TABLE(RestoreChunk, MESH_RESTORE_CHUNK_FIELDS)
 MESH_MESSAGE_TABLE(StagedImport, MESH_STAGED_IMPORT_FIELDS)
+MESH_MESSAGE_TABLE(KvTombstone, MESH_KV_TOMBSTONE_FIELDS)
 MESH_MESSAGE_TABLE(TokenSecret, MESH_TOKEN_SECRET_FIELDS)
 
 Bytes staged_import_key(std::string_view alias, std::uint32_t sequence) {
@@ -27,6 +28,7 @@ Bytes key_of(const model::QuotaRow& row) { return row.key; }
 Bytes key_of(const model::Member& member) { return member.node_id.text(); }
 Bytes key_of(const model::Leaf& leaf) { return model::leaf_key(leaf.not_after, leaf.serial); }
 
+Bytes key_of(const KvTombstone& tombstone) { return tombstone.key; }
 Bytes key_of(const model::LockDelay& delay) { return delay.key; }
 Bytes key_of(const StagedImport& batch) { return staged_import_key(batch.peer, batch.sequence); }
 
@@ -109,6 +111,8 @@ Status State::change_table(const model::RowChange& row, std::uint64_t index) {
       return change_in(token_secrets_, row);
     case model::kTableQuotas.value():
       return change_in(quotas_, row);
+    case model::kTableKvTombstones.value():
+      return change_tombstone(row);
     default:
       return error(Code::Unsupported, "table {} is of a later release", row.table_id.value());
   }
@@ -127,6 +131,15 @@ Status State::change_in(model::RowTable<T>& table, const model::RowChange& row) 
   MESH_TRY(prepared, read_row<T>(row));
   const auto change = table.put(row.key, std::move(prepared));
   if (!change.same) own_hash_ += change.hash_added;
+  return {};
+}
+
+Status State::change_tombstone(const model::RowChange& row) {
+  const bool existed = kv_tombstones_.find(row.key) != nullptr;
+  MESH_TRY_STATUS(change_in(kv_tombstones_, row));
+  if (existed) kv_tombstone_bytes_ -= row.key.size();
+  if (row.value) kv_tombstone_bytes_ += row.key.size();
+  if (row.value && row.key.empty()) kv_.forget_deletions(kv_tombstones_.find(row.key)->index);
   return {};
 }
 
@@ -191,6 +204,7 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
   model::next_rows(token_secrets_, model::kTableTokenSecrets, cursor, bytes_max, out);
   catalog_.append_rows(cursor, bytes_max, out);
   model::next_rows(quotas_, model::kTableQuotas, cursor, bytes_max, out);
+  model::next_rows(kv_tombstones_, model::kTableKvTombstones, cursor, bytes_max, out);
   cursor.done = cursor.table > model::kTableLast;
   return out;
 }
@@ -198,6 +212,8 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
 void State::loaded_at(std::uint64_t index) {
   catalog_.loaded_at(index);
   kv_.loaded_at(index);
+  if (catalog_.cluster() == nullptr || catalog_.cluster()->level < kKvTombstonesLevel) kv_.forget_deletions(index);
+  kv_tombstones_.each({}, [this](const Bytes& key, const KvTombstone& tombstone) { kv_.recall_deletion(key, tombstone.index); });
   sessions_.loaded_at(index);
 }
 

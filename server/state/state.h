@@ -69,6 +69,15 @@ struct TokenSecret {
   MESH_MESSAGE(TokenSecret, MESH_TOKEN_SECRET_FIELDS)
 };
 
+// The last deletion of a key. The row with the empty key stands for all deletions up to its index.
+#define MESH_KV_TOMBSTONE_FIELDS(F)       \
+  F(1, Bytes, key, "Key", "", kBytes)     \
+  F(2, std::uint64_t, index, "Index", "of the deletion")
+struct KvTombstone {
+  MESH_MESSAGE(KvTombstone, MESH_KV_TOMBSTONE_FIELDS)
+};
+inline constexpr std::uint32_t kKvTombstonesLevel = 5;
+
 class State {
  public:
   State() = default;
@@ -85,6 +94,8 @@ class State {
   [[nodiscard]] const model::Catalog& catalog() const { return catalog_; }
   [[nodiscard]] model::Catalog& catalog() { return catalog_; }
   [[nodiscard]] const KvTable& kv() const { return kv_; }
+  [[nodiscard]] const model::RowTable<KvTombstone>& kv_tombstones() const { return kv_tombstones_; }
+  [[nodiscard]] std::size_t kv_tombstone_bytes() const { return kv_tombstone_bytes_; }  // of their keys
   [[nodiscard]] const SessionTable& sessions() const { return sessions_; }
   [[nodiscard]] const model::RowTable<model::LockDelay>& lock_delays() const { return lock_delays_; }  // by key
   [[nodiscard]] WallTime time() const;  // command time
@@ -139,11 +150,14 @@ class State {
   Status change_table(const model::RowChange& row, std::uint64_t index);
   void count_agent(const model::Member* member, int step);
   Status change_catalog(const model::RowChange& row, std::uint64_t index);
+  Status change_tombstone(const model::RowChange& row);
   Status change_member(const model::RowChange& row);
 
   const MessageTable* entry_table_ = &model::ConfigEntry::table();
   model::Catalog catalog_;
   KvTable kv_;
+  model::RowTable<KvTombstone> kv_tombstones_;
+  std::size_t kv_tombstone_bytes_ = 0;
   SessionTable sessions_;
   model::RowTable<model::LockDelay> lock_delays_;
   RequestTable requests_;
