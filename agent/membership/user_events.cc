@@ -53,6 +53,11 @@ bool is_meant(const gossip::UserEvent& event, const LocalState& node) {
   return false;
 }
 
+std::uint64_t listed_event_time(const gossip::UserEvent& event, std::uint64_t previous) {
+  constexpr std::uint64_t kEpochSeconds = 1'767'225'600;  // the start of 2026, which lasts until 2094
+  return std::max(previous + 1, std::max(event.ltime / 1000, kEpochSeconds) - kEpochSeconds);
+}
+
 std::uint64_t event_index(const gossip::UserEvent& event) {
   const auto id = Uuid::parse(event.id);
   if (!id.ok()) return 0;

@@ -24,6 +24,10 @@ using UserEventsPtr = std::shared_ptr<const std::vector<gossip::UserEvent>>;
 
 [[nodiscard]] bool is_meant(const gossip::UserEvent& event, const LocalState& node);
 
+// The LTime that the API shows. Java clients read it into 32 bits, which gossip's milliseconds exceed. It is above
+// `previous`, that of the last listed event, and it keeps growing across restarts.
+[[nodiscard]] std::uint64_t listed_event_time(const gossip::UserEvent& event, std::uint64_t previous);
+
 // Consul's: its clients compute it from the event's id, too.
 [[nodiscard]] std::uint64_t event_index(const gossip::UserEvent& event);
 

@@ -83,7 +83,7 @@ MESH_ENUM(AclKind, std::uint8_t, MESH_ACL_KIND_VALUES)
   F(3, std::string, name, "Name", "of a policy, role or auth method; unique", kOmitEmpty)                              \
   F(4, std::string, description, "Description", "for people")                                                          \
   F(5, std::string, text, "Rules", "of a policy: HCL or JSON", kOmitEmpty)                                             \
-  F(6, ListOf<std::string>, datacenters, "Datacenters", "where a policy counts; none: everywhere", kOmitEmpty | kConsulSecurity) \
+  F(6, ListOf<std::string>, datacenters, "Datacenters|ValidDatacenters", "where a policy counts; none: everywhere", kOmitEmpty | kConsulSecurity) \
   F(7, ListOf<AclLink>, policies, "Policies", "of a token or role", kOmitEmpty)                                        \
   F(8, ListOf<AclLink>, roles, "Roles", "of a token", kOmitEmpty)                                                      \
   F(9, ListOf<AclServiceIdentity>, services, "ServiceIdentities", "of a token or role", kOmitEmpty)                    \

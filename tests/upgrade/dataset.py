@@ -112,6 +112,8 @@ def differences(old, new, where=""):
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         for index, pair in enumerate(zip(old, new)):
             yield from differences(*pair, f"{where}[{index}]")
+    elif where.endswith(" TaggedAddresses") and (old, new) == ({}, None):
+        return  # as in Consul, for Java clients; see the changelog
     elif old != new:
         yield f"{where}: {old!r} became {new!r}"
 

@@ -60,6 +60,8 @@ void write_acl_members(JsonWriter& out, const model::Catalog& catalog, const Acl
   if (object.kind == AclKind::Policy && object.text.empty()) write_text(out, "Rules", "");
   Bytes hash;
   append_be64(hash, xxh3_64(to_json(object)));
+  if (object.kind == AclKind::Token && object.created_at == WallTime())  // Java clients require one, also of the anonymous token
+    object.created_at = std::max(catalog.cluster() != nullptr ? catalog.cluster()->created_at : WallTime(), WallTime(seconds(1)));
   if (const auto method = std::exchange(object.method, {})) {
     UniqueFunction<void(std::string_view)> write_secret;
     if (reading != nullptr && catalog.has_readable_secrets())

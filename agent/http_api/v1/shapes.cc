@@ -121,7 +121,12 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view, Rea
   write_text(out, "Address", node.address);
   write_text(out, "Datacenter", peer.alias.empty() ? std::string_view(node.datacenter) : peer.alias);
   write_peer_name(out, peer);
-  write_pairs(out, "TaggedAddresses", node.tagged_addresses);
+  if (node.tagged_addresses.empty()) {  // Java clients require `wan` in an object
+    out.key("TaggedAddresses");
+    out.null();
+  } else {
+    write_pairs(out, "TaggedAddresses", node.tagged_addresses);
+  }
   write_pairs(out, "NodeMeta", node.meta);
   write_text(out, "ServiceKind", enum_text(instance.kind));
   write_text(out, "ServiceID", instance.id);
