@@ -87,14 +87,15 @@ Agent::~Agent() {
   if (cache_) cache_->flush();
 }
 
-Status Agent::start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks) {
-  MESH_TRY(configured, apply_local_config({local_, {}}, services, checks, servers_now()));
+Status Agent::start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks,
+                    const std::vector<model::ServiceDefinition>& settings) {
+  MESH_TRY(configured, apply_local_config({local_, {}}, services, checks, servers_now(), settings));
   local_ = std::move(configured.state);
   drop_legacy_sidecar_targets(options_, local_);
   own_checks_ = std::move(configured.check_ids);
   if (disk_) restore();
   if (local_.has_sidecar_port_conflict()) {  // a configured sidecar was assigned the port of a restored one
-    MESH_TRY(reassigned, prepare_reload(services, checks));
+    MESH_TRY(reassigned, prepare_reload(services, checks, settings));
     local_ = std::move(reassigned.state);
     drop_legacy_sidecar_targets(options_, local_);
   }
@@ -180,7 +181,7 @@ void Agent::register_service(const AgentControl::ServiceRegistration& registrati
         registered(add_service(registration, names), std::move(reply));
       },
       [this, known] {
-        for (const auto& [id, service] : local_.services()) known->users[service.instance.process->user] = users_[service.instance.process->user];
+        for (const LocalService* holder : local_.claim_holders()) known->users[holder->instance.process->user] = users_[holder->instance.process->user];
         return true;
       });
 }
@@ -279,8 +280,9 @@ void Agent::leave(AgentControl::Done done) {
 }
 
 Result<LocalConfig> Agent::prepare_reload(const std::vector<model::ServiceDefinition>& services,
-                                          const std::vector<model::CheckDefinition>& checks) const {
-  return apply_local_config({local_, own_checks_}, services, checks, servers_now());
+                                          const std::vector<model::CheckDefinition>& checks,
+                                          const std::vector<model::ServiceDefinition>& settings) const {
+  return apply_local_config({local_, own_checks_}, services, checks, servers_now(), settings);
 }
 
 void Agent::set_check_tls(const model::Config::CheckTls& settings) {
@@ -483,7 +485,8 @@ void Agent::hear_event(const gossip::UserEvent& event) {
   auto events = std::make_shared<std::vector<gossip::UserEvent>>();
   if (user_events_ != nullptr) *events = *user_events_;
   if (events->size() >= gossip::kEventsKept) events->erase(events->begin());
-  events->push_back(event);
+  const std::uint64_t time = listed_event_time(event, events->empty() ? 0 : events->back().ltime);
+  events->emplace_back(event).ltime = time;
   user_events_ = std::move(events);
   publish();
 }

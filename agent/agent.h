@@ -85,7 +85,8 @@ class Agent {
 
   // Loads what was kept (blocks), subscribes and registers this node with the configured services and further checks. One that the node may
   // not run is left out and logged. Errors: a service that cannot be registered.
-  Status start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks = {});
+  Status start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks = {},
+               const std::vector<model::ServiceDefinition>& settings = {});
 
   // The requests of control.h, on the agent loop.
   void register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done);
@@ -99,7 +100,8 @@ class Agent {
   // A reload has two steps, called in the same loop iteration. The first changes nothing, and fails if a
   // service or check cannot be registered.
   [[nodiscard]] Result<LocalConfig> prepare_reload(const std::vector<model::ServiceDefinition>& services,
-                                                   const std::vector<model::CheckDefinition>& checks) const;
+                                                   const std::vector<model::CheckDefinition>& checks,
+                                                   const std::vector<model::ServiceDefinition>& settings = {}) const;
   void commit_reload(LocalConfig prepared, model::ScriptChecks scripts);
   void set_check_tls(const model::Config::CheckTls& settings);
 

@@ -40,7 +40,9 @@ std::set<TlsPaths> configured_tls_paths(const model::Config& config) {
     if (!client.ca.empty()) files.insert({client.ca, {}});
     if (!client.key.empty()) files.insert({client.certificate, client.key});
   }
-  for (const model::ServiceDefinition& service : config.services) {
+  std::vector<model::ServiceDefinition> services = config.services;
+  services.insert(services.end(), config.service_settings.begin(), config.service_settings.end());
+  for (const model::ServiceDefinition& service : services) {
     if (service.tls != model::ServiceTls{}) files.insert({service.tls.ca, {}});
     for (const model::Ingress& ingress : service.ingress) {
       add(ingress.tls);

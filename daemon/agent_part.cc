@@ -148,7 +148,7 @@ Status AgentPart::open_gossip() {
 
 Status AgentPart::start() {
   open_containers();
-  MESH_TRY_STATUS(agent_->start(options_.config.services, options_.config.checks));
+  MESH_TRY_STATUS(agent_->start(options_.config.services, options_.config.checks, options_.config.service_settings));
   api_.start();  // now it knows the catalog of the last run: nobody is told that there is none
   if (!options_.membership) return {};
   gossip_->join();
@@ -264,7 +264,7 @@ void AgentPart::flush_api(UniqueFunction<void()> done) {
 }
 
 Result<AgentPart::PreparedReload> AgentPart::prepare_reload(model::Config config) const {
-  MESH_TRY(local, agent_->prepare_reload(config.services, config.checks));
+  MESH_TRY(local, agent_->prepare_reload(config.services, config.checks, config.service_settings));
   MESH_TRY(api_changes, api_.prepare_reload(options_.config, config));
   MapOf<std::string> meta = builtin_meta_;
   meta.insert(config.meta.begin(), config.meta.end());
@@ -288,6 +288,7 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   options_.config.tokens = config.tokens;
   // The doctor compares the files on disk with these.
   options_.config.services = config.services;
+  options_.config.service_settings = config.service_settings;
   options_.config.checks = config.checks;
   options_.config.https = config.https;
   options_.config.check_tls = config.check_tls;

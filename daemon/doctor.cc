@@ -92,6 +92,15 @@ bool is_closed_service(const agent::LocalState& local, const net::Address& at) {
   return false;
 }
 
+// A registration closes a port that its file does not list only once the listener is known to be the application's.
+bool is_unverified_port(const agent::LocalState& local, const agent::LocalService& service, std::uint16_t port) {
+  if (!service.settings) return false;
+  const model::ServiceDefinition& given = service.settings->given;
+  const auto found = local.found_addresses()->find(service.instance.id);
+  return given.port != port && std::ranges::count(given.ports, port, &model::ServicePort::port) == 0 &&
+         (found == local.found_addresses()->end() || !found->second.own_ports.contains(port));
+}
+
 void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
   const auto own = net::IpAddress::parse(from.view.local.node().address);
   if (!own.ok() || own->is_loopback()) return;
@@ -105,6 +114,8 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
       const net::IpAddress ip = declared.ok() && foreign.contains({*own, port.port}) ? *declared : *own;
       to.exposures.push_back({.id = id, .where = {ip, port.port}, .exposure = service.instance.exposure,
                               .unguarded = why_unguarded(*from.mesh->steering(), port.port, service.instance.exposure)});
+      if (!to.exposures.back().unguarded.empty() && is_unverified_port(from.view.local, service, port.port))
+        to.exposures.back().unguarded = "its file does not list this port, and no process that matches its process rule listens there";
       for (const net::Address& at : foreign)
         if (at.port == port.port && !from.mesh->steering()->has_guard_override(at) && !is_closed_service(from.view.local, at))
           to.exposures.back().bystanders.push_back(at.to_string());

@@ -2,14 +2,18 @@
 
 #include <filesystem>
 
+#include "agent/state/local_config.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/capture_list.h"
+#include "net/host/cgroup_tree.h"
 
 namespace mesh::daemon {
 
 SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const model::Config& config,
-                                 proxy::Proxy& proxy, agent::SnapshotBuilder& builder, Dns dns)
-    : builder_(builder),
+                                 proxy::Proxy& proxy, agent::DatagramQueue& datagrams,
+                                 agent::SnapshotBuilder& builder, Dns dns)
+    : datagrams_(datagrams),
+      builder_(builder),
       uses_helper_(!config.containers_only),
       dns_(dns.sockets),
       egress_(metrics),
@@ -17,12 +21,14 @@ SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const
                      .on_dns_answers = std::move(dns.on_answers),
                      .on_egress =
                          [this, &loop](const steer::EgressReport& report) {
+                           count_lost_datagrams(report);
                            egress_.take(report, loop.now());
                            helper_has_rules_ = !report.no_rules;
                            update_rules();
-                         }}),
+                         },
+                     .on_senders = [this](std::vector<UniqueFd> received) { take_senders(std::move(received)); }}),
       registered_(loop, metrics, config.run_dir) {
-  registered_.configure(config.services);
+  SteeringService::reload(config);
   if (!uses_helper_) return;
   const auto ipv6_port = proxy.listen_ipv6();
   if (!ipv6_port.ok()) LOG_DEBUG("nftables cannot capture IPv6 connections", {"cause", ipv6_port.error()});
@@ -32,6 +38,21 @@ SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const
   std::error_code failure;
   helper_has_rules_ = std::filesystem::file_size(steer::kDefaultListPath, failure) != 0 && !failure;
   registered_.set_has_rules(helper_has_rules_);
+}
+
+void SteeringService::reload(const model::Config& config) {
+  closed_services_ = config.services;
+  closed_settings_ = config.service_settings;
+  for (auto* list : {&closed_services_, &closed_settings_})
+    std::erase_if(*list, [](const auto& one) { return one.exposure == model::Exposure::Open; });
+  registered_.configure(agent::guarded_services(closed_services_, closed_settings_, *found_),
+                        !closed_settings_.empty());
+}
+
+void SteeringService::set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found) {
+  if (std::exchange(found_, found) == found) return;
+  registered_.set_found_addresses(found);
+  registered_.configure(agent::guarded_services(closed_services_, closed_settings_, *found_));
 }
 
 void SteeringService::set_container_capture(bool captures) {
@@ -48,6 +69,31 @@ void SteeringService::request_client_table(const agent::AgentView& view) {
   for (const auto& [id, service] : view.local.services())
     if (agent::preserves_client_ip(service, view.catalog).value_or(false))
       return client_.request_client_table();
+}
+
+// The records stay valid without the helper, since their keys are never reused.
+void SteeringService::take_senders(std::vector<UniqueFd> descriptors) {
+  if (descriptors.empty()) return datagrams_.attach(nullptr);
+  const Status mapped = net::set_sender_records({.callers = descriptors[steer::kCallerTable].get(),
+                                                 .cgroup_paths = descriptors[steer::kCgroupTable].get(),
+                                                 .cgroup_root = net::CgroupTree::find_root().value_or("")});
+  if (!mapped.ok()) LOG_WARN("callers that have exited cannot be identified", {"cause", mapped.error()});
+  datagrams_.attach(std::make_shared<const agent::DatagramSockets>(
+      agent::DatagramSockets{.queue = std::move(descriptors[steer::kUdpQueue]),
+                             .sink = std::move(descriptors[steer::kUdpSink]),
+                             .replies = std::move(descriptors[steer::kUdpReplies])}));
+}
+
+// A new helper counts from zero.
+void SteeringService::count_lost_datagrams(const steer::EgressReport& report) {
+  const std::uint64_t before = egress().udp_drops.lost;
+  const std::uint64_t now = report.udp_drops.lost;
+  if (now != before) datagrams_.add_lost(now > before ? now - before : now);
+}
+
+agent::UdpSenderFact SteeringService::udp_sender_fact() const {
+  if (!egress().udp_drops_recent) return {};
+  return {.refused = egress().udp_drops.refused, .lost = egress().udp_drops.lost, .failure = state().answer.senders_failure};
 }
 
 void SteeringService::update_rules() {

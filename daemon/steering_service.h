@@ -1,6 +1,7 @@
 // Passes the proxy's listeners and the registered addresses to meshd-steer, and logs its egress reports.
 #pragma once
 
+#include "agent/callers/datagram_queue.h"
 #include "agent/capture/registered_writer.h"
 #include "agent/dns/server.h"
 #include "agent/doctor/facts.h"
@@ -20,18 +21,19 @@ class SteeringService final : public agent::SnapshotSource {
   };
   // REQUIRES that the proxy's workers have not started.
   SteeringService(net::Loop& loop, MetricRegistry& metrics, const model::Config& config, proxy::Proxy& proxy,
-                  agent::SnapshotBuilder& builder, Dns dns);
+                  agent::DatagramQueue& datagrams, agent::SnapshotBuilder& builder, Dns dns);
 
   void update(const agent::AgentView& view) override {
-    registered_.set_found_addresses(view.local.found_addresses());
+    set_found_addresses(view.local.found_addresses());
     if (view.replica_ready) registered_.update(view);
     request_client_table(view);
   }
   void contribute(agent::ProxyFeedInput&, proxy::SourcedParts& parts) const override {
     parts.registered = registered_.addresses();
   }
-  void reload(const model::Config& config) override { registered_.configure(config.services); }
+  void reload(const model::Config& config) override;
   void add_facts(agent::DoctorFacts& facts) const override {
+    facts.udp_senders = udp_sender_fact();
     facts.captures = helper_has_rules_ || containers_capture_;
     facts.redirects = (helper_has_rules_ && !egress().no_captures) || containers_capture_;
   }
@@ -55,9 +57,14 @@ class SteeringService final : public agent::SnapshotSource {
   [[nodiscard]] const steer::EgressReport& egress() const { return egress_.last(); }
 
  private:
+  void set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found);
   void update_rules();
+  void take_senders(std::vector<UniqueFd> descriptors);
+  void count_lost_datagrams(const steer::EgressReport& report);
+  [[nodiscard]] agent::UdpSenderFact udp_sender_fact() const;
   void request_client_table(const agent::AgentView& view);
 
+  agent::DatagramQueue& datagrams_;
   agent::SnapshotBuilder& builder_;
   const bool uses_helper_;
   bool helper_has_rules_ = false;
@@ -68,6 +75,10 @@ class SteeringService final : public agent::SnapshotSource {
   EgressLog egress_;
   SteerClient client_;
   RegisteredWriter registered_;
+  std::vector<model::ServiceDefinition> closed_services_,
+      closed_settings_;  // of the files; those with an exposure
+  std::shared_ptr<const agent::AddressesByInstance> found_ =
+      std::make_shared<const agent::AddressesByInstance>();
 };
 
 }  // namespace mesh::daemon

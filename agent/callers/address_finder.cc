@@ -63,4 +63,15 @@ void find_addresses(const DeclaredAddresses& declared, const PortListeners& list
   }
 }
 
+void find_port_ranges(const model::PortRanges& declared, const std::set<std::uint16_t>& own,
+                      const std::set<std::uint16_t>& others, FoundAddresses& found) {
+  found.ranges = declared;
+  for (const std::uint16_t port : others)
+    if (!own.contains(port) && found.ranges.size() < model::kReportedRangesMax)
+      model::remove_port(found.ranges, port);
+  for (const std::uint16_t port : own)
+    if (model::in_ranges(declared, port) && found.range_listeners.size() < kRangeListenersMax)
+      found.range_listeners.insert(port);
+}
+
 }  // namespace mesh::agent

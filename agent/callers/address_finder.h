@@ -13,6 +13,7 @@
 namespace mesh::agent {
 
 inline constexpr std::size_t kSecondaryAddressesMax = 64;  // pairs of address and port, per instance
+inline constexpr std::size_t kRangeListenersMax = 64;      // per instance
 
 // What a definition specifies about the instance's addresses.
 struct DeclaredAddresses {
@@ -43,5 +44,9 @@ struct PortListeners {
 // Adds the port's addresses to `found`. While the service does not listen, those in `before` stay secondary.
 void find_addresses(const DeclaredAddresses& declared, const PortListeners& listeners,
                     const FoundAddresses& before, FoundAddresses& found);
+
+// Sets found.ranges and found.range_listeners. The arguments are the ports of lasting non-loopback listeners.
+void find_port_ranges(const model::PortRanges& declared, const std::set<std::uint16_t>& own,
+                      const std::set<std::uint16_t>& others, FoundAddresses& found);
 
 }  // namespace mesh::agent

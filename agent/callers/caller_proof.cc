@@ -3,6 +3,7 @@
 #include "base/telemetry/log.h"
 #include "net/host/cgroup_tree.h"
 #include "net/host/original_destination.h"
+#include "net/host/sender_records.h"
 #include "net/socket/tcp.h"
 
 namespace mesh::daemon {
@@ -18,6 +19,7 @@ Result<std::unique_ptr<KernelCallerProof>> KernelCallerProof::open(std::span<net
 
 proxy::CallerFacts KernelCallerProof::ask(const net::Stream& accepted, const net::Endpoint& dialled) const {
   if (accepted.local().is_unix()) return proxy::SocketCallerProof().ask(accepted, dialled);
+  if (const auto recorded = net::recorded_caller(accepted.descriptor())) return {.uid = recorded->uid, .cgroup = recorded->cgroup};
   const auto owner = owners_.find(&accepted.loop());
   if (owner == owners_.end()) return {};
   const net::Address& peer = accepted.remote().address();

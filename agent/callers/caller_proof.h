@@ -1,5 +1,5 @@
-// What the kernel says of the local programs that connect to the data plane: SO_PEERCRED for unix sockets, sock_diag for
-// TCP. One netlink socket per worker, opened at the start.
+// What the kernel says of the local programs that connect to the data plane: SO_PEERCRED for unix sockets. For TCP,
+// the record that meshd-steer made at connect(), or else sock_diag. One netlink socket per worker, opened at the start.
 //
 // Thread: made by the main thread before the workers run; ask() on the accepted stream's own loop.
 #pragma once

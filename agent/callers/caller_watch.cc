@@ -15,6 +15,8 @@ namespace mesh::agent {
 
 namespace {
 
+constexpr std::string_view kManagementTag = "management";  // Spring Cloud Consul's default
+
 // The ports on which a listener on ::1 may be another service, or one of the agent's own.
 std::set<std::uint16_t> declared_ipv6_ports(const LocalState& local) {
   std::set<std::uint16_t> ports;
@@ -38,6 +40,17 @@ std::optional<net::IpAddress> listening_ip(const LocalState& local, const std::s
   return own.empty() ? std::nullopt : dial_ip(own);
 }
 
+// An application calls other services before it registers, and after it has deregistered.
+void add_reserved_processes(const LocalState& local, std::vector<ServiceProcess>& all) {
+  for (const LocalService& reservation : local.reservations()) {
+    ServiceProcess one{"settings of " + reservation.instance.name, model::fold_name(reservation.instance.name), reservation.instance.process, {}};
+    one.library_mode = reservation.library_mode;
+    one.is_management = one.service.ends_with(fmt::format("-{}", kManagementTag));
+    const auto is_same = [&one](const ServiceProcess& other) { return other.service == one.service && other.rule == one.rule; };
+    if (reservation.has_process_rule() && std::ranges::none_of(all, is_same)) all.push_back(std::move(one));
+  }
+}
+
 std::vector<ServiceProcess> processes_of(const LocalState& local, const model::Catalog& catalog) {
   const std::set<std::uint16_t> declared = declared_ipv6_ports(local);
   const ClosedPorts closed(local, catalog);
@@ -46,6 +59,7 @@ std::vector<ServiceProcess> processes_of(const LocalState& local, const model::C
     if (service.in_namespace) continue;  // a host process on the same port must not get its identity
     ServiceProcess one{id, model::fold_name(service.instance.name), service.instance.process, {}};
     one.library_mode = service.library_mode;
+    one.ranges = service.ranges;
     if (const auto ip = listening_ip(local, service.instance.address, catalog.instance(local.node().id, id)))
       for (const model::ServicePort& port : service.instance.ports) one.listens.push_back({*ip, port.port});
     if (service.sidecar_target) {  // counts only while nothing listens on the registered address
@@ -70,12 +84,15 @@ std::vector<ServiceProcess> processes_of(const LocalState& local, const model::C
       const std::string resolved = local.host_address(service.instance.address, catalog.instance(local.node().id, id));
       one.addresses = declared_addresses(local.node(), service.instance, resolved.empty() || resolved.starts_with("127.") ? service.instance.address : resolved);
     }
-    one.except_uids = service.claims.except_users;
+    if (!service.has_file_rule() || service.source == Source::File) one.except_uids = service.claims.except_users;
+    one.closes_own_ports = service.settings && service.has_file_rule() && service.instance.exposure != model::Exposure::Open;
+    one.is_management = std::ranges::count(service.instance.tags, kManagementTag) != 0;
     // Equal rules from files and operators stay ambiguous.
-    if (service.source == Source::Api && one.rule != model::ProcessMatch{} && std::ranges::count(service.claims.approved, model::kAnyService) == 0)
+    if (!service.has_file_rule() && one.rule != model::ProcessMatch{} && std::ranges::count(service.claims.approved, model::kAnyService) == 0)
       one.since = service.held_since(kProcessClaimKey);
     all.push_back(std::move(one));
   }
+  add_reserved_processes(local, all);
   return all;
 }
 
@@ -143,7 +160,7 @@ void CallerWatch::look() {
 void CallerWatch::found(FoundRules found) {
   looking_ = false;
   if (std::exchange(again_, false)) look();
-  else if (!services_.empty()) timer_.start_after(kLookInterval);
+  else if (!services_.empty() || !found.addresses.empty()) timer_.start_after(kLookInterval);
   tell(found.notes);
   for (const std::string& failure : found.account_failures)
     if (!account_failures_.contains(failure))

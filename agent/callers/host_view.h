@@ -39,6 +39,7 @@ class HostView {
   // The first kHostAddressesMax that are not link-local.
   [[nodiscard]] virtual std::vector<net::AssignedAddress> addresses() = 0;
   [[nodiscard]] virtual std::vector<AddressListener> listeners_on(std::uint16_t port, const std::vector<net::AssignedAddress>& addresses) = 0;
+  [[nodiscard]] virtual Result<std::vector<net::SocketEntry>> listeners() = 0;  // TCP
   [[nodiscard]] virtual net::CgroupTree cgroups() = 0;
 };
 
@@ -54,6 +55,7 @@ class KernelHostView final : public HostView {
   [[nodiscard]] Result<net::SocketFacts> listener_at(const net::Address& where) override;
   [[nodiscard]] std::vector<net::AssignedAddress> addresses() override;
   [[nodiscard]] std::vector<AddressListener> listeners_on(std::uint16_t port, const std::vector<net::AssignedAddress>& addresses) override;
+  [[nodiscard]] Result<std::vector<net::SocketEntry>> listeners() override { return sockets_.listeners(); }
   [[nodiscard]] net::CgroupTree cgroups() override;
 
  private:

@@ -124,26 +124,32 @@ struct RuleFinder::Round {
   std::vector<std::string> guarded;
   proxy::InstancePorts on_ipv6_loopback;
   std::map<std::string, CallerNote> notes;
-  std::map<std::string, proxy::ProcessRule> written;  // of the services that track addresses, by instance ID
+  std::map<std::string, proxy::ProcessRule> written;  // by instance ID
 };
 
 FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
   Round round(*host_);
   std::set<std::string> ids;
-  for (const ServiceProcess& service : services) {
-    ids.insert(service.id);
-    if (has_rule(service)) {
-      find_written(round, service);
-      continue;
+  for (const bool management : {false, true})
+    for (const ServiceProcess& service : services) {
+      if (service.is_management != management) continue;
+      ids.insert(service.id);
+      const bool is_part = management && belongs_to_application(round, service, services);
+      if (is_part) management_.insert(service.id);
+      else management_.erase(service.id);
+      if (has_rule(service)) {
+        find_written(round, service);
+        continue;
+      }
+      find_ipv6_by_history(round, service);
+      if (service.infer && !is_part) look_at_listener(round, service);
     }
-    find_ipv6_by_history(round, service);
-    if (service.infer) look_at_listener(round, service);
-  }
+  std::erase_if(management_, [&](const std::string& id) { return !ids.contains(id); });
   round.drop_later_rules();
   std::erase_if(loopback_, [&](const auto& known) { return !ids.contains(known.first); });
   std::erase_if(listeners_, [&](const auto& known) { return !ids.contains(known.first); });
   for (const ServiceProcess& service : services)
-    if (!has_rule(service) && service.infer) find_default(round, service);
+    if (!has_rule(service) && service.infer && !management_.contains(service.id)) find_default(round, service);
   std::erase_if(units_, [&](const auto& known) { return !round.services_of_unit.contains(known.first); });
   FoundRules found{std::make_shared<const proxy::ProcessRules>(std::move(round.rules), std::move(round.guarded),
                                                                round.tree ? round.tree->ids() : std::vector<std::uint64_t>(),
@@ -152,7 +158,9 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
   for (const ServiceProcess& service : services) find_accounts(*host_, service, found);
   for (const ServiceProcess& service : services)
     if (service.addresses) found.addresses[service.id] = addresses_of(round, service, *found.rules);
+  find_ranges(round, services, found.addresses);
   addresses_ = found.addresses;
+  find_own_ports(round, services, found.addresses);
   return found;
 }
 
@@ -199,7 +207,8 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
   }
   if (!is_template) rule.rank = rank_of(below_root(round, rule), rule.uid.has_value(), true);
   find_ipv6_by_rule(round, service, rule);
-  if (service.addresses) round.written[service.id] = rule;
+  round.written[service.id] = rule;
+  if (management_.contains(service.id)) return;  // an equal rule would make the application's ambiguous
   round.rules.push_back(std::move(rule));
   round.since.push_back(service.since);
 }
@@ -263,7 +272,65 @@ FoundAddresses RuleFinder::addresses_of(Round& round, const ServiceProcess& serv
   return found;
 }
 
+// A registered port stays closed while nothing listens there, so that a restart of the application does not open it.
+void RuleFinder::find_own_ports(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found) {
+  auto before = std::exchange(own_ports_, {});
+  for (const ServiceProcess& service : services) {
+    const auto rule = round.written.find(service.id);
+    if (!service.closes_own_ports || rule == round.written.end()) continue;
+    for (const net::Address& at : listening_addresses(round, service)) {
+      const std::pair key(service.id, at.port);
+      const auto& socket = round.listener_at(at);
+      // The rule's control groups were read first, so it cannot exclude one that is newer.
+      const bool undecided = !socket.ok() || (!rule->second.folder.empty() && !round.has_cgroup(socket->cgroup_id.value_or(0)));
+      if (socket.ok() && matches(rule->second, *socket))
+        own_ports_.insert_or_assign(key, OwnPort{service.service, at, socket->inode});
+      else if (undecided)
+        own_ports_.insert(before.extract(key));
+    }
+  }
+  for (const auto& [key, port] : before)
+    if (const auto& socket = round.listener_at(port.at); socket.ok() && socket->inode == port.inode) own_ports_.emplace(key, port);
+  for (const auto& [key, port] : own_ports_) {
+    found[key.first].service = port.service;
+    found[key.first].own_ports.insert(key.second);
+  }
+}
+
+// A listener counts from its second look on, so that one for a single transfer does not change the catalog.
+void RuleFinder::find_ranges(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found) {
+  const auto before = std::exchange(listener_inodes_, std::nullopt);
+  if (std::ranges::all_of(services, [](const ServiceProcess& service) { return service.ranges.empty(); })) return;
+  const auto sockets = round.host.listeners().value_or(std::vector<net::SocketEntry>());
+  listener_inodes_.emplace();
+  for (const net::SocketEntry& socket : sockets) listener_inodes_->insert(socket.facts.inode);
+  for (const ServiceProcess& service : services) {
+    const auto rule = round.written.find(service.id);
+    if (service.ranges.empty() || rule == round.written.end()) continue;
+    std::set<std::uint16_t> own;
+    std::set<std::uint16_t> others;
+    for (const net::SocketEntry& socket : sockets)
+      if (!socket.local.ip.is_loopback() && (!before || before->contains(socket.facts.inode)))
+        (matches(rule->second, socket.facts) ? own : others).insert(socket.local.port);
+    find_port_ranges(service.ranges, own, others, found[service.id]);
+  }
+}
+
 // ---- the default ----
+
+// While nothing listens on the management port, the last verdict stands.
+bool RuleFinder::belongs_to_application(Round& round, const ServiceProcess& management, const std::vector<ServiceProcess>& services) {
+  return std::ranges::any_of(services, [&](const ServiceProcess& application) {
+    if (application.is_management || !management.service.starts_with(application.service + '-')) return false;
+    if (has_rule(management)) return management.rule == application.rule;
+    const auto rule = round.written.find(application.id);
+    const auto known = listeners_.find(application.id);
+    for (const net::Address& at : management.listens)
+      if (const auto& socket = round.listener_at(at); socket.ok())
+        return rule != round.written.end() ? matches(rule->second, *socket) : known != listeners_.end() && known->second == listener_of(round, *socket);
+    return management_.contains(management.id);
+  });
+}
 
 RuleFinder::Listener RuleFinder::listener_of(Round& round, const net::SocketFacts& socket) {
   Listener seen{socket.uid, {}, {}};
@@ -272,11 +339,15 @@ RuleFinder::Listener RuleFinder::listener_of(Round& round, const net::SocketFact
   return seen;
 }
 
-void RuleFinder::look_at_listener(Round& round, const ServiceProcess& service) {
+std::vector<net::Address> RuleFinder::listening_addresses(const Round& round, const ServiceProcess& service) {
   std::vector<net::Address> addresses = service.listens;
   for (const std::uint16_t port : service.ipv6_ports)
     if (round.on_ipv6_loopback.contains({service.id, port})) addresses.push_back({net::ipv6_loopback(), port});
-  for (const net::Address& where : addresses) {
+  return addresses;
+}
+
+void RuleFinder::look_at_listener(Round& round, const ServiceProcess& service) {
+  for (const net::Address& where : listening_addresses(round, service)) {
     const auto found = round.listener_at(where);
     if (!found.ok()) continue;
     listeners_.insert_or_assign(service.id, listener_of(round, *found));

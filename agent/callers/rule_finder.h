@@ -11,6 +11,8 @@
 // a listener there counts only if it matches the written rule. Without a rule, it counts if nothing has listened on
 // 127.0.0.1, or if it has the user and unit of what did and was not already there at that time.
 //
+// Spring registers an application's management port as a second service. It gets no rule if the same processes listen there.
+//
 // Of two rules the narrower decides: a deeper cgroup, then an instance before its template, then a written user,
 // then a written rule before a default.
 //
@@ -47,6 +49,9 @@ struct ServiceProcess {
   std::vector<std::uint32_t> except_uids{};
   WallTime since{};  // of two equal written rules, the earlier applies
   std::optional<DeclaredAddresses> addresses{};  // set if it tracks the host's addresses
+  bool closes_own_ports = false;  // see FoundAddresses::own_ports
+  bool is_management = false;     // it may be the management port of a service whose name and a hyphen start its own
+  model::PortRanges ranges{};
 
   friend bool operator==(const ServiceProcess&, const ServiceProcess&) = default;
 };
@@ -88,12 +93,21 @@ class RuleFinder {
     std::map<std::uint16_t, std::uint64_t> bystanders;  // by port: the inode that listened on ::1 next to it
     std::map<std::uint16_t, bool> accepted;             // by port: the verdict on the last listener on ::1
   };
+  struct OwnPort {
+    std::string service;
+    net::Address at;
+    std::uint64_t inode = 0;
+  };
   struct Round;
 
   static Listener listener_of(Round& round, const net::SocketFacts& socket);
   void find_ipv6_by_rule(Round& round, const ServiceProcess& service, const proxy::ProcessRule& rule);
   void find_ipv6_by_history(Round& round, const ServiceProcess& service);
   FoundAddresses addresses_of(Round& round, const ServiceProcess& service, const proxy::ProcessRules& rules);
+  void find_own_ports(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found);
+  bool belongs_to_application(Round& round, const ServiceProcess& management, const std::vector<ServiceProcess>& services);
+  static std::vector<net::Address> listening_addresses(const Round& round, const ServiceProcess& service);
+  void find_ranges(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found);
   void look_at_listener(Round& round, const ServiceProcess& service);
   void find_written(Round& round, const ServiceProcess& service);
   void find_default(Round& round, const ServiceProcess& service);
@@ -106,7 +120,10 @@ class RuleFinder {
   std::unique_ptr<HostView> host_;
   std::map<std::string, Listener> listeners_;  // by instance id: the last one seen
   std::map<std::string, LoopbackHistory> loopback_;  // by instance id
+  std::set<std::string> management_;  // IDs of the instances that were last seen to belong to an application
+  std::map<std::pair<std::string, std::uint16_t>, OwnPort> own_ports_;  // by instance ID and port
   AddressesByInstance addresses_;  // of the last look
+  std::optional<std::set<std::uint64_t>> listener_inodes_;  // likewise, if a service had port ranges
   std::map<std::string, std::string> units_;   // path of the cgroup by unit, as it was seen last
 };
 

@@ -14,11 +14,11 @@ RegisteredWriter::RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, con
       addresses_(metrics.gauge({.name = "meshd_registered_addresses", .help = "Service addresses that transparent capture redirects into the mesh."})),
       timer_(loop, [this] { write(); }) {}
 
-void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services) {
+void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services, bool finds_ports) {
   guarded_.clear();
   std::ranges::copy_if(services, std::back_inserter(guarded_), [](const auto& one) { return one.exposure != model::Exposure::Open; });
   guards_ = agent::guarded_ports(guarded_, *found_);
-  const bool waits = found_->empty() && std::ranges::count(guarded_, model::ExposureScope::Service, &model::ServiceDefinition::exposure_scope) != 0;
+  const bool waits = found_->empty() && (finds_ports || std::ranges::count(guarded_, model::ExposureScope::Service, &model::ServiceDefinition::exposure_scope) != 0);
   timer_.start_after(waits ? kForeignAddressWait : Duration::zero());
 }
 

@@ -26,7 +26,8 @@ class RegisteredWriter {
   RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, const std::string& run_folder);
 
   // Guarded ports are written immediately, even before there is a catalog.
-  void configure(const std::vector<model::ServiceDefinition>& services);
+  // With `finds_ports`, the found addresses may add some, so the previous file stays for kForeignAddressWait.
+  void configure(const std::vector<model::ServiceDefinition>& services, bool finds_ports = false);
   void set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found);
   // Whether this host has capture or egress rules. In a large site, other hosts do not track addresses.
   // Returns true if update() must be called.

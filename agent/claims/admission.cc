@@ -6,6 +6,7 @@
 #include "agent/claims/closed_ports.h"
 #include "base/text/integer.h"
 #include "base/text/unit_name.h"
+#include "model/service/service_settings.h"
 
 namespace mesh::agent {
 namespace {
@@ -94,6 +95,12 @@ ClaimAdmission::ClaimAdmission(const AgentView& view, const model::Rights& write
       record_(service.claims) {
   if (old_ != nullptr)
     for (Claim& claim : claims_of(*old_, view)) had_.insert(std::move(claim));
+  if (!service.settings) return;
+  LocalService given;  // the operator has made these claims
+  given.instance = model::instance_of(model::declared_service(service.settings->given), {});
+  if (service.has_file_direct_port()) given.direct = service.direct;
+  given.sidecar_draining = true;  // it has no sidecar row
+  for (Claim& claim : claims_of(given, view)) had_.insert(std::move(claim));
 }
 
 Result<ClaimRecord> ClaimAdmission::admit_service(const std::vector<model::CheckDefinition>& checks,
@@ -172,8 +179,9 @@ Status ClaimAdmission::check_claims(const std::vector<Claim>& claims) {
       if (blocks_listener({.at = own}, tcp_listener_of(claim))) return listener_taken(claim, "meshd itself");
   }
   if (slots.empty()) return {};
-  for (const auto& [id, holder] : view_.local.services()) {
-    if (model::same_name(id, service_.instance.id)) continue;
+  for (const LocalService* other : view_.local.claim_holders()) {
+    const LocalService& holder = *other;
+    if (other == old_) continue;
     for (const Claim& held : claims_of(holder, view_))
       for (auto [it, end] = slots.equal_range(claim_slot(held)); it != end; ++it) {
         const Claim& wanted = *it->second;
@@ -246,15 +254,15 @@ Status ClaimAdmission::check_port(const Claim& wanted, Claim held, const LocalSe
 
 Status ClaimAdmission::check_process(const ProcessNames& names) {
   record_.except_users.clear();
-  if (service_.instance.process == model::ProcessMatch{}) return {};
+  if (service_.instance.process == model::ProcessMatch{} || service_.has_file_rule()) return {};
   ProcessClaim wanted = process_claim_of(service_.instance.process, names);
   if (!names.unit_path.empty()) wanted.path = "/" + names.unit_path + "/";
   std::vector<std::pair<ProcessClaim, const LocalService*>> rules;
   std::map<std::string, const LocalService*> by_name;
-  for (const auto& [id, holder] : view_.local.services()) {
-    if (holder.in_namespace) continue;
-    by_name.emplace(model::fold_name(holder.instance.name), &holder);
-    rules.emplace_back(process_claim_of(holder.instance.process, names), &holder);
+  for (const LocalService* holder : view_.local.claim_holders()) {
+    if (holder->in_namespace) continue;
+    by_name.emplace(model::fold_name(holder->instance.name), holder);
+    rules.emplace_back(process_claim_of(holder->instance.process, names), holder);
   }
   if (snapshot_ != nullptr)
     for (const proxy::ProcessRule& rule : snapshot_->processes->rules()) {

@@ -36,7 +36,8 @@ bool share_deliberately(const LocalService& a, const LocalService& b) {
 
 ClosedPorts::ClosedPorts(const LocalState& local, const model::Catalog& catalog) : local_(local) {
   if (catalog.acl_mode() != model::AclMode::Deny) return;
-  for (const auto& [id, service] : local.services()) {
+  for (const LocalService* holder : local.claim_holders()) {
+    const LocalService& service = *holder;
     if (service.source != Source::File || service.container ||
         service.instance.exposure != model::Exposure::Mesh)
       continue;

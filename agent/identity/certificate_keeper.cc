@@ -99,6 +99,7 @@ class CertificateKeeper::Order {
     model::SignRequest request;
     request.service = subject_;
     request.csr = std::move(made->csr);
+    request.on_demand = keeper_.reserved_.contains(subject_);
     request.node_id = model::NodeId(keeper_.options_.node.record.node_id);
     keeper_.servers_.sign(std::move(request), keeper_.loop_.now() + kSignTimeout,
                           [this, alive = std::weak_ptr(alive_)](Result<model::SignResponse> response) {
@@ -258,6 +259,10 @@ void CertificateKeeper::take_services(const AgentView& view) {
   for (const auto& [id, service] : view.local.services()) {
     if (model::is_mesh_name(service.instance.name)) wanted.insert(model::fold_name(service.instance.name));
   }
+  reserved_.clear();
+  for (const LocalService& reservation : view.local.reservations())
+    if (reservation.has_process_rule() && model::is_mesh_name(reservation.instance.name)) reserved_.insert(model::fold_name(reservation.instance.name));
+  wanted.insert(reserved_.begin(), reserved_.end());
   std::vector<std::string> gone;
   for (const auto& [subject, entry] : entries_) {
     if (subject != kNode && !wanted.contains(subject)) gone.push_back(subject);
@@ -326,6 +331,8 @@ void CertificateKeeper::drop(const std::string& service) {
 // Servers sign what the catalog shows on this node.
 void CertificateKeeper::take_placement(const AgentView& view) {
   if (unplaced_.empty()) return;
+  for (const std::string& service : reserved_)
+    if (unplaced_.erase(service) > 0) plan_.want(service);
   for (const auto& [id, local] : view.local.services()) {
     if (!local.link) continue;  // the others are placed by a terminating-gateway entry
     const std::string service = model::fold_name(local.instance.name);

@@ -164,6 +164,7 @@ class CertificateKeeper final : public SnapshotSource {
   ServerClient servers_;
   RenewalPlan plan_;
   std::map<std::string, Entry> entries_;  // by folded service name; "" is the node
+  std::set<std::string> reserved_;        // by service_settings: they need no instance in the catalog
   std::set<std::string> unplaced_;        // loaded without a certificate, not yet in the catalog
   std::map<std::string, std::unique_ptr<Order>> orders_;
   std::shared_ptr<const net::TrustBundle> trust_;

@@ -16,6 +16,7 @@
 #include "model/peering/exports.h"
 #include "model/routing/http_match.h"
 #include "model/service/selectors.h"
+#include "model/service/udp_ports.h"
 #include "net/host/own_address.h"
 #include "net/socket/namespace_sockets.h"
 #include "net/tls/identity.h"
@@ -130,8 +131,16 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
     const model::Protocol protocol = protocol_of(row, port, by_default);
     if (protocol != model::Protocol::Tcp) instance.protocols.emplace(port.name, protocol);
   }
-  if (!ips.empty()) ips.erase(ips.begin());
-  instance.more_addresses = std::move(ips);
+  for (const model::UdpPort& port : model::udp_ports_of(row))
+    if (!ips.empty() && !instance.tls) instance.udp.emplace(model::udp_port_name(port.mesh_port), net::Address{ips.front(), port.port});
+  if (ips.empty()) return instance;
+  instance.ranges = service.ranges;
+  if (service.ranges.empty()) {
+    instance.more_addresses.assign(ips.begin() + 1, ips.end());
+    return instance;
+  }
+  instance.in_namespace = service.in_namespace && net::is_namespace_alias(ips.front());
+  instance.ranges_ip = row.address.empty() ? ip_or_any(input.local.node().address) : ips.front();
   return instance;
 }
 
@@ -222,6 +231,18 @@ std::optional<ServiceBind> bind_of(const std::string& gateway, const model::Ingr
                      std::make_shared<const proxy::Ingress>(std::move(*ingress))};
 }
 
+// A mesh name has port 80 only if a definition sets the protocol. If a config entry does, this is the name of the port
+// that it leads to; empty for each instance's main port.
+std::optional<std::string> default_http_port(const model::Catalog& catalog, const std::string& service, const model::Name& name) {
+  const auto& ports = name.ports;
+  if (std::ranges::count(ports, model::kHttpMeshPort, &model::NamePort::mesh_port) != 0 ||
+      std::ranges::count(ports, model::Protocol::Tcp, &model::NamePort::protocol) == 0 ||
+      model::default_protocol(catalog, service) != model::Protocol::Http)
+    return std::nullopt;
+  const bool has_one = std::ranges::all_of(ports, [&ports](const model::NamePort& port) { return port.name == ports.front().name; });
+  return has_one ? ports.front().name : std::string();
+}
+
 std::vector<std::pair<net::Address, Route>> mesh_routes(const model::Catalog& catalog, const std::string& service) {
   const model::Name* name = catalog.mesh_name(service);
   if (name == nullptr) return {};
@@ -230,7 +251,16 @@ std::vector<std::pair<net::Address, Route>> mesh_routes(const model::Catalog& ca
   std::vector<std::pair<net::Address, Route>> routes;
   for (const model::NamePort& port : name->ports)
     routes.emplace_back(net::Address{*ip, port.mesh_port}, Route{model::ServiceName::parse(service), port.name, port.protocol});
+  if (const auto main = default_http_port(catalog, service, *name))
+    routes.emplace_back(net::Address{*ip, model::kHttpMeshPort}, Route{model::ServiceName::parse(service), *main, model::Protocol::Http});
   return routes;
+}
+
+std::optional<net::IpAddress> portless_address(const model::Catalog& catalog, const std::string& service) {
+  const model::Name* name = catalog.mesh_name(service);
+  if (name == nullptr || !name->ports.empty()) return std::nullopt;
+  const auto ip = net::IpAddress::parse(name->address);
+  return ip.ok() ? std::optional(*ip) : std::nullopt;
 }
 
 // Compares versions, not hashes, so that the snapshot never retains a second copy of the rows.
@@ -265,7 +295,7 @@ net::IpAddress nomad_job_ip(const net::IpAddress& ip, const model::Node& node) {
 
 std::optional<bool> preserves_client_ip(const LocalService& service, const model::Catalog& catalog) {
   if (service.link != nullptr) return false;  // its application is on another machine
-  if (!service.socket_path.empty() && service.instance.ports.size() == 1) return false;  // it has no TCP port
+  if (!service.socket_path.empty() && service.instance.ports.size() == 1 && !model::has_udp_ports(service.instance)) return false;  // it has no IP port
   if (service.preserve_client_ip) return service.preserve_client_ip;
   const model::ConfigEntry* own = catalog.config_entry(model::ConfigKind::ServiceDefaults, service.instance.name);
   if (own != nullptr && own->preserve_client_ip) return own->preserve_client_ip;
@@ -320,7 +350,12 @@ void ProxyFeed::take_demand(const ProxyFeedInput& input, proxy::ProxySnapshot& n
 }
 
 void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
-  const std::set<std::string> services = changed_mesh_names(input.catalog, previous_);
+  std::set<std::string> services = changed_mesh_names(input.catalog, previous_);
+  if (changed(input, {model::kTableConfig, model::kTableImportedConfig}))
+    for (const auto& names : {input.catalog.mesh_names(), input.catalog.imported_names()})
+      for (const model::Name* name : names)
+        if (model::default_protocol(input.catalog, name->service) != model::default_protocol(previous_, name->service))
+          services.insert(model::fold_name(name->service));
   if (services.empty()) return;
   RouteTable routes = *next.routes;
   // Removals come first, because an address may have moved to another service.
@@ -329,6 +364,12 @@ void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& n
   for (const std::string& service : services)
     for (auto& [address, route] : mesh_routes(input.catalog, service)) routes.set(address, std::move(route));
   next.routes = std::make_shared<const RouteTable>(std::move(routes));
+  proxy::PortlessNames portless = *next.portless;
+  for (const std::string& service : services)
+    if (const auto ip = portless_address(previous_, service)) portless.erase(*ip);
+  for (const std::string& service : services)
+    if (const auto ip = portless_address(input.catalog, service)) portless.set(*ip, model::ServiceName::parse(service));
+  next.portless = std::make_shared<const proxy::PortlessNames>(std::move(portless));
 }
 
 // Before take_local(), which moves the mark.

@@ -106,17 +106,9 @@ model::ServiceInstance LocalService::dialled() const {
   return target;
 }
 
-Status LocalState::add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options) {
+Status LocalState::put_definition(const model::ServiceDefinition& definition, const AddServiceOptions& options) {
   const auto faults = model::service_definition_faults(definition);
   if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
-  if (options.source == Source::Api && definition.exposure != model::Exposure::Open)
-    return error(Code::Invalid, "exposure of {} can be set only in /etc/meshd/conf.d: API clients may not close ports on this host", definition.name);
-  if (options.source == Source::Api && !definition.ingress.empty())
-    return error(Code::Invalid, "ingress exposes this host to external clients: define '{}' in the configuration (conf.d), not through the API", definition.name);
-  if (options.source == Source::Api && !definition.netns.empty())
-    return error(Code::Invalid, "netns of {} can be set only in /etc/meshd/conf.d", definition.name);
-  if (options.source == Source::Api && definition.library_mode)
-    return error(Code::Invalid, "library_mode of {} can be set only in /etc/meshd/conf.d", definition.name);
   auto instance = model::instance_of(definition, node_.id);
   const auto checks = model::checks_of(definition);
   const auto names_path = [](const model::CheckDefinition& check) { return !check.socket_path.empty() || check.listener.starts_with('/'); };
@@ -137,6 +129,7 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   LocalService added = *next.services_.find(id);
   added.ignored_fields = options.ignored_fields;
   added.library_mode = definition.library_mode;
+  added.ranges = model::port_ranges_of(definition);
   added.preserve_client_ip = definition.preserve_client_ip;
   if (options.source == Source::File && !options.container) added.socket_path = model::socket_path_of(definition);
   added.sidecar_target = options.sidecar_target;
@@ -163,6 +156,9 @@ Status LocalState::put_service(model::ServiceInstance instance, const std::vecto
   if (options.replace_existing_checks) {
     std::vector<model::CheckDefinition> kept = checks;
     if (const LocalCheck* maintenance = checks_.find(maintenance_check_id(id))) kept.push_back(maintenance->definition);
+    if (options.source == Source::File && !options.container)  // a reload replaces only the file's checks
+      for (const auto& [check_id, check] : checks_)
+        if (check.source == Source::Api && model::same_name(check.row.service_id, id)) kept.push_back(check.definition);
     remove_checks_of(id, kept);
   }
   for (const auto& check : checks) MESH_TRY_STATUS(put_check(check, options.source));

@@ -24,6 +24,7 @@
 #include "model/service/check.h"
 #include "model/names.h"
 #include "model/service/node.h"
+#include "model/service/port_ranges.h"
 #include "model/service/service.h"
 #include "model/service/sidecar.h"
 #include "net/address.h"
@@ -63,6 +64,14 @@ struct ClaimRecord {
   MESH_MESSAGE(ClaimRecord, MESH_CLAIM_RECORD_FIELDS)
 };
 
+// A file's settings in a service that was registered through the API.
+struct AppliedSettings {
+  model::ServiceDefinition given;
+  // The registration without them, as it is stored.
+  model::ServiceInstance registered;
+  std::optional<bool> preserve_client_ip;
+};
+
 struct LocalService {
   model::ServiceInstance instance;
   Source source = Source::Api;
@@ -86,7 +95,14 @@ struct LocalService {
   ClaimRecord claims{};
   std::optional<bool> preserve_client_ip{};  // as in its definition
   std::string socket_path{};  // at which this agent connects to the main port, unless it is empty
+  model::PortRanges ranges{};  // from port_ranges and all_listeners
+  std::shared_ptr<const AppliedSettings> settings{};  // null: it has none
 
+  // Without a file's settings, its checks and its sidecar.
+  [[nodiscard]] model::ServiceDefinition registration() const;
+  [[nodiscard]] bool has_process_rule() const { return instance.process != model::ProcessMatch{}; }
+  [[nodiscard]] bool has_file_rule() const;  // whether a file decides its process rule
+  [[nodiscard]] bool has_file_direct_port() const { return settings && settings->given.direct_port != 0; }
   // `key` is a bind, a gateway's address, direct_key() or kProcessClaimKey.
   [[nodiscard]] WallTime held_since(const std::string& key) const;
   [[nodiscard]] std::string direct_key() const;  // REQUIRES a direct port
@@ -161,6 +177,14 @@ class LocalState {
   // restart, the instance's catalog `row` supplies the last result.
   [[nodiscard]] std::string host_address(const std::string& name, const model::ServiceInstance* row = nullptr) const;
 
+  // Sets the host settings of registrations from the API, also of the present ones: those of `settings` by name, or
+  // else those of the file's service with the same ID and name. Fails if a registration conflicts with them.
+  Status configure_settings(const std::vector<model::ServiceDefinition>& settings, const std::vector<model::ServiceDefinition>& services, WallTime now);
+  // One for each entry of service_settings. It holds the entry's ports, listeners and process rule (agent/claims),
+  // and gives its processes their identity while no instance is registered.
+  [[nodiscard]] std::span<const LocalService> reservations() const;
+  [[nodiscard]] std::vector<const LocalService*> claim_holders() const;  // the services and the reservations
+
   // Registers or replaces; a check that is registered again keeps its output, and its status unless the definition
   // gives another one than before. Invalid with all faults; Overloaded at a limit.
   Status add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options);
@@ -197,6 +221,11 @@ class LocalState {
   void note_report(std::string_view check_id, WallTime at);
 
  private:
+  struct Settings;
+
+  [[nodiscard]] std::optional<model::ServiceDefinition> settings_for(const model::ServiceDefinition& registration, const AddServiceOptions& options) const;
+  Status reapply_settings(const LocalService& service, WallTime now);
+  Status put_definition(const model::ServiceDefinition& definition, const AddServiceOptions& options);
   Status put_check(model::CheckDefinition definition, Source source);
   Status put_service(model::ServiceInstance instance, const std::vector<model::CheckDefinition>& checks,
                      const AddServiceOptions& options);
@@ -209,6 +238,7 @@ class LocalState {
 
   model::Node node_;
   SidecarSettings sidecars_;
+  std::shared_ptr<const Settings> settings_;
   Services services_;
   Checks checks_;
   WallTime latest_claim_{};

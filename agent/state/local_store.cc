@@ -30,18 +30,6 @@ MESH_MESSAGE_TABLE(LocalStoreHeader, MESH_LOCAL_STORE_HEADER_FIELDS)
 
 constexpr RecordFileKind kStoreReserveKind{.magic = "meshlocr", .version = 1, .appendable = true};
 
-// The inverse of instance_of.
-model::ServiceDefinition definition_of(const model::ServiceInstance& instance) {
-  model::ServiceDefinition definition;
-  definition.id = instance.id;
-  definition.name = instance.name;
-#define MESH_COPY_FIELD(number, type, member, ...) definition.member = instance.member;
-  MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD, Inline)
-  MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD, Inline)
-#undef MESH_COPY_FIELD
-  return definition;
-}
-
 RecordFileWriter store_writer(const LocalState& local, WallTime saved_at) {
   RecordFileWriter writer(kStoreKind);
   LocalStoreHeader header;
@@ -53,15 +41,15 @@ RecordFileWriter store_writer(const LocalState& local, WallTime saved_at) {
 
 LocalRecord service_record(const LocalService& service, bool with_sidecar) {
   LocalRecord record;
-  record.service = service.instance;
-  if (service.sidecar && with_sidecar) record.sidecar = *service.sidecar;
+  record.service = service.settings ? service.settings->registered : service.instance;
+  if (service.sidecar && with_sidecar && !service.has_file_direct_port()) record.sidecar = *service.sidecar;
   record.sidecar_use = static_cast<std::uint32_t>(service.sidecar_use);
   record.in_allocation = service.in_allocation();
   record.registered_at = service.registered_at;
   record.sidecar_target = service.sidecar_target;
   record.ignored_fields = service.ignored_fields;
   record.claims = service.claims;
-  record.preserve_client_ip = service.preserve_client_ip;
+  record.preserve_client_ip = service.settings ? service.settings->preserve_client_ip : service.preserve_client_ip;
   return record;
 }
 
@@ -91,7 +79,7 @@ class Restorer {
  private:
   void add_service(const model::ServiceInstance& instance, const LocalRecord& record) {
     if (local_.services().contains(instance.id)) return;
-    model::ServiceDefinition definition = definition_of(instance);
+    model::ServiceDefinition definition = model::definition_of(instance);
     definition.preserve_client_ip = record.preserve_client_ip;
     note("service", instance.id, local_.add_service(definition, {.source = Source::Api, .now = record.registered_at, .restored = true,
                                                                               .ignored_fields = record.ignored_fields, .sidecar_target = record.sidecar_target,
@@ -113,7 +101,7 @@ class Restorer {
 
   void add_sidecar(const LocalRecord& record) {
     const LocalService* parent = local_.services().find(record.service->id);
-    if (parent == nullptr || parent->source != Source::Api) return;
+    if (parent == nullptr || parent->source != Source::Api || parent->has_file_direct_port()) return;
     // A sidecar that was only stored stays so, because its name and checks were never authorized.
     const bool known = record.sidecar_use <= static_cast<std::uint32_t>(SidecarUse::DirectPort) && record.sidecar->port != 0;
     const SidecarUse use = known ? static_cast<SidecarUse>(record.sidecar_use) : SidecarUse::Stored;

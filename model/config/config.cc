@@ -23,6 +23,7 @@
 #include "model/peering/commands.h"
 #include "model/peering/site_validation.h"
 #include "model/service/sidecar.h"
+#include "model/service/service_settings.h"
 
 namespace mesh::model {
 
@@ -172,7 +173,8 @@ class Checker {
     reap_timeout("reap", "after", file.reap.after);
     reap_timeout("reap", "ephemeral_after", file.reap.ephemeral_after);
     reap_timeout("reap", "remove_after", file.reap.remove_after);
-    for (std::size_t i = 0; i < file.services.size(); ++i) service(i);
+    services("services", file.services, service_definition_faults);
+    services("service_settings", file.service_settings, service_settings_faults);
   }
 
  private:
@@ -391,11 +393,13 @@ class Checker {
     }
   }
 
-  void service(std::size_t i) {
-    const YamlNode* list = at("services");
-    const YamlNode* item = list != nullptr && i < list->items.size() ? &list->items[i] : list;
-    for (const std::string& fault : service_definition_faults(source_.file.services[i]))
-      find(item == nullptr ? nullptr : node_of(*item, fault), fmt::format("services[{}]: {}", i, fault), {});
+  void services(const char* key, const ListOf<ServiceDefinition>& all, std::vector<std::string> (*faults_of)(const ServiceDefinition&)) {
+    const YamlNode* list = at(key);
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      const YamlNode* item = list != nullptr && i < list->items.size() ? &list->items[i] : list;
+      for (const std::string& fault : faults_of(all[i]))
+        find(item == nullptr ? nullptr : node_of(*item, fault), fmt::format("{}[{}]: {}", key, i, fault), {});
+    }
   }
 
   // Where the field is that a fault begins with, such as "upstreams[1].bind"; as deep as the text goes.
@@ -555,8 +559,11 @@ void confine_addresses(const ConfigSources& sources, Config& config) {
 }
 
 void find_repeated_services(const std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
-  std::map<std::string, std::string, NameLess> seen;
+  std::map<std::string, std::string, NameLess> seen, settings;
   for (const Source& source : sources) {
+    for (const ServiceDefinition& entry : source.file.service_settings)
+      if (const auto [place, fresh] = settings.emplace(entry.name, source.name); !fresh)
+        findings.push_back({source.name, {}, fmt::format("service_settings for '{}' are already defined in {}", entry.name, place->second), "merge the entries"});
     for (const ServiceDefinition& service : source.file.services) {
       const std::string& id = service.id.empty() ? service.name : service.id;
       const auto [place, fresh] = seen.emplace(id, source.name);
@@ -663,6 +670,7 @@ Config effective_config(const ConfigFile& file) {
   config.traces = effective_traces(file.traces.value_or(ConfigTraces{}));
   config.check_tls = {client_tls_files(file.check_tls), file.check_tls.api_checks.value_or(false)};
   config.services = file.services;
+  config.service_settings = file.service_settings;
   config.container_engines = file.container_engines;
   config.snapshots = effective_snapshots(file.snapshots.value_or(ConfigSnapshots{}));
   config.forward_proxy = file.forward_proxy;

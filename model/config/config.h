@@ -279,7 +279,8 @@ struct ConfigTokenPersistence {
   F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
   F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address") \
   F(170, ConfigLibraryMode, library_mode, "LibraryMode", "identities and routes for applications") \
-  F(180, std::optional<Duration>, silence_timeout, "SilenceTimeout", "before a silent host loses its connections and sessions; default 30s")
+  F(180, std::optional<Duration>, silence_timeout, "SilenceTimeout", "before a silent host loses its connections and sessions; default 30s") \
+  F(190, ListOf<ServiceDefinition>, service_settings, "ServiceSettings", "host settings of applications that register themselves", kReloadable)
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -400,6 +401,7 @@ struct Config {
   };
   CheckTls check_tls{};
   std::vector<ServiceDefinition> services;
+  std::vector<ServiceDefinition> service_settings{};
   std::vector<std::string> container_engines{};
   struct Snapshots {
     Duration interval = hours(1);

@@ -333,7 +333,6 @@ class Ports {
 // Tcp unless the service's definitions agree on another protocol for its main port.
 Protocol declared_protocol(const Name* name) {
   if (name == nullptr || name->ports.empty()) return Protocol::Tcp;
-  constexpr std::uint16_t kHttpMeshPort = 80;  // also leads to the main port of an http service
   const auto is_http = [](const NamePort& port) { return port.mesh_port == kHttpMeshPort && port.protocol == Protocol::Http; };
   if (std::ranges::any_of(name->ports, is_http)) return Protocol::Http;
   const Protocol first = name->ports.front().protocol;

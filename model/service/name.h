@@ -26,4 +26,6 @@ struct Name {
   MESH_MESSAGE(Name, MESH_NAME_FIELDS)
 };
 
+inline constexpr std::uint16_t kHttpMeshPort = 80;  // also leads to the main port of an http service
+
 }  // namespace mesh::model

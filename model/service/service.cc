@@ -12,6 +12,9 @@
 #include "model/faults.h"
 #include "model/routing/http_match.h"
 #include "model/names.h"
+#include "model/service/port_ranges.h"
+#include "model/service/service_settings.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::model {
 
@@ -320,7 +323,14 @@ void exposure_faults(const ServiceDefinition& definition, Faults& faults) {
 }  // namespace
 
 std::vector<std::string> service_definition_faults(const ServiceDefinition& definition) {
+  const auto defaults = std::ranges::count(definition.ports, true, &ServicePort::is_default);
+  if (defaults == 1) {
+    ServiceDefinition ordered = definition;
+    put_default_port_first(ordered.ports);
+    return service_definition_faults(ordered);
+  }
   Faults faults;
+  if (defaults > 1) faults.add("ports has {} default ports; mark only the main port", defaults);
   faults.name("name", definition.name);
   std::string id = definition.id;
   std::replace(id.begin(), id.end(), '/', '-');  // which an id may have: Patroni's is SCOPE/NAME
@@ -344,6 +354,8 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
   if (definition.library_mode && definition.process == ProcessMatch{})
     faults.add("library_mode requires a process rule, because the matching processes receive a private key");
   port_faults(definition, faults);
+  port_range_faults(definition, faults);
+  udp_port_faults(definition, faults);
   faults.meta("meta", definition.meta);
   check_faults(definition, faults);
   return faults.take();
@@ -431,6 +443,7 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
   MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD, Inline)
   MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD, Inline)
 #undef MESH_COPY_FIELD
+  put_default_port_first(instance.ports);
   instance.upstreams = upstreams_of(definition);
   instance.connect = ServiceConnect{.native = definition.connect.native, .sidecar = {}};
   if (definition.proxy != ServiceProxy{}) trim_for_catalog(instance.proxy.edit());
@@ -448,8 +461,22 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
   }
   if (socket_only) instance.ports[0].port = 0;
   if (!instance.ports.empty()) instance.port = instance.ports[0].port;
-  if (definition.dialed_directly) instance.tagged_addresses[kDialedDirectlyTag] = {.address = instance.address, .port = instance.port};
+  add_udp_tags(definition, instance);
+  // A client dials a negotiated port at the address of its first connection.
+  const bool negotiates = definition.netns.empty() && (definition.all_listeners || !definition.port_ranges.empty());
+  if (definition.dialed_directly || negotiates) instance.tagged_addresses[kDialedDirectlyTag] = {.address = instance.address, .port = instance.port};
   return instance;
+}
+
+ServiceDefinition definition_of(const ServiceInstance& instance) {
+  ServiceDefinition definition;
+  definition.id = instance.id;
+  definition.name = instance.name;
+#define MESH_COPY_FIELD(number, type, member, ...) definition.member = instance.member;
+  MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD, Inline)
+  MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD, Inline)
+#undef MESH_COPY_FIELD
+  return definition;
 }
 
 ServiceInstance without_host_settings(ServiceInstance instance) {

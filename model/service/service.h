@@ -38,9 +38,18 @@ MESH_ENUM(ExposureScope, std::uint8_t, MESH_EXPOSURE_SCOPE_VALUES)
   F(1, std::string, name, "Name", "default main; unique in the service")                                     \
   F(2, std::uint16_t, port, "Port", "where the program listens")                                             \
   F(3, Protocol, protocol, "Protocol", "what is spoken there, never guessed")                                \
-  F(4, std::uint16_t, mesh_port, "MeshPort", "at the mesh address; default: the port", kOmitEmpty)
+  F(4, std::uint16_t, mesh_port, "MeshPort", "at the mesh address; default: the port", kOmitEmpty) \
+  F(20, bool, is_default, "Default", "makes it the main port; never in the catalog", kOmitEmpty)
 struct ServicePort {
   MESH_MESSAGE(ServicePort, MESH_SERVICE_PORT_FIELDS)
+};
+
+// See udp_ports.h.
+#define MESH_UDP_PORT_FIELDS(F)                                                 \
+  F(1, std::uint16_t, port, "Port", "where the application listens", kShorthand) \
+  F(2, std::uint16_t, mesh_port, "MeshPort", "at the mesh address; default: the port", kOmitEmpty)
+struct UdpPort {
+  MESH_MESSAGE(UdpPort, MESH_UDP_PORT_FIELDS)
 };
 
 #define MESH_WEIGHTS_FIELDS(F)                                                                               \
@@ -282,7 +291,10 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   F(151, ExposureScope, exposure_scope, "ExposureScope", "service: exposure spares other applications on the same port at other addresses", kOmitEmpty) \
   F(160, std::string, socket_path, "SocketPath", "Unix socket that replaces the main port, which then exists only at the mesh address", kOmitEmpty | kFilesOnly) \
   F(165, std::optional<bool>, preserve_client_ip, "PreserveClientIP", "its application sees the addresses of its clients; default: as in service-defaults or proxy-defaults", kOmitEmpty | kSecurity) \
-  F(170, bool, library_mode, "LibraryMode", "its processes may use the Workload API and xDS; configuration files only", kOmitEmpty)
+  F(170, bool, library_mode, "LibraryMode", "its processes may use the Workload API and xDS; configuration files only", kOmitEmpty) \
+  F(180, ListOf<std::string>, port_ranges, "PortRanges", "TCP ports that its processes choose at run time, such as 30000-30100", kOmitEmpty | kFilesOnly | kSecurity) \
+  F(181, bool, all_listeners, "AllListeners", "every non-loopback TCP listener of its processes belongs to it", kOmitEmpty | kFilesOnly | kSecurity) \
+  F(190, ListOf<UdpPort>, udp_ports, "UDPPorts", "UDP ports; port and ports are TCP", kOmitEmpty)
 struct ServiceDefinition {
   MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
 };
@@ -338,6 +350,8 @@ inline constexpr Duration kTcpKeepaliveMax = hours(9);
 
 // REQUIRES no faults. The row with all defaults filled in (indexes 0).
 [[nodiscard]] ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& node_id);
+// The inverse of instance_of(), for the fields that a row has.
+[[nodiscard]] ServiceDefinition definition_of(const ServiceInstance& instance);
 // Removes the settings that only the instance's host uses. Servers of earlier releases could not store them.
 [[nodiscard]] ServiceInstance without_host_settings(ServiceInstance instance);
 // REQUIRES no faults. All its checks with ids, names and service id filled in, in order.

@@ -10,8 +10,6 @@
 
 namespace mesh::server {
 
-constexpr std::uint16_t kHttpPort = 80;
-
 // By mesh port; the first instance (in order of node and id) that claims a port has it. The main port of an
 // http service answers on 80 as well.
 std::vector<model::NamePort> mesh_ports_of(const std::vector<model::InstanceView>& instances) {
@@ -28,7 +26,7 @@ std::vector<model::NamePort> mesh_ports_of(const std::vector<model::InstanceView
   }
   for (const model::InstanceView& view : instances) {
     const auto& declared = view.instance->ports;
-    if (!declared.empty() && declared[0].protocol == model::Protocol::Http) add(kHttpPort, declared[0]);
+    if (!declared.empty() && declared[0].protocol == model::Protocol::Http) add(model::kHttpMeshPort, declared[0]);
   }
   std::vector<model::NamePort> out;
   for (auto& [mesh_port, port] : ports) out.push_back(std::move(port));

@@ -10,10 +10,14 @@
 #include "base/schema/message_tree.h"
 #include "base/telemetry/log.h"
 #include "model/service/consul_proxy.h"
+#include "model/service/service_settings.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {
+
+constexpr std::string_view kReplacesFileService =
+    "a file defines this ID too, and the next reload restores its port, address and tags; move it from services to service_settings";
 
 // Of an instance of this node: of its service. Without one: of the node. One that is not there is nobody's; the agent loop says so.
 bool may_change(Call& call, std::string_view service_id) {
@@ -131,6 +135,8 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   if (definition->check == model::CheckDefinition{} && body.at("Check", same_spelling).at("Listener", same_spelling).is_null())
     definition->check.reset();
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return record_denial(*call, id);
+  const LocalService* present = call->view().local.services().find(id.empty() ? definition->name : id);
+  model::reconcile_main_port(*definition, present != nullptr ? &present->instance : nullptr);
   const bool served = call->view().local.serves_sidecar(*definition);
   const auto sidecar = served || call->rights().is_migrated() ? model::sidecar_of(*definition) : std::nullopt;
   if (sidecar && !call->permits(to_write(model::AclResource::Service, sidecar->name))) return record_denial(*call, id);
@@ -146,6 +152,10 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   std::string_view warning = served ? model::sidecar_warning(*definition) : model::connect_warning(*definition);
   if (!body.at("SocketPath", same_spelling).string().value_or("").empty())
     warning = "SocketPath has no effect in the API: define the service in the agent's configuration (conf.d)";
+  if (present != nullptr && present->source == Source::File && !present->container) {
+    if (warning.empty()) warning = kReplacesFileService;
+    LOG_WARN("a registration replaces a service from a file", {"service", present->instance.id}, {"try", kReplacesFileService});
+  }
   // Nomad does not show the response to the job's author.
   const bool logs_failure = call->view().local.sidecars_enabled() && !model::nomad_allocation_of(definition->id).empty();
   AgentControl::ServiceRegistration registration{

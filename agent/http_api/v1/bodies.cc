@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "model/service/service_settings.h"
+
 namespace mesh::agent {
 
 MESH_MESSAGE_TABLE(CatalogRegistration, MESH_CATALOG_REGISTRATION_FIELDS)
@@ -45,6 +47,11 @@ ServerHealth health_of(const model::ServerStatus& server, const model::StatusRes
 }
 
 }  // namespace
+
+void reconcile_catalog_port(const model::Catalog& catalog, std::string_view node, model::ServiceDefinition& service) {
+  const model::Node* row = catalog.find_node(node);
+  model::reconcile_main_port(service, row == nullptr ? nullptr : catalog.instance(row->id, service.id.empty() ? service.name : service.id));
+}
 
 AutopilotHealth autopilot_health(const model::StatusResponse& status) {
   AutopilotHealth out;

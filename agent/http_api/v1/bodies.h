@@ -6,6 +6,7 @@
 
 #include "base/schema/message.h"
 #include "base/time.h"
+#include "model/catalog/catalog.h"
 #include "model/service/check.h"
 #include "model/policy/intention.h"
 #include "model/service/node.h"
@@ -228,5 +229,8 @@ struct KeyringBody {
 struct KeyringAnswer {
   MESH_MESSAGE(KeyringAnswer, MESH_KEYRING_ANSWER_FIELDS)
 };
+
+// model::reconcile_main_port() for a write to the catalog.
+void reconcile_catalog_port(const model::Catalog& catalog, std::string_view node, model::ServiceDefinition& service);
 
 }  // namespace mesh::agent

@@ -80,6 +80,7 @@ void write_from(std::unique_ptr<Call> call) {
     const JsonValue json = call->json_body().value();
     for (const auto& [name, value] : json.members())
       if (body->service && same_spelling(name, "Service")) model::retain_proxy_json(value, *body->service, model::Owner::Catalog);
+    if (body->service) reconcile_catalog_port(call->view().catalog, body->node, *body->service);
   }
   auto command = command_of(std::move(body).value(), call->view().datacenter);
   if (!command.ok()) return call->fail(command.error());

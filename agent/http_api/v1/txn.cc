@@ -5,6 +5,7 @@
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
+#include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/ascii.h"
 #include "model/names.h"
@@ -13,8 +14,9 @@
 namespace mesh::agent {
 namespace {
 
-Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVerb verb) {
+Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVerb verb, const model::Catalog& catalog, std::string_view node) {
   MESH_TRY(definition, from_request_json<model::ServiceDefinition>(json, {.allow_idle = true}));
+  reconcile_catalog_port(catalog, node, definition);
   const auto faults = verb == model::TxnVerb::Set || verb == model::TxnVerb::Cas ? model::service_definition_faults(definition) : std::vector<std::string>();
   if (!faults.empty()) return error(Code::Invalid, "Service: {}", faults.front());
   model::retain_proxy_json(json, definition, model::Owner::Catalog);
@@ -22,7 +24,7 @@ Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVer
 }
 
 // kind: KV, Node, Service or Check, which is also the name of the row inside.
-Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
+Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json, const model::Catalog& catalog) {
   const auto verb = enum_from_text<model::TxnVerb>(json.at("Verb", same_text).string().value_or(""));
   if (!verb) return error(Code::Invalid, "Verb: {} is not a known verb; see docs/reference/api.md", json.at("Verb", same_text).describe());
   const JsonValue& inner = kind == "KV" ? json : json.at(kind, same_text);
@@ -41,7 +43,7 @@ Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
     MESH_TRY(node, from_request_json<model::Node>(inner));
     op.row.node = std::move(node);
   } else if (kind == "Service") {
-    MESH_TRY(instance, txn_instance(inner, *verb));
+    MESH_TRY(instance, txn_instance(inner, *verb, catalog, json.at("Node", same_text).string().value_or("")));
     op.row.service = std::move(instance);
   } else {
     MESH_TRY(check, from_request_json<model::Check>(inner, {.allow_idle = true}));
@@ -60,7 +62,7 @@ Result<model::TxnCommand> txn_of(const Call& call) {
     const std::size_t index = txn.ops.size();
     for (const std::string_view kind : {"KV", "Node", "Service", "Check"}) {
       if (item.at(kind, same_text).is_null()) continue;
-      MESH_TRY(op, txn_op_of(kind, item.at(kind, same_text)).context("operation {}", index));
+      MESH_TRY(op, txn_op_of(kind, item.at(kind, same_text), call.view().catalog).context("operation {}", index));
       txn.ops.push_back(std::move(op));
     }
     if (txn.ops.size() != index + 1) return error(Code::Invalid, "operation {} needs one of KV, Node, Service and Check", index);

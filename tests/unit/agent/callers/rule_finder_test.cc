@@ -93,6 +93,56 @@ TEST_CASE("a template ranks below a rule for one instance and above a rule for i
   EXPECT_EQ(world.who({.uid = 5, .cgroup = second}), "pool");
 }
 
+TEST_CASE("a management port belongs to the application whose processes listen there") {
+  for (const model::ProcessMatch& rule : {model::ProcessMatch{}, user("5"), unit("app.service")}) {
+    World world;
+    const auto cgroup = world.host->cgroup("system.slice/app.service");
+    const auto other = world.host->cgroup("system.slice/other.service");
+    world.add("app-management", 2);
+    world.add("app", 1, rule);
+    world.services[0].is_management = true;
+    world.host->listeners[1] = world.host->listeners[2] = {.uid = 5, .inode = 1, .cgroup_id = cgroup};
+    world.look();
+    EXPECT_EQ(world.who({.uid = 5, .cgroup = cgroup}), "app");
+    EXPECT(world.last.notes.empty());
+    world.host->listeners.clear();
+    world.look();
+    EXPECT_EQ(world.who({.uid = 5, .cgroup = cgroup}), "app");
+    world.host->listeners[2] = {.uid = 6, .inode = 2, .cgroup_id = other};
+    world.look();
+    EXPECT_EQ(world.who({.uid = 6, .cgroup = other}), "app-management");
+  }
+}
+
+TEST_CASE("a name alone does not make a service the management port of another") {
+  World world;
+  world.add("user", 1);
+  world.add("user-management", 2);
+  world.host->listeners[1] = world.host->listeners[2] = {.uid = 5, .inode = 1, .cgroup_id = {}};
+  world.look();
+  EXPECT_EQ(world.who({.uid = 5}), "node");
+}
+
+TEST_CASE("a registered port is closed only for the application's listener, and outlasts a deregistration") {
+  World world;
+  world.add("app", 1, user("5"));
+  world.services[0].closes_own_ports = true;
+  const auto is_closed = [&world](std::optional<uid_t> listener, std::uint64_t inode) {
+    world.host->listeners.clear();
+    if (listener) world.host->listeners[1] = {.uid = listener, .inode = inode, .cgroup_id = {}};
+    world.look();
+    return world.last.addresses["app-0"].own_ports.contains(1);
+  };
+  EXPECT_FALSE(is_closed(0, 1));
+  EXPECT(is_closed(5, 2));
+  EXPECT(is_closed({}, 0));
+  EXPECT_FALSE(is_closed(0, 3));
+  EXPECT(is_closed(5, 4));
+  world.services.clear();
+  EXPECT(is_closed(5, 4));
+  EXPECT_FALSE(is_closed({}, 0));
+}
+
 // A closed service on port 80 of a host with a floating address and a container bridge.
 struct Multihomed : World {
   explicit Multihomed(model::ProcessMatch rule = {}, const std::string& tagged = {}) {

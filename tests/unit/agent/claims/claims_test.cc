@@ -22,7 +22,7 @@ const std::map<std::string_view, FieldClasses> kClasses{
       "kind proxy "
       "connect"}},
     {"ServiceAddress", {"address port", "", ""}},
-    {"ServicePort", {"port", "", "name protocol mesh_port"}},
+    {"ServicePort", {"port", "", "name protocol mesh_port is_default"}},
     {"ProcessMatch", {"unit cgroup user", "", "exe"}},
     {"Upstream", {"bind", "", "name port_name datacenter socket peer"}},
     {"UpstreamSocket", {"", "", "mode user group"}},
