@@ -12,13 +12,16 @@ namespace {
 constexpr Duration kFullQueuePause = milliseconds(100);
 
 // Timeout: the accept queue is full.
-Status check_tcp_listener(const std::string& where) {
-  MESH_TRY(address, net::Address::parse(where));
+Status check_port_listener(std::string_view where) {
+  constexpr std::string_view kUdp = "udp://";
+  const bool udp = where.starts_with(kUdp);
+  MESH_TRY(address, net::Address::parse(where.substr(udp ? kUdp.size() : 0)));
   // Otherwise a wildcard listener, or the agent's own, would stand in for the application.
   if (!net::is_assigned(address.ip) || net::is_mesh_address(address.ip))
     return error(Code::NotFound, "this host does not have that address");
   MESH_TRY(kernel, net::SocketOwner::open());
-  const auto listener = kernel.listener_at(address);
+  const auto listener =
+      udp ? kernel.sender_of({.client = address, .dialled = {address.ip, 0}}) : kernel.listener_at(address);
   if (!listener.ok() && listener.error().code == Code::NotFound)
     return error(Code::NotFound, "no process listens");
   if (!listener.ok()) return listener.error();
@@ -27,7 +30,7 @@ Status check_tcp_listener(const std::string& where) {
 }
 
 Status check_listener_at(const std::string& where) {
-  if (!where.starts_with('/')) return check_tcp_listener(where);
+  if (!where.starts_with('/')) return check_port_listener(where);
   Status listens = net::check_unix_listener(where);
   if (listens.ok()) return listens;
   const std::string advice = net::agent_access_advice(where, listens.error());

@@ -34,8 +34,8 @@ auto check_kinds(const CheckDefinition& check) {
 std::string check_socket_fault(const CheckDefinition& check) {
   if (check.listener.starts_with('/')) {
     if (const std::string fault = socket_path_fault(check.listener); !fault.empty()) return "listener " + fault;
-  } else if (!check.listener.empty() && !is_socket_address(check.listener)) {
-    return fmt::format("listener \"{}\" is not a valid address; write it as 10.0.0.5:3306, [::1]:3306 or /run/app.sock", check.listener.substr(0, 64));
+  } else if (!check.listener.empty() && !is_socket_address(std::string_view(check.listener).substr(check.listener.starts_with("udp://") ? 6 : 0))) {
+    return fmt::format("listener \"{}\" is not a valid address; write it as 10.0.0.5:3306, [::1]:3306, udp://127.0.0.1:514 or /run/app.sock", check.listener.substr(0, 64));
   }
   if (check.socket_path.empty()) return {};
   if (!check.http.starts_with("http://") && check.tcp.empty() && check.grpc.empty() && check.h2ping.empty())

@@ -65,7 +65,7 @@ struct Flap {
   F(30, std::string, alias_service, "AliasService", "id of an instance: as healthy as that one", kOmitEmpty) \
   F(31, std::string, alias_node, "AliasNode", "of that instance, or alone; default: this node", kOmitEmpty)  \
   F(32, Flap, flap, "Flap", "of a service's check that the agent runs", kOmitEmpty)                  \
-  F(33, std::string, listener, "Listener", "IP:port or Unix socket; passing while a process listens; makes no connection", kOmitEmpty | kFilesOnly) \
+  F(33, std::string, listener, "Listener", "IP:port, udp://IP:port or Unix socket; passing while a process listens; makes no connection", kOmitEmpty | kFilesOnly) \
   F(34, std::string, socket_path, "SocketPath", "Unix socket that an http, tcp, grpc or h2ping check connects to instead", kOmitEmpty | kFilesOnly)
 
 struct CheckDefinition {

@@ -63,6 +63,9 @@ SocketFacts facts_of(const inet_diag_msg& found, const char* attributes, std::si
   // Of a socket that no process holds, older kernels say uid 0.
   if (found.idiag_inode != 0 || found.idiag_uid != 0) facts.uid = found.idiag_uid;
   if (const auto id = attribute_of<std::uint64_t>(INET_DIAG_CGROUP_ID, attributes, size); id != 0) facts.cgroup_id = id;
+  const auto memory = attribute_of<std::array<std::uint32_t, SK_MEMINFO_RCVBUF + 1>>(INET_DIAG_SKMEMINFO, attributes, size);
+  facts.receive_queue = memory[SK_MEMINFO_RMEM_ALLOC];
+  facts.receive_buffer = memory[SK_MEMINFO_RCVBUF];
   return facts;
 }
 
@@ -82,7 +85,7 @@ SocketEntry entry_of(const char* body, std::size_t size) {
   const unsigned family = found.idiag_family;
   return {.local = {ip_of(family, found.id.idiag_src), ntohs(found.id.idiag_sport)},
           .remote = {ip_of(family, found.id.idiag_dst), ntohs(found.id.idiag_dport)},
-          .listening = found.idiag_state == TCP_LISTEN,
+          .listening = found.idiag_state == TCP_LISTEN || found.idiag_state == TCP_CLOSE,  // only UDP is listed in the latter
           .v6_only = attribute_of<std::uint8_t>(INET_DIAG_SKV6ONLY, body + before, size - before) != 0,
           .facts = facts_of(found, body + before, size - before)};
 }
@@ -113,6 +116,7 @@ struct SocketOwner::Question {
     put_ip(out.body.id.idiag_dst, far.ip);
     if (udp) {  // this lookup takes the ends of an incoming datagram
       out.body.sdiag_protocol = IPPROTO_UDP;
+      out.body.idiag_ext = 1U << (INET_DIAG_SKMEMINFO - 1);
       out.body.id.idiag_if = 1;  // lo, or a socket that is bound to it would be missed
       std::swap(out.body.id.idiag_sport, out.body.id.idiag_dport);
       std::swap(out.body.id.idiag_src, out.body.id.idiag_dst);
@@ -185,21 +189,36 @@ Result<SocketFacts> SocketOwner::ask(const Question& question) {
 
 Result<std::vector<SocketEntry>> SocketOwner::sockets() {
   std::vector<SocketEntry> all;
-  MESH_TRY_STATUS(list(AF_INET, all));
-  MESH_TRY_STATUS(list(AF_INET6, all));
+  MESH_TRY_STATUS(list(IPPROTO_TCP, AF_INET, all));
+  MESH_TRY_STATUS(list(IPPROTO_TCP, AF_INET6, all));
+  return all;
+}
+
+Result<std::vector<SocketEntry>> SocketOwner::udp_sockets() {
+  std::vector<SocketEntry> all;
+  MESH_TRY_STATUS(list(IPPROTO_UDP, AF_INET, all));
+  MESH_TRY_STATUS(list(IPPROTO_UDP, AF_INET6, all));
+  return all;
+}
+
+Result<std::vector<SocketEntry>> SocketOwner::listeners() {
+  std::vector<SocketEntry> all;
+  MESH_TRY_STATUS(list(IPPROTO_TCP, AF_INET, all, true));
+  MESH_TRY_STATUS(list(IPPROTO_TCP, AF_INET6, all, true));
   return all;
 }
 
 // The kernel makes the next part of the list while this one is read, so nothing is waited for.
-Status SocketOwner::list(std::uint8_t family, std::vector<SocketEntry>& into) {
+Status SocketOwner::list(std::uint8_t protocol, std::uint8_t family, std::vector<SocketEntry>& into, bool only_listeners) {
   DiagRequest request{};
   request.head.nlmsg_len = sizeof request;
   request.head.nlmsg_type = SOCK_DIAG_BY_FAMILY;
   request.head.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
   request.head.nlmsg_seq = ++sequence_;
   request.body.sdiag_family = family;
-  request.body.sdiag_protocol = IPPROTO_TCP;
-  request.body.idiag_states = kListedStates;
+  request.body.sdiag_protocol = protocol;
+  request.body.idiag_states = protocol == IPPROTO_UDP ? 1u << TCP_CLOSE | 1u << TCP_ESTABLISHED : kListedStates;
+  if (only_listeners) request.body.idiag_states = 1u << TCP_LISTEN;
   if (::send(fd_.get(), &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) return socket_error("sock_diag", errno);
   alignas(nlmsghdr) std::array<char, kAnswerBytesMax> part;
   for (;;) {

@@ -30,13 +30,15 @@ struct SocketFacts {
   std::optional<std::uint64_t> cgroup_id{};
   bool wildcard = false;  // it is bound to 0.0.0.0 or ::
   bool accept_queue_full = false;  // of a listener
+  std::uint32_t receive_queue = 0;   // from sender_of() only: the bytes in use
+  std::uint32_t receive_buffer = 0;  // and their limit
 };
 
-// A TCP socket of this host that is bound to a port.
+// A TCP or UDP socket of this host that is bound to a port.
 struct SocketEntry {
   Address local;
   Address remote;  // of a listener 0.0.0.0:0 or [::]:0
-  bool listening = false;
+  bool listening = false;  // UDP: it is not connected
   bool v6_only = false;  // a listener at :: that takes no IPv4
   SocketFacts facts{};
 };
@@ -65,13 +67,15 @@ class SocketOwner {
 
   // All of them but those in TIME-WAIT, also while they are being connected. Not one moment's picture: what opens or closes
   // meanwhile may be missing.
-  [[nodiscard]] Result<std::vector<SocketEntry>> sockets();
+  [[nodiscard]] Result<std::vector<SocketEntry>> sockets();  // TCP
+  [[nodiscard]] Result<std::vector<SocketEntry>> udp_sockets();
+  [[nodiscard]] Result<std::vector<SocketEntry>> listeners();  // TCP; its cost does not depend on connections
 
  private:
   struct Question;
   explicit SocketOwner(UniqueFd fd) : fd_(std::move(fd)) {}
   [[nodiscard]] Result<SocketFacts> ask(const Question& question);
-  [[nodiscard]] Status list(std::uint8_t family, std::vector<SocketEntry>& into);
+  [[nodiscard]] Status list(std::uint8_t protocol, std::uint8_t family, std::vector<SocketEntry>& into, bool only_listeners = false);
 
   UniqueFd fd_;
   std::uint32_t sequence_ = 0;

@@ -1,5 +1,8 @@
 #include "agent/checks/listener_run.h"
 
+#include <netinet/in.h>
+#include <sys/socket.h>
+
 #include <optional>
 
 #include "agent/checks/check_tls.h"
@@ -52,6 +55,21 @@ TEST_CASE("listener check: makes no connection, and fails if the queue is full o
   const CheckResult gone = f.run(where);
   EXPECT_EQ(gone.status, CheckStatus::Critical);
   EXPECT_EQ(gone.output, "Listener " + where + ": no process listens");
+}
+
+TEST_CASE("listener check: a UDP port passes only while a socket is bound to it") {
+  Fixture f;
+  UniqueFd socket(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  sockaddr_in name{};
+  name.sin_family = AF_INET;
+  name.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  socklen_t size = sizeof name;
+  REQUIRE_EQ(::bind(socket.get(), reinterpret_cast<sockaddr*>(&name), size), 0);
+  REQUIRE_EQ(::getsockname(socket.get(), reinterpret_cast<sockaddr*>(&name), &size), 0);
+  const std::string where = fmt::format("udp://127.0.0.1:{}", ntohs(name.sin_port));
+  EXPECT_EQ(f.run(where).status, CheckStatus::Passing);
+  socket = {};
+  EXPECT_EQ(f.run(where).output, "Listener " + where + ": no process listens");
 }
 
 TEST_CASE("listener check: another host's address is critical") {
