@@ -3,6 +3,7 @@ cli_parse = static_library('cli_parse', 'parse.cc', cpp_args: cold_args + '-fexc
 cli_lib = static_library('cli',
   'adopt/config_file.cc',
   'adopt/peers.cc',
+  'adopt/port_choice.cc',
   'adopt/port_speech.cc',
   'adopt/proposal.cc',
   'adopt/sight.cc',

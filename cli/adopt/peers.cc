@@ -12,6 +12,7 @@
 #include "cli/invocation.h"
 #include "cli/self.h"
 #include "model/names.h"
+#include "net/host/own_address.h"
 #include "net/mesh_range.h"
 #include "net/socket/sockets.h"
 
@@ -98,6 +99,33 @@ std::uint16_t mesh_port_for(const Registered& one, const net::Address& dialled) 
   const auto& ports = one.instance.ports;
   const auto port = std::find_if(ports.begin(), ports.end(), [&](const model::ServicePort& p) { return p.port == dialled.port; });
   return there && port != ports.end() ? model::mesh_port_of(*port) : std::uint16_t{0};
+}
+
+void match_registrations(const std::vector<model::ServiceInstance>& local, const std::vector<model::ServiceDefinition>& in_files,
+                         const std::string& wanted, Sight& sight) {
+  for (const model::ServiceInstance& one : local) {
+    const auto defines = [&one](const model::ServiceDefinition& file) { return model::same_name(file.id.empty() ? file.name : file.id, one.id); };
+    if (one.kind != model::ServiceKind::Typical || !model::is_dns_label(one.name) || std::ranges::any_of(in_files, defines)) continue;
+    const auto port = std::ranges::find(sight.ports, one.port, &SeenPort::port);
+    if (port == sight.ports.end()) continue;
+    // An instance of a container or another host can have the same port.
+    const auto ip = net::IpAddress::parse(one.address);
+    if (ip.ok() && !ip->is_loopback() && !net::is_assigned(*ip)) continue;
+    sight.registrations.push_back({.service = one.name, .port = one.port});
+    // Spring Cloud also registers NAME-management.
+    const bool is_shortest = sight.registered_as.empty() || one.name.size() < sight.registered_as.size();
+    if (wanted.empty() ? is_shortest : model::same_name(wanted, one.name)) sight.registered_as = one.name;
+  }
+}
+
+Result<std::vector<model::ServiceInstance>> local_instances(Client& client) {
+  MESH_TRY(rows, client.get_json("/v1/agent/services"));
+  std::vector<model::ServiceInstance> all;
+  for (const auto& [id, row] : rows.members()) {
+    MESH_TRY(instance, from_json<model::ServiceInstance>(row));
+    all.push_back(std::move(instance));
+  }
+  return all;
 }
 
 Status find_other_nodes(Client& client, const std::string& service, Sight& sight) {

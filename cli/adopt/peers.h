@@ -22,6 +22,13 @@ struct Registered {
 // Does it answer at this address? Then the port of the mesh for that, else 0. Pure.
 [[nodiscard]] std::uint16_t mesh_port_for(const Registered& one, const net::Address& dialled);
 
+// Fills in Sight::registrations and registered_as. local: the agent's instances. in_files: the definitions in its
+// configuration. wanted: the name that the user chose, or empty. Pure.
+void match_registrations(const std::vector<model::ServiceInstance>& local, const std::vector<model::ServiceDefinition>& in_files,
+                         const std::string& wanted, Sight& sight);
+
+// Errors: the agent's. Main thread; blocks.
+[[nodiscard]] Result<std::vector<model::ServiceInstance>> local_instances(Client& client);
 // Fills in names. Errors: the agent's; what has no name is none. Main thread; blocks.
 [[nodiscard]] Status name_peers(Client& client, Sight& sight);
 // Fills in Sight::other_nodes. Errors and thread as above.

@@ -63,6 +63,20 @@ bool is_http_by_habit(std::uint16_t port) {
   return port == 80 || port == 3000 || port == 5000 || (port >= 8000 && port < 9000) || port == 9090 || port == 9200;
 }
 
+bool is_udp_by_habit(std::uint16_t port) {
+  constexpr auto kPorts = std::to_array<std::uint16_t>({1514, 1812, 1813, 2003, 2055, 4739, 5140, 5514, 6343, 6831, 8089, 8094, 8125, 9125, 12201, 25826});
+  return std::ranges::count(kPorts, port) != 0;
+}
+
+std::string_view unsupported_use_of_udp_port(std::uint16_t port) {
+  if (port == 67 || port == 68 || port == 546 || port == 547) return "DHCP, which uses broadcast or multicast";
+  if (port == 137 || port == 138) return "NetBIOS, which uses broadcast";
+  if (port == 1900 || port == 3702 || port == 5353 || port == 5355) return "multicast discovery";
+  if (port == 69) return "TFTP, which responds from another port";
+  if (port == 443 || port == 8443) return "QUIC";
+  return {};
+}
+
 std::string greeting_text(std::string_view said) {
   std::string text;
   for (const char c : said) {

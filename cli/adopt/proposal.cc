@@ -3,12 +3,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <map>
 
 #include "base/ascii.h"
 #include "base/text/time_text.h"
 #include "base/text/unit_name.h"
 #include "base/text/yaml_writer.h"
+#include "cli/adopt/port_choice.h"
 #include "cli/adopt/port_speech.h"
 #include "cli/output.h"
 #include "model/names.h"
@@ -17,8 +17,7 @@
 namespace mesh::cli {
 namespace {
 
-constexpr std::uint16_t kRandomPortsBegin = 32768;  // what Linux gives to programs that ask for any port
-constexpr std::uint16_t kSocketMeshPort = 9000;     // customary for FastCGI and other application servers
+constexpr std::uint16_t kSocketMeshPort = 9000;  // customary for FastCGI and other application servers
 
 // Names are others' words, and root pastes what stands here into a shell.
 std::string shell_word(const std::string& text) {
@@ -29,49 +28,7 @@ std::string shell_word(const std::string& text) {
   return quoted + "'";
 }
 
-bool is_on_loopback(const SeenPort& port) {
-  return std::all_of(port.addresses.begin(), port.addresses.end(), [](const std::string& text) {
-    const auto ip = net::IpAddress::parse(text);
-    return ip.ok() && ip->is_loopback();
-  });
-}
-
 // ---- ports ----
-
-struct Ports {
-  std::vector<const SeenPort*> offered{};  // the main one first
-  std::string left_out{};                  // comments
-};
-
-// Why a port would be offered by mistake; empty: it would not.
-std::string doubt_about(const SeenPort& port, const SeenPort& main) {
-  if (is_on_loopback(port) && !is_on_loopback(main)) return "is bound to loopback only";
-  if (port.port >= kRandomPortsBegin && main.port < kRandomPortsBegin) return "is ephemeral and may change after a restart";
-  const net::IpAddress at = address_to_dial(port).ip;
-  if (at != address_to_dial(main).ip) return fmt::format("is bound to {} only, and a service has one address", at.to_string());
-  return {};
-}
-
-Ports ports_of(std::vector<const SeenPort*> all) {
-  std::stable_sort(all.begin(), all.end(), [](const SeenPort* a, const SeenPort* b) { return is_on_loopback(*a) < is_on_loopback(*b); });
-  Ports ports;
-  for (const SeenPort* port : all) {
-    const std::string doubt = doubt_about(*port, *all.front());
-    if (doubt.empty()) ports.offered.push_back(port);
-    else ports.left_out += fmt::format("    # Omitted: port {} {}.\n", port->port, doubt);
-  }
-  return ports;
-}
-
-// The ports of each instance to define. A template's units that share no port are separate instances, so that each has its check.
-std::vector<Ports> ports_by_instance(const Sight& sight) {
-  const bool separate = std::ranges::all_of(sight.ports, [](const SeenPort& port) { return port.units.size() == 1; });
-  std::map<std::string, std::vector<const SeenPort*>> by_unit;
-  for (const SeenPort& port : sight.ports) by_unit[separate ? port.units.front() : std::string()].push_back(&port);
-  std::vector<Ports> instances;
-  for (const auto& [unit, ports] : by_unit) instances.push_back(ports_of(ports));
-  return instances;
-}
 
 // "protocol" is a promise to the agent, so it is http only where the program has answered so.
 std::string_view protocol_of(const SeenPort& port) { return port.http_status != 0 ? "http" : "tcp"; }
@@ -83,19 +40,50 @@ std::string reason_of(const SeenPort& port) {
   return "the protocol is unknown; if it speaks HTTP, specify http, http2 or grpc";
 }
 
-std::string text_of_ports(const std::vector<const SeenPort*>& ports) {
+// registered: the application reports its main port itself, so a random one is not repeated.
+std::string text_of_tcp_ports(const std::vector<const SeenPort*>& ports, bool registered) {
+  if (ports.empty()) return {};
   const SeenPort& main = *ports.front();
-  if (ports.size() == 1) return fmt::format("    port: {}\n    protocol: {}  # a guess: {}\n", main.port, protocol_of(main), reason_of(main));
+  const bool is_random = registered && main.port >= kRandomPortsBegin;
+  if (ports.size() == 1)
+    return (is_random ? "" : fmt::format("    port: {}\n", main.port)) + fmt::format("    protocol: {}  # a guess: {}\n", protocol_of(main), reason_of(main));
   std::string out = "    ports:\n";
   for (const SeenPort* port : ports) {
     const std::string name = port == &main ? "main" : fmt::format("port-{}", port->port);
-    out += fmt::format("      - {{name: {}, port: {}, protocol: {}}}  # a guess: {}\n", name, port->port, protocol_of(*port), reason_of(*port));
+    const std::string number = port == &main && is_random ? "" : fmt::format(" port: {},", port->port);
+    out += fmt::format("      - {{name: {},{} protocol: {}}}  # a guess: {}\n", name, number, protocol_of(*port), reason_of(*port));
   }
   return out;
 }
 
-std::string text_of_check(const SeenPort& port) {
+std::string text_of_ports(const PortChoice& ports, bool registered) {
+  std::string out = text_of_tcp_ports(ports.tcp, registered);
+  std::vector<std::string> ranges;
+  for (const auto& [first, last] : ports.ranges) ranges.push_back(fmt::format("{}-{}", first, last));
+  if (!ranges.empty()) out += fmt::format("    port_ranges: [{}]\n", fmt::join(ranges, ", "));
+  if (!ports.negotiation.empty())
+    out += fmt::format("    all_listeners: true  # covers the unit's other TCP ports beyond loopback, because {}\n", ports.negotiation);
+  std::vector<std::uint16_t> udp;
+  for (const SeenPort* port : ports.udp) udp.push_back(port->port);
+  if (!udp.empty()) out += fmt::format("    udp_ports: [{}]\n", fmt::join(udp, ", "));
+  for (const std::string& omitted : ports.omitted) out += fmt::format("    # Omitted: {}.\n", omitted);
+  return out;
+}
+
+std::string text_of_omitted_udp_ports(const Sight& sight) {
+  std::string out;
+  for (const SeenPort& port : sight.udp_ports)
+    if (const std::string_view use = unsupported_use_of_udp_port(port.port); !use.empty())
+      out += fmt::format("    # Omitted: UDP port {} is customary for {}; the mesh does not carry that.\n", port.port, use);
+  if (sight.udp_source_ports.empty()) return out;
+  return out + fmt::format("    # Omitted: ephemeral UDP ports, which probably only send: {}. Add any that receive to udp_ports.\n", fmt::join(sight.udp_source_ports, ", "));
+}
+
+std::string text_of_check(const PortChoice& ports) {
+  const SeenPort& port = *ports.main;
   const std::string at = address_to_dial(port).to_string();
+  if (std::ranges::count(ports.udp, &port) != 0)
+    return fmt::format("    checks:\n      - {{listener: \"udp://{}\", interval: 10s, timeout: 2s}}  # sends no datagram\n", at);
   const bool well = port.http_status >= 200 && port.http_status < 300;
   const std::string check = well ? fmt::format("http: \"http://{}/\"", at) : fmt::format("listener: \"{}\"", at);
   const std::string_view remark = port.http_status != 0 && !well ? "  # prefer an http check on a path that returns 200"
@@ -111,8 +99,7 @@ bool listens_on(const SeenPort& port, std::string_view address) { return std::ra
 bool has_wildcard(const SeenPort* port) { return listens_on(*port, "0.0.0.0") || listens_on(*port, "::"); }
 
 // The agent itself finds the addresses of a wildcard listener. Those of a bridge or a link can exist on other hosts too.
-std::string text_of_other_addresses(const Sight& sight, const std::vector<const SeenPort*>& ports) {
-  const SeenPort& main = *ports.front();
+std::string text_of_other_addresses(const Sight& sight, const SeenPort& main, const std::vector<const SeenPort*>& ports) {
   std::string out;
   std::size_t count = 0;
   for (const std::string& address : main.addresses) {
@@ -125,11 +112,15 @@ std::string text_of_other_addresses(const Sight& sight, const std::vector<const 
   return out.empty() ? out : "    tagged_addresses:  # captured calls to these reach its main address; remove any that serves something else\n" + out;
 }
 
-std::string text_of_addresses(const Sight& sight, const std::vector<const SeenPort*>& ports) {
-  const SeenPort& main = *ports.front();
+std::string text_of_addresses(const Sight& sight, const PortChoice& choice) {
+  const SeenPort& main = *choice.main;
+  std::vector<const SeenPort*> ports = choice.tcp;
+  ports.insert(ports.end(), choice.udp.begin(), choice.udp.end());
   std::string out;
-  if (const net::IpAddress at = address_to_dial(main).ip; at != net::IpAddress::loopback()) out += fmt::format("    address: \"{}\"  # where it listens\n", at.to_string());
-  out += text_of_other_addresses(sight, ports);
+  if (sight.registered_as.empty()) {
+    if (const net::IpAddress at = address_to_dial(main).ip; at != net::IpAddress::loopback()) out += fmt::format("    address: \"{}\"  # where it listens\n", at.to_string());
+    out += text_of_other_addresses(sight, main, ports);
+  }
   out += "    dialed_directly: true  # a captured connection to this address reaches this instance, and no other\n";
   if (is_on_loopback(main)) return out;
   out += "    preserve_client_ip: true  # the application sees each caller's address instead of localhost\n";
@@ -142,21 +133,22 @@ std::string text_of_addresses(const Sight& sight, const std::vector<const SeenPo
 // Null: none. A unit that makes calls may be a mere client with a control socket, so its socket counts only if it is reserved for
 // a group, such as a web server's. The agent cannot use such a socket until the administrator allows it.
 const SeenSocket* offered_socket(const Sight& sight) {
-  if (!sight.ports.empty()) return nullptr;
+  if (!ports_by_instance(sight).empty()) return nullptr;
   const auto found = std::ranges::find_if(sight.sockets, [&sight](const SeenSocket& one) { return one.for_group || sight.calls.empty(); });
   return found == sight.sockets.end() ? nullptr : &*found;
 }
 
 std::string text_of_omitted_sockets(const Sight& sight) {
   std::string out;
+  const SeenSocket* offered = offered_socket(sight);
   for (const SeenSocket& socket : sight.sockets)
-    if (&socket != offered_socket(sight))
+    if (&socket != offered)
       out += fmt::format("    # Omitted: the Unix socket {}; unless it is a control socket, a service can name it as socket_path.\n", printable(socket.path));
   return out;
 }
 
 std::string text_of_socket(const SeenSocket* socket, const std::string& name) {
-  if (socket == nullptr) return "    # The unit listens on no TCP port, so this service is a client only.\n";
+  if (socket == nullptr) return "    # The unit has no port to declare, so this service is a client only.\n";
   return fmt::format("    socket_path: {0}\n"
                      "    port: {1}  # any number: it exists only at the mesh address of {2}\n"
                      "    protocol: tcp  # a guess: if it speaks HTTP, specify http, http2 or grpc\n"
@@ -166,10 +158,10 @@ std::string text_of_socket(const SeenSocket* socket, const std::string& name) {
 
 // ---- warnings ----
 
-std::vector<std::string> warnings_of(const Sight& sight, const std::vector<Ports>& instances, const std::string& name) {
+std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortChoice>& instances, const std::string& name) {
   std::vector<std::string> all;
   const std::string deny_first = fmt::format("Run \"meshctl intentions deny '*' {}\" first, and allow only trusted callers", shell_word(name));
-  if (std::ranges::any_of(instances, [](const Ports& ports) { return is_on_loopback(*ports.offered.front()); }))
+  if (std::ranges::any_of(instances, [](const PortChoice& ports) { return is_on_loopback(*ports.main); }))
     all.push_back(fmt::format("{} listens only on loopback, so it may trust every client, and every caller from the mesh will look local. {}; "
                               "or set preserve_client_ip: true, and give the application address rules", sight.unit, deny_first));
   if (const SeenSocket* socket = offered_socket(sight)) {
@@ -177,6 +169,10 @@ std::vector<std::string> warnings_of(const Sight& sight, const std::vector<Ports
                               "socket_path, port and checks", socket->path, deny_first));
     if (!socket->advice.empty()) all.push_back("unless this is already arranged, " + socket->advice);
   }
+  if (!sight.registered_as.empty())
+    all.push_back(fmt::format("a client of the agent's API has registered port {} as {}, so this file only adds settings to that service, and "
+                              "gives {} its identity. To define a separate service, choose another name with --name",
+                              instances.front().main->port, name, sight.unit));
   if (!sight.other_nodes.empty())
     all.push_back(fmt::format("{} already has instances on {}, and calls by name are balanced across all instances. Unless they are "
                               "interchangeable, choose another name with --name", name, fmt::join(sight.other_nodes, ", ")));
@@ -259,20 +255,21 @@ std::string NeededIntention::command() const { return fmt::format("meshctl inten
 Proposal propose(const Sight& sight, const std::string& name) {
   Proposal proposal;
   proposal.intentions = intentions_of(sight, name);
-  const std::vector<Ports> instances = ports_by_instance(sight);
+  const std::vector<PortChoice> instances = ports_by_instance(sight);
   proposal.warnings = warnings_of(sight, instances, name);
   std::string& yaml = proposal.yaml;
   yaml = fmt::format("# {} as observed by 'meshctl adopt' for {}. To undo: remove this file and reload the agent.\n", sight.unit, format_duration(sight.watched));
   for (const std::string& warning : proposal.warnings) yaml += fmt::format("# Warning: {}.\n", warning);
   const std::string start = fmt::format("  - name: {}\n", yaml_text(name)) + text_of_process(sight);
-  const auto text_of_instance = [&sight](const Ports& ports) {
-    return text_of_ports(ports.offered) + ports.left_out + text_of_addresses(sight, ports.offered) + text_of_check(*ports.offered.front());
+  const bool registered = !sight.registered_as.empty();
+  const auto text_of_instance = [&sight, registered](const PortChoice& ports) {
+    return text_of_ports(ports, registered) + text_of_addresses(sight, ports) + (registered ? "" : text_of_check(ports));
   };
-  yaml += "services:\n" + start;
+  yaml += (registered ? "service_settings:\n" : "services:\n") + start;
   yaml += instances.empty() ? text_of_socket(offered_socket(sight), name) : text_of_instance(instances.front());
-  yaml += text_of_omitted_sockets(sight) + text_of_upstreams(sight.calls) + text_of_strangers(sight.calls);
+  yaml += text_of_omitted_udp_ports(sight) + text_of_omitted_sockets(sight) + text_of_upstreams(sight.calls) + text_of_strangers(sight.calls);
   for (std::size_t i = 1; i < instances.size(); ++i)
-    yaml += start + fmt::format("    id: {}\n", yaml_text(fmt::format("{}-port-{}", name, instances[i].offered.front()->port))) + text_of_instance(instances[i]);
+    yaml += start + fmt::format("    id: {}\n", yaml_text(fmt::format("{}-port-{}", name, instances[i].main->port))) + text_of_instance(instances[i]);
   yaml += text_of_intentions(proposal.intentions);
   return proposal;
 }

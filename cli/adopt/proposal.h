@@ -26,7 +26,7 @@ struct Proposal {
   std::vector<NeededIntention> intentions;
   std::vector<std::string> warnings;  // also in the YAML, as comments
 };
-// name: of the service.
+// name: of the service. REQUIRES Sight::registered_as to be empty, or one of its registrations.
 [[nodiscard]] Proposal propose(const Sight& sight, const std::string& name);
 
 }  // namespace mesh::cli

@@ -6,6 +6,7 @@
 
 #include "base/text/unit_name.h"
 #include "base/text/utf8.h"
+#include "cli/adopt/port_speech.h"
 #include "model/service/check.h"
 #include "net/mesh_range.h"
 
@@ -15,6 +16,7 @@ MESH_MESSAGE_TABLE(SeenPort, MESH_SEEN_PORT_FIELDS)
 MESH_MESSAGE_TABLE(SeenSocket, MESH_SEEN_SOCKET_FIELDS)
 MESH_MESSAGE_TABLE(SeenCall, MESH_SEEN_CALL_FIELDS)
 MESH_MESSAGE_TABLE(SeenCaller, MESH_SEEN_CALLER_FIELDS)
+MESH_MESSAGE_TABLE(SeenRegistration, MESH_SEEN_REGISTRATION_FIELDS)
 MESH_MESSAGE_TABLE(Sight, MESH_SIGHT_FIELDS)
 
 namespace {
@@ -54,21 +56,31 @@ std::set<std::string> unix_listeners_of(const UnitSockets& own, std::istream& ta
     words >> skipped >> skipped >> skipped >> flags >> type >> skipped >> inode >> std::ws;
     std::getline(words, path);
     const bool listens = flags == "00010000" && type == "0001" && own.inodes.contains(inode);
-    if (listens && is_utf8(path) && model::socket_path_fault(path).empty()) add_up_to(kSeenPortsMax, paths, path);
+    if (listens && is_utf8(path) && model::socket_path_fault(path).empty()) add_up_to(kSeenSocketsMax, paths, path);
   }
   return paths;
 }
 
-// Listeners first: by them one knows which connections the unit has accepted.
-void SocketSorter::add(const std::vector<net::SocketEntry>& all) {
+void SocketSorter::add_listeners(const std::vector<net::SocketEntry>& all, Listeners& listeners) {
   for (const net::SocketEntry& socket : all) {
     if (!socket.listening || !own_.has(socket.facts)) continue;
-    if (ports_.size() == kSeenPortsMax && !ports_.contains(socket.local.port)) continue;
-    auto& addresses = ports_[socket.local.port];
-    addresses.insert(socket.local.ip);
-    if (const std::string unit = unit_of(socket); !template_of_unit(unit).empty()) instances_[socket.local.port].insert(unit);
-    if (socket.local.ip.is_any() && socket.local.ip.is_v6() && !socket.v6_only) addresses.insert(net::IpAddress());
+    if (listeners.size() == kSeenPortsMax && !listeners.contains(socket.local.port)) continue;
+    Listener& listener = listeners[socket.local.port];
+    if (listener.addresses.empty()) listener.first_look = looks_;
+    listener.last_look = looks_;
+    listener.addresses.insert(socket.local.ip);
+    if (const std::string unit = unit_of(socket); !template_of_unit(unit).empty()) listener.instances.insert(unit);
+    if (socket.local.ip.is_any() && socket.local.ip.is_v6() && !socket.v6_only) listener.addresses.insert(net::IpAddress());
   }
+}
+
+// Listeners first: by them one knows which connections the unit has accepted.
+void SocketSorter::add(const std::vector<net::SocketEntry>& all, const std::vector<net::SocketEntry>& udp) {
+  ++looks_;
+  add_listeners(all, ports_);
+  add_listeners(udp, udp_ports_);
+  // A resolver opens a socket on a random port for each query.
+  std::erase_if(udp_ports_, [this](const auto& one) { return one.second.first_look != 1 || one.second.last_look != looks_; });
   std::unordered_map<net::Address, const net::SocketEntry*> callers;  // of this host, by the address that the unit sees
   for (const net::SocketEntry& socket : all)
     if (!socket.listening && ports_.contains(socket.remote.port)) callers.emplace(socket.local, &socket);
@@ -93,14 +105,23 @@ std::string SocketSorter::unit_of(const net::SocketEntry& socket) const {
   return group == nullptr ? std::string() : group->unit;
 }
 
+SeenPort SocketSorter::seen_port(std::uint16_t port, const Listener& listener) const {
+  SeenPort seen;
+  seen.port = port;
+  seen.units.assign(listener.instances.begin(), listener.instances.end());
+  for (const net::IpAddress& address : listener.addresses) seen.addresses.push_back(address.to_string());
+  seen.transient = listener.first_look != 1 || listener.last_look != looks_;
+  return seen;
+}
+
 Sight SocketSorter::sight() const {
   Sight sight;
-  for (const auto& [port, addresses] : ports_) {
-    SeenPort seen;
-    seen.port = port;
-    if (const auto units = instances_.find(port); units != instances_.end()) seen.units.assign(units->second.begin(), units->second.end());
-    for (const net::IpAddress& address : addresses) seen.addresses.push_back(address.to_string());
-    sight.ports.push_back(std::move(seen));
+  for (const auto& [port, listener] : ports_) sight.ports.push_back(seen_port(port, listener));
+  for (const auto& [port, listener] : udp_ports_) {
+    // The kernel does not report whether it or the application chose the port.
+    const bool may_be_random = port >= ephemeral_.first && port <= ephemeral_.last;
+    if (!may_be_random || ports_.contains(port) || is_udp_by_habit(port)) sight.udp_ports.push_back(seen_port(port, listener));
+    else if (sight.udp_source_ports.size() < kSeenSocketsMax) sight.udp_source_ports.push_back(port);
   }
   for (const auto& [address, unit] : calls_) sight.calls.push_back({.address = address.to_string(), .unit = unit});
   for (const net::IpAddress& address : callers_) sight.callers.push_back({.address = address.to_string()});

@@ -21,7 +21,8 @@ namespace mesh::cli {
   F(2, ListOf<std::string>, addresses, "Addresses", "at which it listens")                  \
   F(3, std::string, greeting, "Greeting", "what it says by itself, as far as it is text", kOmitEmpty) \
   F(4, std::uint32_t, http_status, "HTTPStatus", "its answer to HEAD /; 0: none, or not asked", kOmitEmpty) \
-  F(5, ListOf<std::string>, units, "Units", "the instances of a template that listen there", kOmitEmpty)
+  F(5, ListOf<std::string>, units, "Units", "the instances of a template that listen there", kOmitEmpty) \
+  F(6, bool, transient, "Transient", "it opened or closed during the observation", kOmitEmpty)
 struct SeenPort {
   MESH_MESSAGE(SeenPort, MESH_SEEN_PORT_FIELDS)
 };
@@ -52,23 +53,35 @@ struct SeenCaller {
   MESH_MESSAGE(SeenCaller, MESH_SEEN_CALLER_FIELDS)
 };
 
+#define MESH_SEEN_REGISTRATION_FIELDS(F)                                                    \
+  F(1, std::string, service, "Service", "registered through this agent's API")              \
+  F(2, std::uint16_t, port, "Port", "a TCP port of the unit")
+struct SeenRegistration {
+  MESH_MESSAGE(SeenRegistration, MESH_SEEN_REGISTRATION_FIELDS)
+};
+
 #define MESH_SIGHT_FIELDS(F)                                                                \
   F(1, std::string, unit, "Unit", "")                                                       \
   F(2, Duration, watched, "Watched", "for so long")                                         \
   F(3, std::uint32_t, groups_below, "GroupsBelow", "control groups inside of its own", kOmitEmpty) \
-  F(4, ListOf<SeenPort>, ports, "Ports", "by number")                                       \
+  F(4, ListOf<SeenPort>, ports, "Ports", "TCP, by number")                                  \
   F(5, ListOf<SeenCall>, calls, "Calls", "")                                                \
   F(6, ListOf<SeenCaller>, callers, "Callers", "")                                          \
   F(7, ListOf<SeenSocket>, sockets, "Sockets", "by path", kOmitEmpty)                       \
   F(8, ListOf<std::string>, instances, "Instances", "the running units of its template", kOmitEmpty) \
   F(9, ListOf<std::string>, bridge_addresses, "BridgeAddresses", "of this host's bridges; other hosts may have them too", kOmitEmpty) \
-  F(10, ListOf<std::string>, other_nodes, "OtherNodes", "that already have an instance of the service", kOmitEmpty)
+  F(10, ListOf<std::string>, other_nodes, "OtherNodes", "that already have an instance of the service", kOmitEmpty) \
+  F(11, ListOf<SeenPort>, udp_ports, "UDPPorts", "by number", kOmitEmpty)                   \
+  F(12, ListOf<std::uint32_t>, udp_source_ports, "UDPSourcePorts", "of unconnected sockets that probably only send", kOmitEmpty) \
+  F(13, ListOf<SeenRegistration>, registrations, "Registrations", "", kOmitEmpty)           \
+  F(14, std::string, registered_as, "RegisteredAs", "the registration that the proposal gives settings to", kOmitEmpty)
 struct Sight {
   MESH_MESSAGE(Sight, MESH_SIGHT_FIELDS)
 };
 
-inline constexpr std::size_t kSeenPortsMax = 64;     // what a service may have
-inline constexpr std::size_t kSeenCallsMax = 256;    // the same
+inline constexpr std::size_t kSeenPortsMax = 4096;   // of each protocol
+inline constexpr std::size_t kSeenSocketsMax = 64;   // Unix sockets, and UDP source ports
+inline constexpr std::size_t kSeenCallsMax = 256;    // what a service may have
 inline constexpr std::size_t kSeenCallersMax = 64;
 
 // Which sockets are the unit's: made in one of its control groups, or held by one of its processes (a listener of socket
@@ -81,26 +94,45 @@ struct UnitSockets {
   }
 };
 
-// The paths of the unit's listening stream sockets in the text of /proc/net/unix; at most kSeenPortsMax.
+// The paths of the unit's listening stream sockets in the text of /proc/net/unix; at most kSeenSocketsMax.
 [[nodiscard]] std::set<std::string> unix_listeners_of(const UnitSockets& own, std::istream& table);
+
+// The ports that the kernel gives to sockets that ask for none.
+struct EphemeralPorts {
+  std::uint16_t first = 32768;
+  std::uint16_t last = 60999;
+};
 
 // Collects looks at all sockets of a host. What is beyond the limits above is left out.
 class SocketSorter {
  public:
   // tree: outlives it.
-  SocketSorter(UnitSockets own, const net::CgroupTree& tree) : own_(std::move(own)), tree_(tree) {}
-  void add(const std::vector<net::SocketEntry>& all);
+  SocketSorter(UnitSockets own, const net::CgroupTree& tree, EphemeralPorts ephemeral = {})
+      : own_(std::move(own)), tree_(tree), ephemeral_(ephemeral) {}
+  void add(const std::vector<net::SocketEntry>& all, const std::vector<net::SocketEntry>& udp = {});
   // With addresses, ports and units; the rest is for others to fill in.
   [[nodiscard]] Sight sight() const;
 
  private:
+  struct Listener {
+    std::set<net::IpAddress> addresses{};
+    std::set<std::string> instances{};  // of templates
+    std::size_t first_look = 0;
+    std::size_t last_look = 0;
+  };
+  using Listeners = std::map<std::uint16_t, Listener>;
+
+  void add_listeners(const std::vector<net::SocketEntry>& all, Listeners& listeners);
+  [[nodiscard]] SeenPort seen_port(std::uint16_t port, const Listener& listener) const;
   void add_call(const net::SocketEntry& socket, const std::vector<net::SocketEntry>& all);
   [[nodiscard]] std::string unit_of(const net::SocketEntry& socket) const;  // empty: none, or it is not known
 
   UnitSockets own_;
   const net::CgroupTree& tree_;
-  std::map<std::uint16_t, std::set<net::IpAddress>> ports_;
-  std::map<std::uint16_t, std::set<std::string>> instances_;  // of templates, by port
+  EphemeralPorts ephemeral_;
+  std::size_t looks_ = 0;
+  Listeners ports_;
+  Listeners udp_ports_;
   std::map<net::Address, std::string> calls_;  // and the unit that listens there
   std::set<net::IpAddress> callers_;
 };

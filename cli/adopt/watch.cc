@@ -13,6 +13,7 @@
 #include "base/text/time_text.h"
 #include "base/text/unit_name.h"
 #include "cli/adopt/port_speech.h"
+#include "model/service/service.h"
 #include "net/host/own_address.h"
 #include "net/socket/unix_listener.h"
 
@@ -73,11 +74,18 @@ Status look_for(Duration length, SocketSorter& sorter, UniqueFunction<void(Durat
   const MonoTime end = mono_now() + length;
   for (MonoTime began = mono_now();; began = mono_now()) {
     MESH_TRY(all, sockets.sockets());
-    sorter.add(all);
+    MESH_TRY(udp, sockets.udp_sockets());
+    sorter.add(all, udp);
     const MonoTime now = mono_now();
     if (now >= end) return {};
     pause(std::min(std::max(kLookPause, 9 * (now - began)), end - now));
   }
+}
+
+EphemeralPorts ephemeral_ports() {
+  EphemeralPorts ports;
+  std::ifstream range("/proc/sys/net/ipv4/ip_local_port_range");
+  return range >> ports.first >> ports.last ? ports : EphemeralPorts{};
 }
 
 void add_unix_listeners(const UnitSockets& own, Sight& sight) {
@@ -125,7 +133,7 @@ Result<Sight> watch_unit(WatchOptions options) {
   std::vector<std::uint64_t> ids;
   for (const net::Cgroup* folder : folders) std::ranges::copy(tree.ids_of(*folder), std::back_inserter(ids));
   const UnitSockets own = sockets_of(tree, ids);
-  SocketSorter sorter(own, tree);
+  SocketSorter sorter(own, tree, ephemeral_ports());
   MESH_TRY_STATUS(look_for(options.length, sorter, options.pause));
   Sight sight = sorter.sight();
   sight.unit = unit;
@@ -135,11 +143,11 @@ Result<Sight> watch_unit(WatchOptions options) {
     for (const net::Cgroup* folder : tree.find_units(pattern)) sight.instances.push_back(folder->unit);
   add_unix_listeners(own, sight);
   add_bridge_addresses(sight);
-  if (sight.ports.empty() && sight.sockets.empty() && sight.calls.empty())
-    return error(Code::NotFound, "{} neither listened on a TCP port or Unix socket nor opened a connection for {}; observe "
-                                 "it under load and for longer, with --for 1m (UDP is not supported)", unit,
+  if (sight.ports.empty() && sight.udp_ports.empty() && sight.sockets.empty() && sight.calls.empty())
+    return error(Code::NotFound, "{} neither listened on a port or Unix socket nor opened a connection for {}; observe "
+                                 "it under load and for longer, with --for 1m", unit,
                  format_duration(options.length));
-  for (SeenPort& port : sight.ports) listen_to(port);
+  for (std::size_t i = 0; i < std::min(sight.ports.size(), model::kServicePortsMax); ++i) listen_to(sight.ports[i]);
   return sight;
 }
 

@@ -66,6 +66,14 @@ held = [socket.create_server(("", int(at))) if at.isdigit() else socket.create_s
 signal.pause()
 """
 
+UDP_RELAY = """
+import signal, socket
+incoming, outgoing = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(2))
+incoming.bind(("", 514))
+outgoing.sendto(b"", ("127.0.0.1", 9))
+signal.pause()
+"""
+
 # A host's programs have a /sys of their own, without control groups.
 WITH_GROUPS = ["bash", "-c", 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"', "--"]
 IN_GROUP = ["bash", "-c", 'mkdir -p "$1" && echo 0 > "$1/cgroup.procs" && shift && exec "$@"', "--"]
@@ -244,9 +252,9 @@ class Adopt:
         expect("as the local user meshd" in err and "the user meshd needs" in err, err)
 
     def open_listeners_of_a_closed_service(self):
-        self.units.start(self.b.host, "node", [sys.executable, "-c", LISTEN, "4369", "61001", "61002"])
-        self.adopt_when_listening("node", "erlang", "Omitted: port 61002")
-        self.edit("erlang", "    port: 4369\n", "    port: 4369\n    exposure: mesh\n")
+        self.units.start(self.b.host, "node", [sys.executable, "-c", LISTEN, "61002", "61001", "4369"])
+        self.adopt_when_listening("node", "erlang", "all_listeners: true")
+        self.edit("erlang", "    all_listeners: true", "    exposure: mesh")
 
         def named():
             found = json.loads(self.b.ctl("doctor", "--json", check=False))["Findings"]
@@ -254,10 +262,27 @@ class Adopt:
         what, = wait_until("doctor names them", named)
         expect("listen on 0.0.0.0:61001, 0.0.0.0:61002, where" in what, what)
 
+    def udp_ports(self):
+        self.units.start(self.b.host, "logs", [sys.executable, "-c", UDP_RELAY])
+        self.adopt_when_listening("logs", "logs", "probably only send")
+        self.edit("logs", "interval: 10s", "interval: 100ms")
+        self.wait_check("logs", "passing")
+        _, out, _ = self.adopt(self.b, "logs", "--for", "10ms")
+        expect("udp_ports: [514]\n" in out, out)
+
+    def an_application_that_registers_itself(self):
+        self.units.start(self.b.host, "spring", [sys.executable, "-c", LISTEN, "7100"])
+        self.b.http.put("/v1/agent/service/register", {"Name": "orders", "ID": "orders-7100", "Port": 7100})
+        self.adopt_when_listening("spring", "orders", "service_settings:\n  - name: orders\n")
+        rows = self.b.http.json("/v1/agent/services").values()
+        orders = [(row["ID"], row["Process"]["Unit"]) for row in rows if row["Service"] == "orders"]
+        expect(orders == [("orders-7100", f"{self.units.name('spring')}.service")], orders)
+
     def steps(self):
         return [self.legacy_hosts, self.asked, self.adopt_the_called_one, self.proposal, self.apply, self.again, self.refused, self.undone,
                 self.mariadb_counts_no_error, self.a_template_and_a_name_in_use, self.a_unix_socket,
-                self.open_listeners_of_a_closed_service]
+                self.open_listeners_of_a_closed_service, self.udp_ports,
+                self.an_application_that_registers_itself]
 
 
 run_steps("adopt", 2, Adopt)

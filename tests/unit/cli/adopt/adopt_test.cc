@@ -159,15 +159,117 @@ TEST_CASE("guesses say that they are, and why") {
   EXPECT(is_http_by_habit(8080));
 }
 
-TEST_CASE("ports for this host alone, and with a number by chance, are left out beside others") {
-  const Proposal proposal = propose(sight_of({port(80), port(443), port(9001, {"127.0.0.1"}), port(40123)}), "shop");
+TEST_CASE("loopback ports are omitted beside others") {
+  const Proposal proposal = propose(sight_of({port(80), port(443), port(9001, {"127.0.0.1"}), port(40123, {"127.0.0.1"})}), "shop");
   const model::ServiceDefinition service = definition_of(proposal);
   REQUIRE_EQ(service.ports.size(), 2u);
   EXPECT_EQ(service.ports[0].name, "main");
   EXPECT_EQ(service.ports[1].port, 443);
   EXPECT(has(proposal.yaml, "# Omitted: port 9001 is bound to loopback only."));
-  EXPECT(has(proposal.yaml, "# Omitted: port 40123 is ephemeral"));
+  EXPECT_FALSE(service.all_listeners);
   EXPECT_EQ(definition_of(propose(sight_of({port(9001, {"127.0.0.1"})}), "shop")).port, 9001);
+}
+
+TEST_CASE("negotiated ports are covered by all_listeners, if the unit is the service's process") {
+  Sight sight = sight_of({port(9010), port(40123)});
+  EXPECT(definition_of(propose(sight, "jmx")).all_listeners);
+  EXPECT_EQ(definition_of(propose(sight, "jmx")).port, 9010);
+  sight.unit = "cron.service";
+  EXPECT_FALSE(definition_of(propose(sight, "jmx")).all_listeners);
+  EXPECT(has(propose(sight, "jmx").yaml, "# Omitted: port 40123 is ephemeral"));
+  EXPECT(definition_of(propose(sight_of({port(21)}), "files")).all_listeners);
+  EXPECT_FALSE(definition_of(propose(sight_of({port(21, {"127.0.0.1"})}), "files")).all_listeners);
+  EXPECT_FALSE(definition_of(propose(sight_of({port(40123)}), "shop")).all_listeners);
+}
+
+TEST_CASE("a port that opens or closes during the observation is not declared") {
+  const net::CgroupTree tree;
+  SocketSorter sorter({.cgroups = {kShop}}, tree);
+  sorter.add({listener("0.0.0.0:2121", kShop), listener("0.0.0.0:2000", kShop)});
+  sorter.add({listener("0.0.0.0:2121", kShop), listener("0.0.0.0:2001", kShop)});
+  const model::ServiceDefinition service = definition_of(propose(sight_of(sorter.sight().ports), "files"));
+  EXPECT_EQ(service.port, 2121);
+  EXPECT(service.ports.empty());
+  EXPECT(service.all_listeners);
+}
+
+TEST_CASE("consecutive ports become a range, and too many others all_listeners") {
+  Sight sight = sight_of({port(7000), port(7001)});
+  for (std::uint16_t number = 30000; number <= 30100; ++number) sight.ports.push_back(port(number));
+  const Proposal proposal = propose(sight, "shop");
+  EXPECT(has(proposal.yaml, "port_ranges: [30000-30100]"));
+  EXPECT_EQ(definition_of(proposal).ports.size(), 2u);
+  EXPECT_FALSE(definition_of(proposal).all_listeners);
+  for (std::uint16_t number = 31000; number < 31200; number += 2) sight.ports.push_back(port(number));
+  EXPECT(definition_of(propose(sight, "shop")).all_listeners);
+}
+
+TEST_CASE("outgoing UDP sockets are not listeners") {
+  const net::CgroupTree tree;
+  SocketSorter sorter({.cgroups = {kShop}}, tree, {.first = 1024, .last = 65535});
+  const std::vector<net::SocketEntry> tcp = {listener("0.0.0.0:7946", kShop)};
+  std::vector<net::SocketEntry> udp = {listener("0.0.0.0:514", kShop),   listener("0.0.0.0:7946", kShop), listener("0.0.0.0:8125", kShop),
+                                       listener("0.0.0.0:20000", kShop), listener("0.0.0.0:53", kOther),
+                                       connection("10.0.0.1:123", "10.0.0.2:123", kShop), listener("0.0.0.0:700", kShop)};
+  sorter.add(tcp, udp);
+  udp.back() = listener("0.0.0.0:701", kShop);
+  sorter.add(tcp, udp);
+  Sight sight = sorter.sight();
+  sight.unit = "shop.service";
+  const Proposal proposal = propose(sight, "shop");
+  EXPECT(has(proposal.yaml, "udp_ports: [514, 7946, 8125]"));
+  EXPECT(has(proposal.yaml, "probably only send: 20000."));
+  EXPECT_EQ(definition_of(proposal).port, 7946);
+}
+
+TEST_CASE("a UDP port can be the only one, and one that the mesh cannot carry is omitted") {
+  Sight sight = sight_of({port(8126, {"127.0.0.1"})});
+  sight.udp_ports = {port(67), port(8125, {"10.0.0.5"}), port(9125, {"10.0.0.6"})};
+  const Proposal proposal = propose(sight, "stats");
+  const model::ServiceDefinition service = definition_of(proposal);
+  EXPECT_EQ(service.port, 0);
+  REQUIRE_EQ(service.udp_ports.size(), 1u);
+  EXPECT_EQ(service.udp_ports[0].port, 8125);
+  EXPECT_EQ(service.address, "10.0.0.5");
+  EXPECT((service.preserve_client_ip == true));
+  EXPECT_EQ(service.checks.at(0).listener, "udp://10.0.0.5:8125");
+  EXPECT(has(proposal.yaml, "# Omitted: UDP port 67 is customary for DHCP"));
+  EXPECT(has(proposal.yaml, "# Omitted: UDP port 9125 is bound to 10.0.0.6 only"));
+}
+
+TEST_CASE("an application that registers itself gets only settings") {
+  const auto instance = [](const char* name, std::uint16_t number, const char* address = "") {
+    model::ServiceInstance one;
+    one.id = one.name = name;
+    one.port = number;
+    one.address = address;
+    return one;
+  };
+  const std::vector<model::ServiceInstance> local = {instance("orders-management", 7000), instance("orders", 8080),
+                                                     instance("box", 8080, "203.0.113.77"), instance("db", 5432)};
+  const auto matched = [&local](const std::vector<model::ServiceDefinition>& in_files, const std::string& wanted) {
+    Sight sight = sight_of({port(7000), port(8080)});
+    match_registrations(local, in_files, wanted, sight);
+    return sight;
+  };
+  const Sight sight = matched({}, "");
+  REQUIRE_EQ(sight.registered_as, "orders");
+  const Proposal proposal = propose(sight, "orders");
+  const TempDir dir = TempDir::make().value();
+  const model::ConfigSources sources{.file = {}, .directory = dir.path(), .environment = {}, .flags = {}};
+  EXPECT_EQ(error_text(write_config_file(sources, "orders", proposal.yaml)), "(success)");
+  EXPECT(has(proposal.yaml, "service_settings:\n  - name: orders\n    process: {unit: shop.service}\n    port: 8080\n"));
+  EXPECT(has(proposal.yaml, "# Omitted: port 7000 is registered separately, as orders-management."));
+  EXPECT_EQ(matched({}, "other").registered_as, "");
+  model::ServiceDefinition in_file;
+  in_file.name = "orders";
+  EXPECT_EQ(matched({in_file}, "orders").registered_as, "");
+
+  Sight random = sight_of({port(41234)});
+  match_registrations({instance("orders", 41234)}, {}, "orders", random);
+  EXPECT_FALSE(has(propose(random, "orders").yaml, "port: 41234"));
+  random.ports.push_back(port(9000));
+  EXPECT_EQ(error_text(write_config_file(sources, "orders", propose(random, "orders").yaml)), "(success)");
 }
 
 TEST_CASE("a program that listens at one address only is dialled there") {
