@@ -17,6 +17,7 @@ http {{ access_log off; sendfile on; tcp_nodelay on; keepalive_requests 10000000
   open_file_cache max=16;
   server {{ listen 0.0.0.0:{port} backlog=1024; root {folder}/page;
     location = /bench.Echo/Call {{ default_type application/grpc; add_trailer grpc-status 0; return 200 "{message}"; }}
+    location = /address {{ return 200 $remote_addr; }}
     location /api/ {{ return 200 "{message}"; }}
     location = /small {{ sendfile off; }} }} }}  # head and body in one packet
 """
@@ -46,8 +47,8 @@ def in_network(host, function):
 class Nginx:
     """Serves files of zeros, each of a size."""
 
-    def __init__(self, host, port, files, name="nginx", through=()):
-        """through: a command that execs it."""
+    def __init__(self, host, port, files, name="nginx", through=(), one_process=False):
+        """through: a command that execs it. one_process: its daemon's CPU time includes the worker's."""
         folder = host.path(name)
         os.makedirs(os.path.join(folder, "page"))
         for name, size in files.items():
@@ -55,7 +56,7 @@ class Nginx:
                 out.truncate(size)
         conf = os.path.join(folder, "conf")
         with open(conf, "w") as out:
-            out.write(NGINX.format(folder=folder, port=port, message="m" * 1024))
+            out.write(("master_process off; " if one_process else "") + NGINX.format(folder=folder, port=port, message="m" * 1024))
         self.daemon = host.start([*through, shutil.which("nginx") or "/usr/sbin/nginx", "-e", f"{folder}/nginx.err", "-c", conf], name)
 
 
