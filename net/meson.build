@@ -46,8 +46,8 @@ net_lib = static_library('net',
   'socket/client_address.cc', 'socket/port_probe.cc', 'socket/namespace_sockets.cc', 'host/original_destination.cc', 'host/own_address.cc', 'host/port_owner.cc', 'socket/reach.cc', 'loop/readable.cc', 'host/resolv_conf.cc', 'host/resolv_source.cc', 'socket/resolver.cc',
   'rpc/rpc.cc', 'rpc/rpc_dial.cc', 'rpc/rpc_grpc.cc', 'rpc/rpc_half.cc', 'rpc/rpc_http2_channel.cc', 'rpc/rpc_http2_listener.cc', 'rpc/rpc_local.cc',
   'rpc/rpc_metrics.cc', 'rpc/rpc_redial.cc', 'rpc/rpc_tls.cc',
-  'loop/send_batch.cc', 'loop/signal.cc', 'socket/socket_access.cc', 'socket/unix_listener.cc', 'host/socket_owner.cc', 'socket/sockets.cc', 'socket/stream.cc', 'socket/stream_share.cc', 'socket/silence_watch.cc', 'socket/tcp_limits.cc',
-  'socket/tcp_path.cc', 'socket/packet_socket.cc', 'loop/timer.cc', 'loop/work_queue.cc', 'loop/worker_pool.cc', 'socket/udp.cc', 'url.cc',
+  'loop/send_batch.cc', 'loop/signal.cc', 'socket/socket_access.cc', 'socket/unix_listener.cc', 'host/sender_records.cc', 'host/socket_owner.cc', 'socket/sockets.cc', 'socket/stream.cc', 'socket/stream_share.cc', 'socket/silence_watch.cc', 'socket/tcp_limits.cc',
+  'socket/tcp_path.cc', 'socket/packet_socket.cc', 'loop/timer.cc', 'loop/work_queue.cc', 'loop/worker_pool.cc', 'socket/udp.cc', 'socket/flow_socket.cc', 'url.cc',
   'http/redirect.cc',
   'oidc/discovery.cc', 'oidc/fetch.cc', 'oidc/id_token.cc', 'oidc/requests.cc', 'oidc/responses.cc',
   kwargs: net_kwargs)
@@ -60,7 +60,7 @@ net_http_adapters_lib = static_library('net_http_adapters',
   kwargs: net_kwargs)
 net_protocols_lib = static_library('net_protocols',
   'http1/header_list.cc', 'http1/message.cc', 'http1/parser.cc', 'http1/writer.cc',
-  'http2/callbacks.cc', 'http2/flow_control.cc', 'http2/liveness.cc', 'http2/output.cc', 'http2/pacing.cc', 'http2/receive_window.cc', 'http2/session.cc',
+  'http2/callbacks.cc', 'http2/flow_control.cc', 'http2/liveness.cc', 'http2/output.cc', 'http2/pacing.cc', 'http2/receive_window.cc', 'http2/response_check.cc', 'http2/session.cc',
   kwargs: net_kwargs)
 net = declare_dependency(link_with: [net_lib, net_http_adapters_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_loop_lib],
   include_directories: root, dependencies: [base, libuv])

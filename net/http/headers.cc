@@ -146,6 +146,16 @@ RecycledVector<Http2Header> http2_request_head(HttpRequest& head) {
   return out;
 }
 
+std::optional<std::size_t> http2_head_bytes_over(HttpRequest& head, std::size_t limit) {
+  constexpr std::size_t kFieldCostBytes = 32;
+  constexpr std::size_t kPseudoHeadersBytesMax = 256;  // apart from the values below
+  const std::size_t values = head.headers.text_bytes_bound() + head.target.size() + head.method_text.size() + head.upgrade.size();
+  if (values + kFieldCostBytes * head.headers.fields().size() + kPseudoHeadersBytesMax <= limit) return std::nullopt;
+  std::size_t bytes = 0;
+  for (const auto& [name, value] : http2_request_head(head)) bytes += name.size() + value.size() + kFieldCostBytes;
+  return bytes > limit ? std::optional(bytes) : std::nullopt;
+}
+
 RecycledVector<Http2Header> http2_answer_head(const HttpResponse& head, std::string_view status) {
   RecycledVector<Http2Header> out(head.headers.fields().size() + 1);
   auto next = out.begin();

@@ -38,6 +38,8 @@ void drop_from_trailers(HttpHeaders& trailers, std::span<const std::string> name
 // Heads as HTTP/2 has them: pseudo-headers first. Views into `head`. An upgrade
 // becomes an extended CONNECT (RFC 8441), and back.
 [[nodiscard]] RecycledVector<Http2Header> http2_request_head(HttpRequest& head);
+// The size of that head, as SETTINGS_MAX_HEADER_LIST_SIZE counts it, if it exceeds `limit`.
+[[nodiscard]] std::optional<std::size_t> http2_head_bytes_over(HttpRequest& head, std::size_t limit);
 [[nodiscard]] RecycledVector<Http2Header> http2_answer_head(const HttpResponse& head, std::string_view status);
 
 // Errors: Unsupported, CONNECT and methods in lower case, which some programs take for others; Invalid, a malformed method, target or

@@ -17,6 +17,9 @@ namespace {
 
 constexpr Duration kFlushPollMax = milliseconds(250);
 
+// The handler has crashed, or the server has not read the request.
+bool may_precede_close(int status) { return status == 500 || status == 408 || status == 413 || status == 414 || status == 431; }
+
 struct ClientCore final : Http1Core {
   ClientCore(std::unique_ptr<ByteStream> over, const Http1ClientOptions& with, HttpClientObserver& to)
       : Http1Core(std::move(over)), options(with), observer(&to), parser({.headers_bytes_max = with.headers_bytes_max, .headers_count_max = with.headers_count_max}) {
@@ -185,6 +188,7 @@ void ClientCore::head_arrived() {
   dropped = drop_connection_headers(head.headers);
   if (head.status < 200 || head.status == 204) head.headers.remove("content-length");  // RFC 9110 section 8.6
   head_seen = head.status >= 200;
+  if (head.status >= 400 && !options.reuse_after_error && may_precede_close(head.status)) reusable = false;
   if (head.status == 101) {
     if (!upgrade.empty()) head.headers.add("Upgrade", upgrade);
     accepted = std::move(head);

@@ -30,6 +30,10 @@ Http2Options http2_options_for_passing_on() {
 
 namespace {
 
+// Between agents, this is added to a reset code that is meant for the client. Plain codes report the hop's own failures.
+constexpr std::uint32_t kForwardedReset = 0xf6d00000;
+constexpr std::uint32_t kResetCodeMask = 0xffff;
+
 // Counts the open streams of a client session that have moved kHttpBulkBytes. Streams may outlive the session.
 struct BulkCount {
   std::size_t references = 0;
@@ -52,6 +56,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     if (is_bulk()) --session_mark_->streams;
   }
 
+  void check_head(std::size_t bytes) { stream_->check_head(bytes); }
   void set_observer(HttpStreamObserver* observer) override { observer_ = observer; }
 
   void answer(HttpResponse head, bool ends) override {
@@ -83,6 +88,12 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   // A server that announced its close has declined the upload. A client might discard its response after an error.
   void fail_upload() override {
     if (header_case_ || !closes_) stream_->set_decline_code(Http2Error::Cancel);
+  }
+  // Agents of every release know that a refused request can be repeated.
+  bool reset(Http2Error code) override {
+    const bool marked = header_case_ && code != Http2Error::RefusedStream;
+    stream_->reset(marked ? static_cast<Http2Error>(kForwardedReset | (static_cast<std::uint32_t>(code) & kResetCodeMask)) : code);
+    return true;
   }
 
  private:
@@ -169,8 +180,17 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     if (observer_ != nullptr) observer_->on_probe(std::move(probe));
   }
   void on_reset(Http2Error code, const Error& why) override {
-    const auto again = code == Http2Error::RefusedStream || may_repeat_ ? HttpReset::Again::Here : HttpReset::Again::No;
-    if (observer_ != nullptr) observer_->on_reset({why, again, code == Http2Error::NoError && !drops_uploads_});
+    if (observer_ == nullptr) return;
+    const auto number = static_cast<std::uint32_t>(code);
+    if (header_case_ && (number & ~kResetCodeMask) == kForwardedReset) {
+      const auto original = static_cast<Http2Error>(number & kResetCodeMask);
+      return observer_->on_reset({error(Code::Unavailable, "the application reset the stream: {}", http2_error_name(original)), HttpReset::Again::No, false, original});
+    }
+    if (why.code == kHeadersTooLarge) return observer_->on_reset({why});
+    const bool refused = code == Http2Error::RefusedStream;
+    const bool by_server = refused || (!header_case_ && stream_->was_reset_by_peer());
+    observer_->on_reset({why, refused || may_repeat_ ? HttpReset::Again::Here : HttpReset::Again::No, code == Http2Error::NoError && !drops_uploads_,
+                         by_server ? std::optional(code) : std::nullopt});
   }
 
   HttpStreamObserver* observer_ = nullptr;
@@ -217,10 +237,11 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
 class ClientSession final : public HttpClientSession, Http2SessionObserver {
  public:
   ClientSession(std::unique_ptr<ByteStream> stream, const Http2Options& options, HttpClientObserver& observer)
-      : observer_(observer), header_case_(options.header_case), session_(std::move(stream), Http2Session::Role::Client, options, *this) {}
+      : observer_(observer), header_case_(options.header_case), to_application_(options.to_application), session_(std::move(stream), Http2Session::Role::Client, options, *this) {}
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) override {
     if (header_case_) record_header_case(head);
     auto stream = std::make_unique<Stream>(session_, head, ends, observer, bulk_, header_case_);
+    if (const auto bytes = to_application_ ? http2_head_bytes_over(head, session_.safe_head_bytes()) : std::nullopt) stream->check_head(*bytes);
     recycle_string(head.target);
     return stream;
   }
@@ -239,6 +260,7 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
 
   HttpClientObserver& observer_;
   const bool header_case_;
+  const bool to_application_;
   const BulkMark bulk_ = make_local<BulkCount>();
   Http2Session session_;
 };

@@ -21,6 +21,9 @@ constexpr int kRenewalAttemptsPerAge = 10;
 constexpr std::uint64_t kLargeUploadBytes = 65'535;  // the smallest connection window
 constexpr std::size_t kShortQueueSize = 256;
 
+// Which requests may share a connection with this one, while the pool can open more.
+enum class Sharing : std::uint8_t { Any, NoUploads, None };
+
 // A request that waits for a connection, and what it becomes.
 struct Waiting {
   HttpRequest head{};
@@ -29,8 +32,8 @@ struct Waiting {
   MonoTime since{};
   MonoTime until{};
   bool knows_silence = false;
-  bool is_upload = false;
-  std::shared_ptr<void> upload_mark{};  // of its connection
+  Sharing sharing = Sharing::Any;
+  std::shared_ptr<Sharing> mark{};  // of its connection
   Bytes early{};
   bool ended = false;
   bool full = false;  // the user waits for on_writable
@@ -44,7 +47,7 @@ class WaitingStream final : public HttpStream {
   ~WaitingStream() override {
     request_->observer = nullptr;
     request_->real.reset();
-    request_->upload_mark.reset();
+    request_->mark.reset();
   }
   void set_observer(HttpStreamObserver* observer) override {
     request_->observer = observer;
@@ -93,12 +96,16 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
     void on_free() override { pool.freed(*this); }
     void on_silence() override { pool.silent = true; }
     void on_closed(const Status& why) override { pool.closed(*this, why); }
+    [[nodiscard]] bool shares(Sharing wish) const {
+      if (mark.expired()) return wish != Sharing::None;
+      return wish == Sharing::Any && *mark.lock() != Sharing::None;
+    }
     [[nodiscard]] bool awaits_limit() const { return cautious && !session->knows_upgrades(); }
 
     Core& pool;
     std::unique_ptr<HttpClientSession> session;
     Sessions::iterator place;
-    std::shared_ptr<void> upload_mark;  // shared with its large uploads
+    std::weak_ptr<Sharing> mark;  // the strictest wish of its requests, which own it
     MonoTime idle_since;
     bool closing = false;
     bool cautious = pool.options.await_stream_limit;
@@ -109,8 +116,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   Core(Loop& on_loop, const HttpPoolOptions& with, Connect how)
       : loop(on_loop), options(with), connect(std::move(how)), timer(loop, [this] { drop_idle(); }), wait_timer(loop, [this] { check_waiting(); }) {}
 
-  [[nodiscard]] Kept* free_one(bool for_upgrade = false, bool for_upload = false) const;
-  [[nodiscard]] bool is_large_upload(const HttpRequest& head) const;
+  [[nodiscard]] Kept* free_one(bool for_upgrade = false, Sharing sharing = Sharing::Any) const;
+  [[nodiscard]] Sharing sharing_of(HttpRequest& head, bool ends) const;
   void start(Waiting& request, Kept& on);
   [[nodiscard]] bool waits_for_settings() const;
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
@@ -160,7 +167,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
 };
 
 // The first clear connection, or else the one with the fewest streams. Null: a new one would be faster.
-HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, bool for_upload) const {
+HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, Sharing sharing) const {
   Kept* loaded = nullptr;
   std::pair<bool, std::size_t> least;
   std::optional<bool> avoids_blocked;
@@ -171,7 +178,7 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, boo
     if (one->closing || !one->session->free() || streams >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
     if (streams != 0 && one->awaits_limit()) continue;
     Http2Load load = one->session->load();
-    if (for_upload && one->upload_mark.use_count() > 1) load = std::max(load, Http2Load::Blocked);
+    if (streams != 0 && (load == Http2Load::Fragile || !one->shares(sharing))) load = std::max(load, Http2Load::Blocked);
     if (load == Http2Load::Silent && options.spread_max != 0) continue;
     if (one->aged) {
       if (aged == nullptr || one->renew_at > aged->renew_at) aged = one.get();
@@ -190,15 +197,22 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, boo
 
 // Many servers return the connection's window only as they read. If they serve uploads in turn, those that wait would
 // starve the one that is being read. gRPC servers and agents return it immediately.
-bool HttpClientPool::Core::is_large_upload(const HttpRequest& head) const {
-  if (options.version == HttpPoolOptions::Version::Http1 || options.http2.paced) return false;
-  if (head.headers.get("content-type").value_or("").starts_with("application/grpc")) return false;
-  return content_length_of(head.headers).value_or(UINT64_MAX) > kLargeUploadBytes;
+// Servers close the connection for large headers, and Tomcat also for a body that streams in small pieces.
+Sharing HttpClientPool::Core::sharing_of(HttpRequest& head, bool ends) const {
+  if (options.version == HttpPoolOptions::Version::Http1 || options.http2.paced) return Sharing::Any;
+  const bool isolates = options.http2.reset_limit != Http2ResetLimit::None;
+  if (isolates && http2_head_bytes_over(head, kHttp2UsualHeadBytes)) return Sharing::None;
+  if (ends || head.headers.get("content-type").value_or("").starts_with("application/grpc")) return Sharing::Any;
+  const auto length = content_length_of(head.headers);
+  if (!length) return isolates ? Sharing::None : Sharing::NoUploads;
+  return *length > kLargeUploadBytes ? Sharing::NoUploads : Sharing::Any;
 }
 
 void HttpClientPool::Core::start(Waiting& request, Kept& on) {
-  if (request.is_upload && on.upload_mark == nullptr) on.upload_mark = std::make_shared<bool>();
-  if (request.is_upload) request.upload_mark = on.upload_mark;
+  if (request.sharing != Sharing::Any) {
+    on.mark = request.mark = on.mark.expired() ? std::make_shared<Sharing>() : on.mark.lock();
+    *request.mark = std::max(*request.mark, request.sharing);
+  }
   request.real = ask(on, std::move(request.head), request.ends, *request.observer);
 }
 
@@ -224,7 +238,7 @@ void HttpClientPool::Core::spread(Kept& one) {
   if (one.session->poll_congestion()) congested_until = loop.turn_began() + kCongestionMemory;
   const bool congested = is_congested();
   const Http2Load load = one.session->load();
-  if (!congested && load == Http2Load::Clear) return;
+  if (!congested && (load == Http2Load::Clear || load == Http2Load::Fragile)) return;
   const std::size_t limit = congested || load != Http2Load::Bulk ? options.spread_max : std::min(options.spread_max, kBulkConnectionsMax);
   if (loop.now() < spread_at || !may_spread(limit)) return;
   const std::size_t dials = congested ? sharing_streams() : 1;
@@ -256,11 +270,11 @@ void HttpClientPool::Core::renew(Kept& one) {
 }
 
 std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
-  const bool is_upload = !ends && is_large_upload(head);
-  Kept* const free = waiting.empty() ? free_one(!head.upgrade.empty(), is_upload) : nullptr;
-  if (free != nullptr && !is_upload) return ask(*free, std::move(head), ends, observer);
+  const Sharing sharing = sharing_of(head, ends);
+  Kept* const free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
+  if (free != nullptr && sharing == Sharing::Any) return ask(*free, std::move(head), ends, observer);
   const MonoTime now = loop.now();
-  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .since = now, .until = now + options.wait_time_max, .is_upload = is_upload});
+  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .since = now, .until = now + options.wait_time_max, .sharing = sharing});
   if (free != nullptr) {
     start(*made, *free);
     return std::make_unique<WaitingStream>(std::move(made));
@@ -385,7 +399,7 @@ void HttpClientPool::Core::give_up(Waiting& one, const Error& why) {
 
 void HttpClientPool::Core::serve_waiting() {
   while (!waiting.empty()) {
-    Kept* const free = free_one(!waiting.front()->head.upgrade.empty(), waiting.front()->is_upload);
+    Kept* const free = free_one(!waiting.front()->head.upgrade.empty(), waiting.front()->sharing);
     if (free == nullptr) return;
     const auto one = std::move(waiting.front());
     waiting.pop_front();

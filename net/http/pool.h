@@ -1,5 +1,6 @@
 // HttpClientPool: connections to one server, made when a request needs one and kept for the next. By HTTP/1.1 as many as there are
-// requests at a time, by HTTP/2 one that carries them all; others when that is full, congested, blocked or silent.
+// requests at a time, by HTTP/2 one that carries them all; others when that is full, congested, blocked or silent, or when a
+// request could make the server close it (Http2Options::reset_limit).
 //
 // A request may be made before there is a connection: its stream takes the first bytes and goes on when there is one. Streams may
 // outlive the pool.

@@ -36,6 +36,7 @@ struct HttpReset {
   // Here: the connection was at its end, the same server may be asked. Elsewhere: this server cannot be reached.
   enum class Again : std::uint8_t { No, Here, Elsewhere } again = Again::No;
   bool orderly = false;  // the server has responded and declines the rest of the request (RFC 9113 section 8.1)
+  std::optional<Http2Error> code{};  // set if the server has reset or refused only this stream. From an agent: see HttpStream::reset()
 };
 
 class HttpStreamObserver {
@@ -99,6 +100,9 @@ class HttpStream : public Recycled {
   virtual void set_options(const StreamOptions& /*options*/) {}
   // Server: the response is complete, but the rest of the request is lost. Destroying the stream then makes the upload fail.
   virtual void fail_upload() {}
+  // Server: breaks the stream with this code, which an agent can tell from the failure of a stream that is just destroyed. What is
+  // queued is dropped. False: this connection cannot express it, and nothing has happened.
+  virtual bool reset(Http2Error /*code*/) { return false; }
   // There is no connection yet: nobody has seen the request.
   [[nodiscard]] virtual bool waits() const { return false; }
   // No other stream travels on its connection (HTTP/1.1).
@@ -220,6 +224,8 @@ struct Http1ClientOptions {
   bool lenient = false;    // Http1ResponseParser::set_lenient
   // A server that responds early may take the body for the next request, so by default such a connection is closed.
   bool reuse_after_early_response = false;
+  // Servers such as uvicorn close the connection after some errors without announcing it, and the next request is lost.
+  bool reuse_after_error = true;
 };
 
 inline constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1

@@ -66,6 +66,13 @@ class HttpHeaders {
   [[nodiscard]] bool may_have(std::string_view name) const {
     return block_ != nullptr && (block_->names & filter_bit(name)) != 0;
   }
+  // At least the size of all names and values, without reading the fields.
+  [[nodiscard]] std::size_t text_bytes_bound() const {
+    std::size_t bytes = 0;
+    for (const Block* block = block_; block != nullptr; block = block->previous)
+      bytes += block->size - block->text_offset;
+    return bytes;
+  }
   // The span is valid until the next change.
   [[nodiscard]] std::span<const Field> fields() const {
     return block_ == nullptr ? std::span<const Field>()

@@ -21,6 +21,17 @@ std::string_view trim_spaces(std::string_view text) {
   return text;
 }
 
+std::string escape_outer_spaces(std::string_view text) {
+  const std::size_t first = text.find_first_not_of(" \t");
+  const std::size_t last = text.find_last_not_of(" \t");
+  std::string out;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if (at >= first && at <= last) out += text[at];
+    else out += text[at] == ' ' ? "%20" : "%09";
+  }
+  return out;
+}
+
 std::string_view take_member(std::string_view& list) { return trim_spaces(take_until(list, ',')); }
 
 std::string_view method_name(HttpMethod method) {

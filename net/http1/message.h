@@ -17,6 +17,8 @@ namespace mesh::net {
 
 // Without the spaces and tabs around it (OWS, RFC 9110 section 5.6.3).
 [[nodiscard]] std::string_view trim_spaces(std::string_view text);
+// Percent-encodes those spaces and tabs instead.
+[[nodiscard]] std::string escape_outer_spaces(std::string_view text);
 // Takes the first member off a comma-separated list. It may be empty.
 [[nodiscard]] std::string_view take_member(std::string_view& list);
 

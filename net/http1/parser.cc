@@ -624,19 +624,19 @@ bool Http1ResponseParser::accept_first_line() {
   return true;
 }
 
-// RFC 9110 section 8.6. Lengths that differ stay as they are, for accept_framing() to reject.
-void Http1ResponseParser::merge_equal_lengths() {
-  std::optional<std::string_view> length;
+// RFC 9110 section 8.6. Values that differ stay as they are, for accept_framing() to reject.
+void Http1ResponseParser::merge_equal_values(std::string_view header) {
+  std::optional<std::string_view> only;
   for (const auto& [name, value] : headers_.fields()) {
-    if (!equals_ignore_case(name, "content-length")) continue;
+    if (!equals_ignore_case(name, header)) continue;
     std::string_view list = value;
     do {
       const std::string_view member = take_member(list);
-      if (length && *length != member) return;
-      length = member;
+      if (only && !equals_ignore_case(*only, member)) return;
+      only = member;
     } while (!list.empty());
   }
-  if (length) headers_.set("Content-Length", *length);
+  if (only) headers_.set(header, *only);
 }
 
 // Body length by RFC 9112 section 6.3.
@@ -644,7 +644,8 @@ bool Http1ResponseParser::accept_head() {
   const int minor = first_line_[7] - '0';
   if (!accept_framing(minor, Framing::UntilClose)) {
     untidy_ = true;
-    merge_equal_lengths();
+    merge_equal_values("Content-Length");
+    merge_equal_values("Transfer-Encoding");  // Tomcat adds its own to one that the application has copied
     const bool repaired = accept_framing(minor, Framing::UntilClose);
     if (!repaired && !lenient_) return false;
     if (!repaired) framing_ = Framing::UntilClose;

@@ -8,7 +8,8 @@
 // missing, repeated or malformed Host, methods that are not uppercase tokens, protocols other than HTTP/1.0 and 1.1.
 //
 // Responses follow the same rules, except for untidy forms that clients accept and that have one meaning: bare LF, obs-fold, spaces
-// before a colon or after a chunk size, and equal repeated lengths. These are repaired, and the connection is not reused.
+// before a colon or after a chunk size, and a framing header that repeats its value. These are repaired, and the connection
+// is not reused.
 //
 // Use: call advance() with the input until it says NeedMore (everything is consumed); after End call start_next().
 #pragma once
@@ -173,7 +174,7 @@ class Http1ResponseParser final : public Http1Parser {
  private:
   bool accept_first_line() override;
   bool accept_head() override;
-  void merge_equal_lengths();
+  void merge_equal_values(std::string_view header);
 
   HttpResponse response_;
   bool lenient_ = false;

@@ -8,6 +8,8 @@
 
 #include "base/ascii.h"
 #include "base/prefetch.h"
+#include "base/telemetry/log.h"
+#include "net/http1/message.h"
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
 #include "net/loop/loop.h"
@@ -16,7 +18,6 @@ namespace mesh::net {
 
 namespace {
 
-constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
 constexpr std::size_t kSentHeadBytesMax = 140 * 1024;  // fits in the CONTINUATION frames that agents accept
 constexpr std::size_t kReasonBytesMax = 128;  // of a GOAWAY, for errors
 constexpr double kBytesPerFrame = 2048;       // sent or received bytes that pay for one frame without
@@ -74,6 +75,28 @@ int on_header(nghttp2_session* session, const nghttp2_frame*, const std::uint8_t
   return 0;
 }
 
+int reject_header(Http2Core& core, ByteView name) {
+  Http2StreamState& state = *core.heading;
+  state.failure = error(Code::Corrupt, "{} sent an invalid header '{}'", core.stream->remote().to_string(), printable(name));
+  LOG_INFO("HTTP/2 message rejected", {"text", state.failure->message});
+  core.submit_reset(state, Http2Error::Protocol);
+  return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+}
+
+// RFC 9113 forbids spaces around a value, but gRPC libraries send them. A status message keeps them, escaped.
+int on_untidy_header(nghttp2_session* session, const nghttp2_frame* frame, const std::uint8_t* name, std::size_t name_size,
+                     const std::uint8_t* value, std::size_t value_size, std::uint8_t flags, void* user) {
+  // nghttp2 has not applied its rules for these to this field, and the next hop might frame or route by it.
+  constexpr std::array<std::string_view, 8> kStrict = {"connection", "content-length", "host", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade"};
+  Http2Core& core = core_of(user);
+  if (core.heading == nullptr) return 0;
+  const ByteView field = view(name, name_size);
+  const bool strict = !core.options.to_application && std::ranges::find(kStrict, field) != kStrict.end();
+  if (strict || nghttp2_check_header_name(name, name_size) == 0 || nghttp2_check_header_value(value, value_size) == 0) return reject_header(core, field);
+  const std::string tidy = field == "grpc-message" ? escape_outer_spaces(view(value, value_size)) : std::string(trim_spaces(view(value, value_size)));
+  return on_header(session, frame, name, name_size, reinterpret_cast<const std::uint8_t*>(tidy.data()), tidy.size(), flags, user);
+}
+
 int on_remote_end(Http2Core& core, const Http2StatePtr& state) {
   state->remote_ended = true;
   if (state->observer != nullptr) state->observer->on_end();
@@ -108,6 +131,8 @@ int on_goaway(Http2Core& core, const nghttp2_goaway& frame) {
   const auto code = static_cast<Http2Error>(frame.error_code);
   if (code != Http2Error::NoError)
     core.peer_reason = fmt::format("{} {}", http2_error_name(code), printable(view(frame.opaque_data, frame.opaque_data_len)));
+  // Tomcat and nginx announce no limit, and close the connection when a request exceeds it.
+  if (code != Http2Error::NoError && code != Http2Error::Internal && core.states.size() == 1) core.fail_large_heads(kHttp2UsualHeadBytes);
   if (!std::exchange(core.going_away, true) && core.observer != nullptr) core.observer->on_going_away();
   return go_on(core);
 }
@@ -124,6 +149,8 @@ int on_settings(Http2Core& core, const nghttp2_settings& settings) {
     if (entry.settings_id == kAgentExtensionsSetting) core.peer_has_extensions = core.options.agent_extensions && entry.value == 1;
     if (entry.settings_id == kProbeSetting) core.peer_takes_probes = entry.value == 1;
   }
+  const std::size_t limit = nghttp2_session_get_remote_settings(core.nghttp2, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE);
+  if (std::exchange(core.peer_head_limit, limit) != limit) core.fail_large_heads(limit);
   if (core.observer != nullptr) core.observer->on_settings();
   return go_on(core);
 }
@@ -158,6 +185,9 @@ int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
     case NGHTTP2_SETTINGS:
       if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) return on_settings(core, frame->settings);
       core.on_settings_acknowledged();
+      return 0;
+    case NGHTTP2_RST_STREAM:
+      if (const Http2StatePtr state = core.find(frame->hd.stream_id); state != nullptr) state->reset_by_peer = true;
       return 0;
     case kHalfCloseFrame: return on_half_close(core, frame->hd.stream_id);
     case kProbeFrame:
@@ -195,6 +225,41 @@ int on_stream_close(nghttp2_session*, std::int32_t id, std::uint32_t code, void*
   if (!core.over && core.observer != nullptr) core.observer->on_stream_closed();
   // abandon() cancels unsent requests, and nghttp2 before 1.55.1 leaks their headers if this fails.
   return core.stream != nullptr ? 0 : go_on(core);
+}
+
+// ---- reading an application's responses, which nghttp2 does not validate ----
+
+int on_response_header(nghttp2_session* session, const nghttp2_frame* frame, const std::uint8_t* name, std::size_t name_size,
+                       const std::uint8_t* value, std::size_t value_size, std::uint8_t flags, void* user) {
+  Http2Core& core = core_of(user);
+  const Http2StreamState* const state = core.heading.get();
+  if (state == nullptr) return 0;
+  const bool valid = name_size != 0 && name[0] == ':' ? state->incoming_bytes == 0 && !state->head_received : nghttp2_check_header_name(name, name_size) != 0;
+  if (!valid) return reject_header(core, view(name, name_size));
+  if (nghttp2_check_header_value_rfc9113(value, value_size) == 0) return on_untidy_header(session, frame, name, name_size, value, value_size, flags, user);
+  return on_header(session, frame, name, name_size, value, value_size, flags, user);
+}
+
+void reject_response(Http2Core& core, const Http2StatePtr& state, std::string_view why) {
+  core.fail_stream(state, Http2Error::Protocol, error(Code::Corrupt, "the response is not valid HTTP/2: {}", why));
+}
+
+int on_response_frame(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
+  Http2Core& core = core_of(user);
+  const bool headers = frame->hd.type == NGHTTP2_HEADERS;
+  const bool ends = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+  if (const Http2StatePtr state = headers || (ends && frame->hd.type == NGHTTP2_DATA) ? core.find(frame->hd.stream_id) : nullptr; state != nullptr) {
+    const Status valid = headers ? state->response.on_headers(state->incoming.fields, ends) : state->response.on_end();
+    if (!valid.ok()) reject_response(core, state, valid.error().message);
+  }
+  return core.over ? go_on(core) : on_frame_recv(session, frame, user);
+}
+
+int on_response_data(nghttp2_session* session, std::uint8_t flags, std::int32_t id, const std::uint8_t* data, std::size_t size, void* user) {
+  Http2Core& core = core_of(user);
+  if (const Http2StatePtr state = core.find(id); state != nullptr && !state->response.on_data(size))
+    reject_response(core, state, "its body is longer than its headers allow");
+  return core.over ? go_on(core) : on_data_chunk(session, flags, id, data, size, user);
 }
 
 // ---- writing ----
@@ -285,14 +350,15 @@ struct Freed {
   void operator()(nghttp2_option* option) const { nghttp2_option_del(option); }
 };
 
-std::unique_ptr<nghttp2_session_callbacks, Freed> make_callbacks() {
+std::unique_ptr<nghttp2_session_callbacks, Freed> make_callbacks(bool to_application) {
   nghttp2_session_callbacks* c = nullptr;
   CHECK(nghttp2_session_callbacks_new(&c) == 0, "out of memory");
   nghttp2_session_callbacks_set_on_begin_frame_callback(c, on_begin_frame);
   nghttp2_session_callbacks_set_on_begin_headers_callback(c, on_begin_headers);
-  nghttp2_session_callbacks_set_on_header_callback(c, on_header);
-  nghttp2_session_callbacks_set_on_frame_recv_callback(c, on_frame_recv);
-  nghttp2_session_callbacks_set_on_data_chunk_recv_callback(c, on_data_chunk);
+  nghttp2_session_callbacks_set_on_header_callback(c, to_application ? on_response_header : on_header);
+  nghttp2_session_callbacks_set_on_invalid_header_callback(c, on_untidy_header);
+  nghttp2_session_callbacks_set_on_frame_recv_callback(c, to_application ? on_response_frame : on_frame_recv);
+  nghttp2_session_callbacks_set_on_data_chunk_recv_callback(c, to_application ? on_response_data : on_data_chunk);
   nghttp2_session_callbacks_set_on_stream_close_callback(c, on_stream_close);
   nghttp2_session_callbacks_set_send_callback(c, on_send);
   nghttp2_session_callbacks_set_send_data_callback(c, send_data);
@@ -345,7 +411,8 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   if (core.options.agent_extensions && core.role == Http2Session::Role::Server) nghttp2_option_set_user_recv_extension_type(raw, kHalfCloseFrame);
   if (core.options.agent_extensions) nghttp2_option_set_user_recv_extension_type(raw, kProbeFrame);
   nghttp2_option_set_no_auto_ping_ack(raw, core.options.forwards_pings);
-  const auto callbacks = make_callbacks();
+  nghttp2_option_set_no_http_messaging(raw, core.options.any_authority || core.options.to_application);
+  const auto callbacks = make_callbacks(core.options.to_application);
   nghttp2_mem memory{nullptr, [](std::size_t bytes, void*) { return allocate_block(bytes); },
                      [](void* block, void*) { free_block(block); },
                      [](std::size_t count, std::size_t bytes, void*) { return std::calloc(count, bytes); },

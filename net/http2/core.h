@@ -14,6 +14,8 @@
 #include "base/token_bucket.h"
 #include "net/http2/output.h"
 #include "net/http2/receive_window.h"
+#include "net/http2/reset_budget.h"
+#include "net/http2/response_check.h"
 #include "net/http2/session.h"
 #include "net/loop/timer.h"
 #include "net/socket/tcp_path.h"
@@ -28,6 +30,9 @@ inline constexpr std::int32_t kAgentExtensionsSetting = 0xf6d0;
 inline constexpr std::uint8_t kProbeFrame = 0xf7;
 inline constexpr std::int32_t kProbeSetting = 0xf6d1;
 
+inline constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
+inline constexpr std::size_t kNoHeadLimit = UINT32_MAX;
+
 // One stream. Shared by the core (until the stream is closed) and the user's handle.
 struct Http2StreamState : Recycled {
   std::size_t references = 0;
@@ -40,7 +45,9 @@ struct Http2StreamState : Recycled {
   std::size_t held = 0;              // given to the observer, not consumed
   ReceiveWindow window;              // only with Http2Options::window_budget
   HttpHeaders trailers;
+  ResponseCheck response;            // only with Http2Options::to_application
   std::optional<Error> failure;      // why we reset it, if the observer shall hear
+  std::uint32_t head_bytes = 0;      // from Http2Stream::check_head()
   Http2Error decline_code = Http2Error::NoError;  // for the rest of a request, after its response
   MonoTime decline_at = kNever;      // set while the rest of the request is discarded
   bool delays_decline = false;
@@ -51,6 +58,7 @@ struct Http2StreamState : Recycled {
   bool remote_ended = false;
   bool local_ended = false;          // END_STREAM has left
   bool resetting = false;
+  bool reset_by_peer = false;
   bool handle_gone = false;
   bool deferred = false;             // nghttp2 found the queue empty and waits for resume()
   bool wants_writable = false;
@@ -86,6 +94,8 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   // From the user.
   void submit_reset(Http2StreamState& state, Http2Error code);
   void fail_stream(const Http2StatePtr& state, Http2Error code, const Error& why);
+  void reject_large_headers(Http2StreamState& state, std::size_t bytes, std::size_t limit);
+  void fail_large_heads(std::size_t limit);  // of requests that have no response yet
   void decline(Http2StreamState& state);  // the rest of a request, after its response
   void consume(Http2StreamState& state, std::size_t bytes);
   void resume(Http2StreamState& state);
@@ -194,6 +204,8 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   Duration shortest_round_trip = hours(1);
   PacketLoss packet_loss;
   std::vector<Http2StatePtr> writable;  // fell to the low mark in this flush
+  ResetBudget resets{options.reset_limit};
+  std::size_t peer_head_limit = 0;      // 0 until its settings arrive
   std::uint32_t heads_sent = 0;
   bool flush_scheduled = false;
   int depth = 0;  // of calls into nghttp2 that call back
@@ -233,7 +245,5 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
 
 // Makes the nghttp2 session with its callbacks (callbacks.cc).
 [[nodiscard]] nghttp2_session* make_nghttp2(Http2Core& core);
-
-[[nodiscard]] std::string_view http2_error_name(Http2Error code);
 
 }  // namespace mesh::net

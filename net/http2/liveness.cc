@@ -191,7 +191,8 @@ void Http2Core::send_probe(std::int32_t id, Http2Probe probe) {
   }
   if (options.agent_extensions)
     nghttp2_submit_extension(nghttp2, kProbeFrame, NGHTTP2_FLAG_NONE, id, nullptr);
-  else if (probes.empty() && loop.turn_began() < last_received + kRecentOutput)
+  else if (probes.empty() &&
+           (loop.turn_began() < last_received + kRecentOutput || !resets.take_settings(states.size())))
     return;
   else if (probes.empty())
     nghttp2_submit_settings(nghttp2, NGHTTP2_FLAG_NONE, nullptr, 0);

@@ -226,11 +226,16 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
     idle_since = loop.now();
     if (options.idle_time_max != Duration::zero()) arm_timer();
   }
+  if (options.reset_limit != Http2ResetLimit::None) {
+    if (code != Http2Error::NoError || state->resetting) resets.on_reset(loop.turn_began());
+    if (states.empty() && (going_away || resets.is_spent(loop.turn_began()))) shut_down(loop.turn_began() + kLingerMax);
+  }
   Http2StreamObserver* to = std::exchange(state->observer, nullptr);
   if (to == nullptr) return;
   if (state->remote_ended && state->local_ended) return to->on_both_ended();
-  to->on_reset(code, state->failure ? *state->failure
-                                    : error(Code::Unavailable, "the peer reset the stream: {}", http2_error_name(code)));
+  if (state->failure) return to->on_reset(code, *state->failure);
+  const bool by_peer = state->reset_by_peer || code == Http2Error::RefusedStream;
+  to->on_reset(code, error(Code::Unavailable, "{}: {}", by_peer ? "the peer reset the stream" : "the stream was reset after an invalid frame from the peer", http2_error_name(code)));
 }
 
 void Http2Core::release_held(Http2StreamState& state, std::size_t bytes) {
@@ -269,6 +274,22 @@ void Http2Core::fail_stream(const Http2StatePtr& state, Http2Error code, const E
   state->queue.clear();
   charge_share(queued_bytes);
   if (Http2StreamObserver* to = std::exchange(state->observer, nullptr)) to->on_reset(code, why);
+}
+
+// The headers are not sent. The observer is told when the stream closes.
+void Http2Core::reject_large_headers(Http2StreamState& state, std::size_t bytes, std::size_t limit) {
+  state.failure = error(kHeadersTooLarge, "request headers of {} bytes exceed the application's limit of {}", bytes, limit);
+  submit_reset(state, Http2Error::Cancel);
+}
+
+// The server has these headers already and may close the connection, so no other request must follow them.
+void Http2Core::fail_large_heads(std::size_t limit) {
+  std::vector<Http2StatePtr> large;
+  for (const auto& [id, state] : states)
+    if (state->head_bytes > limit && !state->head_received) large.push_back(state);
+  if (!large.empty()) retire(*this);
+  for (const Http2StatePtr& state : large)
+    if (!over) fail_stream(state, Http2Error::Cancel, error(kHeadersTooLarge, "request headers of {} bytes are too large for the application", state->head_bytes));
 }
 
 void Http2Core::decline(Http2StreamState& state) {
@@ -482,6 +503,13 @@ void Http2Stream::end_with(HttpHeaders trailers) {
   Http2Core* core = state_->core;
   if (core == nullptr || state_->resetting || std::exchange(state_->ending, true)) return;
   CHECK(state_->head_sent, "an HTTP/2 half that ends before its head");
+  if (core->options.to_application && !trailers.fields().empty()) {
+    std::size_t bytes = 0;
+    for (const auto& [name, value] : trailers.fields()) bytes += name.size() + value.size() + kHeaderCostBytes;
+    const bool announced = core->has_settings && core->peer_head_limit != kNoHeadLimit;
+    const std::size_t limit = announced ? core->peer_head_limit : kHttp2UsualHeadBytes;
+    if (bytes > limit) return core->reject_large_headers(*state_, bytes, limit);
+  }
   state_->trailers = std::move(trailers);
   core->resume(*state_);
 }
@@ -494,6 +522,15 @@ void Http2Stream::reset(Http2Error code) {
   // Freed now, because the reset is not sent while the peer is not reading.
   core->queued_bytes -= state_->queue.bytes();
   state_->queue.clear();
+}
+
+bool Http2Stream::was_reset_by_peer() const { return state_->reset_by_peer; }
+
+void Http2Stream::check_head(std::size_t bytes) {
+  Http2Core* core = state_->core;
+  if (core == nullptr) return;
+  if (core->has_settings && bytes > core->peer_head_limit) return core->reject_large_headers(*state_, bytes, core->peer_head_limit);
+  state_->head_bytes = static_cast<std::uint32_t>(bytes);
 }
 
 void Http2Stream::set_decline_code(Http2Error code) { state_->decline_code = code; }
@@ -555,6 +592,10 @@ std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2St
   state->observer = &observer;
   state->head_sent = true;
   state->ending = end;
+  if (core_->options.to_application) {
+    state->response.set_method(head.front().value);
+    core_->resets.on_request();
+  }
   core_->schedule_flush();
   if (core_->asked_at == kNever && core_->options.request_silence_max != Duration::zero() && !core_->silent) {
     core_->asked_at = core_->loop.now();
@@ -571,6 +612,8 @@ std::size_t Http2Session::streams_allowed() const {
   return std::max<std::size_t>(1, nghttp2_session_get_remote_settings(core_->nghttp2, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS));
 }
 
+std::size_t Http2Session::safe_head_bytes() const { return std::min(core_->peer_head_limit, kHttp2UsualHeadBytes); }
+
 bool Http2Session::has_settings() const { return core_->has_settings; }
 bool Http2Session::takes_extended_connect() const {
   return nghttp2_session_get_remote_settings(core_->nghttp2, NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL) == 1;
@@ -585,6 +628,8 @@ Http2Load Http2Session::load(bool has_bulk) const {
   if (core_->unanswered_heartbeats >= kBackloggedHeartbeats || core_->holds_too_much() ||
       nghttp2_session_get_remote_window_size(core_->nghttp2) < kUsableWindowBytes)
     return Http2Load::Blocked;
+  if (core_->options.reset_limit != Http2ResetLimit::None && !core_->resets.admits(core_->states.size(), core_->loop.turn_began()))
+    return Http2Load::Fragile;
   if (!has_bulk) return Http2Load::Clear;
   return core_->delay() > kSlowPathDelay ? Http2Load::QueuedBulk : Http2Load::Bulk;
 }

@@ -67,12 +67,23 @@ enum class Http2Error : std::uint32_t {
   Internal = 0x2,
   FlowControl = 0x3,
   StreamClosed = 0x5,
+  FrameSize = 0x6,
   RefusedStream = 0x7,
   Cancel = 0x8,
   Connect = 0xa,
   EnhanceYourCalm = 0xb,
   InadequateSecurity = 0xc,
 };
+
+[[nodiscard]] std::string_view http2_error_name(Http2Error code);
+
+// What common servers accept as headers or trailers without closing the connection, unless they announce a limit.
+inline constexpr std::size_t kHttp2UsualHeadBytes = 8 * 1024;
+// The code of a stream's error if its headers or trailers are too large for the server.
+inline constexpr Code kHeadersTooLarge = Code::Invalid;
+
+// How a server limits the resets of a connection; see reset_budget.h.
+enum class Http2ResetLimit : std::uint8_t { None, Rate, RateAndRatio };
 
 // A client's question whether its server is alive. Destroying it answers yes, so only a stream that can find out keeps it.
 using Http2Probe = std::shared_ptr<void>;
@@ -129,6 +140,11 @@ class Http2Stream : public Recycled {
   void end_with(HttpHeaders trailers);
   // Breaks both halves; what is queued is dropped. No callback follows.
   void reset(Http2Error code);
+  // In on_reset(): the code is the peer's, from RST_STREAM.
+  [[nodiscard]] bool was_reset_by_peer() const;
+  // Client, right after request(): the size of its head, if that may exceed Http2Session::safe_head_bytes(). The stream fails
+  // with kHeadersTooLarge if the server has announced a lower limit, or later shows that it has one.
+  void check_head(std::size_t bytes);
   // Server: declines the rest of the request with this code instead of NoError, once the handle is destroyed.
   void set_decline_code(Http2Error code);
   // Server: discards the rest of the request for a moment first. Some clients, such as curl 7, drop a response that arrives together with a reset.
@@ -186,6 +202,9 @@ struct Http2Options {
   bool agent_extensions = false;                           // the peer is an agent: offer half-closes and the case of trailers
   bool paced = false;                                      // the peer is an agent or gateway: small writes and heartbeats
   bool forwards_pings = false;                             // server: a ping becomes a probe of each stream
+  bool any_authority = false;                              // server: requests are not validated, not even their header names and values
+  bool to_application = false;                             // client: see response_check.h and Http2Stream::check_head()
+  Http2ResetLimit reset_limit = Http2ResetLimit::None;     // client
   Duration keepalive_interval = seconds(2);                // nothing received for so long: a ping
   Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is silent
   Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is silent. Zero: as above
@@ -207,6 +226,7 @@ enum class Http2Load : std::uint8_t {
   Clear,
   Bulk,        // it shares the connection with a transfer
   QueuedBulk,  // and the path is slow
+  Fragile,     // the server might close the connection because of one of its requests
   Blocked,     // it would wait for seconds, or for other streams to be read
   Silent,
 };
@@ -231,6 +251,9 @@ class Http2Session {
 
   // At a time, by the peer; at least one.
   [[nodiscard]] std::size_t streams_allowed() const;
+
+  // Client: heads up to this size need no check.
+  [[nodiscard]] std::size_t safe_head_bytes() const;
 
   // Whether the peer's settings are here, and allow extended_connect.
   [[nodiscard]] bool has_settings() const;

@@ -5,6 +5,7 @@
 
 #include "base/text/integer.h"
 #include "base/text/uri.h"
+#include "net/http1/message.h"
 
 namespace mesh::net {
 
@@ -112,7 +113,7 @@ std::string encode_grpc_message(std::string_view text, std::size_t bytes_max) {
     if (is_plain(c)) out += c;
     else out += fmt::format("%{:02X}", static_cast<unsigned char>(c));
   }
-  return out;
+  return escape_outer_spaces(out);
 }
 
 std::string decode_grpc_message(std::string_view text) { return percent_decoded(text); }

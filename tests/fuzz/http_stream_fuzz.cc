@@ -152,7 +152,8 @@ void hostile_server(Loop& loop, ByteView data, std::size_t step, bool http2) {
   auto server = std::make_unique<MemoryStream>(loop, to_server);
   MemoryStream& peer = *server;
   NoClient nobody;
-  const auto session = http2 ? ask_by_http2(std::move(server), vary_options({}, data), nobody) : ask_by_http1(std::move(server), {}, nobody);
+  const Http2Options options{.to_application = data.size() % 4 == 0, .reset_limit = data.size() % 4 == 0 ? Http2ResetLimit::RateAndRatio : Http2ResetLimit::None};
+  const auto session = http2 ? ask_by_http2(std::move(server), vary_options(options, data), nobody) : ask_by_http1(std::move(server), {}, nobody);
   HttpRequest request;
   request.headers.add("host", "a");
   answered.from = session->request(std::move(request), true, answered);

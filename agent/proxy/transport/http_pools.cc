@@ -56,6 +56,8 @@ net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
   options.idle_time_max = options.http2.idle_time_max = net::Http1ServerOptions().idle_time_max;
   options.age_max = {};
   options.spread_max = 0;
+  options.http2.reset_limit = net::Http2ResetLimit::None;
+  options.http1.reuse_after_error = true;
   options.connections_max = sequential ? 1 : kCallersOwnConnectionsMax;
   options.http1.reuse_after_early_response = true;  // a challenge precedes the end of an upload
   return options;
@@ -99,6 +101,9 @@ net::HttpPoolOptions HttpPools::program_options(const LocalInstance& instance, s
   options.http1.window_bytes = 0;
   options.http2 = http2_options_for(HttpPeer::Application);
   options.http2.stream_window_bytes = kApplicationWindowBytes;
+  options.http1.reuse_after_error = false;
+  options.http2.to_application = true;
+  options.http2.reset_limit = protocol == model::Protocol::Grpc ? net::Http2ResetLimit::Rate : net::Http2ResetLimit::RateAndRatio;
   // Web servers close idle HTTP/2 connections as early as HTTP/1.1 ones, and a request can cross that.
   options.http2.idle_time_max = protocol == model::Protocol::Grpc ? kAgentIdleTimeMax : options.idle_time_max;
   options.connect_time_max = worker_.limits().silence_timeout;

@@ -212,9 +212,20 @@ TEST_CASE("an untidy response is repaired, and its connection is not reused") {
   }
 }
 
+TEST_CASE("a response that repeats Transfer-Encoding is decoded once, and its connection is not reused") {
+  for (const std::string repeated : {"\r\ntransfer-encoding: Chunked", ", chunked"}) {
+    Http1ResponseParser parser;
+    REQUIRE(parser.advance("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked" + repeated + "\r\n\r\n").step == Http1Parser::Step::Head);
+    REQUIRE(parser.advance("2\r\nab\r\n0\r\n\r\n").step == Http1Parser::Step::Body);
+    EXPECT_EQ(parser.pieces().front(), "ab");
+    EXPECT_FALSE(parser.keep_alive());
+  }
+}
+
 TEST_CASE("a response with contradictory framing is rejected, unless the parser is lenient") {
   for (const std::string headers : {"Content-Length: 1\r\nContent-Length: 2", "Content-Length: 1, 2", "Content-Length : 1\r\nContent-Length: 2",
-                                    "Transfer-Encoding: chunked\r\nContent-Length: 1", "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked"}) {
+                                    "Transfer-Encoding: chunked\r\nContent-Length: 1", "Transfer-Encoding: chunked\r\nTransfer-Encoding: gzip",
+                                    "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\nContent-Length: 1"}) {
     const std::string text = "HTTP/1.1 200 OK\r\n" + headers + "\r\n\r\n";
     EXPECT(Http1ResponseParser().advance(text).step == Http1Parser::Step::Failed);
     Http1ResponseParser lenient;

@@ -49,6 +49,7 @@ TEST_CASE("an error text survives encoding whatever its bytes are") {
   EXPECT_EQ(encoded, "100 %25 of %C3%A4%0Alines%09and %01");
   EXPECT_EQ(decode_grpc_message(encoded), text);
   EXPECT_EQ(encode_grpc_message("abcdef", 3), "abc");
+  EXPECT_EQ(encode_grpc_message(" a b c", 5), "%20a b%20");
   EXPECT_EQ(decode_grpc_message("%"), "%");
   EXPECT_EQ(decode_grpc_message("%4"), "%4");
   EXPECT_EQ(decode_grpc_message("%zz%41%2f"), "%zzA/");
