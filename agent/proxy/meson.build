@@ -1,6 +1,6 @@
 agent_proxy_lib = static_library('agent_proxy',
   'balancing/attempts.cc', 'http/authorization.cc', 'limits/budgets.cc', 'auth/caller.cc', 'transport/caller_header.cc', 'telemetry/canary_tally.cc', 'balancing/candidates.cc', 'listeners/connection.cc', 'explain.cc',
-  'listeners/handed_connection.cc', 'transport/host_dial.cc', 'http/bound_login.cc', 'http/call_feedback.cc', 'http/http_call.cc', 'http/http_calls.cc', 'transport/http_pools.cc', 'http/http_trace.cc', 'listeners/inbound.cc', 'listeners/ingress.cc',
+  'listeners/handed_connection.cc', 'transport/host_dial.cc', 'http/bound_login.cc', 'http/call_feedback.cc', 'http/call_resets.cc', 'http/http_call.cc', 'http/http_calls.cc', 'transport/http_pools.cc', 'http/http_trace.cc', 'listeners/inbound.cc', 'listeners/ingress.cc',
   'http/call_attempts.cc', 'http/call_waits.cc', 'http/local_response.cc', 'http/request.cc', 'http/request_body.cc',
   'http/filters/filter.cc', 'http/filters/direct_response.cc', 'http/filters/fault.cc', 'http/filters/header_changes.cc',
   'http/filters/compression.cc', 'http/filters/cors.cc', 'http/filters/request_size.cc', 'http/filters/withheld_chain.cc',
@@ -16,7 +16,8 @@ agent_proxy_lib = static_library('agent_proxy',
   'http/filters/api_key.cc', 'http/filters/consumer_limits.cc', 'usage/api_meter.cc', 'usage/quota_ledger.cc',
   'limits/client_key.cc', 'limits/client_rates.cc', 'http/client_address.cc', 'limits/ingress_client.cc',
   'transport/proxy_header.cc', 'listeners/proxy_header_reader.cc', 'http/filters/client_rate.cc',
-  'balancing/frontends.cc', 'balancing/instance_route.cc', 'explain_instance.cc', 'http/external_host.cc',
+  'balancing/frontends.cc', 'balancing/sessions.cc', 'listeners/negotiated.cc', 'balancing/instance_route.cc', 'explain_instance.cc', 'http/external_host.cc',
   'listeners/connection_table.cc', 'listeners/handover.cc', 'listeners/listener_manager.cc', 'snapshot/request_limits.cc', 'snapshot/socket_guard.cc', 'listeners/direct.cc', 'http/exposed_paths.cc',
+  'udp/delivery.cc', 'udp/flow_table.cc', 'udp/inbound_tunnel.cc', 'udp/meter.cc', 'udp/pacer.cc', 'udp/router.cc', 'udp/tunnel.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, cpp_args: profile_args, dependencies: [base, model, net, federation, shared_pch])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net, federation])

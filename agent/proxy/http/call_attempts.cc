@@ -13,6 +13,7 @@ using model::ReasonCode;
 
 constexpr Duration kPause = milliseconds(25);  // before the second round of attempts; doubles each round
 constexpr Duration kPauseMax = seconds(1);
+constexpr Duration kDeadlineSlack = milliseconds(5);
 
 // Policy and certificates are the same everywhere, an application that failed midway may have processed the
 // request, and a rate-limited caller must not use up other instances.
@@ -92,6 +93,11 @@ void HttpCall::try_elsewhere(EndReport why, bool may_wait_longer) {
   failed(why);
   server_.reset();
   current_.release();
+  // The client has the body that is too large to replay here.
+  if (!body_.is_replayable() && !was_reached(why.reason) && takes_grpc_errors() && instances_.has_chosen() &&
+      instances_.has_other(calls_.worker_.selector(), selection_of(stage_context()), current_.began) &&
+      reset_client(net::Http2Error::RefusedStream, why))
+    return;
   if (may_wait_longer)
     instances_.postpone();
   else
@@ -247,11 +253,7 @@ void HttpCall::time_passed() {
   wake_at(kNever);
   if (hedge_) hedge_->time_passed();
   hedge_.reset();
-  if (due == deadline_)
-    return out_of_time({ReasonCode::AnswerTimeout,
-                        "no response within " + format_duration(terms().timeout),
-                        {},
-                        current_.endpoint});
+  if (due == deadline_) return out_of_time(timeout_report());
   if (due == idle_at_)
     return out_of_time(
         {ReasonCode::IdleTimeout, "idle for " + format_duration(idle_time_), {}, current_.endpoint});
@@ -262,6 +264,18 @@ void HttpCall::time_passed() {
                    {}});
   if (server_ == nullptr) return attempt();
   try_timed_out();
+}
+
+// A server aborts a request when the deadline passes by its own clock, which may be before our timer fires.
+bool HttpCall::has_expired() const {
+  return deadline_ != kNever && calls_.worker_.loop().now() + kDeadlineSlack >= deadline_;
+}
+
+EndReport HttpCall::timeout_report() const {
+  return {ReasonCode::AnswerTimeout,
+          "no response within " + format_duration(terms().timeout),
+          {},
+          current_.endpoint};
 }
 
 void HttpCall::try_timed_out() {
@@ -276,12 +290,7 @@ void HttpCall::try_timed_out() {
 
 void HttpCall::out_of_time(EndReport report) {
   if (waits_in_silence()) report = silence_report();
-  if (status_ == 0 && instance_has_all()) {
-    if (report.reason == ReasonCode::AnswerTimeout && terms().timeout_is_callers)
-      given_up();
-    else
-      failed(report);
-  }
+  if (status_ == 0 && instance_has_all()) failed(report);
   break_off(std::move(report), Code::Timeout);
 }
 

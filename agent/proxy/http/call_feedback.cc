@@ -36,6 +36,8 @@ bool HttpCall::grant_retry() {
 
 void HttpCall::failed(const EndReport& report) {
   if (calls_.from_.direction == Direction::Inbound) return;
+  // The caller's timeout may be shorter than any instance needs, and servers report it in many ways.
+  if (terms().timeout_is_callers && was_reached(report.reason) && has_expired()) return given_up();
   calls_.worker_.metrics().attempt_failed(calls_.from_.destination, report.reason);
   if (instances_.has_chosen() && calls_.worker_.call_tally().enabled()) {
     if (failed_attempt_) tally_retry();

@@ -93,6 +93,10 @@ HttpCall::~HttpCall() {
   for (std::string* text : {&request_.head.target, &request_.path, &current_.instance, &current_.endpoint}) recycle_string(*text);
 }
 
+bool HttpCall::is_grpc() const { return net::is_grpc(request_.head.headers); }
+
+bool HttpCall::takes_grpc_errors() const { return !calls_.from_.is_agent() && is_grpc(); }
+
 void HttpCall::speak_grpc() {
   grpc_web_ = true;
   net::HttpStreamObserver* decoder = nullptr;
@@ -121,7 +125,7 @@ model::Decision HttpCall::reauthorize() {
 
 void HttpCall::recheck() {
   if (current_.instance.empty() || stages_.access.undecided || awaits_regexes()) return;
-  if (auto rejection = Admission::recheck(reauthorize())) cut(*rejection);
+  if (auto rejection = Admission::recheck(reauthorize())) is_grpc() ? break_off(std::move(*rejection), Code::Denied) : cut(*rejection);
 }
 
 void HttpCall::start() {
@@ -296,6 +300,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   const auto status = static_cast<std::uint32_t>(grpc != 0 ? grpc : answer.status);
   if (answer.status == 503) heed_retry_after(answer.headers);
   const bool broke_there = refused_ && status_of(*refused_) == 502;
+  if (broke_there && has_expired()) return out_of_time(timeout_report());  // a released agent does not tell them apart
   if (const bool declared = broke_there || (!refused_ && declares_failure(status)); declared || (!refused_ && is_failure(answer.status, grpc))) {
     const EndReport report{broke_there ? *refused_ : ReasonCode::FailureAnswered, fmt::format("{} returned status {}", current_.endpoint, status), {}, current_.endpoint};
     if (hedge_ && hedge_->take_over(report)) return;
@@ -313,8 +318,12 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   hedge_.reset();
   status_ = answer.status;
   body_.on_response();
+  if (refused_ && answer.status >= 400 && takes_grpc_errors()) {
+    calls_.metrics_->count_grpc(to_grpc_error(answer, {*refused_, refusal_text(*refused_, current_.endpoint), {}}));
+    ends = true;
+  }
   answer_ended_ = ends;
-  if (!calls_.from_.is_agent() && is_grpc(answer.headers)) answer_messages_.emplace(0);
+  if (!calls_.from_.is_agent() && net::is_grpc(answer.headers)) answer_messages_.emplace(0);
   if (grpc_only) count_grpc(*grpc_only);
   pass_on(answer.headers, there);
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, nullptr);
@@ -361,6 +370,7 @@ void HttpCall::go_away() {
 }
 
 void HttpCall::answer_data(ByteView data) {
+  if (answer_ended_) return server_->consume(data.size());  // the text of an error that became a gRPC status
   moved();
   calls_.share_server(*server_, data.size());
   calls_.received(data.size());
@@ -387,27 +397,6 @@ Verdict HttpCall::filter_response_body(ByteView& data) const {
 void HttpCall::stop_by_filter(EndReport report) {
   report.endpoint = current_.endpoint;
   break_off(std::move(report), Code::Overloaded);
-}
-
-// So that the client learns why, where that can still be said: by an answer, or by the trailers of gRPC between two messages.
-void HttpCall::break_off(EndReport report, Code for_grpc) {
-  OwnAnswer answer = report.answer ? *report.answer : OwnAnswer{};
-  if (answer.grpc_status == 0) answer.grpc_status = net::grpc_status_of(for_grpc);
-  const int grpc = answer.grpc_status;
-  report.answer = std::make_shared<const OwnAnswer>(std::move(answer));
-  if (status_ == 0) return refuse(report);
-  if (answer_ended_ || !answer_messages_ || !answer_messages_->between_messages()) return cut(report);
-  end_with_grpc_status(grpc, report);
-}
-
-// A gRPC client reports a reset stream as CANCELLED, which applications do not retry, so send UNAVAILABLE.
-void HttpCall::response_lost(const EndReport& report) {
-  constexpr Duration kDeadlineSlack = milliseconds(5);  // a server resets the stream when the deadline passes
-  // gRPC-Web carries its trailers in the body, where they cannot follow a partial message.
-  if (answer_ended_ || !answer_messages_ || (grpc_web_ && !answer_messages_->between_messages()))
-    return cut(report);
-  const bool expired = calls_.worker_.loop().now() + kDeadlineSlack >= deadline_;
-  end_with_grpc_status(net::grpc_status_of(expired ? Code::Timeout : Code::Unavailable), report);
 }
 
 void HttpCall::end_with_grpc_status(int grpc, const EndReport& report) {
@@ -440,35 +429,21 @@ void HttpCall::ServerSide::on_writable() {
   call.body_.on_server_writable();
 }
 
-void HttpCall::server_reset(net::HttpReset reset) {
-  if (answer_complete_) {
-    const bool lost = !reset.orderly && status_ < 300;  // the client believes that its upload is succeeding
-    // Such a client may send its next request instead of the body.
-    const bool withheld = sent_ == 0 && client_->has_own_connection() && request_.head.headers.get("expect");
-    if (lost || withheld) client_->fail_upload();
-    return finish({ReasonCode::Connected, {}, {}});
-  }
-  if (half_closed_) return client_left("the client has closed the connection");
-  if (status_ != 0) return response_lost({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current_.endpoint});
-  if (reset.again == net::HttpReset::Again::Here && body_.is_replayable() && !std::exchange(asked_again_, true)) {
-    server_.reset();
-    return attempt();
-  }
-  const bool reached = reset.again != net::HttpReset::Again::Elsewhere;
-  const bool ours = reset.why.code == kOverloadedHere;
-  EndReport report = current_.failure(std::move(reset));
-  if (reached) return failed_here(report);
-  if (!ours) return try_elsewhere(std::move(report));
-  if (!hedge_ || !hedge_->take_over()) refuse(report);
-}
-
 // ---- the end ----
 
 void HttpCall::refuse(const EndReport& report) {
   body_.discard();
-  const int grpc = report.answer && is_grpc(request_.head.headers) ? report.answer->grpc_status : 0;
+  // gRPC clients repeat a refused call on another connection, as they do when a server shuts down.
+  const bool gone = report.reason == ReasonCode::ConnectRefused || report.reason == ReasonCode::InstanceUnknown;
+  if (gone && calls_.from_.direct && is_grpc() && reset_client(net::Http2Error::RefusedStream, report)) return;
+  const int grpc = report.answer && is_grpc() ? report.answer->grpc_status : 0;
   if (grpc != 0) count_grpc(grpc);
   net::HttpResponse answer = local_response(report, grpc);
+  const int status = answer.status;
+  // Agents and telemetry judge an error by its HTTP status, so only the client gets the gRPC form.
+  const bool is_grpc_error = status >= 400 && report.reason != ReasonCode::Connected && is_grpc();
+  if (is_grpc_error && calls_.from_.is_agent()) add_grpc_message(answer.headers, report);
+  else if (is_grpc_error) calls_.metrics_->count_grpc(to_grpc_error(answer, report));
   if (calls_.from_.is_agent()) adapt_reason_for_agent(report.reason, answer.headers);
   if (calls_.from_.is_agent() && report.reason == ReasonCode::ConnectTimeout && !server_) answer.headers.add(kLimitHeader, kFinalTimeoutMark);  // the dial has ended
   const Bytes generated = std::exchange(answer.body, {});
@@ -476,7 +451,7 @@ void HttpCall::refuse(const EndReport& report) {
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, &report);
   if (request_.is_private) make_private(answer);
   if (!body.empty()) (void)filter_response_body(body);  // the request ends in any case
-  status_ = answer.status;
+  status_ = is_grpc_error ? status : answer.status;
   answer.headers.add("date", calls_.worker_.http().date());
   if (!body.empty()) answer.headers.add("content-length", std::to_string(body.size()));
   answer.body = body;

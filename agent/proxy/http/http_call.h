@@ -12,8 +12,8 @@
 // Each request has one, in a recycled block. State that few requests need is behind a pointer.
 //
 // Worker loop only. Belongs to HttpCalls, which destroys it. Routing and policy are in stages.h, and optional features in filters/.
-// call_attempts.cc has retries, timeouts and silence, http_call.cc the streams, call_waits.cc the waits of filters, and call_feedback.cc the
-// reports to load balancing.
+// call_attempts.cc has retries, timeouts and silence, http_call.cc the streams, call_resets.cc those that break, call_waits.cc the waits of
+// filters, and call_feedback.cc the reports to load balancing.
 #pragma once
 
 #include <memory>
@@ -72,6 +72,7 @@ class HttpCall : public Recycled {
   void drop();
   [[nodiscard]] int status() const { return status_; }  // of the answer; 0: none yet
   [[nodiscard]] MonoTime deadline() const { return deadline_; }  // kNever: none
+  [[nodiscard]] bool has_expired() const;  // or is about to
   // Until now; once another protocol is spoken, until that was accepted.
   [[nodiscard]] Duration took() const;
   [[nodiscard]] model::CallEnd end(model::ReasonCode reason, Duration elapsed) const;
@@ -211,9 +212,15 @@ class HttpCall : public Recycled {
   void end_response(net::HttpHeaders trailers);
   void stop_by_filter(EndReport report);
   void break_off(EndReport report, Code for_grpc);
-  void response_lost(const EndReport& report);
+  void response_lost(net::HttpReset reset);
   void end_with_grpc_status(int grpc, const EndReport& report);
   void server_reset(net::HttpReset reset);
+  void stream_reset(net::Http2Error code, bool blamed, EndReport report);
+  [[nodiscard]] bool blames_instance(const net::HttpReset& reset) const;
+  [[nodiscard]] bool reset_client(net::Http2Error code, const EndReport& report);
+  [[nodiscard]] bool is_grpc() const;
+  [[nodiscard]] bool takes_grpc_errors() const;
+  [[nodiscard]] EndReport timeout_report() const;
   [[nodiscard]] bool grant_retry();  // by the service's budget
   void failed(const EndReport& report);
   void tally_retry() const;

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
+#include "net/http/grpc_web.h"
 #include "net/http/headers.h"
 #include "net/http/websocket.h"
 
@@ -108,6 +109,7 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
     response.body.clear();
     response.closes = !ends;
     metrics_->count_status(response.status);
+    if (net::is_grpc(head.headers)) metrics_->count_grpc(to_grpc_error(response, *rejection));
     return stream->answer(std::move(response), true);
   }
   if (from_.direction == Direction::Outbound)
@@ -277,7 +279,7 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
 
 void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   record(call, report);
-  const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms().timeout_is_callers && worker_.loop().now() >= call.deadline());
+  const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms().timeout_is_callers && call.has_expired());
   if (call.way() && !call.way()->canaries.empty() && !callers_own) {
     using enum CanaryTally::Instance;
     worker_.canaries().count(*call.way(), call.instances().stands_in() ? Failover : call.instances().has_chosen() ? Intended : None, call.end(report.reason, call.took()));

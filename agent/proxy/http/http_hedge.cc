@@ -79,7 +79,7 @@ void HttpHedge::on_silence() {
 
 void HttpHedge::on_reset(net::HttpReset reset) {
   // Else the connection was at its end, or our own handshakes are what is short: no fault of the instance.
-  if (reset.again != net::HttpReset::Again::Here && reset.why.code != kOverloadedHere) {
+  if (reset.again != net::HttpReset::Again::Here && reset.why.code != kOverloadedHere && call_.blames_instance(reset)) {
     const EndReport why = now_.failure(std::move(reset));
     change_places();
     call_.failed(why);

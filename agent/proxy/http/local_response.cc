@@ -77,9 +77,28 @@ void adapt_reason_for_agent(ReasonCode reason, net::HttpHeaders& headers) {
 }
 
 void add_grpc_status(net::HttpHeaders& headers, int status, const EndReport& report) {
-  constexpr std::size_t kGrpcMessageBytesMax = 1024;
   headers.add("grpc-status", std::to_string(status));
-  headers.add("grpc-message", net::encode_grpc_message(report_text(report), kGrpcMessageBytesMax));
+  add_grpc_message(headers, report);
+}
+
+void add_grpc_message(net::HttpHeaders& headers, const EndReport& report) {
+  constexpr std::size_t kGrpcMessageBytesMax = 1024;
+  if (!headers.get("grpc-message"))
+    headers.add("grpc-message", net::encode_grpc_message(report_text(report), kGrpcMessageBytesMax));
+}
+
+// The status that gRPC clients derive from the HTTP status, except for the limits, which they cannot know.
+int to_grpc_error(net::HttpResponse& response, const EndReport& report) {
+  const bool exhausted = response.status == 413 || response.status == 429;
+  const int status =
+      net::grpc_status_of(exhausted ? Code::Overloaded : net::code_of_http_status(response.status));
+  response.status = 200;
+  response.body.clear();
+  for (const std::string_view name : {"content-length", "content-encoding", "grpc-status"})
+    response.headers.remove(name);
+  response.headers.set("content-type", "application/grpc");
+  add_grpc_status(response.headers, status, report);
+  return status;
 }
 
 }  // namespace mesh::proxy

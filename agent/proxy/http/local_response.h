@@ -16,6 +16,10 @@ inline constexpr std::string_view kReasonHeader = "x-meshd-reason";
 // `grpc_status` replaces the HTTP status and the body, unless it is 0.
 [[nodiscard]] net::HttpResponse local_response(const EndReport& report, int grpc_status = 0);
 void add_grpc_status(net::HttpHeaders& headers, int status, const EndReport& report);
+// Keeps an error's text in its headers, where to_grpc_error() finds it, also on the caller's host.
+void add_grpc_message(net::HttpHeaders& headers, const EndReport& report);
+// Turns an agent's HTTP error into a trailers-only gRPC response, and returns its gRPC status.
+int to_grpc_error(net::HttpResponse& response, const EndReport& report);
 
 inline constexpr std::string_view kLimitHeader = "x-meshd-limit";  // between agents: refines the reason
 // Every instance of the service would reject the request. Released agents would retry it and eject the

@@ -105,6 +105,8 @@ void DirectConnection::on_secured(Result<std::unique_ptr<net::TlsStream>> result
   const bool http = protocol_of(*instance, {}) != model::Protocol::Tcp;
   const ServiceName service = ServiceName::local(direct_->service);
   const Status slot = admit(service);
+  const bool http2 = http && protocol_of(*instance, {}) != model::Protocol::Http && stream_->alpn() == "h2";
+  if (slot.ok() && http2) return serve_if_listening(*instance);
   if (slot.ok()) return http ? serve_http({}, std::move(stream_)) : dial(*instance);
   EndReport overloaded{ReasonCode::Overloaded, slot.error().message, {}};
   if (!http) return cut(std::move(overloaded));
@@ -132,6 +134,22 @@ std::optional<EndReport> DirectConnection::identify_client() {
   stream_->forget_handshake();
   trust_.reset();
   return std::nullopt;
+}
+
+// A gRPC client sends calls to every address that completes the HTTP/2 handshake, so the handshake must fail
+// while the application is down.
+void DirectConnection::serve_if_listening(const LocalInstance& instance) {
+  const net::Endpoint* address = find_dial(instance, {});
+  if (address == nullptr) return serve_http({}, std::move(stream_));
+  const auto on_result = [this](const Result<std::unique_ptr<net::ByteStream>>& result) {
+    dial_.reset();
+    if (stream_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
+    if (result.ok() || dial_reason(result.error()) != ReasonCode::ConnectRefused)
+      return serve_http({}, std::move(stream_));
+    call_state_ = CallState::Pending;  // counts as a failed call
+    cut({ReasonCode::ConnectRefused, result.error().message, {}, direct_->instance});
+  };
+  dial_ = std::make_unique<ProgramDial>(worker_, instance, *address, kNever, on_result);
 }
 
 void DirectConnection::dial(const LocalInstance& instance) {

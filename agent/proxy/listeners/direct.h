@@ -32,6 +32,7 @@ class DirectConnection final : public Connection, net::StreamObserver {
   void start_handshake();
   void on_secured(Result<std::unique_ptr<net::TlsStream>> result);
   [[nodiscard]] std::optional<EndReport> identify_client();
+  void serve_if_listening(const LocalInstance& instance);
   void dial(const LocalInstance& instance);
   void on_dialed(Result<std::unique_ptr<net::ByteStream>> result);
   void leave_pending();

@@ -129,6 +129,73 @@ TEST_CASE("a direct port applies request policy, ignores agents' headers and cou
   EXPECT(site.two.until([&] { return site.client.closed; }));
 }
 
+struct DirectGrpc : HttpSite {
+  DirectGrpc() {
+    run_http(two.b, "db-1", program.where(), "db", model::Protocol::Grpc);
+    at = open_port(two);
+  }
+  // Whether the HTTP/2 handshake completes.
+  bool reconnect() {
+    caller.reset();
+    client.closed = false;
+    auto stream = secure(two, at, two.a.ids.services.at("web"), {"h2"});
+    if (stream == nullptr) return false;
+    caller = net::ask_by_http2(std::move(stream), {}, client);
+    REQUIRE(two.until([&] { return caller->knows_upgrades() || client.closed; }));
+    return caller->knows_upgrades();
+  }
+  std::unique_ptr<net::HttpRecord> call(const char* timeout = "1H") {
+    return ask(
+        net::http_request("POST", "/s/m", {{"content-type", "application/grpc"}, {"grpc-timeout", timeout}}),
+        "");
+  }
+  net::Endpoint at;
+};
+
+TEST_CASE("a direct port sends gRPC clients elsewhere while its application is down") {
+  DirectGrpc site;
+  REQUIRE(site.reconnect());
+  site.program.listener.reset();
+  const auto call = site.call();
+  REQUIRE(site.two.until([&] { return call->over(); }));
+  EXPECT(call->reset.value().code == net::Http2Error::RefusedStream);
+  EXPECT_FALSE(site.caller->free());  // GOAWAY came first
+  EXPECT_FALSE(site.reconnect());
+  EXPECT_EQ(site.two.b.closed("inbound", "CONNECT_REFUSED"), 1);
+  const net::HttpProgram restarted(site.two.loop, site.server);
+  run_http(site.two.b, "db-1", restarted.where(), "db", model::Protocol::Grpc);
+  site.two.b.publish();
+  REQUIRE(site.reconnect());
+  EXPECT_EQ(site.get("/"), "200 GET / ");
+}
+
+TEST_CASE("a direct port reports a denial and a deadline as gRPC clients expect") {
+  DirectGrpc site;
+  REQUIRE(site.reconnect());
+  Bytes sent(4, '\0');  // most of a message's prefix
+  site.server.handle = [&](net::HttpRecord& one) {
+    net::HttpResponse head;
+    head.headers.add("content-type", "application/grpc");
+    one.stream->answer(std::move(head), false);
+    one.stream->send(sent);
+  };
+  const auto late = site.call("1m");
+  REQUIRE(site.two.until([&] { return late->body == sent; }));
+  site.server.requests.back()->stream.reset();
+  REQUIRE(site.two.until([&] { return late->over(); }));
+  EXPECT(late->reset.value().code == net::Http2Error::Cancel);  // no trailers within a message
+  sent += '\0';
+  const auto running = site.call();
+  REQUIRE(site.two.until([&] { return running->body == sent; }));
+  site.two.b.rules({}, IntentionAction::Deny);
+  site.two.b.publish();
+  const auto denied = site.call();
+  REQUIRE(site.two.until([&] { return running->ended && denied->ended; }));
+  EXPECT_EQ(running->trailers.get("grpc-status").value_or(""), "7");
+  EXPECT_EQ(denied->answer.headers.get("grpc-status").value_or(""), "7");
+  EXPECT(denied->answer.headers.get("grpc-message").value_or("").starts_with("DENIED_BY_DEFAULT: "));
+}
+
 TEST_CASE("a listener of exposed paths forwards only those, also in the next process") {
   HttpSite site;
   Host& host = site.two.b;

@@ -1,0 +1,194 @@
+// What a gRPC client learns through the proxy, and what counts against the instance.
+#include "net/rpc/rpc_grpc.h"
+#include "tests/unit/agent/proxy/http/http_site.h"
+
+namespace mesh::proxy::grpc_status_test {
+
+using net::Http2Error;
+using Fields = std::vector<net::HttpHeaders::Field>;
+
+struct GrpcSite : HttpSite {
+  GrpcSite() {
+    run_http(two.b, "db-1", program.where(), "db", model::Protocol::Grpc);
+    two.b.publish();
+    connect(2);
+  }
+  std::unique_ptr<net::HttpRecord> start(Fields fields = {}, const std::string& body = "") {
+    fields.emplace_back("content-type", "application/grpc");
+    return ask(net::http_request("POST", "/s/m", std::move(fields)), body);
+  }
+  // "STATUS MESSAGE" or "reset CODE".
+  std::string outcome(const net::HttpRecord& one) {
+    REQUIRE(two.until([&] { return one.over(); }));
+    if (one.reset) return fmt::format("reset {}", net::http2_error_name(one.reset->code.value()));
+    EXPECT_EQ(one.answer.status, 200);
+    const net::HttpHeaders& last = one.headless_end ? one.answer.headers : one.trailers;
+    return fmt::format("{} {}", last.get("grpc-status").value_or(""), last.get("grpc-message").value_or(""));
+  }
+  std::string call(Fields fields = {}, const std::string& body = "") {
+    return outcome(*start(std::move(fields), body));
+  }
+  // Returns once the client has this much of a response.
+  std::unique_ptr<net::HttpRecord> start_stream(const Bytes& sent, Fields fields = {}) {
+    server.handle = [sent](net::HttpRecord& one) {
+      one.stream->answer(head(), false);
+      one.stream->send(sent);
+    };
+    auto one = start(std::move(fields));
+    REQUIRE(two.until([&] { return one->body == sent; }));
+    return one;
+  }
+  [[nodiscard]] double blamed() const { return two.a.metric("meshd_proxy_attempt_failures_total"); }
+
+  static net::HttpResponse head(const Fields& fields = {}) {
+    net::HttpResponse made;
+    made.headers.add("content-type", "application/grpc");
+    for (const auto& [name, value] : fields) made.headers.add(name, value);
+    return made;
+  }
+};
+
+const Bytes kMessage = net::grpc_prefix(3) + "abc";
+const Bytes kPartialMessage = kMessage.substr(0, 6);
+
+TEST_CASE("grpc status: spaces around a value are trimmed, and kept in the status message") {
+  GrpcSite site;
+  site.server.handle = [](net::HttpRecord& one) {
+    one.stream->answer(
+        GrpcSite::head({{"grpc-status", "5"}, {"grpc-message", " no user:  "}, {"x-blank", " "}}), true);
+  };
+  EXPECT_EQ(site.call({{"authorization", "Bearer "}}), "5 %20no user:%20%20");
+  EXPECT_EQ(site.server.requests[0]->request.headers.get("authorization").value_or(""), "Bearer");
+  site.server.handle = [](net::HttpRecord& one) {
+    one.stream->answer(GrpcSite::head(), false);
+    one.stream->end(GrpcSite::head({{"grpc-status", "0"}, {"x-note", "\ta "}}).headers);
+  };
+  const auto call = site.start();
+  EXPECT_EQ(site.outcome(*call), "0 ");
+  EXPECT_EQ(call->trailers.get("x-note").value_or(""), "a");
+  EXPECT_EQ(site.blamed(), 0);
+}
+
+TEST_CASE("grpc status: an invalid response header is named") {
+  GrpcSite site;
+  site.server.handle = [](net::HttpRecord& one) {
+    one.stream->answer(GrpcSite::head({{"x-user", "a\nb"}}), true);
+  };
+  const std::string outcome = site.call();
+  EXPECT(outcome.starts_with("14 PROTOCOL_ERROR: "));
+  EXPECT(outcome.ends_with("sent an invalid header 'x-user'"));
+}
+
+TEST_CASE("grpc status: the mesh's errors are trailers-only responses, and counted as before") {
+  GrpcSite site;
+  std::string expected;
+  SUBCASE("denied by the destination") {
+    site.two.b.rules({}, model::IntentionAction::Deny);
+    site.two.b.publish();
+    expected = "7 DENIED_BY_DEFAULT: ";
+  }
+  SUBCASE("the application is down") {
+    site.program.listener.reset();
+    expected = "14 CONNECT_REFUSED: ";
+  }
+  SUBCASE("no instance") {
+    site.two.a.endpoints_of("db", {});
+    speak_http(site.two.a, "db");
+    site.two.a.publish();
+    expected = "14 NO_HEALTHY_INSTANCE: ";
+  }
+  const auto call = site.start();
+  EXPECT_EQ(site.outcome(*call).substr(0, expected.size()), expected);
+  EXPECT(call->headless_end);
+  EXPECT_EQ(call->answer.headers.get("content-type").value_or(""), "application/grpc");
+  EXPECT_FALSE(call->answer.headers.get("content-length").has_value());
+  const std::string code = expected.starts_with('7') ? "code=\"4" : "code=\"5";
+  EXPECT(site.two.until([&] { return site.two.a.metric("meshd_proxy_http_requests_total", {code}) == 1; }));
+  EXPECT_EQ(site.two.a.metric("meshd_proxy_grpc_calls_total"), 1);
+}
+
+TEST_CASE("grpc status: an application's reset means what it does directly") {
+  struct Row {
+    Http2Error code;
+    std::string status;
+    int blamed;
+  };
+  for (const Row& row : {Row{Http2Error::Cancel, "1 ", 0}, Row{Http2Error::EnhanceYourCalm, "8 ", 0},
+                         Row{Http2Error::Protocol, "13 ", 0}, Row{Http2Error::Internal, "13 ", 1}}) {
+    CAPTURE(net::http2_error_name(row.code));
+    GrpcSite site;
+    site.server.handle = [&](net::HttpRecord& one) { one.stream->reset(row.code); };
+    EXPECT(site.call().starts_with(row.status + "RESET_BY_DESTINATION: "));
+    EXPECT_EQ(site.server.requests.size(), 1U);
+    const auto stream = site.start_stream(kMessage);
+    site.server.requests.back()->stream->reset(row.code);
+    EXPECT(site.outcome(*stream).starts_with(row.status));
+    EXPECT_EQ(site.blamed(), row.blamed);
+  }
+}
+
+TEST_CASE("grpc status: a server that aborts a call at its deadline is not blamed") {
+  GrpcSite site;
+  const std::vector<std::function<void(net::HttpRecord&)>> aborts = {
+      [](net::HttpRecord& one) { one.stream->reset(Http2Error::Cancel); },
+      [](net::HttpRecord& one) { one.stream->reset(Http2Error::Internal); },
+      [](net::HttpRecord& one) { one.stream->answer(GrpcSite::head({{"grpc-status", "4"}}), true); }};
+  site.server.handle = aborts.back();
+  EXPECT_EQ(site.call(), "4 ");  // opens the connections
+  for (const auto& abort : aborts) {
+    site.server.handle = abort;
+    EXPECT(site.call({{"grpc-timeout", "4m"}}).starts_with("4 "));  // within the proxy's slack
+  }
+  EXPECT_EQ(site.blamed(), 0);
+}
+
+TEST_CASE("grpc status: a refused call that the proxy cannot repeat is refused to the client") {
+  GrpcSite site;
+  int refusals = 0;
+  site.server.handle = [&](net::HttpRecord& one) {
+    if (refusals-- > 0)
+      one.stream->reset(Http2Error::RefusedStream);
+    else
+      one.stream->answer(GrpcSite::head({{"grpc-status", "0"}}), true);
+  };
+  refusals = 2;
+  EXPECT_EQ(site.call({}, Bytes(60'000, 'x')), "0 ");
+  refusals = 1;
+  EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "reset REFUSED_STREAM");
+  EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "0 ");
+  EXPECT_EQ(site.blamed(), 0);
+}
+
+TEST_CASE("grpc status: a new denial ends a stream with PERMISSION_DENIED") {
+  GrpcSite site;
+  const auto between_messages = site.start_stream(kMessage);
+  const auto within_message = site.start_stream(kPartialMessage);
+  site.server.handle = nullptr;
+  const auto unanswered = site.start();
+  REQUIRE(site.two.until([&] { return site.server.requests.size() == 3; }));
+  site.two.b.rules({}, model::IntentionAction::Deny);
+  site.two.b.publish();
+  EXPECT(site.outcome(*between_messages).starts_with("7 NO_LONGER_ALLOWED"));
+  EXPECT(site.outcome(*unanswered).starts_with("7 NO_LONGER_ALLOWED"));
+  EXPECT_EQ(site.outcome(*within_message), "reset INADEQUATE_SECURITY");
+}
+
+TEST_CASE("grpc status: headers over the application's limit fail only their own call") {
+  GrpcSite site;
+  std::vector<std::unique_ptr<net::HttpServerSession>> sessions;
+  const auto listener =
+      net::StreamListener::listen(site.two.loop, net::any_loopback_port(), {}, [&](auto stream) {
+        sessions.push_back(net::serve_http2(std::move(stream), {.headers_bytes_max = 4096}, site.server));
+      });
+  REQUIRE(listener.ok());
+  run_http(site.two.b, "db-1", (*listener)->local(), "db", model::Protocol::Grpc);
+  site.two.b.publish();
+  const std::string large(5000, 'x');
+  EXPECT(site.call({{"x-large", large}}).starts_with("13 MESSAGE_TOO_LARGE: "));  // before its settings
+  const auto innocent = site.start_stream(kMessage);
+  EXPECT(site.call({{"x-large", large}}).ends_with("exceed the application's limit of 4096"));
+  EXPECT_FALSE(innocent->over());
+  EXPECT_EQ(site.blamed(), 0);
+}
+
+}  // namespace mesh::proxy::grpc_status_test
