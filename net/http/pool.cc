@@ -169,8 +169,9 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
 // The first clear connection, or else the one with the fewest streams. Null: a new one would be faster.
 HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, Sharing sharing) const {
   Kept* loaded = nullptr;
-  std::pair<bool, std::size_t> least;
+  std::pair<Http2Load, std::size_t> least;
   std::optional<bool> avoids_blocked;
+  std::optional<bool> avoids_fragile;
   Kept* aged = nullptr;
   for (const auto& one : sessions) {
     const std::size_t streams = one->session->streams();
@@ -178,7 +179,7 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, Sha
     if (one->closing || !one->session->free() || streams >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
     if (streams != 0 && one->awaits_limit()) continue;
     Http2Load load = one->session->load();
-    if (streams != 0 && (load == Http2Load::Fragile || !one->shares(sharing))) load = std::max(load, Http2Load::Blocked);
+    if (streams != 0 && !one->shares(sharing)) load = std::max(load, Http2Load::Blocked);
     if (load == Http2Load::Silent && options.spread_max != 0) continue;
     if (one->aged) {
       if (aged == nullptr || one->renew_at > aged->renew_at) aged = one.get();
@@ -187,7 +188,10 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, Sha
     if (load == Http2Load::Clear && (streams == 0 || !is_congested())) return one.get();
     if (load == Http2Load::Blocked && !avoids_blocked) avoids_blocked = loop.now() >= use_blocked_until && may_spread(options.spread_max);
     if (load == Http2Load::Blocked && *avoids_blocked) continue;
-    const std::pair cost(load == Http2Load::Blocked, streams);
+    // This leaves some connections for the requests that would stall.
+    if (load == Http2Load::Fragile && !avoids_fragile) avoids_fragile = loop.now() >= use_blocked_until && may_spread(options.spread_max * 3 / 4);
+    if (load == Http2Load::Fragile && *avoids_fragile) continue;
+    const std::pair cost(load == Http2Load::Blocked || load == Http2Load::Fragile ? load : Http2Load::Clear, streams);
     if (loaded != nullptr && cost >= least) continue;
     loaded = one.get();
     least = cost;
