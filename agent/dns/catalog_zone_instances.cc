@@ -4,7 +4,6 @@
 #include "agent/dns/catalog_zone.h"
 #include "model/names.h"
 #include "model/service/instance_name.h"
-#include "model/service/udp_ports.h"
 
 namespace mesh::dns {
 namespace {
@@ -26,8 +25,7 @@ std::vector<model::InstanceView> CatalogZone::addressable_instances(const std::s
   if (miss_ != Miss::None) return {};
   std::vector<model::InstanceView> views = catalog_.instances_of(service);
   std::erase_if(views, [](const model::InstanceView& view) {
-    return view.instance->owner != model::Owner::Agent ||
-           (view.instance->ports.empty() && !model::has_udp_ports(*view.instance));
+    return view.instance->owner != model::Owner::Agent || view.instance->ports.empty();
   });
   return views;
 }
