@@ -7,6 +7,7 @@
 #include "agent/checks/target.h"
 #include "agent/claims/closed_ports.h"
 #include "base/clock.h"
+#include "model/service/udp_ports.h"
 #include "net/host/own_address.h"
 
 namespace mesh::agent {
@@ -78,6 +79,10 @@ std::vector<Claim> claims_of(const LocalService& service, const AgentView& view)
     const std::uint16_t dialled = &port == &row.ports.front() && target->port != 0 ? target->port : port.port;
     add(Claim::Kind::Application, target->address, dialled);
     if (target->address.empty()) add(Claim::Kind::Application, row.address, dialled);  // the fallback
+  }
+  for (const model::UdpPort& port : model::udp_ports_of(row)) {  // a claim covers both protocols
+    if (!service.in_namespace || !row.address.empty()) add(Claim::Kind::Application, row.address, port.port);
+    if (target && !service.in_namespace) add(Claim::Kind::Application, target->address, port.port);
   }
   for (const auto& [tag, at] : row.tagged_addresses)
     add(Claim::Kind::Advertised, at.address, at.port != 0 ? at.port : row.port);

@@ -7,6 +7,7 @@
 #include "model/cluster/migration.h"
 #include "model/names.h"
 #include "model/routing/terminating_gateway.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::agent::doctor {
 namespace {
@@ -47,7 +48,8 @@ std::optional<AbsenceCause> instance_cause(const model::Catalog& catalog, const 
   const model::ServiceInstance& instance = *view.instance;
   const std::string which = fmt::format("{} on {}", instance.id, view.node->name);
   const std::string_view origin = model::migration_origin(*view.node);
-  if (instance.ports.empty()) return AbsenceCause{which + " has no port", "set port in its definition"};
+  if (instance.ports.empty() && !model::has_udp_ports(instance))
+    return AbsenceCause{which + " has no port", "set port in its definition"};
   if (origin == model::kFromConsulAgent || origin == model::kFromHold)
     return AbsenceCause{which + " is a copy of an instance that still runs in Consul",
                         "move that host to the mesh, or call the service by its .service name"};

@@ -248,7 +248,11 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
   std::erase_if(plan.targets, [&seen](const proxy::ProbeTarget& target) {
     return !seen.emplace(target.node, target.endpoint.instance_id, target.port).second;
   });
-  if (plan.targets.empty() && first_error(plan.findings) == nullptr)
+  const auto known = find_endpoints(probed, question.destination);
+  if (known != nullptr && !known->udp_ports.empty())
+    plan.findings.push_back(ok({"probe", question.destination},
+                               "UDP ports are not probed; 'meshctl doctor' lists dropped datagrams"));
+  else if (plan.targets.empty() && first_error(plan.findings) == nullptr)
     plan.findings.push_back(warning({"probe", question.destination},
                                     "not probed: routes and policy select no instance",
                                     "see the route and policy steps above"));

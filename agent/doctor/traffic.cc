@@ -93,6 +93,26 @@ std::string dialed_address_advice(const proxy::ProxySnapshot& snapshot, const ne
                      dialed.port, fmt::join(ports, " or "));
 }
 
+std::string udp_drop_advice(const proxy::RecentFailure& failure) {
+  if (failure.reason == ReasonCode::NoRoute) return "make the sender resolve the service name again";
+  if (failure.reason == ReasonCode::PortUnknown)
+    return "add the port to udp_ports in the service's definition";
+  if (failure.reason == ReasonCode::ConnectRefused)
+    return "start the application, or correct udp_ports in its definition";
+  if (failure.reason == ReasonCode::Overloaded)
+    return "send less, add an instance, or enlarge the application's receive buffer";
+  // A sender sees no error, so unlike with TCP, a denial is worth a warning.
+  return fmt::format("run 'meshctl explain {} {}'", shell_word(failure.source),
+                     shell_word(failure.destination));
+}
+
+// A probe uses TCP, so it cannot tell whether the cause persists.
+Finding judge_udp_drops(const proxy::RecentFailure& failure, const Place& place, Duration age) {
+  const std::string summary = fmt::format("UDP datagrams were dropped with {}, most recently {} ago",
+                                          enum_text(failure.reason), rounded(age));
+  return age > kFailureWarningAge ? ok(place, summary) : warning(place, summary, udp_drop_advice(failure));
+}
+
 }  // namespace
 
 TrafficCheck::TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::RecentFailure> failures,
@@ -109,7 +129,8 @@ TrafficCheck::TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::
   for (const proxy::RecentFailure& failure : failures_) {
     if (retests_.size() == kRetestedPathsMax) break;
     std::pair path(failure.source, failure.destination);
-    if (failure.inbound || !is_path_failure(failure.reason) || retests_.contains(path)) continue;
+    if (failure.inbound || failure.udp || !is_path_failure(failure.reason) || retests_.contains(path))
+      continue;
     // A gateway listener is recorded as GATEWAY:PORT. The gateway check covers its backends.
     if (failure.destination.find(':') != std::string::npos) continue;
     PathPlan plan = plan_path(*snapshot_, {failure.source, failure.destination});
@@ -135,6 +156,7 @@ Finding TrafficCheck::judge(const proxy::RecentFailure& failure, std::span<const
   const Place place{"traffic", fmt::format("{} -> {}{}", failure.source, failure.destination,
                                            failure.inbound ? " (inbound)" : "")};
   const Duration age = std::max(now_ - failure.last, Duration{});
+  if (failure.udp) return judge_udp_drops(failure, place, age);
   const std::string summary =
       fmt::format("{} {} with {}, most recently {} ago", failure.count,
                   failure.count == 1 ? "failure" : "failures", enum_text(failure.reason), rounded(age));

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/explain_instance.h"
 #include "agent/proxy/http/filters/filter.h"
 #include "agent/proxy/http/filters/policy.h"
@@ -286,6 +287,13 @@ class Explanation {
     }
   }
 
+  bool udp_addresses() {
+    const auto known = find_endpoints(snapshot_, destination_);
+    if (known == nullptr) return false;
+    for (const auto& [port, all] : known->udp_ports) add(FindingLevel::Ok, "address", destination_, fmt::format("its mesh address routes datagrams to port {}", port));
+    return !known->udp_ports.empty();
+  }
+
   // False: the destination is no service's name, and nothing more can be said.
   bool address() {
     std::map<std::string, std::string> at;  // by port name
@@ -293,7 +301,7 @@ class Explanation {
       if (route.service == destination_) at[route.port] = address.to_string();
     }
     for (const auto& [port, address] : at) add(FindingLevel::Ok, "address", address, port.empty() ? "routes to the service" : fmt::format("routes to port {}", port));
-    if (!at.empty()) return true;
+    if (udp_addresses() || !at.empty()) return true;
     const std::string_view reason = enum_text(has_listener() ? model::ReasonCode::NoHealthyInstance : model::ReasonCode::NoRoute);
     if (called_.is_remote()) {
       add(FindingLevel::Error, "address", destination_, fmt::format("is not imported ({})", reason), std::string(kExportFix));
@@ -387,7 +395,8 @@ class Explanation {
     const auto known = find_endpoints(snapshot_, with_peer_default(target).text());
     if (known == nullptr) return false;
     if (remote != nullptr && !remote->reachable && (!last || remote->route != nullptr)) return false;
-    return std::ranges::any_of(known->ports, [](const auto& port) { return std::ranges::any_of(port.second, &MeshEndpoint::usable); });
+    const auto is_usable = [](const auto& port) { return std::ranges::any_of(port.second, &MeshEndpoint::usable); };
+    return std::ranges::any_of(known->ports, is_usable) || std::ranges::any_of(known->udp_ports, is_usable);
   }
 
   // While a peer takes the traffic, problems of the targets before it do not fail a call.
@@ -523,12 +532,13 @@ class Explanation {
     const auto known = find_endpoints(snapshot_, name);
     const ServiceName service(target.key());
     if (!site(service) || !loaded(service)) return;
-    if (service.is_remote() && (known == nullptr || known->ports.empty())) {
+    const bool has_none = known == nullptr || (known->ports.empty() && known->udp_ports.empty());
+    if (service.is_remote() && has_none) {
       const bool in_subset = !target.subset.empty() && find_endpoints(snapshot_, service) != nullptr;
       return add(level_if_missing(service), "instances", name, "has no imported instances (NO_HEALTHY_INSTANCE)",
                  in_subset ? fmt::format("check the subsets and default_subset in the peer: meshctl config show service-resolver {}", target.service) : std::string(kExportFix));
     }
-    if (known == nullptr || known->ports.empty()) {
+    if (has_none) {
       add(level_if_down(name), "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
           target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
       out_.findings.back().cause = cause_name(ErrorCause::NoInstances);
@@ -536,6 +546,9 @@ class Explanation {
     }
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(service, name, port, all);  // "": the main ones once more
+    for (const auto& [port, all] : known->udp_ports)
+      if (const auto main = known->ports.find(""); main == known->ports.end() || !std::ranges::equal(all, main->second, {}, hash_of, hash_of))
+        port_instances(service, name, port, all);
     if (listener_ != nullptr && !known->http_ports.contains(""))
       add(level_if_missing(service), "protocol", name, "has instances that use tcp, which reject the gateway's requests with 503 (PORT_UNKNOWN)",
           "set protocol: http in the definition of each instance, or in service-defaults");

@@ -77,6 +77,7 @@ Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net
     worker.limits = limits_of_worker(options.limits, loops.size());
     ++worker.seed;
   }
+  if (options.datagrams != nullptr) workers_.front()->carry(*options.datagrams);
 }
 
 Proxy::~Proxy() = default;
@@ -130,7 +131,7 @@ void Proxy::drain_workers(bool only_public, MonoTime deadline, net::LoopRef wher
   const Gather<char> drained(workers_.size(), std::move(where), [done = std::move(on_drained)](const std::vector<char>&) mutable { done(); });
   for (const auto& worker : workers_)
     post(worker, [drained, only_public, deadline](Worker& each) {
-      only_public ? each.listeners().close_public() : each.listeners().close_all();
+      only_public ? each.listeners().close_public() : each.stop_accepting();
       each.connections().drain(only_public ? ConnectionTable::Scope::FromElsewhere : ConnectionTable::Scope::All, deadline, [drained] { drained.add({}); });
     });
 }
@@ -139,7 +140,7 @@ void Proxy::hand_over(MonoTime deadline, net::LoopRef where, UniqueFunction<void
   const Gather<HandedConnection> all(workers_.size(), std::move(where), std::move(done));
   for (const auto& worker : workers_)
     post(worker, [all, deadline](Worker& each) {
-      each.listeners().close_all();
+      each.stop_accepting();
       each.handover().send_together(deadline, [all](std::vector<HandedConnection> batch, bool) { all.add(std::move(batch)); });
     });
 }
@@ -157,7 +158,7 @@ void Proxy::retire(const net::LoopRef& where, UniqueFunction<void(std::vector<Ha
   };
   for (const auto& worker : workers_)
     post(worker, [forward](Worker& each) {
-      each.listeners().close_all();
+      each.stop_accepting();
       each.handover().send_gradually(forward);
     });
 }

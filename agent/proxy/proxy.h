@@ -57,12 +57,15 @@ namespace mesh::proxy {
 
 inline constexpr std::size_t kConnectionsListedMax = 10'000;      // in one answer
 
+class DatagramSource;
+
 struct ProxyOptions {
   net::Endpoint outbound{net::IpAddress::loopback(), 0};  // one listener per worker; port 0: any, each its own
   net::Endpoint inbound{net::IpAddress::loopback(), 0};   // bind address and mesh port, shared by the workers
   ProxyLimits limits{};
   std::uint64_t seed = 1;  // of the workers' random choices; another one in each process
   ReservedPaths reserved_paths{};  // see ServiceBind::from_api
+  DatagramSource* datagrams = nullptr;  // outlives the proxy; null: no outbound UDP
 };
 
 // Who calls whom; empty: anybody.

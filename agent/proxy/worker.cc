@@ -28,6 +28,12 @@ void Worker::take(ProxySnapshotPtr snapshot) {
       before->callers != now.callers)
     context_.loader().on_snapshot();
   if (before->demand != now.demand) report_services_in_use();
+  if (udp_) udp_->on_snapshot();
+}
+
+void Worker::stop_accepting() {
+  listeners_.close_all();
+  if (udp_) udp_->stop();
 }
 
 void Worker::update_endpoints(const EndpointTable& before) {

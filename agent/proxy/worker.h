@@ -4,6 +4,7 @@
 #include "agent/proxy/listeners/handover.h"
 #include "agent/proxy/listeners/listener_manager.h"
 #include "agent/proxy/probe/path_probe.h"
+#include "agent/proxy/udp/router.h"
 
 namespace mesh::proxy {
 
@@ -20,6 +21,10 @@ class Worker {
   [[nodiscard]] PathProbes& probes() { return probes_; }
 
   void take(ProxySnapshotPtr snapshot);
+  // This worker carries the host's outbound UDP, from its first snapshot on.
+  void carry(DatagramSource& datagrams) { udp_ = std::make_unique<UdpRouter>(connections_, datagrams); }
+  // Takes no new connections or datagrams.
+  void stop_accepting();
 
  private:
   void update_endpoints(const EndpointTable& before);
@@ -31,6 +36,7 @@ class Worker {
   ListenerManager listeners_;
   Handover handover_{connections_};
   PathProbes probes_{context_};
+  std::unique_ptr<UdpRouter> udp_;
   std::size_t panics_ = 0;  // entries of the endpoint table that are in panic mode
   net::Timer use_timer_{context_.loop(), [this] { report_services_in_use(); }};
 };

@@ -10,6 +10,7 @@
 #include "agent/proxy/auth/tokens.h"
 #include "agent/proxy/balancing/selector.h"
 #include "agent/proxy/balancing/service_loader.h"
+#include "agent/proxy/balancing/sessions.h"
 #include "agent/proxy/http/compressor.h"
 #include "agent/proxy/http/mirrors.h"
 #include "agent/proxy/limits/breaker.h"
@@ -59,6 +60,8 @@ struct SharedBudgets {
   BreakerTable inbound;  // by instance ID
   CanaryTally canaries;
   RecentFailures failures;
+  SessionTable sessions;
+  std::atomic<std::size_t> udp_sockets = 0;
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();
   std::vector<net::Endpoint>
       own_listeners;  // the mesh port and the outbound ones; constant once the workers run
@@ -81,6 +84,8 @@ class WorkerContext : public TransportContext {
   [[nodiscard]] Compressor& compressor() { return compressor_; }
   [[nodiscard]] Mirrors& mirrors() { return mirrors_; }
   [[nodiscard]] RecentFailures& failures() { return budgets_.failures; }
+  [[nodiscard]] SessionTable& sessions() { return budgets_.sessions; }
+  [[nodiscard]] std::atomic<std::size_t>& udp_sockets() { return budgets_.udp_sockets; }
   [[nodiscard]] IngressBudgets& ingress() { return ingress_; }
   [[nodiscard]] RequestRates& request_rates() { return budgets_.request_rates; }
   [[nodiscard]] ClusterRates& cluster_rates() { return budgets_.cluster_rates; }

@@ -10,7 +10,9 @@
 #include "model/peering/exports.h"
 #include "model/routing/subset_instances.h"
 #include "model/routing/terminating_gateway.h"
+#include "model/service/port_ranges.h"
 #include "model/service/sidecar.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::agent {
 namespace {
@@ -119,7 +121,8 @@ std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::Insta
 
 // `all`: a config entry sets DialedDirectly.
 std::vector<proxy::DirectAddress> direct_addresses(const std::vector<model::InstanceView>& instances,
-                                                   bool all, bool imported, const model::Node& own) {
+                                                   bool all, bool imported, const model::Node& own,
+                                                   bool udp = false) {
   std::vector<const model::InstanceView*> views;
   for (const model::InstanceView& view : instances)
     if (all || !view.instance->tagged_addresses.empty()) views.push_back(&view);
@@ -138,9 +141,14 @@ std::vector<proxy::DirectAddress> direct_addresses(const std::vector<model::Inst
         addresses.push_back({{*ip, port}, proxy::hash_of(*endpoint), name, preference});
     };
     for (const model::InstanceAddress& at : model::secondary_addresses(*view->instance))
-      add(at.address, at.port, at.port_name, true);
+      if (!udp) add(at.address, at.port, at.port_name, true);
     if (!all && !model::has_dialed_directly(*view->instance)) continue;
     const std::string& address = model::reachable_address(*view->node, *view->instance);
+    if (udp) {
+      for (const model::UdpPort& port : model::udp_ports_of(*view->instance))
+        add(address, port.port, model::udp_port_name(port.mesh_port), address == view->node->address);
+      continue;
+    }
     for (const model::ServicePort& port : view->instance->ports)
       add(address, port.port, port.name, address == view->node->address);
     if (!imported) continue;
@@ -172,7 +180,14 @@ std::shared_ptr<ServiceEndpoints> endpoints_of(const std::string& service,
       endpoint->weight = view.instance->weights.passing;
       endpoint->healthy = endpoint->by_panic = endpoint->weight != 0;
     }
-    if (!endpoint || view.instance->ports.empty()) continue;
+    if (!endpoint) continue;
+    for (const model::UdpPort& port : model::udp_ports_of(*view.instance))
+      made->udp_ports[model::udp_port_name(port.mesh_port)].emplace_back(*endpoint).port = port.port;
+    const bool has_ranges = !model::reported_ranges(*view.instance).empty();
+    made->has_port_ranges = made->has_port_ranges || has_ranges;
+    if (has_ranges || view.instance->meta.contains(std::string(model::kPodIpMeta)))
+      made->any_port.push_back(*endpoint);
+    if (view.instance->ports.empty()) continue;
     made->connections_max = std::max(made->connections_max, view.instance->limits.max_connections);
     made->ports[{}].push_back(*endpoint);  // no name: each instance's main port
     usable += endpoint->usable() ? 1 : 0;
@@ -382,6 +397,9 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     if (subset.empty())
       made->direct =
           direct_addresses(targets, model::is_dialed_directly(catalog, service), !key.is_local(), own_);
+    if (subset.empty() && !made->udp_ports.empty())
+      made->udp_direct = direct_addresses(targets, model::is_dialed_directly(catalog, service),
+                                          !key.is_local(), own_, /*udp=*/true);
     if (subset.empty() && !key.is_local() && resolver != nullptr && !resolver->default_subset.empty())
       made->default_target = std::make_shared<const model::RouteTarget>(
           model::RouteTarget{key.name, resolver->default_subset, key.peer});

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "model/acl/address_claims.h"
 #include "model/catalog/address_index.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::agent {
 namespace {
@@ -93,6 +94,7 @@ class Differ {
       if (!closed.winners_over(service).empty()) {  // or capture could send the winner's callers to it
         wanted.port = 0;
         wanted.ports.clear();
+        std::erase_if(wanted.tagged_addresses, [](const auto& tag) { return model::is_udp_tag(tag.first); });
       }
       if (service.lists_sidecar()) {
         const model::ServiceInstance& sidecar = *service.sidecar;
@@ -113,15 +115,18 @@ class Differ {
   // Until the agent has looked, as after a restart, the catalog's row has the last result.
   void tag_secondary_addresses(const LocalService& service, const model::ServiceInstance* present, model::ServiceInstance& wanted) const {
     auto& tags = wanted.tagged_addresses;
-    std::erase_if(tags, [](const auto& tag) { return model::is_secondary_tag(tag.first); });  // a registration cannot set them
+    const auto is_found = [](const auto& tag) { return model::is_secondary_tag(tag.first) || tag.first.starts_with(model::kPortRangeTag); };
+    std::erase_if(tags, is_found);  // a registration cannot set them
     if (!service.tracks_addresses()) return;
     if (const auto found = local_.found_addresses()->find(wanted.id); found != local_.found_addresses()->end()) {
       std::size_t number = 0;
       for (const net::Address& at : found->second.secondary)
         tags[fmt::format("{}{}", model::kSecondaryAddressTag, ++number)] = {.address = at.ip.to_string(), .port = at.port};
+      for (const model::PortRange& range : found->second.ranges)
+        tags[fmt::format("{}{}", model::kPortRangeTag, range.to_string())] = {.address = wanted.address, .port = wanted.port};
     } else if (present != nullptr && present->owner == model::Owner::Agent) {
       for (const auto& tag : present->tagged_addresses)
-        if (model::is_secondary_tag(tag.first)) tags.insert(tag);
+        if (is_found(tag)) tags.insert(tag);
     }
   }
 

@@ -176,7 +176,7 @@ class TreeReader {
 
   void shorthand(const MessageTable& table, void* message, View view) {
     const FieldRow* row = shorthand_row(table);
-    if (row != nullptr && view.text()) return value(*row, row->in(message), view);
+    if (row != nullptr && (view.text() || row->kind == FieldKind::Uint)) return value(*row, row->in(message), view);
     fault(view.mark(), view.describe() + " where named fields are expected");
   }
 

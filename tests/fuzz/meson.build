@@ -36,6 +36,7 @@ fuzz_targets = {
   'peer_message': [server, sim_site],
   'preface': [agent_proxy],
   'proxy_header': [agent_proxy],
+  'udp_frames': [agent_proxy],
   'raft_message': [raft],
   'raft_opening': [server],
   'route': [model],

@@ -33,7 +33,7 @@ WITHIN_LAYER = {
 # The layers of agent/proxy, in the order of a call. Each may include itself and the ones below it.
 PROXY_LAYERS = {
     "interface": ("proxy.", "worker.", "explain"),
-    "listeners": ("listeners/",),
+    "listeners": ("listeners/", "udp/"),
     "protocols": ("http/", "tcp/", "login/", "probe/", "worker_context."),
     "policy and balancing": ("auth/", "balancing/", "usage/"),
     "transport": ("transport/",),

@@ -35,6 +35,8 @@ struct Asked {
   const model::UpstreamSettings* upstream = nullptr;  // what it says of the service; null: nothing
   std::span<const Affinity> affinities{};
   model::InstanceHash pinned = model::kAnyInstance;    // only this instance may be chosen; REQUIRES no targets
+  model::InstanceHash preferred = model::kAnyInstance;  // gets the first attempt if it is usable
+  bool udp = false;  // `port` is one of ServiceEndpoints::udp_ports
 };
 
 class Attempts {

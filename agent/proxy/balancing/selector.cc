@@ -25,14 +25,14 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
   if (endpoints == nullptr) return nullptr;
   if (endpoints->default_target != nullptr && asked.pinned == model::kAnyInstance)
     return candidates(asked, endpoints->default_target->text(), port, now);
-  const auto list = endpoints->ports.find(port);
-  if (list == endpoints->ports.end()) return nullptr;
+  const auto* list = endpoints->at_port(port, asked.udp);
+  if (list == nullptr) return nullptr;
   // A caller with its own passive health check must not eject instances for other callers.
   const bool separate = asked.upstream != nullptr && asked.upstream->passive_health_check;
   auto& pools = services_[asked.service].pools;
   auto& ports = separate ? pools[Party{asked.caller->text(), pool}.name()] : pools[pool];
   Candidates& found = ports.try_emplace(port, options_).first->second;
-  found.take(EndpointList(endpoints, &list->second), now);
+  found.take(EndpointList(endpoints, list), now);
   found.set_policy(endpoints->balancer);
   if (separate) found.set_options(options_with(options_, *asked.upstream->passive_health_check));
   return &found;

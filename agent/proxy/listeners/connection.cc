@@ -8,6 +8,7 @@
 #include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/worker_context.h"
+#include "base/hash.h"
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/socket/tcp_limits.h"
@@ -70,6 +71,10 @@ Status Connection::admit(const ServiceName& service, std::string_view client, bo
 }
 
 std::string Connection::outside_client(const net::Endpoint& address) { return " for " + net::host_network(address.address().ip); }
+
+std::uint64_t Connection::session_key() const {
+  return xxh3_64(destination_.text(), xxh3_64(container_ip_ ? container_ip_->to_string() : source_.text()));
+}
 
 void Connection::report_use() const {
   if (direction_ == Direction::Outbound) worker_.loader().report_use(party_.service);
@@ -320,12 +325,14 @@ void Connection::hold(MonoTime deadline) {
   table_.rounds().leave(*this);
   if (resting_) resting_->client->pause_reading();
   if (http_) http_->hold(deadline);
+  wind_down();
 }
 
 void Connection::drain(MonoTime deadline) {
   if (relay_) relay_->go_away();
   if (resting_) end_rest();
   if (http_) http_->shut_down(deadline);
+  if (!finished_) wind_down();
 }
 
 bool Connection::settled() const { return http_ ? http_->releasable() : relay_ || resting_; }
@@ -399,6 +406,7 @@ void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteS
 
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination) {
   take_state(before, source->remote());
+  if (pinned_ != model::kAnyInstance && has_port_ranges(*worker_.snapshot(), destination_)) session_ = worker_.sessions().hold(session_key(), pinned_);
   make_relay(std::move(source), std::move(destination), before.relay.idle, before.relay.half_close);
   tally_open();
   relay_->go_on(before.relay);
@@ -424,6 +432,7 @@ model::LiveConnection Connection::live() const {
     out.sent = totals.sent;
     out.received = totals.received;
   }
+  describe(out);
   if (relay_ == nullptr) return out;
   out.from = relay_->source_address().to_string();
   out.to = relay_->destination_address().to_string();
@@ -451,7 +460,9 @@ void Connection::finish(EndReport report) {
     resting_->client.reset();
     worker_.loop().destroy_later(std::move(resting_));
   }
+  on_finish(report);
   release();
+  session_.reset();
   log_end(report);
   show_end(report);
   if (ingress_client_) ingress_client_->release();

@@ -16,6 +16,7 @@
 #include "agent/proxy/limits/breaker.h"
 #include "agent/proxy/limits/budgets.h"
 #include "agent/proxy/balancing/candidates.h"
+#include "agent/proxy/balancing/sessions.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/proxy/auth/admission.h"
 #include "agent/proxy/tcp/relay.h"
@@ -75,6 +76,10 @@ class Connection : private Rounds::Visited {
  protected:
   // Lets go of everything that could call back, but the relay. The streams are reset.
   virtual void release() = 0;
+  virtual void on_finish(const EndReport&) {}  // precedes release()
+  // A UDP tunnel is never handed over. It ends in an orderly way instead when the process drains or is replaced.
+  virtual void wind_down() {}
+  virtual void describe(model::LiveConnection&) const {}
 
   [[nodiscard]] bool finished() const { return finished_; }
   // That of the other agent's certificate; empty if there is none.
@@ -105,6 +110,7 @@ class Connection : private Rounds::Visited {
   void go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client);
   void finish(EndReport report);
   void count_call(model::ReasonCode reason);
+  [[nodiscard]] std::uint64_t session_key() const;  // in the SessionTable
 
   // A connection that does not carry HTTP is a call. It is counted when it ends or has been open for a second,
   // unless it is still waiting for a response that the instance normally sends.
@@ -121,6 +127,7 @@ class Connection : private Rounds::Visited {
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
   InboundSlot inbound_slot_;
   InstanceUse use_;              // outbound, while bytes flow
+  SessionTable::Hold session_;   // likewise, of pinned_, if the service has port ranges
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
   std::shared_ptr<IngressClient> ingress_client_;  // likewise, but set from the accept
   std::shared_ptr<const DirectTarget> direct_;  // set if its listener leads to one instance

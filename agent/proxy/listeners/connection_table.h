@@ -9,6 +9,7 @@
 
 #include "agent/proxy/limits/refusals.h"
 #include "agent/proxy/listeners/connection.h"
+#include "agent/proxy/udp/context.h"
 #include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
@@ -20,6 +21,7 @@ class ConnectionTable {
   [[nodiscard]] WorkerContext& worker() { return worker_; }
   [[nodiscard]] Rounds& rounds() { return rounds_; }
   [[nodiscard]] Refusals& refusals() { return refusals_; }
+  [[nodiscard]] UdpContext& udp() { return udp_; }
   // Inbound connections that have not named a service yet, by remote host.
   [[nodiscard]] Places& pending() { return pending_; }
   // A slot of pending() for a connection that is already counted as open.
@@ -59,6 +61,7 @@ class ConnectionTable {
   Rounds rounds_{worker_.loop()};
   Refusals refusals_{worker_.loop(), std::min(kRefusalsWaitingMax, worker_.limits().connections_max / 16)};
   Places pending_;
+  UdpContext udp_{worker_};
   std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;
   std::size_t from_elsewhere_ = 0;  // of connections_
   Scope scope_ = Scope::All;

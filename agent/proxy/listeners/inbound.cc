@@ -2,8 +2,10 @@
 
 #include "agent/proxy/auth/client_ip.h"
 #include "agent/proxy/listeners/connection_table.h"
+#include "agent/proxy/listeners/negotiated.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/transport/remote_dial.h"
+#include "agent/proxy/udp/inbound_tunnel.h"
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
@@ -194,9 +196,10 @@ void InboundConnection::preface_read(ByteView rest) {
   no_longer_pending();
   stream_->pause_reading();
   early_.assign(rest);
-  const auto preface = reader_.preface();
+  auto preface = reader_.preface();
   if (!preface.ok()) return refuse({ReasonCode::ProtocolError, preface.error().message, {}});
   if (!preface->probe_instance.empty()) return serve_probe(*preface);
+  if (!preface->udp_instance.empty()) preface->instance = preface->udp_instance;
   call(*preface);
 }
 
@@ -220,9 +223,13 @@ void InboundConnection::call(const Preface& preface) {
     }
   }
   caller_wait_.reset();
+  net::Endpoint listener;
+  const LocalPort port = select_listener(*worker_.snapshot(), worker_.cgroups(), instance, preface.port, listener);
+  // A captured caller may have dialed another application, to which the service's intentions do not apply.
+  if (port.reason == ReasonCode::PortUnknown && net::Address::parse(preface.port).ok()) return refuse(port.failure(), /*is_failure=*/false);
   const model::Decision decision = decide(preface.instance, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
-  const LocalPort port = select_port(instance, preface.port, Payload::Opaque);
+  if (!preface.udp_instance.empty()) return serve_udp(instance, preface.port, client.value_or(ClientIp{}));
   if (port.address == nullptr) return refuse(port.failure());
   if (auto full = take_inbound_slot(*instance)) return refuse(std::move(*full));
   timeouts_ = instance->timeouts;
@@ -232,6 +239,27 @@ void InboundConnection::call(const Preface& preface) {
   const MonoTime deadline = preface.waits ? worker_.loop().now() + worker_.limits().silence_timeout : kNever;
   connect_ = std::make_unique<ProgramDial>(worker_, *instance, *port.address, deadline,
                                            [this](Result<std::unique_ptr<net::ByteStream>> result) { dialled(std::move(result)); }, client.value_or(ClientIp{}));
+}
+
+void InboundConnection::serve_udp(const LocalInstance* instance, const std::string& port, const ClientIp& client) {
+  if (auto fault = check_udp_port(instance, port)) return refuse(std::move(*fault));
+  if (stream_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
+  call_state_ = CallState::None;  // its meter counts the calls
+  timer_.reset();
+  if (lease_) stream_->begin_stream();
+  answer({});
+  auto own = std::make_shared<MeshEndpoint>();
+  own->node_id = worker_.snapshot()->node_id;
+  own->instance_id = instance->id;
+  UdpDelivery::Options options{port, party_.caller, client, table_.udp().meters.of({Direction::Inbound, source_, destination_, std::move(own)})};
+  udp_ = std::make_unique<InboundUdpTunnel>(table_.udp(), *instance, std::move(options), std::move(stream_),
+                                            [this](EndReport report) { finish(std::move(report)); });
+  udp_->start(std::exchange(early_, {}), worker_.share_of(party_));
+  table_.tell_if_ending(*this);
+}
+
+void InboundConnection::wind_down() {
+  if (udp_) udp_->wind_down();
 }
 
 // ---- the program ----
@@ -260,12 +288,13 @@ void InboundConnection::answer(const EndReport& report) {
 }
 
 // The status, the end, and a while for the source to read them; then the connection is over.
-void InboundConnection::refuse(EndReport report) {
+void InboundConnection::refuse(EndReport report, bool is_failure) {
   if (stream_ == nullptr || stream_->failed() || !timer_) return cut(std::move(report));
   no_longer_pending();
   inbound_slot_.reset();
   answer(report);
-  refusal_ = std::make_unique<EndReport>(std::move(report));
+  if (!is_failure) call_state_ = CallState::None;
+  refusal_ = std::make_unique<EndReport>(is_failure ? std::move(report) : EndReport{});
   stream_->shutdown_write();
   if (peer_ended_) return finish(std::move(*refusal_));
   stream_->resume_reading();
@@ -299,6 +328,7 @@ void InboundConnection::release() {
   caller_wait_.reset();
   connect_.reset();
   probe_.reset();
+  udp_.reset();
   timer_.reset();
   if (accepted_) accepted_->reset();
   accepted_.reset();

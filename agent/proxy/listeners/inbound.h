@@ -21,6 +21,8 @@ namespace mesh::proxy {
 
 inline constexpr Duration kRefusedLingerTime = seconds(2);  // for the status to be read
 
+class InboundUdpTunnel;
+
 class InboundConnection final : public Connection, net::StreamObserver {
  public:
   // host: for which the connection is counted while it is pending.
@@ -44,9 +46,11 @@ class InboundConnection final : public Connection, net::StreamObserver {
   void preface_read(ByteView rest);
   void call(const Preface& preface);
   void serve_probe(const Preface& preface);
+  void serve_udp(const LocalInstance* instance, const std::string& port, const ClientIp& client);
+  void wind_down() override;
   void dialled(Result<std::unique_ptr<net::ByteStream>> result);
   void answer(const EndReport& report);
-  void refuse(EndReport report);
+  void refuse(EndReport report, bool is_failure = true);
   void time_over();
   void no_longer_pending();
   void release() override;
@@ -61,6 +65,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::unique_ptr<net::Timer> timer_;
   std::unique_ptr<ProgramDial> connect_;
   std::unique_ptr<ProbeResponder> probe_;
+  std::unique_ptr<InboundUdpTunnel> udp_;
   FrameReader reader_;
   Bytes early_;  // of the calling program, until its destination is connected
   model::Timeouts timeouts_;

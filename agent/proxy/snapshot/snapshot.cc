@@ -52,8 +52,19 @@ const Route* find_main_route(const ProxySnapshot& snapshot, const net::IpAddress
 net::Address redirected_address(const ProxySnapshot& snapshot, const net::Address& dialled) {
   const RegisteredAddresses* local = snapshot.registered->local.find(dialled.ip);
   const RegisteredAddresses& all = local != nullptr ? *local : *snapshot.registered->imported;
-  const auto found = std::lower_bound(all.begin(), all.end(), RegisteredAddress{dialled, {}});
-  return found != all.end() && found->address == dialled ? found->mesh : dialled;
+  const auto found = std::ranges::lower_bound(all, dialled, {}, &RegisteredAddress::address);  // TCP is first
+  return found != all.end() && found->address == dialled && !found->udp ? found->mesh : dialled;
+}
+
+const std::vector<MeshEndpoint>* ServiceEndpoints::at_port(std::string_view port, bool udp) const {
+  const auto& lists = udp ? udp_ports : ports;
+  if (const auto found = lists.find(port); found != lists.end()) return &found->second;
+  return !udp && port == kAnyPort && !any_port.empty() ? &any_port : nullptr;
+}
+
+bool has_port_ranges(const ProxySnapshot& snapshot, const std::string& service) {
+  const auto* endpoints = snapshot.endpoints->find(service);
+  return endpoints != nullptr && (*endpoints)->has_port_ranges;
 }
 
 // In a partial catalog the endpoint table is by far the smaller one.

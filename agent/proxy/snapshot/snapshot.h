@@ -67,6 +67,7 @@ struct Route {
   friend bool operator==(const Route&, const Route&) = default;
 };
 using RouteTable = PersistentMap<net::Address, Route>;
+using PortlessNames = PersistentMap<net::IpAddress, ServiceName>;  // mesh addresses without a TCP port, which may have UDP ones
 
 struct MeshEndpoint {
   model::NodeId node_id;
@@ -94,6 +95,8 @@ struct DirectAddress {
   std::string port;    // its name
   int preference = 0;  // among instances with the same address, the highest is used
 };
+// In place of a port's name: a port that is not declared, and is sent by number (listeners/negotiated.h).
+inline constexpr std::string_view kAnyPort = "*";
 struct ServiceEndpoints {
   std::string service;
   std::map<std::string, std::vector<MeshEndpoint>, std::less<>> ports;  // by name of the port
@@ -108,6 +111,13 @@ struct ServiceEndpoints {
   std::shared_ptr<const model::RouteTarget> default_target{};
   model::InboundLimits inbound_limits{};  // of instances whose sidecar does not override them; for `explain`
   model::Balancer balancer = model::Balancer::Default;
+  std::vector<MeshEndpoint> any_port{};  // the instances with port ranges, and pods
+  bool has_port_ranges = false;
+
+  // By name, or kAnyPort. Null if no instance has the port.
+  [[nodiscard]] const std::vector<MeshEndpoint>* at_port(std::string_view port, bool udp = false) const;
+  std::map<std::string, std::vector<MeshEndpoint>, std::less<>> udp_ports{};  // by model::udp_port_name()
+  std::vector<DirectAddress> udp_direct{};
 };
 // By service, and by model::RouteTarget::text() of its subsets.
 using EndpointTable = PersistentMap<std::string, std::shared_ptr<const ServiceEndpoints>>;
@@ -195,6 +205,10 @@ struct LocalInstance {
   bool has_filters = false;    // in ProxySnapshot::service_filters
   bool requires_http = false;  // they can reject requests, so opaque connections must not bypass them
   std::optional<ClientIpSetting> client_ip{};
+  model::PortRanges ranges{};
+  net::IpAddress ranges_ip{};  // where its listeners in them are looked for first
+  bool in_namespace = false;   // with ranges: every listener at ranges_ip is its own
+  std::map<std::string, net::Address, std::less<>> udp{};  // as `dial`, by model::udp_port_name()
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -320,6 +334,7 @@ struct ProxySnapshot : SourcedParts {
   model::NodeId node_id;
   std::string node_name;
   std::shared_ptr<const RouteTable> routes;
+  std::shared_ptr<const PortlessNames> portless = std::make_shared<PortlessNames>();
   std::shared_ptr<const EndpointTable> endpoints;
   std::shared_ptr<const UnloadedServices> unloaded;
   std::shared_ptr<const ServiceDemand> demand;
@@ -372,6 +387,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 // Null: no such service, or it is not loaded.
 [[nodiscard]] std::shared_ptr<const ServiceEndpoints> find_endpoints(const ProxySnapshot& snapshot,
                                                                      const std::string& service);
+[[nodiscard]] bool has_port_ranges(const ProxySnapshot& snapshot, const std::string& service);
 // Whether gRPC is spoken at this port, or at the main one where the service has none of that name.
 [[nodiscard]] bool speaks_grpc(const ServiceEndpoints& service, const std::string& port);
 // Null: requests to the service go to it as they are.

@@ -70,6 +70,9 @@ struct ProxyMetrics {
   HistogramFamily gateway_seconds;       // source, destination
   CounterFamily gateway_sent_bytes;      // source, destination
   CounterFamily gateway_received_bytes;  // source, destination
+  CounterFamily udp_datagrams;       // direction, source, destination, kind
+  CounterFamily udp_dropped;         // direction, source, destination, reason
+  GaugeFamily udp_flows;             // direction
   Gauge panics;                      // services all of whose instances are used since too few are healthy
   Gauge binds_failed;                // listeners of upstreams that could not be opened
   std::atomic<std::size_t> open_now{0};  // both directions of `open`, for who has to read it

@@ -22,6 +22,7 @@ struct RecentFailure {
   model::ReasonCode reason = model::ReasonCode::Internal;
   std::uint64_t count = 0;  // since the group was last quiet for kRecentFailureAge
   MonoTime last{};
+  bool udp = false;  // `count` is then the number of seconds with dropped datagrams
 };
 
 class RecentFailures {
@@ -31,6 +32,7 @@ class RecentFailures {
     std::string_view source;
     std::string_view destination;
     model::ReasonCode reason;
+    bool udp = false;
   };
 
   // Ignores events without a source or destination, such as port scans.

@@ -80,6 +80,7 @@ Result<Preface> FrameReader::preface() const {
   MESH_TRY_STATUS(check_text("source_address", preface.source_address, kPrefaceAddressBytesMax));
   MESH_TRY_STATUS(check_text("traceparent", preface.traceparent, kPrefaceTraceBytesMax));
   MESH_TRY_STATUS(check_text("probe_instance", preface.probe_instance, kPrefaceInstanceBytesMax));
+  MESH_TRY_STATUS(check_text("udp_instance", preface.udp_instance, kPrefaceInstanceBytesMax));
   return preface;
 }
 

@@ -36,7 +36,8 @@ inline constexpr std::size_t kStatusRuleBytesMax = 128;
   F(3, std::string, source_address, "SourceAddress", "of the program that called; informs, proves nothing", kOmitEmpty) \
   F(4, std::string, traceparent, "Traceparent", "W3C trace context", kOmitEmpty)                             \
   F(5, std::string, probe_instance, "ProbeInstance", "replaces Instance in a probe", kOmitEmpty)                \
-  F(6, bool, waits, "Waits", "the source has no other instance to try", kOmitEmpty)
+  F(6, bool, waits, "Waits", "the source has no other instance to try", kOmitEmpty) \
+  F(7, std::string, udp_instance, "UDPInstance", "replaces Instance in a UDP tunnel", kOmitEmpty)
 struct Preface {
   MESH_MESSAGE(Preface, MESH_PREFACE_FIELDS)
 };

@@ -20,8 +20,9 @@ const std::map<std::string_view, FieldClasses> kClasses{
       "tags tagged_addresses meta weights enable_tag_override ports process upstreams timeouts "
       "dialed_directly preserve_client_ip proxy_protocol limits ingress protocol check checks token tls http "
       "kind proxy "
-      "connect"}},
+      "connect udp_ports"}},
     {"ServiceAddress", {"address port", "", ""}},
+    {"UdpPort", {"port", "", "mesh_port"}},
     {"ServicePort", {"port", "", "name protocol mesh_port is_default"}},
     {"ProcessMatch", {"unit cgroup user", "", "exe"}},
     {"Upstream", {"bind", "", "name port_name datacenter socket peer"}},

@@ -138,7 +138,8 @@ struct FixedProof final : CallerProof {
 };
 
 struct Host {
-  Host(net::Loop& on_loop, net::HandshakePool& pool, TestAuthority& authority, int number, const ProxyLimits& limits = {})
+  Host(net::Loop& on_loop, net::HandshakePool& pool, TestAuthority& authority, int number, const ProxyLimits& limits = {},
+       DatagramSource* datagrams = nullptr)
       : loop(on_loop), ip("127.0.0." + std::to_string(number)) {
     node_id = "0c7a7b52-9f2f-4b6e-8f10-3f6f58b5a0" + std::to_string(number);
     next.datacenter = kTestDc;
@@ -149,7 +150,8 @@ struct Host {
     ids.trust = trust_in({authority.root_pem});
     if (loop.send_batch() == nullptr) (void)loop.batch_sends();  // as in a daemon, where the kernel lets it
     net::Loop* loops[] = {&loop};
-    const ProxyOptions options{*net::Endpoint::parse("127.0.0.1:0"), *net::Endpoint::parse(ip + ":0"), limits};
+    ProxyOptions options{*net::Endpoint::parse("127.0.0.1:0"), *net::Endpoint::parse(ip + ":0"), limits};
+    options.datagrams = datagrams;
     proxy = std::make_unique<Proxy>(loops, options, pool, proof, registry);
     REQUIRE(proxy->start().ok());
   }

@@ -2,6 +2,7 @@
 
 #include "base/schema/message_json.h"
 #include "base/schema/message_yaml.h"
+#include "model/service/udp_ports.h"
 #include "tests/test.h"
 
 namespace mesh::model::service_test {
@@ -25,6 +26,22 @@ TEST_CASE("the smallest registration fills in everything else") {
   const ServicePort main{.name = "main", .port = 8080, .protocol = Protocol::Tcp, .mesh_port = 8080};
   EXPECT(instance.ports == std::vector<ServicePort>{main});
   EXPECT(checks_of(web).empty());
+}
+
+TEST_CASE("UDP ports become tagged addresses, and never TCP ports") {
+  const ServiceDefinition logs = definition(R"({"Name":"logs","udp_ports":[514,{"Port":5353,"MeshPort":53}]})");
+  EXPECT(service_definition_faults(logs).empty());
+  ServiceInstance instance = instance_of(logs, NodeId("n1"));
+  EXPECT_EQ(instance.port, 0);
+  EXPECT(instance.ports.empty());
+  EXPECT_EQ(instance.tagged_addresses.at("meshd_udp_53").port, 5353);
+  for (const char* malformed : {"meshd_udp_", "meshd_udp_0", "meshd_udp_053", "meshd_udp_65536", "meshd_udp_x"})
+    instance.tagged_addresses[malformed] = {.address = "", .port = 1};
+  EXPECT(udp_ports_of(instance) == std::vector<UdpPort>{{.port = 5353, .mesh_port = 53}, {.port = 514, .mesh_port = 514}});
+  EXPECT_EQ(first_fault(R"({"Name":"dns","Port":53,"UDPPorts":[53]})"), "");
+  EXPECT_EQ(first_fault(R"({"Name":"dns","UDPPorts":[53,{"Port":54,"MeshPort":53}]})"), "udp_ports[1].mesh_port 53 is used twice");
+  EXPECT_EQ(first_fault(R"({"Name":"dns","UDPPorts":[0]})"), "udp_ports[0].port is missing");
+  EXPECT(first_fault(R"({"Name":"dns","UDPPorts":[53],"TLS":{"Name":"dns.example"}})").starts_with("udp_ports cannot be combined with tls"));
 }
 
 TEST_CASE("an instance is written as Consul's NodeService") {

@@ -1,0 +1,297 @@
+#include "agent/proxy/udp/router.h"
+
+#include <algorithm>
+
+#include "agent/proxy/balancing/instance_route.h"
+#include "agent/proxy/balancing/sticky.h"
+#include "agent/proxy/listeners/connection_table.h"
+#include "model/service/udp_ports.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+// Null if the address is not the mesh address of a service.
+const ServiceName* udp_service_at(const ProxySnapshot& snapshot, const net::IpAddress& ip) {
+  const Route* route = find_main_route(snapshot, ip);
+  return route != nullptr ? &route->service : snapshot.portless->find(ip);
+}
+
+std::optional<net::IpAddress> service_address_of_block(const net::IpAddress& ip) {
+  const auto block = model::InstanceBlock::containing(ip.v4_value());
+  return block ? std::optional(net::IpAddress::v4(block->service_address())) : std::nullopt;
+}
+
+// As find_instance_route(). REQUIRES an address in the service's block.
+std::optional<InstanceRoute> find_udp_instance(const ServiceEndpoints& service, const net::Address& dialed) {
+  const auto block = model::InstanceBlock::containing(dialed.ip.v4_value());
+  if (!block) return std::nullopt;
+  const DirectAddress* best = nullptr;
+  for (const DirectAddress& direct : service.udp_direct) {
+    if (direct_capture_address(net::IpAddress::v4(block->service_address()), direct.registered) != dialed)
+      continue;
+    if (best != nullptr && best->registered != direct.registered) return std::nullopt;  // a hash collision
+    if (best == nullptr || direct.preference > best->preference) best = &direct;
+  }
+  if (best != nullptr) return InstanceRoute{best->instance, best->port};
+  const auto named = service.ports.find("");
+  if (named == service.ports.end()) return std::nullopt;
+  std::vector<model::InstanceHash> keys(named->second.size());
+  std::ranges::transform(named->second, keys.begin(), hash_of);
+  const auto owner = block->owner_of(dialed.ip.v4_value(), keys);
+  if (!owner) return std::nullopt;
+  for (const auto& [port, endpoints] : service.udp_ports) {
+    const auto endpoint = std::ranges::find(endpoints, *owner, hash_of);
+    if (endpoint != endpoints.end() && endpoint->port == dialed.port) return InstanceRoute{*owner, port};
+  }
+  return InstanceRoute{*owner, model::udp_port_name(dialed.port)};
+}
+
+EndReport why_no_udp_instance(const ProxySnapshot& snapshot, const UdpTarget& asked, EndReport report) {
+  const auto known = find_endpoints(snapshot, asked.called);
+  const bool has_instances = known != nullptr && (!known->ports.empty() || !known->udp_ports.empty());
+  if (!has_instances || known->udp_ports.contains(asked.port)) return report;
+  return {ReasonCode::PortUnknown,
+          fmt::format("no instance has the port {}; add it to udp_ports in the definition", asked.port),
+          {}};
+}
+
+}  // namespace
+
+class UdpRouter::Flow final : public UdpFlowTable::Flow {
+ public:
+  Flow(UdpRouter& owner, const std::string& budget, const SenderFlow& sender, const CallerFacts& facts)
+      : UdpFlowTable::Flow(owner.limits_, budget), key(sender), caller(facts), owner_(owner) {
+    while (!owner.by_id_.emplace(++owner.last_id_, this).second) {
+    }
+    id = owner.last_id_;
+  }
+  ~Flow() override { owner_.by_id_.erase(id); }
+
+  const SenderFlow key;
+  const CallerFacts caller;
+  std::uint32_t id = 0;
+  std::uint64_t generation = 0;
+  MonoTime routed_at = kNever;
+  Affinity affinity;
+  UdpTunnel* tunnel = nullptr;
+  // The serial numbers of the tunnels that may carry replies: the current one and the one before.
+  std::array<std::uint64_t, 2> serials{};
+  std::uint32_t reroutes = 0;       // since a tunnel of the flow was open
+  std::shared_ptr<UdpMeter> meter;  // without a tunnel
+  std::unique_ptr<EndReport> failure;
+
+ private:
+  void expire() override { owner_.flows_.erase(owner_.flows_.find(key)); }
+
+  UdpRouter& owner_;
+};
+
+UdpRouter::UdpRouter(ConnectionTable& table, DatagramSource& source)
+    : table_(table),
+      worker_(table.worker()),
+      source_(source),
+      limits_(worker_.loop(), {.per_caller = kUdpFlowsPerCallerMax, .total = kUdpFlowsMax}, flow_count_,
+              worker_.metrics().families().udp_flows.with({"outbound"})) {}
+
+UdpRouter::~UdpRouter() { stop(); }
+
+void UdpRouter::on_snapshot() {
+  ++generation_;
+  if (state_ != State::New) return;
+  state_ = State::Started;
+  source_.start(worker_.loop(), *this);
+}
+
+void UdpRouter::stop() {
+  if (std::exchange(state_, State::Stopped) == State::Started) source_.stop();
+}
+
+// ---- datagrams ----
+
+void UdpRouter::on_datagram(const SenderFlow& key, const CallerFacts& caller, ByteView payload) {
+  auto found = flows_.find(key);
+  if (found == flows_.end()) {
+    const CallerName source = caller_of(*worker_.snapshot(), caller, worker_.cgroups()).source;
+    const std::string budget = source.is_local_node() ? fmt::format("uid {}", key.uid) : source.text();
+    auto flow = std::make_unique<Flow>(*this, budget, key, caller);
+    found = flows_.emplace(key, std::move(flow)).first;
+  }
+  Flow& flow = *found->second;
+  flow.touch(false);
+  if (flow.generation != generation_) route(flow);
+  if (flow.tunnel == nullptr) return flow.meter->dropped(*flow.failure);
+  if (flow.tunnel->is_open()) flow.reroutes = 0;
+  forward(flow, payload);
+}
+
+void UdpRouter::forward(Flow& flow, ByteView payload) {
+  flow.tunnel->send(flow.id, payload);
+  if (std::ranges::find(unflushed_, flow.tunnel) == unflushed_.end()) unflushed_.push_back(flow.tunnel);
+}
+
+void UdpRouter::on_batch_end(std::uint64_t lost) {
+  flush();
+  if (lost == 0) return;
+  table_.udp()
+      .meters.of({.source = CallerName::of_node(worker_.snapshot()->node_name)})
+      ->dropped({ReasonCode::Overloaded, "the agent did not take them from the kernel in time", {}}, lost);
+}
+
+void UdpRouter::flush() {
+  for (UdpTunnel* tunnel : unflushed_) tunnel->flush();
+  unflushed_.clear();
+}
+
+bool UdpRouter::reply(std::uint32_t id, ByteView payload, std::uint64_t tunnel) {
+  const auto found = by_id_.find(id);
+  if (found == by_id_.end() || std::ranges::count(found->second->serials, tunnel) == 0) return false;
+  found->second->touch(true);
+  return source_.reply(found->second->key, payload);
+}
+
+bool UdpRouter::resend(std::uint32_t id, ByteView payload, std::uint64_t tunnel) {
+  const auto found = by_id_.find(id);
+  if (found == by_id_.end()) return false;
+  Flow& flow = *found->second;
+  if (flow.serials[0] == tunnel && ++flow.reroutes > worker_.limits().attempts_max) return false;
+  if (flow.generation != generation_) route(flow, false);
+  if (flow.tunnel == nullptr) {
+    flow.reroutes = 0;
+    return false;
+  }
+  forward(flow, payload);
+  return true;
+}
+
+// ---- routes ----
+
+// Without `may_retry`, instances that have just failed are no option.
+void UdpRouter::route(Flow& flow, bool may_retry) {
+  const ProxySnapshot& snapshot = *worker_.snapshot();
+  const net::Address& mesh = flow.key.mesh;
+  const ServiceName* service = udp_service_at(snapshot, service_address_of_block(mesh.ip).value_or(mesh.ip));
+  UdpTarget asked{.sender = flow.key.sender, .port = model::udp_port_name(mesh.port)};
+  if (service != nullptr) asked.called = asked.service = *service;
+  Admission::Identity identity = worker_.admission().identify_process(flow.caller, asked.called, nullptr);
+  asked.source = std::move(identity.source);
+  if (asked.source.is_local_node()) asked.user = fmt::format(" uid {}", flow.key.uid);
+  Choice choice;
+  if (identity.rejection)
+    choice = std::move(*identity.rejection);
+  else if (service == nullptr)
+    choice = EndReport{ReasonCode::NoRoute, "no service has this address", {}, mesh.to_string()};
+  else
+    choice = choose(flow, asked, may_retry);
+
+  flow.generation = generation_;
+  flow.tunnel = nullptr;
+  if (auto* failure = std::get_if<EndReport>(&choice)) {
+    if (!may_retry) flow.generation = 0;  // a new datagram gets another attempt
+    flow.meter = table_.udp().meters.of({.source = asked.source, .destination = asked.called});
+    flow.failure = std::make_unique<EndReport>(std::move(*failure));
+    return;
+  }
+  auto& target = std::get<UdpTarget>(choice);
+  flow.routed_at = worker_.loop().now();
+  flow.affinity = {target.among, target.candidate.id};
+  flow.tunnel = &tunnel_to(std::move(target));
+  flow.meter.reset();
+  if (flow.serials[0] != flow.tunnel->serial()) flow.serials = {flow.tunnel->serial(), flow.serials[0]};
+}
+
+UdpRouter::Choice UdpRouter::choose(const Flow& flow, const UdpTarget& asked, bool may_retry) {
+  const ProxySnapshot& snapshot = *worker_.snapshot();
+  const auto target_at = [&asked](const ServiceName& service, const std::string& port) {
+    return UdpTarget{asked.source, asked.user, asked.sender, asked.called, service, port};
+  };
+  if (!is_loaded(snapshot, asked.called)) return target_at(asked.called, asked.port);
+  InstanceRoute pinned{.port = asked.port};
+  if (service_address_of_block(flow.key.mesh.ip)) {
+    const auto known = find_endpoints(snapshot, asked.called);
+    const auto found = known == nullptr ? std::nullopt : find_udp_instance(*known, flow.key.mesh);
+    if (!found) return EndReport{ReasonCode::NoRoute, "no instance has the address that was dialed", {}};
+    pinned = *found;
+  }
+  const auto chain = pinned.instance == model::kAnyInstance ? find_chain(snapshot, asked.called) : nullptr;
+  const auto upstream = find_upstream(snapshot, asked.source, asked.called);
+  Asked question{.service = asked.called,
+                 .port = pinned.port,
+                 .caller = &asked.source,
+                 .upstream = upstream.get(),
+                 .pinned = pinned.instance,
+                 .udp = true};
+  if (chain != nullptr) {
+    question.targets = chain->targets();
+    question.sticky = sticky_connection(*chain, snapshot, asked.source, asked.sender);
+  }
+  if (flow.affinity.among != nullptr) question.affinities = {&flow.affinity, 1};
+
+  const MonoTime now = worker_.loop().now();
+  const MonoTime avoid_since = std::min<MonoTime>(flow.routed_at, now - kUdpRetryInterval);
+  std::optional<UdpTarget> fallback;
+  Attempts attempts;
+  for (; attempts.next(worker_.selector(), question, now); attempts.exclude()) {
+    UdpTarget target = target_at(attempts.service(asked.called), pinned.port);
+    target.is_last = !attempts.has_other(worker_.selector(), question, now);
+    target.among = &attempts.candidates();
+    target.candidate = std::move(attempts.chosen());
+    const auto past = history_.empty() ? history_.end() : history_.find(target.key());
+    if (past == history_.end() || past->second.failed_at == MonoTime{} ||
+        past->second.failed_at < avoid_since)
+      return target;
+    if (!fallback && may_retry) fallback = std::move(target);
+  }
+  if (attempts.needs_load()) return target_at(attempts.service(asked.called), asked.port);
+  if (fallback) return std::move(*fallback);
+  return why_no_udp_instance(snapshot, target_at(asked.called, pinned.port), attempts.nobody());
+}
+
+// ---- tunnels ----
+
+UdpTunnel& UdpRouter::tunnel_to(UdpTarget target) {
+  const std::string key = target.key();
+  UdpTunnel*& tunnel = tunnels_[key];
+  if (tunnel != nullptr) return *tunnel;
+  const auto past = history_.find(key);
+  const MonoTime start = past == history_.end() ? MonoTime{} : past->second.next_dial;
+  auto created = std::make_unique<UdpTunnel>(table_, *this, std::move(target), ++last_serial_,
+                                             std::max(start, worker_.loop().now()));
+  tunnel = created.get();
+  worker_.metrics().accepted(Direction::Outbound);
+  table_.add(std::move(created));
+  return *tunnel;
+}
+
+void UdpRouter::detach(UdpTunnel& tunnel) {
+  const auto found = tunnels_.find(tunnel.key());
+  if (found == tunnels_.end() || found->second != &tunnel) return;
+  tunnels_.erase(found);
+  ++generation_;
+}
+
+UdpRouter::History& UdpRouter::history_of(const std::string& key) {
+  if (history_.empty()) history_timer_.start_after(kUdpIdleTimeout);
+  return history_[key];
+}
+
+void UdpRouter::delay(const std::string& key, MonoTime since) {
+  MonoTime& next = history_of(key).next_dial;
+  next = std::max<MonoTime>(next, since + kUdpRetryInterval);
+}
+
+void UdpRouter::avoid(const std::string& key) {
+  history_of(key).failed_at = worker_.loop().now();
+  ++generation_;
+}
+
+void UdpRouter::forget_history() {
+  std::erase_if(history_, [now = worker_.loop().now()](const auto& entry) {
+    return now - std::max(entry.second.next_dial, entry.second.failed_at) >= kUdpIdleTimeout;
+  });
+  if (!history_.empty()) history_timer_.start_after(kUdpIdleTimeout);
+}
+
+}  // namespace mesh::proxy

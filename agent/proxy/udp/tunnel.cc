@@ -1,0 +1,317 @@
+#include "agent/proxy/udp/tunnel.h"
+
+#include "agent/proxy/auth/client_ip.h"
+#include "agent/proxy/listeners/connection_table.h"
+#include "agent/proxy/udp/router.h"
+#include "net/socket/tcp_limits.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+std::string UdpTarget::key() const {
+  const MeshEndpoint* at = candidate.endpoint.get();
+  return fmt::format("{}{}\n{}\n{}\n{}\n{}\n{}", source, user, called, service, port,
+                     at == nullptr ? std::string_view() : std::string_view(at->node_id.text()),
+                     at == nullptr ? std::string_view() : std::string_view(at->instance_id));
+}
+
+UdpTunnel::UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target, std::uint64_t serial,
+                     MonoTime not_before)
+    : Connection(table, Direction::Outbound),
+      router_(router),
+      target_(std::move(target)),
+      key_(target_.key()),
+      serial_(serial),
+      meter_(table.udp().meters.of(
+          {Direction::Outbound, target_.source, target_.service, target_.candidate.endpoint})),
+      began_(not_before),
+      timer_(worker_.loop(), [this] { on_timer(); }),
+      silence_timer_(worker_.loop(), [this] { on_silence(); }) {}
+
+UdpTunnel::~UdpTunnel() = default;
+
+// Never finishes, so that the first datagram is queued and then counted like the others.
+void UdpTunnel::start() {
+  source_ = target_.source;
+  admitted_ = admit(target_.called, target_.user);  // this also retains target_.among
+  destination_ = target_.service;
+  timer_.start_at(began_);
+}
+
+void UdpTunnel::on_timer() {
+  if (open_)
+    return closing_ ? cut({ReasonCode::Draining, "the tunnel did not close in time", {}}) : wind_down();
+  if (!admitted_.ok()) return fail({ReasonCode::Overloaded, admitted_.error().message, {}}, false);
+  table_.tell_if_ending(*this);
+  dial();
+}
+
+// ---- setup ----
+
+void UdpTunnel::dial() {
+  began_ = worker_.loop().now();
+  if (target_.candidate.endpoint != nullptr)
+    return target_.candidate.endpoint->local ? dial_local() : dial_remote();
+  if (!is_loaded(*worker_.snapshot(), destination_)) return await(destination_, ServiceWait::For::Instances);
+  reroute({ReasonCode::NoHealthyInstance, "no instance accepts them", {}});
+  finish({});
+}
+
+void UdpTunnel::await(const std::string& service, ServiceWait::For what) {
+  auto done = [this](std::optional<EndReport> failure) {
+    wait_.reset();
+    failure ? fail(std::move(*failure), false) : dial();
+  };
+  wait_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{service}, std::move(done),
+                                        what, worker_.limits().silence_timeout);
+}
+
+void UdpTunnel::dial_local() {
+  const ProxySnapshot& snapshot = *worker_.snapshot();
+  const LocalInstance* instance =
+      find_instance(snapshot, target_.candidate.endpoint->instance_id, destination_.text());
+  if (auto fault = check_udp_port(instance, target_.port)) return fail(std::move(*fault), true);
+  const model::Decision decision = decide(instance->id, instance);
+  if (!decision.allowed) return fail({decision.reason, "denied by this host's policy", decision.rule}, false);
+  UdpDelivery::Options options{target_.port, target_.caller(),
+                               local_client(snapshot, target_.sender, std::nullopt), nullptr};
+  delivery_ = std::make_unique<UdpDelivery>(table_.udp(), *instance, std::move(options),
+                                            static_cast<UdpDelivery::Observer&>(*this));
+  opened();
+}
+
+void UdpTunnel::dial_remote() {
+  const MeshEndpoint& endpoint = *target_.candidate.endpoint;
+  HostTarget host =
+      target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh, endpoint.node_id.text());
+  host.alpn = kMeshTcpAlpn;
+  host.deadline = began_ + worker_.limits().silence_timeout;
+  host.attempt_time = target_.is_last ? Duration::max() : worker_.limits().attempt_time;
+  host.party = party_.name();
+  if (host.identity == nullptr && worker_.loader().expects_certificate(source_.text(), began_))
+    return await(source_.text(), ServiceWait::For::Certificate);
+  if (host.identity == nullptr || host.trust == nullptr)
+    return fail({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}}, false);
+  Preface preface;
+  preface.udp_instance = endpoint.instance_id;
+  preface.port = target_.port;
+  preface.source_address = target_.sender.to_string();
+  dial_ = std::make_unique<RemoteDial>(worker_, source_, std::move(host), std::move(preface),
+                                       static_cast<DialObserver&>(*this));
+  if (target_.is_last) silence_timer_.start_after(worker_.limits().attempt_time);
+}
+
+void UdpTunnel::on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) {
+  auto fault = take_peer(dial_->trust(), dial_->peer());
+  worker_.loop().destroy_later(std::move(dial_));
+  if (fault) return fail(std::move(*fault), true);
+  stream_ = std::move(stream);
+  stream_->set_options({.high_mark_bytes = kUdpChunkBytes,
+                        .low_mark_bytes = kUdpChunkBytes / 4,
+                        .write_stall_max = kRelayStallMax,
+                        .share = worker_.share_of(party_)});
+  stream_->set_observer(this);
+  stream_->resume_reading();
+  opened();
+  if (!rest.empty()) on_data(rest);
+}
+
+void UdpTunnel::on_dial_failed(DialFailure failure) {
+  if (failure.in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure.reason);
+  const bool denied =
+      failure.reason == ReasonCode::DeniedByIntention || failure.reason == ReasonCode::DeniedByDefault ||
+      failure.reason == ReasonCode::TokenRequired || failure.reason == ReasonCode::DeniedByAuthorizer;
+  fail({failure.reason, std::move(failure.text), std::move(failure.rule),
+        target_.candidate.endpoint->instance_id},
+       !denied && !failure.overloaded_here);
+}
+
+void UdpTunnel::opened() {
+  const MonoTime now = worker_.loop().now();
+  open_ = true;
+  target_.among->connected(target_.candidate.use, now - began_, now);
+  ByteView rest = queue_;
+  while (const auto frame = take_udp_frame(rest)) meter_->sent(frame->payload.size());
+  silence_timer_.stop();
+  timer_.start_after(closing_ ? kUdpClosingTimeMax : kUdpIdleTimeout);
+  flush();
+}
+
+// ---- failures ----
+
+void UdpTunnel::fail(EndReport report, bool try_others) {
+  router_.delay(key_, worker_.loop().now());
+  if (try_others) {
+    blame(report);
+    reroute(report);
+  }
+  finish(std::move(report));
+}
+
+// Flows prefer other instances from now on.
+void UdpTunnel::blame(const EndReport& report) {
+  router_.avoid(key_);
+  worker_.metrics().attempt_failed(destination_, report.reason);
+  if (target_.among->failed(target_.candidate.use, {}, worker_.loop().now()))
+    worker_.report_ejection(destination_, target_.candidate.endpoint->instance_id, "unreachable", report);
+}
+
+// REQUIRES that the tunnel never opened.
+void UdpTunnel::reroute(const EndReport& report) {
+  router_.detach(*this);
+  const Bytes queue = queue_;
+  consume(queue_.size());
+  unconfirmed_ = 0;
+  ByteView rest = queue;
+  while (const auto frame = take_udp_frame(rest))
+    if (!router_.resend(frame->value, frame->payload, serial_)) meter_->dropped(report);
+  router_.flush();
+}
+
+void UdpTunnel::on_silence() {
+  const EndReport report{ReasonCode::HostTimeout, "the destination agent does not respond", {}};
+  const MonoTime now = worker_.loop().now();
+  if (open_ && now - heard_at_ >= worker_.limits().silence_timeout) return cut(report);
+  meter_->dropped(report, 0);
+  blame(report);
+  silence_timer_.start_after(kUdpRetryInterval);
+}
+
+void UdpTunnel::on_end() {
+  closed_ ? finish({}) : cut({ReasonCode::ResetByDestination, "the destination agent closed the tunnel", {}});
+}
+
+void UdpTunnel::on_failed(const Error& error) {
+  cut({stream_->host_lost() ? ReasonCode::HostLost : ReasonCode::ResetByDestination, error.message, {}});
+}
+
+// ---- datagrams ----
+
+bool UdpTunnel::reserve(std::size_t bytes) {
+  Places& chunks = router_.chunks();
+  while (queue_.size() - written_ + bytes > (kUdpFreeChunks + chunks_) * kUdpChunkBytes) {
+    const std::string caller = target_.caller();
+    if (kUdpFreeChunks + chunks_ >= kUdpTunnelChunksMax || chunks.of(caller) >= kUdpCallerChunksMax ||
+        !chunks.take(caller, kUdpChunksMax))
+      return false;
+    ++chunks_;
+  }
+  return true;
+}
+
+// Moving the rest only after a quarter has left keeps the cost linear.
+void UdpTunnel::consume(std::size_t bytes) {
+  written_ += bytes;
+  if (written_ * 4 >= queue_.size()) consume_udp_bytes(queue_, std::exchange(written_, 0));
+  const std::size_t needed = (queue_.size() - written_) / kUdpChunkBytes;
+  if (chunks_ > needed) router_.chunks().leave(target_.caller(), std::exchange(chunks_, needed) - needed);
+}
+
+void UdpTunnel::send(std::uint32_t flow, ByteView payload) {
+  if (!reserve(kUdpFrameHeaderBytes + payload.size()))
+    return meter_->dropped({ReasonCode::Overloaded, "the queue to the destination is full", {}});
+  append_udp_frame(queue_, {UdpFrame::Kind::Datagram, flow, payload});
+  ++unconfirmed_;
+  sent_bytes_ += payload.size();
+  if (open_) meter_->sent(payload.size());
+}
+
+void UdpTunnel::flush() {
+  if (!open_ || closed_) return;
+  if (!closing_) timer_.start_after(kUdpIdleTimeout);
+  if (unconfirmed_ != 0 && stream_ && silence_timer_.deadline() == kNever) {
+    heard_at_ = worker_.loop().now();
+    silence_timer_.start_after(worker_.limits().attempt_time);
+  }
+  while (!paused_ && written_ < queue_.size()) {
+    const ByteView piece = ByteView(queue_).substr(written_, kUdpChunkBytes);
+    paused_ = !(stream_ ? stream_->write(piece) : delivery_->write(piece));
+    consume(piece.size());
+  }
+  if (!closing_ || !queue_.empty()) return;
+  closed_ = true;
+  stream_ ? stream_->shutdown_write() : delivery_->close();
+}
+
+void UdpTunnel::on_caught_up() {
+  paused_ = false;
+  flush();
+}
+
+void UdpTunnel::on_data(ByteView data) {
+  input_.append(data);
+  ByteView rest = input_;
+  while (const auto frame = take_udp_frame(rest)) take(*frame);
+  consume_udp_bytes(input_, input_.size() - rest.size());
+  heard_at_ = worker_.loop().now();
+  silence_timer_.start_at(unconfirmed_ == 0 || !stream_ ? kNever : heard_at_ + worker_.limits().attempt_time);
+  if (!closing_) timer_.start_after(kUdpIdleTimeout);
+}
+
+void UdpTunnel::take(const UdpFrame& frame) {
+  const MonoTime now = worker_.loop().now();
+  if (frame.kind == UdpFrame::Kind::Datagram) {
+    received_bytes_ += frame.payload.size();
+    if (router_.reply(frame.value, frame.payload, serial_)) return meter_->replied(frame.payload.size());
+    meter_->dropped({ReasonCode::ResetBySource, "a reply could not be returned to its sender", {}});
+  } else if (frame.kind == UdpFrame::Kind::Received && frame.value != 0) {
+    unconfirmed_ -= std::min<std::uint64_t>(unconfirmed_, frame.value);
+    meter_->succeeded();
+    if (target_.candidate.use.ejected() && now - refused_at_ >= kUdpRetryInterval)
+      target_.among->connected(target_.candidate.use, {}, now);
+  } else if (frame.kind == UdpFrame::Kind::Dropped && !frame.payload.empty()) {
+    const EndReport report =
+        udp_drop_report(model::reason_code_of(static_cast<std::uint8_t>(frame.payload.front())));
+    meter_->dropped(report, frame.value);
+    if (report.reason != ReasonCode::ConnectRefused && report.reason != ReasonCode::HostUnreachable) return;
+    refused_at_ = now;
+    blame(report);
+  } else if (frame.kind == UdpFrame::Kind::GoAway) {
+    wind_down();
+  }
+}
+
+// ---- the end ----
+
+// Delivers what is queued, and waits for the last replies.
+void UdpTunnel::wind_down() {
+  if (std::exchange(closing_, true)) return;
+  router_.delay(key_, began_);
+  router_.detach(*this);
+  if (open_ || timer_.deadline() != kNever) timer_.start_after(open_ ? kUdpClosingTimeMax : Duration{});
+  flush();
+}
+
+void UdpTunnel::describe(model::LiveConnection& out) const {
+  out.from = target_.sender.to_string();
+  out.to = target_.port;
+  out.sent = sent_bytes_;
+  out.received = received_bytes_;
+}
+
+void UdpTunnel::on_finish(const EndReport& report) {
+  router_.delay(key_, began_);
+  router_.detach(*this);
+  if (unconfirmed_ != 0)
+    meter_->dropped(report.reason == ReasonCode::Connected ? udp_drop_report(ReasonCode::Draining) : report,
+                    unconfirmed_);
+  if (stream_ && report.reason != ReasonCode::Connected) stream_->reset();
+}
+
+void UdpTunnel::release() {
+  consume(queue_.size() - written_);
+  timer_.stop();
+  silence_timer_.stop();
+  wait_.reset();
+  if (dial_) {
+    dial_->cancel();
+    worker_.loop().destroy_later(std::move(dial_));
+  }
+  stream_.reset();
+  delivery_.reset();
+  meter_.reset();
+  target_.candidate = {};
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,282 @@
+// UDP between proxies, with real sockets for the applications. The test takes the kernel's place as the
+// source.
+#include <set>
+
+#include "agent/proxy/balancing/instance_route.h"
+#include "agent/proxy/udp/router.h"
+#include "net/socket/udp.h"
+#include "tests/unit/agent/proxy/proxy_fixture.h"
+
+namespace mesh::proxy::udp_test {
+
+using model::IntentionAction;
+
+const net::Address kLogs{net::IpAddress::v4(0x7f800002), 514};
+
+struct Senders final : DatagramSource {
+  void start(net::Loop&, DatagramReceiver& to) override { receiver = &to; }
+  void stop() override { receiver = nullptr; }
+  bool reply(const SenderFlow& flow, ByteView payload) override {
+    replies[flow.socket].emplace_back(payload);
+    return true;
+  }
+  void send(std::uint64_t socket, ByteView payload, const net::Address& to = kLogs) {
+    receiver->on_datagram({socket, 1000, {net::IpAddress::loopback(), 40'000}, to}, {.uid = 1000}, payload);
+    receiver->on_batch_end(0);
+  }
+
+  DatagramReceiver* receiver = nullptr;
+  std::map<std::uint64_t, std::vector<Bytes>> replies;
+};
+
+struct Application {
+  explicit Application(net::Loop& loop) {
+    auto bound = net::UdpSocket::bind(loop, {net::IpAddress::loopback(), 0}, {},
+                                      [this](const net::Address& from, ByteView data) {
+                                        received.emplace_back(data);
+                                        clients.insert(from);
+                                        if (echoes) socket->send(from, data);
+                                      });
+    REQUIRE(bound.ok());
+    socket = std::move(*bound);
+  }
+
+  std::unique_ptr<net::UdpSocket> socket;
+  std::vector<Bytes> received;
+  std::set<net::Address> clients;
+  bool echoes = false;
+};
+
+// web runs on host a. Each host has an instance of logs, but a knows only those given to offer().
+struct UdpHosts {
+  explicit UdpHosts(const ProxyLimits& limits = {})
+      : a(loop, pool, authority, 41, limits, &senders),
+        b(loop, pool, authority, 42, limits),
+        c(loop, pool, authority, 43, limits) {
+    a.next.portless = table_of<PortlessNames>({{kLogs.ip, ServiceName::local("logs")}});
+    a.next.processes = std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"web", 1000}});
+    a.ids.services["web"] = authority.service("web", a.node_id);
+    for (const auto& [host, application] :
+         {std::pair(&a, &on_a), std::pair(&b, &on_b), std::pair(&c, &on_c)}) {
+      LocalInstance instance{.id = "logs-1", .service = "logs", .dial = {}, .main_port = {}};
+      instance.udp["udp/514"] = application->socket->local();
+      host->next.instances = std::make_shared<const LocalInstances>(LocalInstances{{"logs-1", instance}});
+      host->ids.services["logs"] = authority.service("logs", host->node_id);
+      host->allow_all();
+      host->publish();
+    }
+    offer({b.endpoint("logs-1")});
+  }
+  void offer(std::vector<MeshEndpoint> list, std::vector<DirectAddress> direct = {}) {
+    for (MeshEndpoint& one : list) one.local = one.node_id == a.next.node_id;
+    auto service = std::make_shared<ServiceEndpoints>();
+    service->udp_ports["udp/514"] = std::move(list);
+    service->udp_direct = std::move(direct);
+    a.next.endpoints = table_of<EndpointTable>({{"logs", service}});
+    a.publish();
+  }
+  bool until(auto condition) { return net::wait_for(loop, condition); }
+  [[nodiscard]] double dropped(const std::string& reason = {}) const {
+    return a.metric("meshd_proxy_udp_dropped_total", {reason});
+  }
+  [[nodiscard]] double calls(const std::string& result) const {
+    return a.metric("meshd_proxy_calls_total", {"source=\"web\"", "destination=\"logs\"", result});
+  }
+
+  net::Loop loop{"test"};
+  net::HandshakePool pool{{.threads = 1}};
+  TestAuthority authority;
+  Senders senders;
+  Host a, b, c;
+  Application on_a{loop}, on_b{loop}, on_c{loop};
+};
+
+TEST_CASE("udp: datagrams of any size and their replies keep their boundaries and flows") {
+  UdpHosts hosts;
+  Application* application = &hosts.on_b;
+  SUBCASE("on another host") {}
+  SUBCASE("on the same host") {
+    application = &hosts.on_a;
+    hosts.offer({hosts.a.endpoint("logs-1")});
+  }
+  application->echoes = true;
+  const std::vector<Bytes> sent{"first", "", Bytes(65'507, 'x'), Bytes(65'507, 'y'), "last"};
+  for (const Bytes& datagram : sent) hosts.senders.send(1, datagram);
+  hosts.senders.send(2, "other");
+  REQUIRE(
+      hosts.until([&] { return hosts.senders.replies[1].size() == 5 && !hosts.senders.replies[2].empty(); }));
+  EXPECT(hosts.senders.replies[1] == sent);
+  EXPECT(hosts.senders.replies[2] == std::vector<Bytes>{"other"});
+  EXPECT_EQ(application->clients.size(), 2);
+  EXPECT_EQ(hosts.a.metric("meshd_proxy_udp_datagrams_total", {"kind=\"sent\""}), 6);
+  EXPECT_EQ(hosts.dropped(), 0);
+}
+
+TEST_CASE("udp: a backlog from the handshake does not overflow the application's socket") {
+  UdpHosts hosts;
+  std::vector<Bytes> sent;
+  for (int n = 0; n < 5'000; ++n) hosts.senders.send(1, sent.emplace_back(std::to_string(n)));
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == sent.size(); }));
+  EXPECT(hosts.on_b.received == sent);
+  REQUIRE(hosts.until([&] { return hosts.calls("succeeded") != 0; }));
+}
+
+TEST_CASE("udp: one-shot senders share a tunnel, and replace old flows but not an active one") {
+  UdpHosts hosts({.connections_max = 400});
+  for (std::size_t n = 1; n <= 30; ++n) {
+    hosts.senders.send(0, "steady");
+    for (std::size_t i = 0; i < 19; ++i) hosts.senders.send((n * 100) + i, "once");
+    hosts.on_b.clients.clear();
+    REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == n * 20; }));
+  }
+  EXPECT_EQ(hosts.b.metric("meshd_proxy_accepted_total"), 1);
+  EXPECT_EQ(hosts.b.metric("meshd_proxy_udp_flows"), 100);
+  const std::set<net::Address> last_round = std::exchange(hosts.on_b.clients, {});
+  hosts.senders.send(0, "steady");
+  REQUIRE(hosts.until([&] { return !hosts.on_b.clients.empty(); }));
+  EXPECT(last_round.contains(*hosts.on_b.clients.begin()));
+  EXPECT_EQ(hosts.dropped(), 0);
+}
+
+TEST_CASE("udp: a full queue drops and counts the excess") {
+  UdpHosts hosts;
+  const Bytes large(60'000, 'x');
+  for (int n = 0; n < 200; ++n) hosts.senders.send(1, large);
+  const double dropped = hosts.dropped("OVERLOADED");
+  EXPECT(dropped > 0);
+  REQUIRE(hosts.until([&] { return static_cast<double>(hosts.on_b.received.size()) + dropped == 200; }));
+}
+
+TEST_CASE("udp: a policy change stops an open flow, and audit mode lets it continue") {
+  UdpHosts hosts;
+  hosts.senders.send(1, "allowed");
+  REQUIRE(hosts.until([&] { return hosts.calls("succeeded") == 1; }));
+  model::Intention rule = intention("rule-1", "web", "logs", IntentionAction::Deny);
+  hosts.b.rules({rule}, IntentionAction::Allow);
+  hosts.b.publish();
+  REQUIRE(hosts.until([&] { return hosts.a.metric("meshd_proxy_open_connections") == 0; }));
+  hosts.senders.send(1, "denied");
+  hosts.senders.send(2, "denied");
+  REQUIRE(hosts.until([&] { return hosts.calls("rejected") == 1; }));
+  EXPECT_EQ(hosts.dropped("DENIED_BY_INTENTION"), 2);
+
+  rule.audit = true;
+  hosts.b.rules({rule}, IntentionAction::Allow);
+  hosts.b.publish();
+  hosts.senders.send(1, "audited");
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 2; }));
+  EXPECT(hosts.on_b.received == std::vector<Bytes>{"allowed", "audited"});
+  EXPECT_EQ(hosts.b.metric("meshd_proxy_audited_total"), 1);
+}
+
+TEST_CASE("udp: a datagram without a destination is counted by its reason") {
+  UdpHosts hosts;
+  hosts.senders.send(1, "x", {kLogs.ip, 515});
+  hosts.senders.send(1, "x", {net::IpAddress::v4(0x7f800003), 514});
+  MeshEndpoint unhealthy = hosts.b.endpoint("logs-1");
+  unhealthy.healthy = false;
+  hosts.offer({unhealthy});
+  hosts.senders.send(1, "x");
+  for (const char* reason : {"PORT_UNKNOWN", "NO_ROUTE", "NO_HEALTHY_INSTANCE"})
+    EXPECT_EQ(hosts.dropped(reason), 1);
+  REQUIRE(hosts.until([&] { return hosts.calls("failed") == 1; }));
+  const auto failures = hosts.a.proxy->failures().list(hosts.loop.now());
+  EXPECT(!failures.empty());
+  EXPECT(std::ranges::all_of(failures, &RecentFailure::udp));
+}
+
+TEST_CASE("udp: the source learns of each datagram that found no listener") {
+  UdpHosts hosts;
+  hosts.on_b.socket.reset();
+  net::settle(hosts.loop, 2);
+  for (int n = 0; n < 10; ++n) hosts.senders.send(1, "lost");
+  REQUIRE(hosts.until([&] { return hosts.dropped("CONNECT_REFUSED") == 10 && hosts.calls("failed") != 0; }));
+  EXPECT_EQ(hosts.b.metric("meshd_proxy_accepted_total"), 1);
+}
+
+TEST_CASE("udp: a flow stays with its instance until that fails") {
+  UdpHosts hosts;
+  hosts.senders.send(1, "first");
+  hosts.offer({hosts.b.endpoint("logs-1"), hosts.c.endpoint("logs-1")});
+  for (int n = 0; n < 9; ++n) {
+    hosts.a.publish();
+    hosts.senders.send(1, "more");
+  }
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 10; }));
+
+  SUBCASE("its check fails") {
+    MeshEndpoint unhealthy = hosts.b.endpoint("logs-1");
+    unhealthy.healthy = false;
+    hosts.offer({unhealthy, hosts.c.endpoint("logs-1")});
+  }
+  SUBCASE("its application exits") {
+    hosts.on_b.socket.reset();
+    net::settle(hosts.loop, 2);
+    hosts.senders.send(1, "lost");
+    REQUIRE(hosts.until([&] { return hosts.dropped("CONNECT_REFUSED") == 1; }));
+  }
+  SUBCASE("its agent stops") {
+    bool drained = false;
+    hosts.b.proxy->drain(hosts.loop.now() + net::kTestPatience, hosts.loop.ref(), [&] { drained = true; });
+    hosts.senders.send(1, "in flight");
+    REQUIRE(hosts.until([&] { return drained && hosts.a.closed("outbound", "CONNECTED") == 1; }));
+    EXPECT_EQ(hosts.on_b.received.size(), 11);
+    EXPECT_EQ(hosts.dropped(), 0);
+  }
+  hosts.senders.send(1, "moved");
+  REQUIRE(hosts.until([&] { return hosts.on_c.received == std::vector<Bytes>{"moved"}; }));
+}
+
+TEST_CASE("udp: a deregistered instance's port receives nothing more") {
+  UdpHosts hosts;
+  hosts.senders.send(1, "first");
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 1; }));
+  hosts.b.next.instances = std::make_shared<const LocalInstances>();
+  hosts.b.publish();
+  hosts.senders.send(1, "second");
+  REQUIRE(hosts.until([&] { return hosts.dropped("INSTANCE_UNKNOWN") == 1; }));
+  EXPECT_EQ(hosts.on_b.received.size(), 1);
+}
+
+TEST_CASE("udp: flows are balanced unless they address one instance") {
+  UdpHosts hosts;
+  const net::Address registered{net::IpAddress::v4(0x0a000003), 514};
+  hosts.offer({hosts.b.endpoint("logs-1"), hosts.c.endpoint("logs-1")},
+              {{registered, hash_of(hosts.c.endpoint("logs-1")), "udp/514", 0}});
+  for (std::uint64_t n = 0; n < 50; ++n) {
+    hosts.senders.send(n, "any");
+    hosts.senders.send(n, "pinned", direct_capture_address(kLogs.ip, registered));
+  }
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() + hosts.on_c.received.size() == 100; }));
+  EXPECT_EQ(std::ranges::count(hosts.on_c.received, "pinned"), 50);
+  EXPECT(std::ranges::count(hosts.on_c.received, "any") > 0);
+  EXPECT(!hosts.on_b.received.empty());
+}
+
+TEST_CASE("udp: a source agent that drains delivers what it has taken") {
+  UdpHosts hosts;
+  hosts.on_b.echoes = true;
+  hosts.senders.send(1, "query");
+  bool drained = false;
+  hosts.a.proxy->drain(hosts.loop.now() + net::kTestPatience, hosts.loop.ref(), [&] { drained = true; });
+  REQUIRE(hosts.until([&] { return drained; }));
+  EXPECT(hosts.senders.receiver == nullptr);
+  EXPECT(hosts.on_b.received == std::vector<Bytes>{"query"});
+  EXPECT(hosts.a.conserved());
+}
+
+TEST_CASE("udp: the pacer waits for a slow application, but not forever") {
+  UdpPacer pacer;
+  net::SocketFacts receiver{.receive_queue = 212'000, .receive_buffer = 212'992};
+  MonoTime now = MonoTime{} + hours(1);
+  for (const MonoTime end = now + kUdpBacklogTimeMax; now < end; now += milliseconds(10)) {
+    REQUIRE(!pacer.measure_and_take(100, receiver, now));
+    REQUIRE(!pacer.is_overloaded());
+  }
+  EXPECT(!pacer.measure_and_take(100, receiver, now));
+  EXPECT(pacer.is_overloaded());
+  receiver.receive_queue = 0;
+  EXPECT(pacer.measure_and_take(65'507, receiver, now));
+}
+
+}  // namespace mesh::proxy::udp_test
