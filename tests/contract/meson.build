@@ -5,7 +5,7 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     'forwarding', 'peering',
     'consul_merge', 'fail_closed', 'migration',
     'consul_api', 'consul_commands', 'entries',
-    'key_access',
+    'key_access', 'write_back',
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
   test('contract_' + name, requires, args: [needs_tools, '--', files(name + '_test.py'), meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
