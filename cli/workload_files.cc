@@ -116,16 +116,29 @@ Result<net::Endpoint> workload_endpoint(const Invocation& run) {
       .context("while reading --socket");
 }
 
+struct SvidPem {
+  std::string chain;
+  std::string key;
+  std::string roots;
+};
+
+Result<SvidPem> to_pem(const model::X509Svid& svid) {
+  MESH_TRY(chain, net::der_to_pem("CERTIFICATE", svid.chain));
+  MESH_TRY(key, net::der_to_pem("PRIVATE KEY", svid.key));
+  MESH_TRY(roots, net::der_to_pem("CERTIFICATE", svid.roots));
+  return SvidPem{std::move(chain), std::move(key), std::move(roots)};
+}
+
 // Java rejects a certificate file that contains a key, and applies a certificate only together with new
 // roots. The previous directory stays until the next change, because a reader may just have entered it.
-Status switch_tls_files(const std::filesystem::path& folder, ByteView chain, ByteView key, ByteView roots) {
+Status switch_tls_files(const std::filesystem::path& folder, const SvidPem& pem) {
   std::error_code failure;
   const bool first_in_use = std::filesystem::read_symlink(folder / kTlsLink, failure) == kTlsVersions[0];
   const std::string_view version = kTlsVersions[first_in_use ? 1 : 0];
   MESH_TRY_STATUS(make_dirs(folder / version, 0700));
-  MESH_TRY_STATUS(write_file_atomic(folder / version / "chain.pem", chain, {.mode = 0600}));
-  MESH_TRY_STATUS(write_file_atomic(folder / version / "key.pem", key, {.mode = 0600}));
-  MESH_TRY_STATUS(write_file_atomic(folder / version / "bundle.pem", roots, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder / version / "chain.pem", pem.chain, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder / version / "key.pem", pem.key, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder / version / "bundle.pem", pem.roots, {.mode = 0600}));
   const std::filesystem::path next = folder / ".grpc-tls.tmp";
   MESH_TRY_STATUS(remove_tree(next));
   std::filesystem::create_symlink(version, next, failure);
@@ -144,9 +157,7 @@ void remove_keys(const std::filesystem::path& folder) {
 // written first, because the new certificate may depend on them.
 Status write_svid_files(const std::string& folder, const model::X509Svid& svid, const net::Endpoint& agent) {
   MESH_TRY(id, model::SpiffeId::parse(svid.id));
-  MESH_TRY(roots, net::der_to_pem("CERTIFICATE", svid.roots));
-  MESH_TRY(chain, net::der_to_pem("CERTIFICATE", svid.chain));
-  MESH_TRY(key, net::der_to_pem("PRIVATE KEY", svid.key));
+  MESH_TRY(pem, to_pem(svid));
   const std::string tls = fmt::format("{}/{}", folder, kTlsLink);
   const std::string server = agent.is_unix() ? "unix://" + agent.unix_path() : agent.to_string();
   const std::string bootstrap = model::grpc_bootstrap({.server_uri = server,
@@ -155,9 +166,9 @@ Status write_svid_files(const std::string& folder, const model::X509Svid& svid, 
                                                        .key_file = tls + "/key.pem",
                                                        .roots_file = tls + "/bundle.pem"});
   MESH_TRY_STATUS(make_dirs(folder, 0700));
-  MESH_TRY_STATUS(write_file_atomic(folder + "/bundle.pem", roots, {.mode = 0600}));
-  MESH_TRY_STATUS(write_file_atomic(folder + "/svid.pem", chain + key, {.mode = 0600}));
-  MESH_TRY_STATUS(switch_tls_files(folder, chain, key, roots));
+  MESH_TRY_STATUS(write_file_atomic(folder + "/bundle.pem", pem.roots, {.mode = 0600}));
+  MESH_TRY_STATUS(write_file_atomic(folder + "/svid.pem", pem.chain + pem.key, {.mode = 0600}));
+  MESH_TRY_STATUS(switch_tls_files(folder, pem));
   return write_file_atomic(folder + "/grpc-bootstrap.json", bootstrap, {.mode = 0600});
 }
 
@@ -190,7 +201,8 @@ Status watch_svid_files(net::Loop& loop, const net::Endpoint& agent, const std::
       // After two changes in quick succession, Java may have used the new roots with the older certificate.
       // It then ignores the newer certificate until the roots' modification time changes again.
       if (stream.wait(kSvidRewriteDelay)) continue;
-      MESH_TRY_STATUS(write_svid_files(folder, *svid, agent));
+      MESH_TRY(pem, to_pem(*svid));
+      MESH_TRY_STATUS(switch_tls_files(folder, pem));
     }
     if (svid.error().code == Code::Denied) remove_keys(folder);
     if (std::exchange(reported, svid.error().message) != svid.error().message)

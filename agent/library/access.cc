@@ -11,14 +11,13 @@ namespace mesh::agent {
 
 Status check_library_mode(const LocalState& local, std::string_view service) {
   bool found = false;
-  for (const auto& [id, each] : local.services()) {
-    if (!model::same_name(each.instance.name, service)) continue;
-    if (!each.library_mode)
-      return error(Code::Denied, "the instance {} of {} does not set library_mode", id, service);
+  for (const LocalService* each : local.claim_holders()) {
+    if (!model::same_name(each->instance.name, service)) continue;
+    if (!each->library_mode)
+      return error(Code::Denied, "the instance {} of {} does not set library_mode", each->instance.id,
+                   service);
     found = true;
   }
-  for (const LocalService& reservation : local.reservations())
-    found = found || (reservation.library_mode && model::same_name(reservation.instance.name, service));
   if (!found) return error(Code::Denied, "the service {} is not registered on this host", service);
   return {};
 }

@@ -333,7 +333,7 @@ class Connection final : private net::Http2SessionObserver {
     if (!identity_.ok())
       context_.anonymous.emplace(number_, this);
     else if (context_.anonymous.erase(number_) != 0 && session_ != nullptr)
-      shut_down();  // the session may allow too few streams
+      session_->shut_down(kNever);  // the session may allow too few streams
   }
 
   void update() {
@@ -373,8 +373,6 @@ class Connection final : private net::Http2SessionObserver {
     identity_ = charged.error();
   }
 
-  void shut_down() { session_->shut_down(context_.loop.now() + kIdentifyTimeout); }
-
   Status serve(const LibraryCaller& caller, Bytes early) {
     deadline_.stop();
     caller_ = caller;
@@ -405,7 +403,8 @@ class Connection final : private net::Http2SessionObserver {
     if (started.ok()) return;
     call.finish(status_of(started.error()), started.error().message);
     // A client would hold the idle connection for its retries, and so use up the reserve.
-    if (started.error().code == Code::Overloaded && std::ranges::all_of(calls_, &Call::finished)) shut_down();
+    if (started.error().code == Code::Overloaded && std::ranges::all_of(calls_, &Call::finished))
+      session_->shut_down(kNever);
   }
 
   void on_closed(const Status& /*why*/) override {
