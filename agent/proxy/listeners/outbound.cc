@@ -9,6 +9,7 @@
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/frontend_wait.h"
+#include "agent/proxy/listeners/negotiated.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/worker_context.h"
@@ -33,6 +34,10 @@ ServiceBind without_socket(ServiceBind bind) {
 bool was_captured(const net::Stream& client) {
   const auto dialed = net::original_destination(client.descriptor());
   return dialed && dialed->ip.is_v4() && !dialed->ip.is_loopback();
+}
+
+EndReport no_route_to(const net::Endpoint& dialled) {
+  return {ReasonCode::NoRoute, fmt::format("no service has the address {}", dialled.to_string()), {}, dialled.to_string()};
 }
 
 // Whether the bytes begin with a method and a request target. The HTTP/2 preface does too.
@@ -66,10 +71,14 @@ void OutboundConnection::start() {
 // client: the stream that client_ owns.
 void OutboundConnection::route(const net::Stream& client) {
   auto why_not = find_way(client);
-  if (!why_not) return call(source_.is_local_node() && caller_.uid ? fmt::format(" uid {}", *caller_.uid) : std::string());
+  if (!why_not) return call(local_client_label());
   const bool may_be_frontend = why_not->reason == ReasonCode::NoRoute && bind_ && snapshot_->frontends != nullptr && was_captured(client);
   if (!may_be_frontend) return refuse(std::move(*why_not));
   await_frontend(std::move(*why_not), [this, &client] { route(client); });
+}
+
+std::string OutboundConnection::local_client_label() const {
+  return source_.is_local_node() && caller_.uid ? fmt::format(" uid {}", *caller_.uid) : std::string();
 }
 
 // Calls `retry` with a newer snapshot, or reports the failure if the wait is over.
@@ -88,7 +97,7 @@ void OutboundConnection::call(const std::string& client) {
     auto done = [this, client](std::optional<EndReport> failure) {
       loading_.reset();
       snapshot_ = worker_.snapshot();
-      if (failure) return instance_address_ || frontend_.port != 0 ? refuse(std::move(*failure)) : call_unloaded(client, std::move(*failure));
+      if (failure) return instance_address_ || frontend_.port != 0 || negotiated_ ? refuse(std::move(*failure)) : call_unloaded(client, std::move(*failure));
       call(client);
     };
     loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_.text()}, std::move(done), ServiceWait::For::Instances, worker_.limits().silence_timeout);
@@ -103,7 +112,7 @@ void OutboundConnection::call(const std::string& client) {
   const bool is_upstream = bind_ && bind_->ingress == nullptr && !bind_->to.service.empty();
   if (is_upstream && declared_protocol_ == model::Protocol::Tcp) declared_protocol_ = protocol_without_instances(*snapshot_, bind_->to);
   Status place = admit(destination_, client);
-  if (place.ok() && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
+  if (place.ok() && port_ != kAnyPort && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
     snapshot_.reset();
     return serve_http(port_, std::move(client_), std::move(early_));
   }
@@ -123,6 +132,7 @@ void OutboundConnection::call(const std::string& client) {
   if (pinned_ == model::kAnyInstance) tries_->chain = find_chain(*snapshot_, destination_);
   tries_->deadline = worker_.loop().now() + worker_.limits().silence_timeout;
   if (tries_->chain != nullptr) tries_->sticky = sticky_connection(*tries_->chain, *snapshot_, source_, client_->remote());
+  if (!from_elsewhere() && has_port_ranges(*snapshot_, destination_)) join_session();
   next_attempt();
 }
 
@@ -143,6 +153,7 @@ std::optional<EndReport> OutboundConnection::pin_backend() {
 }
 
 std::optional<EndReport> OutboundConnection::pin_instance() {
+  if (negotiated_) return pin_negotiated();
   if (frontend_.port != 0) return pin_backend();
   if (!instance_address_) return std::nullopt;
   auto route = find_instance_route(*snapshot_, destination_, *instance_address_);
@@ -278,8 +289,12 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
   source_ = std::move(identity.source);
   if (identity.rejection) return std::move(identity.rejection);
   if (instance_address_ || frontend_.port != 0) return std::nullopt;
-  if (route == nullptr)
-    return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", dialled.to_string()), {}, dialled.to_string()};
+  if (route == nullptr) {
+    if (!dialled.is_unix()) negotiated_ = plan_negotiated_call(*snapshot_, dialled.address(), in_container);
+    if (!negotiated_) return no_route_to(dialled);
+    destination_ = negotiated_->targets.back().service;
+    return std::nullopt;
+  }
   port_ = route->port;
   declared_protocol_ = route->protocol;
   return std::nullopt;
@@ -309,6 +324,67 @@ const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) {
     instance_address_ = mesh;
   }
   return nullptr;
+}
+
+// ---- negotiated ports ----
+
+// By name, the port can only be on an instance to which the caller is or was connected.
+std::optional<EndReport> OutboundConnection::pin_negotiated() {
+  auto& targets = negotiated_->targets;
+  if (targets.back().instance == model::kAnyInstance) {
+    if (!has_port_ranges(*snapshot_, destination_)) {
+      destination_ = {};
+      return no_route_to(negotiated_->dialed);
+    }
+    const auto held = worker_.sessions().instances(session_key());
+    if (!held.empty()) targets.clear();
+    for (const model::InstanceHash instance : held) targets.push_back({destination_, instance});
+  }
+  pinned_ = targets.back().instance;
+  port_ = kAnyPort;
+  return std::nullopt;
+}
+
+// The hash covers a port that is dialed after the first connection has closed, as with a port mapper.
+void OutboundConnection::join_session() {
+  tries_->in_session = true;
+  tries_->sticky = xxh3_64(snapshot_->node_id.text(), session_key());
+  const auto held = worker_.sessions().instances(session_key());
+  if (!held.empty() && pinned_ == model::kAnyInstance) tries_->preferred = held.back();
+}
+
+std::string OutboundConnection::destination_port() const {
+  if (port_ != kAnyPort) return tries_->attempts.port();
+  if (negotiated_) return port_number_name(negotiated_->dialed, negotiated_->captured);
+  return port_number_name(instance_address_.value_or(frontend_), false);
+}
+
+// The instance has no listener on the port. That says nothing about its health.
+void OutboundConnection::try_next_target(EndReport report) {
+  if (!negotiated_ || report.reason != ReasonCode::PortUnknown) return refuse(std::move(report));
+  negotiated_->targets.pop_back();
+  if (negotiated_->targets.empty()) return negotiated_->may_bypass ? bypass_mesh() : refuse(std::move(report));
+  no_longer_pending();
+  leave_local();
+  tries_.reset();
+  upstream_place_ = {};
+  worker_.leave(std::exchange(party_, {}));
+  destination_ = negotiated_->targets.back().service;
+  snapshot_ = worker_.snapshot();
+  call(local_client_label());
+}
+
+// The port belongs to no service, so the connection is no call.
+void OutboundConnection::bypass_mesh() {
+  call_state_ = CallState::None;
+  response_key_ = 0;
+  tries_->in_session = false;
+  auto connected = [this](Result<std::unique_ptr<net::Stream>> result) {
+    tries_->bypass.reset();
+    if (!result.ok()) return cut({ReasonCode::ResetByDestination, result.error().message, {}});
+    on_dial_done(std::move(*result), {});
+  };
+  tries_->bypass = std::make_unique<net::StreamConnect>(worker_.loop(), negotiated_->dialed, net::ConnectOptions{.deadline = tries_->deadline}, std::move(connected));
 }
 
 // ---- attempts ----
@@ -358,12 +434,13 @@ void OutboundConnection::tally_attempt() {
 }
 
 Asked OutboundConnection::asked() const {
-  return {tries_->service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), tries_->sticky, &source_, tries_->upstream.get(), {}, pinned_};
+  return {tries_->service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), tries_->sticky, &source_, tries_->upstream.get(), {}, pinned_, tries_->preferred};
 }
 
 void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   const LocalInstance* instance = find_instance(*worker_.snapshot(), endpoint.instance_id, destination_.text());
-  const LocalPort port = select_port(instance, tries_->attempts.port(), Payload::Opaque);
+  net::Endpoint listener;
+  const LocalPort port = select_listener(*worker_.snapshot(), worker_.cgroups(), instance, destination_port(), listener);
   if (port.address == nullptr) return attempt_failed(port.failure());
   const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
@@ -400,7 +477,7 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint) {
   if (target.identity == nullptr && worker_.loader().expects_certificate(source_.text(), worker_.loop().now())) return await_certificate();
   if (target.identity == nullptr || target.trust == nullptr)
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
-  Preface preface{.instance = endpoint.instance_id, .port = tries_->attempts.port(), .waits = tries_->waits};
+  Preface preface{.instance = endpoint.instance_id, .port = destination_port(), .waits = tries_->waits};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
   tries_->dial = std::make_unique<RemoteDial>(worker_, source_, std::move(target), std::move(preface), *this);
   if (tries_->waits && !tries_->recheck) tries_->recheck.emplace(worker_.loop(), [this] { recheck_alternatives(); });
@@ -409,6 +486,7 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint) {
 }
 
 void OutboundConnection::attempt_failed(EndReport report, bool may_wait_longer) {
+  if (port_ == kAnyPort && (report.reason == ReasonCode::PortUnknown || report.reason == ReasonCode::ConnectRefused)) return try_next_target(std::move(report));
   worker_.metrics().attempt_failed(destination_, report.reason);
   const MonoTime now = worker_.loop().now();
   inbound_slot_.reset();
@@ -450,6 +528,7 @@ void OutboundConnection::on_end() { client_ended_ = true; }
 // A client that gives up on a silent host is not the cause of the failure.
 void OutboundConnection::on_failed(const Error& error) {
   const bool silent = tries_ && tries_->dial && tries_->dial->is_connecting() && worker_.loop().now() - tries_->began >= worker_.limits().attempt_time;
+  if (!silent && has_bytes_to_deliver()) return on_end();
   if (!silent) return cut({ReasonCode::ResetBySource, error.message, {}});
   cut({ReasonCode::HostTimeout, "the client gave up waiting for the destination agent", {}, tries_->attempts.endpoint().instance_id});
 }
@@ -469,15 +548,19 @@ void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, B
     worker_.loop().destroy_later(std::move(tries_->dial));
     if (fault) return cut(std::move(*fault));
   }
-  if (client_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
+  if (client_->failed() && !has_bytes_to_deliver()) return cut({ReasonCode::ResetBySource, {}, {}});
   no_longer_pending();
   snapshot_.reset();
   model::Timeouts timeouts = tries_->attempts.endpoint().timeouts;
   if (!tries_->attempts.endpoint().local) timeouts.idle = timeouts.half_close = {};
+  if (tries_->in_session) {
+    pinned_ = hash_of(tries_->attempts.endpoint());  // for a hot restart
+    session_ = worker_.sessions().hold(session_key(), pinned_);
+  }
   use_ = std::move(tries_->attempts.chosen().use);
   tries_.reset();
   const Bytes early = std::exchange(early_, Bytes());
-  RelayStart start{.for_source = rest, .source_ended = client_ended_};
+  RelayStart start{.for_source = rest, .source_ended = client_ended_, .source_reset = client_->failed()};
   if (early_sent) start.destination_has = early.size();
   else start.for_destination = early;  // read for another host, which refused or was not reached; and what tells of the caller
   relay(std::move(client_), std::move(stream), start, timeouts);

@@ -26,6 +26,7 @@ namespace mesh::proxy {
 inline constexpr std::size_t kEarlyBytesMax = 16 * 1024;  // of the program, sent before the status and kept until then
 
 class FrontendWait;
+struct NegotiatedCall;
 
 class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
  public:
@@ -45,12 +46,15 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
     MonoTime deadline{};
     bool waits = false;  // the last one has no alternative, so it may last until the deadline
     std::optional<std::uint64_t> sticky;
+    bool in_session = false;  // the caller keeps to one instance
+    model::InstanceHash preferred = model::kAnyInstance;
     std::optional<net::Timer> recheck;  // whether it has one by now
     EndReport last_failure;
     bool retry_due = false;  // last_failure counts as retried if another attempt follows
     ServiceName service;  // that the client called; destination_ follows the attempts
     std::unique_ptr<ProgramDial> connect;
     std::unique_ptr<RemoteDial> dial;
+    std::unique_ptr<net::StreamConnect> bypass;
   };
 
   void route(const net::Stream& client);
@@ -64,6 +68,12 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void await_certificate();
   [[nodiscard]] std::optional<EndReport> pin_instance();
   [[nodiscard]] std::optional<EndReport> pin_backend();
+  [[nodiscard]] std::optional<EndReport> pin_negotiated();
+  void join_session();
+  void try_next_target(EndReport report);
+  void bypass_mesh();
+  [[nodiscard]] std::string destination_port() const;  // for the instance's agent
+  [[nodiscard]] std::string local_client_label() const;
   void greeted(IngressGreeting::Outcome outcome);
   void call_unloaded(const std::string& client, EndReport failure);
   void call(const std::string& client);
@@ -89,6 +99,8 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void on_data(ByteView data) override;
   void on_end() override;
   void on_failed(const Error& error) override;
+  // On a direct connection, the application would read what was sent before a reset.
+  [[nodiscard]] bool has_bytes_to_deliver() const { return tries_ != nullptr && !early_.empty() && !from_elsewhere(); }
 
   [[nodiscard]] ByteView early_bytes() const override { return early_; }
   void on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) override;
@@ -109,6 +121,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   model::Protocol declared_protocol_ = model::Protocol::Tcp;  // of the route
   std::unique_ptr<ServiceWait> loading_;
   std::unique_ptr<FrontendWait> frontend_wait_;
+  std::unique_ptr<NegotiatedCall> negotiated_;  // set if the dialed port may be in a range
   std::unique_ptr<Tries> tries_;  // null: none is made here, as for HTTP, or bytes flow
   Bytes early_;
   bool client_ended_ = false;

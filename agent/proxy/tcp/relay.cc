@@ -45,11 +45,10 @@ void Relay::start(const RelayStart& start) {
   if (!start.for_destination.empty()) destination_.stream->write(start.for_destination);
   if (start.websocket) going_away_ = std::make_unique<GoingAway>();
   if (!start.for_source.empty()) write(source_, start.for_source);
-  source_.ended = start.source_ended;
-  if (source_.ended) {
-    note_leaving(source_);
-    destination_.stream->shutdown_write();
-  }
+  source_reset_ = start.source_reset;
+  source_.ended = start.source_ended || source_reset_;
+  if (source_.ended) note_leaving(source_);
+  if (source_.ended && !source_reset_) destination_.stream->shutdown_write();
   read_on();
 }
 
@@ -164,6 +163,7 @@ void Relay::note_leaving(const Leg& leg) {
 // A stream that has nothing queued may be closed: its end was asked for, and the kernel sends it with the close.
 void Relay::check_end() {
   if (!source_.ended || !destination_.ended || !source_.flushed() || !destination_.flushed()) return;
+  if (source_reset_) return leg_failed(source_);
   for (const Leg* leg : {&source_, &destination_}) net::set_on_close(leg->stream->descriptor(), net::OnClose::End);
   end(model::ReasonCode::Connected);
 }
@@ -179,7 +179,7 @@ void Relay::watch_ended_leg() {
 void Relay::look_at_ended_leg() {
   if (!on_end_) return;  // over, or handed over
   const Leg& leg = source_.ended ? source_ : destination_;
-  const bool over = net::is_broken(leg.stream->descriptor()) && leg.other->flushed() && net::is_delivered(leg.other->stream->descriptor());
+  const bool over = (source_reset_ || net::is_broken(leg.stream->descriptor())) && leg.other->flushed() && net::is_delivered(leg.other->stream->descriptor());
   if (over) return leg_failed(leg);
   ended_leg_timer_->start_after(kEndedLegPause);
 }

@@ -52,6 +52,7 @@ struct RelayStart {
   ByteView for_source{};
   ByteView for_destination{};
   bool source_ended = false;  // the source's end was seen already
+  bool source_reset = false;  // it failed after sending; its bytes are delivered, and then the reset
   std::size_t destination_has = 0;  // bytes of the source that it was sent already
   bool websocket = false;           // is what both speak
 };
@@ -165,6 +166,7 @@ class Relay {
   OnEnd on_end_;
   bool pools_source_ = false;
   bool ready_sent_ = false;
+  bool source_reset_ = false;
 };
 
 }  // namespace mesh::proxy

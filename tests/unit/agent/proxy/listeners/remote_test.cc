@@ -245,6 +245,17 @@ TEST_CASE("a caller that gives up during the handshake ends it, and no instance 
   EXPECT_EQ(two.a.metric("meshd_proxy_attempt_failures_total"), 0);
 }
 
+TEST_CASE("what a caller sent before it reset the connection arrives, though the dial was still in progress") {
+  TwoHosts two;
+  CallingProgram caller(two.loop, two.a.mesh_address());
+  caller.write("one-way message");
+  caller.stream->reset();
+  REQUIRE(two.until([&] { return two.program.calls.size() == 1 && two.program.calls[0]->seen.failure; }));
+  EXPECT_EQ(two.program.received(), "one-way message");
+  REQUIRE(two.until([&] { return two.a.closed("outbound", "RESET_BY_SOURCE") == 1; }));
+  EXPECT(two.a.conserved());
+}
+
 TEST_CASE("the next instance is tried when a host does not answer or a program refuses, and gets the first bytes too") {
   TwoHosts two;
   Program gone(two.loop, "127.0.0.33:0");

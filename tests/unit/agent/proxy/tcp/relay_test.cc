@@ -126,6 +126,19 @@ TEST_CASE("an end that came before the relay began is passed on when it begins")
   REQUIRE(relayed.wait_end());
 }
 
+TEST_CASE("a reset that came before the relay began follows the bytes before it, and never looks like an end") {
+  Loop loop("test");
+  for (const bool destination_ends : {false, true}) {
+    Relayed relayed(loop, {}, {.for_destination = "message", .source_reset = true});
+    relayed.right.a->resume_reading();
+    if (destination_ends) relayed.right.a->shutdown_write();
+    REQUIRE(wait_for(loop, [&] { return relayed.destination().failure.has_value(); }));
+    EXPECT_EQ(relayed.destination().received, "message");
+    EXPECT_FALSE(relayed.destination().ended);
+    EXPECT(relayed.ended == ReasonCode::ResetBySource);
+  }
+}
+
 TEST_CASE("a reset is passed on as a reset, from either side, also after a half-close") {
   Loop loop("test");
   for (const bool from_source : {false, true})
