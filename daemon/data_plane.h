@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "agent/callers/caller_proof.h"
+#include "agent/callers/datagram_queue.h"
 #include "agent/proxy/proxy.h"
 #include "daemon/gateway_thread.h"
 #include "daemon/process/loop_thread.h"
@@ -24,6 +25,7 @@ struct DataPlane {
                                                 const proxy::CallerFacts& facts);
 
   std::unique_ptr<KernelCallerProof> proof;
+  agent::DatagramQueue datagrams;
   std::list<LoopThread> workers;
   std::unique_ptr<proxy::Proxy> proxy;
   std::unique_ptr<GatewayThread> gateway;  // of a mesh gateway, once its agent has been replaced

@@ -17,16 +17,17 @@ SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const
       uses_helper_(!config.containers_only),
       dns_(dns.sockets),
       egress_(metrics),
-      client_(loop, {.socket_path = config.run_dir + "/steer.sock",
-                     .on_dns_answers = std::move(dns.on_answers),
-                     .on_egress =
-                         [this, &loop](const steer::EgressReport& report) {
-                           count_lost_datagrams(report);
-                           egress_.take(report, loop.now());
-                           helper_has_rules_ = !report.no_rules;
-                           update_rules();
-                         },
-                     .on_senders = [this](std::vector<UniqueFd> received) { take_senders(std::move(received)); }}),
+      client_(loop,
+              {.socket_path = config.run_dir + "/steer.sock",
+               .on_dns_answers = std::move(dns.on_answers),
+               .on_egress =
+                   [this, &loop](const steer::EgressReport& report) {
+                     count_lost_datagrams(report);
+                     egress_.take(report, loop.now());
+                     helper_has_rules_ = !report.no_rules;
+                     update_rules();
+                   },
+               .on_senders = [this](std::vector<UniqueFd> received) { take_senders(std::move(received)); }}),
       registered_(loop, metrics, config.run_dir) {
   SteeringService::reload(config);
   if (!uses_helper_) return;
@@ -84,16 +85,18 @@ void SteeringService::take_senders(std::vector<UniqueFd> descriptors) {
                              .replies = std::move(descriptors[steer::kUdpReplies])}));
 }
 
-// A new helper counts from zero.
+// A new helper counts from zero. A new agent also counts what was lost while none ran.
 void SteeringService::count_lost_datagrams(const steer::EgressReport& report) {
   const std::uint64_t before = egress().udp_drops.lost;
   const std::uint64_t now = report.udp_drops.lost;
-  if (now != before) datagrams_.add_lost(now > before ? now - before : now);
+  if (now != before && report.udp_drops_recent) datagrams_.add_lost(now > before ? now - before : now);
 }
 
 agent::UdpSenderFact SteeringService::udp_sender_fact() const {
   if (!egress().udp_drops_recent) return {};
-  return {.refused = egress().udp_drops.refused, .lost = egress().udp_drops.lost, .failure = state().answer.senders_failure};
+  return {.refused = egress().udp_drops.refused,
+          .lost = egress().udp_drops.lost,
+          .failure = state().answer.senders_failure};
 }
 
 void SteeringService::update_rules() {

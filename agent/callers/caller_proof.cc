@@ -19,7 +19,8 @@ Result<std::unique_ptr<KernelCallerProof>> KernelCallerProof::open(std::span<net
 
 proxy::CallerFacts KernelCallerProof::ask(const net::Stream& accepted, const net::Endpoint& dialled) const {
   if (accepted.local().is_unix()) return proxy::SocketCallerProof().ask(accepted, dialled);
-  if (const auto recorded = net::recorded_caller(accepted.descriptor())) return {.uid = recorded->uid, .cgroup = recorded->cgroup};
+  if (const auto recorded = net::recorded_caller(accepted.descriptor()))
+    return {.uid = recorded->uid, .cgroup = recorded->cgroup};
   const auto owner = owners_.find(&accepted.loop());
   if (owner == owners_.end()) return {};
   const net::Address& peer = accepted.remote().address();

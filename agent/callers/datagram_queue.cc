@@ -28,8 +28,7 @@ struct QueuedDatagram {
   std::int64_t sent;  // monotonic nanoseconds
   in_addr source;
   in_addr destination;
-  std::uint32_t ports;
-  std::uint32_t uid;
+  std::uint64_t uid;
   std::uint64_t size;  // from here on
   udphdr header;
 };
@@ -140,11 +139,10 @@ void DatagramQueue::deliver(ByteView entry) {
   }
   const proxy::SenderFlow flow{
       .socket = datagram.cookie,
-      .uid = datagram.uid,
+      .uid = static_cast<std::uint32_t>(datagram.uid),
       .sender = {net::IpAddress::v4(ntohl(datagram.source.s_addr)), ntohs(datagram.header.source)},
       .mesh = {net::IpAddress::v4(ntohl(datagram.destination.s_addr)), ntohs(datagram.header.dest)}};
-  receiver_->on_datagram(flow, {.uid = datagram.uid, .cgroup = datagram.cgroup},
-                         entry.substr(sizeof datagram));
+  receiver_->on_datagram(flow, {.uid = flow.uid, .cgroup = datagram.cgroup}, entry.substr(sizeof datagram));
 }
 
 // Only a raw socket can send from any port. IPv4 needs no checksum.

@@ -105,6 +105,7 @@ struct ExposureFact {
   bool listens = false;  // looked at
   std::string unguarded{};  // why its exposure may not be enforced; empty: it is
   std::vector<std::string> bystanders{};  // addresses of other applications that the exposure also applies to
+  std::string ports{};  // replaces `where` in messages, unless it is empty
 };
 
 // What the applications of this host see of their clients.
@@ -115,6 +116,13 @@ struct ClientIpFact {
   std::string failure{};               // why they see a placeholder; empty: they do not
   std::string fix{};
   std::set<std::string> filtered{};  // looked at: those that the placeholder cannot reach
+};
+
+// Datagrams for mesh addresses that never reached the agent; zero unless some were dropped recently.
+struct UdpSenderFact {
+  std::uint64_t refused = 0;
+  std::uint64_t lost = 0;
+  std::string failure{};  // why this host cannot carry UDP; empty: it can
 };
 
 // An egress policy of this host.
@@ -192,6 +200,7 @@ struct DoctorFacts {
   std::vector<ServiceFact> services{};
   std::vector<ExposureFact> exposures{};  // of a host in a mesh
   ClientIpFact client_ip{};               // likewise
+  UdpSenderFact udp_senders{};
   std::vector<model::Finding> contracts{};
   std::vector<EgressFact> egress{};
   bool captures = false;  // this host has capture or egress rules

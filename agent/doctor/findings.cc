@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "agent/doctor/client_ip.h"
+#include "agent/doctor/udp_senders.h"
 #include "agent/doctor/clocks.h"
 #include "agent/doctor/finding.h"
 #include "agent/identity/join.h"
@@ -214,7 +215,7 @@ Finding of_service(const ServiceFact& service) {
 // Nobody is told of a port that only this host can dial.
 Finding of_exposure(const ExposureFact& own) {
   Place place{"exposure", own.id};
-  const std::string where = own.where.to_string();
+  const std::string where = own.ports.empty() ? own.where.to_string() : own.ports;
   if (!own.unguarded.empty())
     return (own.exposure == model::Exposure::Mesh ? fault : warning)(
         std::move(place), fmt::format("exposure: {} may not be enforced on {}: {}", enum_text(own.exposure), where, own.unguarded),
@@ -286,6 +287,7 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   for (const ExposureFact& own : facts.exposures)
     if (own.listens || !own.unguarded.empty() || (own.exposure == model::Exposure::Mesh && !own.bystanders.empty())) out.push_back(of_exposure(own));
   doctor::append(out, doctor::client_ip_findings(facts.client_ip, facts.services));
+  doctor::append(out, doctor::udp_sender_findings(facts.udp_senders));
   out.insert(out.end(), facts.contracts.begin(), facts.contracts.end());
   for (const EgressFact& policy : facts.egress) out.push_back(of_egress(policy));
   for (const XdsFact& clients : facts.xds) out.push_back(of_xds(clients));

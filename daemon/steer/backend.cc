@@ -99,12 +99,41 @@ Backend::Outcome Backend::hand_over(const HandOver& message, std::vector<UniqueF
   }
   outcome.answer = steer(*sockets);
   if (outcome.answer.mode == Mode::SkLookup && sockets->dns_udp) add_dns_answers(outcome);
+  add_senders(message.senders, outcome);
   if (!message.client_addresses) return outcome;
   auto table = open_client_table();
   outcome.answer.client_table = table.ok();
   if (table.ok()) outcome.client_table = std::move(*table);
   else outcome.answer.client_failure = table.error().message;
   return outcome;
+}
+
+// Without the sink, datagrams are refused, as they must be for an agent that would not read them.
+void Backend::add_senders(bool requested, Outcome& outcome) {
+  const Status attached = requested ? attach_senders(outcome.answer.mode) : Status();
+  outcome.answer.senders = requested && attached.ok();
+  if (!attached.ok()) outcome.answer.senders_failure = attached.error().message;
+  if (!outcome.answer.senders) return senders_.reset();
+  for (std::uint8_t n = 0; n < kSenderDescriptors; ++n) outcome.senders.push_back(senders_->descriptor(static_cast<SenderDescriptor>(n)));
+}
+
+Status Backend::attach_senders(Mode mode) {
+  if (mode != Mode::SkLookup) return error(Code::Unsupported, "meshd-steer does not use BPF");
+  if (cgroup_root_.empty()) return error(Code::Unsupported, "cgroup v2 is not mounted");
+  if (!records_senders_) return error(Code::Unsupported, "meshd-steer runs with --bpf-dir, but without --cgroup-dir");
+  if (senders_ && senders_->attached()) return {};
+  senders_.reset();
+  MESH_TRY(hooks, SenderHooks::attach(sk_lookup_.folder(), cgroup_root_));
+  if (const Trouble failed = sk_lookup_.put_udp_sink(hooks.descriptor(kUdpSink)); failed.any()) return Error(Code::Io, failed.message);
+  senders_ = std::move(hooks);
+  return {};
+}
+
+UdpDrops Backend::udp_drops() const {
+  UdpDrops drops;
+  drops.refused = redirected_ ? nft_refused_datagrams() : sk_lookup_.refused_datagrams();
+  drops.lost = SenderHooks::lost(sk_lookup_.folder());
+  return drops;
 }
 
 // The routes come first: with them alone, applications are reachable and see a placeholder.
@@ -169,6 +198,7 @@ Status remove_all(const std::string& bpf_folder) {
   // First: what is captured must not be led to where nobody steers.
   MESH_TRY_STATUS(CapturePrograms(bpf_folder).remove());
   MESH_TRY_STATUS(remove_client_hooks(bpf_folder));
+  MESH_TRY_STATUS(SenderHooks::remove(bpf_folder));
   const Status steered = SkLookup(bpf_folder).remove();
   const Status redirected = nft_present() ? nft_remove() : Status();
   MESH_TRY_STATUS(nft_delete_table(kNftExposureTable));

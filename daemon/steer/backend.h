@@ -6,6 +6,7 @@
 
 #include "base/os/fd.h"
 #include "base/result.h"
+#include "daemon/steer/bpf/sender_hooks.h"
 #include "daemon/steer/checks.h"
 #include "daemon/steer/nft/nftables.h"
 #include "daemon/steer/protocol.h"
@@ -22,8 +23,9 @@ class Backend {
     std::string bpf_folder;
     Choice choice = Choice::Auto;
     std::string cgroup_root{};
+    bool records_senders = true;
   };
-  explicit Backend(const Options& options) : choice_(options.choice), cgroup_root_(options.cgroup_root), sk_lookup_(options.bpf_folder) {}
+  explicit Backend(const Options& options) : choice_(options.choice), cgroup_root_(options.cgroup_root), records_senders_(options.records_senders), sk_lookup_(options.bpf_folder) {}
 
   // Puts steering in force before any agent comes, so that mesh addresses are refused rather than answered by a program
   // that listens on 0.0.0.0. Listeners that are in force already stay.
@@ -32,25 +34,32 @@ class Backend {
   struct Outcome {
     Answer answer{};
     UniqueFd dns_answers{};  // goes with the answer if answer.dns_answers
-    UniqueFd client_table{};  // follows it if answer.client_table
+    std::vector<int> senders{};  // follow it if answer.senders; valid until the next hand-over
+    UniqueFd client_table{};  // comes last if answer.client_table
   };
   [[nodiscard]] Outcome hand_over(const HandOver& message, std::vector<UniqueFd> descriptors);
   // Reinstalls the redirect if another program has deleted it. True if it did.
   [[nodiscard]] bool restore_nftables();
   // Reinstalls the routes for preserve_client_ip, which go when the loopback interface goes down.
   void restore_client_routes() const;
+  // Counts that may fall when the rules are replaced.
+  [[nodiscard]] UdpDrops udp_drops() const;
 
  private:
   [[nodiscard]] Answer steer(const Sockets& sockets);
   [[nodiscard]] Answer redirect(const Sockets& sockets, const Trouble& why);
   void add_dns_answers(Outcome& outcome) const;
   [[nodiscard]] Result<UniqueFd> open_client_table();
+  [[nodiscard]] Status attach_senders(Mode mode);
+  void add_senders(bool requested, Outcome& outcome);
 
   Choice choice_;
   std::string cgroup_root_;
+  bool records_senders_;
   bool routes_clients_ = false;
   SkLookup sk_lookup_;
   std::optional<RedirectPorts> redirected_;
+  std::optional<SenderHooks> senders_;
 };
 
 // Takes both ways out of the kernel.

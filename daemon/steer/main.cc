@@ -128,7 +128,8 @@ CapturePlaces places_of(const cli::Parsed& parsed) {
           .run_folder = flag_of(parsed, "run-dir", "/run/meshd"),
           .list_path = flag_of(parsed, "capture-file", kDefaultListPath),
           .cgroup_root = flag_of(parsed, "cgroup-dir", net::CgroupTree::find_root().value_or("")),
-          .state_folder = state_folder(parsed)};
+          .state_folder = state_folder(parsed),
+          .guards_cgroups = !parsed.flags.contains("bpf-dir") || parsed.flags.contains("cgroup-dir")};
 }
 
 Result<uid_t> user_of(const cli::Parsed& parsed) {
@@ -183,7 +184,9 @@ Status serve(const cli::Parsed& parsed) {
     MESH_TRY_STATUS(create_run_dir(path.substr(0, path.rfind('/')), user));
   Backend backend({.bpf_folder = bpf_folder(parsed),
                    .choice = mode == "sk_lookup" ? Choice::SkLookup : mode == "nftables" ? Choice::Nftables : Choice::Auto,
-                   .cgroup_root = places_of(parsed).cgroup_root});
+                   .cgroup_root = places_of(parsed).cgroup_root,
+                   // The helper of a separate network namespace must not add a cost to every packet of the host.
+                   .records_senders = !parsed.flags.contains("bpf-dir") || parsed.flags.contains("cgroup-dir")});
   Capture capture(places_of(parsed));
   MESH_TRY(captures, CaptureWatch::open(capture));
   MESH_TRY(service, Service::open({.socket_path = socket_path(parsed), .user = user, .listening = activated_socket(), .captures = &captures,
@@ -209,7 +212,8 @@ Status status(const cli::Parsed& parsed) {
                               enum_text(mode), helper ? "running" : "not running", now.listeners, now.dns_udp ? "yes" : "no",
                               now.dns_tcp ? "yes" : "no", now.steered_total, now.dns_questions_total, now.refused_total));
     for (const Outsider& one : outsiders)
-      print(stdout, fmt::format("bypassed   {} to port {}: {}\n", one.from.to_string(), one.port, cli::count_phrase(one.connections, "connection", "connections")));
+      print(stdout, fmt::format("bypassed   {} to {}port {}: {}\n", one.from.to_string(), one.udp ? "UDP " : "", one.port,
+                                one.udp ? cli::count_phrase(one.connections, "datagram", "datagrams") : cli::count_phrase(one.connections, "connection", "connections")));
     return {};
   }
   std::string text;
@@ -227,6 +231,7 @@ Status status(const cli::Parsed& parsed) {
   for (const Outsider& one : outsiders) {
     out.begin_object();
     out.key("Port"), out.unsigned_integer(one.port);
+    if (one.udp) out.key("UDP"), out.boolean(true);
     out.key("Address"), out.string(one.from.to_string());
     out.key("Connections"), out.unsigned_integer(one.connections);
     out.end_object();

@@ -11,6 +11,7 @@ MESH_ENUM_TABLE(Mode, MESH_STEER_MODE_VALUES)
 MESH_ENUM_TABLE(Fault, MESH_STEER_FAULT_VALUES)
 MESH_MESSAGE_TABLE(HandOver, MESH_STEER_HAND_OVER_FIELDS)
 MESH_MESSAGE_TABLE(Answer, MESH_STEER_ANSWER_FIELDS)
+MESH_MESSAGE_TABLE(UdpDrops, MESH_UDP_DROPS_FIELDS)
 MESH_ENUM_TABLE(Egress, MESH_EGRESS_VALUES)
 MESH_MESSAGE_TABLE(EgressState, MESH_EGRESS_STATE_FIELDS)
 MESH_MESSAGE_TABLE(Departure, MESH_DEPARTURE_FIELDS)
@@ -21,7 +22,7 @@ namespace {
 
 enum class Kind : std::uint8_t { HandOver = 1, Answer = 2, EgressReport = 3 };
 
-constexpr std::size_t kTextBytesMax = 1000;  // four texts and the numbers stay below kAnswerBytesMax
+constexpr std::size_t kTextBytesMax = 1000;  // the texts and the numbers stay below kAnswerBytesMax
 constexpr std::size_t kTargetBytesMax = 256;  // 64 states and what is fresh stay below kEgressReportBytesMax
 
 struct FrameRule {
@@ -76,8 +77,9 @@ Bytes frame_of(const HandOver& message) { return framed(kHandOverRule, encode(me
 Bytes frame_of(Answer message) {
   cut(message.message);
   cut(message.hint);
-  cut(message.version);
+  cut(message.version, kTargetBytesMax);
   cut(message.client_failure);
+  cut(message.senders_failure, kTargetBytesMax);
   return framed(kAnswerRule, encode(message));
 }
 

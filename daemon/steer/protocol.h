@@ -41,7 +41,8 @@ MESH_ENUM(Fault, std::uint8_t, MESH_STEER_FAULT_VALUES)
   F(3, bool, dns_tcp, "DnsTcp", "a listening socket for DNS comes last")            \
   F(4, bool, egress, "Egress", "reports of egress policies are understood")        \
   F(5, std::uint16_t, ipv6_port, "Ipv6Port", "on ::1, for capture by nftables; 0: none") \
-  F(10, bool, client_addresses, "ClientAddresses", "a service has preserve_client_ip")
+  F(10, bool, client_addresses, "ClientAddresses", "a service has preserve_client_ip") \
+  F(11, bool, senders, "Senders", "the agent requests the SenderDescriptors")
 struct HandOver {
   MESH_MESSAGE(HandOver, MESH_STEER_HAND_OVER_FIELDS)
 
@@ -59,9 +60,22 @@ struct HandOver {
   F(8, bool, dns_answers, "DnsAnswers", "the socket for answers over UDP comes with this")  \
   F(9, std::string, version, "Version", "of the helper")                                    \
   F(10, bool, client_table, "ClientTable", "the table of client addresses comes last")      \
-  F(11, std::string, client_failure, "ClientFailure", "why it does not, if it was requested")
+  F(11, std::string, client_failure, "ClientFailure", "why it does not, if it was requested") \
+  F(12, bool, senders, "Senders", "the SenderDescriptors come before that table")           \
+  F(13, std::string, senders_failure, "SendersFailure", "why they do not, if they were requested")
 struct Answer {
   MESH_MESSAGE(Answer, MESH_STEER_ANSWER_FIELDS)
+};
+
+// What the agent needs of senders.bpf.c, in the order of the descriptors.
+enum SenderDescriptor : std::uint8_t { kCallerTable, kCgroupTable, kUdpQueue, kUdpSink, kUdpReplies, kSenderDescriptors };
+
+// Datagrams for mesh addresses that never reached the agent.
+#define MESH_UDP_DROPS_FIELDS(F)                                             \
+  F(1, std::uint64_t, refused, "Refused", "the host could not carry them")   \
+  F(2, std::uint64_t, lost, "Lost", "the queue was full")
+struct UdpDrops {
+  MESH_MESSAGE(UdpDrops, MESH_UDP_DROPS_FIELDS)
 };
 
 // What becomes of a program's connections that leave the mesh.
@@ -102,7 +116,9 @@ struct GuardReport {
   F(3, std::string, trouble, "Trouble", "why policies are not in force as they should be")   \
   F(4, GuardReport, guard, "Guard", "state of the exposure guard")                                \
   F(5, bool, no_rules, "NoRules", "there is no capture or egress rule, so no addresses are needed") \
-  F(20, bool, no_captures, "NoCaptures", "nothing is captured; false if the helper predates this field")
+  F(20, bool, no_captures, "NoCaptures", "nothing is captured; false if the helper predates this field") \
+  F(30, UdpDrops, udp_drops, "UdpDrops", "since the helper started")                              \
+  F(31, bool, udp_drops_recent, "UdpDropsRecent", "they rose within kUdpDropsRecent")
 struct EgressReport {
   MESH_MESSAGE(EgressReport, MESH_EGRESS_REPORT_FIELDS)
 };

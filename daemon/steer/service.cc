@@ -67,6 +67,7 @@ Service::~Service() {
 
 Status Service::serve(int stop) {
   follow_addresses();
+  udp_drops_seen_ = backend_.udp_drops();
   for (;;) {
     // poll(2) passes over -1.
     std::vector<pollfd> wanted{{stop, POLLIN, 0}, {listener_.get(), POLLIN, 0}, {options_.captures == nullptr ? -1 : options_.captures->descriptor(), POLLIN, 0},
@@ -89,6 +90,7 @@ Status Service::serve(int stop) {
     }
     clients_ = std::move(left);
     if (options_.captures != nullptr && options_.captures->look(now)) tell_egress();
+    if (options_.captures != nullptr && now >= next_udp_look_ && look_at_udp_drops(now)) tell_egress();
     if (wanted[1].revents != 0) accept_one();
   }
 }
@@ -141,30 +143,53 @@ Status Service::serve_client(Client& client) {
 }
 
 Status Service::answer(Client& client, const HandOver& message) {
+  (void)look_at_udp_drops(mono_now());  // new nftables rules reset their counter
   const Backend::Outcome outcome = backend_.hand_over(message, std::exchange(client.descriptors, {}));
+  udp_drops_seen_ = backend_.udp_drops();
   if (options_.captures != nullptr) options_.captures->retry();
   const Answer& answer = outcome.answer;
   LOG_INFO("received the agent's listeners", {"mode", enum_text(answer.mode)}, {"listeners", answer.listeners}, {"dns_udp", answer.dns_udp},
            {"dns_tcp", answer.dns_tcp}, {"fault", enum_text(answer.fault)}, {"message", answer.message});
   std::vector<int> descriptors;
   if (answer.dns_answers) descriptors.push_back(outcome.dns_answers.get());
+  descriptors.insert(descriptors.end(), outcome.senders.begin(), outcome.senders.end());
   if (answer.client_table) descriptors.push_back(outcome.client_table.get());
   MESH_TRY_STATUS(send_frame(client.fd.get(), frame_of(answer), descriptors));
   client.reports = message.egress;
   if (!client.reports || options_.captures == nullptr) return {};
-  EgressReport known = options_.captures->egress_report();
+  EgressReport known = report();
   known.fresh.clear();
   return send_frame(client.fd.get(), frame_of(std::move(known)), {});
 }
 
+EgressReport Service::report() const {
+  EgressReport all = options_.captures->egress_report();
+  all.udp_drops = udp_drops_;
+  all.udp_drops_recent = udp_drops_recent_until_ != kNever;
+  return all;
+}
+
+// Returns whether the report has changed.
+bool Service::look_at_udp_drops(MonoTime now) {
+  next_udp_look_ = now + kUdpDropsLookEvery;
+  const UdpDrops seen = backend_.udp_drops();
+  const UdpDrops before = udp_drops_;
+  udp_drops_.refused += seen.refused - std::min(seen.refused, udp_drops_seen_.refused);
+  udp_drops_.lost += seen.lost - std::min(seen.lost, udp_drops_seen_.lost);
+  udp_drops_seen_ = seen;
+  if (udp_drops_ == before && now < udp_drops_recent_until_) return false;
+  udp_drops_recent_until_ = udp_drops_ == before ? kNever : now + kUdpDropsRecent;
+  return true;
+}
+
 // Who does not read is hung up on.
 void Service::tell_egress() {
-  const Bytes frame = frame_of(options_.captures->egress_report());
+  const Bytes frame = frame_of(report());
   std::erase_if(clients_, [&](const Client& client) { return client.reports && !send_frame(client.fd.get(), frame, {}).ok(); });
 }
 
 int Service::poll_time_ms() const {
-  MonoTime first = options_.captures == nullptr ? kNever : options_.captures->next_look();
+  MonoTime first = options_.captures == nullptr ? kNever : std::min(options_.captures->next_look(), next_udp_look_);
   for (const Client& client : clients_) first = std::min(first, client.deadline);
   if (first == kNever) return -1;
   const auto wait = std::chrono::ceil<std::chrono::milliseconds>(first - mono_now()).count();

@@ -19,6 +19,8 @@ namespace mesh::steer {
 
 inline constexpr std::size_t kClientsMax = 8;                // more are hung up on at once
 inline constexpr Duration kFrameTimeMax = seconds(5);        // from its first byte (or the connect) to its last
+inline constexpr Duration kUdpDropsLookEvery = seconds(2);
+inline constexpr Duration kUdpDropsRecent = seconds(300);
 
 // Whether a helper takes connections at this path.
 [[nodiscard]] bool helper_answers(const std::string& socket_path);
@@ -55,6 +57,8 @@ class Service {
   [[nodiscard]] bool allowed(int fd) const;
   [[nodiscard]] Status serve_client(Client& client);
   [[nodiscard]] Status answer(Client& client, const HandOver& message);
+  [[nodiscard]] EgressReport report() const;
+  [[nodiscard]] bool look_at_udp_drops(MonoTime now);
   void tell_egress();
   void restore_nftables();
   void follow_addresses() const;
@@ -67,6 +71,10 @@ class Service {
   NetlinkWatch addresses_ = NetlinkWatch::addresses();
   bool own_path_ = false;
   std::vector<Client> clients_;
+  UdpDrops udp_drops_;
+  UdpDrops udp_drops_seen_;  // in the kernel
+  MonoTime udp_drops_recent_until_ = kNever;  // kNever: they are not recent
+  MonoTime next_udp_look_{};
 };
 
 }  // namespace mesh::steer

@@ -10,6 +10,7 @@
 
 #include "base/os/file.h"
 #include "base/text/unit_name.h"
+#include "net/host/sender_records.h"
 
 namespace mesh::net {
 
@@ -36,6 +37,15 @@ bool each_folder_in(const std::string& folder, Visit visit) {
   return true;
 }
 
+// The first name in the path that is not that of a system slice; empty: there is none.
+std::string_view first_below_slices(std::string_view path) {
+  for (;;) {
+    const std::string_view name = path.substr(0, path.find('/'));
+    if (!is_system_slice(name)) return name;
+    path.remove_prefix(std::min(name.size() + 1, path.size()));
+  }
+}
+
 // Whether the cgroup is an instance of the template. If not, `instances` has their folders. Nothing: unknown.
 std::optional<bool> is_template_instance(std::uint64_t id, const std::string& root, std::string_view unit, std::vector<std::string>& instances) {
   std::vector<std::string> slices{root};
@@ -57,6 +67,7 @@ std::optional<bool> is_template_instance(std::uint64_t id, const std::string& ro
 }  // namespace
 
 std::optional<bool> cgroup_is_below(std::uint64_t id, const std::string& folder, std::size_t folders_max) {
+  if (is_recorded_below(id, folder)) return true;
   std::vector<std::string> open;
   if (const std::size_t mark = folder.rfind("//"); mark != std::string::npos && is_template_unit(folder.substr(mark + 2))) {
     if (const auto is_one = is_template_instance(id, folder.substr(0, mark), folder.substr(mark + 2), open); is_one != false) return is_one;
@@ -79,6 +90,13 @@ std::optional<bool> cgroup_is_below(std::uint64_t id, const std::string& folder,
   }
   return found;
 }
+
+bool cgroup_path_is_below(std::string_view path, std::string_view folder) {
+  if (folder.starts_with('/')) return is_template_unit(folder.substr(1)) && covers_unit(folder.substr(1), first_below_slices(path));
+  return path.starts_with(folder) && (path.size() == folder.size() || path[folder.size()] == '/');
+}
+
+bool is_slice_path(std::string_view path) { return first_below_slices(path).empty(); }
 
 std::optional<std::string> CgroupTree::find_root(const std::string& mounted) {
   for (const std::string& folder : {mounted, mounted + "/unified"})

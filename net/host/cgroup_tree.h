@@ -30,7 +30,13 @@ struct Cgroup {
 
 // Does the cgroup stand at this folder (absolute) or below it, now? Reads at most folders_max folders; nothing when the answer
 // lies beyond. Blocks for some 10 us a folder; any thread. The folder may be a CgroupTree::template_folder().
+// Also true for a cgroup that is gone, if meshd-steer recorded it there (sender_records.h).
 [[nodiscard]] std::optional<bool> cgroup_is_below(std::uint64_t id, const std::string& folder, std::size_t folders_max);
+
+// The same for a path as in Cgroup::path, without reading anything. The folder is what follows the root and one slash.
+[[nodiscard]] bool cgroup_path_is_below(std::string_view path, std::string_view folder);
+// Whether the system manager may create units in the cgroup with this path.
+[[nodiscard]] bool is_slice_path(std::string_view path);
 
 // Of a process (its number, or "self"), below the root as in Cgroup::path; empty: the root itself. Nothing: it is in none, or gone.
 [[nodiscard]] std::optional<std::string> cgroup_path_of(std::string_view process);

@@ -10,6 +10,8 @@ namespace mesh::steer {
 // For kernels without bpf_set_retval(), where a blocked connect() fails with EPERM.
 [[nodiscard]] std::span<const unsigned char> built_in_capture_eperm();
 [[nodiscard]] std::span<const unsigned char> built_in_netns();
+[[nodiscard]] std::span<const unsigned char> built_in_guard();
 [[nodiscard]] std::span<const unsigned char> built_in_client();
+[[nodiscard]] std::span<const unsigned char> built_in_senders();
 
 }  // namespace mesh::steer

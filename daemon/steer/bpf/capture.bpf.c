@@ -8,6 +8,7 @@
 #include <bpf/bpf_endian.h>
 #include <bpf/bpf_helpers.h>
 
+#include "daemon/steer/bpf/capture_hosts.bpf.h"
 #include "daemon/steer/bpf/stack.bpf.h"
 
 // The same numbers stand in capture_programs.cc.
@@ -17,6 +18,8 @@
 #define CGROUPS_MAX 16384  // each instance of a template has an entry
 #define CGROUP_LEVELS_MAX 32
 #define CAPTURE_ONLY 0x10000  // in the port of a key of `addresses`: egress policies do not allow the address
+#define CAPTURE_UDP 0x20000   // likewise: it is a UDP port
+#define UDP_PEERS_MAX 8192
 #define CAPTURE_NEVER 1  // of a caller_rule
 #define CAPTURE_ALWAYS 2
 
@@ -99,6 +102,19 @@ struct {
   __type(key, int);
   __type(value, struct led);
 } led_sockets SEC(".maps");
+
+struct udp_peer {
+  __u64 cookie;
+  struct mesh_address mesh;
+};
+
+// The addresses that unconnected UDP sockets were redirected from, for the source of replies.
+struct {
+  __uint(type, BPF_MAP_TYPE_LRU_HASH);
+  __uint(max_entries, UDP_PEERS_MAX);
+  __type(key, struct udp_peer);
+  __type(value, struct mesh_address);
+} udp_peers SEC(".maps");
 
 struct policy {
   __u64 refuses;  // else it counts
@@ -194,13 +210,28 @@ static __always_inline void lead(struct bpf_sock_addr* call, const struct addres
   if (total) ++*total;
 }
 
+static __always_inline int is_allowed_network(const struct address* dialled, __u32 number) {
+  stack_word egress_network[] = {pair(8 * (sizeof number + sizeof dialled->ip), number), pair(dialled->ip[0], dialled->ip[1]),
+                                 pair(dialled->ip[2], dialled->ip[3])};
+  const __u32* allowed = lookup(&egress_networks, egress_network);
+  return allowed && *allowed;
+}
+
+// The agent connects directly if the port turns out to be another application's, unless the policy refuses that.
+static __always_inline void capture_range(const struct address* dialled, __u32 egress, struct mesh_address* to) {
+  stack_word ip = range_address(dialled->ip, dialled->port);
+  if (ip == 0) return;
+  const struct policy* policy = lookup32(&policies, egress);
+  if (policy && policy->refuses && !is_allowed_network(dialled, egress)) ip |= RANGE_CAPTURE_MESH_ONLY;
+  to->ip = bpf_htonl(ip);
+  to->port = dialled->port;
+}
+
 static __always_inline int may_leave(const struct bpf_sock_addr* call, const struct address* dialled, __u32 number) {
   struct policy* policy = lookup32(&policies, number);
   if (!policy) return 1;
+  if (is_allowed_network(dialled, number)) return 1;
   const __u64 high = pair(dialled->ip[0], dialled->ip[1]), low = pair(dialled->ip[2], dialled->ip[3]);
-  stack_word egress_network[] = {pair(8 * (sizeof number + sizeof dialled->ip), number), high, low};
-  const __u32* allowed = lookup(&egress_networks, egress_network);
-  if (allowed && *allowed) return 1;
   __sync_fetch_and_add(&policy->connections, 1);
   stack_word destination[] = {pair(number, call->protocol), high, low, pair(dialled->port, 0)};
   increment(&destinations, destination);
@@ -212,12 +243,27 @@ static __always_inline int may_leave(const struct bpf_sock_addr* call, const str
   return 0;
 }
 
+static __always_inline const struct mesh_address* udp_target(const struct address* dialled) {
+  stack_word key[] = {pair(dialled->ip[0], dialled->ip[1]), pair(dialled->ip[2], dialled->ip[3]),
+                      pair(dialled->port | CAPTURE_UDP, 0)};
+  return lookup(&addresses, key);
+}
+
 // 0: refused. Else `to` is where the call shall go instead; unchanged: where it wants to.
 static __always_inline int judge(struct bpf_sock_addr* call, const struct address* dialled, struct mesh_address* to) {
+  if (is_range_address(dialled->ip)) return !in_this_network(call);
   if (is_loopback(dialled) || !in_this_network(call)) return 1;
   const struct caller_rule rule = rule_of_caller();
   stack_word address[] = {pair(dialled->ip[0], dialled->ip[1]), pair(dialled->ip[2], dialled->ip[3]),
                           pair(dialled->port, 0)};
+  if (call->protocol == IPPROTO_UDP) {
+    const struct mesh_address* registered = udp_target(dialled);
+    if (registered) {
+      if (rule.capture == CAPTURE_ALWAYS) *to = *registered;
+      if (to->ip) lead(call, dialled, to);
+      return 1;
+    }
+  }
   const struct mesh_address* known = lookup(&addresses, address);
   const int captured = rule.capture == CAPTURE_ALWAYS && call->protocol == IPPROTO_TCP;
   if (known) {
@@ -227,6 +273,7 @@ static __always_inline int judge(struct bpf_sock_addr* call, const struct addres
     if (captured) {
       const struct mesh_address* secondary = lookup(&addresses, address);
       if (secondary) *to = *secondary;
+      else capture_range(dialled, rule.egress, to);
     }
     if (!to->ip) return rule.egress ? may_leave(call, dialled, rule.egress) : 1;
   }
@@ -269,8 +316,7 @@ static __always_inline const struct address* dialled_by(struct bpf_sock_addr* ca
   return led && led->to.ip == ip && led->to.port == call->user_port ? &led->dialled : 0;
 }
 
-SEC("cgroup/getpeername4")
-int getpeername4(struct bpf_sock_addr* call) {
+static __always_inline int restore4(struct bpf_sock_addr* call) {
   const struct address* dialled = dialled_by(call, call->user_ip4);
   if (dialled) {
     call->user_ip4 = dialled->ip[3];
@@ -279,8 +325,7 @@ int getpeername4(struct bpf_sock_addr* call) {
   return 1;
 }
 
-SEC("cgroup/getpeername6")
-int getpeername6(struct bpf_sock_addr* call) {
+static __always_inline int restore6(struct bpf_sock_addr* call) {
   const struct address* dialled = dialled_by(call, call->user_ip6[3]);
   if (dialled) {
     call->user_ip6[0] = dialled->ip[0];
@@ -289,6 +334,87 @@ int getpeername6(struct bpf_sock_addr* call) {
     call->user_ip6[3] = dialled->ip[3];
     call->user_port = dialled->port;
   }
+  return 1;
+}
+
+SEC("cgroup/getpeername4")
+int getpeername4(struct bpf_sock_addr* call) { return restore4(call); }
+
+SEC("cgroup/getpeername6")
+int getpeername6(struct bpf_sock_addr* call) { return restore6(call); }
+
+// A redirected socket is bound to 127.0.0.1, which an application must not announce to its peer, as in active FTP.
+static __always_inline const __u32* source_of(struct bpf_sock_addr* call, __u32 bound) {
+  if (bound != bpf_htonl(INADDR_LOOPBACK)) return 0;
+  struct bpf_sock* socket = call->sk;
+  if (!socket) return 0;
+  const struct led* led = bpf_sk_storage_get(&led_sockets, socket, 0, 0);
+  if (!led) return 0;
+  return led->to.ip == socket->dst_ip4 ? source_towards(led->dialled.ip) : 0;
+}
+
+SEC("cgroup/getsockname4")
+int getsockname4(struct bpf_sock_addr* call) {
+  const __u32* source = source_of(call, call->user_ip4);
+  if (source) call->user_ip4 = source[3];
+  return 1;
+}
+
+SEC("cgroup/getsockname6")
+int getsockname6(struct bpf_sock_addr* call) {
+  const __u32* source = source_of(call, call->user_ip6[3]);
+  if (source) {
+    call->user_ip6[0] = source[0];
+    call->user_ip6[1] = source[1];
+    call->user_ip6[2] = source[2];
+    call->user_ip6[3] = source[3];
+  }
+  return 1;
+}
+
+// Also runs for IPv4-mapped destinations. The kernel cannot redirect sendto() from IPv6 to IPv4.
+SEC("cgroup/sendmsg4")
+int sendmsg4(struct bpf_sock_addr* call) {
+  const struct address dialled = {{0, 0, bpf_htonl(0xffff), call->user_ip4}, call->user_port};
+  if (is_loopback(&dialled)) {
+    stack_word by_name[] = {bpf_get_socket_cookie(call), pair(dialled.ip[3], dialled.port)};
+    if (lookup(&udp_peers, by_name)) bpf_map_delete_elem(&udp_peers, (const void*)by_name);
+    return 1;
+  }
+  const struct mesh_address* to = udp_target(&dialled);
+  if (!to || !to->ip || !in_this_network(call) || rule_of_caller().capture != CAPTURE_ALWAYS) return 1;
+  stack_word peer[] = {bpf_get_socket_cookie(call), pair(to->ip, to->port)};
+  stack_word original = pair(dialled.ip[3], dialled.port);
+  bpf_map_update_elem(&udp_peers, (const void*)peer, (const void*)&original, BPF_ANY);
+  call->user_ip4 = to->ip;
+  call->user_port = to->port;
+  return 1;
+}
+
+// What an unconnected socket dialled, if `ip` is where it was redirected.
+static __always_inline const struct mesh_address* sent_to(struct bpf_sock_addr* call, __u32 ip) {
+  stack_word peer[] = {bpf_get_socket_cookie(call), pair(ip, call->user_port)};
+  return lookup(&udp_peers, peer);
+}
+
+SEC("cgroup/recvmsg4")
+int recvmsg4(struct bpf_sock_addr* call) {
+  if (bpf_ntohl(call->user_ip4) >> 24 != 127) return 1;
+  const struct mesh_address* original = sent_to(call, call->user_ip4);
+  if (!original) return restore4(call);
+  call->user_ip4 = original->ip;
+  call->user_port = original->port;
+  return 1;
+}
+
+SEC("cgroup/recvmsg6")
+int recvmsg6(struct bpf_sock_addr* call) {
+  if (call->user_ip6[0] | call->user_ip6[1] | (call->user_ip6[2] ^ bpf_htonl(0xffff))) return 1;
+  if (bpf_ntohl(call->user_ip6[3]) >> 24 != 127) return 1;
+  const struct mesh_address* original = sent_to(call, call->user_ip6[3]);
+  if (!original) return restore6(call);
+  call->user_ip6[3] = original->ip;
+  call->user_port = original->port;
   return 1;
 }
 

@@ -31,6 +31,8 @@ struct Hook {
 };
 // What tells the dialled address comes first: nobody is led without it.
 constexpr Hook kHooks[] = {{"getpeername4"}, {"getpeername6"}, {"connect4"}, {"connect6"}};
+// Released helpers do not attach these, so counts() does not require them.
+constexpr Hook kNewerHooks[] = {{"recvmsg4"}, {"recvmsg6"}, {"sendmsg4"}, {"getsockname4"}, {"getsockname6"}};
 
 std::string link_name(const Hook& hook) { return fmt::format("link_{}", hook.name); }
 
@@ -90,13 +92,15 @@ Trouble CapturePrograms::put(const Rules& rules, const std::string& cgroup_root)
   BpfObject object;
   if (Trouble failed = load_over_pins("the capture programs", compiled_for_this_kernel(), folder_, object); failed.any()) return failed;
   if (Trouble failed = rules.all_addresses ? make_equal(pin("addresses"), rules.addresses) : put_all(pin("addresses"), rules.addresses); failed.any()) return failed;
+  if (Trouble failed = rules.all_addresses ? put_captured_hosts(folder_, rules.hosts) : Trouble(); failed.any()) return failed;
   if (Trouble failed = EgressGuard(bpf_folder_).put(rules.egress); failed.any()) return failed;
   // The programs of releases up to 0.3.0 read a smaller map. Its successor must be full before it takes over.
   const std::string released_groups = pin("groups");
   if (::access(released_groups.c_str(), F_OK) == 0)
     if (Trouble failed = put_callers(rules.callers); failed.any()) return failed;
-  for (const Hook& hook : kHooks)
-    if (Trouble failed = attach(object.get(), hook, pin(link_name(hook)), root.get()); failed.any()) return failed;
+  for (const auto hooks : {std::span<const Hook>(kNewerHooks), std::span<const Hook>(kHooks)})
+    for (const Hook& hook : hooks)
+      if (Trouble failed = attach(object.get(), hook, pin(link_name(hook)), root.get()); failed.any()) return failed;
   ::unlink(released_groups.c_str());
   if (Trouble failed = set_network(object.get()); failed.any()) return failed;
   return put_callers(rules.callers);

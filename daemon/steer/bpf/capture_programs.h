@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "daemon/steer/bpf/capture_hosts.h"
 #include "daemon/steer/capture_list.h"
 #include "daemon/steer/trouble.h"
 #include "net/address.h"
@@ -20,6 +21,7 @@ namespace mesh::steer {
 // Keys and values as capture.bpf.c has them.
 struct DialledAddress {
   static constexpr std::uint32_t kCaptureOnly = 1U << 16;  // in `port`: egress policies do not allow the address
+  static constexpr std::uint32_t kUdp = 1U << 17;          // likewise: it is a UDP port
 
   std::array<std::uint32_t, 4> ip{};
   std::uint32_t port = 0;
@@ -60,6 +62,7 @@ class CapturePrograms {
     std::vector<EgressPolicy> egress{};
     KnownAddresses addresses{};
     bool all_addresses = false;  // else those in the kernel stay, too
+    CapturedHosts hosts{};       // with all_addresses
   };
   // Fills the maps, then attaches the programs to the folder at the root of the control groups, or replaces those there.
   // REQUIRES that the folder above bpf_folder exists.

@@ -42,7 +42,12 @@ static __always_inline int is_internal(const volatile struct bpf_sk_lookup* pack
 
 SEC("sk_lookup")
 int steer_netns(struct bpf_sk_lookup* packet) {
-  if (packet->protocol != IPPROTO_TCP) return SK_PASS;
+  if (packet->protocol != IPPROTO_TCP) {
+    // UDP is not carried from here. A local listener might forward it to the same address again.
+    const __u32 to = bpf_ntohl(packet->local_ip4);  // 0 for IPv6
+    return (to & MESH_NETMASK) != MESH_NETWORK || (to == MESH_DNS && packet->local_port == 53) ? SK_PASS
+                                                                                               : SK_DROP;
+  }
   if (!is_internal(packet)) {
     if (!lookup32(&open_ports, 0)) return SK_PASS;
     return lookup32(&open_ports, packet->local_port) ? SK_PASS : SK_DROP;

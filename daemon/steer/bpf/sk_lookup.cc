@@ -184,6 +184,15 @@ Trouble SkLookup::admit_placeholders() const {
   return put_all(pin("client_routes"), std::map<std::uint32_t, std::uint32_t>{{0, 1}});
 }
 
+Trouble SkLookup::put_udp_sink(int socket) const {
+  return put_all(pin("udp_sink"), std::map<std::uint32_t, std::uint64_t>{{0, static_cast<std::uint64_t>(socket)}});
+}
+
+std::uint64_t SkLookup::refused_datagrams() const {
+  const UniqueFd map(bpf_obj_get(pin("udp_refused").c_str()));
+  return map ? sum_of_cells(map.get(), 0) : 0;
+}
+
 Status SkLookup::remove() {
   if (const auto link = pinned_link(link_pin()))
     if (link->namespace_inode != 0 && bpf_link_detach(link->fd.get()) != 0) return io_error("detaching the program", errno);

@@ -33,6 +33,10 @@ class SkLookup {
   [[nodiscard]] Trouble put(const Sockets& sockets);
   // Lets connections from the placeholders of client_route.h pass the exposure guard. REQUIRES their routes.
   [[nodiscard]] Trouble admit_placeholders() const;
+  // Directs UDP for mesh addresses to this socket until it closes. REQUIRES that the program is loaded.
+  [[nodiscard]] Trouble put_udp_sink(int socket) const;
+  // Datagrams for mesh addresses that found no sink.
+  [[nodiscard]] std::uint64_t refused_datagrams() const;
   // Detaches at once, wherever the program is attached, and removes the folder. Fine if there is nothing.
   [[nodiscard]] Status remove();
   // Denied: the folder may not be read by this user.

@@ -7,6 +7,7 @@
 #include <bpf/bpf_endian.h>
 #include <bpf/bpf_helpers.h>
 
+#include "daemon/steer/bpf/guard.bpf.h"
 #include "daemon/steer/bpf/stack.bpf.h"
 
 #define MESH_NETWORK 0x7f800000u  // 127.128.0.0
@@ -30,6 +31,21 @@ struct {
   __type(value, __u64);
 } sockets SEC(".maps");
 
+// The socket whose filter queues datagrams for the agent (senders.bpf.c).
+struct {
+  __uint(type, BPF_MAP_TYPE_SOCKMAP);
+  __uint(max_entries, 1);
+  __type(key, __u32);
+  __type(value, __u64);
+} udp_sink SEC(".maps");
+
+struct {
+  __uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+  __uint(max_entries, 1);
+  __type(key, __u32);
+  __type(value, __u64);
+} udp_refused SEC(".maps");
+
 // First slot << 32 | number of listeners: one number, so that a reader never sees half of a change.
 struct {
   __uint(type, BPF_MAP_TYPE_ARRAY);
@@ -45,30 +61,8 @@ struct {
   __type(value, __u64);
 } counters SEC(".maps");
 
-// The same numbers stand in exposure_guard.cc.
-#define GUARD_ENTRIES_MAX 32768
-#define GUARD_OVERRIDES_MAX 256
-#define OUTSIDERS_MAX 1024
-enum guard_rule { GUARD_REFUSE = 1, GUARD_COUNT, GUARD_PASS };
-
-struct caller {
-  __u32 port;   // that is dialled
-  __u32 ip[4];  // network order; IPv4 as ::ffff:a.b.c.d
-};
-
-struct guarded {
-  __u32 bits;  // that count: the port's 32, and those of the callers' network
-  struct caller caller;
-};
-
-// The longest match decides: a rule for the port, and longer ones for who may dial it all the same.
-struct {
-  __uint(type, BPF_MAP_TYPE_LPM_TRIE);
-  __uint(max_entries, GUARD_ENTRIES_MAX);
-  __uint(map_flags, BPF_F_NO_PREALLOC);
-  __type(key, struct guarded);
-  __type(value, __u32);
-} guards SEC(".maps");
+#define GUARD_OVERRIDES_MAX 256  // as in agent/capture/registered.h
+#define UDP_REPLY_NANOSECONDS (120 * 1000000000ull)
 
 // By port and local address: the number that replaces the port in `guards`. Its rules are never stricter than the port's.
 struct {
@@ -77,14 +71,6 @@ struct {
   __type(key, struct caller);
   __type(value, __u32);
 } guard_overrides SEC(".maps");
-
-// Connections by port and source. The one seen least lately makes room.
-struct {
-  __uint(type, BPF_MAP_TYPE_LRU_HASH);
-  __uint(max_entries, OUTSIDERS_MAX);
-  __type(key, struct caller);
-  __type(value, __u64);
-} outsiders SEC(".maps");
 
 // Not 0 once the placeholders of client.bpf.c have local routes. No other host can connect from them then.
 struct {
@@ -114,7 +100,7 @@ static __always_inline __u32 listener_slot(const struct bpf_sk_lookup* packet) {
 // Who dials an address from that very address, or from loopback, is of this host. No address at all: no packet, but a program of
 // this host that asks the kernel who listens (sock_diag).
 static __always_inline int caller_of(const struct bpf_sk_lookup* packet, struct caller* caller) {
-  caller->port = packet->local_port;
+  caller->port = packet->local_port | (packet->protocol == IPPROTO_UDP ? GUARD_UDP : 0);
   if (packet->family == FAMILY_IPV4) {
     caller->ip[0] = caller->ip[1] = 0;
     caller->ip[2] = bpf_htonl(0xffff);
@@ -153,25 +139,64 @@ static __always_inline int is_agent_for_client(const struct caller* from) {
   return routed && *routed;
 }
 
+// Whether the port has recently sent to the datagram's source (guard.bpf.c).
+static __always_inline int is_udp_reply(const struct bpf_sk_lookup* packet, const stack_word* from, __u32 rule) {
+  const volatile struct bpf_sk_lookup* fields = packet;
+  stack_word peer[] = {0, pair(bpf_htonl(0xffff), fields->local_ip4), from[0], from[1],
+                       pair(fields->local_port << 16 | bpf_ntohs(fields->remote_port), rule)};
+  if (fields->family != FAMILY_IPV4) {
+    peer[0] = pair(fields->local_ip6[0], fields->local_ip6[1]);
+    peer[1] = pair(fields->local_ip6[2], fields->local_ip6[3]);
+  }
+  const __u64* sent = lookup(&udp_peers, peer);
+  if (!sent) return 0;
+  stack_word at = *sent;
+  return bpf_ktime_get_ns() - at < UDP_REPLY_NANOSECONDS;
+}
+
 static __always_inline int guard(const struct bpf_sk_lookup* packet) {
-  if (packet->protocol != IPPROTO_TCP) return SK_PASS;
   struct caller from;
   if (!caller_of(packet, &from) || is_agent_for_client(&from)) return SK_PASS;
   stack_word guarded[] = {pair(8 * sizeof from, from.port), pair(from.ip[0], from.ip[1]),
                           pair(from.ip[2], from.ip[3])};
-  const __u32* rule = lookup(&guards, guarded);
-  if (!rule || *rule == GUARD_PASS) return SK_PASS;
-  stack_word verdict = *rule;
   stack_word caller[] = {pair(from.port, from.ip[0]), pair(from.ip[1], from.ip[2]), pair(from.ip[3], 0)};
-  const __u32* number = override_of(packet);
-  if (number) {
-    guarded[0] = pair(8 * sizeof from, *number);
-    const __u32* milder = lookup(&guards, guarded);
-    if (milder) verdict = *milder;
+  const int udp = packet->protocol == IPPROTO_UDP;
+  const __u32* rule = lookup(&guards, guarded);
+  stack_word verdict = rule ? *rule : GUARD_PASS;
+  if (verdict != GUARD_PASS && udp) {
+    if (is_udp_reply(packet, &guarded[1], verdict)) return SK_PASS;
+  } else if (verdict != GUARD_PASS) {
+    const __u32* number = override_of(packet);
+    if (number) {
+      guarded[0] = pair(8 * sizeof from, *number);
+      const __u32* milder = lookup(&guards, guarded);
+      if (milder) verdict = *milder;
+    }
+  }
+  if (!udp && verdict != GUARD_REFUSE) {
+    volatile __u64* arrival = lookup32(&arrivals, 0);
+    if (arrival) {
+      arrival[0] = caller[0];
+      arrival[1] = caller[1];
+      arrival[2] = caller[2] | pair(0, verdict == GUARD_COUNT);
+    }
   }
   if (verdict == GUARD_PASS) return SK_PASS;
   increment(&outsiders, caller);
   return verdict == GUARD_COUNT ? SK_PASS : SK_DROP;
+}
+
+// Never passes a datagram to a local listener, which might forward it to the same address again.
+static __always_inline int steer_datagram(struct bpf_sk_lookup* packet) {
+  struct bpf_sock* sink = lookup32(&udp_sink, 0);
+  if (sink) {
+    const long failure = bpf_sk_assign(packet, sink, BPF_SK_LOOKUP_F_REPLACE | BPF_SK_LOOKUP_F_NO_REUSEPORT);
+    bpf_sk_release(sink);
+    if (!failure) return SK_PASS;
+  }
+  __u64* refused = lookup32(&udp_refused, 0);
+  if (refused) ++*refused;
+  return SK_DROP;
 }
 
 SEC("sk_lookup")
@@ -183,7 +208,7 @@ int steer(struct bpf_sk_lookup* packet) {
   __u32 slot;
   if (packet->protocol == IPPROTO_TCP) slot = dns ? SLOT_DNS_TCP : listener_slot(packet);
   else if (dns) slot = SLOT_DNS_UDP;
-  else return SK_PASS;
+  else return steer_datagram(packet);
 
   struct bpf_sock* socket = lookup32(&sockets, slot);
   if (!socket) {

@@ -69,6 +69,7 @@ Status SteerClient::send() {
   message.dns_tcp = sockets_->dns_tcp.has_value();
   message.egress = true;
   message.client_addresses = requests_client_table_;
+  message.senders = static_cast<bool>(options_.on_senders);
   message.ipv6_port = sockets_->ipv6_port;
   std::vector<int> descriptors = sockets_->listeners;
   if (sockets_->dns_udp) descriptors.push_back(*sockets_->dns_udp);
@@ -115,6 +116,11 @@ void SteerClient::on_answer(steer::Answer answer) {
     if (!sent && answer.client_failure.empty()) answer.client_failure = "the running version of meshd-steer does not support it";
     if (!answer.client_failure.empty() && answer.client_failure != state_.answer.client_failure)
       LOG_WARN("applications cannot see the addresses of their clients", {"cause", answer.client_failure});
+  }
+  if (options_.on_senders) {
+    const auto first = received.end() - (answer.senders && received.size() >= steer::kSenderDescriptors ? steer::kSenderDescriptors : 0);
+    options_.on_senders({std::make_move_iterator(first), std::make_move_iterator(received.end())});
+    received.erase(first, received.end());
   }
   if (answer.mode == steer::Mode::SkLookup && answer.fault == steer::Fault::None && answer.client_failure.empty()) timer_->stop();
   else timer_->start_after(kSteerAgainAfter);

@@ -47,12 +47,15 @@ class SteerClient {
   using OnDnsAnswers = UniqueFunction<void(UniqueFd raw)>;
   // What egress policies of this host did.
   using OnEgress = UniqueFunction<void(const steer::EgressReport& report)>;
+  // By steer::SenderDescriptor, after each response; empty if the helper sent none.
+  using OnSenders = UniqueFunction<void(std::vector<UniqueFd> descriptors)>;
 
   struct Options {
     std::string socket_path;  // RUN_DIR/steer.sock
     OnChange on_change{};
     OnDnsAnswers on_dns_answers{};
     OnEgress on_egress{};
+    OnSenders on_senders{};  // without it, they are not requested
   };
 
   SteerClient(net::Loop& loop, Options options);

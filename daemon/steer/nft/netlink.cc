@@ -13,7 +13,7 @@
 
 namespace mesh::steer {
 
-int netlink_request(int protocol, std::span<const std::byte> message) {
+int netlink_request(int protocol, std::span<const std::byte> message, std::span<std::byte> into) {
   struct {
     nlmsghdr header;
     nlmsgerr result;
@@ -21,6 +21,7 @@ int netlink_request(int protocol, std::span<const std::byte> message) {
   const UniqueFd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, protocol));
   // The kernel queues its response before send() returns.
   if (!kernel || ::send(kernel.get(), message.data(), message.size(), 0) < 0 ||
+      (!into.empty() && ::recv(kernel.get(), into.data(), into.size(), MSG_PEEK) < 0) ||
       ::recv(kernel.get(), &response, sizeof response, 0) < 0)
     return errno;
   return response.header.nlmsg_type == NLMSG_ERROR ? -response.result.error : 0;

@@ -9,8 +9,9 @@
 
 namespace mesh::steer {
 
-// Sends one message. Returns 0 or an errno, and discards any other response.
-[[nodiscard]] int netlink_request(int protocol, std::span<const std::byte> message);
+// Sends one message. Returns 0 or an errno, and copies the start of the response to `into`.
+[[nodiscard]] int netlink_request(int protocol, std::span<const std::byte> message,
+                                  std::span<std::byte> into = {});
 
 // Reports that another program changed the firewall or the host's addresses.
 class NetlinkWatch {

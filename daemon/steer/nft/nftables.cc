@@ -1,5 +1,6 @@
 #include "daemon/steer/nft/nftables.h"
 
+#include <endian.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <spawn.h>
@@ -15,6 +16,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstring>
 
 #include <fmt/format.h>
 
@@ -98,6 +100,7 @@ Status apply_rules(std::string (*rules)(const RedirectPorts&, ChangedPorts), con
 std::string nft_rules(const RedirectPorts& ports, ChangedPorts changed) {
   // A table must exist to be deleted: made first, in the same transaction.
   std::string out = fmt::format("table ip {0}\ndelete table ip {0}\ntable ip {0} {{\n", kNftTable);
+  out += "  counter refused_udp {\n  }\n";
   out += "  chain to_agent {\n    type nat hook output priority -100;\n";
   if (ports.dns_udp) out += fmt::format("    ip daddr 127.128.0.53 udp dport 53 dnat to 127.0.0.1:{}\n", *ports.dns_udp);
   if (ports.dns_tcp) out += fmt::format("    ip daddr 127.128.0.53 tcp dport 53 dnat to 127.0.0.1:{}\n", *ports.dns_tcp);
@@ -109,7 +112,8 @@ std::string nft_rules(const RedirectPorts& ports, ChangedPorts changed) {
   if (ports.dns_udp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 udp sport {}", *ports.dns_udp));
   if (ports.dns_tcp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 tcp sport {}", *ports.dns_tcp));
   out += "    ip daddr 127.128.0.0/10 ip protocol tcp reject with tcp reset\n";
-  out += "    ip daddr 127.128.0.53 udp dport 53 reject\n  }\n";
+  out += "    ip daddr 127.128.0.53 udp dport 53 reject\n";
+  out += "    ip daddr 127.128.0.0/10 ip protocol udp counter name refused_udp reject\n  }\n";
   if (!ports.listeners.empty())
     out += source_port_chains(fmt::format("ip daddr 127.0.0.1 tcp dport {{ {} }}", fmt::join(ports.listeners, ", ")), changed);
   return out + "}\n";
@@ -182,6 +186,36 @@ bool nft_has_table(std::string_view table) {
   request.header.nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE;
   request.header.nlmsg_flags = NLM_F_REQUEST;
   return netlink_request(NETLINK_NETFILTER, std::as_bytes(std::span(&request, 1)).first(request.header.nlmsg_len)) == 0;
+}
+
+std::uint64_t nft_refused_datagrams() {
+  struct {
+    nlmsghdr header;
+    nfgenmsg family;
+    nlattr table_attribute;
+    std::array<char, 12> table;
+    nlattr name_attribute;
+    std::array<char, 12> name;
+    nlattr type_attribute;
+    std::uint32_t type;
+  } request{{sizeof request, NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETOBJ, NLM_F_REQUEST, 0, 0}, {NFPROTO_IPV4, 0, 0},
+            {16, NFTA_OBJ_TABLE}, {"meshd_steer"}, {16, NFTA_OBJ_NAME}, {"refused_udp"}, {8, NFTA_OBJ_TYPE}, htonl(NFT_OBJECT_COUNTER)};
+  std::array<std::byte, 256> response{};
+  if (netlink_request(NETLINK_NETFILTER, std::as_bytes(std::span(&request, 1)), response) != 0) return 0;
+  bool in_data = false;
+  nlattr attribute{};
+  std::uint64_t packets = 0;
+  for (std::size_t at = sizeof(nlmsghdr) + sizeof(nfgenmsg); at + sizeof attribute + sizeof packets <= response.size();) {
+    std::memcpy(&attribute, &response[at], sizeof attribute);
+    std::memcpy(&packets, &response[at + sizeof attribute], sizeof packets);
+    const int type = attribute.nla_type & NLA_TYPE_MASK;
+    if (attribute.nla_len < sizeof attribute) break;
+    if (in_data && type == NFTA_COUNTER_PACKETS) return be64toh(packets);
+    const bool enters = !in_data && type == NFTA_OBJ_DATA;
+    at += enters ? sizeof attribute : static_cast<std::size_t>(NLA_ALIGN(attribute.nla_len));
+    in_data = in_data || enters;
+  }
+  return 0;
 }
 
 Status nft_delete_table(std::string_view table) {

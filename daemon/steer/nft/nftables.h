@@ -37,6 +37,8 @@ enum class ChangedPorts : std::uint8_t { Tell, Refuse };
 // Both tables. Fine if there is none, and if there is no nft program.
 [[nodiscard]] Status nft_remove();
 [[nodiscard]] bool nft_present();
+// Datagrams for mesh addresses since the last nft_apply(); 0 if the counter cannot be read.
+[[nodiscard]] std::uint64_t nft_refused_datagrams();
 
 // `table` includes the family, ip or inet, as in "inet meshd_capture".
 [[nodiscard]] bool nft_has_table(std::string_view table);

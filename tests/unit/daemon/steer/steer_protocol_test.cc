@@ -91,7 +91,7 @@ TEST_CASE("a frame of another version, kind or size and one with too many listen
 
 TEST_CASE("long texts of an answer are cut so that its frame keeps the limit") {
   Answer answer;
-  answer.message = answer.hint = answer.version = std::string(100'000, 'x');
+  answer.message = answer.hint = answer.version = answer.client_failure = answer.senders_failure = std::string(100'000, 'x');
   Bytes frame = frame_of(answer);
   EXPECT_LE(frame.size(), kFrameHeadBytes + kAnswerBytesMax);
   const auto taken = take_answer(frame);
