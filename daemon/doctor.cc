@@ -8,6 +8,7 @@
 #include "agent/dns/locate.h"
 #include "daemon/agent_services.h"
 #include "model/catalog/address_index.h"
+#include "model/service/udp_ports.h"
 #include "net/host/own_address.h"
 #include "net/socket/client_address.h"
 
@@ -71,7 +72,7 @@ void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
   }
 }
 
-std::string why_unguarded(const SteeringService& service, std::uint16_t port, model::Exposure exposure) {
+std::string why_unguarded(const SteeringService& service, std::uint32_t port, model::Exposure exposure) {
   if (exposure == model::Exposure::Open) return "";
   const steer::GuardReport& guard = service.egress().guard;
   if (!guard.failure.empty()) return guard.failure;
@@ -108,6 +109,12 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
     if (service.in_allocation() || !dialled(from.config, service.instance)) continue;
     const auto found = from.view.local.found_addresses()->find(id);
     const auto foreign = found == from.view.local.found_addresses()->end() ? std::set<net::Address>() : found->second.foreign;
+    std::vector<std::uint32_t> other_keys(service.ranges.empty() ? 0 : 1, agent::kProcessGuardKey);
+    for (const model::UdpPort& port : model::udp_ports_of(service.instance)) other_keys.push_back(port.port | agent::kUdpGuard);
+    for (const std::uint32_t key : other_keys)
+      if (std::string why = why_unguarded(*from.mesh->steering(), key, service.instance.exposure); !why.empty())
+        to.exposures.push_back({.id = id, .where = {*own, static_cast<std::uint16_t>(key)}, .exposure = service.instance.exposure, .unguarded = std::move(why),
+                                .ports = key == agent::kProcessGuardKey ? "its port ranges" : fmt::format("UDP port {}", key - agent::kUdpGuard)});
     const auto declared = net::IpAddress::parse(service.instance.address);
     for (const model::ServicePort& port : service.instance.ports) {
       if (port.port == 0) continue;

@@ -301,7 +301,8 @@ void RuleFinder::find_own_ports(Round& round, const std::vector<ServiceProcess>&
 void RuleFinder::find_ranges(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found) {
   const auto before = std::exchange(listener_inodes_, std::nullopt);
   if (std::ranges::all_of(services, [](const ServiceProcess& service) { return service.ranges.empty(); })) return;
-  const auto sockets = round.host.listeners().value_or(std::vector<net::SocketEntry>());
+  auto listed = round.host.listeners();
+  const auto sockets = listed.ok() ? std::move(*listed) : std::vector<net::SocketEntry>();
   listener_inodes_.emplace();
   for (const net::SocketEntry& socket : sockets) listener_inodes_->insert(socket.facts.inode);
   for (const ServiceProcess& service : services) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "model/service/udp_ports.h"
 
 namespace mesh::agent {
 
@@ -24,15 +25,20 @@ std::vector<net::IpNetwork> common_networks(const std::vector<net::IpNetwork>& l
   return out;
 }
 
-void tighten_guard(GuardedPort& guard, const model::ServiceInstance& instance) {
+template <class Guard>
+void tighten_guard(Guard& guard, const model::ServiceInstance& instance) {
   if (instance.exposure < guard.exposure) return;
   guard.exceptions = instance.exposure > guard.exposure ? exceptions_of(instance) : common_networks(guard.exceptions, exceptions_of(instance));
   guard.exposure = instance.exposure;
 }
 
-std::set<net::Address> spared_addresses(const model::ServiceDefinition& service, const AddressesByInstance& found) {
+FoundAddresses found_for(const model::ServiceDefinition& service, const AddressesByInstance& found) {
   const auto own = found.find(service.id.empty() ? service.name : service.id);
-  return service.exposure_scope == model::ExposureScope::Service && own != found.end() ? own->second.foreign : std::set<net::Address>();
+  return own != found.end() ? own->second : FoundAddresses();
+}
+
+std::set<net::Address> spared_addresses(const model::ServiceDefinition& service, const AddressesByInstance& found) {
+  return service.exposure_scope == model::ExposureScope::Service ? found_for(service, found).foreign : std::set<net::Address>();
 }
 
 }  // namespace
@@ -42,22 +48,46 @@ std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinitio
   for (const model::ServiceDefinition& service : services)
     for (const net::Address& at : spared_addresses(service, found))
       if (service.exposure != model::Exposure::Open && overrides.size() < kGuardOverridesMax) overrides[at] = {.port = at.port, .address = at.ip};
-  std::map<std::uint16_t, GuardedPort> ports;
+  std::map<std::uint32_t, GuardedPort> ports;
+  std::map<std::uint32_t, GuardedPort> listeners;
+  const auto tighten = [](auto& guards, const GuardedPort& port, const model::ServiceInstance& instance) {
+    if (port.port != 0) tighten_guard(guards.try_emplace(port.key(), port).first->second, instance);
+  };
   for (const model::ServiceDefinition& service : services) {
     if (service.exposure == model::Exposure::Open) continue;
     const model::ServiceInstance instance = model::instance_of(service, model::NodeId());
+    for (const model::UdpPort& port : model::udp_ports_of(instance)) tighten(ports, {.port = port.port, .udp = true}, instance);
+    if (service.exposure_scope == model::ExposureScope::Host)
+      for (const std::uint16_t port : found_for(service, found).range_listeners) tighten(listeners, {.port = port}, instance);
     const std::set<net::Address> spared = spared_addresses(service, found);
     for (const model::ServicePort& port : instance.ports) {
-      ports[port.port].port = port.port;
-      tighten_guard(ports[port.port], instance);
+      tighten(ports, {.port = port.port}, instance);
       for (auto& [at, guard] : overrides)
         if (at.port == port.port && !spared.contains(at)) tighten_guard(guard, instance);
     }
   }
+  for (const auto& listener : listeners)
+    if (ports.size() < kGuardedPortsMax) ports.insert(listener);
   std::vector<GuardedPort> out;
-  for (auto& [number, port] : ports)
-    if (number != 0) out.push_back(std::move(port));
+  for (auto& [key, port] : ports) out.push_back(std::move(port));
   for (auto& [at, guard] : overrides) out.push_back(std::move(guard));
+  return out;
+}
+
+std::vector<GuardedProcess> guarded_processes(const std::vector<model::ServiceDefinition>& services) {
+  std::vector<GuardedProcess> out;
+  for (const model::ServiceDefinition& service : services) {
+    model::PortRanges ranges = model::port_ranges_of(service);
+    if (ranges.empty() || service.exposure == model::Exposure::Open) continue;
+    const model::ServiceInstance instance = model::instance_of(service, model::NodeId());
+    model::ProcessMatch process = *instance.process;
+    if (process.cgroup.starts_with('/')) process.cgroup.erase(0, 1);
+    const auto known = std::ranges::find(out, process, &GuardedProcess::process);
+    GuardedProcess& guard = known != out.end() ? *known : out.emplace_back(GuardedProcess{.process = process});
+    ranges.insert(ranges.end(), guard.ranges.begin(), guard.ranges.end());
+    guard.ranges = model::merged(std::move(ranges));
+    tighten_guard(guard, instance);
+  }
   return out;
 }
 

@@ -15,7 +15,11 @@ namespace mesh::agent {
 //
 // The ports are followed by overrides, for the foreign addresses of services with ExposureScope::Service. Every other
 // address stays guarded, also one that the host gets later.
+// The lasting listeners in a service's port ranges are guarded as ports too, because only that resets a connection.
 [[nodiscard]] std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services,
                                                      const AddressesByInstance& found = {});
+
+// For the services with port ranges that are not open. Those with the same process rule share a guard.
+[[nodiscard]] std::vector<GuardedProcess> guarded_processes(const std::vector<model::ServiceDefinition>& services);
 
 }  // namespace mesh::agent

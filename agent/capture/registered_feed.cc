@@ -8,6 +8,7 @@
 
 #include "agent/capture/address_claims.h"
 #include "agent/proxy/balancing/instance_route.h"
+#include "base/hash.h"
 #include "model/routing/route_chain.h"
 
 namespace mesh::agent {
@@ -18,6 +19,7 @@ bool RegisteredFeed::update(const model::Catalog& catalog) {
     for (const auto& [ip, claims] : claims_) stale_.insert(ip);
     claims_.clear();
     targets_.clear();
+    ranges_changed_ = !std::exchange(ranges_, {}).empty();
   }
   update_names(catalog);
   update_settings(catalog);
@@ -32,6 +34,10 @@ bool RegisteredFeed::update(const model::Catalog& catalog) {
     changed = changed || imported != *table.imported;
     table.imported = std::make_shared<const proxy::RegisteredAddresses>(std::move(imported));
   }
+  if (std::exchange(ranges_changed_, false)) {
+    table.ranges = std::make_shared<const proxy::RangeTable>(range_table());
+    changed = true;
+  }
   if (changed) table_ = std::make_shared<const proxy::RegisteredTable>(std::move(table));
   return changed;
 }
@@ -43,6 +49,46 @@ std::vector<RegisteredAddress> RegisteredFeed::addresses() const {
   all.resize(std::min(all.size(), kRegisteredMax));
   imported_.add_to(all);
   return all;
+}
+
+RangesByHost RegisteredFeed::ranges() const {
+  RangesByHost out;
+  for (const proxy::RegisteredRange& range : table_->ranges->all) out[range.ip].ports.push_back(range.ports);
+  for (const auto& [number, ip] : table_->ranges->hosts)
+    out[ip] = {number, model::merged(std::move(out[ip].ports))};
+  return out;
+}
+
+// A host's number is a hash, so that it stays the same while meshd-steer has an older table.
+proxy::RangeTable RegisteredFeed::range_table() const {
+  proxy::RegisteredRanges all;
+  for (const auto& [node, ranges] : ranges_) all.insert(all.end(), ranges.begin(), ranges.end());
+  std::ranges::stable_sort(all, {}, &proxy::RegisteredRange::ip);
+  proxy::RangeTable table;
+  for (proxy::RegisteredRange& range : all) {
+    const bool is_new_host = table.all.empty() || table.all.back().ip != range.ip;
+    if (table.all.size() == kRegisteredMax || (is_new_host && table.hosts.size() == kRangeHostsMax)) break;
+    if (is_new_host) {
+      auto number = static_cast<std::uint16_t>(xxh3_64(range.ip.to_string()));
+      while (!table.hosts.emplace(number, range.ip).second) ++number;
+    }
+    table.all.push_back(std::move(range));
+  }
+  return table;
+}
+
+void RegisteredFeed::update_ranges(const std::string& node_id, const model::NodeAddresses& node) {
+  proxy::RegisteredRanges ranges;
+  for (const model::InstanceAddress& range : node.ranges) {
+    const auto ip = net::IpAddress::parse(range.address);
+    if (ip.ok() && is_capturable(*ip) && range.port != 0 && range.port <= range.last_port &&
+        model::is_mesh_name(range.service))
+      ranges.push_back(
+          {*ip, {range.port, range.last_port}, range.service, model::instance_hash(node_id, range.instance)});
+  }
+  const auto before = ranges_.extract(node_id);
+  if (before.empty() ? !ranges.empty() : before.mapped() != ranges) ranges_changed_ = true;
+  if (!ranges.empty()) ranges_.emplace(node_id, std::move(ranges));
 }
 
 void RegisteredFeed::Target::resolve(const model::Catalog& catalog, const std::string& service) {
@@ -57,8 +103,12 @@ void RegisteredFeed::Target::resolve(const model::Catalog& catalog, const std::s
 }
 
 bool RegisteredFeed::Claim::operator<(const Claim& other) const {
-  return std::tie(address, secondary, foreign, target->first, balanced) <
-         std::tie(other.address, other.secondary, other.foreign, other.target->first, other.balanced);
+  const auto key = [](const Claim& claim) {
+    return std::tuple_cat(std::tuple(claim.address, claim.udp_mesh_port != 0),
+                          std::tie(claim.secondary, claim.foreign, claim.target->first, claim.balanced,
+                                   claim.udp_mesh_port));
+  };
+  return key(*this) < key(other);
 }
 
 void RegisteredFeed::update_names(const model::Catalog& catalog) {
@@ -88,7 +138,9 @@ void RegisteredFeed::update_claims(const model::Catalog& catalog) {
     std::vector<Claim> before;
     std::vector<Claim> after;
     append_claims(catalog, model::addresses_on(previous_, node), before);
-    append_claims(catalog, model::addresses_on(catalog, node), after);
+    const model::NodeAddresses addresses = model::addresses_on(catalog, node);
+    append_claims(catalog, addresses, after);
+    update_ranges(node, addresses);
     std::sort(before.begin(), before.end());
     std::sort(after.begin(), after.end());
     std::vector<Claim> added;
@@ -126,10 +178,11 @@ void RegisteredFeed::append_claims(const model::Catalog& catalog, const model::N
     if (!ip.ok() || !is_capturable(*ip)) return;
     const auto [target, is_new] = targets_.try_emplace({port.service, port.port_name});
     if (is_new) target->second.resolve(catalog, port.service);
-    out.push_back({{*ip, port.port}, !port.address.empty(), target, secondary, !port.dialed_directly});
+    out.push_back({{*ip, port.port}, !port.address.empty(), target, secondary, !port.dialed_directly, port.mesh_port});
   };
   for (const model::InstanceAddress& port : node.ports) append(port, false);
   for (const model::InstanceAddress& port : node.secondary) append(port, true);
+  for (const model::InstanceAddress& port : node.udp) append(port, false);
 }
 
 // Returns whether the table changed.
@@ -138,9 +191,12 @@ bool RegisteredFeed::settle(const net::IpAddress& ip, proxy::RegisteredTable& ta
   const auto claims = claims_.find(ip);
   for (const Claim& claim : claims == claims_.end() ? std::span<const Claim>() : std::span<const Claim>(claims->second)) {
     const auto& [key, target] = *claim.target;
-    if (target.name == nullptr || (!settled.empty() && settled.back().address == claim.address)) continue;
+    const bool udp = claim.udp_mesh_port != 0;
+    if (target.name == nullptr || (!settled.empty() && settled.back().address == claim.address && settled.back().udp == udp)) continue;
     if (target.direct || !claim.balanced)
-      settled.push_back({claim.address, proxy::direct_capture_address(target.mesh, claim.address), claim.secondary});
+      settled.push_back({claim.address, proxy::direct_capture_address(target.mesh, claim.address), claim.secondary, udp});
+    else if (udp)
+      settled.push_back({claim.address, {target.mesh, claim.udp_mesh_port}, false, true});
     else if (const std::uint16_t port = mesh_port_of(*target.name, key.second, claim.address.port); port != 0)
       settled.push_back({claim.address, {target.mesh, port}});
   }

@@ -29,6 +29,7 @@ class RegisteredFeed {
   // Whether addresses() changed. A partial catalog must hold Topic::addresses().
   bool update(const model::Catalog& catalog);
   [[nodiscard]] std::vector<RegisteredAddress> addresses() const;  // in order; linear
+  [[nodiscard]] RangesByHost ranges() const;
   [[nodiscard]] std::size_t local_count() const { return local_count_; }
   // For the proxy. It also has the addresses beyond kRegisteredMax, which are never redirected.
   [[nodiscard]] const std::shared_ptr<const proxy::RegisteredTable>& shared() const { return table_; }
@@ -49,6 +50,7 @@ class RegisteredFeed {
     Targets::iterator target;
     bool secondary = false;
     bool balanced = true;  // unless a config entry has DialedDirectly
+    std::uint16_t udp_mesh_port = 0;  // 0: TCP
 
     bool operator<(const Claim& other) const;  // by address, then precedence
   };
@@ -56,6 +58,8 @@ class RegisteredFeed {
   void update_names(const model::Catalog& catalog);
   void update_settings(const model::Catalog& catalog);
   void update_claims(const model::Catalog& catalog);
+  void update_ranges(const std::string& node_id, const model::NodeAddresses& node);
+  [[nodiscard]] proxy::RangeTable range_table() const;
   void append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out);
   void add_claim(const Claim& claim);
   void remove_claim(const Claim& claim);
@@ -67,6 +71,8 @@ class RegisteredFeed {
   std::map<net::IpAddress, std::vector<Claim>> claims_;  // each list is sorted
   std::set<net::IpAddress> stale_;                       // during update(): their entries in table_ may be out of date
   std::size_t local_count_ = 0;
+  std::map<std::string, proxy::RegisteredRanges> ranges_;  // by node; most have none
+  bool ranges_changed_ = false;
   std::shared_ptr<const proxy::RegisteredTable> table_ = std::make_shared<const proxy::RegisteredTable>();
 };
 

@@ -57,7 +57,8 @@ void RegisteredWriter::update(const agent::AgentView& view) {
 
 void RegisteredWriter::write() {
   agent::Registered registered{.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
-                               .addresses_known = addresses_known_, .mesh_destinations_only = mesh_destinations_only_};
+                               .addresses_known = addresses_known_, .mesh_destinations_only = mesh_destinations_only_,
+                               .ranges = feed_.ranges(), .processes = agent::guarded_processes(guarded_)};
   addresses_.set(static_cast<double>(registered.addresses.size()));
   // Whoever runs meshd-steer reads it; the catalog is no secret on this host.
   auto job = [path = path_, registered = std::move(registered)] { return write_file_atomic(path, agent::to_text(registered), {.mode = 0644}); };

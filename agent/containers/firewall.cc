@@ -12,7 +12,7 @@ constexpr int kForeignProbeTtl = 1;
 constexpr std::string_view kSyn = "tcp flags & (syn | ack) == syn";
 
 // Only a SYN is redirected, so that connections that are older than the rules continue.
-std::string capture_chain(const Firewall& firewall) {
+std::string capture_chain(const Firewall& firewall, const RangesByHost& ranges) {
   std::string out = "chain capture {\ntype nat hook output priority -101;\n";
   const auto redirect = [&out](const std::string& match) {
     out += fmt::format("{} {} dnat ip to 127.128.0.53:1\n", match, kSyn);
@@ -26,6 +26,10 @@ std::string capture_chain(const Firewall& firewall) {
   out += "oif lo return\n";
   if (firewall.scheduled) redirect(fmt::format("ip daddr . tcp dport @{}", kFrontendSet));
   if (firewall.capture) redirect(fmt::format("ip daddr . tcp dport @{}", kRegisteredSet));
+  for (const auto& [ip, host] : ranges)
+    if (firewall.capture && ip.is_v4()) redirect(nft_range_match(ip, host.ports));
+  if (firewall.scheduled)
+    redirect(fmt::format("ip daddr @{} ip daddr . tcp dport != @{}", kPodSet, kPodOpenPortSet));
   return out + "}\n";
 }
 
@@ -41,8 +45,9 @@ std::string inbound_chain(const Firewall& firewall, const std::optional<net::IpA
 
 }  // namespace
 
-std::string workload_chains(const Firewall& firewall, const std::optional<net::IpAddress>& host) {
-  return (firewall.capture || firewall.scheduled ? capture_chain(firewall) : "") +
+std::string workload_chains(const Firewall& firewall, const std::optional<net::IpAddress>& host,
+                            const RangesByHost& ranges) {
+  return (firewall.capture || firewall.scheduled ? capture_chain(firewall, ranges) : "") +
          (firewall.closed ? inbound_chain(firewall, host) : "");
 }
 

@@ -360,7 +360,8 @@ Result<bool> redirect_loopback(model::ServiceDefinition& service) {
   const model::ServiceDefinition original = service;
   const net::IpAddress alias = net::namespace_alias(service.id);
   MESH_TRY(loopback, names_loopback(service.address));
-  if (loopback && (service.port != 0 || !service.ports.empty())) service.address = alias.to_string();
+  if (loopback && (service.port != 0 || !service.ports.empty() || service.all_listeners))
+    service.address = alias.to_string();
   if (service.check) MESH_TRY_STATUS(redirect_check(*service.check, alias));
   for (model::CheckDefinition& check : service.checks) MESH_TRY_STATUS(redirect_check(check, alias));
   return service != original;

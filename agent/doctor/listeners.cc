@@ -7,11 +7,15 @@
 
 #include "agent/callers/kernel_cgroups.h"
 #include "agent/proxy/snapshot/socket_guard.h"
+#include "model/service/udp_ports.h"
 #include "net/host/own_address.h"
 #include "net/socket/unix_listener.h"
 
 namespace mesh::agent::doctor {
 namespace {
+
+// An unconnected UDP socket from this port up is almost always a client's.
+constexpr std::uint16_t kEphemeralPortMin = 32768;
 
 model::Finding unix_socket_finding(const LocalService& service, const proxy::ProxySnapshot& snapshot,
                                    proxy::SocketGuard& guard) {
@@ -43,28 +47,41 @@ std::string_view penalizing_server(const model::CheckDefinition& check) {
 }  // namespace
 
 Findings open_listener_findings(const LocalState& local, const proxy::ProcessRules& rules,
-                                const proxy::CgroupNow& cgroups, std::span<const net::SocketEntry> sockets) {
+                                const proxy::CgroupNow& cgroups, std::span<const net::SocketEntry> sockets,
+                                bool udp) {
   std::set<std::uint16_t> closed;
+  std::map<std::string, model::PortRanges> ranges;    // by closed service
   std::map<std::string, std::set<std::string>> open;  // by closed service
   for (const auto& [id, service] : local.services()) {
     if (service.instance.exposure != model::Exposure::Mesh) continue;
     open.try_emplace(model::fold_name(service.instance.name));
+    if (udp) {
+      for (const model::UdpPort& port : model::udp_ports_of(service.instance)) closed.insert(port.port);
+      continue;
+    }
     for (const model::ServicePort& port : service.instance.ports) closed.insert(port.port);
+    std::ranges::copy(service.ranges, std::back_inserter(ranges[model::fold_name(service.instance.name)]));
   }
   for (const net::SocketEntry& socket : sockets) {
     if (!socket.listening || socket.local.ip.is_loopback() || closed.contains(socket.local.port)) continue;
+    if (udp && socket.local.port >= kEphemeralPortMin) continue;
     const auto owner = rules.match({.uid = socket.facts.uid, .cgroup = socket.facts.cgroup_id}, cgroups);
     for (const std::string* service : {owner.service, owner.rival})
-      if (service != nullptr && open.contains(*service)) open[*service].insert(socket.local.to_string());
+      if (service != nullptr && open.contains(*service) &&
+          !model::in_ranges(ranges[*service], socket.local.port))
+        open[*service].insert(socket.local.to_string());
   }
   Findings out;
   for (const auto& [service, addresses] : open)
     if (!addresses.empty())
       out.push_back(warning(
           {"exposure", service},
-          fmt::format("its processes also listen on {}, where other hosts bypass the mesh and its intentions",
-                      fmt::join(addresses, ", ")),
-          "give each listener a fixed port and add it to ports in the definition, or bind it to 127.0.0.1"));
+          fmt::format(
+              "its processes also listen on {}{}, where other hosts bypass the mesh and its intentions",
+              udp ? "UDP " : "", fmt::join(addresses, ", ")),
+          udp ? "add each port to udp_ports in the definition, or bind it to 127.0.0.1"
+              : "set all_listeners: true in the definition, add each port to ports, or bind it to "
+                "127.0.0.1"));
   return out;
 }
 
@@ -87,11 +104,14 @@ Findings application_listener_findings(const LocalState& local, const proxy::Pro
           fmt::format("define the check in conf.d as `listener: \"{}\"`", check.definition.tcp)));
   if (!any_closed) return out;
   auto kernel = net::SocketOwner::open();
-  const auto sockets = kernel.ok() ? kernel->sockets() : kernel.error();
-  if (!sockets.ok())
-    out.push_back(model::not_checked("exposure", "this host", sockets.error()));
-  else
-    append(out, open_listener_findings(local, *snapshot.processes, KernelCgroups(), *sockets));
+  for (const bool udp : {false, true}) {
+    const auto sockets = !kernel.ok() ? kernel.error() : udp ? kernel->udp_sockets() : kernel->listeners();
+    if (!sockets.ok()) {
+      out.push_back(model::not_checked("exposure", "this host", sockets.error()));
+      break;
+    }
+    append(out, open_listener_findings(local, *snapshot.processes, KernelCgroups(), *sockets, udp));
+  }
   return out;
 }
 

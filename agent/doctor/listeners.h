@@ -14,7 +14,7 @@ namespace mesh::agent::doctor {
 // still reach. Pure.
 [[nodiscard]] Findings open_listener_findings(const LocalState& local, const proxy::ProcessRules& rules,
                                               const proxy::CgroupNow& cgroups,
-                                              std::span<const net::SocketEntry> sockets);
+                                              std::span<const net::SocketEntry> sockets, bool udp = false);
 
 // Those of this host, the Unix sockets that the agent cannot use, and TCP checks that the application
 // penalizes.

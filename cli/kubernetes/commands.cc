@@ -108,7 +108,8 @@ Status print_kubernetes_manifest(Invocation& run) {
                                       .services = run.flags("service"),
                                       .cni_config_dir = run.flag("cni-conf-dir", kCniConfigDir),
                                       .cni_program_dir = run.flag("cni-bin-dir", kCniProgramDir),
-                                      .preserve_client_ip = !run.has("no-preserve-client-ip")}));
+                                      .preserve_client_ip = !run.has("no-preserve-client-ip"),
+                                      .all_listeners = !run.has("no-all-listeners")}));
   run.show(JsonValue(JsonMembers{{"Manifest", JsonValue(text)}}), text);
   return {};
 }
@@ -160,7 +161,8 @@ std::vector<Command> kubernetes_commands() {
              .help = "the nodes' CNI configuration (default: /etc/cni/net.d)"},
             {.name = "cni-bin-dir", .value = "DIR", .help = "the nodes' CNI plugins (default: /opt/cni/bin)"},
             {.name = "no-preserve-client-ip",
-             .help = "pods see mesh clients at their own address, as in 0.3.0"}},
+             .help = "pods see mesh clients at their own address, as in 0.3.0"},
+            {.name = "no-all-listeners", .help = "only declared ports of pods are reachable, as in 0.3.0"}},
        .examples =
            {{"meshctl kubernetes manifest --image registry.example.com/meshd:1 --token-file join-token",
              "print YAML for 'kubectl apply'"}},

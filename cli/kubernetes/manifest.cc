@@ -198,6 +198,7 @@ Result<std::string> kubernetes_manifest(const ManifestOptions& options) {
   std::vector<std::string> arguments{"kubernetes", "--cni-conf-dir=" + options.cni_config_dir,
                                      "--cni-bin-dir=" + options.cni_program_dir};
   if (options.preserve_client_ip) arguments.emplace_back("--preserve-client-ip");
+  if (options.all_listeners) arguments.emplace_back("--all-listeners");
   for (const std::string& mapping : options.services) arguments.push_back("--service=" + mapping);
   const std::string config_dir = yaml_string(options.cni_config_dir);
   const std::string program_dir = yaml_string(options.cni_program_dir);

@@ -22,6 +22,7 @@ struct ManifestOptions {
   std::string cni_config_dir{kCniConfigDir};
   std::string cni_program_dir{kCniProgramDir};
   bool preserve_client_ip = true;
+  bool all_listeners = true;
 };
 
 // YAML for 'kubectl apply'. Error Invalid.

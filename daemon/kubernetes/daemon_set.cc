@@ -124,7 +124,7 @@ Result<Node::Options> node_options(const cli::Parsed& parsed, const model::Confi
               flag_of(parsed, "cni-bin-dir", cli::kCniProgramDir), state_dir},
       .pods = {state_dir, flag_of(parsed, "cni-cache-dir", "/var/lib/cni"), net::nameservers_of(resolv_conf),
                parsed.flags.contains("preserve-client-ip"), flag_of(parsed, "bpf-dir", "/host/bpf"),
-               flag_of(parsed, "cgroup-dir", "/host/cgroup")},
+               flag_of(parsed, "cgroup-dir", "/host/cgroup"), parsed.flags.contains("all-listeners")},
       .config = {}};
 }
 
@@ -149,6 +149,7 @@ cli::Command daemon_set_command() {
                  .value = "DIR",
                  .help = "the runtime's CNI cache (default: /var/lib/cni)"},
                 {.name = "preserve-client-ip", .help = "pods see the addresses of their clients by default"},
+                {.name = "all-listeners", .help = "mesh pods can call each other's undeclared ports"},
                 {.name = "bpf-dir", .value = "DIR", .help = "the node's /sys/fs/bpf (default: /host/bpf)"},
                 {.name = "cgroup-dir",
                  .value = "DIR",

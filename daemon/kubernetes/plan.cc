@@ -7,6 +7,7 @@
 
 #include "agent/containers/firewall.h"
 #include "agent/containers/labels.h"
+#include "agent/proxy/snapshot/snapshot.h"
 #include "net/address.h"
 
 namespace mesh::kubernetes {
@@ -196,15 +197,22 @@ std::optional<proxy::Frontend> service_frontend(const Service& service, const Se
 
 // For headless Services, and applications that advertise their own address.
 void add_pod_frontends(const PlannedPod& planned, proxy::FrontendTable& table) {
-  for (const model::ServicePort& port : planned.container.service.ports) {
-    const auto backend = planned.backend(port.port);
-    if (!backend || planned.pod.ip.empty() || !planned.protects(port.port)) continue;
-    const std::string address = fmt::format("{}:{}", planned.pod.ip, port.port);
+  const Container& container = planned.container;
+  if (planned.pod.ip.empty() || !planned.is_meshed() || !container.failure.empty()) return;
+  const auto add = [&](std::uint16_t port, std::string_view name, const ListOf<std::uint32_t>& open_ports) {
+    const std::string address = fmt::format("{}:{}", planned.pod.ip, port);
+    const model::ServiceDefinition& service = container.service;
     // The address of a pod that is being deleted may belong to another one already.
     if (!planned.pod.deleting || !table.by_address.contains(address))
       table.by_address[address] = {
-          .name = planned.container.name, .service = backend->service, .backends = {*backend}};
-  }
+          .name = container.name,
+          .service = service.name,
+          .backends = {{service.name, service.id, planned.pod.node, std::string(name)}},
+          .open_ports = open_ports};
+  };
+  for (const model::ServicePort& port : container.service.ports)
+    if (planned.protects(port.port)) add(port.port, port.name, {});
+  add(0, proxy::kAnyPort, container.firewall.open_ports);
 }
 
 // Copies the fields that a pod may choose, so any other field, including a future one, must have its default.

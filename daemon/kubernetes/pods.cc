@@ -49,6 +49,8 @@ void Pods::set_plan(Plan plan) {
   namespaces_ = std::move(plan.namespaces);
   opted_out_ = std::move(plan.opted_out);
   pods_ = std::move(plan.pods);
+  if (!options_.all_listeners)
+    std::erase_if(plan.frontends.by_address, [](const auto& entry) { return entry.first.ends_with(":0"); });
   if (frontends_ == nullptr || *frontends_ != plan.frontends)
     frontends_ = std::make_shared<const proxy::FrontendTable>(std::move(plan.frontends));
 }
@@ -109,6 +111,7 @@ void Pods::collect(netns::Inventory& inventory) {
     } else {
       container.service.netns = sandbox->second.netns;
       container.dial_address = sandbox->second.ip;
+      container.service.all_listeners = options_.all_listeners;
       container.service.meta[std::string(model::kPodIpMeta)] = sandbox->second.ip;
       container.network_resolvers = options_.resolvers;
     }

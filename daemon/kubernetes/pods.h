@@ -22,6 +22,7 @@ class Pods final : public netns::Runtime {
     bool preserve_client_ip = false;     // for pods without the annotation
     std::string bpf_dir{};               // the node's BPF file system
     std::string cgroup_dir{};            // and its control groups
+    bool all_listeners = false;          // mesh pods can call each other's undeclared ports
   };
 
   // Loads the stored sandboxes. `options` outlives this object.

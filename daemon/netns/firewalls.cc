@@ -31,8 +31,20 @@ void delete_table(std::string_view name) {
 
 }  // namespace
 
-void Firewalls::set_frontends(std::vector<net::Address> addresses) {
+void Firewalls::set_frontends(const proxy::FrontendTable& frontends) {
+  std::vector<net::Address> addresses;
+  std::vector<net::Address> pods;
+  std::vector<net::Address> open_ports;
+  for (const auto& [text, frontend] : frontends.by_address) {
+    const auto address = net::Address::parse(text);
+    if (!address.ok()) continue;
+    (address->port == 0 ? pods : addresses).push_back(*address);
+    for (const std::uint32_t port : frontend.open_ports)
+      open_ports.push_back({address->ip, static_cast<std::uint16_t>(port)});
+  }
   assign_addresses(frontends_, std::move(addresses));
+  assign_addresses(pods_, std::move(pods));
+  assign_addresses(pod_open_ports_, std::move(open_ports));
 }
 
 void Firewalls::apply(const std::vector<Container*>& containers, const std::vector<Outsider>& outsiders) {
@@ -109,8 +121,10 @@ void Firewalls::sync(Rules& rules, const Namespace& target, const Container& con
     assign_addresses(rules.resolvers, std::move(resolvers));
     sets[agent::containers::kResolverSet] = rules.resolvers;
     sets[agent::containers::kFrontendSet] = frontends_;
+    sets[agent::containers::kPodSet] = pods_;
+    sets[agent::containers::kPodOpenPortSet] = pod_open_ports_;
   }
-  sync(rules, target, agent::containers::workload_chains(firewall, rules.host_address), sets, check);
+  sync(rules, target, agent::containers::workload_chains(firewall, rules.host_address, ranges_), sets, check);
 }
 
 void Firewalls::sync(Rules& rules, const Namespace& target, const std::string& chains,
@@ -141,7 +155,9 @@ void Firewalls::read_registered() {
   if (!registered.ok()) LOG_WARN("cannot read the registered addresses", {"error", registered.error()});
   if (!registered.ok() || !registered->addresses_known) return;
   std::vector<net::Address> addresses;
-  for (const agent::RegisteredAddress& entry : registered->addresses) addresses.push_back(entry.address);
+  for (const agent::RegisteredAddress& entry : registered->addresses)
+    if (!entry.udp) addresses.push_back(entry.address);
+  ranges_ = registered->ranges;
   assign_addresses(registered_, std::move(addresses));
 }
 

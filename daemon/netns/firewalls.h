@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "agent/capture/registered.h"
+#include "agent/proxy/balancing/frontends.h"
 #include "daemon/netns/attachment.h"
 #include "daemon/netns/runtime.h"
 #include "daemon/steer/nft/nft_table.h"
@@ -22,7 +24,7 @@ class Firewalls {
 
   // The file in which the agent lists registered addresses.
   void set_registered_path(std::string path) { registered_path_ = std::move(path); }
-  void set_frontends(std::vector<net::Address> addresses);
+  void set_frontends(const proxy::FrontendTable& frontends);
   // While this is off, the workloads' queries go directly to their own name servers.
   void set_dns_redirect(bool enabled) { redirects_dns_ = enabled; }
 
@@ -60,6 +62,9 @@ class Firewalls {
   std::optional<Rules> host_;      // once there has been a probe port
   steer::AddressSet probes_ = steer::make_address_set({});
   steer::AddressSet frontends_ = probes_;
+  steer::AddressSet pods_ = steer::make_address_set({});
+  steer::AddressSet pod_open_ports_ = steer::make_address_set({});
+  agent::RangesByHost ranges_;
   steer::AddressSet registered_ = probes_;
   std::string registered_path_;
   std::filesystem::file_time_type registered_time_{};

@@ -166,10 +166,7 @@ void Helper::set_frontends(std::shared_ptr<const proxy::FrontendTable> frontends
   frontends_ = std::move(frontends);
   frontends_file_ = std::move(*file);
   frontends_id_ = ++context_.last_id;
-  std::vector<net::Address> addresses;
-  for (const auto& [text, frontend] : frontends_->by_address)
-    if (const auto address = net::Address::parse(text); address.ok()) addresses.push_back(*address);
-  firewalls_.set_frontends(std::move(addresses));
+  firewalls_.set_frontends(*frontends_);
 }
 
 // In order of precedence for a shared namespace: declarations, the oldest container, then sidecars.

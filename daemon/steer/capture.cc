@@ -63,21 +63,8 @@ std::string what_it_waits_for(const net::CgroupTree& tree, const CaptureTarget& 
   return target.kind == CaptureTarget::Kind::Unit ? "it does not run" : "there is no such control group";
 }
 
-// Where a unit, or what is missing of the path of a named control group, can appear.
-std::vector<std::string> places_of_new_groups(const net::CgroupTree& tree, const CaptureList& list) {
-  std::vector<std::string> found{tree.root()};
-  const auto add = [&](const net::Cgroup& group) { found.push_back(tree.root() + "/" + group.path); };
-  for (const net::Cgroup* group : tree.slices()) add(*group);
-  for (const CaptureTarget& target : list.all_targets()) {
-    if (target.kind != CaptureTarget::Kind::Cgroup) continue;
-    for (std::size_t slash = target.name.find('/'); slash != std::string::npos; slash = target.name.find('/', slash + 1))
-      if (const net::Cgroup* group = tree.find_path(target.name.substr(0, slash))) add(*group);
-  }
-  return found;
-}
-
-bool is_led(const agent::RegisteredAddress& one, const std::vector<net::IpNetwork>& exceptions) {
-  const auto holds = [&](const net::IpNetwork& network) { return network.holds(one.address.ip); };
+bool is_led(const net::IpAddress& ip, const std::vector<net::IpNetwork>& exceptions) {
+  const auto holds = [&](const net::IpNetwork& network) { return network.holds(ip); };
   return std::none_of(exceptions.begin(), exceptions.end(), holds);
 }
 
@@ -86,9 +73,15 @@ KnownAddresses known_addresses(const std::vector<agent::RegisteredAddress>& all,
   for (const agent::RegisteredAddress& one : all) {
     DialledAddress key = DialledAddress::of(one.address);
     if (one.secondary) key.port |= DialledAddress::kCaptureOnly;
-    out.emplace(key, is_led(one, exceptions) ? MeshTarget::of(one.mesh) : MeshTarget{});
+    if (one.udp) key.port |= DialledAddress::kUdp;
+    out.emplace(key, is_led(one.address.ip, exceptions) ? MeshTarget::of(one.mesh) : MeshTarget{});
   }
   return out;
+}
+
+agent::RangesByHost led_ranges(agent::RangesByHost ranges, const std::vector<net::IpNetwork>& exceptions) {
+  std::erase_if(ranges, [&](const auto& host) { return !is_led(host.first, exceptions); });
+  return ranges;
 }
 
 // Names are asked for wherever a program may go.
@@ -125,6 +118,27 @@ CaptureList with_implied_egress(CaptureList list, bool mesh_destinations_only) {
 }
 
 }  // namespace
+
+std::vector<std::string> places_of_new_groups(const net::CgroupTree& tree, const std::vector<CaptureTarget>& targets) {
+  std::vector<std::string> found{tree.root()};
+  const auto add = [&](const net::Cgroup& group) { found.push_back(tree.root() + "/" + group.path); };
+  for (const net::Cgroup* group : tree.slices()) add(*group);
+  for (const CaptureTarget& target : targets) {
+    if (target.kind != CaptureTarget::Kind::Cgroup) continue;
+    for (std::size_t slash = target.name.find('/'); slash != std::string::npos; slash = target.name.find('/', slash + 1))
+      if (const net::Cgroup* group = tree.find_path(target.name.substr(0, slash))) add(*group);
+  }
+  return found;
+}
+
+std::vector<CaptureTarget> guarded_groups(const std::vector<agent::GuardedProcess>& guards) {
+  std::vector<CaptureTarget> targets;
+  for (const agent::GuardedProcess& guard : guards) {
+    if (!guard.process.unit.empty()) targets.push_back({CaptureTarget::Kind::Unit, guard.process.unit});
+    if (!guard.process.cgroup.empty()) targets.push_back({CaptureTarget::Kind::Cgroup, guard.process.cgroup});
+  }
+  return targets;
+}
 
 Status Capture::on(const CaptureTarget& target, const std::vector<net::IpNetwork>& exceptions) {
   const std::string folder = folder_of(places_.list_path);
@@ -319,15 +333,19 @@ Status Capture::apply_nftables(const CaptureList& list, const std::optional<agen
   if (registered) {
     led.emplace();
     for (const agent::RegisteredAddress& one : registered->addresses)
-      if (is_led(one, list.exceptions)) led->push_back(one.address);
+      if (!one.udp && is_led(one.address.ip, list.exceptions)) led->push_back(one.address);
   }
   const net::CgroupTree tree = net::CgroupTree::read(places_.cgroup_root);
-  return nft_capture(find_callers(list, tree, Mode::Nftables), tree, led);
+  return nft_capture(find_callers(list, tree, Mode::Nftables), tree, led, registered ? led_ranges(registered->ranges, list.exceptions) : agent::RangesByHost());
 }
 
 Status Capture::apply_programs(const CaptureList& list, const std::optional<agent::Registered>& registered) {
   CapturePrograms::Rules rules{.egress = list.egress, .all_addresses = registered.has_value()};
   if (registered) rules.addresses = known_addresses(registered->addresses, list.exceptions);
+  if (registered && mode_ == Mode::SkLookup) {
+    rules.hosts = led_ranges(registered->ranges, list.exceptions);
+    for (const agent::RegisteredAddress& one : registered->addresses) rules.hosts.try_emplace(one.address.ip);
+  }
   if (!list.egress.empty()) add_dns_servers(rules.addresses);
   const net::CgroupTree tree = net::CgroupTree::read(places_.cgroup_root);
   rules.callers = find_callers(list, tree, Mode::SkLookup);
@@ -346,7 +364,7 @@ Status Capture::apply_programs(const CaptureList& list, const std::optional<agen
 
 Callers Capture::find_callers(const CaptureList& list, const net::CgroupTree& tree, Mode by) {
   Callers callers;
-  watched_groups_ = places_of_new_groups(tree, list);
+  watched_groups_ = places_of_new_groups(tree, list.all_targets());
   const auto add = [&](const CaptureTarget& target, auto say) {
     if (target.kind == CaptureTarget::Kind::User) {
       if (const auto user = users_.find(target.name); user != users_.end()) say(callers.users[user->second]);

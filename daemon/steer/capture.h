@@ -25,7 +25,15 @@ struct CapturePlaces {
   std::string list_path;    // /etc/meshd/capture
   std::string cgroup_root;  // version 2; empty: this host has none
   std::string state_folder;  // empty: nothing is saved for the next boot
+  bool guards_cgroups = true;  // whether the exposure guard may attach to cgroup_root
+
+  [[nodiscard]] std::string guard_root() const { return guards_cgroups ? cgroup_root : std::string(); }
 };
+
+// The folders in which a unit, or what is missing of the path of a named control group, can appear.
+[[nodiscard]] std::vector<std::string> places_of_new_groups(const net::CgroupTree& tree, const std::vector<CaptureTarget>& targets);
+// The units and control groups that the guards name.
+[[nodiscard]] std::vector<CaptureTarget> guarded_groups(const std::vector<agent::GuardedProcess>& guards);
 
 struct CaptureState {
   CaptureTarget target;

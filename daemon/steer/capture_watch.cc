@@ -80,7 +80,7 @@ void CaptureWatch::apply(Change change) {
   if (change == Change::None) return;
   do {
     if (change == Change::All || !failure_.empty()) apply_all();
-    else report(capture_->apply_callers());
+    else apply_groups();
     change = Change::Groups;
   } while (watch_groups());
   if (next_look_ == kNever || guarded_ != egress_.report().guard) next_look_ = MonoTime{};
@@ -95,15 +95,24 @@ bool CaptureWatch::look(MonoTime now) {
   return egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules(), capture_->has_captures());
 }
 
+void CaptureWatch::apply_groups() {
+  if (!processes_.empty() && !guard_.cgroups().put_owners(processes_).ok()) return apply_all();
+  if (capture_->has_rules()) report(capture_->apply_callers());
+}
+
 void CaptureWatch::apply_all() {
   auto registered = capture_->registered();
-  const Status guarded = registered ? guard_.put(registered->guards) : Status();
+  if (registered) processes_ = registered->processes;
+  const Status by_owner = registered ? guard_.put(processes_) : Status();
+  const Status by_port = registered ? guard_.put(registered->guards) : Status();
+  const Status& guarded = by_port.ok() ? by_owner : by_port;
   report(capture_->apply());
   next_retry_ = mono_now() + kEnforceRetryInterval;
   if (!registered) return;
   // Spares most hosts a disk write at each change of the catalog.
   if (!capture_->has_rules()) {
     registered->addresses.clear();
+    registered->ranges.clear();
     registered->addresses_known = false;
   }
   const Status saved = capture_->saved().save(*registered).context("while saving the rules for the next boot");
@@ -114,20 +123,30 @@ void CaptureWatch::report_guard(const std::vector<agent::GuardedPort>& ports, co
   guarded_.denied.clear();
   guarded_.counted.clear();
   for (const agent::GuardedPort& port : ports)
-    if (!port.address) (port.exposure == model::Exposure::Count ? guarded_.counted : guarded_.denied).push_back(port.port);
+    if (!port.address) (port.exposure == model::Exposure::Count ? guarded_.counted : guarded_.denied).push_back(port.key());
+  if (!processes_.empty()) guarded_.denied.push_back(agent::kProcessGuardKey);
   const std::string failure = status.ok() ? "" : status.error().message;
   if (failure == std::exchange(guarded_.failure, failure)) return;
   if (status.ok()) LOG_INFO("`exposure` is enforced again");
   else LOG_ERROR("cannot enforce `exposure`", {"ports", fmt::format("{}", fmt::join(guarded_.denied, " "))}, {"cause", failure});
 }
 
+std::vector<std::string> CaptureWatch::watched_groups() const {
+  std::vector<std::string> folders = capture_->watched_groups();
+  const std::vector<CaptureTarget> guarded = guarded_groups(processes_);
+  if (const std::string root = capture_->places().guard_root(); !guarded.empty() && !root.empty())
+    std::ranges::move(places_of_new_groups(net::CgroupTree::read(root), guarded), std::back_inserter(folders));
+  return folders;
+}
+
 bool CaptureWatch::watch_groups() {
-  if (capture_->watched_groups().empty()) {
+  const std::vector<std::string> folders = watched_groups();
+  if (folders.empty()) {
     for (const int watch : groups_) inotify_rm_watch(inotify_.get(), watch);
     return false;
   }
   bool fresh = false;
-  for (const std::string& folder : capture_->watched_groups()) {
+  for (const std::string& folder : folders) {
     const int watch = inotify_add_watch(inotify_.get(), folder.c_str(), IN_CREATE | IN_ONLYDIR);
     if (watch >= 0) fresh = groups_.insert(watch).second || fresh;
   }

@@ -43,13 +43,15 @@ class CaptureWatch {
  private:
   enum class Change : std::uint8_t { None, Groups, All };
   CaptureWatch(Capture& capture, UniqueFd inotify)
-      : capture_(&capture), guard_(capture.places().bpf_folder), egress_(capture.places().bpf_folder), inotify_(std::move(inotify)) {}
+      : capture_(&capture), guard_(capture.places().bpf_folder, capture.places().guard_root()), egress_(capture.places().bpf_folder), inotify_(std::move(inotify)) {}
   [[nodiscard]] Change read_changes();
   void apply(Change change);
   // False: all were watched before.
   bool watch_groups();
   void report(const Status& status);
   void apply_all();
+  void apply_groups();
+  [[nodiscard]] std::vector<std::string> watched_groups() const;
   void report_guard(const std::vector<agent::GuardedPort>& ports, const Status& status);
   [[nodiscard]] bool failing() const { return !failure_.empty() || !guarded_.failure.empty(); }
 
@@ -62,6 +64,7 @@ class CaptureWatch {
   std::set<int> groups_;  // watches of control groups
   std::string failure_;   // as logged; empty: in force
   GuardReport guarded_;
+  std::vector<agent::GuardedProcess> processes_;  // that are guarded
   MonoTime next_retry_{};
 };
 

@@ -42,6 +42,7 @@ std::optional<agent::Registered> SavedState::registered(const std::string& run_f
   if (!current) return saved;
   if (saved) {
     current->addresses = std::move(saved->addresses);
+    current->ranges = std::move(saved->ranges);
     current->addresses_known = saved->addresses_known;
     current->mesh_destinations_only = current->mesh_destinations_only || saved->mesh_destinations_only;
   }

@@ -9,6 +9,7 @@
 #include "base/os/file.h"
 #include "base/text/unit_name.h"
 #include "cli/program.h"
+#include "daemon/steer/bpf/cgroup_guard.h"
 
 namespace mesh::steer {
 
@@ -29,8 +30,11 @@ std::string service_of(const CaptureTarget& target) {
   return exempt || name.size() > kLongestName ? "" : name;
 }
 
-std::set<std::string> listed_services(const CaptureList& list) {
+std::set<std::string> listed_services(const Capture& capture, const CaptureList& list) {
   std::set<std::string> services;
+  if (const auto registered = capture.registered())
+    for (const CaptureTarget& target : guarded_groups(registered->processes))
+      services.insert(service_of(target));
   for (const CaptureTarget& target : list.all_targets()) services.insert(service_of(target));
   services.erase("");
   return services;
@@ -62,7 +66,7 @@ Status generate_unit_hooks(const Capture& capture, const std::string& folder) {
   std::error_code failure;
   const std::string self = fs::read_symlink("/proc/self/exe", failure);
   if (failure) return io_error("/proc/self/exe", failure.value());
-  for (const std::string& service : listed_services(*list))
+  for (const std::string& service : listed_services(capture, *list))
     MESH_TRY_STATUS(
         write_drop_in(folder, service, fmt::format("[Service]\nExecCondition=+{} enforce %n\n", self)));
   return {};
@@ -79,7 +83,7 @@ Status refresh_unit_hooks(const Capture& capture) {
       hooked.insert(unit);
   }
   MESH_TRY(list, capture.effective_list());
-  if (hooked == listed_services(list)) return {};
+  if (hooked == listed_services(capture, list)) return {};
   const auto reloaded = cli::run_program("/bin/systemctl", {"daemon-reload"});
   if (reloaded.ok() && reloaded->exit_status == 0) return {};
   return error(Code::Io,
@@ -90,6 +94,10 @@ Status refresh_unit_hooks(const Capture& capture) {
 Status enforce_for_unit(Capture& capture, const std::string& unit) {
   // Rules cover the host's network namespace only. Applying them from here would move them to this one.
   if (has_private_network()) return {};
+  // If this fails, the helper reports it, and still closes the unit's lasting listeners.
+  if (const auto registered = capture.registered(); registered && !registered->processes.empty())
+    (void)CgroupGuard(capture.places().bpf_folder, capture.places().guard_root())
+        .put_owners(registered->processes);
   const Status applied = capture.apply();
   if (applied.ok()) return {};
   MESH_TRY(list, capture.effective_list());

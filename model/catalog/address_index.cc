@@ -1,7 +1,11 @@
 #include "model/catalog/address_index.h"
 
+#include <set>
+
 #include "model/names.h"
+#include "model/service/port_ranges.h"
 #include "model/service/sidecar.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::model {
 
@@ -43,6 +47,22 @@ std::vector<InstanceAddress> secondary_addresses(const ServiceInstance& instance
   return out;
 }
 
+// Only at addresses that its host has, because a range claims far more than a port.
+static void add_port_ranges(const ServiceInstance& instance, bool at_node_address, NodeAddresses& out) {
+  const PortRanges ranges = reported_ranges(instance);
+  if (ranges.empty()) return;
+  std::set<std::string> addresses;
+  if (at_node_address) addresses.insert(out.address);
+  for (const InstanceAddress& one : secondary_addresses(instance)) addresses.insert(one.address);
+  for (const std::string& address : addresses)
+    for (const PortRange& range : ranges)
+      out.ranges.push_back({.service = fold_name(instance.name),
+                            .address = address,
+                            .port = range.first,
+                            .last_port = range.last,
+                            .instance = instance.id});
+}
+
 NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
   if (catalog.is_partial()) {
     const PackedAddresses* row = catalog.address_rows().find(node_id);
@@ -52,7 +72,7 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
   }
   const Node* node = catalog.node(node_id);
   if (node == nullptr) return {};
-  NodeAddresses out{node->address, {}, {}};
+  NodeAddresses out{.address = node->address};
   for (const ServiceInstance* instance : catalog.instances_on(node_id)) {
     std::string address = reachable_address(*node, *instance);
     // These keep the address spelled out, so that they yield to the application that has the host's port.
@@ -64,6 +84,9 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
     for (const ServicePort& port : instance->ports)
       out.ports.push_back({fold_name(instance->name), address, port.port, port.name, direct});
     for (InstanceAddress& one : secondary_addresses(*instance)) out.secondary.push_back(std::move(one));
+    for (const UdpPort& port : udp_ports_of(*instance))
+      out.udp.push_back({fold_name(instance->name), address, port.port, {}, direct, port.mesh_port});
+    add_port_ranges(*instance, address.empty(), out);
   }
   return out;
 }

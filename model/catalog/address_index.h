@@ -5,20 +5,25 @@
 
 namespace mesh::model {
 
-#define MESH_INSTANCE_ADDRESS_FIELDS(F)                            \
-  F(1, std::string, service, "Service", "lower case")              \
-  F(2, std::string, address, "Address", "empty: that of the node") \
-  F(3, std::uint16_t, port, "Port", "")                            \
-  F(4, std::string, port_name, "PortName", "")                     \
-  F(5, bool, dialed_directly, "DialedDirectly", "by the instance's definition", kOmitEmpty)
+#define MESH_INSTANCE_ADDRESS_FIELDS(F)                                                     \
+  F(1, std::string, service, "Service", "lower case")                                       \
+  F(2, std::string, address, "Address", "empty: that of the node")                          \
+  F(3, std::uint16_t, port, "Port", "")                                                     \
+  F(4, std::string, port_name, "PortName", "")                                              \
+  F(5, bool, dialed_directly, "DialedDirectly", "by the instance's definition", kOmitEmpty) \
+  F(6, std::uint16_t, mesh_port, "MeshPort", "of a UDP port", kOmitEmpty)                   \
+  F(7, std::uint16_t, last_port, "LastPort", "of a range", kOmitEmpty)                      \
+  F(8, std::string, instance, "Instance", "the ID of a range's instance", kOmitEmpty)
 struct InstanceAddress {
   MESH_MESSAGE(InstanceAddress, MESH_INSTANCE_ADDRESS_FIELDS)
 };
 
-#define MESH_NODE_ADDRESSES_FIELDS(F)                                      \
-  F(1, std::string, address, "Address", "of the node")                     \
-  F(2, ListOf<InstanceAddress>, ports, "Ports", "in order of instance ID") \
-  F(3, ListOf<InstanceAddress>, secondary, "Secondary", "released agents skip these", kOmitEmpty)
+#define MESH_NODE_ADDRESSES_FIELDS(F)                                                             \
+  F(1, std::string, address, "Address", "of the node")                                            \
+  F(2, ListOf<InstanceAddress>, ports, "Ports", "in order of instance ID")                        \
+  F(3, ListOf<InstanceAddress>, secondary, "Secondary", "released agents skip these", kOmitEmpty) \
+  F(4, ListOf<InstanceAddress>, udp, "UDP", "released agents skip these", kOmitEmpty)             \
+  F(5, ListOf<InstanceAddress>, ranges, "Ranges", "released agents skip these", kOmitEmpty)
 struct NodeAddresses {
   MESH_MESSAGE(NodeAddresses, MESH_NODE_ADDRESSES_FIELDS)
 };

@@ -10,5 +10,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (!taken.ok()) return 0;
   const auto back = mesh::agent::parse_registered(to_text(*taken));
   CHECK(back.ok() && back->addresses == taken->addresses && back->guards == taken->guards && back->agent_cgroup == taken->agent_cgroup, "own text refused");
+  CHECK(back->ranges == taken->ranges && back->processes == taken->processes);
   return 0;
 }

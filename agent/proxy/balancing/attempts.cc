@@ -35,6 +35,10 @@ bool Attempts::next_usable(EndpointSelector& selector, const Asked& asked, MonoT
     if (lacks_link(selector, asked)) continue;
     for (const Affinity& earlier : asked.affinities)
       if (earlier.among == candidates_ && tried_.empty() && !has_chosen()) chosen_ = candidates_->choose_again(earlier.id, now);
+    if (candidates_ != nullptr && asked.preferred != model::kAnyInstance) {
+      chosen_ = candidates_->choose_pinned(asked.preferred, tried_, now);
+      if (has_chosen() && (!endpoint().usable() || chosen_.use.ejected())) chosen_ = {};
+    }
     if (candidates_ != nullptr && pinned_) chosen_ = candidates_->choose_pinned(asked.pinned, tried_, now);
     else if (candidates_ != nullptr && !has_chosen()) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
     if (has_chosen()) return true;
@@ -93,7 +97,7 @@ void Attempts::find_candidates(EndpointSelector& selector, const Asked& asked, M
   const std::string& pool = subset.empty() ? service(asked.service).text() : subset;
   port_ = asked.port;
   candidates_ = selector.candidates(asked, pool, port_, now);
-  if (candidates_ != nullptr || service(asked.service) == asked.service) return;
+  if (candidates_ != nullptr || service(asked.service) == asked.service || port_ == kAnyPort) return;
   port_.clear();  // another service names its ports otherwise: its main one
   candidates_ = selector.candidates(asked, pool, port_, now);
 }

@@ -20,9 +20,9 @@ std::pair<BackendRank, model::InstanceHash> rank_backend(const ProxySnapshot& sn
                                                          model::InstanceHash current) {
   if (!is_loaded(snapshot, backend.service)) return {BackendRank::Healthy, model::kAnyInstance};
   if (const auto service = find_endpoints(snapshot, backend.service)) {
-    const auto port = service->ports.find(backend.port);
-    if (port == service->ports.end()) return {BackendRank::Missing, model::kAnyInstance};
-    for (const MeshEndpoint& endpoint : port->second) {
+    const auto* endpoints = service->at_port(backend.port);
+    if (endpoints == nullptr) return {BackendRank::Missing, model::kAnyInstance};
+    for (const MeshEndpoint& endpoint : *endpoints) {
       // Another cluster may have an instance with the same ID.
       if (endpoint.instance_id != backend.instance ||
           !model::same_name(node_name(snapshot, endpoint.node_id.text()), backend.node))
@@ -49,8 +49,10 @@ std::string_view current_instance_id(const ProxySnapshot& snapshot, const Backen
 
 const Frontend* find_frontend(const ProxySnapshot& snapshot, const net::Address& dialed) {
   if (snapshot.frontends == nullptr) return nullptr;
-  const auto found = snapshot.frontends->by_address.find(dialed.to_string());
-  return found == snapshot.frontends->by_address.end() ? nullptr : &found->second;
+  const MapOf<Frontend>& all = snapshot.frontends->by_address;
+  auto found = all.find(dialed.to_string());
+  if (found == all.end()) found = all.find(net::Address{dialed.ip, 0}.to_string());
+  return found == all.end() ? nullptr : &found->second;
 }
 
 std::uint64_t backend_seed(const Frontend& frontend, const net::IpAddress& client, Rng& rng) {

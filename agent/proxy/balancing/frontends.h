@@ -25,17 +25,19 @@ struct Backend {
   MESH_MESSAGE(Backend, MESH_BACKEND_FIELDS)
 };
 
-#define MESH_FRONTEND_FIELDS(F)                                                          \
-  F(1, std::string, name, "Name", "for messages")                                        \
-  F(2, std::string, service, "Service", "to which a call counts if there is no backend") \
-  F(3, ListOf<Backend>, backends, "Backends", "those that may receive new connections")  \
-  F(4, bool, sticky, "Sticky", "a client keeps its backend across connections")          \
-  F(5, bool, routed, "Routed", "calls go to a backend's service, which selects the instance")
+#define MESH_FRONTEND_FIELDS(F)                                                               \
+  F(1, std::string, name, "Name", "for messages")                                             \
+  F(2, std::string, service, "Service", "to which a call counts if there is no backend")      \
+  F(3, ListOf<Backend>, backends, "Backends", "those that may receive new connections")       \
+  F(4, bool, sticky, "Sticky", "a client keeps its backend across connections")               \
+  F(5, bool, routed, "Routed", "calls go to a backend's service, which selects the instance") \
+  F(6, ListOf<std::uint32_t>, open_ports, "OpenPorts", "with port 0: the ports that are dialed directly")
 struct Frontend {
   MESH_MESSAGE(Frontend, MESH_FRONTEND_FIELDS)
 };
 
-#define MESH_FRONTEND_TABLE_FIELDS(F) F(1, MapOf<Frontend>, by_address, "ByAddress", "IP:PORT")
+#define MESH_FRONTEND_TABLE_FIELDS(F) \
+  F(1, MapOf<Frontend>, by_address, "ByAddress", "IP:PORT; port 0 stands for a pod's other ports")
 struct FrontendTable {
   MESH_MESSAGE(FrontendTable, MESH_FRONTEND_TABLE_FIELDS)
 };

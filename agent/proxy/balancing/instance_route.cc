@@ -45,7 +45,7 @@ std::optional<InstanceRoute> named_route(const ServiceEndpoints& service, const 
     if (endpoint->port == dialed.port) return InstanceRoute{*owner, port};
     if (by_mesh_port != nullptr && by_mesh_port->port == port) route = InstanceRoute{*owner, port};
   }
-  return route;
+  return route || !service.has_port_ranges ? route : InstanceRoute{*owner, std::string(kAnyPort)};
 }
 
 }  // namespace

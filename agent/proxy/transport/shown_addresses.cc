@@ -11,7 +11,17 @@ namespace {
 
 constexpr Duration kHostAddressesAgeMax = seconds(1);
 
-// Sorted. Listing them takes as long as several connections. After a failure, the previous list stays.
+// The node's address, or another of this host if the client has the other family.
+net::IpAddress server_address_for(const net::IpAddress& client, const net::IpAddress& node) {
+  if (client.is_v4() == node.is_v4()) return node;
+  for (const net::IpAddress& own : recent_host_addresses())
+    if (own.is_v4() == client.is_v4() && !own.is_loopback() && !own.is_link_local()) return own;
+  return node;
+}
+
+}  // namespace
+
+// Listing them takes as long as several connections. After a failure, the previous list stays.
 const std::vector<net::IpAddress>& recent_host_addresses() {
   thread_local std::vector<net::IpAddress> addresses;
   thread_local MonoTime expires{};
@@ -25,16 +35,6 @@ const std::vector<net::IpAddress>& recent_host_addresses() {
   std::ranges::sort(addresses);
   return addresses;
 }
-
-// The node's address, or another of this host if the client has the other family.
-net::IpAddress server_address_for(const net::IpAddress& client, const net::IpAddress& node) {
-  if (client.is_v4() == node.is_v4()) return node;
-  for (const net::IpAddress& own : recent_host_addresses())
-    if (own.is_v4() == client.is_v4() && !own.is_loopback() && !own.is_link_local()) return own;
-  return node;
-}
-
-}  // namespace
 
 bool is_plausible_client(const net::IpAddress& ip) {
   return !ip.is_loopback() && !ip.is_any() && !ip.is_multicast() && !net::is_synthetic_client(ip);
@@ -58,14 +58,19 @@ std::optional<net::ShownAddresses> shown_addresses(const ClientIpSetting& settin
   return shown;
 }
 
-bool has_ipv6_twin(std::uint16_t port) {
+std::optional<net::SocketFacts> local_listener_at(const net::Address& where) {
   thread_local Result<net::SocketOwner> kernel = net::SocketOwner::open();
   if (!kernel.ok()) kernel = net::SocketOwner::open();
-  if (!kernel.ok()) return false;
-  const auto ipv6 = kernel->listener_at({net::ipv6_loopback(), port});
-  if (!ipv6.ok()) return false;
-  const auto ipv4 = kernel->listener_at({net::IpAddress::loopback(), port});
-  return ipv4.ok() && ipv4->inode != ipv6->inode && ipv4->uid && ipv4->uid == ipv6->uid &&
+  if (!kernel.ok()) return std::nullopt;
+  const auto socket = kernel->listener_at(where);
+  return socket.ok() ? std::optional(*socket) : std::nullopt;
+}
+
+bool has_ipv6_twin(std::uint16_t port) {
+  const auto ipv6 = local_listener_at({net::ipv6_loopback(), port});
+  if (!ipv6) return false;
+  const auto ipv4 = local_listener_at({net::IpAddress::loopback(), port});
+  return ipv4 && ipv4->inode != ipv6->inode && ipv4->uid && ipv4->uid == ipv6->uid &&
          ipv4->cgroup_id == ipv6->cgroup_id;
 }
 

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "agent/proxy/snapshot/snapshot.h"
+#include "net/host/socket_owner.h"
 #include "net/socket/client_address.h"
 
 namespace mesh::proxy {
@@ -23,6 +24,8 @@ struct ClientIp {
 
 // Whether a client can have this address: it is not loopback, unspecified, multicast or synthetic.
 [[nodiscard]] bool is_plausible_client(const net::IpAddress& ip);
+// Sorted, and up to a second old. The next call on this thread may change the list.
+[[nodiscard]] const std::vector<net::IpAddress>& recent_host_addresses();
 // Whether an interface of this host has the address. The result may be a second old.
 [[nodiscard]] bool is_host_address(const net::IpAddress& ip);
 
@@ -31,6 +34,8 @@ struct ClientIp {
                                                                  const net::IpAddress& to,
                                                                  const ClientIp& client);
 
+// The socket that would accept a connection to this address of the host.
+[[nodiscard]] std::optional<net::SocketFacts> local_listener_at(const net::Address& where);
 // Whether the user who listens on 127.0.0.1 has a separate listener for IPv6, to which ::1 leads.
 [[nodiscard]] bool has_ipv6_twin(std::uint16_t port);
 

@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/bpf/bpf_map.h"
-#include "daemon/steer/network_key.h"
+#include "daemon/steer/bpf/guard_rules.h"
 #include "daemon/steer/nft/nft_exposure.h"
 #include "daemon/steer/nft/nftables.h"
 #include "daemon/steer/bpf/sk_lookup.h"
@@ -22,13 +22,12 @@ struct Caller {
   std::array<std::uint8_t, 16> ip{};
   friend auto operator<=>(const Caller&, const Caller&) = default;
 };
-enum class Rule : std::uint32_t { Refuse = 1, Count, Pass };
 
 }  // namespace
 
 Status ExposureGuard::put(const std::vector<agent::GuardedPort>& ports) {
-  const Status bpf = put_map(ports);
   const Status nft = in_nftables_ == ports ? Status() : nft_guard(ports);
+  const Status bpf = put_map(ports, nft.ok());
   const bool failed_before = std::exchange(nftables_failed_, !nft.ok());
   if (nft.ok()) {
     in_nftables_ = ports;
@@ -45,21 +44,32 @@ bool ExposureGuard::lost_rules() {
   return true;
 }
 
-Status ExposureGuard::put_map(const std::vector<agent::GuardedPort>& ports) const {
-  if (const auto program = SkLookup(bpf_folder_).status(); !program.ok() || !program->attached)
-    return error(Code::Precondition, "the sk_lookup program is not attached");
-  std::map<NetworkKey, Rule> rules;
+Status ExposureGuard::put(const std::vector<agent::GuardedProcess>& processes) const {
+  Status status = processes.empty() ? Status() : check_program();
+  if (status.ok()) status = cgroups_.put(processes);
+  return std::move(status).context("while closing new listeners in port ranges");
+}
+
+Status ExposureGuard::check_program() const {
+  const auto program = SkLookup(bpf_folder_).status();
+  return program.ok() && program->attached ? Status() : error(Code::Precondition, "the sk_lookup program is not attached");
+}
+
+Status ExposureGuard::put_map(const std::vector<agent::GuardedPort>& ports, bool has_nftables) const {
+  MESH_TRY_STATUS(check_program());
+  // If this layer cannot recognize UDP replies, it leaves UDP to the other one.
+  const bool guards_udp = cgroups_.track_udp(std::ranges::any_of(ports, &agent::GuardedPort::udp)).ok() || !has_nftables;
+  GuardRules rules;
   std::map<Caller, std::uint32_t> overrides;
   for (const agent::GuardedPort& port : ports) {
-    std::uint32_t owner = port.port;
+    if (port.udp && !guards_udp) continue;
+    std::uint32_t owner = port.key();
     if (port.address) {  // a hash, so that an update does not move the rules of other addresses
       owner |= static_cast<std::uint32_t>(1 + (xxh3_64(port.address->to_string()) % 0xffff)) << 16;
-      while (rules.contains({.owner = owner}) || owner == port.port) owner += 1U << 16;
+      while (rules.contains({.owner = owner}) || owner < 2 * agent::kUdpGuard) owner += 1U << 16;
       overrides[{port.port, NetworkKey::of(0, network_of_one(*port.address)).ip}] = owner;
     }
-    const Rule rule = port.exposure == model::Exposure::Open ? Rule::Pass : port.exposure == model::Exposure::Count ? Rule::Count : Rule::Refuse;
-    rules[{.owner = owner}] = rules[NetworkKey::all_ipv4(owner)] = rule;
-    for (const net::IpNetwork& network : port.exceptions) rules[NetworkKey::of(owner, network)] = Rule::Pass;
+    add_guard_rules(rules, owner, port.exposure, port.exceptions);
   }
   MESH_TRY_STATUS(status_of(make_equal(folder_ + "/guards", rules)));
   return status_of(make_equal(folder_ + "/guard_overrides", overrides));
@@ -71,8 +81,8 @@ std::vector<Outsider> ExposureGuard::outsiders() const {
   for (const Caller& caller : map ? keys_of<Caller>(map) : std::vector<Caller>()) {
     std::uint64_t connections = 0;
     if (bpf_map_lookup_elem(map.get(), &caller, &connections) != 0) continue;
-    const Outsider one{static_cast<std::uint16_t>(caller.port), net::IpAddress::v6(caller.ip), connections};
-    const auto same = std::find_if(found.begin(), found.end(), [&](const Outsider& other) { return other.port == one.port && other.from == one.from; });
+    const Outsider one{static_cast<std::uint16_t>(caller.port), net::IpAddress::v6(caller.ip), connections, (caller.port & agent::kUdpGuard) != 0};
+    const auto same = std::find_if(found.begin(), found.end(), [&](const Outsider& other) { return other.port == one.port && other.from == one.from && other.udp == one.udp; });
     if (same == found.end()) found.push_back(one);
     else same->connections = std::max(same->connections, connections);  // both layers count an admitted connection
   }

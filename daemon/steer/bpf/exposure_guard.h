@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "agent/capture/registered.h"
+#include "daemon/steer/bpf/cgroup_guard.h"
 #include "daemon/steer/trouble.h"
 #include "net/address.h"
 
@@ -19,24 +20,31 @@ struct Outsider {
   std::uint16_t port = 0;  // that was dialled
   net::IpAddress from;
   std::uint64_t connections = 0;
+  bool udp = false;  // then `connections` counts datagrams
 };
 
 class ExposureGuard {
  public:
-  explicit ExposureGuard(const std::string& bpf_folder) : bpf_folder_(bpf_folder), folder_(bpf_folder + "/v1") {}
+  explicit ExposureGuard(const std::string& bpf_folder, const std::string& cgroup_root = {})
+      : bpf_folder_(bpf_folder), folder_(bpf_folder + "/v1"), cgroups_(bpf_folder, cgroup_root) {}
 
   // Replaces what was guarded before; open connections stay. Fails only if neither layer works.
   [[nodiscard]] Status put(const std::vector<agent::GuardedPort>& ports);
+  // Needs BPF.
+  [[nodiscard]] Status put(const std::vector<agent::GuardedProcess>& processes) const;
+  [[nodiscard]] const CgroupGuard& cgroups() const { return cgroups_; }
   // True if another program has deleted the nftables rules. The next put() restores them.
   [[nodiscard]] bool lost_rules();
   // Who was refused or counted, the most frequent first; none where nothing is in force.
   [[nodiscard]] std::vector<Outsider> outsiders() const;
 
  private:
-  [[nodiscard]] Status put_map(const std::vector<agent::GuardedPort>& ports) const;
+  [[nodiscard]] Status check_program() const;
+  [[nodiscard]] Status put_map(const std::vector<agent::GuardedPort>& ports, bool has_nftables) const;
 
   std::string bpf_folder_;
   std::string folder_;
+  CgroupGuard cgroups_;
   std::optional<std::vector<agent::GuardedPort>> in_nftables_;  // as last written
   bool nftables_failed_ = false;
 };

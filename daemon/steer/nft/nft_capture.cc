@@ -96,11 +96,13 @@ Result<std::string> nft_caller_commands(const Callers& callers, const net::Cgrou
 }
 
 Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
-                   const std::optional<std::vector<net::Address>>& addresses) {
+                   const std::optional<std::vector<net::Address>>& addresses, const agent::RangesByHost& ranges) {
   std::vector<UniqueFd> inherited;
   MESH_TRY(rules, nft_caller_commands(callers, tree, caller_command, inherited));
   std::string commands = fmt::format(kSkeleton, kNftCaptureTable) + rules;
   if (addresses) commands += nft_address_commands(kNftCaptureTable, *addresses);
+  for (const auto& [ip, host] : ranges)
+    commands += fmt::format("add rule {} dialled {} goto callers\n", kNftCaptureTable, agent::nft_range_match(ip, host.ports));
   const auto applied = nft_run(commands).context("while capturing with nftables, which needs Linux 5.13 and nft 0.9.9");
   return applied.ok() ? Status() : Status(applied.error());
 }

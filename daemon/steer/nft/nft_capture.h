@@ -14,7 +14,8 @@ namespace mesh::steer {
 
 // Replaces the callers, whose groups are those of `tree`, and the addresses if they are given. Needs nft_apply() before.
 [[nodiscard]] Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
-                                 const std::optional<std::vector<net::Address>>& addresses);
+                                 const std::optional<std::vector<net::Address>>& addresses,
+                                 const agent::RangesByHost& ranges = {});
 // Fine if nothing is captured.
 [[nodiscard]] Status nft_capture_remove();
 // Nothing: not in force, or this user may not see it.

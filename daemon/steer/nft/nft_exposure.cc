@@ -1,5 +1,6 @@
 #include "daemon/steer/nft/nft_exposure.h"
 
+#include <algorithm>
 #include <sstream>
 
 #include <fmt/core.h>
@@ -39,13 +40,29 @@ add rule {0} before_nat {1} fib daddr type local jump counted_ports
 
 constexpr std::string_view kOutsideSyn = "iif != lo tcp flags & (syn | ack) == syn";
 
+// These turn connection tracking on, so they are added only if a UDP port is guarded.
+constexpr std::string_view kUdpChains = R"(table {0} {{
+  set udp4 {{ type ipv4_addr . inet_service; size 1024; flags dynamic, timeout; timeout 7d; }}
+  set udp6 {{ type ipv6_addr . inet_service; size 1024; flags dynamic, timeout; timeout 7d; }}
+}}
+insert rule {0} denied_ports meta l4proto udp ct direction reply return
+insert rule {0} counted_ports meta l4proto udp ct direction reply return
+add rule {0} record update @udp4 {{ ip saddr . udp dport counter }}
+add rule {0} record update @udp6 {{ ip6 saddr . udp dport counter }}
+add rule {0} deny meta pkttype host reject
+add rule {0} deny drop
+add rule {0} incoming {1} jump denied_ports
+)";
+constexpr std::string_view kOutsideDatagram = "iif != lo meta l4proto udp";
+
 std::string port_rules(const agent::GuardedPort& port) {
   const std::string address = port.address ? nft_match("daddr", network_of_one(*port.address)) + " " : "";
   std::string out;
   for (const model::Exposure chain : {model::Exposure::Mesh, model::Exposure::Count}) {
     const bool deny = chain == model::Exposure::Mesh;
-    const std::string rule = fmt::format("add rule {} {} {}tcp dport {}", kNftExposureTable,
-                                         deny ? "denied_ports" : "counted_ports", address, port.port);
+    const std::string rule =
+        fmt::format("add rule {} {} {}{} dport {}", kNftExposureTable,
+                    deny ? "denied_ports" : "counted_ports", address, port.udp ? "udp" : "tcp", port.port);
     if (port.exposure == chain) {
       for (const net::IpNetwork& network : port.exceptions)
         if (!port.address || port.address->is_v4() == network.ip.is_v4())  // nft rejects mixed families
@@ -63,6 +80,7 @@ void parse_outsiders(const std::string& listing, std::vector<Outsider>& found) {
   std::istringstream words(listing);
   Outsider outsider;
   for (std::string previous, word; words >> word; previous = word) {
+    if (previous == "set") outsider.udp = word.starts_with("udp");
     if (word == "packets" && words >> outsider.connections) found.push_back(outsider);
     if (word != ".") continue;
     if (const auto ip = net::IpAddress::parse(previous); ip.ok() && words >> outsider.port)
@@ -75,14 +93,22 @@ void parse_outsiders(const std::string& listing, std::vector<Outsider>& found) {
 Status nft_guard(const std::vector<agent::GuardedPort>& ports) {
   if (ports.empty()) return nft_delete_table(kNftExposureTable);
   std::string rules = fmt::format(kGuardChains, kNftExposureTable, kOutsideSyn);
+  std::string before_nat = fmt::format(kBeforeNat, kNftExposureTable, kOutsideSyn);
+  std::string counting =
+      fmt::format("add rule {} incoming {} jump counted_ports\n", kNftExposureTable, kOutsideSyn);
+  if (std::ranges::any_of(ports, &agent::GuardedPort::udp)) {
+    rules += fmt::format(kUdpChains, kNftExposureTable, kOutsideDatagram);
+    before_nat += fmt::format(kBeforeNat, kNftExposureTable, kOutsideDatagram);
+    counting +=
+        fmt::format("add rule {} incoming {} jump counted_ports\n", kNftExposureTable, kOutsideDatagram);
+  }
   for (const bool overrides : {true, false})
     for (const agent::GuardedPort& port : ports)
       if (port.address.has_value() == overrides) rules += port_rules(port);
-  const auto complete = nft_run(rules + fmt::format(kBeforeNat, kNftExposureTable, kOutsideSyn));
+  const auto complete = nft_run(rules + before_nat);
   if (complete.ok()) return {};
   // Kernels before 5.9 cannot reject packets in the prerouting hook.
-  const auto local = nft_run(
-      rules + fmt::format("add rule {} incoming {} jump counted_ports\n", kNftExposureTable, kOutsideSyn));
+  const auto local = nft_run(rules + counting);
   if (!local.ok()) return local.error();
   LOG_WARN("`exposure` does not cover ports that NAT forwards to containers", {"cause", complete.error()});
   return {};

@@ -47,6 +47,8 @@ Bytes nft_message(int type, int flags, ByteView attributes) {
   return Bytes(raw_bytes(header)).append(raw_bytes(family)).append(attributes);
 }
 
+bool holds_ports(std::string_view set) { return !set.ends_with("_ips"); }
+
 // Without elements, NFT_MSG_DELSETELEM empties the set.
 Bytes set_message(int command, const std::string& table, std::string_view set,
                   std::span<const net::Address> addresses) {
@@ -54,7 +56,7 @@ Bytes set_message(int command, const std::string& table, std::string_view set,
   for (const net::Address& address : addresses) {
     const std::array<std::uint32_t, 2> key{htonl(address.ip.v4_value()),
                                            htonl(std::uint32_t{address.port} << 16)};
-    const Bytes value = nft_attribute(NFTA_DATA_VALUE, raw_bytes(key));
+    const Bytes value = nft_attribute(NFTA_DATA_VALUE, holds_ports(set) ? raw_bytes(key) : raw_bytes(key[0]));
     elements +=
         nft_attribute(NLA_F_NESTED | NFTA_LIST_ELEM, nft_attribute(NLA_F_NESTED | NFTA_SET_ELEM_KEY, value));
   }
@@ -138,9 +140,11 @@ Status NftTable::install(const std::string& marker, const std::string& chains,
   for (const auto& [name, addresses] : sets) {
     std::string elements;
     for (const net::Address& address : *addresses)
-      elements += fmt::format("{} . {},\n", address.ip.to_string(), address.port);
-    text += fmt::format("set {} {{\ntype ipv4_addr . inet_service;\n{}}}\n", name,
-                        elements.empty() ? "" : "elements = {\n" + elements + "}\n");
+      elements +=
+          address.ip.to_string() + (holds_ports(name) ? fmt::format(" . {},\n", address.port) : ",\n");
+    text +=
+        fmt::format("set {} {{\ntype ipv4_addr{};\n{}}}\n", name, holds_ports(name) ? " . inet_service" : "",
+                    elements.empty() ? "" : "elements = {\n" + elements + "}\n");
   }
   const auto installed = nft_run(text + chains + "}\n");
   return installed.ok() ? Status() : Status(installed.error());

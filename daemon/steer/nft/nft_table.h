@@ -15,7 +15,8 @@
 namespace mesh::steer {
 
 using AddressSet = std::shared_ptr<const std::vector<net::Address>>;  // IPv4, sorted and unique; never null
-using AddressSets = std::map<std::string_view, AddressSet>;           // by name, which is a constant
+// By name, which is a constant. If it ends in "_ips", the set has no ports.
+using AddressSets = std::map<std::string_view, AddressSet>;
 
 [[nodiscard]] AddressSet make_address_set(std::vector<net::Address> addresses);
 

@@ -100,6 +100,13 @@ TEST_CASE("only the node's own pods are workloads, but all pods are backends") {
   EXPECT_EQ(plan.frontends.by_address.at("10.1.0.2:8080").backends.at(0).node, "n2");
 }
 
+TEST_CASE("a pod's other ports lead to that pod, except for its open ones") {
+  Shop shop;
+  shop.add_pod("a").settings["mesh.open-ports"] = "9090";
+  EXPECT_EQ(shop.backends("10.1.0.1:0"), "a.shop:*");
+  EXPECT(shop.plan().frontends.by_address.at("10.1.0.1:0").open_ports == ListOf<std::uint32_t>{9090});
+}
+
 TEST_CASE("a Service selects the pods of its namespace that have all of its labels") {
   Shop shop;
   shop.add_pod("a").labels = {{"app", "web"}, {"more", "x"}, {"track", "stable"}};
