@@ -11,7 +11,7 @@ from harness import run
 # Those that a kernel has built in are skipped.
 MODULES = """crc32c_generic virtio_pci virtio_blk ext4 veth tcp_diag udp_diag nft_chain_nat nft_nat nft_redir
 nft_ct nft_hash nft_counter nft_objref nft_socket nft_fib_inet nft_reject_inet nft_reject_ipv4""".split()
-TOOLS = "busybox ip nft nsenter setpriv systemctl".split()
+TOOLS = "busybox ip nft nsenter perl setpriv systemctl".split()
 
 SYSTEM = {
     "etc/os-release": "ID=debian\n",

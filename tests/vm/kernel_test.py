@@ -26,6 +26,8 @@ FILES = {
   - {name: db, port: 5432, exposure: mesh}
   - {name: legacy, port: 7001, process: {unit: legacy.service}}
   - {name: shop, port: 7002, process: {user: shop}}
+  - {name: node, port: 7003, udp_ports: [7003], all_listeners: true, process: {unit: node.service},
+     exposure: mesh}
 """,
     "usr/bin/get": """#!/bin/sh
 for address; do
@@ -50,7 +52,30 @@ After=db.service
 Type=oneshot
 ExecStart=sh -c 'xargs get </etc/legacy >/run/legacy'
 {INSTALL}""",
+    "etc/systemd/system/node.service": f"""[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -c 'httpd -p 7777 -h /srv; {OUTSIDER} timeout 3 get 10.77.0.1:7777 >/run/node; true'
+""",
     "srv/cgi-bin/client": "#!/bin/sh\nprintf '\\r\\n%s\\n' \"$REMOTE_ADDR\" | tr -d '[]' | sed s/::ffff://\n",
+    # udp PORT echoes datagrams. udp ADDRESS PORT [connect] prints the reply's text and source.
+    "usr/bin/udp": """#!/usr/bin/perl
+socket(S, 2, 2, 0);
+if (@ARGV == 1) {
+  bind(S, pack("S n x12", 2, $ARGV[0])) or die $!;
+  exit if fork;
+  close STDOUT; close STDERR;
+  while (1) { $from = recv(S, $text, 9999, 0); send(S, $text, 0, $from) }
+}
+$to = pack("S n a4 x8", 2, $ARGV[1], scalar gethostbyname($ARGV[0]));
+$ARGV[2] ? connect(S, $to) && send(S, "hello", 0) : send(S, "hello", 0, $to);
+$SIG{ALRM} = sub { print "silence\\n"; exit };
+alarm 20;
+$from = recv(S, $text, 9999, 0);
+print !$from ? "blocked" : $from eq $to ? $text : "misaddressed", "\\n";
+""",
+    "etc/systemd/system/sender.service": "[Unit]\nStartLimitIntervalSec=0\n[Service]\nType=oneshot\n"
+                                         "ExecStart=/usr/bin/perl /etc/sender\n",
     "usr/bin/engine": Path(__file__).with_name("engine").read_text(),
     "etc/systemd/system/engine.socket": "[Socket]\nListenStream=/run/engine.sock\nAccept=yes\n",
     "etc/systemd/system/engine@.service": "[Service]\nExecStart=-/usr/bin/engine\nStandardInput=socket\n",
@@ -68,7 +93,8 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
-                self.egress, self.other_namespaces, self.client_addresses,
+                self.exited_senders, self.datagrams, self.egress, self.other_namespaces,
+                self.client_addresses,
                 self.declared_namespace, self.container_rules,
                 self.crash, self.daemons_stopped,
                 self.reboot, self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf,
@@ -123,6 +149,46 @@ class Test:
         wait_until("intentions apply to a captured user", lambda: self.run(stranger) == "denied", 60, 2)
         return same(self.run(f"{SHOP} get {DB}"), "hello")
 
+    def exited_senders(self):
+        """Each sender's socket and control group are gone before the agent continues."""
+        file = "/etc/meshd/conf.d/sender.yaml"
+        services = [{"name": "sender", "process": {"unit": "sender.service"}}, {"name": "sink", "port": 514}]
+        self.run("setsid nc -ll -p 514 -e sh -c 'cat >>/run/sink' >/dev/null 2>&1 & true")
+        self.run(f"echo '{json.dumps({'services': services})}' >{file} && meshctl reload")
+        self.run("meshctl intentions allow sender sink")
+        lookup = "nslookup -type=a sink.mesh | grep -o '127\\.1[0-9.]*$' | tail -n 1"
+        wait_until("the sink's address", lambda: self.run(lookup, check=False), 90, 2)
+        script = 'socket(S, 2, 1, 0); connect(S, pack("S n C4 x8", 2, 514, %s)); syswrite(S, "message\\n")'
+        self.run(f"echo '{script % self.run(lookup).replace('.', ', ')}' >/etc/sender")
+        pid = self.run("systemctl show -P MainPID meshd-server")
+        self.run(f"kill -STOP {pid}; for n in 1 2 3; do systemctl start sender; done; kill -CONT {pid}")
+        wait_until("all messages", lambda: self.run("cat /run/sink", check=False).split() == ["message"] * 3,
+                   90, 2)
+        self.run(f"rm {file} && meshctl reload")
+        return "3 of 3"
+
+    def datagrams(self):
+        """The user shop is captured."""
+        file = "/etc/meshd/conf.d/echo.yaml"
+        self.run(f"udp 7; echo 'services: [{{name: echo, udp_ports: [7]}}]' >{file} && meshctl reload")
+        self.run("meshctl intentions allow shop echo")
+        wait_until("a reply", lambda: self.run(f"{SHOP} udp echo.mesh 7") == "hello", 120, 2)
+        stranger = f"{SHOP.replace('shop', '1002')} udp 10.77.0.1 7"
+        wait_until("intentions apply to a captured user", lambda: self.run(stranger) == "silence", 120, 2)
+        calls = ("echo.mesh 7 connect", "10.77.0.1 7", "10.77.0.1 7 connect")
+        output = self.run("; ".join(f"{SHOP} udp {call}" for call in calls))
+        self.run(f"rm {file} && meshctl reload")
+        return same(output, "hello hello hello")
+
+    def port_ranges(self):
+        """The unit's first connection from outside comes before the agent has seen the listener."""
+        self.run("meshctl intentions allow shop node; systemctl daemon-reload; systemctl start node")
+        expect("hello" not in self.run("cat /run/node"), "the new listener was open")
+        self.run("ls /sys/fs/bpf/meshd/v1/link_guard_listener /sys/fs/bpf/meshd/v1/link_track_udp")
+        call = f"{SHOP} get node.mesh:7777 10.77.0.1:7777 {UNGUARDED}"
+        wait_until("the mesh reaches it", lambda: self.run(call).split() == ["hello"] * 3, 90, 2)
+        return same(self.run(f"{SHOP.replace('shop', '1002')} get 10.77.0.1:7777"), "denied")
+
     def egress(self):
         same(self.run(f"{SHOP} get {REMOTE} {REMOTE6}"), "hello hello")
         self.run("echo 'egress mesh user:shop' >>/etc/meshd/capture")
@@ -166,6 +232,7 @@ class Test:
         for command in ("true", "systemctl restart meshd-netns", "systemctl restart meshd-server"):
             self.run(command)
             wait_until("it calls and is called", lambda: self.run(both).split() == ["hello"] * 2, 90, 2)
+        same(self.run(f"{box} udp 7; {box} udp 127.128.1.1 7 connect"), "blocked")
         status = self.run("cat /proc/$(systemctl show -P MainPID meshd-netns)/status")
         bind_service, net_admin, sys_admin = 1 << 10, 1 << 12, 1 << 21
         expect(f"CapEff:\t{bind_service | net_admin | sys_admin:016x}" in status, status)
@@ -240,6 +307,7 @@ class Test:
         self.exposure()
         status = self.run("meshd-steer status")
         expect(re.search(rf"{REMOTE} to port 5432: [1-9]", status), status)
+        same(self.run("udp 7; udp 127.128.1.1 7 connect"), "blocked")
         return same(self.mode(), "nftables")
 
     def removal(self):

@@ -86,6 +86,13 @@ def helper_may_not_load_bpf(lab):
 
 
 @case("steering")
+def udp_cannot_be_carried(lab):
+    """These hosts hide the control groups. senders_test.py covers a host that has them."""
+    lab.b.host.run(["bash", "-c", "echo message >/dev/udp/127.128.1.1/514"])
+    lab.run_fix(lab.b, lab.doctor(lab.b, "udp", "refused .datagrams: 1.: cgroup v2"), "systemctl")
+
+
+@case("steering")
 def exposure_not_enforced(lab):
     lab.b.steer.stop(lab.b.steer.stop_signal)
     lab.define(lab.b, f"{WEB}, exposure: mesh")
