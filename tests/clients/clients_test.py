@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Programs that were written for Consul or for any DNS server, unchanged, against `meshd dev` (root).
 
-    clients_test.py BUILD-FOLDER [NAME...]     by default all; NAME: one of FAMILIES below; oidc includes sso
+    clients_test.py BUILD-FOLDER [NAME...]     by default all; NAME: one of FAMILIES below
+
+The name oidc includes sso, and legacy selects every legacy-NAME.
 
 Each name runs in namespaces of its own: ports are fixed, nothing leaves the machine, and no process outlives it.
 """
@@ -31,6 +33,9 @@ FAMILIES = {
     "tooz": "tooz_groups.Tooz",
     "node-consul": "node_library.NodeConsul",
     "proxyless-grpc": "proxyless_grpc.ProxylessGrpc",
+    "java": "languages.libraries.Java",
+    "go": "languages.libraries.Go",
+    "python": "languages.libraries.Python",
     "acme": "acme_gateways.AcmeGateways",
     "haproxy": "balancers.Haproxy",
     "nginx": "balancers.Nginx",
@@ -80,7 +85,23 @@ FAMILIES = {
     "icecast": "server_applications.Icecast",
     "lighttpd": "server_applications.Lighttpd",
     "hypercorn": "server_applications.Hypercorn",
+    "legacy-postgresql": "legacy_applications.Postgresql",
+    "legacy-mariadb": "legacy_applications.Mariadb",
+    "legacy-redis": "legacy_applications.Redis",
+    "legacy-postfix": "legacy_applications.Postfix",
+    "legacy-openssh": "legacy_applications.Openssh",
+    "legacy-samba": "legacy_applications.Samba",
+    "legacy-apache": "legacy_applications.Apache",
+    "legacy-vsftpd": "legacy_applications.Vsftpd",
+    "legacy-rabbitmq": "legacy_applications.Rabbitmq",
+    "legacy-erlang": "legacy_applications.Erlang",
+    "legacy-jmx": "legacy_applications.Jmx",
+    "legacy-php-fpm": "legacy_applications.PhpFpm",
+    "legacy-php-fpm-socket": "legacy_applications.PhpFpmSocket",
+    "legacy-rsyslog": "legacy_applications.Rsyslog",
+    "legacy-bind": "legacy_applications.Bind",
 }
+GROUPS = {"oidc": ["oidc", "sso"], "legacy": [name for name in FAMILIES if name.startswith("legacy-")]}
 # The shell is the first process there: it reaps orphans, and its end ends all others.
 APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]
 
@@ -101,7 +122,7 @@ def run_family(build, name):
     """Inside the namespaces."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # the folder goes, too
     run(["ip", "link", "set", "lo", "up"], timeout=60)
-    module, kind = FAMILIES[name].split(".")
+    module, kind = FAMILIES[name].rsplit(".", 1)
     steps = Steps()
     with tempfile.TemporaryDirectory(prefix="clients-", ignore_cleanup_errors=True) as folder:
         family = getattr(importlib.import_module(module), kind)(build, folder)
@@ -133,9 +154,8 @@ def run_apart(build, name):
 
 def main(build, *names):
     total = Steps()
-    if "oidc" in names and "sso" not in names:
-        names += ("sso",)
-    for name in names or FAMILIES:
+    selected = dict.fromkeys(member for name in names for member in GROUPS.get(name, [name]))
+    for name in selected or FAMILIES:
         passed, failed = run_apart(os.path.abspath(build), name)
         total.passed += passed
         total.failed += failed
@@ -145,7 +165,7 @@ def main(build, *names):
 if __name__ == "__main__":
     if sys.argv[1:2] == ["--inside"]:
         run_family(*sys.argv[2:])
-    elif len(sys.argv) < 2 or sys.argv[1].startswith("-") or not set(sys.argv[2:]) <= set(FAMILIES):
+    elif len(sys.argv) < 2 or sys.argv[1].startswith("-") or not set(sys.argv[2:]) <= {*FAMILIES, *GROUPS}:
         print(f"{__doc__}\nNames: {' '.join(FAMILIES)}", file=sys.stderr)
         sys.exit(2)
     else:

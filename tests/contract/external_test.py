@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks of hosts without an agent, run by the agents that offer it: "Hosts without an agent" of docs/services.md."""
+"""Checks of hosts without an agent, run by the agents that offer it: docs/reference/service-definitions.md#external-checks."""
 
 import os
 

@@ -163,9 +163,9 @@ def main():
     with tempfile.TemporaryDirectory(prefix="quickstart-") as folder:
         os.chmod(folder, 0o755)
         install(sys.argv[1], folder)
-        # scripts/clients runs the Kubernetes and Nomad examples, and public_api_test.py the public API.
+        # scripts/clients runs the Kubernetes, language and Nomad examples, and public_api_test.py the last.
         examples = [page for page in ROOT.glob("examples/*/README.md")
-                    if page.parent.name not in ("kubernetes", "nomad", "public-api")]
+                    if page.parent.name not in ("kubernetes", "languages", "nomad", "public-api")]
         for page in [QUICKSTART, *sorted(examples)]:
             steps.step(str(page.relative_to(ROOT)), lambda: run_page(folder, page))
         for test in (printed_hints_work, listeners_identify_callers, root_leaves_the_host_alone,
