@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "base/clock.h"
+#include "net/http/grpc_web.h"
 #include "net/http1/writer.h"
 
 namespace mesh::net {
@@ -167,7 +168,7 @@ RecycledVector<Http2Header> http2_answer_head(const HttpResponse& head, std::str
 // ---- from HTTP/2: nghttp2 has checked the grammar and that the pseudo-headers are there ----
 
 void join_cookies(HttpHeaders& headers) {
-  if (headers.count("cookie") < 2) return;
+  if (headers.count("cookie") < 2 || is_grpc(headers)) return;  // in gRPC, each is a metadata value
   std::string all;
   for (const auto& [name, value] : headers.fields())
     if (name == "cookie" && !value.empty()) all.append(all.empty() ? "" : "; ").append(value);

@@ -142,7 +142,9 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     }
     trailers_ = std::move(headers.fields);
     if (stream_->has_agent_extensions()) restore_trailer_case(trailers_);
-    drop_from_trailers(trailers_);
+    if (!session_mark_ || !trailers_.get("grpc-status")) return drop_from_trailers(trailers_);
+    drop_connection_headers(trailers_);  // any other name is gRPC metadata
+    trailers_.remove("content-length");
   }
   // This may be destroyed meanwhile.
   void break_off(Error why) {

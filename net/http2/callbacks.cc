@@ -132,7 +132,8 @@ int on_goaway(Http2Core& core, const nghttp2_goaway& frame) {
   if (code != Http2Error::NoError)
     core.peer_reason = fmt::format("{} {}", http2_error_name(code), printable(view(frame.opaque_data, frame.opaque_data_len)));
   // Tomcat and nginx announce no limit, and close the connection when a request exceeds it.
-  if (code != Http2Error::NoError && code != Http2Error::Internal && core.states.size() == 1) core.fail_large_heads(kHttp2UsualHeadBytes);
+  const bool blames_client = code != Http2Error::NoError && code != Http2Error::Internal;
+  if (blames_client && core.peer_head_limit == kNoHeadLimit && core.states.size() == 1) core.fail_large_heads(kHttp2UsualHeadBytes);
   if (!std::exchange(core.going_away, true) && core.observer != nullptr) core.observer->on_going_away();
   return go_on(core);
 }

@@ -75,8 +75,11 @@ bool HttpCall::blames_instance(const net::HttpReset& reset) const {
 // The application has reset this stream before its response.
 void HttpCall::stream_reset(Http2Error code, bool blamed, EndReport report) {
   const bool refused = code == Http2Error::RefusedStream;
-  if (refused && body_.is_replayable() && calls_.from_.direction == Direction::Outbound)
-    return try_elsewhere(std::move(report));
+  if (refused && instances_.has_chosen()) {
+    if (body_.is_replayable()) return try_elsewhere(std::move(report));  // it has refused twice
+    // The client retries only once, and this instance may be shutting down.
+    Candidates::rest(instances_.chosen().use, calls_.worker_.loop().now() + kFullInstanceRest);
+  }
   if (blamed ? try_again(report) : hedge_ && hedge_->take_over()) return;
   blamed ? failed(report) : returned_error();
   if ((refused || calls_.from_.is_agent()) && reset_client(code, report)) return;

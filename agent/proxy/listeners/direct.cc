@@ -137,10 +137,11 @@ std::optional<EndReport> DirectConnection::identify_client() {
 }
 
 // A gRPC client sends calls to every address that completes the HTTP/2 handshake, so the handshake must fail
-// while the application is down.
+// while the application is down. A denied client must neither learn that nor cause connections to it.
 void DirectConnection::serve_if_listening(const LocalInstance& instance) {
   const net::Endpoint* address = find_dial(instance, {});
-  if (address == nullptr) return serve_http({}, std::move(stream_));
+  if (address == nullptr || !worker_.snapshot()->rules->allows_any(source_.text(), direct_->service))
+    return serve_http({}, std::move(stream_));
   const auto on_result = [this](const Result<std::unique_ptr<net::ByteStream>>& result) {
     dial_.reset();
     if (stream_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});

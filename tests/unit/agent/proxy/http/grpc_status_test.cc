@@ -69,6 +69,18 @@ TEST_CASE("grpc status: spaces around a value are trimmed, and kept in the statu
   EXPECT_EQ(site.blamed(), 0);
 }
 
+TEST_CASE("grpc status: metadata may have the names of HTTP headers") {
+  GrpcSite site;
+  site.server.handle = [](net::HttpRecord& one) {
+    one.stream->answer(GrpcSite::head(), false);
+    one.stream->end(GrpcSite::head({{"grpc-status", "0"}, {"authorization", "renewed"}}).headers);
+  };
+  const auto call = site.start({{"cookie", "a"}, {"cookie", "b"}});
+  EXPECT_EQ(site.outcome(*call), "0 ");
+  EXPECT_EQ(call->trailers.get("authorization").value_or(""), "renewed");
+  EXPECT_EQ(site.server.requests[0]->request.headers.count("cookie"), 2U);
+}
+
 TEST_CASE("grpc status: an invalid response header is named") {
   GrpcSite site;
   site.server.handle = [](net::HttpRecord& one) {
@@ -157,6 +169,26 @@ TEST_CASE("grpc status: a refused call that the proxy cannot repeat is refused t
   EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "reset REFUSED_STREAM");
   EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "0 ");
   EXPECT_EQ(site.blamed(), 0);
+}
+
+TEST_CASE("grpc status: the client's only retry of a large call avoids the instance that refused it") {
+  GrpcSite site;
+  net::HttpServer stopping;
+  stopping.handle = [](net::HttpRecord& one) { one.stream->reset(Http2Error::RefusedStream); };
+  const net::HttpProgram second(site.two.loop, stopping);
+  site.declare({}, second.where());
+  run_http(site.two.b, "db-2", second.where(), "db", model::Protocol::Grpc);
+  site.two.b.publish();
+  site.server.handle = [](net::HttpRecord& one) {
+    one.stream->answer(GrpcSite::head({{"grpc-status", "0"}}), true);
+  };
+  const Bytes large(70'000, 'x');
+  for (int calls = 0; stopping.requests.empty(); ++calls) {
+    REQUIRE(calls < 100);
+    const std::string outcome = site.call({}, large);
+    EXPECT_EQ(outcome, stopping.requests.empty() ? "0 " : "reset REFUSED_STREAM");
+  }
+  EXPECT_EQ(site.call({}, large), "0 ");
 }
 
 TEST_CASE("grpc status: a new denial ends a stream with PERMISSION_DENIED") {
