@@ -19,6 +19,7 @@ SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const
       egress_(metrics),
       client_(loop,
               {.socket_path = config.run_dir + "/steer.sock",
+               .on_change = [this](const SteerState&) { end_helper_wait(); },
                .on_dns_answers = std::move(dns.on_answers),
                .on_egress =
                    [this, &loop](const steer::EgressReport& report) {
@@ -28,9 +29,11 @@ SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const
                      update_rules();
                    },
                .on_senders = [this](std::vector<UniqueFd> received) { take_senders(std::move(received)); }}),
-      registered_(loop, metrics, config.run_dir) {
+      registered_(loop, metrics, config.run_dir),
+      helper_wait_(loop, [this] { builder_.publish(); }) {
   SteeringService::reload(config);
   if (!uses_helper_) return;
+  helper_wait_.start_after(kFirstHelperWaitMax);
   const auto ipv6_port = proxy.listen_ipv6();
   if (!ipv6_port.ok()) LOG_DEBUG("nftables cannot capture IPv6 connections", {"cause", ipv6_port.error()});
   client_.hand_over(
@@ -51,9 +54,13 @@ void SteeringService::reload(const model::Config& config) {
 }
 
 void SteeringService::set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found) {
-  if (std::exchange(found_, found) == found) return;
+  const auto before = std::exchange(found_, found);
+  if (before == found) return;
   registered_.set_found_addresses(found);
-  registered_.configure(agent::guarded_services(closed_services_, closed_settings_, *found_));
+  // Configuring ends the writer's wait for the first addresses, so only a change may do it.
+  const auto guarded = agent::guarded_services(closed_services_, closed_settings_, *found);
+  if (guarded != agent::guarded_services(closed_services_, closed_settings_, *before))
+    registered_.configure(guarded);
 }
 
 void SteeringService::set_container_capture(bool captures) {
@@ -97,6 +104,12 @@ agent::UdpSenderFact SteeringService::udp_sender_fact() const {
   return {.refused = egress().udp_drops.refused,
           .lost = egress().udp_drops.lost,
           .failure = state().answer.senders_failure};
+}
+
+void SteeringService::end_helper_wait() {
+  if (!loading()) return;
+  helper_wait_.stop();
+  builder_.publish();
 }
 
 void SteeringService::update_rules() {

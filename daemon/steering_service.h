@@ -13,6 +13,8 @@
 
 namespace mesh::daemon {
 
+inline constexpr Duration kFirstHelperWaitMax = seconds(1);
+
 class SteeringService final : public agent::SnapshotSource {
  public:
   struct Dns {
@@ -28,6 +30,8 @@ class SteeringService final : public agent::SnapshotSource {
     if (view.replica_ready) registered_.update(view);
     request_client_table(view);
   }
+  // Connections may be queued from before a restart, and only the helper has the records of their callers.
+  [[nodiscard]] bool loading() const override { return helper_wait_.deadline() != kNever; }
   void contribute(agent::ProxyFeedInput&, proxy::SourcedParts& parts) const override {
     parts.registered = registered_.addresses();
   }
@@ -58,6 +62,7 @@ class SteeringService final : public agent::SnapshotSource {
 
  private:
   void set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found);
+  void end_helper_wait();
   void update_rules();
   void take_senders(std::vector<UniqueFd> descriptors);
   void count_lost_datagrams(const steer::EgressReport& report);
@@ -75,6 +80,7 @@ class SteeringService final : public agent::SnapshotSource {
   EgressLog egress_;
   SteerClient client_;
   RegisteredWriter registered_;
+  net::Timer helper_wait_;
   std::vector<model::ServiceDefinition> closed_services_,
       closed_settings_;  // of the files; those with an exposure
   std::shared_ptr<const agent::AddressesByInstance> found_ =
