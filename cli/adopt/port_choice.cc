@@ -83,6 +83,10 @@ bool truncate_ports(std::vector<const SeenPort*>& ports) {
   return exceeds;
 }
 
+bool is_ftp_unit(std::string_view unit) {
+  return unit.starts_with("vsftpd") || unit.starts_with("proftpd") || unit.starts_with("pure-ftpd");
+}
+
 // has_process: the definition will have a process rule that matches only this instance.
 PortChoice choose_ports(const Sight& sight, std::vector<Candidate> all, bool has_process) {
   std::ranges::stable_sort(all, {}, [&sight](const Candidate& one) {
@@ -111,7 +115,7 @@ PortChoice choose_ports(const Sight& sight, std::vector<Candidate> all, bool has
       choice.omitted.emplace_back("further ports exceed the limit of a service");
   }
   const auto is_ftp = [](const SeenPort* port) { return protocol_of_port(port->port) == "FTP"; };
-  if (can_follow && (std::ranges::any_of(choice.tcp, is_ftp) || sight.unit.find("ftp") != std::string::npos))
+  if (can_follow && (std::ranges::any_of(choice.tcp, is_ftp) || is_ftp_unit(sight.unit)))
     choice.negotiation = "an FTP server opens a port for each transfer";
   return choice;
 }

@@ -169,6 +169,11 @@ std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortC
                               "socket_path, port and checks", socket->path, deny_first));
     if (!socket->advice.empty()) all.push_back("unless this is already arranged, " + socket->advice);
   }
+  for (const SeenPort& port : sight.ports)
+    if (instances.size() == 1 && !instances.front().negotiation.empty() && !is_on_loopback(port) && !has_wildcard(&port) &&
+        port.addresses != instances.front().main->addresses)
+      all.push_back(fmt::format("all_listeners also lets allowed callers reach port {}, which listens only on {}. If that restricts its "
+                                "clients, use port_ranges instead", port.port, fmt::join(port.addresses, ", ")));
   if (!sight.registered_as.empty())
     all.push_back(fmt::format("a client of the agent's API has registered port {} as {}, so this file only adds settings to that service, and "
                               "gives {} its identity. To define a separate service, choose another name with --name",

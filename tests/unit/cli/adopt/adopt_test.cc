@@ -174,6 +174,9 @@ TEST_CASE("negotiated ports are covered by all_listeners, if the unit is the ser
   Sight sight = sight_of({port(9010), port(40123)});
   EXPECT(definition_of(propose(sight, "jmx")).all_listeners);
   EXPECT_EQ(definition_of(propose(sight, "jmx")).port, 9010);
+  EXPECT(propose(sight, "jmx").warnings.empty());
+  sight.ports.push_back(port(9011, {"10.9.0.1"}));
+  EXPECT(has(propose(sight, "jmx").warnings.at(0), "reach port 9011, which listens only on 10.9.0.1"));
   sight.unit = "cron.service";
   EXPECT_FALSE(definition_of(propose(sight, "jmx")).all_listeners);
   EXPECT(has(propose(sight, "jmx").yaml, "# Omitted: port 40123 is ephemeral"));
