@@ -1,7 +1,7 @@
 """Loss and CPU time of 20,000 datagrams of 100 bytes a second, compared with nginx's stream proxy.
 
 Datagrams pass a single-threaded proxy on each of two hosts. meshd encrypts them, and nginx does not.
-Fails if meshd loses any.
+Fails if meshd loses any, or if the sender does not reach that rate.
 """
 
 import functools
@@ -109,7 +109,11 @@ def main() -> int:
                   f"{sum(one['lost'] for one in results):,}",
                   *(f"{statistics.median(one[key] for one in results):.1f}" for key in ("proxies", "sender"))]
                  for case in cases for senders, results in case.results.items()])
-    return int(any(one["lost"] for results in mesh.results.values() for one in results))
+    runs = [one for results in mesh.results.values() for one in results]
+    too_slow = statistics.median(one["rate"] for one in runs) < 0.98 * RATE
+    if too_slow:
+        print(f"\nThe sender did not reach {RATE:,} datagrams a second; use an idle machine")
+    return int(too_slow or any(one["lost"] for one in runs))
 
 
 if __name__ == "__main__":
