@@ -14,8 +14,9 @@ from collections import Counter
 from pathlib import Path
 
 from family import ROOT, Family, becomes, has, same
-from harness import PYTHON, Daemon, expect, run
+from harness import PYTHON, Daemon, Failed, expect, run
 from hosts import LOAD
+from kubernetes_redis import RedisPods
 from kubernetes_site import Site, container, deployment, pod, resource, service, web_server
 from mesh import ECHO, end
 
@@ -102,8 +103,9 @@ class KubernetesPods(Family):
         steps = [
             self.joining, self.pod_and_vm, self.first_connection, self.example, self.cluster_ip,
             self.cluster_names, self.closed_ports, self.stolen_identity, self.invalid_pod, self.running_pods,
-            self.diagnostics, self.rolling_update, self.daemon_set_upgrade, self.deleted_agent_pods,
-            self.api_server_outage, self.agent_crash, self.agent_down, self.churn, self.uninstall]
+            self.redis, self.diagnostics, self.rolling_update, self.daemon_set_upgrade,
+            self.deleted_agent_pods, self.api_server_outage, self.agent_crash, self.agent_down, self.churn,
+            self.uninstall]
         chosen = os.environ.get("KUBERNETES_STEPS")
         return [step for step in steps if not chosen or step.__name__ in chosen.split(",")]
 
@@ -296,6 +298,15 @@ class KubernetesPods(Family):
         self.site.kubectl("label", "namespace", "legacy", "mesh.enabled-")
         serves(self.outsider, address, "hello")
         becomes("it is deregistered", lambda: self.instances("legacy--default"), [])
+
+    def redis(self):
+        pods = RedisPods(self.site, self.client, self.outsider)
+        try:
+            return f"{pods.sentinel()}; {pods.cluster()}"
+        except Failed as failure:
+            raise Failed(f"{failure}\n{pods.logs()}") from None
+        finally:
+            pods.remove()
 
     def diagnostics(self):
         report = self.vm.ctl("doctor", "--node", self.b.name, check=False, timeout=120)

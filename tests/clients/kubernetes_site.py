@@ -14,6 +14,7 @@ import sys
 from pathlib import Path
 
 from container_engine import in_cgroup
+from control_groups import cgroup_root
 from family import ROOT, becomes, fetched
 from harness import PYTHON, Daemon, Failed, run, wait_until
 from hosts import Network
@@ -41,6 +42,10 @@ mount -t tmpfs -o mode=755 none /run
 mount --make-rshared /
 echo 1 >/proc/sys/net/ipv4/ip_forward
 """
+# As systemd does. With version 1 hierarchies, version 2 is mounted beside them.
+NODE_SANDBOX = NODE_FILES + SANDBOX.replace("echo ready", """mount -t bpf none /sys/fs/bpf
+[ $# = 0 ] || { mkdir /sys/fs/cgroup/unified; mount -t cgroup2 none /sys/fs/cgroup/unified; }
+echo ready""")
 CONTAINERD = f"""version = 2
 [plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = "{BUSYBOX}"
@@ -146,11 +151,15 @@ class Node:
 
     def start_runtime(self):
         cgroups = make_cgroups(f"{self.host.namespace}-kubelet")
-        self.site.callback(remove_cgroups, cgroups.values())
-        joins = [word for path in cgroups.values() for word in in_cgroup(str(path))]
+        paths = list(cgroups.values())
+        self.site.callback(remove_cgroups, paths)
+        if "" not in cgroups:  # the DaemonSet's BPF programs must not attach to the machine's root
+            paths.append(Path(cgroup_root(), f"{self.host.namespace}-kubelet"))
+            paths[-1].mkdir()
+        joins = [word for path in paths for word in in_cgroup(str(path))]
         holder = Daemon([
             *joins, "nsenter", f"--net=/run/netns/{self.host.namespace}", "unshare", "--mount", "--pid",
-            "--cgroup", "--uts", "--fork", "--kill-child", "--mount-proc", "sh", "-c", NODE_FILES + SANDBOX,
+            "--cgroup", "--uts", "--fork", "--kill-child", "--mount-proc", "sh", "-c", NODE_SANDBOX,
             str(self.folder), *filter(None, cgroups)], self.host.path("node.log"))
         self.site.callback(holder.stop, signal.SIGKILL)
         holder.read_ready_line()
