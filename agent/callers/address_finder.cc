@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "model/catalog/address_index.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::agent {
 namespace {
@@ -34,6 +35,7 @@ DeclaredAddresses declared_addresses(const model::Node& node, const model::Servi
     if (const auto ip = net::IpAddress::parse(at.address); ip.ok() && !tag.starts_with("meshd_"))
       out.tagged.insert(*ip);
   for (const model::ServicePort& port : instance.ports) out.ports.push_back(port.port);
+  for (const model::UdpPort& port : model::udp_ports_of(instance)) out.udp_ports.insert(port.port);
   out.is_guarded = instance.exposure != model::Exposure::Open;
   out.has_secondary = instance.exposure == model::Exposure::Mesh || model::has_dialed_directly(instance);
   return out;

@@ -24,6 +24,7 @@ struct DeclaredAddresses {
   // Only if direct calls are refused, or the definition has dialed_directly. Otherwise they stay direct.
   bool has_secondary = false;
   bool is_guarded = false;
+  std::set<std::uint16_t> udp_ports{};
 
   friend bool operator==(const DeclaredAddresses&, const DeclaredAddresses&) = default;
 };

@@ -40,6 +40,7 @@ class HostView {
   [[nodiscard]] virtual std::vector<net::AssignedAddress> addresses() = 0;
   [[nodiscard]] virtual std::vector<AddressListener> listeners_on(std::uint16_t port, const std::vector<net::AssignedAddress>& addresses) = 0;
   [[nodiscard]] virtual Result<std::vector<net::SocketEntry>> listeners() = 0;  // TCP
+  [[nodiscard]] virtual Result<std::vector<net::SocketEntry>> udp_sockets() = 0;
   [[nodiscard]] virtual net::CgroupTree cgroups() = 0;
 };
 
@@ -56,6 +57,7 @@ class KernelHostView final : public HostView {
   [[nodiscard]] std::vector<net::AssignedAddress> addresses() override;
   [[nodiscard]] std::vector<AddressListener> listeners_on(std::uint16_t port, const std::vector<net::AssignedAddress>& addresses) override;
   [[nodiscard]] Result<std::vector<net::SocketEntry>> listeners() override { return sockets_.listeners(); }
+  [[nodiscard]] Result<std::vector<net::SocketEntry>> udp_sockets() override { return sockets_.udp_sockets(); }
   [[nodiscard]] net::CgroupTree cgroups() override;
 
  private:

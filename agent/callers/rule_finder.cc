@@ -116,6 +116,7 @@ struct RuleFinder::Round {
   std::optional<net::CgroupTree> tree;
   std::vector<std::uint64_t> cgroup_ids;
   std::optional<std::vector<net::AssignedAddress>> addresses;
+  std::optional<Result<std::vector<net::SocketEntry>>> udp_sockets;
   std::map<net::Address, Result<net::SocketFacts>> listeners;
   std::map<std::string, std::set<std::string>> services_of_unit;
   std::map<uid_t, std::set<std::string>> services_of_user;
@@ -251,8 +252,28 @@ void RuleFinder::find_ipv6_by_history(Round& round, const ServiceProcess& servic
 
 // ---- the host's other addresses ----
 
+// As for TCP, a wildcard socket, or one that may be the service's, never opens an address.
+std::set<net::Address> RuleFinder::foreign_udp_addresses(Round& round, const ServiceProcess& service) {
+  const DeclaredAddresses& declared = *service.addresses;
+  const auto rule = round.written.find(service.id);
+  if (!declared.is_guarded || declared.udp_ports.empty() || rule == round.written.end()) return {};
+  if (!round.udp_sockets) round.udp_sockets.emplace(round.host.udp_sockets());
+  if (!round.udp_sockets->ok()) return {};
+  std::set<net::Address> foreign;
+  std::set<net::Address> own;
+  for (const net::SocketEntry& socket : **round.udp_sockets) {
+    const net::IpAddress& ip = socket.local.ip;
+    if (!socket.listening || !declared.udp_ports.contains(socket.local.port) || ip.is_any() || ip.is_loopback() || ip.is_multicast()) continue;
+    const bool is_new = !rule->second.folder.empty() && !round.has_cgroup(socket.facts.cgroup_id.value_or(0));
+    const bool may_be_own = is_new || matches(rule->second, socket.facts) || ip == declared.registered || declared.tagged.contains(ip);
+    (may_be_own ? own : foreign).insert(socket.local);
+  }
+  std::erase_if(foreign, [&own](const net::Address& at) { return own.contains(at); });
+  return foreign;
+}
+
 FoundAddresses RuleFinder::addresses_of(Round& round, const ServiceProcess& service, const proxy::ProcessRules& rules) {
-  FoundAddresses found;
+  FoundAddresses found{.foreign_udp = foreign_udp_addresses(round, service)};
   if (service.listens.empty() || (!service.addresses->has_secondary && !service.addresses->is_guarded)) return found;
   const auto rule = round.written.find(service.id);
   for (const std::uint16_t port : service.addresses->ports) {
@@ -301,16 +322,20 @@ void RuleFinder::find_own_ports(Round& round, const std::vector<ServiceProcess>&
 void RuleFinder::find_ranges(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found) {
   const auto before = std::exchange(listener_inodes_, std::nullopt);
   if (std::ranges::all_of(services, [](const ServiceProcess& service) { return service.ranges.empty(); })) return;
-  auto listed = round.host.listeners();
-  const auto sockets = listed.ok() ? std::move(*listed) : std::vector<net::SocketEntry>();
+  const auto sockets = round.host.listeners();
+  if (!sockets.ok()) {
+    listener_inodes_ = before;
+    for (auto& [id, now] : found) std::tie(now.ranges, now.range_listeners) = std::tie(addresses_[id].ranges, addresses_[id].range_listeners);
+    return;
+  }
   listener_inodes_.emplace();
-  for (const net::SocketEntry& socket : sockets) listener_inodes_->insert(socket.facts.inode);
+  for (const net::SocketEntry& socket : *sockets) listener_inodes_->insert(socket.facts.inode);
   for (const ServiceProcess& service : services) {
     const auto rule = round.written.find(service.id);
     if (service.ranges.empty() || rule == round.written.end()) continue;
     std::set<std::uint16_t> own;
     std::set<std::uint16_t> others;
-    for (const net::SocketEntry& socket : sockets)
+    for (const net::SocketEntry& socket : *sockets)
       if (!socket.local.ip.is_loopback() && (!before || before->contains(socket.facts.inode)))
         (matches(rule->second, socket.facts) ? own : others).insert(socket.local.port);
     find_port_ranges(service.ranges, own, others, found[service.id]);

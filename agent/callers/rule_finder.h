@@ -103,6 +103,7 @@ class RuleFinder {
   static Listener listener_of(Round& round, const net::SocketFacts& socket);
   void find_ipv6_by_rule(Round& round, const ServiceProcess& service, const proxy::ProcessRule& rule);
   void find_ipv6_by_history(Round& round, const ServiceProcess& service);
+  static std::set<net::Address> foreign_udp_addresses(Round& round, const ServiceProcess& service);
   FoundAddresses addresses_of(Round& round, const ServiceProcess& service, const proxy::ProcessRules& rules);
   void find_own_ports(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found);
   bool belongs_to_application(Round& round, const ServiceProcess& management, const std::vector<ServiceProcess>& services);

@@ -37,17 +37,25 @@ FoundAddresses found_for(const model::ServiceDefinition& service, const Addresse
   return own != found.end() ? own->second : FoundAddresses();
 }
 
-std::set<net::Address> spared_addresses(const model::ServiceDefinition& service, const AddressesByInstance& found) {
-  return service.exposure_scope == model::ExposureScope::Service ? found_for(service, found).foreign : std::set<net::Address>();
+using PortAtAddress = std::pair<std::uint32_t, net::IpAddress>;  // GuardedPort::key()
+
+std::set<PortAtAddress> spared_addresses(const model::ServiceDefinition& service, const AddressesByInstance& found) {
+  if (service.exposure_scope != model::ExposureScope::Service) return {};
+  const FoundAddresses own = found_for(service, found);
+  std::set<PortAtAddress> spared;
+  for (const net::Address& at : own.foreign) spared.emplace(at.port, at.ip);
+  for (const net::Address& at : own.foreign_udp) spared.emplace(at.port | kUdpGuard, at.ip);
+  return spared;
 }
 
 }  // namespace
 
 std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services, const AddressesByInstance& found) {
-  std::map<net::Address, GuardedPort> overrides;
+  std::map<PortAtAddress, GuardedPort> overrides;
   for (const model::ServiceDefinition& service : services)
-    for (const net::Address& at : spared_addresses(service, found))
-      if (service.exposure != model::Exposure::Open && overrides.size() < kGuardOverridesMax) overrides[at] = {.port = at.port, .address = at.ip};
+    for (const auto& [key, ip] : spared_addresses(service, found))
+      if (service.exposure != model::Exposure::Open && overrides.size() < kGuardOverridesMax)
+        overrides[{key, ip}] = {.port = static_cast<std::uint16_t>(key), .address = ip, .udp = (key & kUdpGuard) != 0};
   std::map<std::uint32_t, GuardedPort> ports;
   std::map<std::uint32_t, GuardedPort> listeners;
   const auto tighten = [](auto& guards, const GuardedPort& port, const model::ServiceInstance& instance) {
@@ -56,14 +64,16 @@ std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinitio
   for (const model::ServiceDefinition& service : services) {
     if (service.exposure == model::Exposure::Open) continue;
     const model::ServiceInstance instance = model::instance_of(service, model::NodeId());
-    for (const model::UdpPort& port : model::udp_ports_of(instance)) tighten(ports, {.port = port.port, .udp = true}, instance);
     if (service.exposure_scope == model::ExposureScope::Host)
       for (const std::uint16_t port : found_for(service, found).range_listeners) tighten(listeners, {.port = port}, instance);
-    const std::set<net::Address> spared = spared_addresses(service, found);
-    for (const model::ServicePort& port : instance.ports) {
-      tighten(ports, {.port = port.port}, instance);
+    const std::set<PortAtAddress> spared = spared_addresses(service, found);
+    std::vector<GuardedPort> declared;
+    for (const model::ServicePort& port : instance.ports) declared.push_back({.port = port.port});
+    for (const model::UdpPort& port : model::udp_ports_of(instance)) declared.push_back({.port = port.port, .udp = true});
+    for (const GuardedPort& port : declared) {
+      tighten(ports, port, instance);
       for (auto& [at, guard] : overrides)
-        if (at.port == port.port && !spared.contains(at)) tighten_guard(guard, instance);
+        if (at.first == port.key() && !spared.contains(at)) tighten_guard(guard, instance);
     }
   }
   for (const auto& listener : listeners)

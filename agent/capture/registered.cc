@@ -18,6 +18,7 @@ constexpr std::string_view kSecondary = "agent /secondary ";
 constexpr std::string_view kOverride = "agent /override ";
 constexpr std::string_view kUdpAddress = "agent /udp ";
 constexpr std::string_view kUdpGuardLine = "agent /udp-guard ";
+constexpr std::string_view kUdpOverride = "agent /udp-override ";
 constexpr std::string_view kRangesLine = "agent /ranges ";
 constexpr std::string_view kListenersLine = "agent /listeners ";
 constexpr std::string_view kInCgroup = " in ";
@@ -119,8 +120,8 @@ Result<RegisteredAddress> parse_pair(std::string_view line) {
 
 // Except for the lines that set a flag.
 Status parse_registered_line(std::string_view line, Registered& registered) {
-  const bool is_override = take_prefix(line, kOverride);
-  if (const bool udp = !is_override && take_prefix(line, kUdpGuardLine); udp || is_override || take_prefix(line, kGuard)) {
+  const bool udp = line.starts_with(kUdpOverride) || line.starts_with(kUdpGuardLine);
+  if (const bool is_override = take_prefix(line, udp ? kUdpOverride : kOverride); is_override || take_prefix(line, udp ? kUdpGuardLine : kGuard)) {
     const auto is_same_kind = [is_override](const GuardedPort& guard) { return guard.address.has_value() == is_override; };
     const std::size_t limit = is_override ? kGuardOverridesMax : kGuardedPortsMax;
     if (registered.guards.size() >= limit && std::cmp_equal(std::ranges::count_if(registered.guards, is_same_kind), limit))
@@ -167,7 +168,7 @@ std::string to_text(const Registered& registered) {
   if (!registered.addresses_known) out += fmt::format("{}\n", kAddressesUnknown);
   if (registered.mesh_destinations_only) out += fmt::format("{}\n", kMeshDestinationsOnly);
   for (const GuardedPort& guard : registered.guards) {
-    out += guard.address ? fmt::format("{}{} ", kOverride, guard.address->to_string()) : std::string(guard.udp ? kUdpGuardLine : kGuard);
+    out += guard.address ? fmt::format("{}{} ", guard.udp ? kUdpOverride : kOverride, guard.address->to_string()) : std::string(guard.udp ? kUdpGuardLine : kGuard);
     out += fmt::format("{} {}\n", guard.port, exposure_text(guard));
   }
   for (const GuardedProcess& guard : registered.processes) {

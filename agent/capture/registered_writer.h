@@ -36,7 +36,7 @@ class RegisteredWriter {
   [[nodiscard]] const std::shared_ptr<const proxy::RegisteredTable>& addresses() const { return feed_.shared(); }
   // Whether a service's exposure spares this address.
   [[nodiscard]] bool has_override(const net::Address& at) const {
-    return std::ranges::any_of(guards_, [&at](const agent::GuardedPort& guard) { return guard.port == at.port && guard.address == at.ip; });
+    return std::ranges::any_of(guards_, [&at](const agent::GuardedPort& guard) { return guard.key() == at.port && guard.address == at.ip; });
   }
 
  private:

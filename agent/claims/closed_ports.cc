@@ -1,6 +1,8 @@
 #include "agent/claims/closed_ports.h"
 
+#include "agent/capture/registered.h"
 #include "model/acl/address_claims.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::agent {
 namespace {
@@ -11,10 +13,12 @@ bool approves_sharing(const LocalService& service, const LocalService& other) {
          std::ranges::count(names, model::fold_name(other.instance.name)) != 0;
 }
 
-std::set<std::uint16_t> application_ports_of(const LocalService& service) {
-  std::set<std::uint16_t> ports;
+std::set<std::uint32_t> application_ports_of(const LocalService& service) {
+  std::set<std::uint32_t> ports;
   for (const model::ServicePort& port : service.instance.ports) ports.insert(port.port);
   if (service.sidecar_target) ports.insert(service.sidecar_target->port);
+  for (const model::UdpPort& port : model::udp_ports_of(service.instance))
+    ports.insert(port.port | kUdpGuard);
   ports.erase(0);
   return ports;
 }
@@ -41,7 +45,11 @@ ClosedPorts::ClosedPorts(const LocalState& local, const model::Catalog& catalog)
     if (service.source != Source::File || service.container ||
         service.instance.exposure != model::Exposure::Mesh)
       continue;
-    for (const std::uint16_t port : application_ports_of(service)) holders_.emplace(port, &service);
+    std::set<std::uint32_t> ports = application_ports_of(service);
+    if (const auto found = local.found_addresses()->find(service.instance.id);
+        found != local.found_addresses()->end())
+      ports.insert(found->second.range_listeners.begin(), found->second.range_listeners.end());
+    for (const std::uint32_t port : ports) holders_.emplace(port, &service);
   }
 }
 
@@ -50,7 +58,7 @@ std::vector<const LocalService*> ClosedPorts::winners_over(const LocalService& s
   if (holders_.empty() || service.source != Source::Api || service.in_namespace || service.link)
     return winners;
   const auto& target = service.sidecar_target;
-  for (const std::uint16_t port : application_ports_of(service))
+  for (const std::uint32_t port : application_ports_of(service))
     for (auto [it, end] = holders_.equal_range(port); it != end; ++it) {
       const LocalService& holder = *it->second;
       if (share_deliberately(service, holder)) continue;

@@ -23,7 +23,7 @@ class ClosedPorts {
 
  private:
   const LocalState& local_;
-  std::multimap<std::uint16_t, const LocalService*> holders_;
+  std::multimap<std::uint32_t, const LocalService*> holders_;  // by GuardedPort::key()
 };
 
 }  // namespace mesh::agent

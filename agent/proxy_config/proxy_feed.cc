@@ -300,7 +300,9 @@ std::optional<bool> preserves_client_ip(const LocalService& service, const model
   const model::ConfigEntry* own = catalog.config_entry(model::ConfigKind::ServiceDefaults, service.instance.name);
   if (own != nullptr && own->preserve_client_ip) return own->preserve_client_ip;
   const model::ConfigEntry* global = catalog.config_entry(model::ConfigKind::ProxyDefaults, model::kProxyDefaultsName);
-  return global != nullptr ? global->preserve_client_ip : std::nullopt;
+  if (global != nullptr && global->preserve_client_ip) return global->preserve_client_ip;
+  // Listeners that nobody has declared, such as a JVM's local JMX port, often trust the host's own addresses.
+  return service.ranges.empty() || service.in_namespace ? std::nullopt : std::optional(true);
 }
 
 std::optional<TlsFileNames> files_of(const model::IngressTls& tls) {

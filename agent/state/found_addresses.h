@@ -20,6 +20,7 @@ struct FoundAddresses {
   std::string service{};  // set with own_ports
   model::PortRanges ranges{};  // the service's, less the ports of other applications; reported for capture
   std::set<std::uint16_t> range_listeners{};  // the ports in them on which its processes keep listening
+  std::set<net::Address> foreign_udp{};       // like `foreign`
 
   friend bool operator==(const FoundAddresses&, const FoundAddresses&) = default;
 };

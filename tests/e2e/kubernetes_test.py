@@ -83,7 +83,8 @@ class Kubernetes:
         return [self.trust, self.manifest, self.bad_manifest_input, self.joining, self.running_pod,
                 self.cni_commands, self.add_waits_for_the_watch, self.cluster_ip, self.closed_ports,
                 self.capture, self.routing, self.new_destinations, self.bookmarks, self.expired_watch,
-                self.partial_catalog, self.client_addresses, self.removed_node, self.killed_watch,
+                self.partial_catalog, self.client_addresses, self.undeclared_ports,
+                self.removed_node, self.killed_watch,
                 self.rotated_token, self.takeover, self.retaking,
                 self.plugin_without_daemon, self.restart_without_api_server, self.uninstall]
 
@@ -146,6 +147,7 @@ class Kubernetes:
         same((list(mounts), mounts["cni-programs"]), ([volume["name"] for volume in spec["volumes"]], folder))
         has(self.container["args"], "--preserve-client-ip")
         same(self.print_manifest("--no-preserve-client-ip")[1].count("preserve-client-ip"), 0)
+        same(self.print_manifest("--no-all-listeners")[1].count("all-listeners"), 0)
         same(base64.b64decode(objects["Secret", "join-token"]["data"]["join-token"]).decode(), self.token)
 
     def bad_manifest_input(self):
@@ -357,6 +359,19 @@ class Kubernetes:
         for caller, address in ((self.client, WEB), (self.remote, WEB), (self.client, REMOTE),
                                 (self.client, "shop--remote.mesh:8080")):
             same(fetch(caller.inside, f"{address}/cgi-bin/client"), caller.address)
+
+    def undeclared_ports(self):
+        """Between two nodes and on one, subject to intentions. A loopback listener stays private."""
+        site = self.node.host.path("sites", self.web.key)
+        for address in ("127.0.0.1:16380", "0.0.0.0:16379"):
+            self.web.spawn(["busybox", "httpd", "-f", "-p", address, "-h", site])
+        for caller in (self.client, self.remote):
+            serves(caller.inside, f"{self.web.address}:16379/cgi-bin/client", caller.address)
+            same(fetch(caller.inside, f"{self.web.address}:16380"), "")
+        expect(is_refused(self.on_vm, f"{self.web.address}:16379"), "the port is open")
+        self.remote.spawn(["busybox", "httpd", "-f", "-p", "16379", "-h", site])
+        serves(self.client.inside, f"{self.remote.address}:16379", "web")
+        same(fetch(self.web.inside, f"{self.remote.address}:16379"), "")
 
     def removed_node(self):
         def node_id():

@@ -26,7 +26,7 @@ FILES = {
   - {name: db, port: 5432, exposure: mesh}
   - {name: legacy, port: 7001, process: {unit: legacy.service}}
   - {name: shop, port: 7002, process: {user: shop}}
-  - {name: node, port: 7003, udp_ports: [7003], all_listeners: true, process: {unit: node.service},
+  - {name: beam, port: 7003, udp_ports: [7003], all_listeners: true, process: {unit: beam.service},
      exposure: mesh}
 """,
     "usr/bin/get": """#!/bin/sh
@@ -52,10 +52,10 @@ After=db.service
 Type=oneshot
 ExecStart=sh -c 'xargs get </etc/legacy >/run/legacy'
 {INSTALL}""",
-    "etc/systemd/system/node.service": f"""[Service]
+    "etc/systemd/system/beam.service": f"""[Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=sh -c 'httpd -p 7777 -h /srv; {OUTSIDER} timeout 3 get 10.77.0.1:7777 >/run/node; true'
+ExecStart=sh -c 'httpd -p 7777 -h /srv; {OUTSIDER} timeout 3 get 10.77.0.1:7777 >/run/beam; true'
 """,
     "srv/cgi-bin/client": "#!/bin/sh\nprintf '\\r\\n%s\\n' \"$REMOTE_ADDR\" | tr -d '[]' | sed s/::ffff://\n",
     # udp PORT echoes datagrams. udp ADDRESS PORT [connect] prints the reply's text and source.
@@ -93,7 +93,7 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
-                self.exited_senders, self.datagrams, self.egress, self.other_namespaces,
+                self.exited_senders, self.datagrams, self.port_ranges, self.egress, self.other_namespaces,
                 self.client_addresses,
                 self.declared_namespace, self.container_rules,
                 self.crash, self.daemons_stopped,
@@ -182,10 +182,10 @@ class Test:
 
     def port_ranges(self):
         """The unit's first connection from outside comes before the agent has seen the listener."""
-        self.run("meshctl intentions allow shop node; systemctl daemon-reload; systemctl start node")
-        expect("hello" not in self.run("cat /run/node"), "the new listener was open")
+        self.run("meshctl intentions allow shop beam; systemctl daemon-reload; systemctl start beam")
+        expect("hello" not in self.run("cat /run/beam"), "the new listener was open")
         self.run("ls /sys/fs/bpf/meshd/v1/link_guard_listener /sys/fs/bpf/meshd/v1/link_track_udp")
-        call = f"{SHOP} get node.mesh:7777 10.77.0.1:7777 {UNGUARDED}"
+        call = f"{SHOP} get beam.mesh:7777 10.77.0.1:7777 {UNGUARDED}"
         wait_until("the mesh reaches it", lambda: self.run(call).split() == ["hello"] * 3, 90, 2)
         return same(self.run(f"{SHOP.replace('shop', '1002')} get 10.77.0.1:7777"), "denied")
 

@@ -67,7 +67,7 @@ Status ExposureGuard::put_map(const std::vector<agent::GuardedPort>& ports, bool
     if (port.address) {  // a hash, so that an update does not move the rules of other addresses
       owner |= static_cast<std::uint32_t>(1 + (xxh3_64(port.address->to_string()) % 0xffff)) << 16;
       while (rules.contains({.owner = owner}) || owner < 2 * agent::kUdpGuard) owner += 1U << 16;
-      overrides[{port.port, NetworkKey::of(0, network_of_one(*port.address)).ip}] = owner;
+      overrides[{port.key(), NetworkKey::of(0, network_of_one(*port.address)).ip}] = owner;
     }
     add_guard_rules(rules, owner, port.exposure, port.exceptions);
   }

@@ -84,30 +84,32 @@ int guard_listener(struct __sk_buff* packet) {
 // Records where a guarded UDP port sends, so that steer.bpf.c admits the replies.
 SEC("cgroup_skb/egress")
 int track_udp(struct __sk_buff* packet) {
-  // Only the helper writes these two, and their stack slots have no other use (stack.bpf.h).
-  __u32 header[10] __attribute__((aligned(8)));
-  __u16 ports[4] __attribute__((aligned(8)));
-  asm volatile("" : : "r"(header), "r"(ports) : "memory");
   struct bpf_sock* socket = packet->sk;
   if (!socket) return 1;
   socket = bpf_sk_fullsock(socket);
   if (!socket) return 1;
   if (socket->protocol != IPPROTO_UDP || packet->ifindex == LOOPBACK_INDEX) return 1;
   stack_word peer[5];
-  if (bpf_skb_load_bytes(packet, 0, header, 20) != 0) return 1;
+  // A helper may write only over zeros: any other value counts as a stored register (stack.bpf.h).
+  stack_word buffer[6];
+#pragma unroll
+  for (int n = 0; n < 6; ++n) buffer[n] = 0;
+  const volatile __u32* header = (const volatile __u32*)buffer;
+  const volatile __u16* ports = (const volatile __u16*)&buffer[5];
+  if (bpf_skb_load_bytes(packet, 0, (void*)header, 24) != 0) return 1;
   const __u32 first_byte = bpf_ntohl(header[0]) >> 24;
-  __u32 length = sizeof header;
+  __u32 length = 40;
   if (first_byte >> 4 == 4) {
     length = (first_byte & 0xf) * 4;
     peer[0] = peer[2] = 0;
     peer[1] = pair(bpf_htonl(0xffff), header[3]);
     peer[3] = pair(bpf_htonl(0xffff), header[4]);
   } else {
-    if (bpf_skb_load_bytes(packet, 0, header, sizeof header) != 0) return 1;
+    if (bpf_skb_load_bytes(packet, 0, (void*)header, length) != 0) return 1;
 #pragma unroll
     for (int n = 0; n < 4; ++n) peer[n] = pair(header[2 + 2 * n], header[3 + 2 * n]);
   }
-  if (bpf_skb_load_bytes(packet, length, ports, sizeof ports) != 0) return 1;
+  if (bpf_skb_load_bytes(packet, length, (void*)ports, sizeof buffer[5]) != 0) return 1;
   const __u32 port = bpf_ntohs(ports[0]);
   stack_word guarded[] = {pair(8 * sizeof(struct caller), port | GUARD_UDP), peer[2], peer[3]};
   const __u32* rule = lookup(&guards, guarded);

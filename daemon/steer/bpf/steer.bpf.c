@@ -117,12 +117,12 @@ static __always_inline int caller_of(const struct bpf_sk_lookup* packet, struct 
 }
 
 // Null if the dialed address has no rules of its own.
-static __always_inline const __u32* override_of(const struct bpf_sk_lookup* packet) {
+static __always_inline const __u32* override_of(const struct bpf_sk_lookup* packet, __u32 port) {
   // Volatile, or the compiler would select between the two families' fields by pointer, which the verifier rejects.
   const volatile struct bpf_sk_lookup* fields = packet;
-  stack_word key[] = {pair(fields->local_port, 0), pair(0, bpf_htonl(0xffff)), pair(fields->local_ip4, 0)};
+  stack_word key[] = {pair(port, 0), pair(0, bpf_htonl(0xffff)), pair(fields->local_ip4, 0)};
   if (fields->family != FAMILY_IPV4) {
-    key[0] = pair(fields->local_port, fields->local_ip6[0]);
+    key[0] = pair(port, fields->local_ip6[0]);
     key[1] = pair(fields->local_ip6[1], fields->local_ip6[2]);
     key[2] = pair(fields->local_ip6[3], 0);
   }
@@ -160,13 +160,13 @@ static __always_inline int guard(const struct bpf_sk_lookup* packet) {
   stack_word guarded[] = {pair(8 * sizeof from, from.port), pair(from.ip[0], from.ip[1]),
                           pair(from.ip[2], from.ip[3])};
   stack_word caller[] = {pair(from.port, from.ip[0]), pair(from.ip[1], from.ip[2]), pair(from.ip[3], 0)};
+  stack_word guarded_port = from.port;
   const int udp = packet->protocol == IPPROTO_UDP;
   const __u32* rule = lookup(&guards, guarded);
   stack_word verdict = rule ? *rule : GUARD_PASS;
-  if (verdict != GUARD_PASS && udp) {
-    if (is_udp_reply(packet, &guarded[1], verdict)) return SK_PASS;
-  } else if (verdict != GUARD_PASS) {
-    const __u32* number = override_of(packet);
+  if (verdict != GUARD_PASS) {
+    if (udp && is_udp_reply(packet, &guarded[1], verdict)) return SK_PASS;
+    const __u32* number = override_of(packet, (__u32)guarded_port);
     if (number) {
       guarded[0] = pair(8 * sizeof from, *number);
       const __u32* milder = lookup(&guards, guarded);

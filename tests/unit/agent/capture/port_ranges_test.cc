@@ -3,6 +3,7 @@
 #include "agent/callers/rule_finder.h"
 #include "agent/capture/exposure.h"
 #include "agent/capture/registered_feed.h"
+#include "agent/claims/closed_ports.h"
 #include "agent/proxy/balancing/sessions.h"
 #include "agent/proxy/listeners/negotiated.h"
 #include "model/catalog/tables.h"
@@ -134,6 +135,45 @@ TEST_CASE("UDP ports and listeners are guarded in lines that a released helper i
   for (const char* line : {"agent /listeners 1-2 user: mesh\n", "agent /listeners 1-2, user:a mesh\n",
                            "agent /ranges 127.0.0.1 1 1-2\n", "agent /udp-guard 5 open\n"})
     EXPECT(!parse_registered(line).ok());
+}
+
+TEST_CASE("exposure_scope spares a UDP port where only another application is bound") {
+  const auto host = std::make_shared<FakeHost>();
+  const auto bind = [&host](std::string_view where, std::uint32_t uid) {
+    host->sockets.push_back({.local = at(where), .remote = {}, .listening = true, .facts = {.uid = uid}});
+  };
+  for (const char* where : {"10.0.0.2:53", "10.9.0.1:53", "10.9.0.2:53", "10.9.0.1:54", "0.0.0.0:53"})
+    bind(where, 4002);
+  bind("10.9.0.2:53", 4001);
+  model::ServiceDefinition dns = ftp();
+  dns.udp_ports = {{.port = 53}};
+  dns.exposure_scope = model::ExposureScope::Service;
+  ServiceProcess process{.id = "ftp", .service = "ftp", .rule = dns.process, .listens = {}};
+  process.addresses = declared_addresses(Site().node(), model::instance_of(dns, {}), "");
+  const auto found = RuleFinder(std::make_unique<FakeHostView>(host)).find({process}).addresses;
+  const Registered written{.guards = guarded_ports({dns}, found)};
+  EXPECT_EQ(to_text(written),
+            "guard 21 mesh\nagent /udp-guard 53 mesh\nagent /udp-override 10.9.0.1 53 open\nagent \n");
+  EXPECT(parse_registered(to_text(written)).value().guards == written.guards);
+}
+
+TEST_CASE("a registration gets no calls on a closed service's UDP port or on a listener in its ranges") {
+  model::Catalog catalog;
+  model::Cluster cluster;
+  cluster.acl_mode = model::AclMode::Deny;
+  REQUIRE(catalog.change({model::kTableCluster, {}, encode(cluster)}, 1).ok());
+  LocalState local{Site().node()};
+  model::ServiceDefinition closed = ftp();
+  closed.udp_ports = {{.port = 53}};
+  REQUIRE(local.add_service(closed, {.source = Source::File}).ok());
+  local.set_found_addresses({{"ftp", {.range_listeners = {30001}}}});
+  const auto loses = [&](const model::ServiceDefinition& alias) {
+    REQUIRE(local.add_service(alias, {.source = Source::Api}).ok());
+    return !ClosedPorts(local, catalog).winners_over(*local.services().find(alias.name)).empty();
+  };
+  EXPECT(loses({.name = "udp", .udp_ports = {{.port = 53}}}));
+  EXPECT(loses({.name = "range", .port = 30001}));
+  EXPECT(!loses({.name = "other", .port = 53, .udp_ports = {{.port = 21}}}));
 }
 
 TEST_CASE("a port is captured separately for TCP and UDP") {
