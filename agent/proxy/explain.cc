@@ -546,8 +546,9 @@ class Explanation {
     }
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(service, name, port, all);  // "": the main ones once more
+    const std::vector<MeshEndpoint>* listed = known->ports.contains("") ? &known->ports.at("") : nullptr;
     for (const auto& [port, all] : known->udp_ports)
-      if (const auto main = known->ports.find(""); main == known->ports.end() || !std::ranges::equal(all, main->second, {}, hash_of, hash_of))
+      if (const auto* before = std::exchange(listed, &all); before == nullptr || !std::ranges::equal(all, *before, {}, hash_of, hash_of))
         port_instances(service, name, port, all);
     if (listener_ != nullptr && !known->http_ports.contains(""))
       add(level_if_missing(service), "protocol", name, "has instances that use tcp, which reject the gateway's requests with 503 (PORT_UNKNOWN)",

@@ -144,7 +144,8 @@ class Udp:
         expect(self.metric(self.b, "accepted_total", "inbound") == tunnels, "a flow cost a connection")
 
     def captured(self):
-        self.a.ctl("capture", "on", f"user:{WEB}")
+        self.a.host.run([self.a.programs.meshctl, "capture", "on", f"user:{WEB}", *self.a.steer_place,
+                         "--cgroup-dir", self.cgroup])
         before = self.metric(self.b, "udp_datagrams_total", 'source="web"')
 
         def is_carried():

@@ -154,7 +154,7 @@ bool UdpDelivery::deliver_run(std::uint32_t id, std::span<const ByteView>& datag
     const std::size_t size = datagrams.front().size();
     if (!pacer_.take(size) &&
         !pacer_.measure_and_take(size, udp_receiver(flow->socket.local(), target_), loop_.now())) {
-      if (!pacer_.is_overloaded()) return false;
+      if (!pacer_.is_overloaded(has_replies_)) return false;
       drop(ReasonCode::Overloaded, static_cast<std::uint32_t>(datagrams.size()));
       break;
     }
@@ -196,6 +196,7 @@ void UdpDelivery::count_taken(std::span<const ByteView> datagrams) {
 }
 
 void UdpDelivery::send_replies(std::uint32_t id, std::span<const ByteView> datagrams) {
+  has_replies_ = true;
   if (observer_.is_congested())
     return drop(ReasonCode::Overloaded, static_cast<std::uint32_t>(datagrams.size()));
   Bytes frames;

@@ -76,6 +76,7 @@ class UdpDelivery {
   std::uint32_t taken_ = 0;                           // since the last report
   std::map<model::ReasonCode, std::uint32_t> drops_;  // likewise
   bool is_stale_ = false;                             // the port may belong to another service by now
+  bool has_replies_ = false;
   bool goes_away_ = false;
   bool closing_ = false;
   net::Timer resume_timer_{loop_, [this] { resume(); }};

@@ -44,7 +44,10 @@ bool UdpPacer::measure_and_take(std::size_t bytes, const std::optional<net::Sock
     const auto time = static_cast<std::size_t>(elapsed / microseconds(1));
     credit_ = std::min(credit_ + (time * kUnmeasuredBytesPerMicrosecond), kUnmeasuredBurstBytes);
   }
-  if (take(bytes)) return true;
+  if (take(bytes)) {
+    progress_at_ = now;
+    return true;
+  }
   if (now - std::exchange(short_at_, now) > kUdpRecoveryTime) short_since_ = now;
   return false;
 }

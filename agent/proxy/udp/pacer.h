@@ -3,6 +3,7 @@
 // Worker loop only.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 
 #include "base/time.h"
@@ -10,7 +11,6 @@
 
 namespace mesh::proxy {
 
-// An application that has been too slow for this long loses datagrams instead of delaying all of them.
 inline constexpr Duration kUdpBacklogTimeMax = seconds(3);
 
 // The socket of this host that receives what `from` sends to `to`. None if there is none, or it is in
@@ -24,12 +24,16 @@ class UdpPacer {
   // Like take(), with a measurement. REQUIRES that the datagrams taken so far were sent.
   [[nodiscard]] bool measure_and_take(std::size_t bytes, const std::optional<net::SocketFacts>& receiver,
                                       MonoTime now);
-  // After measure_and_take() failed: whether to drop the datagram rather than wait.
-  [[nodiscard]] bool is_overloaded() const { return short_at_ - short_since_ >= kUdpBacklogTimeMax; }
+  // After measure_and_take() failed: whether to drop the datagram rather than wait. A late request is
+  // worthless, but a late log message is not, so an application that never replies only has to make progress.
+  [[nodiscard]] bool is_overloaded(bool replies) const {
+    return short_at_ - (replies ? short_since_ : std::max(short_since_, progress_at_)) >= kUdpBacklogTimeMax;
+  }
 
  private:
   std::size_t credit_ = 0;  // bytes of the receive buffer
   MonoTime measured_at_{};
+  MonoTime progress_at_{};
   MonoTime short_since_{};
   MonoTime short_at_{};
 };

@@ -74,6 +74,7 @@ class UdpRouter::Flow final : public UdpFlowTable::Flow {
   const CallerFacts caller;
   std::uint32_t id = 0;
   std::uint64_t generation = 0;
+  bool is_provisional = false;  // its failure applies only to rerouted datagrams
   MonoTime routed_at = kNever;
   Affinity affinity;
   UdpTunnel* tunnel = nullptr;
@@ -121,7 +122,7 @@ void UdpRouter::on_datagram(const SenderFlow& key, const CallerFacts& caller, By
   }
   Flow& flow = *found->second;
   flow.touch(false);
-  if (flow.generation != generation_) route(flow);
+  if (flow.generation != generation_ || flow.is_provisional) route(flow);
   if (flow.tunnel == nullptr) return flow.meter->dropped(*flow.failure);
   if (flow.tunnel->is_open()) flow.reroutes = 0;
   forward(flow, payload);
@@ -187,9 +188,10 @@ void UdpRouter::route(Flow& flow, bool may_retry) {
     choice = choose(flow, asked, may_retry);
 
   flow.generation = generation_;
+  flow.is_provisional = false;
   flow.tunnel = nullptr;
   if (auto* failure = std::get_if<EndReport>(&choice)) {
-    if (!may_retry) flow.generation = 0;  // a new datagram gets another attempt
+    flow.is_provisional = !may_retry;
     flow.meter = table_.udp().meters.of({.source = asked.source, .destination = asked.called});
     flow.failure = std::make_unique<EndReport>(std::move(*failure));
     return;

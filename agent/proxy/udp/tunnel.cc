@@ -11,7 +11,8 @@ using model::ReasonCode;
 
 std::string UdpTarget::key() const {
   const MeshEndpoint* at = candidate.endpoint.get();
-  return fmt::format("{}{}\n{}\n{}\n{}\n{}\n{}", source, user, called, service, port,
+  return fmt::format("{}{}\n{}\n{}\n{}\n{}\n{}\n{}", source, user,
+                     sender.ip.is_loopback() ? std::string() : sender.ip.to_string(), called, service, port,
                      at == nullptr ? std::string_view() : std::string_view(at->node_id.text()),
                      at == nullptr ? std::string_view() : std::string_view(at->instance_id));
 }
@@ -27,7 +28,8 @@ UdpTunnel::UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target
           {Direction::Outbound, target_.source, target_.service, target_.candidate.endpoint})),
       began_(not_before),
       timer_(worker_.loop(), [this] { on_timer(); }),
-      silence_timer_(worker_.loop(), [this] { on_silence(); }) {}
+      silence_timer_(worker_.loop(), [this] { on_silence(); }),
+      batch_timer_(worker_.loop(), [this] { write_queue(); }) {}
 
 UdpTunnel::~UdpTunnel() = default;
 
@@ -40,10 +42,11 @@ void UdpTunnel::start() {
 }
 
 void UdpTunnel::on_timer() {
-  if (open_)
-    return closing_ ? cut({ReasonCode::Draining, "the tunnel did not close in time", {}}) : wind_down();
+  if (open_ && !closing_) return wind_down();
+  if (open_ || dial_ || wait_) return cut({ReasonCode::Draining, "the tunnel did not close in time", {}});
   if (!admitted_.ok()) return fail({ReasonCode::Overloaded, admitted_.error().message, {}}, false);
   table_.tell_if_ending(*this);
+  timer_.start_at(closing_ ? worker_.loop().now() + kUdpClosingTimeMax : kNever);
   dial();
 }
 
@@ -135,7 +138,7 @@ void UdpTunnel::opened() {
   while (const auto frame = take_udp_frame(rest)) meter_->sent(frame->payload.size());
   silence_timer_.stop();
   timer_.start_after(closing_ ? kUdpClosingTimeMax : kUdpIdleTimeout);
-  flush();
+  write_queue();
 }
 
 // ---- failures ----
@@ -217,8 +220,18 @@ void UdpTunnel::send(std::uint32_t flow, ByteView payload) {
   if (open_) meter_->sent(payload.size());
 }
 
+// Nothing waits for a datagram that gets no reply, so a fast one-way stream shares records and system calls.
 void UdpTunnel::flush() {
+  const MonoTime due = written_at_ + kUdpBatchTime;
+  if (!stream_ || has_replies_ || worker_.loop().now() >= due || queue_.size() >= kUdpChunkBytes)
+    return write_queue();
+  if (batch_timer_.deadline() == kNever) batch_timer_.start_at(due);
+}
+
+void UdpTunnel::write_queue() {
   if (!open_ || closed_) return;
+  written_at_ = worker_.loop().now();
+  batch_timer_.stop();
   if (!closing_) timer_.start_after(kUdpIdleTimeout);
   if (unconfirmed_ != 0 && stream_ && silence_timer_.deadline() == kNever) {
     heard_at_ = worker_.loop().now();
@@ -236,7 +249,7 @@ void UdpTunnel::flush() {
 
 void UdpTunnel::on_caught_up() {
   paused_ = false;
-  flush();
+  write_queue();
 }
 
 void UdpTunnel::on_data(ByteView data) {
@@ -252,6 +265,7 @@ void UdpTunnel::on_data(ByteView data) {
 void UdpTunnel::take(const UdpFrame& frame) {
   const MonoTime now = worker_.loop().now();
   if (frame.kind == UdpFrame::Kind::Datagram) {
+    has_replies_ = true;
     received_bytes_ += frame.payload.size();
     if (router_.reply(frame.value, frame.payload, serial_)) return meter_->replied(frame.payload.size());
     meter_->dropped({ReasonCode::ResetBySource, "a reply could not be returned to its sender", {}});
@@ -279,8 +293,8 @@ void UdpTunnel::wind_down() {
   if (std::exchange(closing_, true)) return;
   router_.delay(key_, began_);
   router_.detach(*this);
-  if (open_ || timer_.deadline() != kNever) timer_.start_after(open_ ? kUdpClosingTimeMax : Duration{});
-  flush();
+  timer_.start_after(open_ || dial_ || wait_ ? kUdpClosingTimeMax : Duration{});
+  write_queue();
 }
 
 void UdpTunnel::describe(model::LiveConnection& out) const {
@@ -300,9 +314,11 @@ void UdpTunnel::on_finish(const EndReport& report) {
 }
 
 void UdpTunnel::release() {
+  closed_ = true;
   consume(queue_.size() - written_);
   timer_.stop();
   silence_timer_.stop();
+  batch_timer_.stop();
   wait_.reset();
   if (dial_) {
     dial_->cancel();

@@ -17,6 +17,7 @@ inline constexpr std::size_t kUdpFreeChunks = 2;
 inline constexpr std::size_t kUdpTunnelChunksMax = 128;
 inline constexpr std::size_t kUdpCallerChunksMax = 256;
 inline constexpr std::size_t kUdpChunksMax = 1024;
+inline constexpr Duration kUdpBatchTime = milliseconds(1);
 
 struct UdpTarget {
   CallerName source{};
@@ -55,6 +56,7 @@ class UdpTunnel final : public Connection, DialObserver, net::StreamObserver, Ud
   void on_finish(const EndReport& report) override;
   void release() override;
 
+  void write_queue();
   void on_timer();
   void dial();
   void dial_local();
@@ -103,12 +105,15 @@ class UdpTunnel final : public Connection, DialObserver, net::StreamObserver, Ud
   MonoTime began_;     // the dial
   MonoTime heard_at_;  // or since when a report is due
   MonoTime refused_at_{};
+  MonoTime written_at_{};
+  bool has_replies_ = false;
   bool open_ = false;
   bool paused_ = false;
   bool closing_ = false;
   bool closed_ = false;  // nothing more is written
   net::Timer timer_;     // starts the dial, then ends an idle tunnel
   net::Timer silence_timer_;
+  net::Timer batch_timer_;
 };
 
 }  // namespace mesh::proxy

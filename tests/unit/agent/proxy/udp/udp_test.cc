@@ -271,12 +271,16 @@ TEST_CASE("udp: the pacer waits for a slow application, but not forever") {
   MonoTime now = MonoTime{} + hours(1);
   for (const MonoTime end = now + kUdpBacklogTimeMax; now < end; now += milliseconds(10)) {
     REQUIRE(!pacer.measure_and_take(100, receiver, now));
-    REQUIRE(!pacer.is_overloaded());
+    REQUIRE(!pacer.is_overloaded(true));
   }
   EXPECT(!pacer.measure_and_take(100, receiver, now));
-  EXPECT(pacer.is_overloaded());
+  EXPECT(pacer.is_overloaded(false));
   receiver.receive_queue = 0;
   EXPECT(pacer.measure_and_take(65'507, receiver, now));
+  receiver.receive_queue = 212'000;
+  EXPECT(!pacer.measure_and_take(100, receiver, now));
+  EXPECT(pacer.is_overloaded(true));
+  EXPECT(!pacer.is_overloaded(false));  // it has made progress
 }
 
 }  // namespace mesh::proxy::udp_test
