@@ -116,6 +116,11 @@ class Senders:
         looped = Path(self.a.host.path("received")).read_text()
         expect(not looped, f"the sender's own host received {looped[:100]!r}")
 
+    def finding(self, check, level):
+        report = json.loads(self.a.ctl("doctor", "--json", check=False, timeout=60))
+        rows = [row for row in report["Findings"] if (row["Check"], row["Level"]) == (check, level)]
+        return "".join(row["What"] for row in rows)
+
     def exited_processes(self):
         with self.stopped_agent():
             for protocol in ("tcp", "udp"):
@@ -182,24 +187,22 @@ class Senders:
             say("alone")
             self.expect_counts(alone=1)
             self.a.start_steer("--cgroup-dir", self.cgroup)
-            eventually("the new helper", lambda: "not running" not in self.a.ctl("status"))
+            eventually("the new helper", lambda: "not running" not in self.finding("steering", "ok"))
             self.a.daemon.stop(signal.SIGTERM, 40)
             say("stopped")
             self.start_agent()
             self.expect_counts(stopped=1)
+            self.a.ctl("restart", timeout=60)
+            say("replaced")
+            self.expect_counts(replaced=1)
 
     def without_bpf(self):
         self.a.steer.stop(signal.SIGTERM)
         self.a.host.run([self.a.programs.steer, "remove", *self.a.steer_place[:4]])
         self.a.start_steer("--mode", "nftables")
-        eventually("nftables steers", lambda: "nftables" in self.a.ctl("status"))
+        eventually("nftables steers", lambda: "nftables" in self.finding("steering", "warning"))
         self.send("refused", "udp", 3)
-
-        def finding():
-            report = json.loads(self.a.ctl("doctor", "--json", check=False, timeout=60))
-            errors = [row for row in report["Findings"] if row["Level"] == "error"]
-            return [row["What"] for row in errors if row["Check"] == "udp"]
-        eventually("doctor counts them", lambda: "(datagrams: 3)" in "".join(finding()))
+        eventually("doctor counts them", lambda: "(datagrams: 3)" in self.finding("udp", "error"))
         self.expect_counts(refused=0)
 
 

@@ -36,7 +36,7 @@ UNITS = {
                      "ExecStart=/usr/bin/serial-shell\n",
     # There is no journal, and emulation is too slow for the usual timeouts.
     "service.d/guest.conf": "[Service]\nStandardOutput=append:/run/units.log\nTimeoutStartSec=10min\n"
-                            "WatchdogSec=0\n",
+                            "WatchdogSec=0\nEnvironment=LC_ALL=C\n",
 }
 
 

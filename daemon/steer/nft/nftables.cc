@@ -112,7 +112,9 @@ std::string nft_rules(const RedirectPorts& ports, ChangedPorts changed) {
   if (ports.dns_udp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 udp sport {}", *ports.dns_udp));
   if (ports.dns_tcp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 tcp sport {}", *ports.dns_tcp));
   out += "    ip daddr 127.128.0.0/10 ip protocol tcp reject with tcp reset\n";
-  out += "    ip daddr 127.128.0.53 udp dport 53 reject\n";
+  out += "    ip daddr 127.128.0.53 udp dport 53 reject\n  }\n";
+  // At the output hook, send() would fail with EPERM, which one-way senders do not expect.
+  out += "  chain datagrams {\n    type filter hook input priority 0;\n";
   out += "    ip daddr 127.128.0.0/10 ip protocol udp counter name refused_udp reject\n  }\n";
   if (!ports.listeners.empty())
     out += source_port_chains(fmt::format("ip daddr 127.0.0.1 tcp dport {{ {} }}", fmt::join(ports.listeners, ", ")), changed);
