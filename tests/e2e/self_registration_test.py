@@ -4,6 +4,7 @@
     self_registration_test.py BUILD-FOLDER
 """
 
+import json
 import os
 import signal
 import sys
@@ -57,6 +58,9 @@ class Test:
     def reaches(self, service, port):
         return self.a.curl(f"http://{service}.mesh/", check=False)[1] == str(port)
 
+    def findings(self):
+        return json.loads(self.b.ctl("doctor", "--json", check=False))["Findings"]
+
     def reload(self):
         self.b.http.put("/v1/agent/reload")
 
@@ -87,6 +91,8 @@ class Test:
         eventually("the listed port is closed", lambda: not self.is_open(8085))
         expect(not self.b.http.json("/v1/agent/services"), "the settings created an instance")
         expect(not self.a.http.json("/v1/catalog/service/orders"), "the catalog has an instance")
+        eventually("doctor reports no fault", lambda: not any(
+            finding["Level"] == "error" for finding in self.findings()))
 
     def settings_apply(self):
         self.register("orders", 8080, ID="orders-1")
@@ -113,6 +119,7 @@ class Test:
         self.expect_orders()
         self.b.daemon.stop(signal.SIGTERM, 40)
         self.b.start_daemon("agent")
+        expect(not self.is_open(8080), "the restart opened the port")
         self.expect_orders()
 
     def deregistration(self):

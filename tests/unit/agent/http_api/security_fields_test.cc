@@ -91,7 +91,7 @@ void check_fields(const MessageTable& table, Reader read, Syntax syntax, bool fr
   std::size_t checked = 0;
   for (const Path& path : paths_in(table)) {
     const FieldRow& row = *path.back();
-    if (!row.has(kEither)) continue;
+    if (!row.has(kEither) || (row.has(kFilesOnly) && from_consul && syntax == Syntax::Json)) continue;
     ++checked;
     const auto expect = [&](const std::string& key, std::string_view value, std::string_view part,
                             bool wanted) {

@@ -10,6 +10,7 @@ model::ServiceDefinition parsed(std::string_view json) {
   return from_json<model::ServiceDefinition>(parse_json(json).value()).value();
 }
 
+constexpr WallTime kSaved{hours(1)};
 constexpr std::string_view kSettings = R"({"Name":"orders","Process":{"User":"app"},"Protocol":"http",
   "Exposure":"mesh","LibraryMode":true,"PreserveClientIP":false,"DirectPort":21500})";
 constexpr std::string_view kRegistration = R"({"Name":"Orders","ID":"o1","Port":8080,"Check":{"TTL":"1m"}})";
@@ -44,12 +45,12 @@ TEST_CASE("settings follow the file across reloads and restarts, and are never s
   host.load({parsed(kSettings)});
   host.expect_settings(true);
   EXPECT(host.local.find_instance("orders") == nullptr);
-  const auto stored = parse_local_store(encode_local_store(host.local, WallTime()), {});
+  const auto stored = parse_local_store(encode_local_store(host.local, kSaved), {});
   REQUIRE(stored.ok());
   for (const bool applied : {true, false}) {
     Host restarted;
     if (applied) restarted.load({parsed(kSettings)});
-    EXPECT(restore_local(*stored, WallTime(), restarted.local).size() <= (applied ? 0U : 2U));
+    EXPECT(restore_local(*stored, kSaved, restarted.local).size() <= (applied ? 0U : 2U));
     restarted.expect_settings(applied);
   }
   const std::uint64_t revision = host.local.revision();
