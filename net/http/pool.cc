@@ -257,7 +257,8 @@ std::size_t HttpClientPool::Core::sharing_streams() const {
 }
 
 bool HttpClientPool::Core::may_spread(std::size_t limit) const {
-  const auto current = std::ranges::count_if(sessions, [](const auto& one) { return !one->aged; });
+  const auto is_closing = [](const HttpClientSession& session) { return session.streams() == 0 && !session.free(); };
+  const auto current = std::ranges::count_if(sessions, [&](const auto& one) { return !one->aged && !is_closing(*one->session); });
   return static_cast<std::size_t>(current) < limit && sessions.size() + connecting.size() < options.connections_max;
 }
 

@@ -106,6 +106,7 @@ int on_remote_end(Http2Core& core, const Http2StatePtr& state) {
 int on_headers(Http2Core& core, const nghttp2_frame& frame) {
   core.heading.reset();
   const Http2StatePtr state = core.find(frame.hd.stream_id);
+  if (core.refusing && state != nullptr && frame.headers.cat == NGHTTP2_HCAT_REQUEST) core.submit_reset(*state, Http2Error::RefusedStream);
   if (state == nullptr || state->resetting) return 0;
   const bool ended = (frame.hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
   Http2Headers headers = std::exchange(state->incoming, {});

@@ -59,6 +59,7 @@ struct Http2StreamState : Recycled {
   bool local_ended = false;          // END_STREAM has left
   bool resetting = false;
   bool reset_by_peer = false;
+  bool refused = false;              // it waits for the final GOAWAY
   bool handle_gone = false;
   bool deferred = false;             // nghttp2 found the queue empty and waits for resume()
   bool wants_writable = false;
@@ -207,6 +208,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   ResetBudget resets{options.reset_limit};
   std::size_t peer_head_limit = 0;      // 0 until its settings arrive
   std::uint32_t heads_sent = 0;
+  bool refusing = false;  // a stream waits for the final GOAWAY, so later ones must too
   bool flush_scheduled = false;
   int depth = 0;  // of calls into nghttp2 that call back
   bool over = false;

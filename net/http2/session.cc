@@ -188,8 +188,12 @@ void Http2Core::shut_down(MonoTime deadline) {
 
 void Http2Core::drain_further() {
   if (std::exchange(notice_deadline, kNever) == kNever) return;
-  nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(nghttp2), NGHTTP2_NO_ERROR,
-                        nullptr, 0);
+  std::int32_t last = nghttp2_session_get_last_proc_stream_id(nghttp2);
+  for (Http2StatePtr state = find(last); state != nullptr && state->refused; state = find(last)) last = std::max(last - 2, 0);
+  nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, last, NGHTTP2_NO_ERROR, nullptr, 0);
+  for (const auto& [id, state] : states)
+    if (state->refused && id <= last) nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
+  refusing = false;
   schedule_flush();
 }
 
@@ -263,6 +267,11 @@ void Http2Core::resume(Http2StreamState& state) {
 
 void Http2Core::submit_reset(Http2StreamState& state, Http2Error code) {
   if (std::exchange(state.resetting, true)) return;
+  // gRPC's C core repeats a call only if a GOAWAY excludes its stream, not after RST_STREAM.
+  if (code == Http2Error::RefusedStream && notice_deadline != kNever) {
+    refusing = state.refused = true;
+    return;
+  }
   nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::uint32_t>(code));
   schedule_flush();
 }

@@ -116,8 +116,10 @@ void HttpCall::break_off(EndReport report, Code for_grpc) {
 // Ends the request with RST_STREAM. False if the client does not speak HTTP/2.
 bool HttpCall::reset_client(Http2Error code, const EndReport& report) {
   if (client_->has_own_connection()) return false;
-  // This connection leads to one instance. GOAWAY comes first, so that the client's only retry avoids it.
-  if (code == Http2Error::RefusedStream && calls_.from_.direct) calls_.shut_down(kNever);
+  // gRPC's C core repeats only calls that a GOAWAY excludes. At a direct port, the GOAWAY also makes the
+  // client's only retry avoid this instance.
+  const bool reconnects = calls_.from_.direct || (takes_grpc_errors() && !grpc_web_);
+  if (code == Http2Error::RefusedStream && reconnects && calls_.session_) calls_.session_->shut_down(kNever);
   if (!client_->reset(code)) return false;
   if (status_ == 0) status_ = status_of(report.reason);
   finish(report);

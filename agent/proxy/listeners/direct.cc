@@ -99,13 +99,14 @@ void DirectConnection::on_secured(Result<std::unique_ptr<net::TlsStream>> result
   }
   stream_ = std::move(*result);
   stream_->set_observer(this);
+  const bool chose_h2 = stream_->alpn() == "h2";  // identify_client() forgets the handshake
   if (auto rejection = identify_client()) return cut(std::move(*rejection));
   const LocalInstance* instance = target();
   if (instance == nullptr) return cut(direct_instance_gone());
   const bool http = protocol_of(*instance, {}) != model::Protocol::Tcp;
   const ServiceName service = ServiceName::local(direct_->service);
   const Status slot = admit(service);
-  const bool http2 = http && protocol_of(*instance, {}) != model::Protocol::Http && stream_->alpn() == "h2";
+  const bool http2 = http && protocol_of(*instance, {}) != model::Protocol::Http && chose_h2;
   if (slot.ok() && http2) return serve_if_listening(*instance);
   if (slot.ok()) return http ? serve_http({}, std::move(stream_)) : dial(*instance);
   EndReport overloaded{ReasonCode::Overloaded, slot.error().message, {}};

@@ -1,6 +1,7 @@
 // What RFC 9113 says of who passes messages on, a row for each statement; docs/internals/conformance.md lists them. Requests come by HTTP/2 and
 // go on by HTTP/1.1, where a byte too much would be a request of its own.
 #include "tests/unit/net/http/http_between.h"
+#include "tests/unit/net/http/http_fixture.h"
 
 namespace mesh::net::conformance_http2_test {
 
@@ -153,6 +154,26 @@ TEST_CASE("http2 conformance: frames") {
     EXPECT(proxy.to_server.ends_with(kGetOn + "\r\n"));
     EXPECT_EQ(proxy.to_server.find("POST"), std::string::npos);
   }
+}
+
+TEST_CASE("http2 conformance: 8.7 the final GOAWAY excludes refused streams, unless a later one has started") {
+  Loop loop("test");
+  Bytes output;
+  HttpServer server;
+  server.handle = nullptr;
+  auto stream = std::make_unique<MemoryStream>(loop, output);
+  MemoryStream& client = *stream;
+  const auto session = serve_http2(std::move(stream), {}, server);
+  client.feed(kPreface + frame(kSettings, 0, 0, ""));
+  for (const std::uint32_t id : {1U, 3U, 5U}) client.feed(frame(kHeaders, kWhole, id, get()));
+  session->shut_down(kNever);
+  for (const std::size_t refused : {0U, 2U}) server.requests.at(refused)->stream->reset(Http2Error::RefusedStream);
+  settle(loop);
+  output.clear();
+  client.feed(frame(kHeaders, kWhole, 7, get()) + frame(kPing, kAck, 0, zeros(8)));
+  settle(loop);
+  EXPECT_EQ(server.requests.size(), 3U);
+  EXPECT_EQ(output, frame(kGoaway, 0, 0, number(3) + number(0)) + frame(kReset, 0, 1, number(7)));
 }
 
 TEST_CASE("http2 conformance: 3.4 the preface is SETTINGS, theirs are acknowledged; 6.7 a PING comes back") {

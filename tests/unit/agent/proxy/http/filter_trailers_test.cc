@@ -152,7 +152,7 @@ TEST_CASE("filter trailers: the gRPC status of a lost response passes the respon
             "second request:\n"
             "second response: grpc-status grpc-message\n"
             "first response: grpc-status grpc-message second\n");
-  EXPECT_EQ(call.client.response.trailers.get("grpc-status").value_or(""), "14");
+  EXPECT_EQ(call.client.response.trailers.get("grpc-status").value_or(""), "1");
 }
 
 }  // namespace mesh::proxy::filter_trailers_test

@@ -14,6 +14,7 @@ struct GrpcSite : HttpSite {
     connect(2);
   }
   std::unique_ptr<net::HttpRecord> start(Fields fields = {}, const std::string& body = "") {
+    if (!caller->free()) connect(2);  // after GOAWAY
     fields.emplace_back("content-type", "application/grpc");
     return ask(net::http_request("POST", "/s/m", std::move(fields)), body);
   }
@@ -167,6 +168,7 @@ TEST_CASE("grpc status: a refused call that the proxy cannot repeat is refused t
   EXPECT_EQ(site.call({}, Bytes(60'000, 'x')), "0 ");
   refusals = 1;
   EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "reset REFUSED_STREAM");
+  EXPECT_FALSE(site.caller->free());
   EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "0 ");
   EXPECT_EQ(site.blamed(), 0);
 }
