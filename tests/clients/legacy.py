@@ -13,6 +13,7 @@ from pathlib import Path
 
 import mesh
 from control_groups import Slice
+from deadlines import scaled
 from family import SECONDS_MAX, Family, becomes, find, has, same
 from harness import as_user, expect, run
 from hosts import NETNS_ETC, Network
@@ -100,6 +101,7 @@ class Legacy(Family):
             host.enter(self.trusted)
         self.running += [host.daemon for host in self.hosts]
         self.bypass_mesh_names()
+        self.agent_ports = self.listening_ports()
         self.unit = f"{self.name}-{unique}.service"
         group = self.server.slice.below(self.unit)
         command = ["sh", "-c", 'exec "$@" >&2', "-", *as_user(self.user), *self.serve()]
@@ -126,6 +128,17 @@ class Legacy(Family):
     def client(self, host, program, *words):
         """Returns the output, whether or not the client succeeds."""
         return self.run(*host.host.inside(host.clients.inside([find(program), *words])), status=None)
+
+    def listening_ports(self):
+        listing = self.server.host.run(["ss", "-Hltn"], SECONDS_MAX)[1]
+        return {line.split()[3].rpartition(":")[2] for line in listing.splitlines()}
+
+    def open_ports(self):
+        """The application's TCP ports that accept a direct connection. A closed one may drop it silently."""
+        def accepts(port):
+            probe = ["timeout", f"{scaled(2):g}", "bash", "-c", f"exec 3<>/dev/tcp/{SERVER}/{port}"]
+            return self.trusted.host.run(probe, SECONDS_MAX, check=False)[0] == 0
+        return sorted(filter(accepts, self.listening_ports() - self.agent_ports))
 
     def is_served(self):
         _, call, wanted = self.cases()[0]
@@ -165,6 +178,7 @@ class Legacy(Family):
         definition.write_text(text.replace("    process:", "    exposure: mesh\n    process:"))
         self.server.ctl("reload", timeout=SECONDS_MAX)
         becomes("direct connections are served", self.is_served, False)
+        becomes("open ports", self.open_ports, [])
         becomes("doctor's complaints", self.complaints, [])
         return " ".join(re.findall(r"^    (\w+):", text, re.MULTILINE))
 
