@@ -3,8 +3,8 @@
     grpc_peer.py serve NAME=ADDRESS:PORT...    plaintext instances that respond with their names
     grpc_peer.py call                          runs the commands on standard input
 
-A command is a line of JSON: target, method, count and metadata. The reply lists each call's response or
-status, or with `time` its duration in microseconds. The method Hold is a stream, with one reply when it is
+A command is a line of JSON: target, method, count, metadata and threads. The reply lists each call's response
+or status, or with `time` its duration in microseconds. The method Hold is a stream, with one reply when it is
 open and one when it ends.
 """
 
@@ -96,8 +96,9 @@ def call():
             reply([microseconds(stub) for _ in range(count)])
             continue
         metadata = list(command["metadata"].items())
-        reply([outcome(lambda: stub(uuid.uuid4().bytes, timeout=DEADLINE, metadata=metadata))
-               for _ in range(count)])
+        with concurrent.futures.ThreadPoolExecutor(command.get("threads", 1)) as threads:
+            reply(list(threads.map(
+                outcome, [lambda: stub(uuid.uuid4().bytes, timeout=DEADLINE, metadata=metadata)] * count)))
 
 
 if __name__ == "__main__":

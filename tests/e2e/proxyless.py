@@ -200,7 +200,7 @@ class Proxyless:
     def graceful_stop(self):
         self.client.reaches("v1", "v2")
         self.v2.stop(signal.SIGTERM)
-        outcomes = self.client.call(count=60)
+        outcomes = self.client.call(count=60, threads=8)
         expect(set(outcomes) == {"v1"}, f"{dict(outcomes)}\n{self.client.program.log_tail(5)}")
         self.v2 = self.serve("v2")
         self.v2.read_ready_line()

@@ -12,8 +12,8 @@ from proxyless import Proxyless
 
 class Short(Proxyless):
     def steps(self):
-        return [self.mesh, self.connect, self.health, self.split, self.hidden_services, self.diagnostics,
-                self.short_timeout, self.certificate_files, self.graceful_stop, self.stream_limits]
+        return [self.mesh, self.connect, self.health, self.split, self.short_timeout, self.graceful_stop,
+                self.hidden_services, self.diagnostics, self.certificate_files, self.stream_limits]
 
 
 # The agent's connection limit follows its descriptor limit.
