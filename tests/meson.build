@@ -109,7 +109,7 @@ e2e_tests = {
   'client_ip': {'needs': needs_bpf + ['[programs]']},
   'udp': {'needs': needs_bpf},
   'senders': {'needs': needs_bpf},
-  'port_ranges': {'needs': needs_bpf + ['[programs]']},
+  'port_ranges': {'needs': needs_bpf + ['[programs]'], 'full': true},
   'port_ranges_nftables': {'script': 'port_ranges', 'args': [build_root, 'nftables'], 'needs': needs_bpf + ['[programs]'], 'full': true},
   'client_isolation': {'alone': true, 'full': true, 'timeout': 600},
   'consul_entries': {},

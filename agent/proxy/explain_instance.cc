@@ -8,6 +8,8 @@
 
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/explain.h"
+#include "agent/proxy/listeners/negotiated.h"
+#include "net/mesh_range.h"
 
 namespace mesh::proxy {
 namespace {
@@ -106,6 +108,7 @@ void keep_only(ProxySnapshot& snapshot, ServiceEndpoints service, model::Instanc
 struct CapturedDestination {
   ServiceName service;
   std::optional<net::Address> instance;  // in the service's block; empty: the connection is balanced
+  model::InstanceHash range_of = model::kAnyInstance;  // set instead if the port is in this instance's ranges
 };
 
 std::optional<CapturedDestination> captured_destination(const ProxySnapshot& snapshot,
@@ -113,7 +116,12 @@ std::optional<CapturedDestination> captured_destination(const ProxySnapshot& sna
   const auto dialed = net::Address::parse(text);
   if (!dialed.ok()) return std::nullopt;
   const net::Address mesh = redirected_address(snapshot, *dialed);
-  if (mesh == *dialed) return std::nullopt;
+  if (mesh == *dialed) {
+    const auto call =
+        net::is_mesh_address(dialed->ip) ? nullptr : plan_negotiated_call(snapshot, *dialed, false);
+    if (call == nullptr) return std::nullopt;
+    return CapturedDestination{call->targets.back().service, {}, call->targets.back().instance};
+  }
   if (const Route* route = find_route(snapshot, mesh)) return CapturedDestination{route->service, {}};
   if (const ServiceName* service = find_block_service(snapshot, mesh.ip))
     return CapturedDestination{*service, mesh};
@@ -129,7 +137,11 @@ InstanceQuestion about_captured(const ProxySnapshot& snapshot, const model::Expl
   out.finding.level = model::FindingLevel::Ok;
   out.finding.what = fmt::format("under capture, is an address of {}", to.service);
   const auto endpoints = find_endpoints(snapshot, to.service);
-  if (!to.instance) {
+  if (to.range_of != model::kAnyInstance) {
+    out.finding.what +=
+        " while one of its processes listens on that port; otherwise the connection is direct";
+    if (endpoints != nullptr) keep_only(out.snapshot, *endpoints, to.range_of);
+  } else if (!to.instance) {
     out.finding.what += " and is balanced like its name; set dialed_directly to keep the instance";
   } else if (const auto route = find_instance_route(snapshot, to.service, *to.instance)) {
     const MeshEndpoint& one = *std::ranges::find(endpoints->ports.at(""), route->instance, hash_of);

@@ -192,6 +192,8 @@ class PortRanges:
         same(self.download(BY_NAME, "ftp.mesh", *["pasv", "epsv"] * 5), served * 10)
         same(self.download(CAPTURED, "ftp.mesh", "follow") in ([self.b_ip], [self.c_ip]), True)
         same(self.download(BY_NAME, f"{self.c.name}.ftp.virtual.mesh", "pasv"), [self.c_ip])
+        told = self.a.ctl("explain", "captured", f"{self.c_ip}:30005", check=False)
+        expect("is an address of ftp while one of its processes listens" in told, told)
 
     def client_addresses(self):
         """They are the default with ranges. In active mode, vsftpd connects only to its client."""

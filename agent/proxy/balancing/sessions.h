@@ -5,10 +5,10 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <unordered_map>
 #include <vector>
 
+#include "base/monitor.h"
 #include "model/service/instance_name.h"
 
 namespace mesh::proxy {
@@ -29,8 +29,8 @@ class SessionTable {
   };
   void release(std::uint64_t key, model::InstanceHash instance);
 
-  mutable std::mutex mutex_;
-  std::unordered_map<std::uint64_t, std::vector<Held>> held_;
+  using Table = std::unordered_map<std::uint64_t, std::vector<Held>>;
+  Monitor<Table> held_;
 };
 
 }  // namespace mesh::proxy
