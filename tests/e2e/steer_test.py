@@ -333,7 +333,7 @@ def step_remove(host, helper, agent):
     expect(helper.stop() == 0, "the helper's exit status")
     expect(host.status()["Mode"] == "sk_lookup", "steering did not survive the helper's end")
     pinned = Pinned(host.bpf)
-    expect(len(pinned.all) == 8, f"one program and seven maps are pinned, not {pinned.all}")
+    expect(len(pinned.all) == 12, f"one program and eleven maps are pinned, not {pinned.all}")
     host.steer("remove")
     wait_until("programs and maps are freed", lambda: not pinned.left())
     expect(not os.path.exists(host.bpf), f"{host.bpf} is left")
