@@ -93,8 +93,15 @@ void DatagramQueue::read() {
   receiver_->on_batch_end(lost_.exchange(0));
 }
 
+// A socket in a sockmap dequeues nothing for a read of zero bytes.
 void DatagramQueue::drain_sink() const {
+  char unused = 0;
+  iovec piece{&unused, sizeof unused};
   std::array<mmsghdr, 32> messages{};
+  for (mmsghdr& message : messages) {
+    message.msg_hdr.msg_iov = &piece;
+    message.msg_hdr.msg_iovlen = 1;
+  }
   const int size = static_cast<int>(messages.size());
   for (std::size_t count = 0; count < kDatagramsPerTurn; count += messages.size())
     if (recvmmsg(sockets_->sink.get(), messages.data(), size, MSG_DONTWAIT, nullptr) < size) return;

@@ -143,6 +143,11 @@ class Udp:
             eventually(f"all {word} datagrams", lambda: self.received(word) == 5000)
         expect(self.metric(self.b, "accepted_total", "inbound") == tunnels, "a flow cost a connection")
 
+        def is_drained():
+            sockets = self.a.host.run(["cat", "/proc/net/udp"])[1].splitlines()[1:]
+            return all(row.split()[4].endswith(":00000000") for row in sockets)
+        eventually("the agent has read its notifications, or it would spin", is_drained)
+
     def captured(self):
         self.a.host.run([self.a.programs.meshctl, "capture", "on", f"user:{WEB}", *self.a.steer_place,
                          "--cgroup-dir", self.cgroup])
