@@ -48,6 +48,18 @@ std::set<PortAtAddress> spared_addresses(const model::ServiceDefinition& service
   return spared;
 }
 
+// A port that a file declares has that definition's exposure, even if it is in another service's range.
+std::set<std::uint16_t> ports_of_open_services(const std::vector<model::ServiceDefinition>& services) {
+  std::set<std::uint16_t> ports;
+  for (const model::ServiceDefinition& service : services) {
+    const bool may_be_elsewhere = !service.netns.empty() || !service.socket_path.empty() || !service.address.empty();
+    if (service.exposure != model::Exposure::Open || may_be_elsewhere) continue;
+    ports.insert(service.port);
+    for (const model::ServicePort& port : service.ports) ports.insert(port.port);
+  }
+  return ports;
+}
+
 }  // namespace
 
 std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services, const AddressesByInstance& found) {
@@ -76,8 +88,9 @@ std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinitio
         if (at.first == port.key() && !spared.contains(at)) tighten_guard(guard, instance);
     }
   }
+  const std::set<std::uint16_t> open = ports_of_open_services(services);
   for (const auto& listener : listeners)
-    if (ports.size() < kGuardedPortsMax) ports.insert(listener);
+    if (ports.size() < kGuardedPortsMax && !open.contains(listener.second.port)) ports.insert(listener);
   std::vector<GuardedPort> out;
   for (auto& [key, port] : ports) out.push_back(std::move(port));
   for (auto& [at, guard] : overrides) out.push_back(std::move(guard));
@@ -98,6 +111,9 @@ std::vector<GuardedProcess> guarded_processes(const std::vector<model::ServiceDe
     guard.ranges = model::merged(std::move(ranges));
     tighten_guard(guard, instance);
   }
+  for (const std::uint16_t port : ports_of_open_services(services))
+    for (GuardedProcess& guard : out) model::remove_port(guard.ranges, port);
+  std::erase_if(out, [](const GuardedProcess& guard) { return guard.ranges.empty(); });
   return out;
 }
 

@@ -15,10 +15,11 @@ RegisteredWriter::RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, con
       timer_(loop, [this] { write(); }) {}
 
 void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services, bool finds_ports) {
-  guarded_.clear();
-  std::ranges::copy_if(services, std::back_inserter(guarded_), [](const auto& one) { return one.exposure != model::Exposure::Open; });
+  const auto is_guarded = [](const model::ServiceDefinition& one) { return one.exposure != model::Exposure::Open; };
+  const auto is_scoped = [&](const model::ServiceDefinition& one) { return is_guarded(one) && one.exposure_scope == model::ExposureScope::Service; };
+  guarded_ = std::ranges::any_of(services, is_guarded) ? services : std::vector<model::ServiceDefinition>();
   guards_ = agent::guarded_ports(guarded_, *found_);
-  const bool waits = found_->empty() && (finds_ports || std::ranges::count(guarded_, model::ExposureScope::Service, &model::ServiceDefinition::exposure_scope) != 0);
+  const bool waits = found_->empty() && (finds_ports || std::ranges::any_of(guarded_, is_scoped));
   timer_.start_after(waits ? kForeignAddressWait : Duration::zero());
 }
 

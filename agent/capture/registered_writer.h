@@ -47,7 +47,7 @@ class RegisteredWriter {
   std::string path_;
   Gauge addresses_;
   agent::RegisteredFeed feed_;
-  std::vector<model::ServiceDefinition> guarded_;  // the configured services that are not open
+  std::vector<model::ServiceDefinition> guarded_;  // the configured services, unless all are open
   std::shared_ptr<const agent::AddressesByInstance> found_ = std::make_shared<const agent::AddressesByInstance>();
   std::vector<agent::GuardedPort> guards_;
   bool has_rules_ = false;

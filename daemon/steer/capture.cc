@@ -336,7 +336,10 @@ Status Capture::apply_nftables(const CaptureList& list, const std::optional<agen
       if (!one.udp && is_led(one.address.ip, list.exceptions)) led->push_back(one.address);
   }
   const net::CgroupTree tree = net::CgroupTree::read(places_.cgroup_root);
-  return nft_capture(find_callers(list, tree, Mode::Nftables), tree, led, registered ? led_ranges(registered->ranges, list.exceptions) : agent::RangesByHost());
+  // The rules for ranges are rewritten each time. Here the agent cannot tell whether a policy forbids a direct connection.
+  agent::RangesByHost ranges;
+  if (list.egress.empty()) ranges = registered ? registered->ranges : this->registered().value_or(agent::Registered{}).ranges;
+  return nft_capture(find_callers(list, tree, Mode::Nftables), tree, led, led_ranges(std::move(ranges), list.exceptions));
 }
 
 Status Capture::apply_programs(const CaptureList& list, const std::optional<agent::Registered>& registered) {

@@ -47,6 +47,12 @@ std::vector<InstanceAddress> secondary_addresses(const ServiceInstance& instance
   return out;
 }
 
+// Released agents pass on any tagged address.
+static bool lets_registrations_set_ranges(const Node& node) {
+  return node.version.starts_with("0.1.") || node.version.starts_with("0.2.") ||
+         node.version.starts_with("0.3.");
+}
+
 // Only at addresses that its host has, because a range claims far more than a port.
 static void add_port_ranges(const ServiceInstance& instance, bool at_node_address, NodeAddresses& out) {
   const PortRanges ranges = reported_ranges(instance);
@@ -86,7 +92,7 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
     for (InstanceAddress& one : secondary_addresses(*instance)) out.secondary.push_back(std::move(one));
     for (const UdpPort& port : udp_ports_of(*instance))
       out.udp.push_back({fold_name(instance->name), address, port.port, {}, direct, port.mesh_port});
-    add_port_ranges(*instance, address.empty(), out);
+    if (!lets_registrations_set_ranges(*node)) add_port_ranges(*instance, address.empty(), out);
   }
   return out;
 }

@@ -63,6 +63,9 @@ void port_range_faults(const ServiceDefinition& definition, Faults& faults) {
   const std::string_view key = definition.all_listeners ? "all_listeners" : "port_ranges";
   if (definition.port == 0 && definition.ports.empty())
     faults.add("{} requires port, on which clients learn the other ports", key);
+  if (definition.proxy_protocol != ProxyProtocol::None || definition.tls != ServiceTls{})
+    faults.add("{} cannot be combined with proxy_protocol or tls, which would also apply to data connections",
+               key);
   const ProcessMatch& process = definition.process;
   const bool is_root = process.user == "root" || parse_integer<std::uint32_t>(process.user) == 0U;
   if (process.unit.empty() && process.cgroup.empty() && (process.user.empty() || is_root))

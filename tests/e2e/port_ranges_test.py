@@ -22,6 +22,7 @@ eventually = waiter(30, tolerate=(Failed,))
 NFTABLES = "nftables" in sys.argv[2:]
 BY_NAME, CAPTURED, DENIED = "daemon", "bin", "sys"  # users on the calling host
 PORTS = {"beam": 7000, "jvm": 7001, "other": 7002}  # "other" is not in the mesh
+ADMIN_PORT = 7003  # of another service in the process of "jvm"
 USERS = {"beam": "games", "jvm": "man", "other": "lp"}
 # A cgroup namespace gives the agent the same root as the helper's --cgroup-dir.
 SEES_GROUPS = ["unshare", "--cgroup", "sh", "-c", 'mount -t cgroup2 none /sys/fs/cgroup && exec "$@"', "-"]
@@ -139,6 +140,7 @@ class PortRanges:
         if host is self.b:
             services += [{"name": name, "port": PORTS[name], "all_listeners": True,
                           "process": {"user": USERS[name]}} for name in ("beam", "jvm")]
+            services.append({"name": "admin", "port": ADMIN_PORT})
         closed = [{**service, "exposure": "mesh"} for service in services]
         host.add_service_file("services", json.dumps({"services": closed}))
 
@@ -235,6 +237,8 @@ class PortRanges:
     def foreign_listeners(self):
         for port in (listen(self.b, "beam", "127.0.0.1"), listen(self.b, "other"), listen(self.b, "jvm")):
             same(call(self.a, "beam.mesh", port, user=BY_NAME), "closed")
+        same(call(self.a, "jvm.mesh", listen(self.b, "jvm", port=ADMIN_PORT), user=BY_NAME), "closed")
+        same(call(self.a, "admin.mesh", ADMIN_PORT, user=BY_NAME), "jvm")
         same(call(self.a, "ftp.mesh", listen(self.b, "other", port=30050), user=BY_NAME), "closed")
         expect(call(self.a, self.b_ip, listen(self.b, "beam", "127.0.0.1"), user=CAPTURED) != "beam", "open")
         for user in (None, CAPTURED, DENIED):

@@ -38,6 +38,17 @@ bool is_own_listener(const ProxySnapshot& snapshot, const CgroupNow& cgroups, co
          owner.unsure == nullptr && is_host_address(at.ip);
 }
 
+// One process can listen for several instances, each with its own intentions and protocol.
+bool is_declared_by_another(const ProxySnapshot& snapshot, const LocalInstance& instance,
+                            std::uint16_t port) {
+  for (const auto& [id, other] : *snapshot.instances)
+    for (const auto& [name, at] : other.dial)
+      if (&other != &instance && !at.is_unix() && at.address().port == port &&
+          is_host_address(at.address().ip))
+        return true;
+  return false;
+}
+
 std::optional<net::Address> find_own_listener(const ProxySnapshot& snapshot, const CgroupNow& cgroups,
                                               const LocalInstance& instance, const net::Address& wanted) {
   const net::Address usual{wanted.ip.is_any() || instance.in_namespace ? instance.ranges_ip : wanted.ip,
@@ -98,6 +109,7 @@ LocalPort select_listener(const ProxySnapshot& snapshot, const CgroupNow& cgroup
       if (LocalPort declared = select_port(instance, name, Payload::Opaque); declared.address == nullptr)
         return declared;
   if (instance->requires_http && instance->protocols.empty()) return named;
+  if (!instance->in_namespace && is_declared_by_another(snapshot, *instance, wanted->port)) return named;
   const auto listener = find_own_listener(snapshot, cgroups, *instance, *wanted);
   if (!listener)
     return {nullptr, model::ReasonCode::PortUnknown,

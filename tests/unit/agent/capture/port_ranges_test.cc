@@ -77,6 +77,8 @@ TEST_CASE("port ranges require a port and a process rule that is narrower than r
   }
   service.process.unit = "ftp.service";
   EXPECT_EQ(fault_of(service), "");
+  service.proxy_protocol = model::ProxyProtocol::V2;
+  EXPECT(fault_of(service).starts_with("port_ranges cannot be combined with proxy_protocol"));
   service.port = 0;
   EXPECT(fault_of(service).starts_with("port_ranges requires port"));
   service.port_ranges = {"2-1"};
@@ -135,6 +137,12 @@ TEST_CASE("UDP ports and listeners are guarded in lines that a released helper i
   for (const char* line : {"agent /listeners 1-2 user: mesh\n", "agent /listeners 1-2, user:a mesh\n",
                            "agent /ranges 127.0.0.1 1 1-2\n", "agent /udp-guard 5 open\n"})
     EXPECT(!parse_registered(line).ok());
+}
+
+TEST_CASE("a closed range leaves out the port of an open service") {
+  const std::vector services{ftp(), model::ServiceDefinition{.name = "open", .port = 30050}};
+  EXPECT(guarded_processes(services).at(0).ranges == PortRanges{{30000, 30049}, {30051, 30100}});
+  EXPECT_EQ(guarded_ports(services, {{"ftp", {.range_listeners = {30050}}}}).size(), 1U);
 }
 
 TEST_CASE("exposure_scope spares a UDP port where only another application is bound") {
@@ -213,6 +221,11 @@ TEST_CASE("a captured port is tried at each service whose range has it, the narr
   const auto numbered = plan_negotiated_call(snapshot, {ip, 80}, false);
   REQUIRE(numbered != nullptr);
   EXPECT((numbered->dialed == at("10.0.0.2:80") && !numbered->may_bypass));
+
+  model::Node released = site.node();
+  released.version = "0.3.0";
+  site.put({model::kTableNodes, Bytes(site.node_id.text()), encode(released)});
+  EXPECT(site.feed.ranges().empty());
 }
 
 TEST_CASE("a port's number does not bypass what its declaration requires") {
