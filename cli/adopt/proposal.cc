@@ -169,6 +169,11 @@ std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortC
                               "socket_path, port and checks", socket->path, deny_first));
     if (!socket->advice.empty()) all.push_back("unless this is already arranged, " + socket->advice);
   }
+  for (const PortChoice& ports : instances)
+    if (const std::uint16_t main = ports.main->port;
+        !ports.tcp.empty() && sight.registered_as.empty() && main >= kRandomPortsBegin && protocol_of_port(main).empty())
+      all.push_back(fmt::format("port {} may be ephemeral. If it changes after a restart, the check fails and 'exposure' does not close "
+                                "the new port; configure a fixed one, such as Erlang's inet_dist_listen_min", main));
   for (const SeenPort& port : sight.ports)
     if (instances.size() == 1 && !instances.front().negotiation.empty() && !is_on_loopback(port) && !has_wildcard(&port) &&
         port.addresses != instances.front().main->addresses)
