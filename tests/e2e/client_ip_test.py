@@ -196,6 +196,8 @@ class ClientIp:
 
     def datagrams(self):
         """The last application listens on every address, so the kernel chooses its replies' source."""
+        self.a.steer.stop(signal.SIGTERM)
+        self.a.start_steer("--cgroup-dir", self.cgroup)
         ports = {"any": 7001, "dual": 7002, "own": 7004, "wide": 7007}
         self.b.host.start(["python3", "-c", UDP_REPORTER, "0.0.0.0:7001", "*:7002", f"{self.b_ip}:7004",
                            "0.0.0.0:7007"], "udp-reporter", stop_signal=signal.SIGKILL).read_ready_line()

@@ -13,12 +13,14 @@
 struct flow {
   __u32 client[4];  // as shown; IPv4 as ::ffff:a.b.c.d
   __u32 server[4];  // the address that the agent dialed
+  __u64 port;       // and its port, in host order
   __u64 network;    // the agent's namespace
   __u64 until;
-  // The namespace and port that last received from this flow. They are cleared when a direct client with the
-  // same address and port sends there, so that the replies go to whoever spoke last.
+  // The namespace, port and cgroup that last received from this flow. The port is cleared when a direct
+  // client with the same address and port sends there, so that the replies go to whoever spoke last.
   __u64 heard_in;
   __u64 heard_at;
+  __u64 heard_by;
 };
 
 // By the port of the agent's socket, in network order.
@@ -62,7 +64,8 @@ static __always_inline int is_flow4(const struct flow* flow) {
 static __always_inline int open_flow(struct bpf_sock_addr* call, struct peer server, const int v4) {
   const __u64 cookie = bpf_get_socket_cookie(call);
   stack_word port = pair(bpf_htons((__u16)call->sk->src_port), 0);
-  stack_word flow[] = {0, 0, server.high, server.low, bpf_get_netns_cookie(call), FLOW_OPEN, 0, 0};
+  const __u64 dialed = bpf_ntohs((__u16)call->user_port);
+  stack_word flow[] = {0, 0, server.high, server.low, dialed, bpf_get_netns_cookie(call), FLOW_OPEN, 0, 0, 0};
 #pragma unroll
   for (__u32 probe = 0; probe < SLOT_PROBES; ++probe) {
     const struct slot* slot = probe_slot(cookie, probe);
@@ -88,13 +91,22 @@ int close_flow(struct bpf_sock* socket) {
   return 1;
 }
 
+// A reply from another port of the same unit cannot be delivered, but must not leave the host either.
 static __always_inline int is_heard_by(const struct flow* flow, struct bpf_sock_addr* call) {
-  return flow->heard_at == call->sk->src_port && flow->heard_in == bpf_get_netns_cookie(call);
+  if (flow->heard_at == 0 || flow->heard_in != bpf_get_netns_cookie(call)) return 0;
+  return flow->heard_at == call->sk->src_port || flow->heard_by == bpf_get_current_cgroup_id();
 }
 
 // Whether the application is sending to `to` because of what it received from this flow.
 static __always_inline int is_reply(const struct flow* flow, struct bpf_sock_addr* call, struct peer to) {
   return is_same_peer(peer6(flow->client), to) && is_heard_by(flow, call) && bpf_ktime_get_ns() < flow->until;
+}
+
+// Other namespaces can forge the placeholder, so they count only until one has received, as a container does.
+static __always_inline int may_receive(const struct flow* flow, struct bpf_sock_addr* call) {
+  const __u64 network = bpf_get_netns_cookie(call);
+  if (network == flow->network) return call->sk->src_port == flow->port;
+  return flow->heard_in == 0 || flow->heard_in == network;
 }
 
 // For a datagram from `from`, at the flow's port. Returns whether it is the flow's.
@@ -106,9 +118,10 @@ static __always_inline int hear(struct flow* flow, struct bpf_sock_addr* call, s
     if (is_reply(flow, call, from)) flow->heard_at = 0;
     return 0;
   }
-  if (flow->until != FLOW_OPEN) return 0;
+  if (flow->until != FLOW_OPEN || !may_receive(flow, call)) return 0;
   flow->heard_at = call->sk->src_port;
   flow->heard_in = bpf_get_netns_cookie(call);
+  flow->heard_by = bpf_get_current_cgroup_id();
   return 1;
 }
 
