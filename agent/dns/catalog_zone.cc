@@ -20,6 +20,13 @@ Health health_of(model::CheckStatus status) {
   return Health::Critical;
 }
 
+// The one with the main port's number, or else the first; 0 if there is none.
+std::uint16_t main_udp_port(const model::ServiceInstance& instance) {
+  const std::vector<model::UdpPort> ports = model::udp_ports_of(instance);
+  if (ports.empty()) return 0;
+  return std::ranges::count(ports, instance.port, &model::UdpPort::port) != 0 ? instance.port : ports.front().port;
+}
+
 std::uint16_t weight_of(const model::InstanceView& view) {
   const model::Weights& weights = view.instance->weights;
   const std::uint32_t weight = view.status == model::CheckStatus::Warning ? weights.warning : weights.passing;
@@ -137,7 +144,7 @@ void CatalogZone::add_instances(const model::Site& site, std::span<const model::
                    .zone = zone_of(*view.node),
                    .distance = near.empty() ? Duration{} : nearness(near).distance_to(view.node->id),
                    .peer = site.alias()});
-    if (const auto udp = model::udp_ports_of(*view.instance); port == nullptr && !udp.empty()) out.back().udp_port = udp.front().port;
+    if (port == nullptr) out.back().udp_port = main_udp_port(*view.instance);
     if (!translate_address(site, view, out.back())) out.pop_back();
   }
 }

@@ -82,6 +82,9 @@ TEST_CASE("SRV records give the UDP port for _udp, and for an instance that has 
   web.port = 0;
   put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), "web-1"), web);
   EXPECT(has_port("web.service.mesh", "5353"));
+  web.port = web.tagged_addresses["meshd_udp_8080"].port = 8080;
+  put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), "web-1"), web);
+  EXPECT(has_port("_web._udp.service.mesh", "8080"));
 }
 
 TEST_CASE("a node whose name ends with a dot gets an addr target") {
