@@ -176,8 +176,9 @@ std::string Authorization::told() const { return fmt::format("{} {} in {}", desc
 
 std::optional<EndReport> Authorization::refusal() const {
   // The authorizer's contract or size limit rejected the query. A client can cause that, so it is not an outage.
-  constexpr int kQueryRejected[] = {400, 404, 405, 413, 415, 431};
-  const bool is_outage = !fault_.empty() && std::ranges::count(kQueryRejected, answer_.status) == 0;
+  constexpr int kQueryRejected[] = {400, 404, 405, 413, 414, 415, 431};
+  const bool too_large = answer_.headers.get(kReasonHeader) == enum_text(ReasonCode::MessageTooLarge);  // in gRPC's form, with status 200
+  const bool is_outage = !fault_.empty() && !too_large && std::ranges::count(kQueryRejected, answer_.status) == 0;
   if (allows() || (is_outage && by_->failure_mode_allow)) return std::nullopt;
   OwnAnswer answer;
   if (!fault_.empty()) {

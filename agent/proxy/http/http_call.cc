@@ -93,7 +93,7 @@ HttpCall::~HttpCall() {
   for (std::string* text : {&request_.head.target, &request_.path, &current_.instance, &current_.endpoint}) recycle_string(*text);
 }
 
-bool HttpCall::is_grpc() const { return net::is_grpc(request_.head.headers); }
+bool HttpCall::is_grpc() const { return !internal_ && is_grpc_call(request_.head); }
 
 bool HttpCall::takes_grpc_errors() const { return !calls_.from_.is_agent() && is_grpc(); }
 
@@ -172,6 +172,7 @@ void HttpCall::routed(StageContext& context, Duration waited) {
 }
 
 void HttpCall::start_internal(std::shared_ptr<const model::RouteWay> route, Duration timeout) {
+  internal_ = true;
   stages_.route.preset(std::move(route));
   stages_.settings.preset(timeout);
   begin();
@@ -318,8 +319,10 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   hedge_.reset();
   status_ = answer.status;
   body_.on_response();
-  if (refused_ && answer.status >= 400 && takes_grpc_errors()) {
-    calls_.metrics_->count_grpc(to_grpc_error(answer, {*refused_, refusal_text(*refused_, current_.endpoint), {}}));
+  const bool timed_out_there = answer.status == 504 && current_.instance.empty() && answer.headers.get("grpc-message");  // it has no reason header
+  if (answer.status >= 400 && (refused_ || timed_out_there) && takes_grpc_errors()) {
+    const ReasonCode reason = refused_.value_or(ReasonCode::AnswerTimeout);
+    calls_.metrics_->count_grpc(to_grpc_error(answer, {reason, refusal_text(reason, current_.endpoint), {}}));
     ends = true;
   }
   answer_ended_ = ends;
@@ -439,9 +442,9 @@ void HttpCall::refuse(const EndReport& report) {
   const int grpc = report.answer && is_grpc() ? report.answer->grpc_status : 0;
   if (grpc != 0) count_grpc(grpc);
   net::HttpResponse answer = local_response(report, grpc);
-  const int status = answer.status;
+  const int status = grpc != 0 && report.reason == ReasonCode::ResetByDestination ? status_of(report.reason) : answer.status;
   // Agents and telemetry judge an error by its HTTP status, so only the client gets the gRPC form.
-  const bool is_grpc_error = status >= 400 && report.reason != ReasonCode::Connected && is_grpc();
+  const bool is_grpc_error = answer.status >= 400 && report.reason != ReasonCode::Connected && is_grpc();
   if (is_grpc_error && calls_.from_.is_agent()) add_grpc_message(answer.headers, report);
   else if (is_grpc_error) calls_.metrics_->count_grpc(to_grpc_error(answer, report));
   if (calls_.from_.is_agent()) adapt_reason_for_agent(report.reason, answer.headers);
@@ -451,7 +454,7 @@ void HttpCall::refuse(const EndReport& report) {
   for (auto at = stages_.filters.rbegin(); at != stages_.filters.rend(); ++at) (*at)->on_response_headers(answer, &report);
   if (request_.is_private) make_private(answer);
   if (!body.empty()) (void)filter_response_body(body);  // the request ends in any case
-  status_ = is_grpc_error ? status : answer.status;
+  status_ = is_grpc_error || grpc != 0 ? status : answer.status;
   answer.headers.add("date", calls_.worker_.http().date());
   if (!body.empty()) answer.headers.add("content-length", std::to_string(body.size()));
   answer.body = body;

@@ -285,6 +285,7 @@ class HttpCall : public Recycled {
   bool answer_complete_ = false;     // the application's half has ended; only the upload may continue
   bool half_closed_ = false;         // the application was told that the client has closed its side
   bool grpc_web_ = false;
+  bool internal_ = false;            // the proxy is the client, and judges the response by its HTTP status
   bool finished_ = false;
 };
 

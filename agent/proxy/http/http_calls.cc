@@ -9,7 +9,6 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
-#include "net/http/grpc_web.h"
 #include "net/http/headers.h"
 #include "net/http/websocket.h"
 
@@ -109,7 +108,7 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
     response.body.clear();
     response.closes = !ends;
     metrics_->count_status(response.status);
-    if (net::is_grpc(head.headers)) metrics_->count_grpc(to_grpc_error(response, *rejection));
+    if (is_grpc_call(head)) metrics_->count_grpc(to_grpc_error(response, *rejection));
     return stream->answer(std::move(response), true);
   }
   if (from_.direction == Direction::Outbound)

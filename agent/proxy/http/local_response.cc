@@ -1,5 +1,6 @@
 #include "agent/proxy/http/local_response.h"
 
+#include "net/http/grpc_web.h"
 #include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
@@ -48,6 +49,10 @@ int status_of(ReasonCode reason) {
   }
 }
 // clang-format on
+
+bool is_grpc_call(const net::HttpRequest& request) {
+  return request.method == net::HttpMethod::Post && net::is_grpc(request.headers);
+}
 
 net::HttpResponse local_response(const EndReport& report, int grpc_status) {
   const OwnAnswer own = report.answer ? *report.answer : OwnAnswer{};

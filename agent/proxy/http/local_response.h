@@ -13,6 +13,9 @@ inline constexpr std::string_view kReasonHeader = "x-meshd-reason";
 
 [[nodiscard]] EndReport bad_request(std::string text, int status = 400);
 [[nodiscard]] int status_of(model::ReasonCode reason);
+// Whether errors may take gRPC's form, which has status 200. The content type alone must not decide: proxies
+// copy a client's headers into a GET to an authorizer, and admit the client on any 2xx.
+[[nodiscard]] bool is_grpc_call(const net::HttpRequest& request);
 // `grpc_status` replaces the HTTP status and the body, unless it is 0.
 [[nodiscard]] net::HttpResponse local_response(const EndReport& report, int grpc_status = 0);
 void add_grpc_status(net::HttpHeaders& headers, int status, const EndReport& report);

@@ -204,7 +204,7 @@ TEST_CASE("a request without a good token is answered with 401 and a challenge, 
   }
   EXPECT_EQ(site.server.requests.size(), 3u);
   // gRPC has statuses of its own.
-  const auto call = site.answered(net::http_request("GET", "/", {{"Content-Type", "application/grpc"}}));
+  const auto call = site.answered(net::http_request("POST", "/", {{"Content-Type", "application/grpc"}}));
   EXPECT_EQ(call->answer.headers.get("grpc-status").value_or(""), "16");
   // Without keys nobody can tell.
   site.know(provider({}, ""));

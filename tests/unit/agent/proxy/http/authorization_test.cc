@@ -118,7 +118,8 @@ TEST_CASE("without a decision requests are refused, or pass if that is declared,
 
 TEST_CASE("a query that the mesh rejects for its content does not fail open") {
   AuthorizedSite site;
-  site.decides.handle = [](net::HttpRecord& one) { reply(one, 413, {{"x-meshd-reason", "NO_ROUTE"}}); };
+  SUBCASE("as HTTP") { site.decides.handle = [](net::HttpRecord& one) { reply(one, 413, {{"x-meshd-reason", "NO_ROUTE"}}); }; }
+  SUBCASE("as gRPC") { site.decides.handle = [](net::HttpRecord& one) { reply(one, 200, {{"x-meshd-reason", "MESSAGE_TOO_LARGE"}}); }; }
   site.rules.failure_mode_allow = true;
   site.declare();
   EXPECT_EQ(reason_of(*site.answered(net::http_request("GET", "/"))), "NO_AUTHORIZER");

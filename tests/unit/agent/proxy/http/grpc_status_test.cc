@@ -120,6 +120,23 @@ TEST_CASE("grpc status: the mesh's errors are trailers-only responses, and count
   EXPECT_EQ(site.two.a.metric("meshd_proxy_grpc_calls_total"), 1);
 }
 
+TEST_CASE("grpc status: a GET with gRPC's content type never gets 200 for an error") {
+  GrpcSite site;
+  site.program.listener.reset();
+  EXPECT(
+      site.answer(net::http_request("GET", "/", {{"content-type", "application/grpc"}})).starts_with("503 "));
+}
+
+TEST_CASE("grpc status: the timeout of an instance on another host") {
+  GrpcSite site;
+  LocalInstances instances = *site.two.b.next.instances;
+  instances.at("db-1").limits.request_timeout = milliseconds(10);
+  site.two.b.next.instances = std::make_shared<const LocalInstances>(std::move(instances));
+  site.two.b.publish();
+  site.server.handle = nullptr;
+  EXPECT(site.call().starts_with("14 ANSWER_TIMEOUT: "));
+}
+
 TEST_CASE("grpc status: an application's reset means what it does directly") {
   struct Row {
     Http2Error code;
@@ -133,6 +150,7 @@ TEST_CASE("grpc status: an application's reset means what it does directly") {
     site.server.handle = [&](net::HttpRecord& one) { one.stream->reset(row.code); };
     EXPECT(site.call().starts_with(row.status + "RESET_BY_DESTINATION: "));
     EXPECT_EQ(site.server.requests.size(), 1U);
+    EXPECT_EQ(site.two.a.metric("meshd_proxy_http_requests_total", {"code=\"502\""}), 1);
     const auto stream = site.start_stream(kMessage);
     site.server.requests.back()->stream->reset(row.code);
     EXPECT(site.outcome(*stream).starts_with(row.status));
