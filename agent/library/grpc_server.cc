@@ -27,6 +27,7 @@ namespace {
 
 constexpr Duration kIdentifyTimeout = seconds(10);
 constexpr std::size_t kStatusMessageBytesMax = 1024;
+constexpr std::size_t kGrpcUnreadRejectionsMax = 32;  // of a connection
 
 constexpr std::string_view kWholeHost = "this host";  // not a valid service name
 
@@ -396,14 +397,23 @@ class Connection final : private net::Http2SessionObserver {
     return {};
   }
 
+  // A finished call counts in no quota, but its stream remains until the response is sent.
+  [[nodiscard]] bool has_unread_rejections() const {
+    if (session_->unsent_bytes() == 0) return false;
+    const auto open = std::ranges::count(calls_, false, &Call::finished);
+    return session_->streams() > static_cast<std::size_t>(open) + kGrpcUnreadRejectionsMax;
+  }
+
   void on_request(std::unique_ptr<net::Http2Stream> stream, net::Http2Headers head, bool /*ended*/) override {
     if (closed_) return;
     Call& call = calls_.emplace_back(context_, std::move(stream), std::move(head));
     const Status started = call.start(identity_, quota_);
-    if (started.ok()) return;
-    call.finish(status_of(started.error()), started.error().message);
+    if (!started.ok()) call.finish(status_of(started.error()), started.error().message);
+    if (call.finished() && has_unread_rejections())
+      return reject(error(Code::Corrupt, "the client does not read its responses"));
     // A client would hold the idle connection for its retries, and so use up the reserve.
-    if (started.error().code == Code::Overloaded && std::ranges::all_of(calls_, &Call::finished))
+    if (!started.ok() && started.error().code == Code::Overloaded &&
+        std::ranges::all_of(calls_, &Call::finished))
       session_->shut_down(kNever);
   }
 

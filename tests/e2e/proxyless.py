@@ -252,6 +252,10 @@ class Proxyless:
             results.append(f"{result['served']} {mode}")
         return f"after {' or '.join(results)}, the error and doctor name the limit, and certificates arrive"
 
+    def unread_rejections(self):
+        sent = self.agent.host.run([PYTHON, "-B", LOAD, self.socket, "unread"], 90)[1].strip()
+        return f"a client that reads nothing is disconnected after {sent} rejected calls"
+
     def failover(self):
         self.use_subsets(Failover={"*": {"Targets": [{"Service": "secret"}, {"Service": "backup"}]}})
         self.client.reaches("v1")

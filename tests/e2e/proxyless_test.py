@@ -13,7 +13,8 @@ from proxyless import Proxyless
 class Short(Proxyless):
     def steps(self):
         return [self.mesh, self.connect, self.health, self.split, self.short_timeout, self.graceful_stop,
-                self.hidden_services, self.diagnostics, self.certificate_files, self.stream_limits]
+                self.hidden_services, self.diagnostics, self.certificate_files, self.stream_limits,
+                self.unread_rejections]
 
 
 # The agent's connection limit follows its descriptor limit.

@@ -2,6 +2,7 @@
 
     xds_load.py SOCKET connections    one connection for each stream, like grpc-go
     xds_load.py SOCKET streams        one connection for all streams, like grpcio
+    xds_load.py SOCKET unread         sends invalid calls without reading, until the agent disconnects
 
 Like Java's libraries, it sends the socket's path as :authority.
 """
@@ -22,6 +23,7 @@ METHOD = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregate
 LISTENER = b"type.googleapis.com/envoy.config.listener.v3.Listener"
 REQUEST = b"\x1a\x03api\x22" + bytes([len(LISTENER)]) + LISTENER
 STREAMS_MAX = 10_000
+UNREAD_MAX = 15_000  # fewer than the streams that a connection may have
 
 
 class Connection:
@@ -62,7 +64,20 @@ def frame(kind, flags, stream, payload):
     return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
 
 
+def send_unread(path):
+    connection = Connection(path)
+    assert connection.subscribe() is None
+    for sent in range(UNREAD_MAX):
+        try:
+            connection.socket.sendall(frame(HEADERS, END_HEADERS, 3 + 2 * sent, b"\x82"))  # only :method GET
+        except ConnectionError:
+            return sent
+    sys.exit("the connection is still open")
+
+
 def main(path, mode):
+    if mode == "unread":
+        return print(send_unread(path))
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     connections, served, reason = [], 0, None
     while reason is None and served < STREAMS_MAX:
