@@ -439,27 +439,27 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   identities_ = input.identities;
   proxy::LocalInstances instances;
   std::vector<DeclaredListener> binds;
-  const auto declare = [&binds](const LocalService& service, const std::string& key, std::optional<ServiceBind> bind) {
+  const auto declare = [&binds](const LocalService& service, const std::string& key, std::optional<ServiceBind> bind, bool in_settings) {
     if (!bind) return;
     bind->from_api = service.source == Source::Api && !bind->is_public();
-    binds.push_back({std::move(*bind), service.source == Source::File && !service.container, service.held_since(key)});
+    binds.push_back({std::move(*bind), in_settings || (service.source == Source::File && !service.container), service.held_since(key)});
   };
   const ClosedPorts closed(input.local, input.catalog);
   for (const auto& [id, service] : input.local.services()) {
     instances.emplace(id, instance_of(service, input, closed));
     if (service.link) apply_link(service, input, instances.at(id));
-    if (service.direct) declare(service, service.direct_key(), direct_bind_of(service, input));
+    if (service.direct) declare(service, service.direct_key(), direct_bind_of(service, input), service.has_file_direct_port());
     if (service.in_namespace) continue;  // meshd-netns opens its listeners
     for (const model::Upstream& upstream : service.instance.upstreams)
-      declare(service, upstream.bind, bind_of(service.instance, upstream, input));
+      declare(service, upstream.bind, bind_of(service.instance, upstream, input), service.settings && !service.settings->given.upstreams.empty());
     for (const model::Ingress& one : service.instance.ingress) {
       if (one.gateway.empty()) {
-        declare(service, one.bind, bind_of(service.instance, one, input));
+        declare(service, one.bind, bind_of(service.instance, one, input), service.settings != nullptr);
         continue;
       }
       const std::string gateway = model::fold_name(service.instance.name);
       for (const model::GatewayPort& port : chains_.ports_of(gateway))
-        declare(service, one.gateway, bind_of(gateway, one, port, input));
+        declare(service, one.gateway, bind_of(gateway, one, port, input), service.settings != nullptr);
     }
   }
   assign(next.instances, std::move(instances));

@@ -1,4 +1,6 @@
 // The members of LocalState that apply a file's settings to registrations from the API.
+#include <fmt/ranges.h>
+
 #include "agent/state/local_state.h"
 #include "model/service/service_settings.h"
 
@@ -79,6 +81,9 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   const model::ServiceDefinition own =
       options.restored ? definition : model::without_settings(definition, *settings);
   MESH_TRY_STATUS(check_api_fields(own));
+  // It must also be valid alone, or the reload that removes the settings would fail.
+  if (const auto faults = model::service_definition_faults(own); !faults.empty())
+    return error(Code::Invalid, "{}", fmt::join(faults, "; "));
   MESH_TRY_STATUS(put_definition(model::with_settings(own, *settings), options));
   LocalService added = *services_.find(own.id.empty() ? own.name : own.id);
   added.settings = std::make_shared<const AppliedSettings>(

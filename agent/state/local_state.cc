@@ -82,6 +82,10 @@ void LocalState::date_claims(const std::string& id, const LocalService* old, con
   std::set<std::string> kept = old != nullptr ? dated_claims(*old) : std::set<std::string>();
   if (old != nullptr && old->instance.process != service.instance.process) kept.erase(kProcessClaimKey);
   ClaimRecord record = old != nullptr && from_api ? old->claims : ClaimRecord{};
+  if (old != nullptr && old->claims.restricted_checks) {  // a reload retains the API's checks
+    record.restricted_checks = true;
+    record.approved = old->claims.approved;
+  }
   record.since = {};
   for (const std::string& key : dated_claims(service)) record.since[key] = old != nullptr && kept.contains(key) ? old->held_since(key) : now;
   set_claims(id, std::move(record));

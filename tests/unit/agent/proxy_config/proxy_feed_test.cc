@@ -617,6 +617,20 @@ TEST_CASE("binds of upstreams are taken from local services") {
   EXPECT_EQ(binds[1].to.port, "admin");
 }
 
+TEST_CASE("a listener from service_settings precedes an earlier one from the API") {
+  World world;
+  auto early = definition("ant", 8080);
+  model::ServiceDefinition settings;
+  settings.name = "web";
+  settings.upstreams = early.upstreams = {{"db", "127.0.0.1:9191", {}, {}}};
+  REQUIRE(world.local.configure_settings({settings}, {}, WallTime()).ok());
+  REQUIRE(world.local.add_service(early, {}).ok());
+  REQUIRE(world.local.add_service(definition("web", 8081), {}).ok());
+  const auto binds = world.update()->binds;
+  REQUIRE_EQ(binds->size(), 2u);
+  for (const auto& bind : *binds) EXPECT_EQ(bind.conflict.empty(), bind.owner == "web");
+}
+
 TEST_CASE("a grant is over at its time without anything being said") {
   World world;
   model::Grant grant;

@@ -77,6 +77,23 @@ TEST_CASE("a registration cannot weaken its settings, nor retain what they repla
   host.expect_settings(false);
 }
 
+TEST_CASE("a registration that only its settings make valid is rejected") {
+  Host host;
+  host.load({parsed(R"({"Name":"orders","Ports":[{"Name":"a"}]})")});
+  EXPECT_FALSE(host.add(R"({"Name":"orders","Ports":[{"Name":"a","Port":80},{"Name":"a","Port":81}]})").ok());
+  EXPECT(host.add(R"({"Name":"orders","Port":80})").ok());
+}
+
+TEST_CASE("a reload retains the restriction of a file's service's API checks") {
+  Host host;
+  const auto file = parsed(R"({"Name":"orders","ID":"o1","Port":1})");
+  host.load({}, {file});
+  host.local.set_claims("o1", {.approved = {"db"}, .restricted_checks = true});
+  host.load({}, {file});
+  EXPECT(host.orders().claims.restricted_checks);
+  EXPECT_EQ(host.orders().claims.approved.size(), 1U);
+}
+
 TEST_CASE("the first port of the settings describes the registered one") {
   const auto ports = [](std::string_view registration) {
     const auto settings = parsed(R"({"Ports":[{"Name":"web","MeshPort":80},{"Name":"jmx","Port":9010}]})");
