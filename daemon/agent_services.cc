@@ -115,7 +115,8 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
     add<agent::DevListeners>(geteuid() == 0);
     (void)EgressLog(metrics);  // every agent lists the same metrics
   } else {
-    steering_ = &add<SteeringService>(loop_, metrics, config, proxy, data_plane_->datagrams, builder_, std::move(options.dns));
+    steering_ = &add<SteeringService>(loop_, metrics, config, proxy, data_plane_->datagrams, builder_,
+                                      std::move(options.dns));
   }
   add<agent::CanaryReports>(loop_, servers, [&proxy] { return proxy.take_canary_report(); });
   add<BurstMemory>(loop_, proxy, config.buffer_mib, metrics);

@@ -80,8 +80,8 @@ Status check_listeners(const FileCheck& check, const model::Config& next) {
 }
 
 Status check_startable(const FileCheck& check, const model::Config& next) {
-  const auto local =
-      agent::apply_local_config({agent::LocalState(check.node), {}}, next.services, next.checks, wall_now(), next.service_settings);
+  const auto local = agent::apply_local_config({agent::LocalState(check.node), {}}, next.services,
+                                               next.checks, wall_now(), next.service_settings);
   if (!local.ok()) return local.error();
   if (next.ports.https != model::kPortOff)
     if (const auto https = HttpsFiles::read(next.https); !https.ok()) return https.error();

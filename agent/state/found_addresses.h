@@ -14,10 +14,10 @@ namespace mesh::agent {
 struct FoundAddresses {
   std::set<net::Address> secondary{};  // they reach the service, and are reported to the catalog for capture
   std::set<net::Address> foreign{};    // another application is bound to exactly these
-  // Of a registration whose exposure and process rule come from a file: its ports on which a process that matches
-  // the rule listens. They remain after a deregistration, until the listener closes.
+  // Of a registration whose exposure and process rule come from a file: its ports on which a process that
+  // matches the rule listens. They remain after a deregistration, until the listener closes.
   std::set<std::uint16_t> own_ports{};
-  std::string service{};  // set with own_ports
+  std::string service{};       // set with own_ports
   model::PortRanges ranges{};  // the service's, less the ports of other applications; reported for capture
   std::set<std::uint16_t> range_listeners{};  // the ports in them on which its processes keep listening
   std::set<net::Address> foreign_udp{};       // like `foreign`
