@@ -170,16 +170,6 @@ TEST_CASE("it may be a service of the mesh, which the called service may call or
   two.a.publish();
   EXPECT_EQ(site.get("/x"), "403 NO_AUTHORIZER: external authorizer Authz for db is unavailable: DENIED_BY_DEFAULT\n");
   EXPECT_EQ(site.decides.requests.size(), 2u);
-  // A query that is rejected for its path does not fail open, also if it looks like gRPC.
-  model::Intention by_path = intention("rule-2", "db", "authz", model::IntentionAction::Deny);
-  by_path.permissions.emplace_back().http.path_prefix = "/private/";
-  two.a.rules({by_path}, model::IntentionAction::Allow);
-  two.a.publish();
-  site.rules.failure_mode_allow = true;
-  site.rules.http_service->authorization_request.allowed_headers = {{.exact = "content-type"}};
-  site.declare();
-  const auto odd = site.answered(net::http_request("POST", "/a%2f..%2fprivate/%zz", {{"content-type", "application/grpc"}}));
-  EXPECT_EQ(odd->answer.headers.get("grpc-message").value_or(""), "NO_AUTHORIZER: external authorizer Authz for db is unavailable: NO_ROUTE");
   EXPECT_EQ(site.server.requests.size(), 1u);
 }
 

@@ -135,6 +135,17 @@ TEST_CASE("filter trailers: a generated response skips the response hook") {
   EXPECT_EQ(call.events, "");
 }
 
+// An authorizer's query is judged by that status, and may have a client's content type.
+TEST_CASE("an error of the proxy's own request keeps its HTTP status, also if it looks like gRPC") {
+  FilteredCall call;
+  call.program.listener.reset();
+  call.calls.ask_once(std::make_unique<ClientStream>(call.client),
+                      net::http_request("POST", "/", {{"content-type", "application/grpc"}}), true, nullptr,
+                      {});
+  call.await_end();
+  EXPECT_EQ(call.client.response.answer.status, 503);
+}
+
 TEST_CASE("filter trailers: the gRPC status of a lost response passes the response hook") {
   FilteredCall call;
   call.server.handle = [](net::HttpRecord& request) {
