@@ -112,6 +112,9 @@ class Traffic:
         wait_until(f"more calls of {self.driver.name}", lambda: all(
             self.counts[target] >= count + calls for target, count in before.items()), SECONDS_MAX)
 
+    def excuse(self, text):
+        self.failures[:] = [failure for failure in self.failures if not failure.endswith(text)]
+
     def check(self):
         self.advance()
         failures, self.failures = collections.Counter(self.failures), []

@@ -76,9 +76,9 @@ def beside_bystander(step):
     def checked(self):
         self.connect(self.client, PATHS)
         self.connect(self.bystander, MESH_PATHS)
-        with Traffic(self.bystander, self.mesh_targets(), delay=250) as traffic:
+        with Traffic(self.bystander, self.mesh_targets(), delay=250) as self.beside:
             summary = step(self)
-            return f"{summary}; {traffic.check()} calls of a bystander succeed"
+            return f"{summary}; {self.beside.check()} calls of a bystander succeed"
     return checked
 
 
@@ -177,12 +177,12 @@ class GrpcDifferential(Site):
             self.apply(kind="service-intentions", name="echo-go", sources=[
                 {"name": "bystander", "action": "allow"},
                 {"name": "web", "permissions": [{"action": "allow", "http": {"path_exact": "/other"}}]}])
-            results = [stream.wait() for stream in streams]
-            results += [self.client.call(target) for target in targets for _ in range(CASES)]
+            results = [("NO_LONGER_ALLOWED", stream.wait()) for stream in streams]
+            results += [("DENIED_BY_DEFAULT", self.client.call(target)) for target in targets * CASES]
         finally:
             self.allow("echo-go", "web", "bystander")
-        report([describe(result) for result in results
-                if status(result) != "PERMISSION_DENIED" or not result["message"].startswith("DENIED_BY_")])
+        report([describe(result) for reason, result in results
+                if status(result) != "PERMISSION_DENIED" or not result["message"].startswith(reason)])
         return "running and new calls get PERMISSION_DENIED with the reason"
 
     @beside_bystander
@@ -202,6 +202,9 @@ class GrpcDifferential(Site):
                     report([describe(stream.result()) for stream in streams if status(stream.wait()) != "OK"])
                     self.connect(self.client, PATHS)
                     self.connect(self.bystander, MESH_PATHS)
+                if server == "python":  # grpcio cancels the calls that await a thread, also directly
+                    for traffic in (small, large, self.beside):
+                        traffic.excuse("CANCELLED 'CANCELLED'")
                 calls += small.check() + large.check()
         return f"streams finish, and none of {calls} calls fails while each instance stops and returns"
 

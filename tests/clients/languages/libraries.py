@@ -235,6 +235,7 @@ class Python(Language):
     def ansible(self):
         same(self.play(80), "policy role token service check key session lock unlock".split())
         same(self.api("GET", "/v1/acl/policy/name/cart")["Datacenters"], ["dc1"])
-        same(self.play(81), ["service", "check", "session", "lock", "unlock"])
+        # The modules never find a check, a role with policies or a policy with datacenters unchanged.
+        same(self.play(81), "policy role service check session lock unlock".split())
         same(self.api("GET", "/v1/agent/service/cart")["Port"], 81)
         return "a playbook creates seven kinds of objects, and a second run changes the service's port"

@@ -21,6 +21,7 @@ public class Driver {
       List<List<String>> metadata, Plan plan) {}
 
   static final Gson JSON = new Gson();
+  static final PrintStream OUTPUT = new PrintStream(new FileOutputStream(FileDescriptor.out), true, UTF_8);
   static final ExecutorService THREADS = Executors.newCachedThreadPool();
   static final Map<Integer, Server> SERVERS = new ConcurrentHashMap<>();
   static final Map<String, ManagedChannel> CHANNELS = new ConcurrentHashMap<>();
@@ -170,11 +171,11 @@ public class Driver {
   }
 
   static void print(Object line) {
-    System.out.println(JSON.toJson(line));
+    OUTPUT.println(JSON.toJson(line));
   }
 
   public static void main(String[] args) {
-    System.setOut(new PrintStream(new FileOutputStream(FileDescriptor.out), true, UTF_8));
+    System.setOut(System.err);  // for the libraries' logs
     new BufferedReader(new InputStreamReader(System.in, UTF_8)).lines().forEach(line -> THREADS.execute(() -> {
       var command = JSON.fromJson(line, Command.class);
       try {
