@@ -134,6 +134,9 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   for (const model::UdpPort& port : model::udp_ports_of(row))
     if (!ips.empty() && !instance.tls) instance.udp.emplace(model::udp_port_name(port.mesh_port), net::Address{ips.front(), port.port});
   if (ips.empty()) return instance;
+  // Like a negotiated port, a UDP port without a declared address is looked for at the node's address first.
+  if (!instance.udp.empty() && !service.in_namespace && row.address.empty() && service.instance.address.empty())
+    instance.ranges_ip = ip_or_any(input.local.node().address);
   instance.ranges = service.ranges;
   if (service.ranges.empty()) {
     instance.more_addresses.assign(ips.begin() + 1, ips.end());

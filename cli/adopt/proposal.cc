@@ -123,7 +123,10 @@ std::string text_of_addresses(const Sight& sight, const PortChoice& choice) {
   }
   out += "    dialed_directly: true  # a captured connection to this address reaches this instance, and no other\n";
   if (is_on_loopback(main)) return out;
-  out += "    preserve_client_ip: true  # the application sees each caller's address instead of localhost\n";
+  if (std::ranges::any_of(ports, [](const SeenPort* port) { return port->on_device; }))
+    out += "    preserve_client_ip: false  # it needs a socket that is not bound to an interface\n";
+  else
+    out += "    preserve_client_ip: true  # the application sees each caller's address instead of localhost\n";
   if (std::ranges::none_of(ports, has_wildcard)) out += "    exposure_scope: service  # 'exposure' spares other applications that use the port on other addresses\n";
   return out;
 }

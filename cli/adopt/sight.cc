@@ -61,6 +61,20 @@ std::set<std::string> unix_listeners_of(const UnitSockets& own, std::istream& ta
   return paths;
 }
 
+void resolve_devices(std::vector<net::SocketEntry>& sockets, const std::multimap<std::uint32_t, net::IpAddress>& addresses) {
+  std::vector<net::SocketEntry> resolved;
+  std::erase_if(sockets, [&](const net::SocketEntry& socket) {
+    if (!socket.listening || socket.facts.device == 0 || !socket.local.ip.is_any()) return false;
+    for (auto [at, end] = addresses.equal_range(socket.facts.device); at != end; ++at) {
+      const net::IpAddress& ip = at->second;
+      const bool accepts = ip.is_v4() ? !socket.v6_only : socket.local.ip.is_v6();
+      if (accepts && !ip.is_link_local()) resolved.emplace_back(socket).local.ip = ip;
+    }
+    return true;
+  });
+  sockets.insert(sockets.end(), resolved.begin(), resolved.end());
+}
+
 void SocketSorter::add_listeners(const std::vector<net::SocketEntry>& all, Listeners& listeners) {
   for (const net::SocketEntry& socket : all) {
     if (!socket.listening || !own_.has(socket.facts)) continue;
@@ -69,6 +83,7 @@ void SocketSorter::add_listeners(const std::vector<net::SocketEntry>& all, Liste
     if (listener.addresses.empty()) listener.first_look = looks_;
     listener.last_look = looks_;
     listener.addresses.insert(socket.local.ip);
+    listener.on_device |= socket.facts.excludes_loopback() && !socket.local.ip.is_link_local();
     if (const std::string unit = unit_of(socket); !template_of_unit(unit).empty()) listener.instances.insert(unit);
     if (socket.local.ip.is_any() && socket.local.ip.is_v6() && !socket.v6_only) listener.addresses.insert(net::IpAddress());
   }
@@ -110,6 +125,7 @@ SeenPort SocketSorter::seen_port(std::uint16_t port, const Listener& listener) c
   seen.port = port;
   seen.units.assign(listener.instances.begin(), listener.instances.end());
   for (const net::IpAddress& address : listener.addresses) seen.addresses.push_back(address.to_string());
+  seen.on_device = listener.on_device;
   seen.transient = listener.first_look != 1 || listener.last_look != looks_;
   return seen;
 }

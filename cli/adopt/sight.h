@@ -22,7 +22,8 @@ namespace mesh::cli {
   F(3, std::string, greeting, "Greeting", "what it says by itself, as far as it is text", kOmitEmpty) \
   F(4, std::uint32_t, http_status, "HTTPStatus", "its answer to HEAD /; 0: none, or not asked", kOmitEmpty) \
   F(5, ListOf<std::string>, units, "Units", "the instances of a template that listen there", kOmitEmpty) \
-  F(6, bool, transient, "Transient", "it opened or closed during the observation", kOmitEmpty)
+  F(6, bool, transient, "Transient", "it opened or closed during the observation", kOmitEmpty) \
+  F(7, bool, on_device, "OnDevice", "it is bound to an interface other than loopback", kOmitEmpty)
 struct SeenPort {
   MESH_MESSAGE(SeenPort, MESH_SEEN_PORT_FIELDS)
 };
@@ -103,6 +104,9 @@ struct EphemeralPorts {
   std::uint16_t last = 60999;
 };
 
+// Replaces each wildcard listener that is bound to an interface with one for each address of that interface.
+void resolve_devices(std::vector<net::SocketEntry>& sockets, const std::multimap<std::uint32_t, net::IpAddress>& addresses);
+
 // Collects looks at all sockets of a host. What is beyond the limits above is left out.
 class SocketSorter {
  public:
@@ -119,6 +123,7 @@ class SocketSorter {
     std::set<std::string> instances{};  // of templates
     std::size_t first_look = 0;
     std::size_t last_look = 0;
+    bool on_device = false;
   };
   using Listeners = std::map<std::uint16_t, Listener>;
 

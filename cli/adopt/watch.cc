@@ -1,5 +1,6 @@
 #include "cli/adopt/watch.h"
 
+#include <net/if.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -71,10 +72,15 @@ UnitSockets sockets_of(const net::CgroupTree& tree, const std::vector<std::uint6
 // Short connections are seen only if a look falls into them, so looks are many; they take a tenth of one CPU at most.
 Status look_for(Duration length, SocketSorter& sorter, UniqueFunction<void(Duration)>& pause) {
   MESH_TRY(sockets, net::SocketOwner::open());
+  std::multimap<std::uint32_t, net::IpAddress> devices;
+  if (const auto assigned = net::assigned_addresses(); assigned.ok())
+    for (const net::AssignedAddress& address : *assigned) devices.emplace(if_nametoindex(address.interface.c_str()), address.ip);
   const MonoTime end = mono_now() + length;
   for (MonoTime began = mono_now();; began = mono_now()) {
     MESH_TRY(all, sockets.sockets());
     MESH_TRY(udp, sockets.udp_sockets());
+    resolve_devices(all, devices);
+    resolve_devices(udp, devices);
     sorter.add(all, udp);
     const MonoTime now = mono_now();
     if (now >= end) return {};

@@ -4,14 +4,19 @@
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
 #include <linux/sock_diag.h>
+#include <net/if.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
+#include <map>
 
+#include "base/clock.h"
+#include "net/host/own_address.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::net {
@@ -59,6 +64,7 @@ SocketFacts facts_of(const inet_diag_msg& found, const char* attributes, std::si
   SocketFacts facts;
   facts.inode = found.idiag_inode;
   facts.wildcard = ip_of(found.idiag_family, found.id.idiag_src).is_any();
+  facts.device = found.id.idiag_if;
   facts.accept_queue_full = found.idiag_state == TCP_LISTEN && found.idiag_rqueue > found.idiag_wqueue;
   // Of a socket that no process holds, older kernels say uid 0.
   if (found.idiag_inode != 0 || found.idiag_uid != 0) facts.uid = found.idiag_uid;
@@ -90,6 +96,24 @@ SocketEntry entry_of(const char* body, std::size_t size) {
           .facts = facts_of(found, body + before, size - before)};
 }
 
+// The interface on which this host's own packets to `ip` arrive. A lookup without it misses a socket that is bound to it.
+std::uint32_t arrival_device(const IpAddress& ip) {
+  if (ip.is_loopback() || ip.is_any()) return kLoopbackDevice;
+  thread_local std::vector<AssignedAddress> addresses;
+  thread_local std::map<std::string, std::uint32_t> devices;
+  thread_local MonoTime expires{};
+  if (const MonoTime now = mono_now(); now >= expires) {
+    expires = now + seconds(1);
+    if (auto assigned = assigned_addresses(); assigned.ok()) addresses = std::move(*assigned);
+    devices.clear();
+  }
+  const auto own = std::ranges::find(addresses, ip, &AssignedAddress::ip);
+  if (own == addresses.end()) return kLoopbackDevice;
+  std::uint32_t& device = devices[own->interface];
+  if (device == 0) device = if_nametoindex(own->interface.c_str());
+  return device;
+}
+
 }  // namespace
 
 struct SocketOwner::Question {
@@ -114,10 +138,10 @@ struct SocketOwner::Question {
     out.body.id.idiag_dport = htons(far.port);
     put_ip(out.body.id.idiag_src, near.ip);
     put_ip(out.body.id.idiag_dst, far.ip);
+    if (udp || listening) out.body.id.idiag_if = arrival_device(near.ip);
     if (udp) {  // this lookup takes the ends of an incoming datagram
       out.body.sdiag_protocol = IPPROTO_UDP;
       out.body.idiag_ext = 1U << (INET_DIAG_SKMEMINFO - 1);
-      out.body.id.idiag_if = 1;  // lo, or a socket that is bound to it would be missed
       std::swap(out.body.id.idiag_sport, out.body.id.idiag_dport);
       std::swap(out.body.id.idiag_src, out.body.id.idiag_dst);
     }

@@ -24,6 +24,8 @@
 
 namespace mesh::net {
 
+inline constexpr std::uint32_t kLoopbackDevice = 1;
+
 struct SocketFacts {
   std::optional<std::uint32_t> uid{};
   std::uint64_t inode = 0;  // 0: no process holds the socket any more
@@ -32,6 +34,9 @@ struct SocketFacts {
   bool accept_queue_full = false;  // of a listener
   std::uint32_t receive_queue = 0;   // from sender_of() only: the bytes in use
   std::uint32_t receive_buffer = 0;  // and their limit
+  std::uint32_t device = 0;  // the index of the interface that it is bound to (SO_BINDTODEVICE); 0: none
+
+  [[nodiscard]] bool excludes_loopback() const { return device > kLoopbackDevice; }
 };
 
 // A TCP or UDP socket of this host that is bound to a port.

@@ -14,6 +14,7 @@ namespace {
 constexpr Duration kUdpReportInterval = milliseconds(200);
 constexpr Duration kUdpDropReportDelay = milliseconds(10);
 constexpr Duration kUdpResumeDelay = milliseconds(1);
+constexpr Duration kUdpTargetAgeMax = seconds(1);
 constexpr Duration kUdpLastReplyTime = milliseconds(100);
 
 ReasonCode reason_of_loss(net::FlowSocket::Loss loss) {
@@ -81,12 +82,12 @@ UdpDelivery::UdpDelivery(UdpContext& context, const LocalInstance& instance, Opt
       instance_(instance),
       options_(std::move(options)),
       observer_(observer),
-      target_(find_target()) {}
+      target_(instance.udp.at(options_.port)) {}
 
 UdpDelivery::~UdpDelivery() = default;
 
 // The first of the instance's addresses that has a socket.
-net::Address UdpDelivery::find_target() const {
+std::optional<net::Address> UdpDelivery::find_target() const {
   const net::Address& first = instance_.udp.at(options_.port);
   const auto receiver_at = [&first](const net::IpAddress& ip) {
     return udp_receiver({ip, 0}, {ip, first.port});
@@ -95,11 +96,38 @@ net::Address UdpDelivery::find_target() const {
   if (own && instance_.client_ip && instance_.client_ip->at_any_address && options_.client.ip.is_v6()) {
     const auto ipv6 = receiver_at(net::ipv6_loopback());
     if (ipv6 && ipv6->uid == own->uid && ipv6->cgroup_id == own->cgroup_id)
-      return {net::ipv6_loopback(), first.port};
+      return net::Address{net::ipv6_loopback(), first.port};
   }
+  if (const auto host = host_target(own)) return host;
+  if (own) return first;
   for (const net::IpAddress& ip : instance_.more_addresses)
-    if (!own && receiver_at(ip)) return {ip, first.port};
-  return first;
+    if (receiver_at(ip)) return net::Address{ip, first.port};
+  return std::nullopt;
+}
+
+// A direct client arrives at the host's address, and an application that serves only certain interfaces
+// ignores loopback. `own` is the socket at the instance's first address.
+std::optional<net::Address> UdpDelivery::host_target(const std::optional<net::SocketFacts>& own) const {
+  const net::Address& first = instance_.udp.at(options_.port);
+  const net::IpAddress& node = instance_.ranges_ip;
+  if (!first.ip.is_loopback() || node.is_any() || node.is_loopback() || (own && !own->wildcard)) return {};
+  // Only the BPF hooks make a reply to the placeholder come from that address.
+  if (instance_.client_ip && (node.is_v6() || !net::has_client_table())) return {};
+  const auto socket = udp_receiver({node, 0}, {node, first.port});
+  if (!socket || !socket->wildcard) return {};
+  if (own && (socket->uid != own->uid || socket->cgroup_id != own->cgroup_id)) return {};
+  // If the node's address is a secondary one, replies come from the interface's primary address.
+  const auto ip = net::source_towards(node);
+  return ip.ok() ? std::optional(net::Address{*ip, first.port}) : std::nullopt;
+}
+
+// An application may start late or bind again, and ignore the wrong address without an error.
+void UdpDelivery::update_target() {
+  if (is_stale_ || loop_.now() < target_expires_) return;
+  const auto found = find_target();
+  if (!found) return;
+  target_expires_ = loop_.now() + kUdpTargetAgeMax;
+  if (std::exchange(target_, *found) != *found) flows_.clear();
 }
 
 // Unlike a TCP connection, a flow would reach whichever process binds the port next.
@@ -108,10 +136,20 @@ void UdpDelivery::check_instance() {
   if (is_stale_ || checked_ == snapshot.instances) return;
   checked_ = snapshot.instances;
   const LocalInstance* now = find_instance(snapshot, instance_.id, instance_.service);
-  is_stale_ = check_udp_port(now, options_.port).has_value() ||
-              now->udp.at(options_.port) != instance_.udp.at(options_.port) ||
-              now->client_ip != instance_.client_ip;
-  if (is_stale_) go_away();
+  is_stale_ = check_udp_port(now, options_.port).has_value();
+  if (is_stale_) return go_away();
+  if (*now == instance_) return;
+  const LocalInstance before = std::exchange(instance_, *now);
+  // The client is determined when a tunnel opens, so this setting needs a new tunnel.
+  if (before.client_ip.has_value() != now->client_ip.has_value()) {
+    instance_.client_ip = before.client_ip;
+    go_away();
+  }
+  target_expires_ = {};
+  if (before.udp.at(options_.port) == now->udp.at(options_.port) && before.ranges_ip == now->ranges_ip)
+    return;
+  target_ = now->udp.at(options_.port);
+  flows_.clear();
 }
 
 bool UdpDelivery::write(ByteView data) {
@@ -124,6 +162,7 @@ bool UdpDelivery::deliver() {
   check_instance();
   ByteView rest = input_;
   bool blocked = instance_.client_ip && net::is_client_table_awaited();
+  if (!blocked) update_target();
   while (!blocked) {
     std::array<ByteView, net::kFlowSendBatchMax> run;
     std::size_t count = 0;
@@ -240,8 +279,7 @@ void UdpDelivery::report_within(Duration time) {
 
 void UdpDelivery::report() {
   report_timer_.stop();
-  const net::Address target = drops_.contains(ReasonCode::ConnectRefused) ? find_target() : target_;
-  if (std::exchange(target_, target) != target) flows_.clear();
+  if (drops_.contains(ReasonCode::ConnectRefused)) target_expires_ = {};
   Bytes frames;
   for (const auto& [reason, count] : std::exchange(drops_, {})) {
     const auto code = static_cast<char>(reason);

@@ -51,7 +51,9 @@ class UdpDelivery {
 
  private:
   class Flow;
-  [[nodiscard]] net::Address find_target() const;
+  [[nodiscard]] std::optional<net::Address> find_target() const;
+  [[nodiscard]] std::optional<net::Address> host_target(const std::optional<net::SocketFacts>& own) const;
+  void update_target();
   void check_instance();
   [[nodiscard]] bool deliver();
   [[nodiscard]] bool deliver_run(std::uint32_t id, std::span<const ByteView>& datagrams);
@@ -65,11 +67,12 @@ class UdpDelivery {
 
   UdpContext& context_;
   net::Loop& loop_;
-  const LocalInstance instance_;
+  LocalInstance instance_;
   const Options options_;
   Observer& observer_;
   std::shared_ptr<const LocalInstances> checked_;  // the table in which instance_ was last looked up
   net::Address target_;
+  MonoTime target_expires_{};
   std::unordered_map<std::uint32_t, std::unique_ptr<Flow>> flows_;
   UdpPacer pacer_;
   Bytes input_;

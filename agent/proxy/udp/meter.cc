@@ -54,9 +54,9 @@ void UdpMeter::count_call() {
   if (failed) worker_.failures().record({inbound, source.text(), target, report.reason, true}, used_at_);
   if (failed && used_at_ >= next_log_) {
     next_log_ = used_at_ + kUdpLogInterval;
-    LOG_INFO("datagrams dropped", {"side", enum_text(side_of(direction))}, {"source", source.text()},
-             {"destination", target}, {"reason", enum_text(report.reason)}, {"rule", report.rule},
-             {"text", report.text});
+    LOG_INFO("datagrams dropped or delayed", {"side", enum_text(side_of(direction))},
+             {"source", source.text()}, {"destination", target}, {"reason", enum_text(report.reason)},
+             {"rule", report.rule}, {"text", report.text});
   }
   if (destination.empty()) return;
   const model::CallEnd end{.reason = report.reason};

@@ -54,7 +54,8 @@ EndReport why_no_udp_instance(const ProxySnapshot& snapshot, const UdpTarget& as
   const bool has_instances = known != nullptr && (!known->ports.empty() || !known->udp_ports.empty());
   if (!has_instances || known->udp_ports.contains(asked.port)) return report;
   return {ReasonCode::PortUnknown,
-          fmt::format("no instance has the port {}; add it to udp_ports in the definition", asked.port),
+          fmt::format("no instance has the port {}; add it to udp_ports, on a host with 0.4.0 or later",
+                      asked.port),
           {}};
 }
 

@@ -226,6 +226,21 @@ TEST_CASE("outgoing UDP sockets are not listeners") {
   EXPECT_EQ(definition_of(proposal).port, 7946);
 }
 
+TEST_CASE("a socket that is bound to an interface is dialed at its address") {
+  const net::CgroupTree tree;
+  SocketSorter sorter({.cgroups = {kShop}}, tree);
+  std::vector<net::SocketEntry> udp = {listener("0.0.0.0:514", kShop)};
+  udp[0].facts.device = 2;
+  resolve_devices(udp, {{1, net::IpAddress::loopback()}, {2, at("10.0.0.5:0").ip}, {2, at("[fd00::5]:0").ip}});
+  sorter.add({}, udp);
+  Sight sight = sorter.sight();
+  sight.unit = "shop.service";
+  const model::ServiceDefinition service = definition_of(propose(sight, "logs"));
+  EXPECT_EQ(service.address, "10.0.0.5");
+  EXPECT((service.preserve_client_ip == false));
+  EXPECT_EQ(service.checks.at(0).listener, "udp://10.0.0.5:514");
+}
+
 TEST_CASE("a UDP port can be the only one, and one that the mesh cannot carry is omitted") {
   Sight sight = sight_of({port(8126, {"127.0.0.1"})});
   sight.udp_ports = {port(67), port(8125, {"10.0.0.5"}), port(9125, {"10.0.0.6"})};

@@ -238,6 +238,21 @@ TEST_CASE("udp: a deregistered instance's port receives nothing more") {
   EXPECT_EQ(hosts.on_b.received.size(), 1);
 }
 
+TEST_CASE("udp: an open tunnel follows a change of its instance") {
+  UdpHosts hosts;
+  hosts.senders.send(1, "first");
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 1; }));
+  LocalInstances changed = *hosts.b.next.instances;
+  changed.at("logs-1").udp["udp/514"] = hosts.on_c.socket->local();
+  SUBCASE("its address") {}
+  SUBCASE("also preserve_client_ip") { changed.at("logs-1").client_ip = ClientIpSetting{}; }
+  hosts.b.next.instances = std::make_shared<const LocalInstances>(changed);
+  hosts.b.publish();
+  hosts.senders.send(1, "second");
+  REQUIRE(hosts.until([&] { return hosts.on_c.received == std::vector<Bytes>{"second"}; }));
+  EXPECT_EQ(hosts.dropped(), 0);
+}
+
 TEST_CASE("udp: flows are balanced unless they address one instance") {
   UdpHosts hosts;
   const net::Address registered{net::IpAddress::v4(0x0a000003), 514};
