@@ -6,6 +6,7 @@
 #include <fmt/ranges.h>
 
 #include "agent/doctor/absent_services.h"
+#include "agent/doctor/udp_senders.h"
 #include "agent/doctor/cluster.h"
 #include "agent/doctor/findings.h"
 #include "agent/library/access.h"
@@ -411,6 +412,7 @@ void AgentPart::add_host_causes(const model::ExplainQuestion& question, agent::d
   const agent::doctor::Findings library = library_findings(*services_, question.source);
   steps.insert(steps.begin(), library.begin(), library.end());
   agent::doctor::explain_absent_services(facts, question, steps);
+  agent::doctor::append(steps, agent::doctor::older_udp_path_findings(view->catalog, question.source, question.destination));
   if (containers_ != nullptr) containers_->explain(question, steps);
 }
 

@@ -69,6 +69,10 @@ void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
     for (const model::ServicePort& port : target.ports)
       if (port.port != 0) add(port.port);
     if (service.instance.ports.empty() && service.instance.port != 0) add(service.instance.port);
+    for (const model::UdpPort& port : model::udp_ports_of(target)) {
+      to.services.push_back({.id = id, .where = {*ip, port.port}, .udp = true});
+      if (*fallback != *ip) to.services.push_back({.id = id, .where = {*fallback, port.port}, .udp = true});
+    }
   }
 }
 
@@ -109,12 +113,13 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
     if (service.in_allocation() || !dialled(from.config, service.instance)) continue;
     const auto found = from.view.local.found_addresses()->find(id);
     const auto foreign = found == from.view.local.found_addresses()->end() ? std::set<net::Address>() : found->second.foreign;
-    std::vector<std::uint32_t> other_keys(service.ranges.empty() ? 0 : 1, agent::kProcessGuardKey);
-    for (const model::UdpPort& port : model::udp_ports_of(service.instance)) other_keys.push_back(port.port | agent::kUdpGuard);
-    for (const std::uint32_t key : other_keys)
-      if (std::string why = why_unguarded(*from.mesh->steering(), key, service.instance.exposure); !why.empty())
-        to.exposures.push_back({.id = id, .where = {*own, static_cast<std::uint16_t>(key)}, .exposure = service.instance.exposure, .unguarded = std::move(why),
-                                .ports = key == agent::kProcessGuardKey ? "its port ranges" : fmt::format("UDP port {}", key - agent::kUdpGuard)});
+    const model::Exposure exposure = service.instance.exposure;
+    if (std::string why = why_unguarded(*from.mesh->steering(), agent::kProcessGuardKey, exposure); !service.ranges.empty() && !why.empty())
+      to.exposures.push_back({.id = id, .where = {*own, 0}, .exposure = exposure, .unguarded = std::move(why), .ports = "its port ranges"});
+    for (const model::UdpPort& port : model::udp_ports_of(service.instance))
+      to.exposures.push_back({.id = id, .where = {*own, port.port}, .exposure = exposure,
+                              .unguarded = why_unguarded(*from.mesh->steering(), port.port | agent::kUdpGuard, exposure),
+                              .ports = fmt::format("UDP port {}", port.port), .udp = true});
     const auto declared = net::IpAddress::parse(service.instance.address);
     for (const model::ServicePort& port : service.instance.ports) {
       if (port.port == 0) continue;
@@ -136,7 +141,7 @@ agent::ClientIpFact client_ip_fact(const DoctorSources& from, const SteeringServ
   for (const auto& [id, service] : from.view.local.services()) {
     const std::optional<bool> preserves = agent::preserves_client_ip(service, from.view.catalog);
     if (!preserves && service.instance.proxy_protocol == model::ProxyProtocol::None) fact.undecided.insert(id);
-    if (!preserves.value_or(false) || service.instance.ports.empty()) continue;
+    if (!preserves.value_or(false) || (service.instance.ports.empty() && !model::has_udp_ports(service.instance))) continue;
     fact.preserving.insert(id);
     needs_route |= !service.in_namespace && dialled(from.config, service.dialled());
   }

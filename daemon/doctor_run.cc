@@ -14,6 +14,7 @@
 #include "agent/doctor/peering.h"
 #include "agent/doctor/services.h"
 #include "agent/doctor/traffic.h"
+#include "agent/doctor/udp_senders.h"
 #include "daemon/own_paths.h"
 #include "model/acl/token_secrets.h"
 
@@ -56,7 +57,8 @@ class ReportSections {
 std::vector<agent::ServiceFact> merge_fallback_addresses(const std::vector<agent::ServiceFact>& facts) {
   std::vector<agent::ServiceFact> merged;
   for (const agent::ServiceFact& fact : facts) {
-    if (merged.empty() || merged.back().id != fact.id || merged.back().where.port != fact.where.port)
+    if (merged.empty() || merged.back().id != fact.id || merged.back().where.port != fact.where.port ||
+        merged.back().udp != fact.udp)
       merged.push_back(fact);
     else if (fact.listens && !merged.back().listens)
       merged.back() = fact;
@@ -78,6 +80,8 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
         out, doctor::application_listener_findings(input.view->local, *input.snapshot, std::move(reserved)));
   }
   doctor::append(out, std::move(input.containers));
+  doctor::append(out,
+                 doctor::older_udp_sender_findings(input.view->catalog, input.view->local.node().id.text()));
   doctor::append(out, doctor::health_findings(input.view->local));
   doctor::append(out, doctor::registration_findings(input.view->local));
   if (input.snapshot != nullptr) doctor::append(out, doctor::claim_findings(*input.view, *input.snapshot));
@@ -173,8 +177,9 @@ void Doctor::run_checks() {
   if (input.snapshot == nullptr) {
     report->set(Traffic, {});
   } else {
-    const auto traffic =
-        std::make_shared<doctor::TrafficCheck>(input.snapshot, input.data_plane->failures().list(now), now);
+    const auto traffic = std::make_shared<doctor::TrafficCheck>(
+        input.snapshot, input.data_plane->failures().list(now), now,
+        std::shared_ptr<const model::Catalog>(input.view, &input.view->catalog));
     input.data_plane->probe(traffic->targets(), loop_.ref(),
                             [report, traffic, interface](const std::vector<proxy::ProbeResult>& results) {
                               report->set(Traffic, traffic->findings(results, interface));

@@ -41,6 +41,14 @@ model::Finding of_preserving_services(const ClientIpFact& host) {
 // Most applications ignore their clients' addresses, so only those that are known not to are warned about.
 Findings client_ip_findings(const ClientIpFact& host, const std::vector<ServiceFact>& services) {
   Findings out;
+  std::set<std::string> on_device;
+  for (const ServiceFact& service : services)
+    if (service.on_device && host.preserving.contains(service.id)) on_device.insert(service.id);
+  if (!on_device.empty())
+    out.push_back(fault({kClientIpCheck, abbreviated_names(on_device)},
+                        "preserve_client_ip is set, but the application's socket is bound to an interface, "
+                        "so its replies cannot reach the agent",
+                        "bind the application to an address instead, or set 'preserve_client_ip: false'"));
   if (!host.preserving.empty()) out.push_back(of_preserving_services(host));
   std::set<std::string> at_risk;
   std::set<std::string> others;

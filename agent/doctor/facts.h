@@ -95,6 +95,8 @@ struct ServiceFact {
   bool unverified = false;  // the proxy does not accept a listener here as the service
   bool job_on_loopback = false;  // a Nomad job is never reached here
   bool trusts_localhost = false;  // looked at: its listener belongs to one of kLocalhostTrustingUsers
+  bool udp = false;
+  bool on_device = false;  // looked at: its socket is bound to an interface other than loopback
 };
 
 // A service's own port, as other hosts see it.
@@ -106,6 +108,7 @@ struct ExposureFact {
   std::string unguarded{};  // why its exposure may not be enforced; empty: it is
   std::vector<std::string> bystanders{};  // addresses of other applications that the exposure also applies to
   std::string ports{};  // replaces `where` in messages, unless it is empty
+  bool udp = false;
 };
 
 // What the applications of this host see of their clients.

@@ -206,8 +206,9 @@ Finding of_service(const ServiceFact& service) {
   if (service.listens && service.unverified)
     return warning(std::move(place), fmt::format("a process listens on {}, but receives no calls because it is not known to be this service", service.where.to_string()),
                    "if it is the application, set process.user or process.unit in the definition, or make it listen on 127.0.0.1");
-  if (service.listens) return ok(std::move(place), fmt::format("listens on {}", service.where.to_string()));
-  return warning(std::move(place), fmt::format("registered, but no application listens on {}", service.where.to_string()),
+  const std::string where = (service.udp ? "udp://" : "") + service.where.to_string();
+  if (service.listens) return ok(std::move(place), fmt::format("listens on {}", where));
+  return warning(std::move(place), fmt::format("registered, but no application listens on {}", where),
                  fmt::format("start the application, correct address and port in its definition, or run 'meshctl services deregister {}'",
                              shell_word(service.id)));
 }

@@ -42,11 +42,12 @@ Status look_for_listeners(std::vector<Fact>& services) {
   auto kernel = net::SocketOwner::open();
   for (Fact& service : services) {
     if (kernel.ok()) {
-      const auto listener = kernel->listener_at(service.where);
+      const auto listener = service.udp ? kernel->sender_of({service.where, {service.where.ip, 0}}) : kernel->listener_at(service.where);
       if (!listener.ok() && is_resource_shortage(listener.error())) return listener.error();
       service.listens = listener.ok();
+      if constexpr (requires { service.on_device; }) service.on_device = listener.ok() && listener->excludes_loopback();
     } else {
-      MESH_TRY(holder, net::find_port_holder(net::PortProtocol::Tcp, service.where));
+      MESH_TRY(holder, net::find_port_holder(service.udp ? net::PortProtocol::Udp : net::PortProtocol::Tcp, service.where));
       service.listens = holder.has_value();
     }
   }
@@ -60,7 +61,7 @@ void look_at_listener_users(std::vector<ServiceFact>& services) {
   auto kernel = net::SocketOwner::open();
   if (!kernel.ok() || users.empty()) return;
   for (ServiceFact& service : services)
-    if (const auto listener = kernel->listener_at(service.where); listener.ok() && listener->uid)
+    if (const auto listener = kernel->listener_at(service.where); !service.udp && listener.ok() && listener->uid)
       service.trusts_localhost = users.contains(*listener->uid);
 }
 
@@ -68,7 +69,7 @@ void look_for_client_filters(ClientIpFact& host, const std::vector<ServiceFact>&
   std::map<net::IpAddress, bool> suspect;
   for (const ServiceFact& service : services) {
     const net::IpAddress& ip = service.where.ip;
-    if (!service.listens || !host.preserving.contains(service.id) || !ip.is_v4() || !net::is_own_address(ip)) continue;
+    if (service.udp || !service.listens || !host.preserving.contains(service.id) || !ip.is_v4() || !net::is_own_address(ip)) continue;
     // The application is dialed only on suspicion, because some count connections that say nothing.
     if (!suspect.contains(ip)) suspect[ip] = net::is_placeholder_filtered({ip, 0});
     if (suspect[ip] && net::is_placeholder_filtered(service.where)) host.filtered.insert(service.id);

@@ -4,7 +4,9 @@
 
 #include <set>
 
+#include "agent/doctor/name_list.h"
 #include "agent/doctor/proxy_protocol.h"
+#include "agent/doctor/udp_senders.h"
 
 namespace mesh::agent::doctor {
 namespace {
@@ -93,7 +95,13 @@ std::string dialed_address_advice(const proxy::ProxySnapshot& snapshot, const ne
                      dialed.port, fmt::join(ports, " or "));
 }
 
-std::string udp_drop_advice(const proxy::RecentFailure& failure) {
+std::string udp_drop_advice(const proxy::RecentFailure& failure, const model::Catalog* catalog) {
+  const bool unknown =
+      failure.reason == ReasonCode::PortUnknown || failure.reason == ReasonCode::InstanceUnknown;
+  if (unknown && catalog != nullptr)
+    if (const auto hosts = hosts_without_udp(*catalog, failure.destination); !hosts.empty())
+      return fmt::format("upgrade {} to receive UDP, and list the port in udp_ports there",
+                         abbreviated_names(hosts));
   if (failure.reason == ReasonCode::NoRoute) return "make the sender resolve the service name again";
   if (failure.reason == ReasonCode::PortUnknown)
     return "add the port to udp_ports in the service's definition";
@@ -107,17 +115,24 @@ std::string udp_drop_advice(const proxy::RecentFailure& failure) {
 }
 
 // A probe uses TCP, so it cannot tell whether the cause persists.
-Finding judge_udp_drops(const proxy::RecentFailure& failure, const Place& place, Duration age) {
-  const std::string summary = fmt::format("UDP datagrams were dropped with {}, most recently {} ago",
+Finding judge_udp_drops(const proxy::RecentFailure& failure, const Place& place, Duration age,
+                        const model::Catalog* catalog) {
+  // Datagrams wait for a silent host, and are dropped only if it stays silent.
+  const std::string_view fate = failure.reason == ReasonCode::HostTimeout ? "delayed or dropped" : "dropped";
+  const std::string summary = fmt::format("UDP datagrams were {} with {}, most recently {} ago", fate,
                                           enum_text(failure.reason), rounded(age));
-  return age > kFailureWarningAge ? ok(place, summary) : warning(place, summary, udp_drop_advice(failure));
+  return age > kFailureWarningAge ? ok(place, summary)
+                                  : warning(place, summary, udp_drop_advice(failure, catalog));
 }
 
 }  // namespace
 
 TrafficCheck::TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::RecentFailure> failures,
-                           MonoTime now)
-    : snapshot_(std::move(snapshot)), failures_(std::move(failures)), now_(now) {
+                           MonoTime now, std::shared_ptr<const model::Catalog> catalog)
+    : snapshot_(std::move(snapshot)),
+      catalog_(std::move(catalog)),
+      failures_(std::move(failures)),
+      now_(now) {
   for (const auto& [id, instance] : *snapshot_->instances) {
     for (const auto& [port, protocol] : instance.protocols) {
       if (protocol == model::Protocol::Tcp || targets_.size() == kProtocolChecksMax) continue;
@@ -156,7 +171,7 @@ Finding TrafficCheck::judge(const proxy::RecentFailure& failure, std::span<const
   const Place place{"traffic", fmt::format("{} -> {}{}", failure.source, failure.destination,
                                            failure.inbound ? " (inbound)" : "")};
   const Duration age = std::max(now_ - failure.last, Duration{});
-  if (failure.udp) return judge_udp_drops(failure, place, age);
+  if (failure.udp) return judge_udp_drops(failure, place, age, catalog_.get());
   const std::string summary =
       fmt::format("{} {} with {}, most recently {} ago", failure.count,
                   failure.count == 1 ? "failure" : "failures", enum_text(failure.reason), rounded(age));

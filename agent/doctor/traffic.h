@@ -18,7 +18,8 @@ inline constexpr Duration kFailureWarningAge = minutes(1);  // for failures that
 
 class TrafficCheck {
  public:
-  TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::RecentFailure> failures, MonoTime now);
+  TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::RecentFailure> failures, MonoTime now,
+               std::shared_ptr<const model::Catalog> catalog = nullptr);
 
   [[nodiscard]] const std::vector<proxy::ProbeTarget>& targets() const { return targets_; }
   // REQUIRES one result per target, in order.
@@ -37,6 +38,7 @@ class TrafficCheck {
                                      std::string_view interface) const;
 
   proxy::ProxySnapshotPtr snapshot_;
+  std::shared_ptr<const model::Catalog> catalog_;  // may be null
   std::vector<proxy::RecentFailure> failures_;
   MonoTime now_;
   std::vector<proxy::ProbeTarget> targets_;

@@ -1,6 +1,57 @@
 #include "agent/doctor/udp_senders.h"
 
+#include <algorithm>
+
+#include "agent/doctor/name_list.h"
+#include "model/policy/authorize.h"
+#include "model/service/udp_ports.h"
+
 namespace mesh::agent::doctor {
+namespace {
+
+bool predates_udp(const model::Node& node) {
+  return node.version.starts_with("0.1.") || node.version.starts_with("0.2.") ||
+         node.version.starts_with("0.3.");
+}
+
+Findings warn_of_older_senders(Place place, const std::set<std::string>& hosts) {
+  if (hosts.empty()) return {};
+  return {warning(std::move(place),
+                  "hosts with an older release cannot send UDP through the mesh, and deliver it to their own "
+                  "listener on that port: " +
+                      abbreviated_names(hosts),
+                  "upgrade them; until then, their applications must send to the service's real address, "
+                  "which 'exposure: mesh' blocks")};
+}
+
+}  // namespace
+
+std::set<std::string> hosts_without_udp(const model::Catalog& catalog, std::string_view name) {
+  std::set<std::string> hosts;
+  if (model::is_node_source(name)) {
+    const model::Node* node = catalog.node_by_name(name.substr(model::kNodeSourcePrefix.size()));
+    if (node != nullptr && predates_udp(*node)) hosts.insert(node->name);
+  }
+  for (const model::InstanceView& view : catalog.instances_of(name))
+    if (predates_udp(*view.node)) hosts.insert(view.node->name);
+  return hosts;
+}
+
+Findings older_udp_sender_findings(const model::Catalog& catalog, std::string_view node_id) {
+  const auto receives = [](const model::ServiceInstance* one) { return model::has_udp_ports(*one); };
+  if (std::ranges::none_of(catalog.instances_on(node_id), receives)) return {};
+  std::set<std::string> hosts;
+  for (const model::Node* node : catalog.nodes())
+    if (predates_udp(*node)) hosts.insert(node->name);
+  return warn_of_older_senders({"udp", "this cluster"}, hosts);
+}
+
+Findings older_udp_path_findings(const model::Catalog& catalog, std::string_view source,
+                                 std::string_view destination) {
+  const auto receives = [](const model::InstanceView& view) { return model::has_udp_ports(*view.instance); };
+  if (std::ranges::none_of(catalog.instances_of(destination), receives)) return {};
+  return warn_of_older_senders({"udp", std::string(source)}, hosts_without_udp(catalog, source));
+}
 
 Findings udp_sender_findings(const UdpSenderFact& host) {
   Place place{"udp", "this host"};

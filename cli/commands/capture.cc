@@ -68,7 +68,7 @@ Status egress_status(Invocation& run) { return show_capture(run, "egress"); }
 std::vector<Command> capture_commands() {
   return {{.path = "capture on",
            .summary = "Enable transparent capture for an application",
-           .details = "Routes the target's TCP connections to registered service addresses through the\n"
+           .details = "Routes the target's TCP and UDP traffic to registered service addresses through the\n"
                       "mesh, where intentions apply. Use it for applications with hard-coded addresses;\n"
                       "they need no changes and still see the original peer address. Applies to new\n"
                       "connections and persists across reboots. Requires root, and BPF or nftables. You\n"

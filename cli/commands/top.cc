@@ -51,7 +51,9 @@ std::string text_of(const model::Traffic& traffic) {
   Table table({"SOURCE", "DESTINATION", "DIRECTION", "CONN/S", "REFUSED", "REQ/S", "FAILED", "MEDIAN", "P99", "SENT/S", "RECEIVED/S"});
   for (std::size_t i = 0; i < std::min(traffic.pairs.size(), kRowsShown); ++i) {
     const model::PairTraffic& row = traffic.pairs[i];
-    table.add({row.source, row.destination, row.direction, rate(row.connections), percent(row.refused), rate(row.requests), percent(row.failed),
+    // This table has no ERRORS column, and a failed call need not be a connection or a request.
+    const double failed = row.refused == 0 ? std::max(row.failed, row.errors) : row.failed;
+    table.add({row.source, row.destination, row.direction, rate(row.connections), percent(row.refused), rate(row.requests), percent(failed),
                time_text(row.median), time_text(row.p99), rate(row.sent), rate(row.received)});
   }
   std::string out = table.text();
@@ -187,7 +189,8 @@ std::vector<Command> top_commands() {
            .summary = "Show request rates, errors and latency on this host",
            .details = "Samples the agent's metrics twice and prints one line per source and destination, busiest first.\n"
                       "REFUSED is the share that was denied, rate limited or could not connect. FAILED is the share of\n"
-                      "HTTP requests with no response or a server error. Outbound traffic comes from this host's\n"
+                      "HTTP requests with no response or a server error. In piped output it includes other failed calls,\n"
+                      "such as a second with dropped datagrams. Outbound traffic comes from this host's\n"
                       "applications, and inbound traffic from other hosts.\n\n"
                       "On a terminal, the table refreshes until Ctrl-C and lists the pairs with the most errors first.\n"
                       "It adds CALLS/S and ERRORS, the share of calls that failed or that the mesh rejected.",

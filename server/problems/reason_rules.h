@@ -66,7 +66,7 @@ inline constexpr ReasonRule kReasonRules[] = {
      "service-defaults ingress-gateway api-gateway"},
     {{ReasonCode::Overloaded, ReasonCode::MessageTooLarge},
      "limit",
-     "Calls to {0} exceed a limit of the proxy.",
+     "Calls to {0} exceed a limit of the proxy, or its application reads UDP too slowly.",
      "service"},
     {{ReasonCode::FaultInjected},
      "fault-injection",
