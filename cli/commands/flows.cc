@@ -1,14 +1,19 @@
 // Who has called whom in the mesh: as rows, and as a graph.
+#include <map>
+
 #include "base/schema/message_json.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "model/service/udp_ports.h"
 #include "model/telemetry/flow.h"
 #include "model/telemetry/traffic_history.h"
 
 namespace mesh::cli {
 namespace {
+
+constexpr std::size_t kFlowServiceLookupsMax = 256;
 
 Result<Duration> since(const Invocation& run) {
   const std::string text = run.flag("since", "0");
@@ -37,12 +42,32 @@ Result<model::FlowsResponse> fetch_flows(Invocation& run, std::string_view servi
   return read_response<model::FlowsResponse>(json);
 }
 
+// A recorded flow has no UDP protocol, because released agents reject unknown values. The service's ports tell.
+std::string opaque_protocol_of(Invocation& run, const std::string& service) {
+  const auto instances = run.get_json("/v1/catalog/service/" + url_escape(service) + "?stale");
+  if (!instances.ok()) return "tcp";
+  bool tcp = false;
+  bool udp = false;
+  for (const JsonValue& instance : instances->items()) {
+    tcp |= instance.unsigned_at("ServicePort") != 0;
+    for (const auto& [tag, address] : instance.at("ServiceTaggedAddresses").members()) udp |= model::is_udp_tag(tag);
+  }
+  return !udp ? "tcp" : tcp ? "tcp/udp" : "udp";
+}
+
 Status flows(Invocation& run) {
   MESH_TRY(answer, fetch_flows(run, run.flag("service")));
   const auto& seen = answer.flows;
+  std::map<std::string, std::string> opaque;  // by destination
+  const auto protocol_text = [&](const model::Flow& flow) {
+    if (flow.protocol != model::Protocol::Tcp || run.json()) return std::string(enum_text(flow.protocol));
+    std::string& text = opaque[flow.destination];
+    if (text.empty()) text = opaque.size() <= kFlowServiceLookupsMax ? opaque_protocol_of(run, flow.destination) : "tcp";
+    return text;
+  };
   Table table({"SOURCE", "DESTINATION", "PROTOCOL", "METHOD", "PATH", "COUNT", "REFUSED", "AUDITED", "GRANTED", "FIRST", "LAST"});
   for (const model::Flow& flow : seen)
-    table.add({flow.source, flow.destination, std::string(enum_text(flow.protocol)), flow.method, flow.path, std::to_string(flow.count), or_dash(flow.refused), or_dash(flow.audited), or_dash(flow.granted),
+    table.add({flow.source, flow.destination, protocol_text(flow), flow.method, flow.path, std::to_string(flow.count), or_dash(flow.refused), or_dash(flow.audited), or_dash(flow.granted),
                time_of(flow.first_seen), time_of(flow.last_seen)});
   std::string text = table.text();
   if (answer.left_out != 0) text += fmt::format("{} more rows; filter with --service NAME\n", answer.left_out);

@@ -37,6 +37,23 @@ while True:
             record = bytes.fromhex("c00c000100010000003c0004c0000207")
             one.sendto(data[:2] + bytes.fromhex("81800001000100000000") + question + record, sender)
 """
+# Echoes what arrives on eth0: like dnsmasq it checks the interface, or like chronyd it binds to it.
+RESTRICTED = """
+import socket, sys
+port, how = int(sys.argv[1]), sys.argv[2]
+one, tcp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM), socket.socket()
+one.setsockopt(socket.IPPROTO_IP, 8, 1)  # IP_PKTINFO
+for each in (one, tcp):
+    if how == "bind":
+        each.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")
+    each.bind(("0.0.0.0", port))
+tcp.listen()
+print("ready", flush=True)
+while True:
+    data, ((_, _, info),), _, sender = one.recvmsg(65535, 64)
+    if int.from_bytes(info[:4], sys.byteorder) == socket.if_nametoindex("eth0"):
+        one.sendto(data, sender)
+"""
 ECHO_CLIENT = """
 import socket, sys
 to = (socket.gethostbyname(sys.argv[1]), 7)
@@ -66,8 +83,8 @@ class Udp:
         self.server = None
 
     def steps(self):
-        return [self.start, self.denied, self.allowed, self.bursts, self.captured, self.restarts,
-                self.no_listener]
+        return [self.start, self.denied, self.allowed, self.bursts, self.interfaces, self.captured,
+                self.restarts, self.no_listener]
 
     def start_server(self):
         command = ["python3", "-c", SERVER, str(self.log)]
@@ -78,6 +95,10 @@ class Udp:
         """The sender has a partial catalog, and starts sending before it has loaded the service."""
         self.b.add_service_file("udp", json.dumps({"services": [
             {"name": "logs", "udp_ports": [514, 7], "dialed_directly": True},
+            {"name": "filters", "udp_ports": [{"port": 5302, "mesh_port": 7}]},
+            {"name": "bound", "address": self.b.host.address, "udp_ports": [{"port": 123, "mesh_port": 7}],
+             "checks": [{"listener": f"{scheme}{self.b.host.address}:123", "interval": "1s"}
+                        for scheme in ("udp://", "")]},
             {"name": "resolver", "port": 5353, "udp_ports": [{"port": 5353, "mesh_port": 53}]}]}))
         self.a.add_service_file("web", json.dumps({"services": [
             {"name": "web", "process": {"user": str(WEB)}}]}))
@@ -133,7 +154,7 @@ class Udp:
         eventually("a direct datagram is visible on the wire", lambda: b"control-direct" in wire.data)
         expect(b"secret-" not in wire.stop(), "a payload crossed the network unencrypted")
         expect(not self.received("unwanted"), "a denied datagram arrived")
-        eventually("the flow is listed", lambda: re.search(r"web\s.*logs", self.b.ctl("flows")))
+        eventually("the flow is listed", lambda: re.search(r"web +logs +udp ", self.b.ctl("flows")))
 
     def bursts(self):
         """Each is many times the size of the application's receive buffer."""
@@ -147,6 +168,18 @@ class Udp:
             sockets = self.a.host.run(["cat", "/proc/net/udp"])[1].splitlines()[1:]
             return all(row.split()[4].endswith(":00000000") for row in sockets)
         eventually("the agent has read its notifications, or it would spin", is_drained)
+
+    def interfaces(self):
+        for name, port, how in (("filters", "5302", "check"), ("bound", "123", "bind")):
+            command = ["python3", "-c", RESTRICTED, port, how]
+            self.b.host.start(command, name, stop_signal=signal.SIGKILL).read_ready_line()
+            self.b.ctl("intentions", "allow", "web", name)
+            eventually("a healthy instance",
+                       lambda: [host.ctl("explain", "web", name) for host in self.hosts])
+            self.a.host.run(["python3", "-c", ECHO_CLIENT, f"{name}.mesh"], 60, user=WEB)
+        report = json.loads(self.b.ctl("doctor", "--json", check=False, timeout=60))["Findings"]
+        checks = {row["Check"] for row in report if "filters" in row["Where"] and row["Level"] == "ok"}
+        expect({"services", "exposure", "client addresses"} <= checks, report)
 
     def captured(self):
         self.a.host.run([self.a.programs.meshctl, "capture", "on", f"user:{WEB}", *self.a.steer_place,
@@ -178,6 +211,12 @@ class Udp:
             return any(row["Level"] == "warning" and "dropped with CONNECT_REFUSED" in row["What"]
                        for row in report["Findings"])
         eventually("doctor warns", warns)
+
+        unknown_port = ["logger", "-d", "-n", "resolver.mesh", "-P", "9", "lost"]
+        loop = ["sh", "-c", 'for n in $(seq 600); do "$@"; sleep 0.2; done', "sh", *unknown_port]
+        self.a.host.start(loop, "sender", stop_signal=signal.SIGKILL)
+        eventually("top shows the failures",
+                   lambda: re.search(r"node/\S+ +resolver .*100.0%", self.a.ctl("top", "--for", "1s")))
 
 
 if __name__ == "__main__":
