@@ -220,11 +220,11 @@ class Streams:
         expect(outcomes and not cut, f"{len(cut)} of {len(outcomes)} streams were cut: {cut}")
         return len(outcomes)
 
-    def expect_cut(self):
+    def expect_cut(self, grpc_status="UNAVAILABLE"):
         """Waits until the streams of the oldest open() have failed."""
         outcomes = self.command("wait")
         for kind, outcome in outcomes.items():
-            expect(outcome == "UNAVAILABLE" if "grpc" in kind else outcome != "ok", f"outcomes: {outcomes}")
+            expect(outcome == grpc_status if "grpc" in kind else outcome != "ok", f"outcomes: {outcomes}")
 
     def survive(self, actions):
         """Opens more streams before each action, under a load of short requests. Nothing may fail."""

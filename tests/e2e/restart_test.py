@@ -254,7 +254,7 @@ class Restarts:
         self.restart(self.agent)
         self.restart(self.agent)
         self.server.ctl("intentions", "deny", f"node/{self.server.name}", "rpc")
-        self.streams.expect_cut()
+        self.streams.expect_cut("PERMISSION_DENIED")
         self.streams.expect_complete()
         self.server.ctl("intentions", "delete", f"node/{self.server.name}", "rpc")
         return "a draining process closes the denied stream and finishes the allowed one"
@@ -262,7 +262,7 @@ class Restarts:
     def default_action(self):
         self.drain_streams(self.agent)
         self.server.ctl("intentions", "default", "deny", "--yes")
-        self.streams.expect_cut()
+        self.streams.expect_cut("PERMISSION_DENIED")
         self.server.ctl("intentions", "default", "allow", "--yes")
         return "a draining process closes streams that only the default allowed"
 
