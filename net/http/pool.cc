@@ -1,6 +1,7 @@
 #include "net/http/pool.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "net/http/headers.h"
 #include "net/loop/loop.h"
@@ -19,10 +20,35 @@ constexpr std::size_t kEarlyBytesMax = 64 * 1024;  // taken of a body before the
 constexpr std::size_t kRenewalConnectionsMax = 32;  // long streams keep replaced connections open
 constexpr int kRenewalAttemptsPerAge = 10;
 constexpr std::uint64_t kLargeUploadBytes = 65'535;  // the smallest connection window
+constexpr std::uint64_t kOneFrameUploadBytes = 16'384;
 constexpr std::size_t kShortQueueSize = 256;
 
 // Which requests may share a connection with this one, while the pool can open more.
 enum class Sharing : std::uint8_t { Any, NoUploads, None };
+
+// Every byte of `text`, ORed into some byte of the result.
+std::uint64_t merged_bytes(std::string_view text) {
+  std::uint64_t merged = 0;
+  if (text.size() < sizeof merged) {
+    for (const char byte : text) merged |= static_cast<unsigned char>(byte);
+    return merged;
+  }
+  const std::size_t last = text.size() - sizeof merged;
+  std::memcpy(&merged, text.data() + last, sizeof merged);
+  for (std::size_t at = 0; at < last; at += sizeof merged) {
+    std::uint64_t word = 0;
+    std::memcpy(&word, text.data() + at, sizeof word);
+    merged |= word;
+  }
+  return merged;
+}
+
+// nghttp2 validates values without reporting this. Names are always ASCII.
+bool has_non_ascii(const HttpRequest& head) {
+  std::uint64_t merged = merged_bytes(head.target);
+  for (const auto& field : head.headers.fields()) merged |= merged_bytes(field.second);
+  return (merged & 0x8080'8080'8080'8080U) != 0;
+}
 
 // A request that waits for a connection, and what it becomes.
 struct Waiting {
@@ -201,15 +227,20 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, Sha
 
 // Many servers return the connection's window only as they read. If they serve uploads in turn, those that wait would
 // starve the one that is being read. gRPC servers and agents return it immediately.
-// Servers close the connection for large headers, and Tomcat also for a body that streams in small pieces.
+// Servers close the connection for large headers, grpclib for non-ASCII ones, Tomcat for a body that streams in small
+// pieces, and Hypercorn for DATA that follows its response.
 Sharing HttpClientPool::Core::sharing_of(HttpRequest& head, bool ends) const {
   if (options.version == HttpPoolOptions::Version::Http1 || options.http2.paced) return Sharing::Any;
   const bool isolates = options.http2.reset_limit != Http2ResetLimit::None;
   if (isolates && http2_head_bytes_over(head, kHttp2UsualHeadBytes)) return Sharing::None;
-  if (ends || head.headers.get("content-type").value_or("").starts_with("application/grpc")) return Sharing::Any;
-  const auto length = content_length_of(head.headers);
-  if (!length) return isolates ? Sharing::None : Sharing::NoUploads;
-  return *length > kLargeUploadBytes ? Sharing::NoUploads : Sharing::Any;
+  const bool grpc_server = options.http2.reset_limit == Http2ResetLimit::Rate;
+  if (grpc_server && has_non_ascii(head)) return Sharing::None;
+  if (ends) return Sharing::Any;
+  if (head.headers.get("content-type").value_or("").starts_with("application/grpc"))
+    return isolates && !grpc_server && has_non_ascii(head) ? Sharing::None : Sharing::Any;
+  const std::uint64_t length = content_length_of(head.headers).value_or(UINT64_MAX);
+  if (isolates) return length > kOneFrameUploadBytes ? Sharing::None : Sharing::Any;
+  return length > kLargeUploadBytes ? Sharing::NoUploads : Sharing::Any;
 }
 
 void HttpClientPool::Core::start(Waiting& request, Kept& on) {

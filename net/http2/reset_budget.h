@@ -1,6 +1,6 @@
 // Servers close a connection on which too many streams are reset (CVE-2023-44487), which fails the requests
 // of all its callers. A connection therefore takes another request only while every open one could be reset
-// within the server's limit. Pure.
+// within the server's limit. Web servers also limit the number of its requests. Pure.
 #pragma once
 
 #include <cstddef>
@@ -15,7 +15,10 @@ class ResetBudget {
  public:
   explicit ResetBudget(Http2ResetLimit limit) : by_ratio_(limit == Http2ResetLimit::RateAndRatio) {}
 
-  void on_request() { credit_ += kRequestCredit; }
+  void on_request() {
+    credit_ += kRequestCredit;
+    ++requests_;
+  }
   void on_reset(MonoTime now) {
     credit_ -= kResetCost;
     previous_ = recent(now) - (now < period_end_ ? current_ : 0);
@@ -32,12 +35,13 @@ class ResetBudget {
     return true;
   }
   [[nodiscard]] bool admits(std::size_t open, MonoTime now) const {
-    if (by_ratio_ && credit_ < kResetCost * static_cast<std::int64_t>(open)) return false;
+    if (by_ratio_ && (requests_ >= kRequestsMax || credit_ < kResetCost * static_cast<std::int64_t>(open)))
+      return false;
     return current_ == 0 || recent(now) + open < kResetsMax;
   }
   // Whether an idle connection should be replaced.
   [[nodiscard]] bool is_spent(MonoTime now) const {
-    return (by_ratio_ && credit_ < 0) || recent(now) >= kResetsMax / 2;
+    return (by_ratio_ && (requests_ >= kRequestsMax || credit_ < 0)) || recent(now) >= kResetsMax / 2;
   }
 
  private:
@@ -49,6 +53,8 @@ class ResetBudget {
   static constexpr std::int64_t kRequestCredit = 20;
   static constexpr std::int64_t kResetCost = 50;
   static constexpr std::int64_t kSettingsCost = 10;
+  // Hypercorn closes a connection after 1,000 requests, without finishing its open streams.
+  static constexpr std::size_t kRequestsMax = 900;
 
   // Includes at least the last kPeriod.
   [[nodiscard]] std::size_t recent(MonoTime now) const {
@@ -58,6 +64,7 @@ class ResetBudget {
 
   bool by_ratio_;
   std::int64_t credit_ = kInitialCredit;
+  std::size_t requests_ = 0;
   MonoTime period_end_{};
   std::size_t current_ = 0;
   std::size_t previous_ = 0;

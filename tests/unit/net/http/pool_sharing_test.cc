@@ -94,6 +94,54 @@ TEST_CASE("pool sharing: large headers and streamed uploads travel alone") {
   EXPECT_FALSE(earlier.over());
 }
 
+TEST_CASE("pool sharing: a gRPC call with a non-ASCII byte anywhere in a value travels alone") {
+  for (const Http2ResetLimit limit : {Http2ResetLimit::Rate, Http2ResetLimit::RateAndRatio}) {
+    for (const std::size_t size : {1U, 7U, 8U, 9U, 17U}) {
+      for (std::size_t at = 0; at <= size; ++at) {
+        std::string value(size, 'x');
+        if (at < size) value[at] = '\xe9';
+        ApplicationPool played(limit);
+        played.send();
+        played.send(http_request("POST", "/", {{"content-type", "application/grpc"}, {"x-user", value}}),
+                    false);
+        EXPECT_EQ(played.outputs.size(), at < size ? 2U : 1U);
+      }
+    }
+  }
+}
+
+TEST_CASE("pool sharing: an upload of more than one frame travels alone") {
+  for (const bool large : {false, true}) {
+    ApplicationPool played(Http2ResetLimit::RateAndRatio);
+    played.send(http_request("POST", "/", {{"content-length", large ? "16385" : "16384"}}), false);
+    played.send();
+    EXPECT_EQ(played.outputs.size(), large ? 2U : 1U);
+  }
+}
+
+TEST_CASE("pool sharing: a web server's connection is retired before 1,000 requests") {
+  for (const Http2ResetLimit limit : {Http2ResetLimit::Rate, Http2ResetLimit::RateAndRatio}) {
+    for (const bool busy : {false, true}) {
+      ApplicationPool played(limit);
+      const HttpRecord& first = played.send();
+      MemoryStream& server = *played.server;
+      const auto respond = [&](std::uint32_t id) {
+        server.feed(frame(kHeaders, kEndHeaders | kEnd, id, literal(":status", "200")));
+      };
+      if (!busy) respond(1);
+      for (std::uint32_t count = 1; count <= 1000 && played.outputs.size() == 1; ++count) {
+        played.send();
+        if (played.outputs.size() == 1) respond(2 * count + 1);
+      }
+      EXPECT_EQ(played.requests_on(0), limit == Http2ResetLimit::Rate ? 1001 : 900);
+      if (!busy) continue;
+      EXPECT_EQ(std::ranges::count(played.frames_on(0), kGoaway, &Frame::type), 0);  // Hypercorn would close
+      respond(1);
+      EXPECT(first.ended);
+    }
+  }
+}
+
 TEST_CASE("pool sharing: large trailers are not sent") {
   ApplicationPool played;
   HttpRecord& call = played.send(http_request("POST", "/", {{"content-type", "application/grpc"}}), false);
