@@ -91,6 +91,10 @@ void HttpCall::response_lost(net::HttpReset reset) {
   if (reset.code == Http2Error::InadequateSecurity && current_.instance.empty())  // from recheck()
     report = {ReasonCode::NoLongerAllowed, "policy changed", {}, current_.endpoint};
   if (has_expired()) return break_off(std::move(report), Code::Timeout);
+  // The caller's agent derives the status, and names the application's code in the message.
+  const bool forwards = calls_.from_.is_agent() && is_grpc() && !answer_ended_;
+  if (forwards && reset.code && reset.code != Http2Error::RefusedStream && reset_client(*reset.code, report))
+    return;
   if (reset.code) return break_off(std::move(report), grpc_meaning_of(*reset.code));
   // No reset means UNAVAILABLE, so these trailers follow even a partial message. gRPC-Web carries its
   // trailers in the body, where they cannot.
