@@ -2,6 +2,7 @@
 #include "agent/state/local_config.h"
 #include "agent/capture/registered_feed.h"
 #include "agent/doctor/balanced_capture.h"
+#include "agent/doctor/udp_senders.h"
 #include "model/catalog/tables.h"
 #include "tests/test.h"
 
@@ -266,6 +267,25 @@ TEST_CASE("doctor names released agents, which know dialed_directly only from co
   EXPECT(doctor::older_caller_findings(world.catalog).at(0).what.starts_with("connections captured on host-10.0.0.2 ignore"));
   world.apply({redis_defaults(true)});
   EXPECT(doctor::older_caller_findings(world.catalog).empty());
+}
+
+TEST_CASE("doctor and explain name the hosts that cannot carry UDP") {
+  World world;
+  world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), redis(kOne, true), name("redis", "127.128.1.5", {6379})});
+  model::Node released = *world.catalog.node(kTwo);
+  released.version = "0.3.0";
+  world.apply({{model::kTableNodes, Bytes(kTwo.text()), encode(released)}});
+  EXPECT(doctor::older_udp_sender_findings(world.catalog, kOne.text()).empty());
+  auto change = redis(kOne, true);
+  model::ServiceInstance receiver = *world.catalog.instances_of("redis").at(0).instance;
+  receiver.tagged_addresses["meshd_udp_514"] = {.address = "10.0.0.1", .port = 514};
+  world.apply({{change.table_id, change.key, encode(receiver)}});
+  EXPECT(doctor::older_udp_sender_findings(world.catalog, kOne.text()).at(0).what.ends_with("host-10.0.0.2"));
+  EXPECT(doctor::older_udp_sender_findings(world.catalog, kTwo.text()).empty());
+  EXPECT(doctor::older_udp_path_findings(world.catalog, "node/host-10.0.0.2", "redis").size() == 1);
+  EXPECT(doctor::older_udp_path_findings(world.catalog, "node/host-10.0.0.1", "redis").empty());
+  world.apply({redis(kTwo, true)});
+  EXPECT(doctor::hosts_without_udp(world.catalog, "redis") == std::set<std::string>{"host-10.0.0.2"});
 }
 
 TEST_CASE("a configuration with too many guarded ports is rejected") {
