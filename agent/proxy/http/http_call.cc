@@ -221,7 +221,8 @@ void HttpCall::request_data(ByteView data) {
   calls_.share_server(*server_, data.size());
   calls_.sent(data.size());
   sent_ += data.size();
-  body_.forward(data, *server_);
+  const bool large_grpc = sent_ > kReplayBytesMax && body_.is_replayable() && takes_grpc_errors();
+  body_.forward(data, *server_, large_grpc ? kGrpcReplayBytesMax : kReplayBytesMax);
 }
 
 void HttpCall::request_ended(net::HttpHeaders trailers) {

@@ -111,9 +111,9 @@ void RequestBody::release() {
   if (std::exchange(held.has_end, false)) held.reader.on_released_end(std::exchange(held.trailers, {}));
 }
 
-void RequestBody::forward(ByteView data, net::HttpStream& server) {
+void RequestBody::forward(ByteView data, net::HttpStream& server, std::size_t replay_max) {
   const std::size_t total = replay_.size() + data.size();
-  if (total > kReplayBytesMax && (!held_ || total > held_->complete_bytes)) forbid_replay();
+  if (total > replay_max && (!held_ || total > held_->complete_bytes)) forbid_replay();
   if (replayable_) replay_.append(data);
   if (server.send(data))
     consume(data.size());

@@ -23,6 +23,8 @@ namespace mesh::proxy {
 
 // A body that was collected completely can be replayed whatever its size.
 inline constexpr std::size_t kReplayBytesMax = std::size_t{64} * 1024;
+// As much as gRPC's C core retains. It does not reliably repeat a call that the agent refuses.
+inline constexpr std::size_t kGrpcReplayBytesMax = std::size_t{256} * 1024;
 
 class RequestBody {
  public:
@@ -63,7 +65,7 @@ class RequestBody {
     if (holding_) discard_held();
   }
 
-  void forward(ByteView data, net::HttpStream& server);
+  void forward(ByteView data, net::HttpStream& server, std::size_t replay_max);
   void on_server_writable() { consume(std::exchange(owed_, 0)); }
   // Sends what earlier attempts have sent. REQUIRES is_replayable().
   void replay(net::HttpStream& server) {

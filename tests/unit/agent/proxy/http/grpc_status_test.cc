@@ -158,6 +158,18 @@ TEST_CASE("grpc status: an application's reset means what it does directly") {
   }
 }
 
+TEST_CASE("grpc status: the message names the code of a reset that follows a message") {
+  GrpcSite site;
+  for (const Http2Error code : {Http2Error::NoError, Http2Error::Protocol}) {
+    const auto stream = site.start_stream(kMessage);
+    site.server.requests.back()->stream->reset(code);
+    const std::string outcome = site.outcome(*stream);
+    CAPTURE(outcome);
+    EXPECT(outcome.starts_with("13 "));
+    EXPECT(outcome.ends_with(net::http2_error_name(code)));
+  }
+}
+
 TEST_CASE("grpc status: a server that aborts a call at its deadline is not blamed") {
   GrpcSite site;
   const std::vector<std::function<void(net::HttpRecord&)>> aborts = {
@@ -185,9 +197,11 @@ TEST_CASE("grpc status: a refused call that the proxy cannot repeat is refused t
   refusals = 2;
   EXPECT_EQ(site.call({}, Bytes(60'000, 'x')), "0 ");
   refusals = 1;
-  EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "reset REFUSED_STREAM");
+  EXPECT_EQ(site.call({}, Bytes(250'000, 'x')), "0 ");
+  refusals = 1;
+  EXPECT_EQ(site.call({}, Bytes(270'000, 'x')), "reset REFUSED_STREAM");
   EXPECT_FALSE(site.caller->free());
-  EXPECT_EQ(site.call({}, Bytes(70'000, 'x')), "0 ");
+  EXPECT_EQ(site.call({}, Bytes(270'000, 'x')), "0 ");
   EXPECT_EQ(site.blamed(), 0);
 }
 
@@ -202,7 +216,7 @@ TEST_CASE("grpc status: the client's only retry of a large call avoids the insta
   site.server.handle = [](net::HttpRecord& one) {
     one.stream->answer(GrpcSite::head({{"grpc-status", "0"}}), true);
   };
-  const Bytes large(70'000, 'x');
+  const Bytes large(270'000, 'x');
   for (int calls = 0; stopping.requests.empty(); ++calls) {
     REQUIRE(calls < 100);
     const std::string outcome = site.call({}, large);
