@@ -53,6 +53,7 @@ struct InstanceState {
   std::uint64_t silent_since = 0;  // as in the list
   MonoTime silent_at{};           // when that changed
   bool unresponsive = false;      // a call ended without a response, and none came since
+  bool abandoned = false;         // a caller gave up on an overdue call, and no response came since
   double own_share = 0;           // of the last wait: the part that was not travel or setup
   double usual_ns = 0;            // the long-term average of a wait, including those
   std::uint32_t usual_samples = 0;
@@ -183,7 +184,7 @@ void Candidates::take(EndpointList list, MonoTime now) {
     if (was_usable || !state.usable || first) continue;
     // What its checks say now is newer than what made it be ejected.
     state.try_at = kNever;
-    state.trying = state.outlier = state.unresponsive = false;
+    state.trying = state.outlier = state.unresponsive = state.abandoned = false;
     state.slower_than = {};
     state.ejections = 0;
     state.failed_requests = 0;
@@ -456,7 +457,7 @@ bool Candidates::responded(const InstanceUse& use, Duration took, Duration trave
   state.usual_ns += (ns - state.usual_ns) / state.usual_samples;
   state.own_share = ns > 0 ? 1 - static_cast<double>(travel.count()) / ns : 0;
   state.progress_at = now;
-  state.unresponsive = false;
+  state.unresponsive = state.abandoned = false;
   state.failed_requests = 0;
   state.trying = false;
   if (!state.ejected()) {
@@ -474,9 +475,12 @@ bool Candidates::responded(const InstanceUse& use, Duration took, Duration trave
   return true;
 }
 
+// One abandoned call may be a slow request, so it must not put the instance in trouble. A frozen instance misses the next one too.
 void Candidates::waited(const InstanceUse& use, Duration took, MonoTime now) {
-  use.state_->waited(took, now);
-  if (static_cast<double>(took.count()) > use.state_->usual_ns) use.state_->unresponsive = true;
+  InstanceState& state = *use.state_;
+  const bool repeated = static_cast<double>(took.count()) > state.usual_ns && std::exchange(state.abandoned, true);
+  state.waited(repeated ? took : std::min(took, Duration(static_cast<std::int64_t>(kDegradedNs))), now);
+  if (repeated) state.unresponsive = true;
 }
 
 void Candidates::rest(const InstanceUse& use, MonoTime until) { use.state_->rests_until = until; }

@@ -413,8 +413,29 @@ TEST_CASE("who fails fast or asks for a rest is not the less loaded one") {
   EXPECT_EQ(share(), 0);
   requests.service.now += seconds(3);
   EXPECT_EQ(share(), 50);
+  Candidates::waited(requests.find("i0").use, seconds(1), requests.service.now);
   Candidates::waited(requests.find("i0").use, seconds(1), requests.service.now);  // nobody waited longer for its answer
   EXPECT_EQ(share(), 0);
+}
+
+TEST_CASE("one missed deadline leaves an instance its share, and two in a row do not") {
+  for (const Duration deadline : {milliseconds(80), milliseconds(3000)}) {
+    Requests requests(2, {});
+    Service& service = requests.service;
+    const auto share = [&] {
+      int count = 0;
+      for (int n = 0; n < 100; ++n) count += service.candidates.choose({}, service.now, service.rng).endpoint->instance_id == "i0" ? 1 : 0;
+      return count;
+    };
+    requests.ask("i1", 10, 0, milliseconds(2));
+    for (int round = 0; round < 3; ++round) {
+      requests.ask("i0", 1, 0, milliseconds(2));
+      Candidates::waited(requests.find("i0").use, deadline, service.now);
+      EXPECT(share() >= 25);
+    }
+    Candidates::waited(requests.find("i0").use, deadline, service.now);
+    EXPECT_EQ(share(), 0);
+  }
 }
 
 TEST_CASE("at most half of the instances are ejected, and never all") {
