@@ -16,7 +16,7 @@ from languages.two_hosts import PORTS, Site
 
 SEED = int(os.environ.get("LANGUAGES_SEED", 1))
 CASES = 100  # for each server
-LARGE = {"payload": "x" * 200_000}  # more than the proxy buffers for a retry
+LARGE = {"payload": "x" * 200_000}  # over 64 KiB, but within what every client retains for a retry
 FOREVER = 600_000  # ms
 MESH_PATHS = ("proxy", "proxyless")
 PATHS = ("direct", *MESH_PATHS)
