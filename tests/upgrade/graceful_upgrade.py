@@ -160,7 +160,7 @@ class GracefulUpgrade(MixedMesh):
         host = next(host for host in self.servers[1:] if host is not self.leader())
         self.install(host, self.old)
         error = rejected(host, "restart")
-        expect("command level" in error, error)
+        expect("command level" in error or "is of a later release" in error, error)  # a table of level 5
         pid = host.ctl_json("restart", "--status")["Main"]["PID"]
         host.daemon.process = Adopted(pid, host.daemon.process.stdout)
         self.install(host, self.new)
