@@ -362,7 +362,7 @@ TEST_CASE("a mirror gets the request with its body, and is no matter to who aske
 
   site.connect();
   site.api.on_head = [](net::HttpRecord& one) { one.consuming = false; };
-  const std::string large(8'000'000, 'x');
+  const std::string large(24'000'000, 'x');  // more than the largest receive window and the sockets can hold
   EXPECT(site.answer(net::http_request("POST", "/a"), large) == "200 POST /b " + large);
   REQUIRE(site.two.until([&] { return mirrored("no") == 1; }));
   site.api.on_head = nullptr;
