@@ -17,7 +17,7 @@ struct flow {
   __u64 network;    // the agent's namespace
   __u64 until;
   // The namespace, port and cgroup that last received from this flow. The port is cleared when a direct
-  // client with the same address and port sends there, so that the replies go to whoever spoke last.
+  // client with the same address and port sends there, so that replies go to the latest sender.
   __u64 heard_in;
   __u64 heard_at;
   __u64 heard_by;
