@@ -155,6 +155,20 @@ class GeneratedServices:
         return {(caller, index): set(outcomes) for caller, result in enumerate(results)
                 for index, outcomes in enumerate(result)}
 
+    def is_asymmetric(self, caller, index):
+        """Whether another node may send the call back to the caller's node, without masquerading it.
+
+        The response then bypasses the node that translated the address, so the direct call fails.
+        """
+        kind, each, host, _ = self.targets[index]
+        node = self.site.nodes[caller]
+        if kind != "node port" or each["spec"]["externalTrafficPolicy"] != "Local":
+            return False
+        slices = self.site.get("endpointslices", f"{each['metadata']['namespace']}/")["items"]
+        nodes = {endpoint["nodeName"] for part in slices for endpoint in part["endpoints"] or ()
+                 if part["metadata"]["labels"]["kubernetes.io/service-name"] == each["metadata"]["name"]}
+        return host not in (node.host.address, node.ipv6) and node.name in nodes
+
     def differences(self, reference):
         """A call has the same outcome, and reaches only pods that it reached before."""
         found = []
@@ -164,9 +178,7 @@ class GeneratedServices:
             # The mesh has its own hash, and applies the caller's zone instead of the dialed node's.
             any_pod = each["spec"].get("sessionAffinity") == "ClientIP" or (
                 kind != "ClusterIP" and "trafficDistribution" in each["spec"])
-            # Without masquerading, a pod cannot reach its own node's pods through another node.
-            is_local = kind == "node port" and each["spec"]["externalTrafficPolicy"] == "Local"
-            if is_local and succeeded(outcomes) and not succeeded(before):
+            if succeeded(outcomes) and not succeeded(before) and self.is_asymmetric(caller, index):
                 continue
             if not (outcomes <= before or (any_pod and succeeded(before) and succeeded(outcomes))):
                 found.append(f"seed {self.seed}: pod{caller} to {kind} {host} port {port} of "
