@@ -19,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 
+from deadlines import scaled
 from harness import PYTHON, Daemon, Failed, as_user, expect, run
 from processes import STOP_SECONDS, stop_daemons
 
@@ -103,7 +104,8 @@ class Load:
 
     def __init__(self, host, name, words, python=sys.executable):
         self.result_path = host.path(f"{name}.json")
-        self.program = host.start([python, LOAD, *words, "--result", self.result_path], name)
+        resolver = f"RES_OPTIONS=timeout:{scaled(2):.0f}"  # a query waits for a daemon that is restarting
+        self.program = host.start(["env", resolver, python, LOAD, *words, "--result", self.result_path], name)
         self.program.read_ready_line()
 
     def stop(self):
