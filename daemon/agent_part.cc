@@ -218,11 +218,26 @@ void AgentPart::open_reports() {
                                  .snapshot = [this] { return services_->snapshot(); },
                                  .on_finding = [this] { host_reports_->check_soon(); },
                                  .address = address.ok() ? *address : net::IpAddress::loopback()});
-  services_->traffic().observe([this](std::vector<model::PairCounts>& parts) { harm_checks_->on_step(parts); });
+  agent::PathChecks::Sources probes{
+      .plan = [this](const agent::SuspectInstance& suspect) {
+        if (services_->snapshot() == nullptr) return std::vector<proxy::ProbeTarget>();
+        return agent::doctor::plan_path(*services_->snapshot(), {suspect.source, suspect.destination}, suspect.instance).targets;
+      },
+      .probe = [this](std::vector<proxy::ProbeTarget> targets, proxy::ProbesDone done) {
+        services_->data_plane().proxy->probe(std::move(targets), loop_.ref(), std::move(done));
+      },
+      .interface = [address] { return address.ok() ? agent::doctor::interface_with(*address) : std::string(); },
+      .on_finding = [this] { host_reports_->check_soon(); }};
+  path_checks_ = std::make_unique<agent::PathChecks>(*channel_, std::move(probes));
+  services_->traffic().observe([this](std::vector<model::PairCounts>& parts) {
+    path_checks_->on_step(parts, loop_.now());
+    harm_checks_->on_step(parts);
+  });
   UniqueFunction<agent::DoctorFacts()> read_facts;
   if (allows_remote_diagnostics(options_.config)) read_facts = [this] { return facts(); };
   host_reports_ = std::make_unique<agent::HostReports>(loop_, *channel_, std::move(read_facts), [this] {
     agent::doctor::Findings findings = harm_checks_->findings();
+    agent::doctor::append(findings, path_checks_->findings());
     if (containers_ != nullptr) agent::doctor::append(findings, containers_->findings());
     return findings;
   });
@@ -492,6 +507,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
 void AgentPart::stop() {
   host_reports_.reset();
   harm_checks_.reset();
+  path_checks_.reset();
   containers_.reset();
   services_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();

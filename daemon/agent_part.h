@@ -16,6 +16,7 @@
 #include "base/rng.h"
 #include "agent/reports/harm_checks.h"
 #include "agent/reports/host_reports.h"
+#include "agent/reports/path_checks.h"
 #include "daemon/agent_services.h"
 #include "daemon/clone_guard.h"
 #include "daemon/api_loop.h"
@@ -146,6 +147,7 @@ class AgentPart {
   std::unique_ptr<AgentServices> services_;  // null while there is no proxy
   std::unique_ptr<agent::HostReports> host_reports_;  // likewise
   std::unique_ptr<agent::HarmChecks> harm_checks_;    // likewise
+  std::unique_ptr<agent::PathChecks> path_checks_;    // likewise
   std::unique_ptr<ContainerPart> containers_;  // null unless the host has joined
   dns::Server::SteeredSockets dns_;
   std::vector<std::string> servers_told_;  // by servers, or at the join

@@ -228,7 +228,8 @@ Finding application_finding(const ProbeResult& result, proxy::ApplicationReport 
 
 }  // namespace
 
-PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQuestion& question) {
+PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQuestion& question,
+                   std::string_view only) {
   PathPlan plan{.findings = explain(snapshot, question).findings};
   const std::string own_node = model::node_source(snapshot.node_name);
   const bool foreign_node = model::is_node_source(question.source) && question.source != own_node;
@@ -245,7 +246,8 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
   for (const model::RouteTarget& route : route_targets(probed, instance ? instance->question : question))
     add_probe_targets(probed, question.source, route, plan.targets);
   std::set<std::tuple<std::string, std::string, std::string>> seen;  // subsets may overlap
-  std::erase_if(plan.targets, [&seen](const proxy::ProbeTarget& target) {
+  std::erase_if(plan.targets, [&seen, only](const proxy::ProbeTarget& target) {
+    if (!only.empty() && only != fmt::format("{}/{}", target.node, target.endpoint.instance_id)) return true;
     return !seen.emplace(target.node, target.endpoint.instance_id, target.port).second;
   });
   const auto known = find_endpoints(probed, question.destination);

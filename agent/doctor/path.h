@@ -17,9 +17,10 @@ struct PathPlan {
   std::vector<proxy::ProbeTarget> targets{};
 };
 
-// Plans no probe that the source has no certificate for, or that policy denies.
-[[nodiscard]] PathPlan plan_path(const proxy::ProxySnapshot& snapshot,
-                                 const model::ExplainQuestion& question);
+// Plans no probe that the source has no certificate for, or that policy denies. `only` selects one instance,
+// as HOST/ID.
+[[nodiscard]] PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQuestion& question,
+                                 std::string_view only = {});
 
 // One finding per hop, up to the hop that failed.
 [[nodiscard]] Findings hop_findings(const proxy::ProbeResult& result, std::string_view interface);

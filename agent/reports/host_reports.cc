@@ -14,9 +14,9 @@ constexpr Duration kHostReportRetry = seconds(2);
 
 // Other warnings are advice, or appear on healthy hosts.
 bool is_present_fault(const model::Finding& finding) {
-  constexpr auto kFaultWarnings =
-      std::to_array<std::string_view>({"certificates", "clock", "closed ports", "data", "descriptors",
-                                       "egress", "keys", "services", "snapshots", "tokens", "traces"});
+  constexpr auto kFaultWarnings = std::to_array<std::string_view>(
+      {"certificates", "clock", "closed ports", "data", "descriptors", "egress", "keys", "services",
+       "snapshots", "tokens", "traces", "traffic"});
   return finding.level == model::FindingLevel::Error ||
          (finding.level == model::FindingLevel::Warning &&
           std::ranges::count(kFaultWarnings, finding.check) != 0);

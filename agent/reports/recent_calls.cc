@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "model/peering/service_key.h"
 #include "model/reason_code.h"
 
 namespace mesh::agent {
@@ -27,16 +28,21 @@ bool is_link_failure(const model::TrafficSlice& slice) {
          reason == ResetByDestination;
 }
 
+// Stuck calls are normal for long polls, but not together with retransmissions.
+bool is_lossy_host(const model::TrafficSlice& slice) {
+  const std::uint64_t retransmits = slice_count(slice, SliceCount::Retransmits);
+  return retransmits >= (slice_count(slice, SliceCount::Stuck) != 0 ? 1 : kHarmfulRetransmitsMin) &&
+         retransmits * kSegmentsPerRetransmitMax >= slice_count(slice, SliceCount::Segments);
+}
+
+// Only calls from this host have such a slice.
+bool is_caller_host(const model::TrafficSlice& slice) { return is_of(slice, TrafficDimension::CallerHost); }
+
 void add_harmed_hosts(const model::PairCounts& pair, std::set<std::string>& hosts) {
   const bool link_failed = std::ranges::any_of(pair.slices, is_link_failure);
   for (const model::TrafficSlice& slice : pair.slices) {
     if (!is_of(slice, TrafficDimension::Host)) continue;
-    const std::uint64_t retransmits = slice_count(slice, SliceCount::Retransmits);
-    // Stuck calls are normal for long polls, but not together with retransmissions.
-    const bool lossy =
-        retransmits >= (slice_count(slice, SliceCount::Stuck) != 0 ? 1 : kHarmfulRetransmitsMin) &&
-        retransmits * kSegmentsPerRetransmitMax >= slice_count(slice, SliceCount::Segments);
-    if (lossy || (link_failed && slice.errors + slice.retried != 0)) hosts.insert(slice.value);
+    if (is_lossy_host(slice) || (link_failed && slice.errors + slice.retried != 0)) hosts.insert(slice.value);
   }
 }
 
@@ -53,15 +59,47 @@ model::PairCounts failed_lookup_pair(std::string source, std::string destination
 
 }  // namespace
 
+std::optional<SuspectInstance> suspect_instance(const model::PairCounts& pair) {
+  using enum model::ReasonCode;
+  const model::TrafficSlice* worst = nullptr;
+  std::uint64_t failures = pair.counts[model::TrafficColumn::Errors];
+  std::uint64_t garbled = 0;
+  std::uint64_t broken = 0;
+  std::uint64_t unreachable = 0;
+  std::uint64_t timeouts = 0;
+  for (const model::TrafficSlice& slice : pair.slices) {
+    const std::uint64_t bad = slice.errors + slice.retried;
+    if (bad == 0 || slice.value == model::kOtherSlices) continue;
+    if (is_of(slice, TrafficDimension::Instance) &&
+        (worst == nullptr || bad > worst->errors + worst->retried))
+      worst = &slice;
+    if (!is_of(slice, TrafficDimension::Reason)) continue;
+    failures += slice.retried;
+    const auto reason = enum_from_text<model::ReasonCode>(slice.value);
+    if (reason == ProtocolError || reason == ResetByDestination) garbled += bad;
+    if (reason == HostLost || reason == HostTimeout) broken += bad;
+    if (reason == HostUnreachable) unreachable += bad;
+    if (reason == AnswerTimeout || reason == ResetBySource) timeouts += bad;
+  }
+  if (worst == nullptr || std::ranges::none_of(pair.slices, is_caller_host)) return std::nullopt;
+  if (model::is_peer_key(worst->value)) broken += unreachable;  // any hop of the tunnel may be at fault
+  using enum SuspectInstance::Doubt;
+  // An application that resets only some calls speaks its protocol, and may be overloaded.
+  const bool protocol = 2 * garbled > failures && 2 * worst->errors + worst->retried >= worst->calls;
+  if (!protocol && 2 * (broken + timeouts) <= failures) return std::nullopt;
+  const bool link = broken != 0 || std::ranges::any_of(pair.slices, is_lossy_host);
+  return SuspectInstance{pair.source, pair.destination, worst->value,
+                         protocol ? Protocol
+                         : link   ? Link
+                                  : Timeouts};
+}
+
 Harm RecentCalls::update(std::vector<model::PairCounts>& parts, MonoTime now) {
   Harm harm;
   if (parts.empty() && callers_.empty()) return harm;
   for (const model::PairCounts& pair : parts) {
     add_harmed_hosts(pair, harm.hosts);
-    // Only calls from this host have such a slice.
-    if (std::ranges::none_of(pair.slices,
-                             [](const auto& slice) { return is_of(slice, TrafficDimension::CallerHost); }))
-      continue;
+    if (std::ranges::none_of(pair.slices, is_caller_host)) continue;
     harm.has_calls = true;
     harm.has_errors = harm.has_errors || pair.counts[model::TrafficColumn::Errors] != 0;
     harm.active_sources.insert(pair.source);

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 
 #include "agent/dns/failed_lookups.h"
@@ -24,6 +25,18 @@ struct Harm {
   std::set<std::string> active_sources{};
   std::set<std::string> silent_sources{};  // all of their calls stopped, and some had been steady
 };
+
+struct SuspectInstance {
+  enum class Doubt : std::uint8_t { Protocol, Link, Timeouts };  // timeouts over a link that seems sound
+
+  std::string source;
+  std::string destination;
+  std::string instance;  // a value of the instance dimension
+  Doubt doubt = Doubt::Link;
+};
+
+// The instance with the most failures, if a probe can explain most of the pair's failures.
+[[nodiscard]] std::optional<SuspectInstance> suspect_instance(const model::PairCounts& pair);
 
 class RecentCalls {
  public:

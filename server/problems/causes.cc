@@ -136,6 +136,7 @@ class SymptomDiagnosis {
     const bool explained =
         blame_peer() || blame_finding() || blame_check() || blame_network() || blame_missing_instances();
     if (!explained && !blame_reason()) blame_application();
+    add_probe();
     add_events();
     if (!explained) weigh_clues();
     if (mistyped_ != nullptr) {
@@ -261,6 +262,38 @@ class SymptomDiagnosis {
       return adopt(finding_problem(found));
     }
     return false;
+  }
+
+  // A caller's host has probed the instance in `where`. Such a finding is never a problem by itself.
+  void add_probe() {
+    const bool garbled = reason_.in({ReasonCode::ProtocolError, ReasonCode::ResetByDestination});
+    if (problem_.rule == "finding" ||
+        !(garbled || reason_.in(kNetworkReasons) || reason_.in(kTimeoutReasons)))
+      return;
+    for (const HostFinding& found : context_.input.findings) {
+      const model::Finding& probe = found.finding;
+      const auto failed = [&](const SliceTally& slice) {
+        return slice.value == probe.where && bad_calls(symptom_.kind, slice) > 0 &&
+               (instance_.value.empty() || instance_.value == probe.where);
+      };
+      if (probe.check != "traffic" || (!caller_host_.value.empty() && caller_host_.value != found.node) ||
+          std::ranges::none_of(symptom_.slices, failed))
+        continue;
+      const auto [host, id] = split_instance(probe.where);
+      const model::ServiceInstance* instance = catalog().instance(catalog().node_id_of(host), id);
+      if (instance == nullptr && !model::is_peer_key(host)) continue;
+      // A route may have led to another service or peer, which the text names.
+      add_name(problem_.named_services, instance != nullptr            ? instance->name
+                                        : model::is_peer_key(service_) ? service_
+                                                                       : "*");
+      problem_.named_nodes.insert(problem_.named_nodes.end(), {host, found.node});
+      problem_.named_agents.push_back(found.node);
+      problem_.cause += fmt::format(" A probe from {} tested {}.", found.node, probe.what);
+      problem_.actions.insert(problem_.actions.begin(),
+                              advice_action("Fix what the probe found: " + probe.fix));
+      if (problem_.rule == "unknown") problem_.rule = "finding";
+      return;
+    }
   }
 
   bool blame_check() {

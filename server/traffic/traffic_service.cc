@@ -64,6 +64,13 @@ void TrafficService::serve(RpcService& rpc) {
       this, &TrafficService::report);
   rpc.add<TrafficPull>({kTrafficPullPath, Wish::ReadCatalog, retry_safe, rpc.any_server()}, this,
                        &TrafficService::on_pull);
+  rpc.add<model::ProblemsRequest>({model::kProbePermitPath, Wish::ReportTraffic, retry_unsafe, rpc.leader()},
+                                  this, &TrafficService::permit_probe);
+}
+
+Status TrafficService::permit_probe(Request<model::ProblemsRequest>& request) {
+  if (probes_.grant(request.message.service, parts_.loop.now())) return {};
+  return error(Code::Conflict, "the budget of automatic probes is used up");
 }
 
 void TrafficService::subscribe(UniqueFunction<void(model::TrafficStepPtr)> subscriber) {

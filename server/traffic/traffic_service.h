@@ -4,6 +4,8 @@
 // Thread: the raft loop. The open step is on the CPU pool, and the store on the blocking pool.
 #pragma once
 
+#include "model/problems/probe_permits.h"
+#include "model/problems/problem_list.h"
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
@@ -57,6 +59,7 @@ class TrafficService final : public Service {
   // As the leader.
   void history(Request<model::TrafficQuery>& request, net::RpcReply reply);
   [[nodiscard]] Result<model::TrafficReportResponse> report(Request<model::TrafficReport>& request);
+  [[nodiscard]] Status permit_probe(Request<model::ProblemsRequest>& request);
   void flush();
   void merge_queued();
   void open_step();
@@ -84,6 +87,7 @@ class TrafficService final : public Service {
   MonoTime close_at_{};
   MonoTime elected_at_{};
   TrafficReportFilter filter_;
+  model::ProbePermits probes_;
   WallTime until_{};                            // the end of the last stored step or gap
   std::map<std::string, QueuedReport> queued_;  // by member
   std::size_t queued_rows_ = 0;

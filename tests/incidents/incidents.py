@@ -45,6 +45,11 @@ def circuit_breaker(mesh):
     mesh.misbehave("search", delay=1)
 
 
+def stalled_downloads(mesh):
+    mesh.misbehave("postgres", padding=20000)
+    mesh.firewall("c", "input", "tcp sport 8303 meta length > 1400 drop")
+
+
 LISTENER = "listen|refus"
 BLOCKED = "8303|reach"
 AGENT = "down|failed|stopped|not respond|unreachable"
@@ -60,6 +65,10 @@ INCIDENTS = [
              [["postgres", "reset"]], "postgres orders web"),
     Incident("an HTTP service without a check stops", lambda mesh: mesh.misbehave("search", down=True),
              [["search", LISTENER, "^(?!.*only)"]], "search"),
+    Incident("a probe finds TLS on an HTTP port", lambda mesh: mesh.misbehave("search", tls=True),
+             [["search", "probe from host-a", "expects TLS"]], "search", seconds=50),
+    Incident("a probe finds that downloads from the mesh port stall", stalled_downloads,
+             [["postgres", "probe from host-c", "transfer from host-d stalls"]], "postgres", seconds=70),
     Incident("every instance returns 500", lambda mesh: mesh.misbehave("payments", status=500),
              [["payments", "500"]], "payments orders web"),
     Incident("a third of the calls return 500", lambda mesh: mesh.misbehave("search", status=500, share=0.33),

@@ -20,6 +20,7 @@ import random
 import re
 import signal
 import socket
+import ssl
 import struct
 import sys
 import time
@@ -132,25 +133,27 @@ class Application:
                     writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
                     break
                 if self.plan["protocol"] == "tcp":
-                    writer.write(request)
+                    writer.write(b" " * self.fault.get("padding", 0) + request)
                 else:
                     status = await self.status_for(request.split()[1].decode())
                     writer.write(f"HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n".encode())
         self.writers.discard(writer)
 
     async def listen(self):
-        return await asyncio.start_server(self.handle, "127.0.0.1", self.plan["port"])
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) if self.fault.get("tls") else None
+        return await asyncio.start_server(self.handle, "127.0.0.1", self.plan["port"], ssl=tls)
 
     async def call(self, port, path):
         await succeeds(port, path, CALL_SECONDS)
 
     async def follow(self, faults):
         while True:
+            had_tls = self.fault.get("tls")
             with open(faults) as text:
                 self.fault = json.load(text).get(self.plan["id"], {})
             up_seconds, down_seconds = self.fault.get("cycle", (1, 0))
             down = self.fault.get("down") or time.monotonic() % (up_seconds + down_seconds) > up_seconds
-            if down and self.server:
+            if (down or had_tls != self.fault.get("tls")) and self.server:
                 for closable in (self.server, *self.writers):
                     closable.close()
                 self.server = None

@@ -7,6 +7,7 @@
 #include "model/catalog/health_summary.h"
 #include "model/identity/jwt_svid.h"
 #include "model/policy/rollout.h"
+#include "model/problems/probe_permits.h"
 #include "model/problems/problem_list.h"
 #include "model/routing/canary_control.h"
 #include "model/routing/gateway_secrets.h"
@@ -149,7 +150,7 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kOidcLoginPath,  kFlowReportPath,      kFlowsPath,          kRolloutReportPath, kRolloutPath,
           kSummaryPath,    kTrafficReportPath,   kTrafficHistoryPath, kRelayPath,         kProblemsPath,
           kHostReportPath, kRelayDeliverPath,    kGatewayKeyPath,     kCanaryControlPath, kTrafficPullPath,
-          kJwtSignPath,    kJwtKeysPath,         kAcmeRenewPath}) {
+          kJwtSignPath,    kJwtKeysPath,         kAcmeRenewPath,      kProbePermitPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));

@@ -4,8 +4,12 @@
 #include <sys/socket.h>
 
 #include "agent/doctor/service_tls.h"
+#include "agent/reports/host_reports.h"
+#include "agent/reports/path_checks.h"
+#include "model/problems/probe_permits.h"
 #include "net/socket/sockets.h"
 #include "tests/test.h"
+#include "tests/unit/agent/rpc/fake_channel.h"
 
 namespace mesh::agent::harm_checks_test {
 
@@ -135,6 +139,137 @@ TEST_CASE("a TLS failure is a finding until it succeeds, ages or gets other sett
   EXPECT(doctor::service_tls_findings(failures.list(now), instances).empty());
   failures.succeeded("bank-1");
   EXPECT(failures.list(now).empty());
+}
+
+model::PairCounts failing(const char* reason, const char* destination = "pay",
+                          const char* instance = "b/pay-1") {
+  model::PairCounts pair = calls("web", destination, 10);
+  pair.slices.push_back(slice(TrafficDimension::Instance, instance, 10));
+  pair.slices.push_back(slice(TrafficDimension::Reason, reason, 10));
+  return pair;
+}
+
+struct Prober {
+  // Returns whether the step started a probe.
+  bool step(const std::vector<model::PairCounts>& parts) {
+    probed.clear();
+    checks.on_step(parts, now += model::kTrafficStep);
+    for (const auto& call : servers.calls(model::kProbePermitPath)) FakeChannel::answer(*call, permit);
+    return !probed.empty();
+  }
+  void finish(proxy::ProbeResult result) {
+    result.target = probed.at(0);
+    std::exchange(done, {})({std::move(result)});
+  }
+
+  proxy::ProbeTarget target{
+      "web", "pay", "main", "b", {.node_id = {}, .instance_id = "pay-1", .mesh = {}, .http = true}};
+  Result<Bytes> permit = Bytes();
+  std::vector<proxy::ProbeTarget> probed;
+  proxy::ProbesDone done;
+  MonoTime now;
+  FakeChannel servers;
+  PathChecks checks{servers,
+                    {[this](const SuspectInstance&) { return std::vector(9, target); },
+                     [this](std::vector<proxy::ProbeTarget> targets, proxy::ProbesDone then) {
+                       probed = std::move(targets);
+                       done = std::move(then);
+                     },
+                     [] { return std::string("eth0"); }, [] {}}};
+};
+
+proxy::ProbeResult speaking(proxy::DetectedProtocol detected) {
+  proxy::ProbeResult result{.step = proxy::ProbeStep::Done};
+  result.application.emplace().declared = "http";
+  result.application->detected = static_cast<std::uint32_t>(detected);
+  return result;
+}
+
+TEST_CASE("successes, overload, limits, denials and clear reason codes cause no probe") {
+  Prober host;
+  host.step({calls("web", "pay")});
+  for (const char* reason :
+       {"FAILURE_ANSWERED", "ANSWER_TIMEOUT", "OVERLOADED", "RATE_LIMITED", "UPSTREAM_LIMIT",
+        "CONNECTION_LIMIT", "DENIED_BY_INTENTION", "CONNECT_REFUSED", "CONNECT_TIMEOUT", "HOST_UNREACHABLE"})
+    host.step({failing(reason, reason)});
+  model::PairCounts shedding = failing("RESET_BY_DESTINATION");
+  shedding.slices[2].calls = 100;
+  host.step({shedding});
+  EXPECT(host.servers.calls(model::kProbePermitPath).empty());
+}
+
+TEST_CASE("probes need a permit, run one batch at a time and wait before a retest") {
+  Prober host;
+  const std::vector outage{failing("PROTOCOL_ERROR"), failing("PROTOCOL_ERROR", "mail")};
+  SUBCASE("denied") { host.permit = error(Code::Conflict, "used up"); }
+  SUBCASE("a released leader") { host.permit = error(Code::Unsupported, "unknown method"); }
+  EXPECT_FALSE(host.step(outage));
+  host.permit = Bytes();
+  REQUIRE(host.step(outage));
+  EXPECT_EQ(host.probed.size(), kPathCheckPortsMax);
+  host.finish(speaking(proxy::DetectedProtocol::Http1));
+  EXPECT_FALSE(host.step(outage));
+  EXPECT(host.step(outage));
+  for (int i = 0; i < 5; ++i) EXPECT_FALSE(host.step(outage));
+}
+
+TEST_CASE("the leader permits one probe per service and interval, however many hosts ask") {
+  model::ProbePermits permits;
+  std::size_t granted = 0;
+  for (int host = 0; host < 1000; ++host) granted += permits.grant("pay", MonoTime()) ? 1U : 0U;
+  EXPECT_EQ(granted, 1U);
+  for (int i = 0; i < 1000; ++i) granted += permits.grant(std::to_string(i), MonoTime()) ? 1U : 0U;
+  EXPECT_EQ(granted, model::kProbePermitsMax);
+  EXPECT(permits.grant("pay", MonoTime() + model::kProbePermitInterval));
+}
+
+TEST_CASE("a wrong protocol is reported until a probe passes or the failures end") {
+  Prober host;
+  REQUIRE(host.step({failing("RESET_BY_DESTINATION")}));
+  host.finish(speaking(proxy::DetectedProtocol::Tls));
+  HostFaults faults;
+  faults.update(host.checks.findings(), host.now);
+  EXPECT(faults.update(host.checks.findings(), host.now + kHostFaultConfirmation));
+  EXPECT_EQ(host.checks.findings().at(0).where, "b/pay-1");
+  EXPECT_EQ(host.checks.findings().at(0).what,
+            "pay-1 on b: declared as http, but the application expects TLS");
+  SUBCASE("the calls end") {
+    for (int i = 0; i < 6; ++i) EXPECT_FALSE(host.step({}));
+  }
+  SUBCASE("a retest passes") {
+    for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
+    host.finish(speaking(proxy::DetectedProtocol::Http1));
+  }
+  SUBCASE("the destination's agent predates probes") {
+    for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
+    host.finish({.step = proxy::ProbeStep::Request, .unsupported = true});
+  }
+  EXPECT(host.checks.findings().empty());
+}
+
+TEST_CASE("a TCP application is never dialed, and its path must stall twice") {
+  Prober host;
+  host.target.endpoint.http = false;
+  EXPECT_FALSE(host.step({failing("RESET_BY_DESTINATION", "db")}));
+  proxy::ProbeResult stalled = speaking(proxy::DetectedProtocol::NotChecked);
+  stalled.step = proxy::ProbeStep::Download;
+  stalled.reason = model::ReasonCode::HostTimeout;
+  for (int i = 0; i < 2; ++i) {
+    EXPECT(host.checks.findings().empty());
+    REQUIRE(host.step({failing("ANSWER_TIMEOUT")}));
+    REQUIRE_EQ(host.probed.size(), 1U);
+    EXPECT_EQ(host.probed[0].port, kPathOnlyPort);
+    host.finish(stalled);
+  }
+  EXPECT(host.checks.findings().at(0).what.starts_with("pay-1 on b: small packets arrive"));
+}
+
+TEST_CASE("a probe names the failing hop of a tunnel") {
+  Prober host;
+  host.target.service = "peer/east/pay";
+  REQUIRE(host.step({failing("HOST_UNREACHABLE", "peer/east/pay", "peer/east/node/b/pay-1")}));
+  host.finish({.tunnel = proxy::TunnelReport{.fault = proxy::TunnelFault::HostUnreachable}});
+  EXPECT(host.checks.findings().at(0).fix.starts_with("in peer east, allow TCP port"));
 }
 
 }  // namespace mesh::agent::harm_checks_test

@@ -600,6 +600,40 @@ model::Rights reader_without(model::AclResource resource, const std::string& nam
                                   {resource, model::AclAccess::Deny, name, false}});
 }
 
+TEST_CASE("problems: a probe explains the calls that fail at its instance, and is no problem by itself") {
+  Mesh mesh;
+  mesh.findings.push_back(
+      {"a",
+       {model::FindingLevel::Warning, "traffic", "b/mail-b", "mail-b on b: it expects TLS", "set tls.name"},
+       mesh.now});
+  EXPECT(mesh.step().empty());
+  SUBCASE("a wrong protocol") {
+    const model::Problem problem = mesh.incident(fail_with("mail", "PROTOCOL_ERROR"));
+    EXPECT_EQ(problem.rule, "finding");
+    EXPECT(problem.cause.ends_with("A probe from a tested mail-b on b: it expects TLS."));
+    EXPECT(problem.actions.at(0).text.ends_with("set tls.name"));
+    model::Rights rights = reader_without(model::AclResource::Agent, "a");
+    EXPECT_EQ(visible_problems({problem}, rights).at(0).rule, "hidden");
+    for (int i = 0; i < 4; ++i) mesh.step();
+    EXPECT(mesh.problems.empty());
+  }
+  SUBCASE("another service") {
+    EXPECT_FALSE(names(mesh.incident(fail_with("db", "PROTOCOL_ERROR")), "expects TLS"));
+  }
+  SUBCASE("another reason") {
+    EXPECT_FALSE(names(mesh.incident(fail_with("mail", "RATE_LIMITED")), "expects TLS"));
+  }
+  SUBCASE("an instance of a service that the token cannot read") {
+    mesh.findings[0].finding.where = "b/db-b";
+    mesh.adjust = [](model::TrafficStep& step) {
+      for (model::TrafficSlice& slice : step.pairs[3].slices)
+        if (slice.value == "b/mail-b") slice.value = "b/db-b";
+    };
+    REQUIRE(names(mesh.incident(fail_with("mail", "PROTOCOL_ERROR")), "expects TLS"));
+    EXPECT_EQ(std::ranges::count(mesh.problems[0].named_services, "db"), 1);
+  }
+}
+
 TEST_CASE("problems: a merged problem needs the permissions of all its parts") {
   model::Problem merged = unresponsive_problem("api", "db", WallTime());
   model::Problem part = merged;
