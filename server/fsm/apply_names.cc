@@ -3,6 +3,7 @@
 #include <map>
 #include <optional>
 
+#include "model/catalog/is_routed.h"
 #include "model/names.h"
 #include "model/peering/exports.h"
 #include "model/routing/route_chain.h"
@@ -47,13 +48,6 @@ std::optional<std::uint32_t> allocate(Transaction& tx) {
   const auto free = tx.catalog().lowest_free_address(kMeshAddressFirst, kMeshAddressLast);
   if (free != kMeshAddressDns) return free;
   return tx.catalog().lowest_free_address(kMeshAddressDns + 1, kMeshAddressLast);
-}
-
-// Requests to it go elsewhere, also while it has no instance.
-bool is_routed(const model::Catalog& catalog, std::string_view service) {
-  for (const auto kind : {model::ConfigKind::ServiceRouter, model::ConfigKind::ServiceSplitter, model::ConfigKind::ServiceResolver})
-    if (catalog.config_entry(kind, service) != nullptr) return true;
-  return false;
 }
 
 // The keys of the services that a name routes to, starting with its resolver's targets in failover order.

@@ -393,10 +393,7 @@ class SymptomDiagnosis {
     changes_ = fmt::format("{} service exported-services peering", kRoutingKinds);
     const Factor subset = factor(Subset);
     const std::string target = subset.value.empty() ? missing_route_target(catalog(), service_) : "";
-    const bool routed = std::ranges::any_of(
-        std::array{model::ConfigKind::ServiceRouter, model::ConfigKind::ServiceSplitter,
-                   model::ConfigKind::ServiceResolver},
-        [this](model::ConfigKind kind) { return catalog().config_entry(kind, service_) != nullptr; });
+    const bool routed = is_routed(catalog(), service_);
     problem_.actions = {command_action("List the instances and their health.", "services show", service_)};
     if (routed && (!target.empty() || has_usable_instance(catalog(), service_)))
       problem_.actions = {command_action("Show where its calls are routed.", "routes show", service_)};

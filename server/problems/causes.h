@@ -1,6 +1,7 @@
 // The rules that name the cause of a symptom and the next actions. Pure; any thread.
 #pragma once
 
+#include "model/catalog/is_routed.h"
 #include "server/problems/check_watch.h"
 #include "server/problems/host_links.h"
 #include "server/problems/pair_window.h"

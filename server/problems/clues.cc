@@ -145,6 +145,7 @@ class ClueSearch {
     bool found = false;
     for (auto at = first; at != last; ++at) {
       const auto& [names, window] = *at->second;
+      if (service != service_ && clues_.size() >= kClueSearchMax) break;
       if (service == service_ && instance_.stands_out && coincides(window.busiest.rise, 0) &&
           instance_.call_share >= 1.5 * window.busiest.rise.from)
         add(Lead, window.busiest.rise.since, "instance", service,
@@ -161,7 +162,9 @@ class ClueSearch {
       const bool doubles = !bytes && load > 0.5 && added >= load;
       const bool retries = victim && !leads;
       Evidence strength = service == service_ && (waits_ || !retries) ? Lead : Circumstantial;
-      if (!retries && (overloaded || (!victim && service == service_))) strength = Direct;
+      const bool harms_others =
+          !victim && service == service_ && context_.sources != std::vector{names.first};
+      if (!retries && (overloaded || harms_others)) strength = Direct;
       std::string change = fmt::format("raised its calls to {} from {:.3g} to", service, rise.from / 10);
       if (rise.from < 0.5) change = fmt::format("began to call {}, at", service);
       change = bytes ? "began to read much more data from " + service
@@ -191,7 +194,8 @@ class ClueSearch {
     const bool resized = coincides(window.size.rise) || coincides(window.size.fall);
     const std::string inspect =
         fmt::format("Check {} for a lock, a hang, a connection limit or errors in its log.", name);
-    if (stopped && !model::is_peer_key(name) && !has_usable_instance(catalog, name)) {
+    if (stopped && !model::is_peer_key(name) && !has_usable_instance(catalog, name) &&
+        !is_routed(catalog, name)) {
       add(Direct, symptom_.since, "no-instance", name,
           fmt::format("{} has no {} instance, so {} can no longer call it.", name,
                       catalog.has_service(name) ? "healthy" : "registered", service_),
@@ -204,7 +208,7 @@ class ClueSearch {
           fmt::format("{} calls or connections from {} are waiting for {} to respond.", window.stuck.rise.to,
                       service_, name),
           inspect);
-    } else if (!window.http && coincides(window.calls.rise)) {
+    } else if (!window.http && coincides(window.calls.rise) && window.calls.rise.latest >= symptom_.latest) {
       add(busier ? Circumstantial : fitting, window.calls.rise.since, "reconnects", name,
           fmt::format("{} keeps reconnecting to {}, {:g} times per second, as when {} rejects or stalls it.",
                       service_, name, window.calls.rise.to / 10, name),
@@ -221,7 +225,7 @@ class ClueSearch {
           fmt::format("Check what {} returns to {}: read its log, and review its latest data or settings.",
                       name, service_));
     }
-    inspect_callers(name, waits_ && !window.http);
+    inspect_callers(name, waits_ && !window.http && !instance_.stands_out);
     for (const model::Problem& loss : context_.packet_loss) {
       const auto is_lossy = [&loss](const auto& view) { return view.node->name == loss.node; };
       if (waits_ && std::ranges::any_of(catalog.instances_of(name), is_lossy))
@@ -229,6 +233,7 @@ class ClueSearch {
     }
     for (const model::ProblemEvent& event : context_.input.events) {
       if (!at_onset(event, name) || event.summary.ends_with("to passing.")) continue;
+      if (is_among(event.kind, "intention grant")) continue;  // a denial would show in the pair's own calls
       const bool fits = fitting == Fitting || event.node == host_.value;
       add(fits && event.kind != "check" ? Lead : Circumstantial, event.time, "change", name, event.summary,
           fmt::format("Review the change to {}{}{}, which {} calls, and roll it back if it is at fault.",
@@ -252,7 +257,7 @@ class ClueSearch {
         note(other->destination, other->since);
     }
     for (const auto& [check, reported, outage, recovered, began] : context_.checks.problems())
-      if (host_.stands_out && check.node == host_.value && check.rule == "check" && !recovered)
+      if (host_.stands_out && check.node == host_.value && check.rule == "check" && reported && !recovered)
         note(check.service, began);
     if (names.size() < (unrelated ? 2U : 3U)) return;
     std::ranges::sort(names);

@@ -65,7 +65,8 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
     add_calls(pair, start, flowing, keep_slices);
     idle_steps = 0;
   } else if (++idle_steps == (past_[0].second.calls >= kBusyCalls ? kBusyIdleSteps : kQuietIdleSteps)) {
-    for (Episode& course : episodes_) course.raised = false, course.streak = 0, course.cleared = start;
+    for (Episode& course : episodes_)
+      course.raised = course.critical = false, course.streak = 0, course.cleared = start;
     outliers_ = std::vector<Outlier>();
     outage_steps_ = 0;
   }
@@ -220,7 +221,8 @@ void PairWindow::judge(SymptomKind kind, const CallTally& step, bool bad, bool f
       (sharp && kind == Errors))
     course.since = now_;
   const Duration gap = now_ - course.latest;
-  course.persistent = gap <= kLastingPeriod + model::kTrafficStep &&
+  const bool unbroken = course.latest != WallTime() && course.good_steps == 0;  // however rare the calls are
+  course.persistent = (gap <= kLastingPeriod + model::kTrafficStep || unbroken) &&
                       (course.persistent || gap > model::kTrafficStep || course.streak + 1U >= kPastSteps);
   course.previous = begins ? CallTally{} : course.last;
   course.last = step;

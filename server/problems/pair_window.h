@@ -51,7 +51,7 @@ class PairWindow {
     std::uint16_t good_steps = 0;
     bool raised = false;
     bool critical = false;
-    bool persistent = false;  // it has recurred within two minutes, or gone on for that long
+    bool persistent = false;  // it has recurred, or gone on for two minutes
 
     [[nodiscard]] bool confirmed() const { return raised || lasting > 0; }
   };

@@ -30,7 +30,8 @@ struct SymptomGroup {
 
 void file_problem(ProblemsByKey& problems, const model::Problem& problem) {
   const auto host = problems.find("node " + problem.node);
-  const bool faulty_host = problem.rule == "check" && host != problems.end() && host->second.rule == "host";
+  const bool faulty_host = problem.rule == "check" && host != problems.end() && host->second.rule == "host" &&
+                           std::chrono::abs(problem.since - host->second.since) <= minutes(1);
   const auto [at, added] = problems.try_emplace(faulty_host ? host->first : problem.id, problem);
   if (!added) merge_problem(at->second, problem);
 }

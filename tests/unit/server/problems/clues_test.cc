@@ -310,6 +310,58 @@ TEST_CASE("clues: checks that begin to fail together are one problem of their ho
   }
 }
 
+TEST_CASE("clues: a service's own fault is not blamed on what merely happens beside it") {
+  Mesh mesh;
+  const Fault fails = [](Call& call) {
+    if (call.destination == "api") call.status = 500;
+  };
+  SUBCASE("its pool reconnects once") {
+    mesh.pooled({.opened = 1}, 12);
+    mesh.pooled({.opened = 20}, 1, fails);
+    mesh.pooled({.opened = 1}, 1, fails);
+  }
+  SUBCASE("it stops calling a name that is redirected") {
+    for (const char* host : {"a", "b", "c"}) mesh.deregister(host, "db");
+    mesh.events.clear();
+    model::ConfigEntry resolver{.kind = model::ConfigKind::ServiceResolver, .name = "db"};
+    resolver.redirect.service = "mail";
+    mesh.configure(resolver);
+    for (int i = 0; i < 2; ++i) mesh.step_of({calls_of("web", "api", 30, 500)});
+  }
+  SUBCASE("another caller of its dependency is allowed") {
+    mesh.change("intention", "other -> db", {"other", "db"});
+    EXPECT_FALSE(advises(mesh.incident(fails), "Review the change to db"));
+  }
+  SUBCASE("an unrelated check is briefly critical on its host") {
+    const Fault one = [](Call& call) {
+      if (call.destination == "api" && call.host == "b") call.status = 500;
+    };
+    mesh.step(one);
+    mesh.set_check("b", "mail", CheckStatus::Critical);
+    mesh.step(one);
+  }
+  SUBCASE("only a new caller's requests fail") {
+    mesh.extra_calls = {calls_of("batch", "api", 300, 500)};
+    for (int i = 0; i < 2; ++i) mesh.step();
+    EXPECT(mesh.problems.at(0).rule != "overload");
+  }
+  REQUIRE_EQ(mesh.problems.size(), 1U);
+  EXPECT_EQ(mesh.problems[0].service, "api");
+  EXPECT(mesh.problems[0].rule != "host");
+  EXPECT(mesh.is_green("db"));
+}
+
+TEST_CASE("clues: a host's new problem does not absorb a check that has long been failing") {
+  Mesh mesh;
+  mesh.set_check("c", "jobs", CheckStatus::Critical);
+  for (int i = 0; i < 30; ++i) mesh.step();
+  const Fault slow = [](Call& call) {
+    if (call.host == "c" && (call.destination == "mail" || call.destination == "web")) call.took = 1.4;
+  };
+  for (int i = 0; i < 2; ++i) mesh.step(slow);
+  EXPECT_EQ(mesh.problems.size(), 2U);
+}
+
 TEST_CASE("clues: a second lossy host is reported too") {
   Mesh mesh;
   Calls calls{calls_of("web", "api", 30), calls_of("jobs", "mail", 30), calls_of("jobs", "db", 30)};

@@ -149,6 +149,18 @@ TEST_CASE("detector: a pair with over 5% failures for two minutes is never shown
   EXPECT(checked > 1000);
 }
 
+TEST_CASE("detector: a periodic job is reported when it fails twice in a row, however rarely it runs") {
+  Mesh mesh;
+  const auto run = [&mesh](int status) {
+    for (int i = 0; i < 60; ++i) mesh.step_of({});
+    return mesh.step_of({calls_of("cron", "mail", 50, status)}).size();
+  };
+  for (const int status : {200, 500, 200, 500}) REQUIRE_EQ(run(status), 0U);
+  EXPECT_EQ(run(500), 1U);
+  EXPECT_FALSE(mesh.is_green("mail"));
+  EXPECT_EQ(run(200), 0U);
+}
+
 // Every minute, one instance of api is drained, fails its check, restarts and returns.
 void deploy_api(Mesh& mesh, int step) {
   const std::string host(1, "abc"[step / 6 % 3]);
