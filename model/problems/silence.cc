@@ -27,6 +27,11 @@ bool is_infrastructure_rule(std::string_view rule) {
                   "agent-down unreachable-host caller-host packet-loss host zone unreachable-peer finding");
 }
 
+// Whether the problem spreads by reaching more hosts.
+bool counts_hosts(const ProblemSilence& silence) {
+  return silence.service.empty() || silence.kind == "check";
+}
+
 constexpr double kSilencedErrorsNoise = 0.05;
 
 double worst_caller_errors(const Problem& problem) {
@@ -48,7 +53,7 @@ ProblemSilence silence_of(const Problem& problem) {
   silence.node = problem.node;
   silence.errors = worst_caller_errors(problem);
   silence.services = problem.services;
-  if (silence.service.empty()) silence.nodes = problem.named_nodes;
+  if (counts_hosts(silence)) silence.nodes = problem.named_nodes;
   return silence;
 }
 
@@ -80,7 +85,7 @@ bool covers(const ProblemSilence& silence, const Problem& problem) {
       silence.severity < problem.severity)
     return false;
   if (worst_caller_errors(problem) > 2 * silence.errors + kSilencedErrorsNoise) return false;
-  if (silence.service.empty() && !includes_names(silence.nodes, problem.named_nodes)) return false;
+  if (counts_hosts(silence) && !includes_names(silence.nodes, problem.named_nodes)) return false;
   return is_infrastructure_rule(problem.rule) ||
          (silence.kind == problem.kind && silence.service == problem.service &&
           includes_names(silence.services, problem.services));
@@ -102,10 +107,12 @@ std::optional<ProblemSilence> visible_silence(Rights& rights, ProblemSilence sil
     if (!permit_silence(rights, silence).ok()) return std::nullopt;
     std::erase_if(silence.services,
                   [&rights](const std::string& name) { return !rights.allows(to_read_endpoint(name)); });
-    if (!silence.node.empty() && !rights.allows(to_read(AclResource::Node, silence.node))) {
-      silence.node.clear();
+    if (!silence.service.empty()) {  // its title can name any caller or host
       silence.title = fmt::format("A problem of {}", silence.service);
+      silence.nodes = {};
     }
+    if (!silence.node.empty() && !rights.allows(to_read(AclResource::Node, silence.node)))
+      silence.node.clear();
   }
   redact_author(rights, silence.by);
   return silence;

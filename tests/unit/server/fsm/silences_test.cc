@@ -128,6 +128,21 @@ TEST_CASE("only the owner of the service or hosts, or an operator, manages and s
   EXPECT(!may(writer(AclResource::Node, "a"), host));
   model::Rights owner = writer(AclResource::Service, "reports");
   EXPECT_EQ(visible_silence(owner, model::silence_of(slow_reports())).value().services.size(), 1U);
+  Problem denied = slow_reports();
+  denied.title = "Calls from web to reports are denied";
+  EXPECT_EQ(visible_silence(owner, model::silence_of(denied)).value().title, "A problem of reports");
+}
+
+TEST_CASE("the silence of a failing check ends when it fails on another host") {
+  Problem check = slow_reports();
+  check.kind = check.rule = "check";
+  check.named_nodes = {check.node = "a"};
+  const model::ProblemSilence silenced = model::silence_of(check);
+  EXPECT(covers(silenced, check));
+  check.named_nodes.emplace_back("b");
+  EXPECT(!covers(silenced, check));
+  model::Rights owner = writer(AclResource::Service, "reports");
+  EXPECT(visible_silence(owner, silenced).value().nodes.empty());
 }
 
 }  // namespace mesh::server::silences_test
