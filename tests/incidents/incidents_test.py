@@ -18,6 +18,7 @@ from harness import Failed, Steps, expect, wait_until
 PATIENCE_SECONDS = 120
 BASELINE_SECONDS = 40  # of healthy traffic, before a service can be called slow or frozen
 RECURRENCE_SECONDS = 150
+LASTING_SECONDS = 100  # a fault that spans twelve steps takes as long to clear as one that recurs
 # A diagnostic command may report a failure (1) or a denial (4), and `timeout` ends one that streams (124).
 COMMAND_STATUSES = (0, 1, 4, 124)
 
@@ -100,6 +101,7 @@ class Investigation:
                    f"`{command}` ended with {status}: {output}")
 
     def investigate(self, incident):
+        began = time.monotonic()
         try:
             incident.plant(self.mesh)
             problems, took = self.await_diagnosis(incident)
@@ -112,7 +114,8 @@ class Investigation:
         finally:
             self.mesh.repair()
             self.repaired = time.monotonic()
-            self.await_calm(incident.clears)
+            lasted = self.repaired - began > LASTING_SECONDS
+            self.await_calm(max(incident.clears, RECURRENCE_SECONDS if lasted else 0))
         return f"{took:.0f} s, {summary(problems)}"
 
     def mostly_prompt(self, count):
