@@ -205,14 +205,18 @@ CallTally::Row& CallTally::instance_row(Pair& pair, const TalliedInstance& insta
 
 CallTally::Row& CallTally::path_row(Pair& pair, const TalliedCall& call, bool error) {
   auto& rows = pair.paths.rows;
-  // A path without IDs is its own template.
-  if (const auto found = rows.find(xxh3_64(call.path)); found != rows.end()) return found->second;
-  path_.clear();
-  model::append_path_template(path_, call.path);
-  const std::uint64_t key = xxh3_64(path_);
   const bool may_be_scan = !error && call.end.status >= 300;
-  if (may_be_scan && !rows.contains(key)) return pair.paths.other;
-  return row(pair.paths, key, error, path_);
+  auto found = rows.find(xxh3_64(call.path));  // a path without IDs is its own template
+  if (found == rows.end()) {
+    path_.clear();
+    model::append_path_template(path_, call.path);
+    if (!may_be_scan) return row(pair.paths, xxh3_64(path_), error, path_);
+    found = rows.find(xxh3_64(path_));
+  }
+  // An outage gives every path a row, even a scanner's.
+  const bool is_stray =
+      may_be_scan && (found == rows.end() || !(found->second.has_worked || found->second.works()));
+  return is_stray ? pair.paths.other : found->second;
 }
 
 std::vector<model::PairCounts> CallTally::take(const ProxySnapshot& snapshot) {
@@ -231,8 +235,8 @@ std::vector<model::PairCounts> CallTally::take(const ProxySnapshot& snapshot) {
     for (auto& [key, path] : pair.paths.rows)
       if (path.reports_kept != 0 && --path.reports_kept != 0) --room;
     for (auto& [key, path] : pair.paths.rows) {
-      const bool worked = path.counts.calls > path.counts.errors + path.counts.client_errors;
-      if (path.reports_kept == 0 ? !worked || room == 0 : path.counts.calls == 0) continue;
+      path.has_worked = path.has_worked || path.works();
+      if (path.reports_kept == 0 ? !path.works() || room == 0 : path.counts.calls == 0) continue;
       if (std::exchange(path.reports_kept, kWorkingPathReports) == 0) --room;
     }
     for (Dimension* dimension : {&pair.instances, &pair.subsets, &pair.paths, &pair.statuses, &pair.reasons})

@@ -111,6 +111,9 @@ class CallTally {
     std::string text;                    // of an instance, subset or path
     std::unique_ptr<Location> location;  // of an instance
     std::uint8_t reports_kept = 0;       // of a path that has worked: until it is forgotten
+    bool has_worked = false;             // of a path: before this report
+
+    [[nodiscard]] bool works() const { return counts.calls > counts.errors + counts.client_errors; }
   };
   struct Dimension {
     std::unordered_map<std::uint64_t, Row> rows;  // by status or reason code, or by the hash of the text

@@ -177,6 +177,15 @@ TEST_CASE("a rarely called path that has worked keeps its name when it begins to
          (Slices{{"/checkout", "1 0 0"}, {"(other)", "1 0 0"}}));
 }
 
+TEST_CASE("a path that has never worked loses its name when an outage ends") {
+  CallTally tally;
+  for (const int status : {503, 503, 404}) count_request(tally, "/wp-admin", status);
+  EXPECT(slices_of(tally.take({}), TrafficDimension::Path) ==
+         (Slices{{"/wp-admin", "2 2 0"}, {"(other)", "1 0 0"}}));
+  for (int i = 0; i < 2; ++i) count_request(tally, "/wp-admin", 404);
+  EXPECT(slices_of(tally.take({}), TrafficDimension::Path) == (Slices{{"(other)", "2 0 0"}}));
+}
+
 TEST_CASE("an idle pair is reported while it has an open connection") {
   CallTally tally;
   REQUIRE(tally.count_open("api", "redis"));
