@@ -28,7 +28,8 @@ def keep_and_stop(tree, build, user):
         expect(bool(re.search(r"\d (ms|µs|MiB)\b|\d\.\d+ s\b", output)) != quick,
                "every build except the quick one must print figures")
         used = run([*user, "bash", "-ec", "\n".join(hints)], timeout=60)[1]
-        expect(len(re.findall(r"-> web .*GET / .*200", used)) == 5, f"tap shows no traffic:\n{used}")
+        statuses = re.findall(r"-> web +GET / +(200|403) ", used)  # the hosts of web also see denied calls
+        expect(len(statuses) == 5 and "200" in statuses, f"tap shows no traffic:\n{used}")
         address = re.search(r"http://(\S+)/ui/", used)[1]
         expect(f"http://{address}/ui/" in output, "the demo does not print the web UI's address")
         expect(b"<title>meshd" in Http(address).call("GET", "/ui/")[2], "the web UI is not reachable")
