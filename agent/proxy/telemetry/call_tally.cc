@@ -205,7 +205,7 @@ CallTally::Row& CallTally::instance_row(Pair& pair, const TalliedInstance& insta
 
 CallTally::Row& CallTally::path_row(Pair& pair, const TalliedCall& call, bool error) {
   auto& rows = pair.paths.rows;
-  const bool may_be_scan = !error && call.end.status >= 300;
+  const bool may_be_scan = !error && (call.end.status >= 300 || call.end.status == 0);  // 0: canceled
   auto found = rows.find(xxh3_64(call.path));  // a path without IDs is its own template
   if (found == rows.end()) {
     path_.clear();

@@ -182,8 +182,14 @@ TEST_CASE("a path that has never worked loses its name when an outage ends") {
   for (const int status : {503, 503, 404}) count_request(tally, "/wp-admin", status);
   EXPECT(slices_of(tally.take({}), TrafficDimension::Path) ==
          (Slices{{"/wp-admin", "2 2 0"}, {"(other)", "1 0 0"}}));
+  const model::CallEnd canceled{.reason = model::ReasonCode::ResetBySource, .http = true};
+  tally.count({.source = "web",
+               .destination = "api",
+               .end = canceled,
+               .result = model::classify_call(canceled),
+               .path = "/wp-admin"});
   for (int i = 0; i < 2; ++i) count_request(tally, "/wp-admin", 404);
-  EXPECT(slices_of(tally.take({}), TrafficDimension::Path) == (Slices{{"(other)", "2 0 0"}}));
+  EXPECT(slices_of(tally.take({}), TrafficDimension::Path) == (Slices{{"(other)", "3 0 0"}}));
 }
 
 TEST_CASE("an idle pair is reported while it has an open connection") {
