@@ -2,8 +2,10 @@
 // cannot fill the table. Any thread.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "base/monitor.h"
