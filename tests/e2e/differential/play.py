@@ -167,7 +167,10 @@ class Stage:
         run = self.runs.get(stream.received.get(CASE_HEADER.lower()))
         if run:
             return run.serve(stream)
-        self.strays.append(f"{service} received {stream.received}")
+        # Agents probe an application that resets calls (docs/reference/doctor.md).
+        is_probe = str(stream.received).startswith("OPTIONS '*' ")
+        if not (is_probe and stream.received.get("user-agent") == "meshd-probe"):
+            self.strays.append(f"{service} received {stream.received}")
         stream.abort()
 
     def play(self, case, address, is_direct):
