@@ -264,7 +264,7 @@ class SymptomDiagnosis {
     return false;
   }
 
-  // A caller's host has probed the instance in `where`. Such a finding is never a problem by itself.
+  // A caller's host has probed the instance in `where`. Such a finding alone raises no problem.
   void add_probe() {
     const bool garbled = reason_.in({ReasonCode::ProtocolError, ReasonCode::ResetByDestination});
     if (problem_.rule == "finding" ||

@@ -600,7 +600,7 @@ model::Rights reader_without(model::AclResource resource, const std::string& nam
                                   {resource, model::AclAccess::Deny, name, false}});
 }
 
-TEST_CASE("problems: a probe explains the calls that fail at its instance, and is no problem by itself") {
+TEST_CASE("problems: a probe explains the calls that fail at its instance, but alone raises no problem") {
   Mesh mesh;
   mesh.findings.push_back(
       {"a",
