@@ -30,12 +30,15 @@ void add_probe_targets(const proxy::ProxySnapshot& snapshot, const std::string& 
   for (const auto& [port, endpoints] : service->ports) {
     if (port.empty() && service->ports.size() > 1) continue;  // an alias of the main port
     const auto protocol = service->http_ports.contains(port) ? model::Protocol::Http : model::Protocol::Tcp;
-    if (!key.is_remote() && !authorize_probe(snapshot, source, key, protocol).connect) continue;
+    const proxy::ProbePermission permission = authorize_probe(snapshot, source, key, protocol);
+    if (!key.is_remote() && !permission.connect) continue;
+    const bool per_request = !key.is_remote() && !permission.send_request;
     const bool any_usable = std::any_of(endpoints.begin(), endpoints.end(),
                                         [](const auto& endpoint) { return endpoint.usable(); });
     for (const proxy::MeshEndpoint& endpoint : endpoints)
       if (endpoint.usable() || !any_usable)
-        targets.push_back({source, key, port, host_name(snapshot, key, endpoint.node_id.text()), endpoint});
+        targets.push_back(
+            {source, key, port, host_name(snapshot, key, endpoint.node_id.text()), endpoint, per_request});
   }
 }
 

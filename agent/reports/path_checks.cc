@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/reports/traffic_backlog.h"
 #include "model/problems/probe_permits.h"
 #include "model/problems/problem_list.h"
 
@@ -10,81 +11,114 @@ namespace {
 
 using Doubt = SuspectInstance::Doubt;
 
-// A TCP application is never dialed, because databases and SSH servers count that as a failed login. Neither
-// is an HTTP application that is only slow: a stalled download also breaks its link, which then is in doubt.
-std::vector<proxy::ProbeTarget> useful_probes(std::vector<proxy::ProbeTarget> targets, Doubt doubt) {
+// Only a doubt about the protocol involves the application. Databases and SSH servers count a connection
+// without a login as a failed one, and a slow HTTP application needs no further load.
+std::optional<proxy::ProbeTarget> useful_probe(std::vector<proxy::ProbeTarget> targets, Doubt doubt) {
   std::erase_if(targets, [doubt](const proxy::ProbeTarget& target) {
     const proxy::MeshEndpoint& endpoint = target.endpoint;
     if (endpoint.native_address.port != 0) return true;  // its calls bypass the agent
     return doubt == Doubt::Protocol ? !endpoint.http
                                     : endpoint.local || (endpoint.http && doubt == Doubt::Timeouts);
   });
-  targets.resize(std::min(targets.size(), doubt == Doubt::Protocol ? kPathCheckPortsMax : 1));
-  if (!targets.empty() && !targets[0].endpoint.http) targets[0].port = kPathOnlyPort;
-  return targets;
+  if (targets.empty()) return std::nullopt;
+  proxy::ProbeTarget& target = targets.front();
+  if (doubt == Doubt::Protocol) {
+    // The counts do not tell which of several ports has failed.
+    if (targets.size() > 1 || target.per_request) return std::nullopt;
+  } else if (!target.per_request || !target.endpoint.http) {  // such a policy denies an undefined port
+    target.port = kPathOnlyPort;
+  }
+  return std::move(target);
+}
+
+// Each worker counts separately, and one may have seen only the failures.
+model::TrafficReport failing_pairs(const std::vector<model::PairCounts>& parts) {
+  std::set<std::pair<std::string_view, std::string_view>> failing;
+  for (const model::PairCounts& pair : parts)
+    if (suspect_instance(pair)) failing.emplace(pair.source, pair.destination);
+  std::vector<model::PairCounts> selected;
+  for (const model::PairCounts& pair : parts)
+    if (failing.contains({pair.source, pair.destination})) selected.push_back(pair);
+  return merge_traffic(std::move(selected));
+}
+
+// The calls' reason codes already describe the other hops. An application that does not respond at all may
+// have crashed as well as speak another protocol, which is only a warning.
+std::optional<model::Finding> telling_hop(const proxy::ProbeResult& result, std::string_view interface) {
+  const bool tunnel_failed = result.tunnel && result.tunnel->fault != proxy::TunnelFault::None;
+  for (model::Finding& hop : doctor::hop_findings(result, interface))
+    if (hop.level == model::FindingLevel::Error &&
+        (tunnel_failed || hop.check == "payload" || hop.check == "protocol"))
+      return std::move(hop);
+  return std::nullopt;
 }
 
 }  // namespace
 
 void PathChecks::on_step(const std::vector<model::PairCounts>& parts, MonoTime now) {
   for (auto& [service, tested] : tested_)
-    if (now >= tested.expires) tested.finding.reset();
+    if (now >= tested.expires) set_finding(tested, std::nullopt);
   if (testing_) return;
-  std::erase_if(tested_, [now](const auto& entry) { return now - entry.second.next_test >= minutes(5); });
-  std::optional<SuspectInstance> suspect;
-  MonoTime due = now;  // the service that has waited longest comes first
-  for (const model::PairCounts& pair : parts) {
-    auto found = suspect_instance(pair);
-    if (!found) continue;
-    const auto known = tested_.find(pair.destination);
-    const MonoTime next_test = known == tested_.end() ? MonoTime() : known->second.next_test;
-    if (next_test > due) continue;
-    due = next_test;
-    suspect = std::move(found);
+  std::erase_if(tested_, [now](const auto& entry) { return now - entry.second.last_failure >= minutes(5); });
+  for (const SuspectInstance& suspect : due_suspects(parts, now)) {
+    tested_[suspect.destination].next_test = now;
+    if (auto target = useful_probe(sources_.plan(suspect), suspect.doubt))
+      return start(suspect, std::move(*target), now);
   }
-  if (!suspect) return;
-  std::vector<proxy::ProbeTarget> targets = useful_probes(sources_.plan(*suspect), suspect->doubt);
-  tested_[suspect->destination].next_test = targets.empty() ? now : now + kPathCheckInterval;
-  if (targets.empty()) return;
+}
+
+// The service that has waited longest comes first.
+std::vector<SuspectInstance> PathChecks::due_suspects(const std::vector<model::PairCounts>& parts,
+                                                      MonoTime now) {
+  std::vector<SuspectInstance> due;
+  for (const model::PairCounts& pair : failing_pairs(parts).pairs) {
+    auto suspect = suspect_instance(pair);
+    if (!suspect || (tested_.size() >= kRecentPairsMax && !tested_.contains(pair.destination))) continue;
+    Tested& tested = tested_[pair.destination];
+    if (now - std::exchange(tested.last_failure, now) >= kPathFindingAge) tested.failures = 0;
+    tested.failures += suspect->failures;
+    if (tested.failures >= kPathCheckFailuresMin && tested.next_test <= now)
+      due.push_back(std::move(*suspect));
+  }
+  std::ranges::stable_sort(due, {}, [this](const auto& one) { return tested_[one.destination].next_test; });
+  due.resize(std::min(due.size(), kPathCheckPlansMax));
+  return due;
+}
+
+void PathChecks::start(const SuspectInstance& suspect, proxy::ProbeTarget target, MonoTime now) {
+  tested_[suspect.destination].next_test = now + kPathCheckInterval;
   model::ProblemsRequest request;
-  request.service = suspect->destination;
+  request.service = target.service;  // routes can lead many names to it
   testing_ = true;
-  auto done = callbacks_.bind([this, probed = *suspect, now](std::vector<proxy::ProbeResult> results) {
-    judge(probed, std::move(results), now);
+  auto done = callbacks_.bind([this, suspect, now](std::vector<proxy::ProbeResult> results) {
+    judge(suspect, std::move(results.front()), now);
   });
   permit_ = servers_.call({model::kProbePermitPath}, encode(request), now + model::kTrafficStep / 2,
-                          [this, planned = std::move(targets), done](const Result<Bytes>& permit) {
+                          [this, planned = std::move(target), done](const Result<Bytes>& permit) {
                             testing_ = permit.ok();
-                            if (testing_) sources_.probe(planned, done);
+                            if (testing_) sources_.probe({planned}, done);
                           });
 }
 
-void PathChecks::judge(const SuspectInstance& suspect, std::vector<proxy::ProbeResult> results,
-                       MonoTime started) {
+void PathChecks::judge(const SuspectInstance& suspect, proxy::ProbeResult result, MonoTime started) {
   testing_ = false;
-  doctor::Findings hops;
-  for (proxy::ProbeResult& result : results) {
-    if (result.target.port == kPathOnlyPort) result.target.port.clear();
-    const bool tunnel_failed = result.tunnel && result.tunnel->fault != proxy::TunnelFault::None;
-    for (model::Finding& hop : doctor::hop_findings(result, sources_.interface())) {
-      // The calls' reason codes already describe the other hops.
-      const bool adds = tunnel_failed || hop.check == "payload" ||
-                        (hop.check == "protocol" && suspect.doubt == Doubt::Protocol);
-      if (adds && hop.level != model::FindingLevel::Ok && !hop.fix.empty()) hops.push_back(std::move(hop));
-    }
-  }
+  if (result.target.port == kPathOnlyPort) result.target.port.clear();
+  const auto hop = telling_hop(result, sources_.interface());
   Tested& tested = tested_[suspect.destination];
-  tested.finding.reset();
-  const bool had_stalled = std::exchange(tested.stalled, !hops.empty() && hops[0].check == "payload");
-  if (tested.stalled && !had_stalled) {  // loss can stall one transfer, but rarely two
-    tested.next_test = started;
-  } else if (!hops.empty()) {
-    // A warning, so that it never displaces one of the host's own faults from the report.
-    tested.finding = doctor::warning({"traffic", suspect.instance},
-                                     fmt::format("{}: {}", hops[0].where, hops[0].what), hops[0].fix);
-    tested.expires = started + kPathFindingAge;
-    sources_.on_finding();
-  }
+  const bool stalled = hop && hop->check == "payload";
+  const bool repeated = std::exchange(tested.stalled, stalled ? suspect.instance : "") == suspect.instance;
+  if (stalled && !repeated) tested.next_test = started;  // loss can stall one transfer, but rarely two
+  if (!hop || (stalled && !repeated)) return set_finding(tested, std::nullopt);
+  tested.expires = started + kPathFindingAge;
+  // A warning, so that it never displaces one of the host's own faults from the report.
+  set_finding(tested, doctor::warning({"traffic", suspect.instance},
+                                      fmt::format("{}: {}", hop->where, hop->what), hop->fix));
+}
+
+void PathChecks::set_finding(Tested& tested, std::optional<model::Finding> finding) {
+  if (!tested.finding && !finding) return;
+  tested.finding = std::move(finding);
+  sources_.on_finding();
 }
 
 doctor::Findings PathChecks::findings() const {

@@ -1,5 +1,5 @@
 // Probes the instance at which this host's calls to a service fail, if a probe can tell more than their
-// reason codes. Each step starts at most one batch, and only with the leader's permit. HostReports sends the
+// reason codes. Each step starts at most one probe, and only with the leader's permit. HostReports sends the
 // findings.
 //
 // Thread: the agent loop. The loop and the channel outlive the object.
@@ -13,7 +13,8 @@
 
 namespace mesh::agent {
 
-inline constexpr std::size_t kPathCheckPortsMax = 4;         // of one instance
+inline constexpr std::uint64_t kPathCheckFailuresMin = 3;    // with less than kPathFindingAge between them
+inline constexpr std::size_t kPathCheckPlansMax = 32;        // per step
 inline constexpr Duration kPathCheckInterval = seconds(30);  // per service
 inline constexpr Duration kPathFindingAge = minutes(1);
 // For an undefined port, the destination agent tests the path without dialing the application.
@@ -36,12 +37,18 @@ class PathChecks {
  private:
   struct Tested {
     MonoTime next_test{};
-    MonoTime expires{};    // the finding
-    bool stalled = false;  // the last transfer failed
+    MonoTime last_failure{};
+    std::uint64_t failures = 0;
+    std::string stalled{};  // the instance, if the last transfer failed
+    MonoTime expires{};     // the finding
     std::optional<model::Finding> finding{};
   };
 
-  void judge(const SuspectInstance& suspect, std::vector<proxy::ProbeResult> results, MonoTime started);
+  [[nodiscard]] std::vector<SuspectInstance> due_suspects(const std::vector<model::PairCounts>& parts,
+                                                          MonoTime now);
+  void start(const SuspectInstance& suspect, proxy::ProbeTarget target, MonoTime now);
+  void judge(const SuspectInstance& suspect, proxy::ProbeResult result, MonoTime started);
+  void set_finding(Tested& tested, std::optional<model::Finding> finding);
 
   net::RpcChannel& servers_;
   Sources sources_;

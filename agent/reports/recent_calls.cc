@@ -88,10 +88,8 @@ std::optional<SuspectInstance> suspect_instance(const model::PairCounts& pair) {
   const bool protocol = 2 * garbled > failures && 2 * worst->errors + worst->retried >= worst->calls;
   if (!protocol && 2 * (broken + timeouts) <= failures) return std::nullopt;
   const bool link = broken != 0 || std::ranges::any_of(pair.slices, is_lossy_host);
-  return SuspectInstance{pair.source, pair.destination, worst->value,
-                         protocol ? Protocol
-                         : link   ? Link
-                                  : Timeouts};
+  const auto doubt = protocol ? Protocol : link ? Link : Timeouts;
+  return SuspectInstance{pair.source, pair.destination, worst->value, doubt, worst->errors + worst->retried};
 }
 
 Harm RecentCalls::update(std::vector<model::PairCounts>& parts, MonoTime now) {

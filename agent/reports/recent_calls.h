@@ -33,6 +33,7 @@ struct SuspectInstance {
   std::string destination;
   std::string instance;  // a value of the instance dimension
   Doubt doubt = Doubt::Link;
+  std::uint64_t failures = 0;  // at that instance
 };
 
 // The instance with the most failures, if a probe can explain most of the pair's failures.

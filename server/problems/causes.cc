@@ -287,10 +287,10 @@ class SymptomDiagnosis {
                                         : model::is_peer_key(service_) ? service_
                                                                        : "*");
       problem_.named_nodes.insert(problem_.named_nodes.end(), {host, found.node});
-      problem_.named_agents.push_back(found.node);
+      if (model::is_peer_key(host)) add_name(problem_.named_kinds, "peering");
       problem_.cause += fmt::format(" A probe from {} tested {}.", found.node, probe.what);
       problem_.actions.insert(problem_.actions.begin(),
-                              advice_action("Fix what the probe found: " + probe.fix));
+                              advice_action(fmt::format("As seen from {}: {}", found.node, probe.fix)));
       if (problem_.rule == "unknown") problem_.rule = "finding";
       return;
     }

@@ -25,6 +25,7 @@ struct ProbeTarget {
   std::string port{};
   std::string node{};
   MeshEndpoint endpoint{};
+  bool per_request = false;  // policy lets the probe connect, but not send a request
 };
 
 // In the order in which a probe passes them.

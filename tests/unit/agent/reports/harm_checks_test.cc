@@ -164,18 +164,22 @@ struct Prober {
 
   proxy::ProbeTarget target{
       "web", "pay", "main", "b", {.node_id = {}, .instance_id = "pay-1", .mesh = {}, .http = true}};
+  std::size_t ports = 1;
+  int changes = 0;
   Result<Bytes> permit = Bytes();
   std::vector<proxy::ProbeTarget> probed;
   proxy::ProbesDone done;
   MonoTime now;
   FakeChannel servers;
   PathChecks checks{servers,
-                    {[this](const SuspectInstance&) { return std::vector(9, target); },
+                    {[this](const SuspectInstance& suspect) {
+                       return std::vector(suspect.destination.starts_with("gone") ? 0 : ports, target);
+                     },
                      [this](std::vector<proxy::ProbeTarget> targets, proxy::ProbesDone then) {
                        probed = std::move(targets);
                        done = std::move(then);
                      },
-                     [] { return std::string("eth0"); }, [] {}}};
+                     [] { return std::string("eth0"); }, [this] { ++changes; }}};
 };
 
 proxy::ProbeResult speaking(proxy::DetectedProtocol detected) {
@@ -198,7 +202,7 @@ TEST_CASE("successes, overload, limits, denials and clear reason codes cause no 
   EXPECT(host.servers.calls(model::kProbePermitPath).empty());
 }
 
-TEST_CASE("probes need a permit, run one batch at a time and wait before a retest") {
+TEST_CASE("probes need a permit, run one at a time and wait before a retest") {
   Prober host;
   const std::vector outage{failing("PROTOCOL_ERROR"), failing("PROTOCOL_ERROR", "mail")};
   SUBCASE("denied") { host.permit = error(Code::Conflict, "used up"); }
@@ -206,7 +210,6 @@ TEST_CASE("probes need a permit, run one batch at a time and wait before a retes
   EXPECT_FALSE(host.step(outage));
   host.permit = Bytes();
   REQUIRE(host.step(outage));
-  EXPECT_EQ(host.probed.size(), kPathCheckPortsMax);
   host.finish(speaking(proxy::DetectedProtocol::Http1));
   EXPECT_FALSE(host.step(outage));
   EXPECT(host.step(outage));
@@ -240,11 +243,43 @@ TEST_CASE("a wrong protocol is reported until a probe passes or the failures end
     for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
     host.finish(speaking(proxy::DetectedProtocol::Http1));
   }
+  SUBCASE("the application closes the connection, as one that crashes does") {
+    for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
+    host.finish(speaking(proxy::DetectedProtocol::NoResponse));
+  }
   SUBCASE("the destination's agent predates probes") {
     for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
     host.finish({.step = proxy::ProbeStep::Request, .unsupported = true});
   }
   EXPECT(host.checks.findings().empty());
+  EXPECT_EQ(host.changes, 2);
+}
+
+TEST_CASE("a probe needs three failures, and counts the calls of all workers") {
+  Prober host;
+  model::PairCounts once = failing("RESET_BY_DESTINATION");
+  once.counts[model::TrafficColumn::Errors] = 1;
+  for (model::TrafficSlice& part : once.slices) part.calls = part.errors = 1;
+  model::PairCounts healthy = calls("web", "pay");
+  healthy.slices.push_back({static_cast<std::uint32_t>(TrafficDimension::Instance), "b/pay-1", 1000, 0});
+  for (int i = 0; i < 5; ++i) EXPECT_FALSE(host.step({once, healthy}));
+  for (int i = 0; i < 2; ++i) EXPECT_FALSE(host.step({once}));
+  EXPECT(host.step({once}));
+}
+
+TEST_CASE("an application gets a request only if that can explain the failures") {
+  Prober host;
+  SUBCASE("the failing port is unknown") { host.ports = 2; }
+  SUBCASE("policy forbids the request") { host.target.per_request = true; }
+  EXPECT_FALSE(host.step({failing("PROTOCOL_ERROR")}));
+  REQUIRE(host.step({failing("HOST_LOST")}));
+  EXPECT_EQ(host.probed.at(0).port, host.target.per_request ? "main" : kPathOnlyPort);
+}
+
+TEST_CASE("services that cannot be probed do not delay the others") {
+  Prober host;
+  REQUIRE(host.step({failing("PROTOCOL_ERROR", "gone-1"), failing("PROTOCOL_ERROR", "gone-2"),
+                     failing("PROTOCOL_ERROR", "virtual")}));
 }
 
 TEST_CASE("a TCP application is never dialed, and its path must stall twice") {
@@ -254,9 +289,9 @@ TEST_CASE("a TCP application is never dialed, and its path must stall twice") {
   proxy::ProbeResult stalled = speaking(proxy::DetectedProtocol::NotChecked);
   stalled.step = proxy::ProbeStep::Download;
   stalled.reason = model::ReasonCode::HostTimeout;
-  for (int i = 0; i < 2; ++i) {
+  for (const char* instance : {"c/pay-2", "b/pay-1", "b/pay-1"}) {
     EXPECT(host.checks.findings().empty());
-    REQUIRE(host.step({failing("ANSWER_TIMEOUT")}));
+    REQUIRE(host.step({failing("ANSWER_TIMEOUT", "pay", instance)}));
     REQUIRE_EQ(host.probed.size(), 1U);
     EXPECT_EQ(host.probed[0].port, kPathOnlyPort);
     host.finish(stalled);

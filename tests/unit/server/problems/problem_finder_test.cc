@@ -611,9 +611,9 @@ TEST_CASE("problems: a probe explains the calls that fail at its instance, but a
     const model::Problem problem = mesh.incident(fail_with("mail", "PROTOCOL_ERROR"));
     EXPECT_EQ(problem.rule, "finding");
     EXPECT(problem.cause.ends_with("A probe from a tested mail-b on b: it expects TLS."));
-    EXPECT(problem.actions.at(0).text.ends_with("set tls.name"));
+    EXPECT_EQ(problem.actions.at(0).text, "As seen from a: set tls.name");
     model::Rights rights = reader_without(model::AclResource::Agent, "a");
-    EXPECT_EQ(visible_problems({problem}, rights).at(0).rule, "hidden");
+    EXPECT_EQ(visible_problems({problem}, rights).at(0).cause, problem.cause);
     for (int i = 0; i < 4; ++i) mesh.step();
     EXPECT(mesh.problems.empty());
   }
