@@ -42,14 +42,17 @@ model::TrafficReport failing_pairs(const std::vector<model::PairCounts>& parts) 
   return merge_traffic(std::move(selected));
 }
 
-// The calls' reason codes already describe the other hops. An application that does not respond at all may
-// have crashed as well as speak another protocol, which is only a warning.
+// The calls' reason codes already describe the other hops.
 std::optional<model::Finding> telling_hop(const proxy::ProbeResult& result, std::string_view interface) {
   const bool tunnel_failed = result.tunnel && result.tunnel->fault != proxy::TunnelFault::None;
-  for (model::Finding& hop : doctor::hop_findings(result, interface))
-    if (hop.level == model::FindingLevel::Error &&
-        (tunnel_failed || hop.check == "payload" || hop.check == "protocol"))
+  for (model::Finding& hop : doctor::hop_findings(result, interface)) {
+    const bool certain = hop.level == model::FindingLevel::Error;
+    if (hop.check == "protocol" && hop.level != model::FindingLevel::Ok) {
+      if (!certain) hop.fix.clear();  // an application that crashes does not respond either
       return std::move(hop);
+    }
+    if (certain && (tunnel_failed || hop.check == "payload")) return std::move(hop);
+  }
   return std::nullopt;
 }
 

@@ -289,6 +289,7 @@ class SymptomDiagnosis {
       problem_.named_nodes.insert(problem_.named_nodes.end(), {host, found.node});
       if (model::is_peer_key(host)) add_name(problem_.named_kinds, "peering");
       problem_.cause += fmt::format(" A probe from {} tested {}.", found.node, probe.what);
+      if (probe.fix.empty()) return;  // it is only evidence
       problem_.actions.insert(problem_.actions.begin(),
                               advice_action(fmt::format("As seen from {}: {}", found.node, probe.fix)));
       if (problem_.rule == "unknown") problem_.rule = "finding";

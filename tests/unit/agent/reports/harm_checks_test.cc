@@ -243,16 +243,20 @@ TEST_CASE("a wrong protocol is reported until a probe passes or the failures end
     for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
     host.finish(speaking(proxy::DetectedProtocol::Http1));
   }
-  SUBCASE("the application closes the connection, as one that crashes does") {
-    for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
-    host.finish(speaking(proxy::DetectedProtocol::NoResponse));
-  }
   SUBCASE("the destination's agent predates probes") {
     for (int i = 0; i < 3; ++i) host.step({failing("RESET_BY_DESTINATION")});
     host.finish({.step = proxy::ProbeStep::Request, .unsupported = true});
   }
   EXPECT(host.checks.findings().empty());
   EXPECT_EQ(host.changes, 2);
+}
+
+TEST_CASE("an application that only closes the connection may have crashed, so it gets no advice") {
+  Prober host;
+  REQUIRE(host.step({failing("RESET_BY_DESTINATION")}));
+  host.finish(speaking(proxy::DetectedProtocol::NoResponse));
+  EXPECT(host.checks.findings().at(0).what.ends_with("expects TLS or uses another protocol"));
+  EXPECT_EQ(host.checks.findings().at(0).fix, "");
 }
 
 TEST_CASE("a probe needs three failures, and counts the calls of all workers") {

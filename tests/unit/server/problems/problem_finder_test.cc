@@ -617,6 +617,12 @@ TEST_CASE("problems: a probe explains the calls that fail at its instance, but a
     for (int i = 0; i < 4; ++i) mesh.step();
     EXPECT(mesh.problems.empty());
   }
+  SUBCASE("a result without a fix") {
+    mesh.findings[0].finding.fix.clear();
+    const model::Problem problem = mesh.incident(fail_with("mail", "PROTOCOL_ERROR"));
+    EXPECT(names(problem, "expects TLS"));
+    EXPECT_NE(problem.rule, "finding");
+  }
   SUBCASE("another service") {
     EXPECT_FALSE(names(mesh.incident(fail_with("db", "PROTOCOL_ERROR")), "expects TLS"));
   }
