@@ -37,12 +37,12 @@ export const problemColumn: Column<Counts> = {
   width: 240,
   value: (row) => row.Problem ?? "",
 };
-export const instancesColumn: Column<Counts> = {
+export const instancesColumn = (rows: Counts[]): Column<Counts> => ({
   title: "Passing checks",
-  width: 190,
+  width: rows.some((row) => row.Drained) ? 260 : 190,
   value: (row) => row.Instances,
   cell: (row) => (row.Status ? <HealthBar counts={row} /> : <span class="muted">Requires node:read</span>),
-};
+});
 
 export function HealthFilter({ label, rows = [] }: { label: string; rows?: Counts[] }) {
   const total = (status: Health) => count(rows.filter((row) => row.Status === status).length);

@@ -86,7 +86,7 @@ export function NodesScreen() {
                   ),
                 },
                 { title: "Address", value: (row) => row.Address },
-                instancesColumn,
+                instancesColumn(Nodes),
                 ...(Nodes.some((row) => row.Problem) ? [problemColumn] : []),
                 { title: "Role", width: 64, value: (row) => (row.Server ? "Server" : "Client") },
                 {
@@ -95,7 +95,7 @@ export function NodesScreen() {
                   value: gossip,
                   cell: (row) => members && <Status state={gossip(row)} />,
                 },
-                { title: "Version", width: 76, value: version },
+                { title: "Version", width: 104, value: version },
               ]}
             />
           )}

@@ -95,7 +95,7 @@ export function ServicesScreen() {
                   value: (row) => row.Name,
                   cell: (row) => <ServiceLink name={row.Name} />,
                 },
-                instancesColumn,
+                instancesColumn(Services),
                 ...(Services.some((row) => row.Problem) ? [problemColumn] : []),
                 ...(Services.some((row) => row.Tags.length) ? [tagsColumn] : []),
                 ...rateColumns((row: Counts) => rates.get(row.Name)).filter(
