@@ -104,7 +104,7 @@ void write_slices(StepWriter& out, const std::vector<const model::PairCounts*>& 
   }
 }
 
-void read_slices(StepReader& in, std::vector<model::PairCounts>& pairs) {
+void read_slices(StepReader& in, std::vector<model::PairCounts>& pairs, const TakeSlices& take) {
   std::vector<std::uint64_t> list;
   while (in.ok() && !in.wire.done()) {
     const std::size_t index = in.below(pairs.size());
@@ -122,6 +122,7 @@ void read_slices(StepReader& in, std::vector<model::PairCounts>& pairs) {
       }
       slice.latencies = list;
     }
+    if (take && in.ok()) take(pairs[index], std::exchange(pairs[index].slices, {}));
   }
 }
 
@@ -156,7 +157,7 @@ Bytes encode_traffic_file(const model::TrafficStep& step) {
   }
 }
 
-Result<model::TrafficStep> decode_traffic_file(ByteView file, TrafficDetail detail) {
+Result<model::TrafficStep> decode_traffic_file(ByteView file, TrafficDetail detail, const TakeSlices& take) {
   if (file.size() < kTrafficHeaderBytes || file.size() > kTrafficFileBytesMax ||
       !file.starts_with(kTrafficMagic))
     return error(Code::Corrupt, "not a traffic history file");
@@ -177,7 +178,7 @@ Result<model::TrafficStep> decode_traffic_file(ByteView file, TrafficDetail deta
     pair.counts.resize(model::TrafficColumn::End);
     in.counts(pair.counts, model::TrafficColumn::End);
   }
-  if (detail == TrafficDetail::Slices) read_slices(in, step.pairs);
+  if (detail == TrafficDetail::Slices) read_slices(in, step.pairs, take);
   if (!in.ok()) return error(Code::Corrupt, "malformed traffic history file");
   return step;
 }

@@ -71,9 +71,10 @@ Result<Bytes> TrafficStore::read(std::size_t tier, WallTime start) const {
   return read_file(path(tier, start), ByteCount(kTrafficFileBytesMax));
 }
 
-Result<model::TrafficStep> TrafficStore::load(std::size_t tier, WallTime start, TrafficDetail detail) const {
+Result<model::TrafficStep> TrafficStore::load(std::size_t tier, WallTime start, TrafficDetail detail,
+                                              const TakeSlices& take) const {
   MESH_TRY(content, read(tier, start));
-  MESH_TRY(step, decode_traffic_file(content, detail));
+  MESH_TRY(step, decode_traffic_file(content, detail, take));
   if (step.start != start || (step.recorded >> (kTrafficTiers[tier].step / model::kTrafficStep)) != 0)
     return error(Code::Corrupt, "{} contains another period", path(tier, start));
   return step;
@@ -127,9 +128,14 @@ void TrafficStore::roll_up(std::size_t tier, WallTime now) {
   std::uint64_t recorded = 0;
   bool truncated = false;
   for (auto part = parts.lower_bound(start); part != end; ++part) {
-    const auto step = load(tier - 1, part->first, TrafficDetail::Slices);
+    const auto step = load(tier - 1, part->first, TrafficDetail::Pairs);
     if (!step.ok()) continue;
     for (const model::PairCounts& pair : step->pairs) merger.add(pair);
+    // All of a step's slices at once would take as much memory as the total.
+    (void)load(tier - 1, part->first, TrafficDetail::Slices,
+               [&merger](const model::PairCounts& pair, ListOf<model::TrafficSlice> slices) {
+                 merger.add({pair.source, pair.destination, {}, std::move(slices)});
+               });
     recorded |= step->recorded << ((step->start - start) / model::kTrafficStep);
     truncated = truncated || step->truncated;
   }

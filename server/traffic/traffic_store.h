@@ -63,7 +63,8 @@ class TrafficStore {
 
   [[nodiscard]] std::string path(std::size_t tier, WallTime start) const;
   [[nodiscard]] Result<Bytes> read(std::size_t tier, WallTime start) const;
-  [[nodiscard]] Result<model::TrafficStep> load(std::size_t tier, WallTime start, TrafficDetail detail) const;
+  [[nodiscard]] Result<model::TrafficStep> load(std::size_t tier, WallTime start, TrafficDetail detail,
+                                                const TakeSlices& take = nullptr) const;
   [[nodiscard]] Status write(const std::string& file, ByteView content) const;
   void put(std::size_t tier, WallTime start, Bytes content, WallTime now);
   void erase(std::size_t tier, WallTime start);
