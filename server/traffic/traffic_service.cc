@@ -171,6 +171,7 @@ Result<model::TrafficReportResponse> TrafficService::report(Request<model::Traff
     own.rows += 1 + pair.slices.size();
     queued_rows_ += 1 + pair.slices.size();
     own.report.pairs.push_back(pair);  // a copy, without the capacity of what was removed
+    pair = {};
   }
   flush();
   // Align the agent with this server's steps, and spread the agents over half of the window.

@@ -100,10 +100,12 @@ class TrafficService final : public Service {
 
   net::Timer timer_;
   net::Timer pace_timer_;
-  net::WorkQueue cpu_{parts_.loop.ref(), net::WorkerPool::cpu()};
-  net::WorkQueue disk_{parts_.loop.ref(),
-                       net::WorkerPool::blocking(),
-                       {.what = "traffic queries", .capacity = kTrafficReadsMax}};
+  // The allocator retains each thread's peak, so in a shared pool every thread would keep a step's memory.
+  net::WorkerPool cpu_thread_{"traffic", 1};
+  net::WorkerPool disk_thread_{"traffic-disk", 1};
+  net::WorkQueue cpu_{parts_.loop.ref(), cpu_thread_};
+  net::WorkQueue disk_{
+      parts_.loop.ref(), disk_thread_, {.what = "traffic queries", .capacity = kTrafficReadsMax}};
 };
 
 }  // namespace mesh::server

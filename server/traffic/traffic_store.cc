@@ -132,12 +132,12 @@ void TrafficStore::roll_up(std::size_t tier, WallTime now) {
     if (!step.ok()) continue;
     for (const model::PairCounts& pair : step->pairs) merger.add(pair);
     // All of a step's slices at once would take as much memory as the total.
-    (void)load(tier - 1, part->first, TrafficDetail::Slices,
-               [&merger](const model::PairCounts& pair, ListOf<model::TrafficSlice> slices) {
-                 merger.add({pair.source, pair.destination, {}, std::move(slices)});
-               });
+    const auto sliced = load(tier - 1, part->first, TrafficDetail::Slices,
+                             [&merger](const model::PairCounts& pair, ListOf<model::TrafficSlice> slices) {
+                               merger.add({pair.source, pair.destination, {}, std::move(slices)});
+                             });
     recorded |= step->recorded << ((step->start - start) / model::kTrafficStep);
-    truncated = truncated || step->truncated;
+    truncated = truncated || step->truncated || !sliced.ok();
   }
   model::TrafficStep total = merger.take();
   total.start = start;
