@@ -160,6 +160,8 @@ class Terminal:
         steps = self.shown("explain", "wbe", "db", NO_COLOR="1")
         expect(re.search(r"^warning +caller +wbe: no service named", steps, re.MULTILINE), steps)
         expect(steps.count("no service named") == 1, steps)
+        wait_until("the host's first report",
+                   lambda: not self.dev.http.json("/v1/mesh/problems")["UnreportedNodes"], 30)
         traffic = self.shown("top", "--all", "--once")
         expect("No traffic" in traffic and "remote_diagnostics" not in traffic, traffic)
 
