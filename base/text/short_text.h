@@ -9,23 +9,26 @@
 
 namespace mesh {
 
+// Requires a size between one and two times the width.
+template <std::size_t kWidth>
+[[gnu::always_inline]] inline void copy_ends(char* to, std::string_view text) {
+  std::memcpy(to, text.data(), kWidth);
+  std::memcpy(to + text.size() - kWidth, text.data() + text.size() - kWidth, kWidth);
+}
+
 // Returns the end of the copy. The ranges must not overlap.
 [[gnu::always_inline]] inline char* copy_text(char* to, std::string_view text) {
   const std::size_t size = text.size();
-  const auto copy_ends = [&](std::size_t width) {
-    std::memcpy(to, text.data(), width);
-    std::memcpy(to + size - width, text.data() + size - width, width);
-  };
   if (size > 32)
     std::memcpy(to, text.data(), size);
   else if (size >= 16)
-    copy_ends(16);
+    copy_ends<16>(to, text);
   else if (size >= 8)
-    copy_ends(8);
+    copy_ends<8>(to, text);
   else if (size >= 4)
-    copy_ends(4);
+    copy_ends<4>(to, text);
   else if (size >= 2)
-    copy_ends(2);
+    copy_ends<2>(to, text);
   else if (size == 1)
     *to = text.front();
   return to + size;

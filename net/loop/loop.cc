@@ -41,18 +41,25 @@ void wake(int event_fd) {
 class Mailslot {
  public:
   explicit Mailslot(UniqueFd event) : event_(std::move(event)), box_(1, [this] {
+    filled_ = true;
     if (waiting_.exchange(false)) wake(event_.get());
   }) {}
   // What is posted is bounded by its senders (an answer, a change), not by this box.
-  bool post(UniqueFunction<void()> fn) { return box_.push_answer(std::move(fn)); }
+  bool post(UniqueFunction<void()> fn) {
+    const bool taken = box_.push_answer(std::move(fn));
+    filled_ = true;  // an earlier sender may not have said so yet
+    return taken;
+  }
   bool take(std::vector<UniqueFunction<void()>>& out) {
-    waiting_ = false;
+    waiting_.store(false, std::memory_order_relaxed);
+    if (!filled_) return false;
+    filled_ = false;
     return box_.drain(out);
   }
   // The loop is about to wait: from here on a post wakes it. False: something is there already.
   bool rest() {
-    waiting_ = true;  // before the look into the box, whose lock orders it with every post
-    if (box_.size() == 0) return true;
+    waiting_ = true;  // a sender sets filled_ before it reads this, so one of the two sees the other
+    if (!filled_) return true;
     waiting_ = false;
     return false;
   }
@@ -66,6 +73,7 @@ class Mailslot {
  private:
   UniqueFd event_;
   std::atomic<bool> waiting_{false};
+  std::atomic<bool> filled_{false};  // spares most turns the box's lock
   Mailbox<UniqueFunction<void()>> box_;
 };
 
