@@ -1,7 +1,5 @@
 #include "daemon/data_plane.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 
 #include "agent/proxy/explain.h"
@@ -9,6 +7,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/own_paths.h"
+#include "daemon/process/cpu_limit.h"
 #include "daemon/process/descriptors.h"
 #include "daemon/process/memory_limit.h"
 #include "daemon/process/seed.h"
@@ -29,8 +28,11 @@ class NoCgroupWalk final : public proxy::CgroupNow {
 
 std::size_t worker_count(std::uint32_t configured) {
   if (configured != 0) return configured;
-  return static_cast<std::size_t>(
-      std::clamp<long>(sysconf(_SC_NPROCESSORS_ONLN), 1, model::kProxyThreadsUsual));
+  // The workers divide the budgets for request bodies, so more than a few need memory as well.
+  constexpr std::size_t kBytesPerWorker = std::size_t{128} << 20;
+  constexpr std::size_t kFewWorkers = 4;
+  return std::min(usable_cpus(), std::clamp<std::size_t>(usable_memory() / kBytesPerWorker, kFewWorkers,
+                                                         model::kProxyThreadsUsual));
 }
 
 }  // namespace

@@ -108,7 +108,7 @@ struct ConfigTraces {
 #define MESH_CONFIG_LIMITS_FIELDS(F)                                                                       \
   F(1, std::optional<std::int32_t>, http_max_conns_per_client, "HTTPMaxConnsPerClient", "default 0: as many as are still free") \
   F(2, std::optional<std::uint32_t>, kv_mib, "KVMiB", "what keys may take in each server's memory; default 512") \
-  F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each core, 4 at most") \
+  F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each usable CPU, 16 at most") \
   F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which the proxy's threads stay awake after bytes came; default 0") \
   F(5, std::optional<bool>, io_uring, "IOUring", "the threads of proxy and API send through it where the kernel lets them; default true") \
   F(6, std::optional<std::uint32_t>, buffer_mib, "BufferMiB", "for data that waits for slow readers; default: fitted to the available memory")
@@ -293,7 +293,7 @@ inline constexpr Duration kTlsGraceMax = hours(30 * 24);
 inline constexpr Duration kDrainTimeoutMax = hours(7 * 24);
 inline constexpr std::uint32_t kDrainingProcessesMax = 64;
 inline constexpr std::uint32_t kSnapshotsKeptMax = 10'000;
-inline constexpr std::uint32_t kProxyThreadsUsual = 4;
+inline constexpr std::uint32_t kProxyThreadsUsual = 16;
 inline constexpr std::uint32_t kProxyThreadsMax = 64;
 inline constexpr std::size_t kContainerEnginesMax = 8;
 inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
@@ -368,7 +368,7 @@ struct Config {
   std::vector<std::string> skipped_files{};   // in conf.d, because conf_dir_all_formats is off
   std::int32_t http_max_conns_per_client = 0;  // 0: as many as are still free
   std::uint32_t kv_mib = 512;
-  std::uint32_t proxy_threads = 0;  // 0: one for each core, kProxyThreadsUsual at most
+  std::uint32_t proxy_threads = 0;  // 0: one for each usable CPU, kProxyThreadsUsual at most
   std::uint32_t busy_poll_us = 0;
   bool io_uring = true;
   std::uint32_t buffer_mib = 0;  // 0: fitted to the available memory
