@@ -184,6 +184,7 @@ e2e_tests = {
   'budgets': {},
   'socket_path': {'needs': needs_bpf + ['[http]']},
   'upstream_socket': {},
+  'warm_connections': {'needs': needs_bpf + ['has:nft'], 'full': true, 'timeout': 300},
   'watch_lock': {'full': true},
 }
 foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'membership', 'network', 'policy', 'servers',

@@ -19,6 +19,8 @@ std::size_t share_of(std::size_t limit, std::size_t workers) { return (limit + w
 
 ProxyLimits limits_of_worker(ProxyLimits limits, std::size_t workers) {
   limits.pooled_max = share_of(std::min(limits.pooled_max, limits.connections_max / 16), workers);
+  limits.parked_max = share_of(std::min(limits.parked_max, limits.connections_max / 16), workers);
+  limits.workers = static_cast<std::uint32_t>(workers);
   limits.inbound_pending_max = share_of(limits.inbound_pending_max, workers);
   limits.outbound_pending_max = share_of(limits.outbound_pending_max, workers);
   limits.client_bytes_max = share_of(limits.client_bytes_max, workers);

@@ -15,6 +15,8 @@ namespace mesh::daemon {
 namespace {
 
 constexpr std::size_t kBytesPerConnection = 16 << 10;  // an idle one, with its two sockets
+constexpr std::size_t kBytesPerParkedConnection = 48 << 10;
+constexpr std::size_t kParkingShare = 64;  // of the memory
 constexpr std::size_t kFullSocketsPerBudget = 512;
 constexpr std::size_t kSocketBufferBytesMin = 128 << 10;  // a loopback segment has 64 KiB
 
@@ -61,6 +63,7 @@ void fit_to_memory(proxy::ProxyLimits& limits, std::size_t memory, std::uint32_t
   memory = std::max(memory, 2 * limits.queued_bytes_max);
   limits.collected_bytes_max = std::min(proxy::kCollectedBytesMax, memory / 2 / workers);
   limits.connections_max = std::min(limits.connections_max, memory / kBytesPerConnection);
+  limits.parked_max = std::min(limits.parked_max, memory / kParkingShare / kBytesPerParkedConnection);
 }
 
 int socket_buffer_within(std::size_t queued_bytes_max) {

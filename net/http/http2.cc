@@ -252,12 +252,15 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   [[nodiscard]] std::size_t streams() const override { return session_.streams(); }
   [[nodiscard]] Http2Load load() const override { return session_.load(bulk_->streams != 0); }
   [[nodiscard]] bool poll_congestion() override { return session_.poll_congestion(); }
+  void wake() override { session_.wake(); }
+  [[nodiscard]] std::size_t peer_workers() const override { return session_.peer_workers(); }
   [[nodiscard]] int descriptor() const override { return session_.descriptor(); }
   void close(Error why) override { session_.close(std::move(why)); }
 
  private:
   void on_settings() override { observer_.on_free(); }
   void on_stream_closed() override { observer_.on_free(); }
+  [[nodiscard]] bool may_park() const override { return observer_.may_park(); }
   void on_silence(bool silent) override { silent ? observer_.on_silence() : observer_.on_free(); }
   void on_closed(const Status& why) override { observer_.on_closed(why); }
 

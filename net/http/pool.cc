@@ -12,6 +12,7 @@ namespace {
 
 constexpr std::size_t kStreamsMax = 100;  // of a connection by HTTP/2, as RFC 9113 section 6.5.2 wants servers to allow
 constexpr std::size_t kBulkConnectionsMax = 4;   // on a fast path, where a transfer delays others only a little
+constexpr std::size_t kStreamsPerWorker = 32;    // of the server; fewer would share too few packets and system calls
 constexpr Duration kCongestionMemory = minutes(1);
 constexpr std::size_t kParallelDialsMax = 4;     // HTTP/2
 constexpr std::size_t kStaleDialsMax = 32;
@@ -48,6 +49,11 @@ bool has_non_ascii(const HttpRequest& head) {
   std::uint64_t merged = merged_bytes(head.target);
   for (const auto& field : head.headers.fields()) merged |= merged_bytes(field.second);
   return (merged & 0x8080'8080'8080'8080U) != 0;
+}
+
+// It does no harm even if a copy arrives late.
+bool is_safe_request(const HttpRequest& head, bool ends) {
+  return ends && head.upgrade.empty() && (head.method == HttpMethod::Get || head.method == HttpMethod::Head || head.method == HttpMethod::Options);
 }
 
 // A request that waits for a connection, and what it becomes.
@@ -122,6 +128,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
     void on_free() override { pool.freed(*this); }
     void on_silence() override { pool.silent = true; }
     void on_closed(const Status& why) override { pool.closed(*this, why); }
+    [[nodiscard]] bool may_park() const override { return pool.is_last(*this); }
+    [[nodiscard]] bool is_crowded(std::size_t streams) const { return streams >= kStreamsPerWorker && session->peer_workers() > 1; }
     [[nodiscard]] bool shares(Sharing wish) const {
       if (mark.expired()) return wish != Sharing::None;
       return wish == Sharing::Any && *mark.lock() != Sharing::None;
@@ -146,6 +154,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   [[nodiscard]] Sharing sharing_of(HttpRequest& head, bool ends) const;
   void start(Waiting& request, Kept& on);
   [[nodiscard]] bool waits_for_settings() const;
+  [[nodiscard]] bool is_last(const Kept& one) const;
+  [[nodiscard]] Kept* find_open(Http2Load load) const;
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   void forget_abandoned();
@@ -205,13 +215,14 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, Sha
     if (one->closing || !one->session->free() || streams >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
     if (streams != 0 && one->awaits_limit()) continue;
     Http2Load load = one->session->load();
+    if (load >= Http2Load::Waking) continue;
     if (streams != 0 && !one->shares(sharing)) load = std::max(load, Http2Load::Blocked);
     if (load == Http2Load::Silent && options.spread_max != 0) continue;
     if (one->aged) {
       if (aged == nullptr || one->renew_at > aged->renew_at) aged = one.get();
       continue;
     }
-    if (load == Http2Load::Clear && (streams == 0 || !is_congested())) return one.get();
+    if (load == Http2Load::Clear && (streams == 0 || !(is_congested() || one->is_crowded(streams)))) return one.get();
     if (load == Http2Load::Blocked && !avoids_blocked) avoids_blocked = loop.now() >= use_blocked_until && may_spread(options.spread_max);
     if (load == Http2Load::Blocked && *avoids_blocked) continue;
     // This leaves some connections for the requests that would stall.
@@ -260,6 +271,19 @@ bool HttpClientPool::Core::waits_for_settings() const {
   });
 }
 
+// Only the last connection of a pool is parked, so a request that meets a dead one cannot meet another.
+bool HttpClientPool::Core::is_last(const Kept& one) const {
+  const auto in_use = [&one](const auto& other) { return other.get() != &one && (other->session->free() || other->session->streams() != 0); };
+  return waiting.empty() && connecting.empty() && std::ranges::none_of(sessions, in_use);
+}
+
+// For the loads Parked and Waking.
+HttpClientPool::Core::Kept* HttpClientPool::Core::find_open(Http2Load load) const {
+  if (options.version == HttpPoolOptions::Version::Http1 || options.http2.parking == nullptr) return nullptr;
+  const auto found = std::ranges::find_if(sessions, [load](const auto& one) { return !one->closing && one->session->free() && one->session->load() == load; });
+  return found == sessions.end() ? nullptr : found->get();
+}
+
 std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   auto stream = one.session->request(std::move(head), ends, observer);
   if (!one.session->free()) sessions.splice(sessions.end(), sessions, one.place);
@@ -273,8 +297,10 @@ void HttpClientPool::Core::spread(Kept& one) {
   if (one.session->poll_congestion()) congested_until = loop.turn_began() + kCongestionMemory;
   const bool congested = is_congested();
   const Http2Load load = one.session->load();
-  if (!congested && (load == Http2Load::Clear || load == Http2Load::Fragile)) return;
-  const std::size_t limit = congested || load != Http2Load::Bulk ? options.spread_max : std::min(options.spread_max, kBulkConnectionsMax);
+  const bool clear = !congested && (load == Http2Load::Clear || load == Http2Load::Fragile);
+  if (clear && !one.is_crowded(one.session->streams() - 1)) return;
+  const std::size_t useful = clear ? one.session->peer_workers() : congested || load != Http2Load::Bulk ? SIZE_MAX : kBulkConnectionsMax;
+  const std::size_t limit = std::min(options.spread_max, useful);
   if (loop.now() < spread_at || !may_spread(limit)) return;
   const std::size_t dials = congested ? sharing_streams() : 1;
   while (connecting.size() < dials && may_spread(limit - std::min(limit, connecting.size()))) connect_one();
@@ -309,6 +335,11 @@ std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bo
   const Sharing sharing = sharing_of(head, ends);
   Kept* const free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
   if (free != nullptr && sharing == Sharing::Any) return ask(*free, std::move(head), ends, observer);
+  if (Kept* const parked = free == nullptr ? find_open(Http2Load::Parked) : nullptr) {
+    parked->session->wake();
+    // A firewall may have forgotten the connection, so any other request waits until the server has responded.
+    if (is_safe_request(head, ends)) return ask(*parked, std::move(head), ends, observer);
+  }
   const MonoTime now = loop.now();
   auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .since = now, .until = now + options.wait_time_max, .sharing = sharing});
   if (free != nullptr) {
@@ -341,7 +372,7 @@ std::size_t HttpClientPool::Core::stale_dials() const {
 // HTTP/2: the kernel repeats a SYN less and less often, so a dial that takes long gets a successor.
 void HttpClientPool::Core::connect_more() {
   forget_abandoned();
-  if (waiting.empty() || waits_for_settings() || (silent && loop.now() < redial_at)) return;
+  if (waiting.empty() || waits_for_settings() || find_open(Http2Load::Waking) != nullptr || (silent && loop.now() < redial_at)) return;
   std::size_t wanted = waiting.size();
   if (options.version == HttpPoolOptions::Version::Http2)
     wanted = std::clamp<std::size_t>(wanted / kStreamsMax, 1, kParallelDialsMax) + std::min(stale_dials(), kStaleDialsMax);
@@ -525,7 +556,9 @@ void HttpClientPool::retire() {
   core_->drop_idle();
 }
 
-bool HttpClientPool::ready() const { return core_->waiting.empty() && core_->free_one() != nullptr; }
+bool HttpClientPool::ready() const {
+  return (core_->waiting.empty() && core_->free_one() != nullptr) || core_->find_open(Http2Load::Parked) != nullptr || core_->find_open(Http2Load::Waking) != nullptr;
+}
 
 bool HttpClientPool::full() const { return core_->sessions.size() + core_->connecting.size() >= core_->options.connections_max && !ready(); }
 
@@ -538,7 +571,7 @@ std::size_t HttpClientPool::connections_opening() const { return core_->connecti
 std::vector<int> HttpClientPool::descriptors() const {
   std::vector<int> open;
   for (const auto& one : core_->sessions)
-    if (const int socket = one->session->descriptor(); socket >= 0) open.push_back(socket);
+    if (const int socket = one->session->descriptor(); socket >= 0 && one->session->load() != Http2Load::Parked) open.push_back(socket);
   return open;
 }
 

@@ -1,6 +1,6 @@
 // HttpClientPool: connections to one server, made when a request needs one and kept for the next. By HTTP/1.1 as many as there are
-// requests at a time, by HTTP/2 one that carries them all; others when that is full, congested, blocked or silent, or when a
-// request could make the server close it (Http2Options::reset_limit).
+// requests at a time, by HTTP/2 one that carries them all; others when that is full, congested, blocked or silent, when a
+// request could make the server close it (Http2Options::reset_limit), or to use more of the server's workers.
 //
 // A request may be made before there is a connection: its stream takes the first bytes and goes on when there is one. Streams may
 // outlive the pool.
@@ -57,7 +57,7 @@ class HttpClientPool {
   // ends: no body follows. What cannot connect is reset with the error of Connect (Again::Elsewhere).
   [[nodiscard]] std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
 
-  // Whether a request would go out at once.
+  // Whether a request would go out at once, or as soon as a parked connection has responded.
   [[nodiscard]] bool ready() const;
   // It would not, and no other connection is made.
   [[nodiscard]] bool full() const;
@@ -69,7 +69,7 @@ class HttpClientPool {
   [[nodiscard]] bool empty() const;
   [[nodiscard]] std::size_t connections() const;
   [[nodiscard]] std::size_t connections_opening() const;
-  [[nodiscard]] std::vector<int> descriptors() const;  // of its HTTP/2 connections
+  [[nodiscard]] std::vector<int> descriptors() const;  // of its HTTP/2 connections, except parked ones
 
  private:
   struct Core;

@@ -171,6 +171,7 @@ class HttpClientObserver {
   virtual void on_free() {}
   // The server has missed a ping. on_free() follows if it responds again.
   virtual void on_silence() {}
+  [[nodiscard]] virtual bool may_park() const { return true; }  // as in Http2SessionObserver
   // Once, when the connection is gone; streams have been reset before.
   virtual void on_closed(const Status& why) = 0;
 };
@@ -195,6 +196,8 @@ class HttpClientSession {
   // As Http2Session has them.
   [[nodiscard]] virtual Http2Load load() const { return Http2Load::Clear; }
   [[nodiscard]] virtual bool poll_congestion() { return false; }
+  virtual void wake() {}
+  [[nodiscard]] virtual std::size_t peer_workers() const { return 1; }
   [[nodiscard]] virtual int descriptor() const { return -1; }  // HTTP/2: its socket, if it is open
   // Streams are reset with this reason, then on_closed, both from the loop's next turn.
   virtual void close(Error why) = 0;

@@ -150,6 +150,8 @@ int on_settings(Http2Core& core, const nghttp2_settings& settings) {
   for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv)) {
     if (entry.settings_id == kAgentExtensionsSetting) core.peer_has_extensions = core.options.agent_extensions && entry.value == 1;
     if (entry.settings_id == kProbeSetting) core.peer_takes_probes = entry.value == 1;
+    if (entry.settings_id == kParkingSetting) core.peer_parks = entry.value == 1;
+    if (entry.settings_id == kWorkersSetting && core.options.agent_extensions) core.peer_workers = entry.value;
   }
   const std::size_t limit = nghttp2_session_get_remote_settings(core.nghttp2, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE);
   if (std::exchange(core.peer_head_limit, limit) != limit) core.fail_large_heads(limit);
@@ -388,6 +390,8 @@ void submit_settings(nghttp2_session* session, const Http2Core& core) {
   if (!client && core.options.extended_connect) entries.push_back({NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL, 1});
   if (core.options.agent_extensions) entries.push_back({kAgentExtensionsSetting, 1});
   if (core.options.agent_extensions && !client) entries.push_back({kProbeSetting, 1});
+  if (core.options.parking != nullptr) entries.push_back({kParkingSetting, 1});
+  if (core.options.workers > 1 && !client) entries.push_back({kWorkersSetting, core.options.workers});
   nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, entries.data(), entries.size());
   nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
                                         static_cast<std::int32_t>(core.options.connection_window_bytes));

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -29,6 +30,8 @@ inline constexpr std::uint8_t kHalfCloseFrame = 0xf6;
 inline constexpr std::int32_t kAgentExtensionsSetting = 0xf6d0;
 inline constexpr std::uint8_t kProbeFrame = 0xf7;
 inline constexpr std::int32_t kProbeSetting = 0xf6d1;
+inline constexpr std::int32_t kParkingSetting = 0xf6d2;
+inline constexpr std::int32_t kWorkersSetting = 0xf6d3;
 
 inline constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
 inline constexpr std::size_t kNoHeadLimit = UINT32_MAX;
@@ -172,6 +175,13 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void send_probe(std::int32_t id, Http2Probe probe);
   void expire_probes(MonoTime now);
 
+  // parking.cc
+  void check_parking(MonoTime now);
+  void on_wake_timeout(MonoTime now);
+  void unpark();
+  void wake();
+  [[nodiscard]] MonoTime idle_deadline() const;
+
   // pacing.cc
   void resize_writes();
   [[nodiscard]] bool take_turn(const Http2StatePtr& state);
@@ -236,6 +246,13 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   bool has_settings = false;         // of the peer
   bool peer_has_extensions = false;
   bool peer_takes_probes = false;
+  bool peer_parks = false;
+  bool wake_overdue = false;
+  std::uint32_t peer_workers = 1;
+  std::optional<std::list<Http2Core*>::iterator> parked;  // in options.parking
+  MonoTime parked_at{};
+  MonoTime trim_at = kNever;        // when it starts to count against the budget
+  MonoTime wake_deadline = kNever;  // the ping of wake() is out
   bool silent = false;
   std::optional<Error> failure;      // why nghttp2 is ending the session
   std::string peer_reason;           // of its GOAWAY

@@ -46,6 +46,7 @@ MonoTime Http2Core::silent_since_request(int times) const {
 }
 
 MonoTime Http2Core::silence_deadline() const {
+  if (parked) return kNever;
   if (ping_deadline != kNever) return std::min(ping_deadline, silent_since_request(2));
   return std::min(last_received + options.keepalive_interval, silent_since_request(1));
 }

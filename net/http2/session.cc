@@ -81,7 +81,8 @@ void Http2Core::on_data(ByteView data) {
   last_received = loop.turn_began();
   asked_at = kNever;
   // The timer is set for this ping's deadline, which may be much later than the next ping is due.
-  if (std::exchange(ping_deadline, kNever) != kNever) arm_timer();
+  const bool woke = std::exchange(wake_deadline, kNever) != kNever;
+  if (std::exchange(ping_deadline, kNever) != kNever || woke) arm_timer();
   options.received_bytes.add(data.size());
   if (options.relayed_window_bytes_max != 0) recent_input.add(data.size(), last_received);
   if (probe_deadline != kNever) {  // any input shows that the application is alive
@@ -92,7 +93,7 @@ void Http2Core::on_data(ByteView data) {
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
   if (!over && stream->at_record_limit()) retire(*this);
-  if (!over && std::exchange(silent, false) && observer != nullptr) observer->on_silence(false);
+  if (!over && (std::exchange(silent, false) || woke) && observer != nullptr) observer->on_silence(false);
   if (over) return;
   if (headers_deadline() != kNever) arm_timer();
   if (options.paced) send_heartbeat(data.size());
@@ -124,6 +125,7 @@ Status Http2Core::end_of_drain() const {
 void Http2Core::finish(Status why) {
   if (std::exchange(over, true)) return;
   const auto keep = shared_from_this();
+  unpark();
   timer.stop();
   charge_share(0);
   charge_windows(0);
@@ -151,6 +153,7 @@ void Http2Core::abandon() {
     state->queue.clear();
   }
   if (std::exchange(over, true)) return;
+  unpark();
   timer.stop();
   charge_share(0);
   charge_windows(0);
@@ -171,6 +174,7 @@ void Http2Core::close_later(Error why) {
 
 void Http2Core::shut_down(MonoTime deadline) {
   if (over) return;
+  unpark();
   drain_deadline = std::min(drain_deadline, deadline);
   if (!std::exchange(draining, true)) {
     if (role == Http2Session::Role::Server) {
@@ -213,6 +217,7 @@ Http2StatePtr Http2Core::add(std::int32_t id) {
   state->core = this;
   state->id = id;
   last_found = states.emplace(id, state).first->second.get();
+  if (parked) unpark();
   return state;
 }
 
@@ -414,10 +419,10 @@ void Http2Core::on_timer() {
   if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection's drain timeout expired"));
   if (now >= idle_windows_at) forget_idle_windows(now);
   if (now >= probe_deadline) expire_probes(now);
+  if (!over && options.parking != nullptr) check_parking(now);
   if (!over) check_silence(now);
   if (over) return;
-  const bool idle = options.idle_time_max != Duration::zero() && states.empty() && !draining && linger_deadline == kNever;
-  if (idle && now >= idle_since + options.idle_time_max) return shut_down(now + kLingerMax);
+  if (linger_deadline == kNever && now >= idle_deadline()) return shut_down(now + kLingerMax);
   arm_timer();
 }
 
@@ -440,9 +445,7 @@ void Http2Core::arm_timer() {
   if (over) return;
   MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, next_decline, settings_deadline(), headers_deadline()});
   if (linger_deadline != kNever) return timer.start_at(next);
-  next = std::min({next, silence_deadline(), probe_deadline, idle_windows_at});
-  if (options.idle_time_max != Duration::zero() && states.empty() && !draining)
-    next = std::min(next, idle_since + options.idle_time_max);
+  next = std::min({next, silence_deadline(), probe_deadline, idle_windows_at, idle_deadline(), wake_deadline, trim_at});
   if (next != timer.deadline()) timer.start_at(next);
 }
 
@@ -649,9 +652,13 @@ bool Http2Session::takes_extended_connect() const {
 
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
+void Http2Session::wake() { core_->wake(); }
+std::size_t Http2Session::peer_workers() const { return core_->peer_workers; }
 
 Http2Load Http2Session::load(bool has_bulk) const {
   if (core_->silent) return Http2Load::Silent;
+  if (core_->wake_deadline != kNever) return Http2Load::Waking;
+  if (core_->parked) return Http2Load::Parked;
   if (core_->states.empty()) return Http2Load::Clear;
   if (core_->unanswered_heartbeats >= kBackloggedHeartbeats || core_->holds_too_much() ||
       nghttp2_session_get_remote_window_size(core_->nghttp2) < kUsableWindowBytes)

@@ -43,6 +43,7 @@
 namespace mesh::net {
 
 struct Http2Core;
+struct Http2Parking;
 struct Http2StreamState;
 
 // A header to send: pseudo-headers first; nghttp2 lowercases the name. Borrowed until the call returns.
@@ -179,8 +180,10 @@ class Http2SessionObserver {
   virtual void on_going_away() {}
   // The peer has said what it can do, or something new.
   virtual void on_settings() {}
-  // With Http2Options::silence_timeout: the peer has missed a ping, or has been heard again.
+  // With Http2Options::silence_timeout: the peer has missed a ping, or has been heard again. The latter also follows wake().
   virtual void on_silence(bool /*silent*/) {}
+  // With Http2Options::parking: whether the idle connection is worth keeping.
+  [[nodiscard]] virtual bool may_park() const { return true; }
   // One less is open.
   virtual void on_stream_closed() {}
   // Once, when the connection is gone; streams have been reset before. Ok: drained after shut_down() or GOAWAY.
@@ -219,6 +222,8 @@ struct Http2Options {
   std::uint32_t relayed_window_bytes_max = 0;
   Duration headers_time_max = Duration::zero();            // from the start of a header block to its end. Zero: no limit
   std::shared_ptr<StreamShare> share{};                    // counts what waits in streams; while it is full, they take little
+  std::shared_ptr<Http2Parking> parking{};                 // used if the peer has one too; see parking.h
+  std::uint32_t workers = 1;                               // server: the threads among which connections are distributed
   Counter received_bytes{};                                // of connections, framing included; default: not counted
   Counter sent_bytes{};
 };
@@ -231,6 +236,8 @@ enum class Http2Load : std::uint8_t {
   Fragile,     // the server might close the connection because of one of its requests
   Blocked,     // it would wait for seconds, or for other streams to be read
   Silent,
+  Waking,  // the peer has not responded to wake() yet
+  Parked,
 };
 
 class Http2Session {
@@ -265,6 +272,11 @@ class Http2Session {
   void shut_down(MonoTime deadline);
   // Now: every stream is reset with this reason, then on_closed, both from the loop's next turn.
   void close(Error why);
+
+  // Client: checks a parked connection with a ping. It closes unless the peer responds promptly.
+  void wake();
+  // The server's Http2Options::workers.
+  [[nodiscard]] std::size_t peer_workers() const;
 
   // `has_bulk`: an open stream is a transfer.
   [[nodiscard]] Http2Load load(bool has_bulk) const;

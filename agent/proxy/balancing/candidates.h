@@ -83,6 +83,7 @@ class Candidates {
 
   // The list from now on; nothing happens if it is the one in force. What is known of an instance that stays is kept.
   void take(EndpointList list, MonoTime now);
+  [[nodiscard]] bool has_list(const std::vector<MeshEndpoint>& list) const { return list_.get() == &list; }
   void set_options(const CandidateOptions& options) { options_ = options; }
   void set_policy(model::Balancer policy) { policy_ = policy; }
   [[nodiscard]] std::size_t usable() const { return usable_; }

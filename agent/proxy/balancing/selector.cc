@@ -21,7 +21,7 @@ void EndpointSelector::prune() {
 
 Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& pool, const std::string& port,
                                          MonoTime now) {
-  const auto endpoints = find_endpoints(*snapshot_, pool);
+  const ServiceEndpoints* endpoints = borrow_endpoints(*snapshot_, pool);
   if (endpoints == nullptr) return nullptr;
   if (endpoints->default_target != nullptr && asked.pinned == model::kAnyInstance)
     return candidates(asked, endpoints->default_target->text(), port, now);
@@ -32,7 +32,12 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
   auto& pools = services_[asked.service].pools;
   auto& ports = separate ? pools[Party{asked.caller->text(), pool}.name()] : pools[pool];
   Candidates& found = ports.try_emplace(port, options_).first->second;
-  found.take(EndpointList(endpoints, list), now);
+  if (!found.has_list(*list)) {
+    // Each call retains its endpoint, so the list gets a reference count that only this worker writes.
+    const auto owner =
+        std::make_shared<std::shared_ptr<const ServiceEndpoints>>(find_endpoints(*snapshot_, pool));
+    found.take(EndpointList(owner, list), now);
+  }
   found.set_policy(endpoints->balancer);
   if (separate) found.set_options(options_with(options_, *asked.upstream->passive_health_check));
   return &found;

@@ -200,7 +200,7 @@ Step forward_to_application(StageContext& context) {
 Step forward_to_agent(StageContext& context) {
   const ProxySnapshot& snapshot = *context.worker.snapshot();
   const HttpOrigin& from = context.from;
-  if (identity_for(snapshot, from.source) == nullptr || snapshot.identities->trust == nullptr)
+  if (!has_identity(snapshot, from.source) || snapshot.identities->trust == nullptr)
     return context.respond(
         {ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", from.source), {}});
   const MeshEndpoint& endpoint = context.instances.endpoint();

@@ -52,6 +52,11 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   client->set_options(stream_options_for(peer, share_));
   net::HttpServerOptions options{.http1 = {.window_bytes = kHttp1WindowBytes}, .http2 = worker.http().http2_options_for(peer)};
   options.http2.share = share_;
+  if (peer == HttpPeer::Agent && limits_connections()) {  // parked and additional connections would use up the limit
+    options.http2.parking = nullptr;
+    options.http2.workers = 1;
+  }
+  may_park_ = options.http2.parking != nullptr;
   options.http2.idle_time_max = options.http1.idle_time_max;
   options.http2.forwards_pings = !from_.is_agent();
   options.http2.queue_bytes_max = SIZE_MAX;  // the share limits it
@@ -197,7 +202,16 @@ void HttpCalls::stop(const EndReport& why) {
   login_.reset();
 }
 
+bool HttpCalls::limits_connections() const {
+  const ServiceEndpoints* service = borrow_endpoints(*worker_.snapshot(), from_.destination);
+  return service != nullptr && service->connections_max != 0;
+}
+
 void HttpCalls::recheck() {
+  if (may_park_ && session_ && limits_connections()) {
+    may_park_ = false;
+    session_->shut_down(kNever);
+  }
   if (!from_.is_exposed())
     for (HttpCall* call : running()) call->recheck();
   // The client must reconnect, because the port may soon belong to another instance.

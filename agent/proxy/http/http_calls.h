@@ -108,6 +108,7 @@ class HttpCalls final : net::HttpServerObserver {
   void on_closed(const Status& why) override;
   void go_away();
   void follow_frontend();
+  [[nodiscard]] bool limits_connections() const;  // the service does
 
   // For HttpCall.
   void share_server(net::HttpStream& server, std::size_t piece_bytes);
@@ -135,6 +136,7 @@ class HttpCalls final : net::HttpServerObserver {
   std::vector<std::unique_ptr<HttpCall>> calls_;  // each at its HttpCall::slot()
   Totals totals_;
   bool ending_ = false;  // held, or shut down
+  bool may_park_ = false;  // the calling agent was told so
   bool sent_proxy_header_ = false;
   std::shared_ptr<const UpstreamTable> upstreams_;  // from which upstream_ is
   std::shared_ptr<const model::UpstreamSettings> upstream_;

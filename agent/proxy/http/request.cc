@@ -111,10 +111,10 @@ std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints*
 
 ServiceSettings service_settings(const ProxySnapshot& snapshot, const HttpOrigin& from,
                                  const model::RouteWay* way, const net::HttpRequest& head) {
-  const auto service = way != nullptr ? find_endpoints(snapshot, way->targets.front().text())
-                                      : find_endpoints(snapshot, from.destination);
-  return {merge_settings(service.get(), way),
-          service && head.upgrade.empty() && speaks_grpc(*service, from.port)};
+  const auto* service = way != nullptr ? borrow_endpoints(snapshot, way->targets.front().text())
+                                       : borrow_endpoints(snapshot, from.destination);
+  return {merge_settings(service, way),
+          service != nullptr && head.upgrade.empty() && speaks_grpc(*service, from.port)};
 }
 
 std::optional<std::string> rate_limit_path(const ProxySnapshot& snapshot, const std::string& service,

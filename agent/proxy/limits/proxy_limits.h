@@ -17,6 +17,7 @@ inline constexpr int kSocketBufferBytesMax = 512 << 10;                   // see
 inline constexpr std::size_t kInboundPendingMax = 4'096;                  // not past their preface
 inline constexpr std::size_t kOutboundPendingMax = 2'048;    // being set up; fewer than another host accepts
 inline constexpr std::size_t kPooledConnectionsMax = 1'024;  // idle, between agents
+inline constexpr std::size_t kParkedConnectionsMax = 4'096;  // idle for a minute, between agents, by HTTP
 inline constexpr Duration kRelayStallMax = hours(24 * 365);  // a reader may pause indefinitely
 
 struct CandidateOptions {
@@ -45,6 +46,8 @@ struct ProxyLimits {
   Duration outside_dial_time = seconds(4);  // likewise, to an external or TLS service, with the handshake
   Duration bind_retry = seconds(5);         // of a listener that could not be opened
   std::size_t pooled_max = kPooledConnectionsMax;
+  std::size_t parked_max = kParkedConnectionsMax;
+  std::uint32_t workers = 1;
   Duration pool_status_timeout = milliseconds(500);  // then a new connection replaces the pooled one
   Duration pool_idle_timeout = seconds(15);          // of a pooled TCP connection between agents
   std::size_t client_bytes_max = kQueuedBytesMax;    // for the HTTP connections of one external address

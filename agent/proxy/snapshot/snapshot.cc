@@ -128,6 +128,11 @@ std::shared_ptr<const ServiceEndpoints> find_endpoints(const ProxySnapshot& snap
   return found == nullptr ? nullptr : *found;
 }
 
+const ServiceEndpoints* borrow_endpoints(const ProxySnapshot& snapshot, const std::string& service) {
+  const auto* found = snapshot.endpoints->find(service);
+  return found == nullptr ? nullptr : found->get();
+}
+
 bool speaks_grpc(const ServiceEndpoints& service, const std::string& port) {
   return !service.grpc_ports.empty() && service.grpc_ports.contains(service.ports.contains(port) ? port : std::string());
 }
@@ -211,6 +216,12 @@ std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapsh
   if (source.is_local_node()) return snapshot.identities->node;
   const auto found = snapshot.identities->services.find(source.text());
   return found == snapshot.identities->services.end() ? nullptr : found->second;
+}
+
+bool has_identity(const ProxySnapshot& snapshot, const CallerName& source) {
+  if (source.is_local_node()) return snapshot.identities->node != nullptr;
+  const auto found = snapshot.identities->services.find(source.text());
+  return found != snapshot.identities->services.end() && found->second != nullptr;
 }
 
 model::Decision authorize(const ProxySnapshot& snapshot, std::string_view source, std::string_view destination, const model::HttpFacts* request) {

@@ -397,6 +397,8 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 // Null: no such service, or it is not loaded.
 [[nodiscard]] std::shared_ptr<const ServiceEndpoints> find_endpoints(const ProxySnapshot& snapshot,
                                                                      const std::string& service);
+// The same, valid as long as the snapshot. For requests: all workers would write to the reference count.
+[[nodiscard]] const ServiceEndpoints* borrow_endpoints(const ProxySnapshot& snapshot, const std::string& service);
 [[nodiscard]] bool has_port_ranges(const ProxySnapshot& snapshot, const std::string& service);
 // Whether gRPC is spoken at this port, or at the main one where the service has none of that name.
 [[nodiscard]] bool speaks_grpc(const ServiceEndpoints& service, const std::string& port);
@@ -430,6 +432,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 // The identity with which a source ("web", "node/host-a") calls; null: there is none yet. A service never calls as its
 // node: what intentions say of the service would not hold then.
 [[nodiscard]] std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const CallerName& source);
+[[nodiscard]] bool has_identity(const ProxySnapshot& snapshot, const CallerName& source);
 
 // May the source call the service, or make this request? source: as model/policy/authorize.h names it, from a certificate or from the
 // kernel, never from what a peer says of itself.

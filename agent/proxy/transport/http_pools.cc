@@ -7,6 +7,7 @@
 #include "agent/proxy/transport/program_dial.h"
 #include "agent/proxy/transport/transport_context.h"
 #include "base/recycling.h"
+#include "net/http2/parking.h"
 #include "net/loop/loop.h"
 #include "net/tls/tls_stream.h"
 
@@ -56,6 +57,7 @@ net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
   options.idle_time_max = options.http2.idle_time_max = net::Http1ServerOptions().idle_time_max;
   options.age_max = {};
   options.spread_max = 0;
+  options.http2.parking = nullptr;
   options.http2.reset_limit = net::Http2ResetLimit::None;
   options.http1.reuse_after_error = true;
   options.connections_max = sequential ? 1 : kCallersOwnConnectionsMax;
@@ -73,7 +75,10 @@ net::StreamOptions stream_options_for(HttpPeer peer, std::shared_ptr<net::Stream
           .share = std::move(share)};
 }
 
-HttpPools::HttpPools(TransportContext& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
+HttpPools::HttpPools(TransportContext& worker)
+    : worker_(worker),
+      parking_(std::make_shared<net::Http2Parking>(net::Http2Parking{.connections_max = worker.limits().parked_max})),
+      timer_(worker.loop(), [this] { forget_idle(); }) {}
 
 HttpPools::~HttpPools() = default;
 
@@ -90,7 +95,10 @@ net::Http2Options HttpPools::http2_options_for(HttpPeer peer) const {
   if (peer == HttpPeer::RemoteAgent) {
     options.connection_window_bytes = kSiteWindowBytesMin;
     options.relayed_window_bytes_max = kSiteWindowBytesMax;
+    return options;  // its connections may occupy the tunnels of gateways
   }
+  options.parking = parking_;
+  options.workers = worker_.limits().workers;
   return options;
 }
 

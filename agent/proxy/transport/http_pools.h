@@ -26,7 +26,7 @@ class TransportContext;
 
 inline constexpr std::string_view kMeshHttpAlpn = "h2";
 inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
-inline constexpr Duration kAgentIdleTimeMax = seconds(60);
+inline constexpr Duration kAgentIdleTimeMax = seconds(60);  // unless the connection is parked
 inline constexpr std::size_t kAgentHeadersBytesMax = 136 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
 inline constexpr std::size_t kCallersOwnConnectionsMax = 64;  // that need no slot of the connection budget
 inline constexpr std::size_t kAuthorizerConnectionsMax = 64;  // of a worker, at one port; more requests wait
@@ -166,6 +166,7 @@ class HttpPools {
 
   TransportContext& worker_;
   std::shared_ptr<FairBudget> window_budget_;
+  std::shared_ptr<net::Http2Parking> parking_;  // for both directions
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::map<std::tuple<ClientIp, std::string, std::string, Bytes>, ClientPool, ClientOrder> clients_;
   std::uint64_t client_requests_ = 0;
