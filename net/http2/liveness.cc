@@ -5,6 +5,7 @@
 #include <bit>
 
 #include "net/http2/core.h"
+#include "net/http2/parking.h"
 #include "net/loop/loop.h"
 
 namespace mesh::net {
@@ -48,7 +49,10 @@ MonoTime Http2Core::silent_since_request(int times) const {
 MonoTime Http2Core::silence_deadline() const {
   if (parked) return kNever;
   if (ping_deadline != kNever) return std::min(ping_deadline, silent_since_request(2));
-  return std::min(last_received + options.keepalive_interval, silent_since_request(1));
+  // With many services, pings on idle connections would cost more than the requests.
+  const bool parks = peer_parks && options.parking != nullptr && states.empty() && !draining;
+  const MonoTime first_ping = parks ? idle_since + options.parking->after : MonoTime{};
+  return std::min(std::max(last_received + options.keepalive_interval, first_ping), silent_since_request(1));
 }
 
 void Http2Core::check_silence(MonoTime now) {

@@ -13,8 +13,8 @@ struct Http2Core;
 
 struct Http2Parking {
   std::size_t connections_max = 0;  // of those that have been parked for `grace`; the oldest ones are closed
-  Duration after = seconds(15);     // without a stream
-  Duration grace = seconds(45);
+  Duration after = seconds(5);      // without a stream; pings would need as long to notice silence
+  Duration grace = seconds(55);
   Duration idle_time_max = minutes(50);       // raises Http2Options::idle_time_max; below that of a server
   Duration wake_timeout = milliseconds(500);  // plus two round trips
   std::list<Http2Core*> parked{};             // oldest first
