@@ -1,7 +1,10 @@
 // load: an HTTP/1.1 client for benchmarks. Each connection sends a request, waits for its answer, sends the next.
 //
 //   load ADDRESS PORT REQUEST-FILE --connections N --seconds S [--numbers M] [--requests N] [--rate R] [--close | --once]
-//        [--cpu PID]...
+//        [--cpu PID]... [--user UID]...
+//
+// ADDRESS may be a comma-separated list, whose members may have their own :PORT. The connections go to them in turn, and
+// each pass over the list uses the next --user. In an open loop, the Nth member gets a share of the requests proportional to 1/N.
 //
 // The request file holds one request as it goes on the wire; the eight bytes "{number}" in it become a number that no other
 // request of the run has, or with --numbers one below M, in turn. --requests: it ends with so many good answers, after S seconds
@@ -17,6 +20,7 @@
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <sys/epoll.h>
+#include <sys/fsuid.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -28,6 +32,7 @@
 #include <deque>
 #include <filesystem>
 #include <fstream>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -37,6 +42,7 @@
 
 #include "base/clock.h"
 #include "base/os/file.h"
+#include "base/rng.h"
 
 namespace {
 
@@ -46,8 +52,8 @@ constexpr std::string_view kNumberMark = "{number}";
 constexpr std::size_t kHeadBytesMax = 16 * 1024;
 
 struct Options {
-  std::string address;
-  std::uint16_t port = 0;
+  std::vector<sockaddr_in> targets;
+  std::vector<uid_t> users;
   std::string request;
   std::size_t connections = 1;
   Duration time = seconds(5);
@@ -111,6 +117,11 @@ class Load {
 
   Totals run() {
     std::vector<Client> clients(options_.connections);
+    for (std::size_t n = 0; n < options_.targets.size(); ++n) weights_.push_back((n == 0 ? 0 : weights_.back()) + 1'000'000 / (n + 1));
+    for (std::size_t n = 0; n < clients.size(); ++n) {
+      clients[n].target = n % weights_.size();
+      if (!options_.users.empty()) clients[n].user = options_.users[n / weights_.size() % options_.users.size()];
+    }
     const bool settled = !options_.pids.empty() && !options_.close && !options_.once;
     std::size_t opened = open_loop() || settled ? make_free(clients) : 0;
     const double cpu_before = cpu_seconds();
@@ -138,6 +149,8 @@ class Load {
 
  private:
   struct Client {
+    std::size_t target = 0;
+    uid_t user = geteuid();
     int fd = -1;
     bool connected = false;
     bool cold = false;  // its next request is not one of an open loop
@@ -203,24 +216,35 @@ class Load {
   void send_due(MonoTime begin) {
     for (const MonoTime now = mono_now(); begin + nth(due_) <= now; ++due_) waiting_.push_back(begin + nth(due_));
     for (; !waiting_.empty() && !free_.empty(); waiting_.pop_front()) {
-      Client& client = *free_.back();
-      free_.pop_back();
+      Client& client = take_free();
       options_.close ? open(client) : send_request(client);
       client.since = waiting_.front();
     }
+  }
+
+  // The callers of a target take turns. If all of them are busy, any other connection keeps up the rate.
+  Client& take_free() {
+    auto found = free_.end();
+    if (weights_.size() > 1) {
+      const auto drawn = std::ranges::upper_bound(weights_, rng_.below(weights_.back()));
+      found = std::ranges::find(free_, static_cast<std::size_t>(drawn - weights_.begin()), &Client::target);
+    }
+    if (found == free_.end()) --found;
+    Client& client = **found;
+    free_.erase(found);
+    return client;
   }
 
   // A connection for one request is not made before that is due: servers close those that stay silent.
   void renew(Client& client) { open_loop() && options_.close ? free_.push_back(&client) : open(client); }
 
   void open(Client& client) {
+    if (!options_.users.empty()) setfsuid(client.user);  // the socket's owner
     client.fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (!options_.users.empty()) setfsuid(geteuid());
     const int on = 1;
     setsockopt(client.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    sockaddr_in to{};
-    to.sin_family = AF_INET;
-    to.sin_port = htons(options_.port);
-    inet_pton(AF_INET, options_.address.c_str(), &to.sin_addr);
+    const sockaddr_in& to = options_.targets[client.target];
     client.since = mono_now();
     client.connected = false;
     client.blocked = false;
@@ -313,6 +337,8 @@ class Load {
   std::uint64_t due_ = 0;  // requests of an open loop so far
   std::deque<MonoTime> waiting_;  // those without a connection yet
   std::vector<Client*> free_;
+  Rng rng_{static_cast<std::uint64_t>(getpid())};
+  std::vector<std::uint64_t> weights_;  // of the targets, cumulative
   MonoTime answered_;      // the last time that one was good
   Totals totals_;
 };
@@ -321,10 +347,17 @@ unsigned long number_of(const std::string& word) { return std::strtoul(word.c_st
 
 Result<Options> parse(const std::vector<std::string>& words) {
   if (words.size() < 3) return error(Code::Invalid, "usage: load ADDRESS PORT REQUEST-FILE --connections N --seconds S "
-                                                  "[--numbers M] [--requests N] [--rate R] [--close | --once] [--cpu PID]...");
+                                                  "[--numbers M] [--requests N] [--rate R] [--close | --once] [--cpu PID]... [--user UID]...");
   Options out;
-  out.address = words[0];
-  out.port = static_cast<std::uint16_t>(number_of(words[1]));
+  std::istringstream list(words[0]);
+  for (std::string member; std::getline(list, member, ',');) {
+    const std::size_t colon = member.find(':');
+    sockaddr_in& to = out.targets.emplace_back();
+    to.sin_family = AF_INET;
+    to.sin_port = htons(static_cast<std::uint16_t>(number_of(colon == std::string::npos ? words[1] : member.substr(colon + 1))));
+    if (inet_pton(AF_INET, member.substr(0, colon).c_str(), &to.sin_addr) != 1) return error(Code::Invalid, "{} is not an IPv4 address", member);
+  }
+  if (out.targets.empty()) return error(Code::Invalid, "no address");
   MESH_TRY(request, read_file(words[2], ByteCount{1 << 20}));
   out.request = std::move(request);
   for (std::size_t i = 3; i < words.size(); ++i) {
@@ -339,6 +372,7 @@ Result<Options> parse(const std::vector<std::string>& words) {
     else if (words[i] == "--rate") out.rate = number;
     else if (words[i] == "--numbers") out.numbers = number;
     else if (words[i] == "--requests") out.requests_max = number;
+    else if (words[i] == "--user") out.users.push_back(static_cast<uid_t>(number));
     else if (words[i] == "--cpu") out.pids.push_back(words[i + 1]);
     else return error(Code::Invalid, "unknown option {}", words[i]);
     ++i;

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from cases import Case
+from envoy_config import ENVOY, Route, envoy_command
 from harness import expect, run, wait_until
 from peers import in_network, labeled
 
@@ -141,8 +142,8 @@ def nginx_http(server: str, scheme: str, target: str, *, large: bool) -> str:
                              buffers=NGINX_LARGE if large else "")
 
 
-def nginx_pair(hop: Hop, mode: str) -> Case:
-    port, tls = next(PORTS), certificates(hop.far)
+def nginx_servers(port: int, tls: Path) -> tuple[str, str]:
+    """The listener and TLS settings of the caller's proxy and of the destination's."""
     # Unlike a ticket, the built-in session cache does not parse the client certificate again.
     far = (f"listen {port} ssl; ssl_certificate {tls}/leaf.crt; ssl_certificate_key {tls}/leaf.key; "
            f"ssl_protocols TLSv1.2; ssl_ciphers {CIPHER}; ssl_session_cache builtin; "
@@ -150,6 +151,12 @@ def nginx_pair(hop: Hop, mode: str) -> Case:
     near = (f"listen {port}; proxy_ssl_certificate {tls}/leaf.crt; proxy_ssl_certificate_key {tls}/leaf.key; "
             f"proxy_ssl_trusted_certificate {tls}/root.crt; proxy_ssl_verify on; "
             f"proxy_ssl_name {SERVER_NAME}; proxy_ssl_protocols TLSv1.2;")
+    return near, far
+
+
+def nginx_pair(hop: Hop, mode: str) -> Case:
+    port = next(PORTS)
+    near, far = nginx_servers(port, certificates(hop.far))
 
     def block(server: str, target: str, *, secure: bool) -> str:
         if mode == "http":
@@ -176,6 +183,22 @@ def nghttpx_pair(hop: Hop, link: str = "http/1.1", backend: str = "http/1.1") ->
                      start_listening(hop.near, port, common + near)])
 
 
+def envoy_label() -> str:
+    return str(labeled("Envoy", ENVOY, "--version"))
+
+
+def envoy_pairs(hop: Hop, *links: str, backend: str) -> list[Case]:
+    """One pair for each protocol between the hosts, if the variable ENVOY names the program."""
+    pairs = []
+    for link in links if ENVOY else ():
+        port, tls = next(PORTS), certificates(hop.far)
+        routes = ((hop.far, Route(port, [("127.0.0.1", hop.port)], backend, inbound=True)),
+                  (hop.near, Route(port, [(hop.far.address, port)], link, inbound=False)))
+        pairs.append(hop.case(envoy_label() + (", HTTP/2 link" if link == "h2" else ""), port, [
+            start_listening(host, port, envoy_command(host, [route], tls, 1)) for host, route in routes]))
+    return pairs
+
+
 def relay_pair(hop: Hop, build: str) -> Case:
     port, relay = next(PORTS), os.path.join(build, "bench", "relay")
     return hop.case("Floor", port, [
@@ -184,7 +207,7 @@ def relay_pair(hop: Hop, build: str) -> Case:
 
 
 def tcp_peers(hop: Hop) -> list[Case]:
-    return [haproxy_pair(hop, "tcp"), nginx_pair(hop, "tcp")]
+    return [haproxy_pair(hop, "tcp"), nginx_pair(hop, "tcp"), *envoy_pairs(hop, "tcp", backend="tcp")]
 
 
 # Whether HTTP/2 between the hosts is faster depends on the load, so both variants compete.
@@ -194,9 +217,10 @@ HTTP1_PAIRS: list[Callable[[Hop], Case]] = [
 
 
 def http1_peers(hop: Hop) -> list[Case]:
-    return [pair(hop) for pair in HTTP1_PAIRS]
+    return [pair(hop) for pair in HTTP1_PAIRS] + envoy_pairs(hop, "http/1.1", "h2", backend="http/1.1")
 
 
 def http2_peers(hop: Hop) -> list[Case]:
     """nginx is absent, because it does not multiplex requests to an upstream."""
-    return [haproxy_pair(hop, "http", "h2", "proto h2"), nghttpx_pair(hop, "h2", "h2")]
+    return [haproxy_pair(hop, "http", "h2", "proto h2"), nghttpx_pair(hop, "h2", "h2"),
+            *envoy_pairs(hop, "h2", backend="h2")]

@@ -11,6 +11,7 @@ import gateway
 from by_request import grpc_options, sites
 from harness import expect, wait_until
 from hosts import Network
+from real_host import HOSTS, RealHost
 
 BROWSER = [f"--header={header}" for header in gateway.BROWSER_HEADERS]
 
@@ -50,6 +51,14 @@ def train_mesh(build: str) -> None:
         stop(far.daemon, near.daemon)
 
 
+def train_real_host(build: str) -> None:
+    with Network("train", HOSTS) as network:
+        site = RealHost(network, build)
+        for load in (site.skewed(1000, 20), site.saturated()):
+            load(site.mesh)
+        stop(*site.mesh.daemons, site.server.daemon)
+
+
 def train_gateway(build: str) -> None:
     with Network("train", 2) as network:
         client, host = network.hosts
@@ -63,4 +72,5 @@ def train_gateway(build: str) -> None:
 
 if __name__ == "__main__":
     train_mesh(sys.argv[1])
+    train_real_host(sys.argv[1])
     train_gateway(sys.argv[1])
