@@ -2,14 +2,11 @@
 
 namespace mesh::proxy {
 
-Worker::Worker(net::Loop& loop, const WorkerOptions& options, const ListenerOptions& listening,
-               net::HandshakePool& pool, const CallerProof& proof, SharedBudgets& budgets,
-               ProxyMetrics& metrics)
+Worker::Worker(net::Loop& loop, const WorkerOptions& options, const ListenerOptions& listening, net::HandshakePool& pool,
+               const CallerProof& proof, SharedBudgets& budgets, ProxyMetrics& metrics)
     : reports_panics_(listening.primary),
       context_(loop, options, pool, proof, budgets, metrics,
-               [this](PooledConnection connection, ByteView data) {
-                 listeners_.accept_pooled(std::move(connection), data);
-               }),
+               [this](PooledConnection connection, ByteView data) { listeners_.accept_pooled(std::move(connection), data); }),
       listeners_(connections_, listening) {
   context_.socket_guard() = SocketGuard(listening.reserved_paths);
 }
@@ -20,17 +17,14 @@ void Worker::take(ProxySnapshotPtr snapshot) {
   if (listeners_.start()) handover_.start();
   listeners_.update(*before);
   const bool compiled = before->compiling != nullptr && before->compiling != now.compiling;
-  if (compiled || before->rules != now.rules || before->instances != now.instances ||
-      before->tokens != now.tokens) {
+  if (compiled || before->rules != now.rules || before->instances != now.instances || before->tokens != now.tokens) {
     for (Connection* connection : connections_.all()) connection->recheck();
     context_.mirrors().recheck();
   }
-  if (before->identities->trust != now.identities->trust || before->removed != now.removed ||
-      before->revoked != now.revoked || before->sites != now.sites)
+  if (before->identities->trust != now.identities->trust || before->removed != now.removed || before->revoked != now.revoked || before->sites != now.sites)
     connections_.recheck_peers(*before);
   if (before->endpoints != now.endpoints) update_endpoints(*before->endpoints);
-  if (before->unloaded != now.unloaded || before->compiling != now.compiling ||
-      before->identities != now.identities || before->instances != now.instances ||
+  if (before->unloaded != now.unloaded || before->compiling != now.compiling || before->identities != now.identities || before->instances != now.instances ||
       before->callers != now.callers)
     context_.loader().on_snapshot();
   if (before->demand != now.demand) report_services_in_use();
@@ -55,14 +49,12 @@ void Worker::stop_accepting() {
 void Worker::update_endpoints(const EndpointTable& before) {
   bool removed = false;
   bool limited = false;
-  context_.snapshot()->endpoints->each_difference(
-      before, [&](const std::string&, const auto* old, const auto* current) {
-        if (old != nullptr && (*old)->in_panic) --panics_;
-        if (current != nullptr && (*current)->in_panic) ++panics_;
-        removed = removed || current == nullptr;
-        limited = limited || (current != nullptr && (*current)->connections_max != 0 &&
-                              (old == nullptr || (*old)->connections_max == 0));
-      });
+  context_.snapshot()->endpoints->each_difference(before, [&](const std::string&, const auto* old, const auto* current) {
+    if (old != nullptr && (*old)->in_panic) --panics_;
+    if (current != nullptr && (*current)->in_panic) ++panics_;
+    removed = removed || current == nullptr;
+    limited = limited || (current != nullptr && (*current)->connections_max != 0 && (old == nullptr || (*old)->connections_max == 0));
+  });
   if (removed) context_.selector().prune();
   if (limited)  // parked connections must give up their slots
     for (Connection* connection : connections_.all()) connection->recheck();
