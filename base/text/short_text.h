@@ -16,11 +16,14 @@ template <std::size_t kWidth>
   std::memcpy(to + text.size() - kWidth, text.data() + text.size() - kWidth, kWidth);
 }
 
+// Not inlined, because GCC at -Og would warn that this branch reads past a short literal.
+[[gnu::noinline]] inline void copy_long(char* to, std::string_view text) { std::memcpy(to, text.data(), text.size()); }
+
 // Returns the end of the copy. The ranges must not overlap.
 [[gnu::always_inline]] inline char* copy_text(char* to, std::string_view text) {
   const std::size_t size = text.size();
   if (size > 32)
-    std::memcpy(to, text.data(), size);
+    copy_long(to, text);
   else if (size >= 16)
     copy_ends<16>(to, text);
   else if (size >= 8)
