@@ -20,7 +20,7 @@ replace_sources = files('process/memory_file.cc', 'replace/drain_policy.cc', 're
 daemon_deps = [base, model, net, gossip_driver, agent, agent_drivers, agent_dns, agent_http_api, agent_proxy, cli, steering]
 daemon_deps += agent_ui
 daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc', 'api_loop.cc', 'process/burst_memory.cc', 'commands/command_line.cc', 'process/descriptors.cc', 'doctor.cc',
-  'process/cpu_limit.cc', 'process/memory_limit.cc',
+  'process/cpu_limit.cc', 'process/memory_limit.cc', 'process/startup_pages.cc',
   'doctor_files.cc', 'doctor_run.cc',
   'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'agent_services.cc', 'data_plane.cc', 'steering_service.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
   'process/crash_handler.cc', 'process/crash_log.cc',

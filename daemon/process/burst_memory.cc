@@ -7,6 +7,7 @@
 
 #include "daemon/process/memory_limit.h"
 #include "daemon/process/process_metrics.h"
+#include "daemon/process/startup_pages.h"
 
 namespace mesh::daemon {
 
@@ -37,7 +38,10 @@ void BurstMemory::look() {
   timer_.start_after(kBurstLook);
   const std::size_t open = proxy_.open_connections();
   const Resident memory = resident();
-  if (baseline_.bytes == 0) baseline_ = memory;
+  if (baseline_.bytes == 0) {
+    baseline_ = memory;
+    if (memory.bytes != 0) release_startup_pages();
+  }
   const bool can_read_limits = memory.bytes != 0;  // not while descriptors are exhausted
   if (buffer_mib_ == 0 && can_read_limits) proxy_.set_queued_bytes_max(queued_bytes_within(usable_memory(baseline_), 0));
   if (open == 0) idle_.set(static_cast<double>(memory.bytes));
