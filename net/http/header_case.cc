@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bitset>
 
+#include "base/text/scan.h"
 #include "base/text/short_text.h"
 
 namespace mesh::net {
@@ -78,7 +79,7 @@ void respell_names(HttpHeaders& headers, std::string_view names) {
   const auto fields = headers.fields().first(std::min(headers.fields().size(), done.size()));
   std::size_t first = 0;  // the fields before it are done
   for (std::size_t count = 0; !names.empty() && count < kHeaderCaseNamesMax; ++count) {
-    const std::string_view name = take_member(names);
+    const std::string_view name = take_until(names, ',');
     std::size_t at = first;
     while (at < fields.size() && (done[at] || !equals_ignore_case(fields[at].first, name))) ++at;
     if (at == fields.size()) continue;

@@ -9,6 +9,7 @@
 #include "base/ascii.h"
 #include "base/prefetch.h"
 #include "base/telemetry/log.h"
+#include "base/text/short_text.h"
 #include "net/http1/message.h"
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
@@ -231,13 +232,21 @@ int on_stream_close(nghttp2_session*, std::int32_t id, std::uint32_t code, void*
   return core.stream != nullptr ? 0 : go_on(core);
 }
 
-// ---- reading an application's responses, which nghttp2 does not validate ----
+// ---- reading the responses of an application or agent, which nghttp2 does not validate ----
+
+// True for nearly all valid fields. It tests sixteen characters at a time, and nghttp2's functions only one.
+bool is_plain_field(ByteView name, ByteView value) {
+  const auto unusual = [](TextVector text) { return (text - 'a' >= 26) & (text != '-'); };
+  return !name.empty() && !any_character(name, unusual) && !value.starts_with(' ') && !value.ends_with(' ') &&
+         !any_character(value, [](TextVector text) { return control_characters(text); });
+}
 
 int on_response_header(nghttp2_session* session, const nghttp2_frame* frame, const std::uint8_t* name, std::size_t name_size,
                        const std::uint8_t* value, std::size_t value_size, std::uint8_t flags, void* user) {
   Http2Core& core = core_of(user);
   const Http2StreamState* const state = core.heading.get();
   if (state == nullptr) return 0;
+  if (is_plain_field(view(name, name_size), view(value, value_size))) return on_header(session, frame, name, name_size, value, value_size, flags, user);
   const bool valid = name_size != 0 && name[0] == ':' ? state->incoming_bytes == 0 && !state->head_received : nghttp2_check_header_name(name, name_size) != 0;
   if (!valid) return reject_header(core, view(name, name_size));
   if (nghttp2_check_header_value_rfc9113(value, value_size) == 0) return on_untidy_header(session, frame, name, name_size, value, value_size, flags, user);
@@ -356,15 +365,15 @@ struct Freed {
   void operator()(nghttp2_option* option) const { nghttp2_option_del(option); }
 };
 
-std::unique_ptr<nghttp2_session_callbacks, Freed> make_callbacks(bool to_application) {
+std::unique_ptr<nghttp2_session_callbacks, Freed> make_callbacks(bool checks_responses) {
   nghttp2_session_callbacks* c = nullptr;
   CHECK(nghttp2_session_callbacks_new(&c) == 0, "out of memory");
   nghttp2_session_callbacks_set_on_begin_frame_callback(c, on_begin_frame);
   nghttp2_session_callbacks_set_on_begin_headers_callback(c, on_begin_headers);
-  nghttp2_session_callbacks_set_on_header_callback(c, to_application ? on_response_header : on_header);
+  nghttp2_session_callbacks_set_on_header_callback(c, checks_responses ? on_response_header : on_header);
   nghttp2_session_callbacks_set_on_invalid_header_callback(c, on_untidy_header);
-  nghttp2_session_callbacks_set_on_frame_recv_callback(c, to_application ? on_response_frame : on_frame_recv);
-  nghttp2_session_callbacks_set_on_data_chunk_recv_callback(c, to_application ? on_response_data : on_data_chunk);
+  nghttp2_session_callbacks_set_on_frame_recv_callback(c, checks_responses ? on_response_frame : on_frame_recv);
+  nghttp2_session_callbacks_set_on_data_chunk_recv_callback(c, checks_responses ? on_response_data : on_data_chunk);
   nghttp2_session_callbacks_set_on_stream_close_callback(c, on_stream_close);
   nghttp2_session_callbacks_set_send_callback(c, on_send);
   nghttp2_session_callbacks_set_send_data_callback(c, send_data);
@@ -419,8 +428,8 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   if (core.options.agent_extensions && core.role == Http2Session::Role::Server) nghttp2_option_set_user_recv_extension_type(raw, kHalfCloseFrame);
   if (core.options.agent_extensions) nghttp2_option_set_user_recv_extension_type(raw, kProbeFrame);
   nghttp2_option_set_no_auto_ping_ack(raw, core.options.forwards_pings);
-  nghttp2_option_set_no_http_messaging(raw, core.options.any_authority || core.options.to_application);
-  const auto callbacks = make_callbacks(core.options.to_application);
+  nghttp2_option_set_no_http_messaging(raw, core.options.any_authority || core.checks_responses());
+  const auto callbacks = make_callbacks(core.checks_responses());
   nghttp2_mem memory{nullptr, [](std::size_t bytes, void*) { return allocate_block(bytes); },
                      [](void* block, void*) { free_block(block); },
                      [](std::size_t count, std::size_t bytes, void*) { return std::calloc(count, bytes); },

@@ -48,7 +48,7 @@ struct Http2StreamState : Recycled {
   std::size_t held = 0;              // given to the observer, not consumed
   ReceiveWindow window;              // only with Http2Options::window_budget
   HttpHeaders trailers;
-  ResponseCheck response;            // only with Http2Options::to_application
+  ResponseCheck response;            // only if Http2Core::checks_responses()
   std::optional<Error> failure;      // why we reset it, if the observer shall hear
   std::uint32_t head_bytes = 0;      // from Http2Stream::check_head()
   Http2Error decline_code = Http2Error::NoError;  // for the rest of a request, after its response
@@ -121,6 +121,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   [[nodiscard]] Status end_of_drain() const;
 
   // For the callbacks.
+  [[nodiscard]] bool checks_responses() const { return options.to_application || (options.agent_extensions && role == Http2Session::Role::Client); }
   [[nodiscard]] Http2StatePtr find(std::int32_t id) const;
   Http2StatePtr add(std::int32_t id);
   void remove(const Http2StatePtr& state, Http2Error code);
@@ -233,6 +234,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   Timer timer;
   MonoTime last_received;
   const MonoTime opened_at = last_received;
+  MonoTime postpone_at{};            // the timer is not postponed again before this
   MonoTime last_sent{};              // a head or body
   MonoTime ping_deadline = kNever;   // a ping is out
   MonoTime asked_at = kNever;        // the first request since anything was received

@@ -14,16 +14,25 @@ namespace mesh::net {
 
 // A static lowercase copy of a frequent header name, or null. nghttp2 need not copy and lowercase such a name.
 inline const char* static_header_name(std::string_view name) {
-  const auto is = [name](const auto& known) { return name.size() == sizeof known - 1 && std::memcmp(name.data(), known, sizeof known - 1) == 0; };
   const char* found = nullptr;
+  const auto is = [name](const auto& known) { return std::memcmp(name.data(), known, sizeof known - 1) == 0; };
   const auto among = [&](const auto&... known) { return ((is(known) && (found = known) != nullptr) || ...); };
   const auto either = [&](const auto& lowercase, const auto& usual) { return (is(lowercase) || is(usual)) && (found = lowercase) != nullptr; };
-  (void)(among(":method", ":scheme", ":path", ":authority", ":status", "te", "grpc-status", "x-meshd-instance", "x-meshd-port",
-               "x-meshd-source", "x-meshd-reason", "x-meshd-case") ||
-         either("content-type", "Content-Type") || either("content-length", "Content-Length") || either("date", "Date") ||
-         either("server", "Server") || either("user-agent", "User-Agent") || either("accept", "Accept") ||
-         either("accept-encoding", "Accept-Encoding") || either("accept-ranges", "Accept-Ranges") ||
-         either("cache-control", "Cache-Control") || either("etag", "ETag") || either("last-modified", "Last-Modified"));
+  switch (name.size()) {
+    case 2: (void)among("te"); break;
+    case 4: (void)(either("date", "Date") || either("etag", "ETag")); break;
+    case 5: (void)among(":path"); break;
+    case 6: (void)(either("server", "Server") || either("accept", "Accept")); break;
+    case 7: (void)among(":method", ":scheme", ":status"); break;
+    case 10: (void)(among(":authority") || either("user-agent", "User-Agent")); break;
+    case 11: (void)among("grpc-status"); break;
+    case 12: (void)(either("content-type", "Content-Type") || among("x-meshd-case", "x-meshd-port")); break;
+    case 13: (void)(either("accept-ranges", "Accept-Ranges") || either("cache-control", "Cache-Control") || either("last-modified", "Last-Modified")); break;
+    case 14: (void)(either("content-length", "Content-Length") || among("x-meshd-source", "x-meshd-reason")); break;
+    case 15: (void)either("accept-encoding", "Accept-Encoding"); break;
+    case 16: (void)among("x-meshd-instance"); break;
+    default: break;
+  }
   return found;
 }
 

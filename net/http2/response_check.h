@@ -1,4 +1,4 @@
-// Checks the form of an application's response (RFC 9113 section 8) in place of nghttp2, which cannot be told
+// Checks the form of a response (RFC 9113 section 8) in place of nghttp2, which is slower and cannot be told
 // to accept connection headers. Applications copy those from HTTP/1.1 responses. They frame nothing in
 // HTTP/2, and net/http drops them. Pure.
 #pragma once

@@ -25,6 +25,7 @@ constexpr std::size_t kFramesPerStream = 4;
 constexpr std::uint32_t kHeadsPerNameRefresh = 32;        // the HPACK table holds about 60 headers
 constexpr std::int32_t kUsableWindowBytes = 16 * 1024;
 constexpr std::size_t kBackloggedHeartbeats = 3;
+constexpr Duration kPostponeInterval = milliseconds(100);
 constexpr Duration kSlowPathDelay = milliseconds(10);
 constexpr Duration kRelayQueueDelay = milliseconds(100);  // beyond twice the round trip
 
@@ -446,7 +447,13 @@ void Http2Core::arm_timer() {
   MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, next_decline, settings_deadline(), headers_deadline()});
   if (linger_deadline != kNever) return timer.start_at(next);
   next = std::min({next, silence_deadline(), probe_deadline, idle_windows_at, idle_deadline(), wake_deadline, trim_at});
-  if (next != timer.deadline()) timer.start_at(next);
+  if (next == timer.deadline()) return;
+  // Each request and its response would move the timer back and forth. If it fires early, on_timer() arms it again.
+  if (next > timer.deadline()) {
+    if (loop.turn_began() < postpone_at) return;
+    postpone_at = loop.turn_began() + kPostponeInterval;
+  }
+  timer.start_at(next);
 }
 
 // ---- a stream's handle ----
@@ -623,10 +630,8 @@ std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2St
   state->observer = &observer;
   state->head_sent = true;
   state->ending = end;
-  if (core_->options.to_application) {
-    state->response.set_method(head.front().value);
-    core_->resets.on_request();
-  }
+  if (core_->checks_responses()) state->response.set_method(head.front().value);
+  if (core_->options.to_application) core_->resets.on_request();
   core_->schedule_flush();
   if (core_->asked_at == kNever && core_->options.request_silence_max != Duration::zero() && !core_->silent) {
     core_->asked_at = core_->loop.now();

@@ -44,7 +44,7 @@ subdir('agent/proxy')
 unit_net = executable('unit_net',
   'net/address_test.cc', 'net/host/cgroup_tree_test.cc', 'net/host/sender_records_test.cc', 'net/http1/conformance_http1_test.cc', 'net/http2/conformance_http2_test.cc', 'net/ip_network_test.cc', 'net/http/http1_client_test.cc', 'net/http1/http1_parser_test.cc', 'net/http/http1_server_test.cc',
   'net/http1/header_list_test.cc', 'net/http/gzip_streams_test.cc',
-  'net/socket/connect_test.cc', 'net/http2/flow_control_test.cc', 'net/http2/liveness_test.cc', 'net/http/pool_sharing_test.cc', 'net/http/pool_spread_test.cc', 'net/http2/http2_session_test.cc', 'net/http/http_stream_test.cc', 'net/http/pool_age_test.cc', 'net/http/pool_parking_test.cc',
+  'net/socket/connect_test.cc', 'net/http2/flow_control_test.cc', 'net/http2/liveness_test.cc', 'net/http2/response_check_test.cc', 'net/http/pool_sharing_test.cc', 'net/http/pool_spread_test.cc', 'net/http2/http2_session_test.cc', 'net/http/http_stream_test.cc', 'net/http/pool_age_test.cc', 'net/http/pool_parking_test.cc',
   'net/loop/loop_test.cc', 'net/host/resolv_conf_test.cc', 'net/rpc/rpc_grpc_test.cc', 'net/rpc/rpc_http2_test.cc', 'net/rpc/rpc_redial_test.cc', 'net/rpc/rpc_test.cc', 'net/rpc/rpc_tls_test.cc',
   'net/oidc_test.cc',
   'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/work_queue_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
@@ -243,7 +243,7 @@ unit_daemon = executable('unit_daemon',
   'agent/membership/member_search_test.cc',
   'agent/membership/member_test.cc',
   'daemon/process/crash_log_test.cc',
-  'daemon/process/cpu_limit_test.cc', 'daemon/process/memory_limit_test.cc',
+  'daemon/process/cpu_limit_test.cc', 'daemon/process/startup_pages_test.cc', 'daemon/process/memory_limit_test.cc',
   'daemon/process/burst_memory_test.cc', 'daemon/steer/capture_list_test.cc', 'daemon/process/descriptors_test.cc', 'daemon/steer/client/egress_log_test.cc', 'agent/membership/gossip_part_test.cc', 'agent/membership/gossip_peers_test.cc', 'daemon/process/parcel_test.cc', 'daemon/process/line_log_test.cc', 'daemon/steer/steer_checks_test.cc', 'daemon/steer/client/steer_client_test.cc', 'daemon/steer/steer_protocol_test.cc', 'daemon/steer/client/steering_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [daemon, steer, steering, unit_test_dep])
 test('unit_daemon', unit_daemon)
