@@ -249,7 +249,7 @@ class Checker {
     if (limits.kv_mib && (*limits.kv_mib == 0 || *limits.kv_mib > kKvMibMax))
       find(at("limits", "kv_mib"), fmt::format("limits.kv_mib: {} is not a number from 1 to {}", *limits.kv_mib, kKvMibMax), "512");
     if (limits.proxy_threads && *limits.proxy_threads > kProxyThreadsMax)
-      find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: one for each core");
+      find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: automatic");
     if (limits.busy_poll_us && *limits.busy_poll_us > kBusyPollUsMax)
       find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "try 50, or 0 to disable busy polling");
     if (const auto mib = limits.buffer_mib.value_or(0); mib != 0 && (mib < kBufferMibMin || mib > kBufferMibMax))

@@ -148,7 +148,8 @@ Loop::~Loop() {
   slot_->close();
   // Destroying a function may destroy objects that defer more.
   std::vector<UniqueFunction<void()>> dropped;
-  while (slot_->take(dropped) || !deferred_.empty()) {
+  while (slot_->take(dropped) || !deferred_.empty() || !after_sends_.empty()) {
+    (void)std::exchange(after_sends_, {});
     std::vector<UniqueFunction<void()>> batch = std::move(deferred_);
     deferred_.clear();
     dropped.clear();
@@ -205,6 +206,8 @@ bool Loop::on_thread() const { return thread_.load(std::memory_order_relaxed) ==
 
 void Loop::defer(UniqueFunction<void()> fn) { deferred_.push_back(std::move(fn)); }
 
+void Loop::after_sends(UniqueFunction<void()> fn) { after_sends_.push_back(std::move(fn)); }
+
 void Loop::run_posted() {
   std::vector<UniqueFunction<void()>> batch;
   if (!slot_->take(batch)) return;
@@ -242,19 +245,26 @@ bool Loop::extend_polling() {
 
 void Loop::finish_turn() {
   run_deferred();
-  if (send_batch_ != nullptr) send_batch_->flush();
+  for (;;) {
+    if (send_batch_ != nullptr) send_batch_->flush();
+    if (after_sends_.empty()) return;
+    run_all(after_sends_);
+  }
 }
 
 void Loop::run_deferred() {
-  if (deferred_.empty()) return;
+  if (!deferred_.empty()) run_all(deferred_);
+}
+
+void Loop::run_all(std::vector<UniqueFunction<void()>>& queue) {
   std::vector<UniqueFunction<void()>> batch;
-  batch.swap(deferred_);
+  batch.swap(queue);
   for (auto& fn : batch) {
     fn();
     fn = nullptr;
   }
   batch.clear();
-  if (deferred_.empty() && batch.capacity() <= kDeferredKeptMax) batch.swap(deferred_);  // its memory, for the next turn
+  if (queue.empty() && batch.capacity() <= kDeferredKeptMax) batch.swap(queue);  // its memory, for the next turn
 }
 
 uv_loop_s* Loop::raw() { return &handles_->loop; }

@@ -88,6 +88,8 @@ class Loop {
 
   // Loop thread. fn runs after the callback in progress returns, before the loop waits again.
   void defer(UniqueFunction<void()> fn);
+  // Loop thread. fn runs once the output of this turn has been sent, so that it delays none of it.
+  void after_sends(UniqueFunction<void()> fn);
   template <class T>
   void destroy_later(std::unique_ptr<T> object) {
     defer([object = std::move(object)]() mutable { object.reset(); });
@@ -118,6 +120,7 @@ class Loop {
   [[nodiscard]] Status open();
   void run_posted();
   void run_deferred();
+  static void run_all(std::vector<UniqueFunction<void()>>& queue);
   void finish_turn();
   void before_wait();
   [[nodiscard]] bool extend_polling();
@@ -127,6 +130,7 @@ class Loop {
   std::shared_ptr<Mailslot> slot_;
   LoopRef ref_;
   std::vector<UniqueFunction<void()>> deferred_;
+  std::vector<UniqueFunction<void()>> after_sends_;
   UniqueFunction<bool()>* until_ = nullptr;  // inside run_until
   std::unique_ptr<char[]> read_buffer_;
   std::unique_ptr<SendBatch> send_batch_;

@@ -114,8 +114,8 @@ Step RouteStage::operator()(StageContext& context) {
   const HttpOrigin& from = context.from;
   const auto* guarded =
       from.outsider ? find_guarded_chain(snapshot, from.source.text(), from.destination) : nullptr;
-  const auto found =
-      guarded != nullptr && guarded->http ? guarded->http : find_chain(snapshot, from.destination);
+  const model::RouteChain* found =
+      guarded != nullptr && guarded->http ? guarded->http.get() : borrow_chain(snapshot, from.destination);
   if (found == nullptr) return Step::Continue;
   ProxiedRequest& request = context.request;
   const model::HttpFacts facts = request.facts(context.from.source.text());
@@ -126,7 +126,7 @@ Step RouteStage::operator()(StageContext& context) {
   constexpr auto kDraws = model::RouteChain::kDraws;
   auto draw = sticky_.number ? (*sticky_.number >> 32) % kDraws : context.worker.rng().below(kDraws);
   if (BoundLogin* login = context.connection.login()) draw = login->keep_draw(draw);
-  auto way = rule.way(static_cast<std::uint32_t>(draw));
+  auto way = context.worker.references().to(rule.way(static_cast<std::uint32_t>(draw)));
   if (context.from.pinned != model::kAnyInstance)
     if (auto pinned = pinned_way(rule, context.from.destination)) way = std::move(pinned);
   const auto path = model::routed_path(chain, *way, facts);
@@ -145,7 +145,8 @@ Step SettingsStage::operator()(StageContext& context) {
   const net::HttpRequest& head = context.request.head;
   const model::RouteWay* way = context.call.way();
   if (context.from.direction == Direction::Outbound) {  // the caller's agent enforces these
-    settings_ = service_settings(*context.worker.snapshot(), context.from, way, head);
+    WorkerContext& worker = context.worker;
+    settings_ = service_settings(*worker.snapshot(), context.from, way, head, &worker.references());
     if (settings_.grpc_port && net::is_grpc_web(head)) context.call.speak_grpc();
   }
   terms_ = terms_of(head, settings_.http.get(), way != nullptr ? way->priority : model::Priority::Normal);

@@ -206,7 +206,7 @@ Step forward_to_agent(StageContext& context) {
   const MeshEndpoint& endpoint = context.instances.endpoint();
   net::HttpRequest head = head_to_forward(context, /*to_application=*/false);
   head.headers.add(kInstanceHeader, endpoint.instance_id);
-  head.headers.add(kPortHeader, context.instances.port());
+  if (!context.instances.port().empty()) head.headers.add(kPortHeader, context.instances.port());
   if (context.instances.has_returned()) head.headers.add(kRetriesHeader, "0");  // the destination should wait
   if (!from.address.is_unix()) head.headers.add(kSourceHeader, context.connection.client_text());
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);

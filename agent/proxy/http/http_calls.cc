@@ -64,7 +64,16 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
 
-HttpCalls::~HttpCalls() = default;
+HttpCalls::~HttpCalls() {
+  if (!completed_) return;
+  completed_->owner = nullptr;
+  completed_->calls.clear();  // they refer to this
+}
+
+std::optional<net::HttpConnection> HttpCalls::release() {
+  publish_completed();
+  return login_ ? std::nullopt : session_->release();
+}
 
 HttpCall& HttpCalls::add(std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends) {
   HttpCall& call = *calls_.emplace_back(std::make_unique<HttpCall>(*this, std::move(client), std::move(head), ends));
@@ -194,6 +203,7 @@ void HttpCalls::stop(const EndReport& why) {
   on_end_ = nullptr;
   on_switched_ = nullptr;
   session_.reset();
+  publish_completed();
   for (auto& call : std::exchange(calls_, {})) {
     record(*call, why);
     call->drop();
@@ -222,6 +232,7 @@ void HttpCalls::recheck() {
 // ---- what became of it ----
 
 void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place) {
+  publish_completed();
   record(call, {});
   Switched out{std::move(client), std::move(server), call.service(), call.current().instance, {call.request().head.method_text, std::string(call.request().head.path()), {}, std::string(call.request().head.query())}, {}, {}, std::move(use), std::move(place)};
   out.websocket = net::is_websocket(call.request().head);
@@ -254,24 +265,38 @@ void HttpCalls::received(std::size_t bytes) {
 
 void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   const Duration took = call.took();
+  count(call, report, took);
+  publish(call, report, took);
+}
+
+void HttpCalls::count(const HttpCall& call, const EndReport& report, Duration took) {
   const bool given_up = call.status() == 0 && report.reason == ReasonCode::ResetBySource;
   metrics_->count_status(given_up ? kGivenUpStatus : call.status());
+  const model::CallResult result = model::classify_call(call.end(report.reason, took));
+  metrics_->count_call(result);
+  if (at_gateway_) worker_.metrics().gateway_request(from_.source.text(), call.backend(result).text(), {result, took, call.sent(), call.received()});
+  if (const auto& api = call.request().api) worker_.api_meter().record(*api, {call.status(), report.reason, took});
+  if (!call.trace()) metrics_->seconds.observe(took);
+}
+
+void HttpCalls::publish_completed() {
+  while (completed_ && completed_->published < completed_->calls.size()) {
+    const auto& [call, took] = completed_->calls[completed_->published++];
+    publish(*call, {}, took);
+  }
+}
+
+void HttpCalls::publish(const HttpCall& call, const EndReport& report, Duration took) {
   const model::CallEnd end = call.end(report.reason, took);
   const model::CallResult result = model::classify_call(end);
-  metrics_->count_call(result);
-  std::optional<ServiceName> backend;
-  if (at_gateway_) {
-    backend = call.backend(result);
-    worker_.metrics().gateway_request(from_.source.text(), backend->text(), {result, took, call.sent(), call.received()});
-  }
+  const auto backend = at_gateway_ ? std::optional(call.backend(result)) : std::nullopt;
   if (worker_.call_tally().enabled()) call.tally(end, result, backend ? &*backend : nullptr);
-  if (const auto& api = call.request().api) worker_.api_meter().record(*api, {call.status(), report.reason, took});
   log(call, report, took);
   const auto& tracing = worker_.snapshot()->tracing;
   const bool traced = call.trace() && tracing &&
       call.trace()->end({call, from_.source.text(), call.service(), from_.address, report, call.status(), wall_now(), took, worker_.loop().now() - call.current().began}, *tracing->spans);
   if (traced) metrics_->seconds.observe(took, call.trace()->trace_id(), wall_now());
-  else metrics_->seconds.observe(took);
+  else if (call.trace()) metrics_->seconds.observe(took);
   if (!worker_.taps().any()) return;
   Taps::Ended ended{from_.direction, from_.source.text(), (backend ? *backend : from_.destination).text(), report, took};
   if (at_gateway_) ended.listener = from_.destination.text();
@@ -295,8 +320,25 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
             {"span", call.trace() ? call.trace()->span_id() : std::string()}, {"api", api.api}, {"operation", api.operation}, {"consumer", api.consumer});
 }
 
+void HttpCalls::publish_after_sends(std::unique_ptr<HttpCall> call, Duration took) {
+  if (!completed_) {
+    completed_ = make_local<Completed>();
+    completed_->owner = this;
+    worker_.loop().after_sends(recycled([completed = completed_] {
+      if (completed->owner == nullptr) return;
+      completed->owner->publish_completed();
+      completed->owner->completed_.reset();
+    }));
+  }
+  completed_->calls.emplace_back(std::move(call), took);
+}
+
 void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
-  record(call, report);
+  const Duration took = call.took();
+  count(call, report, took);
+  // A span ends with the clock's time, and a report of the proxy's own response has a text or a rule.
+  const bool usual = report.reason == ReasonCode::Connected && report.text.empty() && report.rule.empty() && report.endpoint.empty() && !call.trace() && session_ != nullptr;
+  if (!usual) publish(call, report, took);
   const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms().timeout_is_callers && call.has_expired());
   if (call.way() && !call.way()->canaries.empty() && !callers_own) {
     using enum CanaryTally::Instance;
@@ -315,7 +357,8 @@ void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   CHECK(call.slot() < calls_.size() && calls_[call.slot()].get() == &call);
   calls_.back()->set_slot(call.slot());
   std::swap(calls_[call.slot()], calls_.back());
-  worker_.loop().defer(recycled([destroyed_later = std::move(calls_.back())] {}));
+  if (usual) publish_after_sends(std::move(calls_.back()), took);
+  else worker_.loop().defer(recycled([destroyed_later = std::move(calls_.back())] {}));
   calls_.pop_back();
   if (session_ != nullptr || !on_end_) return;
   OnEnd done = std::move(on_end_);

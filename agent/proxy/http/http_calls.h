@@ -16,6 +16,7 @@
 #include "agent/proxy/auth/admission.h"
 #include "agent/proxy/http/http_call.h"
 #include "agent/proxy/telemetry/metrics.h"
+#include "base/local_ptr.h"
 #include "base/telemetry/metrics.h"
 #include "net/http/stream.h"
 #include "net/socket/stream_share.h"
@@ -75,7 +76,7 @@ class HttpCalls final : net::HttpServerObserver {
   // As net::HttpServerSession has them. Clients of WebSockets that are streams of this connection are asked to close them.
   void hold(MonoTime deadline);
   [[nodiscard]] bool releasable() const { return !login_ && session_->releasable(); }
-  [[nodiscard]] std::optional<net::HttpConnection> release() { return login_ ? std::nullopt : session_->release(); }
+  [[nodiscard]] std::optional<net::HttpConnection> release();
   void shut_down(MonoTime deadline);
   [[nodiscard]] bool silent() const { return calls_.empty() && !login_ && session_->silent(); }
   // REQUIRES an ingress client. Tells it what the connection holds; with a report, the connection must be closed.
@@ -103,6 +104,14 @@ class HttpCalls final : net::HttpServerObserver {
   friend class HttpCall;
   friend class HttpHedge;
 
+  // Requests that ended normally in this turn of the loop. They are published after their responses were sent.
+  struct Completed : Recycled {
+    std::size_t references = 0;
+    HttpCalls* owner = nullptr;  // null: destroyed
+    RecycledVector<std::pair<std::unique_ptr<HttpCall>, Duration>> calls;
+    std::size_t published = 0;
+  };
+
   void on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) override;
   void on_malformed(ByteView input) override;
   void on_closed(const Status& why) override;
@@ -121,8 +130,14 @@ class HttpCalls final : net::HttpServerObserver {
   void switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place);
   void finished(const HttpCall& call, const EndReport& report);
 
-  // Once for each request, at its end: metrics, log, spans, taps.
+  // Once for each request, at its end: count(), then publish().
   void record(const HttpCall& call, const EndReport& report);
+  // Metrics and quotas, so that a client that has its response finds it counted.
+  void count(const HttpCall& call, const EndReport& report, Duration took);
+  // The traffic history, log, spans and taps.
+  void publish(const HttpCall& call, const EndReport& report, Duration took);
+  void publish_after_sends(std::unique_ptr<HttpCall> call, Duration took);
+  void publish_completed();
   void log(const HttpCall& call, const EndReport& report, Duration took) const;
 
   WorkerContext& worker_;
@@ -134,6 +149,7 @@ class HttpCalls final : net::HttpServerObserver {
   OnSwitched on_switched_;
   const std::shared_ptr<HttpHandles> metrics_;
   std::vector<std::unique_ptr<HttpCall>> calls_;  // each at its HttpCall::slot()
+  LocalPtr<Completed> completed_;                 // null if there are none
   Totals totals_;
   bool ending_ = false;  // held, or shut down
   bool may_park_ = false;  // the calling agent was told so

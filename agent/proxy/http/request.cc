@@ -95,10 +95,14 @@ void sanitize_trailers(const ProxySnapshot& snapshot, const HttpOrigin& from, co
 }
 
 std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
-                                                         const model::RouteWay* way) {
-  auto declared = service == nullptr ? nullptr : service->http;
-  if (way == nullptr || way->http == nullptr) return declared;
-  if (declared == nullptr) return way->http;
+                                                         const model::RouteWay* way,
+                                                         LocalReferences* references) {
+  const auto retain = [references](const std::shared_ptr<const model::ServiceHttp>& settings) {
+    return references == nullptr ? settings : references->to(settings);
+  };
+  const model::ServiceHttp* declared = service == nullptr ? nullptr : service->http.get();
+  if (way == nullptr || way->http == nullptr) return declared == nullptr ? nullptr : retain(service->http);
+  if (declared == nullptr) return retain(way->http);
   const model::ServiceHttp& routed = *way->http;
   auto both = std::make_shared<model::ServiceHttp>(*declared);
   if (routed.timeout != Duration{}) both->timeout = routed.timeout;
@@ -110,10 +114,11 @@ std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints*
 }
 
 ServiceSettings service_settings(const ProxySnapshot& snapshot, const HttpOrigin& from,
-                                 const model::RouteWay* way, const net::HttpRequest& head) {
+                                 const model::RouteWay* way, const net::HttpRequest& head,
+                                 LocalReferences* references) {
   const auto* service = way != nullptr ? borrow_endpoints(snapshot, way->targets.front().text())
                                        : borrow_endpoints(snapshot, from.destination);
-  return {merge_settings(service, way),
+  return {merge_settings(service, way, references),
           service != nullptr && head.upgrade.empty() && speaks_grpc(*service, from.port)};
 }
 

@@ -8,6 +8,7 @@
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/snapshot/direct_target.h"
+#include "agent/proxy/snapshot/local_references.h"
 #include "agent/proxy/snapshot/snapshot.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/proxy/usage/api_call.h"
@@ -94,14 +95,16 @@ void sanitize_trailers(const ProxySnapshot& snapshot, const HttpOrigin& from, co
 
 // The route's settings override the service's. Both arguments and the result may be null.
 [[nodiscard]] std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
-                                                                       const model::RouteWay* way);
+                                                                       const model::RouteWay* way,
+                                                                       LocalReferences* references = nullptr);
 
 struct ServiceSettings {
   std::shared_ptr<const model::ServiceHttp> http;  // of the service and the route; may be null
   bool grpc_port = false;
 };
 [[nodiscard]] ServiceSettings service_settings(const ProxySnapshot& snapshot, const HttpOrigin& from,
-                                               const model::RouteWay* way, const net::HttpRequest& head);
+                                               const model::RouteWay* way, const net::HttpRequest& head,
+                                               LocalReferences* references = nullptr);
 
 // The path that selects a rate limit, or nothing if the request must be rejected. Normalizes the request's
 // path if its readings count against different limits.

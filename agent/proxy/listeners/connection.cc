@@ -22,6 +22,9 @@ namespace {
 constexpr Duration kRefusingTimeMax = seconds(2);
 constexpr Duration kCountCallAfter = seconds(1);
 constexpr Duration kRestAfter = milliseconds(500);  // without a request; up to twice as long
+// The delay doubles each time a client comes back, because waking it costs more than its memory. Not if there are many.
+constexpr int kRestDoublingsMax = 6;
+constexpr std::size_t kFewConnections = 1024;  // of a worker
 constexpr Duration kRestlessFor = seconds(4);       // who has had none and cannot rest: a stream, or HTTP/2
 
 bool is_ordinary(ReasonCode end) {
@@ -182,7 +185,7 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
   call_state_ = CallState::None;
-  if (direction_ == Direction::Outbound) table_.rounds().join(*this, worker_.loop().now() + kRestAfter);
+  if (direction_ == Direction::Outbound) table_.rounds().join(*this, worker_.loop().now() + rest_delay());
   http_ = std::make_unique<HttpCalls>(
       worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_, direct_, ingress_client_, frontend_, container_ip_, std::string(peer_node_id())}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) {
@@ -298,9 +301,11 @@ void Connection::count_call(ReasonCode reason) {
   worker_.call_tally().count({.source = source_, .destination = destination_, .end = end, .result = result, .instance = instance, .subset = subset_, .direct = direct_ != nullptr});
 }
 
+Duration Connection::rest_delay() const { return table_.size() <= kFewConnections ? kRestAfter * (1 << rest_doublings_) : kRestAfter; }
+
 Duration Connection::rest_if_silent() {
   const auto requests = static_cast<std::uint32_t>(http_->totals().requests);
-  if (std::exchange(requests_seen_, requests) != requests) return kRestAfter;
+  if (std::exchange(requests_seen_, requests) != requests) return rest_delay();
   if (!http_->silent()) return kRestlessFor;
   resting_ = std::make_unique<Resting>(*this, std::move(http_->release()->stream), *http_);
   worker_.loop().destroy_later(std::move(http_));
@@ -313,6 +318,7 @@ void Connection::wake(ByteView first) {
   worker_.loop().destroy_later(std::move(resting_));  // it is calling
   table_.rounds().leave(*this);
   before.client->pause_reading();
+  if (rest_doublings_ < kRestDoublingsMax) ++rest_doublings_;
   start_http(before.port, std::move(before.client), Bytes(first));
   http_->go_on_from(before.kept);
 }

@@ -149,6 +149,7 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] bool record_response();
   void tally_open();
   void tally_end(model::ReasonCode reason) const;
+  [[nodiscard]] Duration rest_delay() const;
   Duration rest_if_silent();
   void wake(ByteView first);
   void end_rest();
@@ -172,6 +173,7 @@ class Connection : private Rounds::Visited {
   AdmissionState admission_;
   bool finished_ = false;
   bool has_tcp_limits_ = false;
+  std::uint8_t rest_doublings_ = 0;
   std::uint32_t requests_seen_ = 0;  // at the last visit
   std::uint64_t tallied_sent_ = 0;   // by tally_in_flight()
   std::uint64_t tallied_received_ = 0;

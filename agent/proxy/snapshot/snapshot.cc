@@ -142,6 +142,11 @@ std::shared_ptr<const model::RouteChain> find_chain(const ProxySnapshot& snapsho
   return found == nullptr ? nullptr : *found;
 }
 
+const model::RouteChain* borrow_chain(const ProxySnapshot& snapshot, const std::string& service) {
+  const auto* found = snapshot.chains->find(service);
+  return found == nullptr ? nullptr : found->get();
+}
+
 const model::GuardedChain* find_guarded_chain(const ProxySnapshot& snapshot, const std::string& source, const std::string& service) {
   const auto* chains = snapshot.guarded_chains->find(source);
   if (chains == nullptr) return nullptr;

@@ -404,6 +404,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] bool speaks_grpc(const ServiceEndpoints& service, const std::string& port);
 // Null: requests to the service go to it as they are.
 [[nodiscard]] std::shared_ptr<const model::RouteChain> find_chain(const ProxySnapshot& snapshot, const std::string& service);
+[[nodiscard]] const model::RouteChain* borrow_chain(const ProxySnapshot& snapshot, const std::string& service);  // like borrow_endpoints()
 // What restricts that chain for outside clients that call as `source`. May be null.
 [[nodiscard]] const model::GuardedChain* find_guarded_chain(const ProxySnapshot& snapshot, const std::string& source, const std::string& service);
 // Null: none is for this path.

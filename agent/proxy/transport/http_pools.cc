@@ -6,6 +6,7 @@
 #include "agent/proxy/transport/host_dial.h"
 #include "agent/proxy/transport/program_dial.h"
 #include "agent/proxy/transport/transport_context.h"
+#include "base/hash.h"
 #include "base/recycling.h"
 #include "net/http2/parking.h"
 #include "net/loop/loop.h"
@@ -222,6 +223,12 @@ std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, con
                                        }, client);
 }
 
+std::size_t HttpPools::AgentHash::operator()(const AgentKey& key) const {
+  const auto& ip = key.host.ip.bytes();
+  const std::uint64_t host = xxh3_64(key.node_id.empty() ? ByteView(reinterpret_cast<const char*>(ip.data()), ip.size()) : key.node_id, key.host.port);
+  return xxh3_64(key.service.text(), xxh3_64(key.source.text(), host));
+}
+
 const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
   if (const auto known = agents_.find(key); known != agents_.end()) return known->second;
   const AgentCall call = call_of(key);
@@ -351,8 +358,10 @@ void HttpPools::update_routes() {
 }
 
 void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
-  for (auto& [call, agent] : agents_) recheck_peers(agent, removed_roots);
-  for (const auto& agent : std::vector(dedicated_))  // a request that fails may add one
+  std::vector<Agent*> shared;  // a request that fails may add one, of either kind
+  for (auto& [call, agent] : agents_) shared.push_back(&agent);
+  for (Agent* agent : shared) recheck_peers(*agent, removed_roots);
+  for (const auto& agent : std::vector(dedicated_))
     if (agent->pool) recheck_peers(*agent, removed_roots);
 }
 

@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 #include <tuple>
+#include <unordered_map>
 #include <vector>
 
 #include "agent/proxy/snapshot/snapshot.h"
@@ -131,9 +132,14 @@ class HttpPools {
     using is_transparent = void;
     bool operator()(const ProgramKey& a, const ProgramKey& b) const { return a < b; }
   };
-  struct AgentOrder {
+  // A host can have thousands of pools, and each node of a search tree would be a cache miss.
+  struct AgentHash {
     using is_transparent = void;
-    bool operator()(const AgentKey& a, const AgentKey& b) const { return a.fields() < b.fields(); }
+    std::size_t operator()(const AgentKey& key) const;
+  };
+  struct SameAgent {
+    using is_transparent = void;
+    bool operator()(const AgentKey& a, const AgentKey& b) const { return a.fields() == b.fields(); }
   };
   struct Program {
     LocalInstance instance;                         // as its connections reach it
@@ -171,7 +177,7 @@ class HttpPools {
   std::map<std::tuple<ClientIp, std::string, std::string, Bytes>, ClientPool, ClientOrder> clients_;
   std::uint64_t client_requests_ = 0;
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
-  std::map<AgentCall, Agent, AgentOrder> agents_;
+  std::unordered_map<AgentCall, Agent, AgentHash, SameAgent> agents_;
   std::vector<std::shared_ptr<Agent>> dedicated_;
   std::map<std::pair<std::uint16_t, bool>, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port and single use
   net::Timer timer_;

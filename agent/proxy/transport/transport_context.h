@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "agent/proxy/limits/proxy_limits.h"
+#include "agent/proxy/snapshot/local_references.h"
 #include "agent/proxy/snapshot/socket_guard.h"
 #include "agent/proxy/telemetry/tls_failures.h"
 #include "agent/proxy/transport/http_pools.h"
@@ -25,6 +26,7 @@ class TransportContext {
 
   [[nodiscard]] net::Loop& loop() { return loop_; }
   [[nodiscard]] const ProxySnapshotPtr& snapshot() const { return snapshot_; }
+  [[nodiscard]] LocalReferences& references() { return references_; }
   [[nodiscard]] const ProxyLimits& limits() const { return limits_; }
   [[nodiscard]] WorkerMetrics& metrics() { return metrics_; }
   [[nodiscard]] HttpPools& http() { return http_; }
@@ -46,6 +48,7 @@ class TransportContext {
   // Returns the previous snapshot.
   ProxySnapshotPtr set_snapshot(ProxySnapshotPtr snapshot) {
     ProxySnapshotPtr before = std::exchange(snapshot_, std::move(snapshot));
+    references_.clear();
     tcp_pool_.update(*before, *snapshot_);
     if (before->sites != snapshot_->sites) http_.update_routes();
     return before;
@@ -56,6 +59,7 @@ class TransportContext {
   const ProxyLimits limits_;
   WorkerMetrics metrics_;
   ProxySnapshotPtr snapshot_ = std::make_shared<const ProxySnapshot>();
+  LocalReferences references_;
   net::HandshakePool& pool_;
   std::unique_ptr<net::HandshakePool> outside_pool_;  // created on first use
   TlsFailures* tls_failures_ = nullptr;

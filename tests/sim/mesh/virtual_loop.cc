@@ -68,6 +68,8 @@ void Loop::defer(UniqueFunction<void()> fn) {
   deferred_.push_back(std::move(fn));
 }
 
+void Loop::after_sends(UniqueFunction<void()> fn) { defer(std::move(fn)); }
+
 void Loop::run_deferred() {
   for (auto& fn : std::exchange(deferred_, {})) {
     fn();

@@ -47,6 +47,19 @@ TEST_CASE("small writes wait for the end of the turn, count as queued, and each 
   }
 }
 
+TEST_CASE("work that waits for the sends follows those of deferred work, and its own writes leave too" * doctest::skip(refused())) {
+  Batching net(1);
+  StreamPair& pair = net.pairs.front();
+  std::optional<std::uint64_t> sent_before;
+  net.loop.after_sends([&] {
+    sent_before = pair.a->bytes_written_total();
+    pair.a->write(ByteView("second"));
+  });
+  net.loop.defer([&] { pair.a->write(ByteView("first ")); });
+  REQUIRE(wait_for(net.loop, [&] { return pair.at_b.received == "first second"; }));
+  EXPECT_EQ(sent_before.value_or(0), 6u);
+}
+
 TEST_CASE("writes of all sizes stay in order, also while readers come and go" * doctest::skip(refused())) {
   Batching net(3);
   Rng rng(7);

@@ -458,8 +458,10 @@ TEST_CASE("a silent client rests, is listed as before, and is served, let go or 
   Site site;
   EXPECT_EQ(site.get("/1"), "200 GET /1 ");
   site.await_rest();
+  const MonoTime woken = site.two.loop.now();
   EXPECT_EQ(site.answer(net::http_request("POST", "/2"), std::string(100'000, 'x')).size(), 100'012u);
   site.await_rest();
+  EXPECT_GE(site.two.loop.now() - woken, seconds(2));  // twice as long as at first
   auto first = std::move(site.caller);
   site.connect();
   site.await_rest();
