@@ -1,7 +1,9 @@
 // load: an HTTP/1.1 client for benchmarks. Each connection sends a request, waits for its answer, sends the next.
 //
 //   load ADDRESS PORT REQUEST-FILE --connections N --seconds S [--numbers M] [--requests N] [--rate R] [--close | --once]
-//        [--cpu PID]... [--user UID]...
+//        [--cpu PID]... [--user UID]... [--grpc PATH]
+//
+// With --grpc, the request file holds a message, and each request is a unary call of that method. For closed loops only.
 //
 // ADDRESS may be a comma-separated list, whose members may have their own :PORT. The connections go to them in turn, and
 // each pass over the list uses the next --user. In an open loop, the Nth member gets a share of the requests proportional to 1/N.
@@ -43,6 +45,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/rng.h"
+#include "bench/grpc_client.h"
 
 namespace {
 
@@ -55,6 +58,7 @@ struct Options {
   std::vector<sockaddr_in> targets;
   std::vector<uid_t> users;
   std::string request;
+  std::string grpc_path;
   std::size_t connections = 1;
   Duration time = seconds(5);
   std::uint64_t requests_max = UINT64_MAX;
@@ -159,6 +163,7 @@ class Load {
     bool blocked = false;  // waits for room to send the rest
     MonoTime since;
     Answer answer;
+    std::unique_ptr<bench::GrpcClient> grpc;
   };
 
   [[nodiscard]] double cpu_seconds() const {
@@ -246,6 +251,7 @@ class Load {
     setsockopt(client.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     const sockaddr_in& to = options_.targets[client.target];
     client.since = mono_now();
+    if (!options_.grpc_path.empty()) client.grpc = std::make_unique<bench::GrpcClient>();
     client.connected = false;
     client.blocked = false;
     (void)connect(client.fd, reinterpret_cast<const sockaddr*>(&to), sizeof to);
@@ -271,6 +277,10 @@ class Load {
     if (size < 0 && errno == EAGAIN) return;
     if (size <= 0) return fail(client);
     totals_.bytes += static_cast<std::uint64_t>(size);
+    if (client.grpc) {
+      if (client.grpc->receive({buffer, static_cast<std::size_t>(size)})) client.grpc->succeeded() ? finish(client) : fail(client);
+      return;
+    }
     switch (client.answer.take({buffer, static_cast<std::size_t>(size)})) {
       case Answer::State::Wanted: return;
       case Answer::State::Failed: return fail(client);
@@ -289,6 +299,7 @@ class Load {
     if (const std::size_t at = client.out.find(kNumberMark); at != std::string::npos) {
       client.out.replace(at, kNumberMark.size(), fmt::format("{:08}", number_++ % options_.numbers));
     }
+    if (client.grpc) client.out = client.grpc->call(options_.grpc_path, client.out);
     client.answer.reset();
     client.sent = 0;
     send_rest(client);
@@ -347,7 +358,7 @@ unsigned long number_of(const std::string& word) { return std::strtoul(word.c_st
 
 Result<Options> parse(const std::vector<std::string>& words) {
   if (words.size() < 3) return error(Code::Invalid, "usage: load ADDRESS PORT REQUEST-FILE --connections N --seconds S "
-                                                  "[--numbers M] [--requests N] [--rate R] [--close | --once] [--cpu PID]... [--user UID]...");
+                                                  "[--numbers M] [--requests N] [--rate R] [--close | --once] [--cpu PID]... [--user UID]... [--grpc PATH]");
   Options out;
   std::istringstream list(words[0]);
   for (std::string member; std::getline(list, member, ',');) {
@@ -373,6 +384,7 @@ Result<Options> parse(const std::vector<std::string>& words) {
     else if (words[i] == "--numbers") out.numbers = number;
     else if (words[i] == "--requests") out.requests_max = number;
     else if (words[i] == "--user") out.users.push_back(static_cast<uid_t>(number));
+    else if (words[i] == "--grpc") out.grpc_path = words[i + 1];
     else if (words[i] == "--cpu") out.pids.push_back(words[i + 1]);
     else return error(Code::Invalid, "unknown option {}", words[i]);
     ++i;

@@ -4,7 +4,6 @@
     mesh_bench.py BUILD-FOLDER connect|workers|databases|rules|connections|burst|neighbour|writes|reads|idle|failover|servers|transfer|federation|proxyless
 """
 
-import json
 import os
 import signal
 import statistics
@@ -29,6 +28,8 @@ from servers import failover, servers, transfer  # noqa: E402
 from stores import databases  # noqa: E402
 from table import print_table  # noqa: E402
 
+ETCD_KEY = "\x0a\x0ebench/{number}"  # field 1 of a PutRequest or RangeRequest
+
 
 def stores(network, build):
     """etcd and meshd, three servers each, as pairs of a case and the host of its leader."""
@@ -48,10 +49,9 @@ def stores(network, build):
 
 
 def put_requests():
-    """Of 100 bytes under a numbered key, in the order of stores()."""
+    """Of 100 bytes under a numbered key, in the order of stores(): the request and the options of bench/load."""
     value = "v" * 100
-    body = json.dumps({"key": "{number}", "value": "d" * 132 + "dg=="})
-    return [with_body("POST", "/v3/kv/put", body), with_body("PUT", "/v1/kv/bench/{number}", value)]
+    return [(f"{ETCD_KEY}\x12{chr(len(value))}{value}", "--grpc", "/etcdserverpb.KV/Put"), (with_body("PUT", "/v1/kv/bench/{number}", value),)]
 
 
 def print_stores(title, what, cases, counts):
@@ -66,7 +66,7 @@ def print_stores(title, what, cases, counts):
 
 
 def writes(build):
-    """Durable writes on three servers through the leader's own HTTP API, beside etcd's, in turn."""
+    """Durable writes on three servers through the leader's own HTTP API, beside etcd's gRPC API, in turn."""
     counts = (1, 16, 256)
     with Network("bench", 3) as network:
         cases = stores(network, build)
@@ -74,27 +74,26 @@ def writes(build):
             for (case, host), request in zip(cases, put_requests()):
                 load = loader(build, host)
                 for clients in counts:
-                    case.measure(load, clients, request, "--connections", clients, "--seconds", 4)
-        print_stores("Durable writes of 100 bytes (HTTP, closed loop, at the leader)", "write", [case for case, _ in cases], counts)
+                    case.measure(load, clients, *request, "--connections", clients, "--seconds", 4)
+        print_stores("Durable writes of 100 bytes (closed loop, at the leader)", "write", [case for case, _ in cases], counts)
 
 
 def reads(build):
-    """Linearizable reads of single keys from the leader's own HTTP API, beside etcd's, in turn."""
+    """Linearizable reads of single keys from the leader's own HTTP API, beside etcd's gRPC API, in turn."""
     counts = (1, 64)
     keys = 5000
-    requests = [with_body("POST", "/v3/kv/range", json.dumps({"key": "{number}"})),
-                get("/v1/kv/bench/{number}?consistent", "127.0.0.1")]
+    requests = [(ETCD_KEY, "--grpc", "/etcdserverpb.KV/Range"), (get("/v1/kv/bench/{number}?consistent", "127.0.0.1"),)]
     with Network("bench", 3) as network:
         cases = stores(network, build)
         for (case, host), request in zip(cases, put_requests()):
-            filled = loader(build, host)(case, request, "--connections", 64, "--seconds", 5, "--numbers", keys)
+            filled = loader(build, host)(case, *request, "--connections", 64, "--seconds", 5, "--numbers", keys)
             expect(filled["requests"] >= keys, f"{case.name}: only {filled['requests']} keys were written")
         for _ in range(ROUNDS):
             for (case, host), request in zip(cases, requests):
                 load = loader(build, host)
                 for clients in counts:
-                    case.measure(load, clients, request, "--connections", clients, "--seconds", 4, "--numbers", keys)
-        print_stores(f"Linearizable reads of {keys} keys of 100 bytes (HTTP, closed loop, at the leader)", "read", [case for case, _ in cases], counts)
+                    case.measure(load, clients, *request, "--connections", clients, "--seconds", 4, "--numbers", keys)
+        print_stores(f"Linearizable reads of {keys} keys of 100 bytes (closed loop, at the leader)", "read", [case for case, _ in cases], counts)
 
 
 def first_dns_answer(programs):

@@ -10,7 +10,7 @@ executable('tls_bench', 'tls_bench.cc',
 executable('gossip_trial', 'gossip_trial.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [sim_gossip])
 executable('load', 'load.cc',
-  include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [base])
+  include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [base, nghttp2])
 executable('relay', 'relay.cc', build_by_default: false, dependencies: [fmt])
 executable('tier', 'tier.cc', build_by_default: false, dependencies: [fmt])
 executable('sim_10k', 'sim_10k.cc', '../tests/sim/mesh/virtual_loop.cc',

@@ -18,11 +18,13 @@ def http1_rows(build: str, a: Any, b: Any) -> list[Row]:
     direct, floor = Case("Direct", b.host.address, hop.port, client=a.host), relay_pair(hop, build)
     busy, single = http1(build, get("/small"), 64, 0.25), http1(build, get("/small"), 1, 0.15)
     light = http1(build, get("/small"), 1, 0.25, "--rate", 200)
+    moderate = http1(build, get("/small"), 4, 0.25, "--rate", 1000)
     rows = []
     for name, paths in (("TCP", Paths(through(a, b, "opaque"), tcp_peers(hop), direct, floor)),
                         ("HTTP/1.1", Paths(through(a, b), http1_peers(hop), direct, floor))):
         rows += rows_of(f"{name}, 64 connections", paths, busy, CPU, P99)
         rows += rows_of(f"{name}, 1 connection", paths, single, ADDED_P50, P99)
+        rows += rows_of(f"{name}, 1,000 requests/s", paths, moderate, CPU)
         rows += rows_of(f"{name}, 200 requests/s", paths, light, ADDED_P50, CPU)
     return rows
 

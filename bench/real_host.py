@@ -22,6 +22,7 @@ HOSTS = 5
 SERVICES = 64
 CALLER_UIDS = range(4001, 4005)
 AS_CALLERS = [word for uid in CALLER_UIDS for word in ("--user", uid)]
+WARM_UPS = 4
 SILENCES = (2, 70)  # seconds
 
 
@@ -61,8 +62,10 @@ class RealHost:
         direct = Case("Direct", ",".join(hosts[n % len(hosts)].address for n in range(SERVICES)),
                       APPLICATION_PORT, client=self.caller.host)
         paths = Paths(self.mesh, start_peers(self.caller.host, hosts, SERVICES), direct)
-        for case in (paths.mesh, *paths.peers):  # opens the connections to all instances
-            self.skewed(3000, 4)(case)
+        # Connects each caller to each instance on each worker, as on a host that has run for a while.
+        warm_up = http1(self.build, get("/small"), 8 * SERVICES * len(CALLER_UIDS), 1, *AS_CALLERS)
+        for case in (paths.mesh, *paths.peers) * WARM_UPS:
+            warm_up(case)
         return [*rows_of("1,000 requests/s", paths, self.skewed(1000, 1), CPU, ADDED_P50, P99),
                 *rows_of("200 requests/s", paths, self.skewed(200, 1.5), CPU, ADDED_P50),
                 Row("64 clients of 64 services", paths, self.saturated(), CPU),

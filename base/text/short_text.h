@@ -17,7 +17,9 @@ template <std::size_t kWidth>
 }
 
 // Not inlined, because GCC at -Og would warn that this branch reads past a short literal.
-[[gnu::noinline]] inline void copy_long(char* to, std::string_view text) { std::memcpy(to, text.data(), text.size()); }
+[[gnu::noinline]] inline void copy_long(char* to, std::string_view text) {
+  std::memcpy(to, text.data(), text.size());
+}
 
 // Returns the end of the copy. The ranges must not overlap.
 [[gnu::always_inline]] inline char* copy_text(char* to, std::string_view text) {
