@@ -165,7 +165,7 @@ RecycledVector<Http2Header> http2_answer_head(const HttpResponse& head, std::str
   return out;
 }
 
-// ---- from HTTP/2: nghttp2 has checked the grammar and that the pseudo-headers are there ----
+// ---- from HTTP/2: nghttp2 or ResponseCheck has checked the grammar and that the pseudo-headers are there ----
 
 void join_cookies(HttpHeaders& headers) {
   if (headers.count("cookie") < 2 || is_grpc(headers)) return;  // in gRPC, each is a metadata value

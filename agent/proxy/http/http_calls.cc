@@ -336,7 +336,7 @@ void HttpCalls::publish_after_sends(std::unique_ptr<HttpCall> call, Duration too
 void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   const Duration took = call.took();
   count(call, report, took);
-  // A span ends with the clock's time, and a report of the proxy's own response has a text or a rule.
+  // Later calls are published with an empty report. A traced call reads the clock, and one without a session may destroy this.
   const bool usual = report.reason == ReasonCode::Connected && report.text.empty() && report.rule.empty() && report.endpoint.empty() && !call.trace() && session_ != nullptr;
   if (!usual) publish(call, report, took);
   const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms().timeout_is_callers && call.has_expired());

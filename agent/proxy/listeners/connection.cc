@@ -22,9 +22,9 @@ namespace {
 constexpr Duration kRefusingTimeMax = seconds(2);
 constexpr Duration kCountCallAfter = seconds(1);
 constexpr Duration kRestAfter = milliseconds(500);  // without a request; up to twice as long
-// The delay doubles each time a client comes back, because waking it costs more than its memory. Not if there are many.
+// The delay doubles each time a client comes back, because waking it costs more than its memory.
 constexpr int kRestDoublingsMax = 6;
-constexpr std::size_t kFewConnections = 1024;  // of a worker
+constexpr std::size_t kFewConnections = 1024;  // of a worker; with more, the delay stays at kRestAfter
 constexpr Duration kRestlessFor = seconds(4);       // who has had none and cannot rest: a stream, or HTTP/2
 
 bool is_ordinary(ReasonCode end) {
@@ -301,7 +301,8 @@ void Connection::count_call(ReasonCode reason) {
   worker_.call_tally().count({.source = source_, .destination = destination_, .end = end, .result = result, .instance = instance, .subset = subset_, .direct = direct_ != nullptr});
 }
 
-Duration Connection::rest_delay() const { return table_.size() <= kFewConnections ? kRestAfter * (1 << rest_doublings_) : kRestAfter; }
+// An ingress client's memory is counted at each visit, so its visits stay frequent.
+Duration Connection::rest_delay() const { return ingress_client_ || table_.size() > kFewConnections ? kRestAfter : kRestAfter * (1 << rest_doublings_); }
 
 Duration Connection::rest_if_silent() {
   const auto requests = static_cast<std::uint32_t>(http_->totals().requests);
