@@ -38,7 +38,7 @@ class CountedAgents:
         destination.add_service_file("services", SERVICES)
         Nginx(destination.host, 8080, {"small": 1024})
         Nginx(destination.host, "8081 http2", {"small": 1024}, "nginx-http2")
-        self.agents = (self.source, destination)
+        self.agents: tuple[Any, Any] = (self.source, destination)
         for agent in self.agents:
             agent.add_service_file("threads", "limits: {proxy_threads: 1, io_uring: false}\n")
             agent.enter(server)
