@@ -31,6 +31,14 @@ def total(profile: str) -> int:
     return int(lines[0].split()[1]) if lines else 0
 
 
+def start_counted(agent: Any, server: Any, options: tuple[str, ...]) -> None:
+    agent.add_service_file("threads", "limits: {proxy_threads: 1, io_uring: false}\n")
+    agent.enter(server)
+    agent.daemon.stop()
+    agent.start_daemon("agent", through=["valgrind", "--tool=callgrind", "--separate-threads=yes", "--quiet",
+                                         *options, "--callgrind-out-file=" + agent.host.path("counts")])
+
+
 class CountedAgents:
     def __init__(self, network: Any, build: str, *options: str) -> None:
         server, self.source, destination = (MeshHost(host, Programs(build)) for host in network.hosts)
@@ -40,12 +48,7 @@ class CountedAgents:
         Nginx(destination.host, "8081 http2", {"small": 1024}, "nginx-http2")
         self.agents: tuple[Any, Any] = (self.source, destination)
         for agent in self.agents:
-            agent.add_service_file("threads", "limits: {proxy_threads: 1, io_uring: false}\n")
-            agent.enter(server)
-            agent.daemon.stop()
-            agent.start_daemon("agent", through=["valgrind", "--tool=callgrind", "--separate-threads=yes",
-                                                 "--quiet", *options,
-                                                 "--callgrind-out-file=" + agent.host.path("counts")])
+            start_counted(agent, server, options)
         for entry in RULES:
             wait_until("a stored rule", lambda: server.http.call("PUT", "/v1/config", entry)[0] == 200, 60)
         wait_until("a denial", lambda: "DENIED" in self.source.curl("http://ruled.mesh/", check=False)[1], 60)

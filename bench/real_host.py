@@ -62,12 +62,14 @@ class RealHost:
         direct = Case("Direct", ",".join(hosts[n % len(hosts)].address for n in range(SERVICES)),
                       APPLICATION_PORT, client=self.caller.host)
         paths = Paths(self.mesh, start_peers(self.caller.host, hosts, SERVICES), direct)
-        # Connects each caller to each instance on each worker, as on a host that has run for a while.
-        warm_up = http1(self.build, get("/small"), 8 * SERVICES * len(CALLER_UIDS), 1, *AS_CALLERS)
+        # Connects each caller to each instance on each worker, as on a host that has run for a while. Each
+        # round repeats this, because an agent parks fewer connections without its unit's descriptor limit.
+        crowd = http1(self.build, get("/small"), 8 * SERVICES * len(CALLER_UIDS), 1, *AS_CALLERS)
         for case in (paths.mesh, *paths.peers) * WARM_UPS:
-            warm_up(case)
+            crowd(case)
         return [*rows_of("1,000 requests/s", paths, self.skewed(1000, 1), CPU, ADDED_P50, P99),
                 *rows_of("200 requests/s", paths, self.skewed(200, 1.5), CPU, ADDED_P50),
+                Row("2,048 clients of 64 services", paths, crowd, CPU),
                 Row("64 clients of 64 services", paths, self.saturated(), CPU),
                 Row("64 clients of one service", paths, self.saturated(1), CPU)]
 

@@ -18,9 +18,8 @@ COLUMNS = {"Instructions": ["Ir"], "Code lines": ["I1mr"], "Data lines": ["D1mr"
            "Atomic operations": ["Ge"]}
 # The first pattern that matches "OBJECT FUNCTION" names the stage.
 STAGES = {
-    "Encryption": r"IPSec|aes|ghash|gcm|Ipsec|Record(Reader|Writer)|TlsStream",
-    "nghttp2": r"libnghttp2| (nghttp2|hd|session|http|frame|emit|buf|bufs|map|stream|pq)_| (lookup_token|"
-               r"check_pseudo_header|add_hd_table|search_hd|inflate_header_block|active_outbound)",
+    "Encryption": r"IPSec|^meshd 0x|Ipsec|Record(Reader|Writer)|TlsStream",  # assembly has no symbols
+    "nghttp2": r"^libnghttp2|^meshd (nghttp2_|decode_length|submit_|session_|hd_|emit_)",
     "Telemetry": r"Histogram|Counter::|metric_detail|Tally|HttpHandles|::(tally|publish|count)\b|_times",
     "Routing, policy and pools": r"proxy::|model::|HttpClientPool|Persistent",
     "HTTP/1.1": r"llhttp|Http1|ServerCore|ClientCore|_head\b.*Framing|HeadBuffer|append_headers",
