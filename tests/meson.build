@@ -172,6 +172,7 @@ e2e_tests = {
   'silent_locks': {'args': [build_root, 'defaults'], 'full': true, 'timeout': 400},
   'silent_locks_shortest': {'script': 'silent_locks', 'args': [build_root, 'shortest'], 'full': true},
   'sidecars': {'needs': needs_bpf + ['[clients]']},
+  'sidecars_podman': {'script': 'sidecars', 'args': [build_root, 'podman'], 'needs': needs_bpf + ['[containers]'], 'full': true},
   'smuggling': {'needs': needs_bpf + ['[http]']},
   'sso': {'needs': ['root', 'npm']},
   'steer': {'args': [meshd_steer, steer_agent]},

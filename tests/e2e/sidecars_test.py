@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""sidecars_test.py BUILD
+"""sidecars_test.py BUILD [podman]
 
 Registers services as Nomad does, for allocations made with `ip netns`, in a mesh that denies by default.
 The bootstrap command and the CNI plugin are the real ones.
@@ -8,6 +8,7 @@ The bootstrap command and the CNI plugin are the real ones.
 import json
 import os
 import signal
+import sys
 import uuid
 from pathlib import Path
 
@@ -106,7 +107,7 @@ class Sidecars:
         return [self.start, self.unconfirmed, self.two_sidecars, self.exposed_path, self.direct_port,
                 self.wrong_port, self.checks, self.rejections, self.no_namespace, self.transparent,
                 self.capture, self.helper_restart, self.no_daemons, self.drain, self.reserved_names,
-                self.native_destinations, self.podman_image, self.cleanup, self.setup_with_systemd]
+                self.native_destinations, self.cleanup, self.setup_with_systemd]
 
     def start(self):
         os.mkdir(self.site)
@@ -326,18 +327,6 @@ class Sidecars:
         self.mesh.ctl("intentions", "deny", "ingress", "native")
         eventually("the call is denied", lambda: not fetch(self.edge.inside, "127.0.0.1:9001"))
 
-    def podman_image(self):
-        """Nomad starts the sidecar with Podman if the group has only Podman tasks."""
-        podman = Podman(self.host)
-        try:
-            podman.serve()
-            self.bootstrap(self.edge.id, self.edge.service_id("ingress"))
-            podman.start("sidecar", {}, "-c envoy.json", ["--network=none"], "meshd.invalid/sidecar:1")
-            state = podman("inspect", "--format={{.State.Status}} {{.Config.User}}", "sidecar")
-            expect(state == "running 65534", state)
-        finally:
-            podman.close()
-
     def helper_restart(self):
         def listeners():
             return run([*self.group.inside, "ss", "-Hltne", "sport = 5432"])[1].splitlines()
@@ -434,6 +423,23 @@ class Sidecars:
         expect(not os.listdir(folder / "units"), "the drop-in's directory remains")
 
 
+class WithPodman(Sidecars):
+    def steps(self):
+        return [self.start, self.reserved_names, self.podman_image, self.cleanup]
+
+    def podman_image(self):
+        """Nomad starts the sidecar with Podman if the group has only Podman tasks."""
+        podman = Podman(self.host)
+        try:
+            podman.serve()
+            self.bootstrap(self.edge.id, self.edge.service_id("ingress"))
+            podman.start("sidecar", {}, "-c envoy.json", ["--network=none"], "meshd.invalid/sidecar:1")
+            state = podman("inspect", "--format={{.State.Status}} {{.Config.User}}", "sidecar")
+            expect(state == "running 65534", state)
+        finally:
+            podman.close()
+
+
 class NoDefaultRoute:
     """A host whose only source of an address is the --bind of `cluster init`."""
 
@@ -459,7 +465,7 @@ class NoDefaultRoute:
 if __name__ == "__main__":
     become_subreaper()
     try:
-        run_steps("sidecar", 1, Sidecars, NoDefaultRoute)
+        run_steps("sidecar", 1, *([WithPodman] if sys.argv[2:] == ["podman"] else [Sidecars, NoDefaultRoute]))
     finally:
         for each in ALLOCATIONS:
             each.remove()
