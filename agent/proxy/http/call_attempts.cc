@@ -147,10 +147,11 @@ void HttpCall::reconsider_at(MonoTime when) {
   silence_timer_->start_at(when);
 }
 
-// The source retains kReplayBytesMax of a body, and more may be on its way than has arrived.
+// The source retains kReplayBytesMax of a body, and more may be on its way than has arrived, so only a whole
+// request is safe to return. A gRPC stream may never end, but its source retains more, and can refuse it.
 bool HttpCall::source_may_move() const {
   return calls_.from_.is_agent() && !request_.head.headers.get(kRetriesHeader) && body_.is_replayable() &&
-         (has_whole_request() || sent_ <= kReplayBytesMax / 2);
+         (has_whole_request() || (is_grpc() && sent_ <= kReplayBytesMax / 2));
 }
 
 // Moves the request if that is safe and there is another instance. Otherwise it waits, as it would directly.

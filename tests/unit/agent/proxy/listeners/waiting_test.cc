@@ -93,6 +93,38 @@ TEST_CASE("an HTTP request leaves a full listen queue for another instance") {
   EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total", {"CONNECT_TIMEOUT"}), 1);
 }
 
+// On a slow link, the source may have sent more than it retains while little has arrived.
+TEST_CASE("the destination does not return an upload of which only a part has arrived") {
+  HttpSite site(kImpatient);
+  EXPECT_EQ(site.get("/"), "200 GET / ");
+  FullQueue full(site.two.loop, site.server);
+  run_http(site.two.b, "db-1", full.listener->local());
+  site.two.b.publish();
+  net::HttpRecord call;
+  call.stream = site.caller->request(net::http_request("POST", "/"), false, call);
+  call.stream->send("first ");
+  outlast_dial_time(site.two.loop);
+  EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 0);
+  full.listener->resume();
+  call.stream->send("second");
+  call.stream->end({});
+  REQUIRE(site.two.until([&] { return call.over(); }));
+  EXPECT_EQ(call.body, "POST / first second");
+}
+
+TEST_CASE("an open gRPC stream leaves a full listen queue for another instance") {
+  HttpSite site(kImpatient);
+  FullQueue full(site.two.loop, site.server);
+  site.declare({}, full.listener->local());
+  site.connect(2);
+  std::array<net::HttpRecord, 4> calls;
+  for (net::HttpRecord& call : calls)
+    call.stream = site.caller->request(
+        net::http_request("POST", "/a.B/C", {{"content-type", "application/grpc"}}), false, call);
+  REQUIRE(site.two.until([&] { return site.server.requests.size() == calls.size(); }));
+  EXPECT_GE(site.two.a.metric("meshd_proxy_attempt_failures_total", {"CONNECT_TIMEOUT"}), 1);
+}
+
 TEST_CASE("local_connect_timeout_ms ends the wait for the only instance") {
   HttpSite site(kImpatient);
   FullQueue full(site.two.loop, site.server);
