@@ -21,6 +21,7 @@ mount -t sysfs sys /sys
 mount -t cgroup2 cgroup /sys/fs/cgroup
 insmod /inet_diag.ko
 insmod /tcp_diag.ko
+insmod /udp_diag.ko
 hostname guest
 ip link set lo up
 sh -e /script

@@ -273,18 +273,34 @@ TEST_CASE("http server: malformed requests get their status and the connection c
   REQUIRE(wait_for(f.loop, [&] { return f.server.connections() == 0; }));
 }
 
+// Each server has one short limit, so that a stalled test cannot run into another.
 TEST_CASE("http server: slow heads, slow bodies and idle connections are ended") {
-  ServerFixture f(HttpServerLimits{.head_time_max = milliseconds(20),
-                              .body_time_max = milliseconds(20),
-                              .idle_time_max = milliseconds(20),
-                              .linger_time_max = milliseconds(20)});
-  EXPECT(f.closed_with("GET / HTTP/1.1\r\nHo").starts_with("HTTP/1.1 408 "));
-  EXPECT(f.closed_with("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nab").starts_with("HTTP/1.1 408 "));
-  EXPECT_EQ(f.closed_with(""), "");
-  EXPECT_EQ(f.closed_with("\r\n"), "");
+  ServerFixture heads(HttpServerLimits{.head_time_max = milliseconds(20)});
+  EXPECT(heads.closed_with("GET / HTTP/1.1\r\nHo").starts_with("HTTP/1.1 408 "));
+
+  ServerFixture bodies(HttpServerLimits{.body_time_max = milliseconds(20)});
+  EXPECT(bodies.closed_with("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nab")
+             .starts_with("HTTP/1.1 408 "));
+
+  ServerFixture idle(HttpServerLimits{.idle_time_max = milliseconds(20)});
+  EXPECT_EQ(idle.closed_with(""), "");
+  EXPECT_EQ(idle.closed_with("\r\n"), "");
+  REQUIRE(wait_for(idle.loop, [&] { return idle.server.connections() == 0; }));
+}
+
+TEST_CASE("http server: a connection is not idle while its request is parked") {
+  constexpr Duration kIdleTime = milliseconds(50);
+  ServerFixture f(HttpServerLimits{.idle_time_max = kIdleTime, .linger_time_max = milliseconds(20)});
+  const MonoTime start = f.loop.now();
   RawClient client = f.connect();
+  const auto closed = [&] { return client.at.ended || client.at.failure.has_value(); };
   client.send("GET /park HTTP/1.1\r\nHost: a\r\n\r\n");
-  EXPECT_FALSE(f.loop.run_until([&] { return client.at.ended; }, milliseconds(60)));  // parked is not idle
+  REQUIRE(wait_for(f.loop, [&] { return !f.handler.paths.empty() || closed(); }));
+  if (f.handler.paths.empty()) {  // the process stalled before the server could read the request
+    EXPECT(f.loop.now() - start >= kIdleTime);
+    return;
+  }
+  REQUIRE_FALSE(f.loop.run_until(closed, 3 * kIdleTime));
   f.handler.parked.front()->reply(text_response(200, "late"));
   EXPECT(contains(client.until_closed(), "late\n"));
   client.stream.reset();

@@ -390,7 +390,10 @@ TEST_CASE("a mirror gets the request with its body, and is no matter to who aske
   site.connect();
   site.api.on_head = [](net::HttpRecord& one) { one.consuming = false; };
   const std::string large(24'000'000, 'x');  // more than the largest receive window and the sockets can hold
-  EXPECT(site.answer(net::http_request("POST", "/a"), large) == "200 POST /b " + large);
+  const auto upload = site.ask(net::http_request("POST", "/a"), large);
+  REQUIRE(site.two.loop.run_until([&] { return upload->over(); }, minutes(2)));  // emulated AES is slow
+  EXPECT(upload->body == "POST /b " + large);
+  REQUIRE(site.two.until([&] { return site.caller->free(); }));
   REQUIRE(site.two.until([&] { return mirrored("no") == 1; }));
   site.api.on_head = nullptr;
 
