@@ -213,15 +213,16 @@ fuzz_targets() { sed -n "/^fuzz_targets = {/,/^}/s/^ *'\([a-z0-9_]*\)'.*/\1/p" t
 
 fuzz_build=build/clang
 
-# fuzz_one NAME LIMIT...: runs a built target from its seeds and what earlier runs found. LIMIT: libFuzzer options.
+# fuzz_one NAME CORPUS OPTION...: runs a built target with these libFuzzer options. It starts from its named seeds and
+# the inputs in build/fuzz/NAME/CORPUS, and adds new inputs there.
 # Prints "NAME: N runs" or "NAME: FAILED" with the end of its log. The input that broke it is in build/fuzz/NAME/.
 fuzz_one() {
-  local name=$1 folder=build/fuzz/$1
-  shift
+  local name=$1 folder=build/fuzz/$1 corpus=build/fuzz/$1/$2
+  shift 2
   [ ! -f "tests/fuzz/$name.dict" ] || set -- "$@" -dict="tests/fuzz/$name.dict"
-  tests/fuzz/pack.py unpack "tests/fuzz/corpus/$name.pack" "$folder/corpus" || return 1
+  mkdir -p "$corpus" || return 1
   if $fuzz_build/tests/fuzz/"${name}_fuzz" "$@" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
-    -artifact_prefix="$folder/" "$folder/corpus" "tests/fuzz/corpus/$name" >"$folder/log" 2>&1; then
+    -artifact_prefix="$folder/" "$corpus" "tests/fuzz/corpus/$name" >"$folder/log" 2>&1; then
     fuzz_runs=$(sed -n 's/^stat::number_of_executed_units: *//p' "$folder/log")
     [ "${fuzz_runs:-0}" -gt 0 ] && printf '%s: %s runs\n' "$name" "$fuzz_runs" && return 0
   fi
