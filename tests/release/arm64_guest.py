@@ -22,6 +22,7 @@ mount -t cgroup2 cgroup /sys/fs/cgroup
 insmod /inet_diag.ko
 insmod /tcp_diag.ko
 insmod /udp_diag.ko
+insmod /unix_diag.ko
 hostname guest
 ip link set lo up
 sh -e /script
@@ -36,7 +37,7 @@ def run_in_guest(kernel, tree, script):
     (tree / "lib").mkdir(exist_ok=True)
     for name in ("ld-linux-aarch64.so.1", "libc.so.6", "libm.so.6", "libresolv.so.2", "libgcc_s.so.1"):
         shutil.copy(f"/usr/aarch64-linux-gnu/lib/{name}", tree / "lib")
-    for module in kernel.glob("lib/modules/*/kernel/net/ipv4/*_diag.ko"):
+    for module in kernel.glob("lib/modules/*/kernel/net/*/*_diag.ko"):
         shutil.copy(module, tree)
     (tree / "script").write_text(script)
     (tree / "init").write_text(INIT)
