@@ -54,7 +54,7 @@ def run_unit_tests(kernel, libraries, sources, *programs):
     with tempfile.TemporaryDirectory() as folder:
         tree = Path(folder)
         (tree / "lib").mkdir()
-        for library in Path(libraries).glob("*.so.*"):
+        for library in Path(libraries).glob("*.so*"):
             shutil.copy(library, tree / "lib", follow_symlinks=False)
         for program in programs:
             shutil.copy(program, tree)

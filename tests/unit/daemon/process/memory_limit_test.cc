@@ -61,7 +61,7 @@ TEST_CASE("resource limits count without the mappings that hold no memory") {
     REQUIRE_EQ(setrlimit(resource, &lowered), 0);
     const std::size_t usable = usable_memory(baseline);
     REQUIRE_EQ(setrlimit(resource, &before), 0);
-    EXPECT_EQ(usable, 96 * kMiB + baseline.anonymous_bytes);
+    EXPECT_EQ(usable, 96 * kMiB + std::min(baseline.anonymous_bytes, used));
   }
 }
 
