@@ -221,7 +221,8 @@ TEST_CASE("a slow reader gets all its data and delays no other stream") {
   CallingProgram other(site.loop, site.a.mesh_address());
   REQUIRE(site.until([&] { return other.seen.received == "hello"; }));
   server.stream->resume_reading();
-  REQUIRE(site.until([&] { return server.seen.ended && pooled(site.a) == 1; }));
+  REQUIRE(site.loop.run_until([&] { return server.seen.ended; }, minutes(2)));  // emulated AES is slow
+  REQUIRE(site.until([&] { return pooled(site.a) == 1; }));
   EXPECT(server.seen.received == upload);
 }
 
