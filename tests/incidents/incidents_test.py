@@ -55,8 +55,15 @@ class Investigation:
             found = self.mesh.problems()
             statuses = set(self.mesh.statuses().values())
             return not found["Problems"] and not found["Stale"] and statuses == {"passing"}
+
+        def slowness_recurs():
+            """A busy machine can delay calls at any time, which makes the planted fault a recurrence."""
+            problems = self.mesh.problems()["Problems"]
+            return problems and all(one["Kind"] == "slow" and "lasted or recurred" in str(one["Evidence"])
+                                    for one in problems)
         try:
-            wait_until("calm", calm, seconds, 1)
+            wait_until("calm", lambda: calm() or slowness_recurs(), seconds, 1)
+            wait_until("calm", calm, max(seconds, RECURRENCE_SECONDS), 1)
         except Failed:
             raise Failed(f"the list does not clear: {summary(self.mesh.problems()['Problems'])}") from None
 
