@@ -25,6 +25,8 @@ from processes import STOP_SECONDS, stop_daemons
 
 LOAD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "load.py")
 NETNS_ETC = "/etc/netns"  # `ip netns exec NAME` puts the files below NETNS_ETC/NAME over those of /etc
+# Set by the test runner. On a busy disk, a server reports "slow disk" and gives up leadership. Benchmarks keep the disk.
+IN_MEMORY = os.environ.get("MESH_TEST_TMPFS") == "1"
 
 
 class Host:
@@ -135,6 +137,8 @@ class Network:
         os.chmod(self.folder, 0o755)
         self.hosts = []
         try:
+            if IN_MEMORY:
+                run(["mount", "-t", "tmpfs", "-o", "mode=0755", self.name, self.folder])
             self.ip("netns", "add", self.bridge)
             self.in_bridge("link", "add", "br0", "type", "bridge")
             self.in_bridge("link", "set", "br0", "up")
@@ -168,6 +172,8 @@ class Network:
                     failures.append(failure)
             shutil.rmtree(host.etc, ignore_errors=True)
         run(["ip", "netns", "del", self.bridge], check=False)
+        if IN_MEMORY:
+            run(["umount", "--lazy", self.folder], check=False)
         shutil.rmtree(self.folder, ignore_errors=True)
         for failure in failures:
             print(f"      at the end: {failure}", flush=True)

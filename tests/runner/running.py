@@ -27,8 +27,8 @@ class RunningTest:
         self.started = time.monotonic()
         self.deadline = self.started + test.timeout * (1 + float(TIME_SCALE))
         self.stopped = False
-        environment = {"MALLOC_PERTURB_": "165", **os.environ, "MESH_TEST_TIME_SCALE": TIME_SCALE,
-                       **test.environment}
+        environment = {"MALLOC_PERTURB_": "165", "MESH_TEST_TMPFS": "1", **os.environ,
+                       "MESH_TEST_TIME_SCALE": TIME_SCALE, **test.environment}
         environment["PATH"] = os.pathsep.join([str(system_python_folder(build)), *os.get_exec_path()])
         command = ["env", "--default-signal", *test.command]  # a shell's background job ignores SIGINT
         with self.log.open("wb") as log:
