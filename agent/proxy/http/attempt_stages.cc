@@ -7,6 +7,7 @@
 #include "agent/proxy/http/external_host.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/http/local_response.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/worker_context.h"
 #include "federation/peer_trust.h"
@@ -197,6 +198,15 @@ Step forward_to_application(StageContext& context) {
   return step;
 }
 
+// An open gRPC stream can outgrow its replay buffer while it is being returned, so that is risked only if
+// another instance could take it.
+bool destination_should_wait(const StageContext& context) {
+  if (context.instances.has_returned()) return true;
+  return !context.call.ends() && is_grpc_call(context.request.head) &&
+         !context.instances.has_other(context.worker.selector(), selection_of(context),
+                                      context.attempt.began);
+}
+
 Step forward_to_agent(StageContext& context) {
   const ProxySnapshot& snapshot = *context.worker.snapshot();
   const HttpOrigin& from = context.from;
@@ -207,7 +217,7 @@ Step forward_to_agent(StageContext& context) {
   net::HttpRequest head = head_to_forward(context, /*to_application=*/false);
   head.headers.add(kInstanceHeader, endpoint.instance_id);
   if (!context.instances.port().empty()) head.headers.add(kPortHeader, context.instances.port());
-  if (context.instances.has_returned()) head.headers.add(kRetriesHeader, "0");  // the destination should wait
+  if (destination_should_wait(context)) head.headers.add(kRetriesHeader, "0");
   if (!from.address.is_unix()) head.headers.add(kSourceHeader, context.connection.client_text());
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);
   const auto version =

@@ -125,6 +125,23 @@ TEST_CASE("an open gRPC stream leaves a full listen queue for another instance")
   EXPECT_GE(site.two.a.metric("meshd_proxy_attempt_failures_total", {"CONNECT_TIMEOUT"}), 1);
 }
 
+// The source could not replay a stream that outgrew its buffer while the refusal was on its way.
+TEST_CASE("the destination does not return an open gRPC stream to the only instance") {
+  HttpSite site(kImpatient);
+  EXPECT_EQ(site.get("/"), "200 GET / ");
+  FullQueue full(site.two.loop, site.server);
+  run_http(site.two.b, "db-1", full.listener->local());
+  site.two.b.publish();
+  site.connect(2);
+  net::HttpRecord call;
+  call.stream = site.caller->request(
+      net::http_request("POST", "/a.B/C", {{"content-type", "application/grpc"}}), false, call);
+  outlast_dial_time(site.two.loop);
+  EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 0);
+  full.listener->resume();
+  REQUIRE(site.two.until([&] { return site.server.requests.size() == 2; }));
+}
+
 TEST_CASE("local_connect_timeout_ms ends the wait for the only instance") {
   HttpSite site(kImpatient);
   FullQueue full(site.two.loop, site.server);
