@@ -70,6 +70,8 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
     outliers_ = std::vector<Outlier>();
     outage_steps_ = 0;
   }
+  // A caller rarely begins at the start of a step, so the second step may correct its usual rate.
+  if (std::exchange(first_step_, calls.usual == 0) && count > calls.usual) calls.usual = load.usual = 0;
   calls.add(count, http ? kBusyCalls : kBusyCalls / 2, start);
   load.add(count, http ? kBusyCalls : kBusyCalls / 2, start, 1.7F);
   if (flowing || count * 20 > busy_calls_ || ++quiet_steps > std::max(kQuietIdleSteps, busy_steps)) {

@@ -92,6 +92,7 @@ class PairWindow {
   float size_noise_ = 0;         // the usual difference between two steps
   std::uint8_t hang_steps_ = 0;  // in which more requests waited, and none returned late as long polls do
   bool restart_like_ = false;
+  bool first_step_ = false;  // no calls preceded the latest step
 };
 
 using PairWindows = std::map<std::pair<std::string, std::string>, PairWindow>;  // by source and destination

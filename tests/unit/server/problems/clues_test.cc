@@ -51,6 +51,17 @@ TEST_CASE("clues: the caller whose rate jumped is named, but not a victim that r
   }
 }
 
+TEST_CASE("clues: a caller that starts late in a step has not raised its rate") {
+  for (const int first : {1, 4, 12}) {
+    CAPTURE(first);
+    Mesh mesh;
+    for (const int times : {first, 30, 30, 30}) mesh.step_of({calls_of("buyer", "shop", times)});
+    for (int i = 0; i < 2; ++i) mesh.step_of({calls_of("buyer", "shop", 30, 503)});
+    CAPTURE(mesh.problems.at(0).cause);
+    EXPECT(names(mesh.problems[0], "buyer began to call shop, at 3 per second."));
+  }
+}
+
 TEST_CASE("clues: a load that ramps up is named, even if it comes from the only caller") {
   Mesh mesh;
   int status = 503;
