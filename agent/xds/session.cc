@@ -47,6 +47,7 @@ Status add_name(std::set<std::string>& names, ByteView name) {
 Library library_of(std::string_view client) {
   if (client.starts_with("gRPC C-core")) return Library::Core;
   if (client.starts_with("gRPC Go")) return Library::Go;
+  if (client.starts_with("gRPC Node")) return Library::Node;
   return client.starts_with("gRPC Java") ? Library::Java : Library::Other;
 }
 
@@ -168,13 +169,25 @@ std::optional<Bytes> Session::announce_clusters(const std::string& name, Subscri
     const Bytes host = Bytes(string_field(active.body, 2)) + unmatched_routes(added);
     return Proto().text(1, name).text(2, host).bytes();
   }
-  const auto is_loaded = [&endpoints = types_[kEndpoints].subscriptions](const std::string& cluster) {
-    const auto found = endpoints.find(cluster);
-    return found != endpoints.end() && found->second.cached;
-  };
-  if (std::ranges::all_of(added, is_loaded)) return std::nullopt;
+  if (has_loaded(added)) return std::nullopt;
   deadline_ = std::min(deadline_, active.wait_until);
   return Bytes();
+}
+
+bool Session::is_loading(ActiveRoutes& active, MonoTime now) {
+  if (!types_[kRoutes].rejection.empty() || now >= active.wait_until || has_loaded(active.clusters))
+    return false;
+  active.wait_until = std::min(active.wait_until, now + kAnnounceWaitMax);
+  deadline_ = std::min(deadline_, active.wait_until);
+  return true;
+}
+
+bool Session::has_loaded(const std::set<std::string>& clusters) const {
+  const auto& endpoints = types_[kEndpoints].subscriptions;
+  return std::ranges::all_of(clusters, [&endpoints](const std::string& cluster) {
+    const auto found = endpoints.find(cluster);
+    return found != endpoints.end() && found->second.cached;
+  });
 }
 
 std::optional<Bytes> Session::respond(std::size_t type, MonoTime now) {
@@ -195,6 +208,9 @@ std::optional<Bytes> Session::respond(std::size_t type, MonoTime now) {
       }
       subscription.active = {.body = subscription.resource->body,
                              .clusters = subscription.resource->clusters};
+    } else if (type == kRoutes && library_ == Library::Node) {
+      if (is_loading(subscription.active, now)) continue;
+      subscription.active = {.clusters = subscription.resource->clusters};
     }
     response.any(2, kTypeUrls[type], subscription.resource->body);
     subscription.sent_hash = xxh3_64(subscription.resource->body);

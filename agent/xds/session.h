@@ -5,7 +5,8 @@
 //
 // grpc-go fails calls for a moment if a route selects a cluster that it has not loaded. It therefore gets its
 // current routes again, with the new clusters in routes that match nothing, and the new routes only after
-// those clusters' endpoints.
+// those clusters' endpoints. grpc-js must not drop a cluster that it is still loading, so it gets new routes
+// only after the endpoints of the current ones.
 #pragma once
 
 #include <array>
@@ -75,7 +76,7 @@ class Session {
   [[nodiscard]] const std::string& client() const { return client_; }
 
  private:
-  // The routes that a Go client uses. Empty until this stream has sent some.
+  // The routes that a client uses. Empty until this stream has sent some. Only Go and Node need them.
   struct ActiveRoutes {
     Bytes body{};
     std::set<std::string> clusters{};
@@ -101,6 +102,8 @@ class Session {
   // Returns nothing if the new routes can be sent. Otherwise returns the routes to send first, or no bytes.
   [[nodiscard]] std::optional<Bytes> announce_clusters(const std::string& name, Subscription& routes,
                                                        MonoTime now);
+  [[nodiscard]] bool is_loading(ActiveRoutes& active, MonoTime now);
+  [[nodiscard]] bool has_loaded(const std::set<std::string>& clusters) const;
   [[nodiscard]] std::optional<Bytes> respond(std::size_t type, MonoTime now);
 
   std::string caller_;

@@ -34,6 +34,7 @@ enum class Library : std::uint8_t {
   Core,  // C++, Python, Ruby and PHP: expires a route's timeout 1 to 2 s early
   Go,    // selects a new cluster before its balancer knows it
   Java,  // keeps its endpoints after an update without any
+  Node,  // reports a cluster as missing 15 s after it dropped a request for it that had no response
 };
 
 // What a resource lacks because the catalog is partial or has just changed.

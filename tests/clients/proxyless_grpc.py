@@ -12,7 +12,8 @@ from hosts import NETNS_ETC, Network
 from proxyless import DEBIAN_CLIENT, PEER, Proxyless
 
 STEPS = ["health", "split", "routes", "failover", "hidden_services", "diagnostics", "destination_policy",
-         "short_timeout", "graceful_stop", "caller_agent_restart", "upgrade_and_deny", "revocation"]
+         "short_timeout", "graceful_stop", "caller_agent_restart", "upgrade_and_deny", "revocation",
+         "quick_route_changes"]
 
 
 def selected(variable, names):

@@ -319,6 +319,33 @@ class Proxyless:
             self.calls_until("the routes change back", lambda outcomes: "v2" in outcomes)
         return "no call fails while the caller's agent stops, crashes and starts"
 
+    def quick_route_changes(self):
+        """grpc-js reports a cluster as missing 15 s after it dropped an unanswered request for it."""
+        self.client.reaches("v1", "v2")
+        self.client.program.process.send_signal(signal.SIGSTOP)
+        try:
+            self.use_subsets()
+            self.new_client_reaches("v1")
+            self.delete("resolver")
+            self.new_client_reaches("v1", "v2")
+        finally:
+            self.client.program.process.send_signal(signal.SIGCONT)
+        end = time.monotonic() + 17
+        self.client.reaches("v1", "v2")
+        self.use_subsets()
+        self.calls_until("the subset applies", lambda outcomes: "v2" not in outcomes)
+        while time.monotonic() < end:
+            self.calls_until("calls continue", lambda outcomes: True)
+            time.sleep(0.5)
+        self.delete("resolver")
+        self.client.reaches("v1", "v2")
+        return "no call fails after routes changed twice while the client was paused"
+
+    def new_client_reaches(self, *outcomes):
+        client = self.new_client()
+        client.reaches(*outcomes)
+        client.stop()
+
     def hold(self):
         self.client.reaches("v1", "v2")
         holder = self.new_client()

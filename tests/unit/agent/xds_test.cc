@@ -393,6 +393,30 @@ TEST_CASE("grpc-go loads a new cluster before a route selects it") {
   }
 }
 
+TEST_CASE("grpc-js loads the clusters of its routes before it gets other routes") {
+  World world;
+  world.client = "gRPC Node Pure JS 1.14.1";
+  world.set("backup", {instance(2)});
+  const auto clusters = [](const std::vector<Bytes>& sent) {
+    return text_at(sent.at(0), {2, 2, 2, 3, 2, 1});
+  };
+  const auto first = world.request(kRds, {"api"});
+  world.configure(R"([{"Kind": "service-resolver", "Name": "api", "Redirect": {"Service": "backup"}}])");
+  world.now += hours(1);  // the wait begins with the acknowledgment
+  EXPECT(world.request(kRds, {"api"}, first).empty());
+  SUBCASE("the routes follow the endpoints") {
+    const auto endpoints = world.request(kEds, {"api"});
+    REQUIRE_EQ(endpoints.size(), 1U);
+    EXPECT_EQ(text_at(endpoints[0], {4}), kTypeUrls[kEds]);
+    EXPECT_EQ(clusters(world.request(kEds, {"api"}, endpoints)), "backup");
+  }
+  SUBCASE("or the deadline") {
+    EXPECT(world.session.next_deadline() == world.now + kAnnounceWaitMax);
+    world.now = world.session.next_deadline();
+    EXPECT_EQ(clusters(world.poll()), "backup");
+  }
+}
+
 TEST_CASE("an xDS session stops building resources at its memory limit") {
   World world;
   EXPECT_EQ(world.request(kEds, {"api,a", "api,b", "api,c"}).size(), 1U);
