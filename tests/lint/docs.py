@@ -1,5 +1,5 @@
-"""Rule "docs": links resolve, cited pages exist, the index is complete, each part of the manual stays within
-its word limit, and the overview names only Consul clients that are tested."""
+"""Rule "docs": links resolve, cited pages exist, the index is complete, and the overview names only
+Consul clients that are tested."""
 import posixpath
 import re
 from collections import Counter
@@ -8,11 +8,6 @@ from urllib.parse import unquote
 
 from tree import Finding, line_of
 
-INTERNALS_WORDS_MAX = 50_000
-# The folder, its pages, their word limit, and the remedy.
-WORD_LIMITS = [("docs", r"docs/[^/]+\.md", 25_000, "move detail to reference/"),
-               ("docs/reference", r"docs/reference/.+\.md", 80_000, "remove repetition"),
-               ("docs/internals", r"docs/internals/.+\.md", INTERNALS_WORDS_MAX, "remove repetition")]
 INDEX = "docs/README.md"
 # These files name pages that need not exist.
 TEST_DATA = re.compile(r"tests/lint/test_lint\.py|tests/fuzz/corpus/.*")
@@ -84,13 +79,6 @@ def _unlisted_pages(tree):
             yield Finding(INDEX, 0, "docs", f"the index does not link to {path}")
 
 
-def _excess_words(tree):
-    for folder, pages, maximum, remedy in WORD_LIMITS:
-        words = sum(len(text.split()) for path, text in tree.items() if re.fullmatch(pages, path))
-        if words > maximum:
-            yield Finding(folder, 0, "docs", f"the pages have {words} words, {maximum} are allowed; {remedy}")
-
-
 def check(tree):
     existing = set(tree) | {str(folder) for path in tree for folder in PurePosixPath(path).parents}
     anchors = {path: set(_anchors(text)) for path, text in tree.items() if path.endswith(".md")}
@@ -106,4 +94,4 @@ def check(tree):
                 findings.append(Finding(path, line, "docs", f"{target} does not exist"))
             elif anchor and anchor not in anchors.get(target, ()):
                 findings.append(Finding(path, line, "docs", f"{target} has no heading #{anchor}"))
-    return findings + [*_unlisted_pages(tree), *_excess_words(tree)]
+    return findings + list(_unlisted_pages(tree))

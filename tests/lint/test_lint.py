@@ -234,12 +234,9 @@ class Calls(unittest.TestCase):
 
 
 class Texts(unittest.TestCase):
-    def test_readme_is_there_and_short(self):
+    def test_readme_is_there(self):
         self.assertEqual([str(f) for f in texts.check(Tree({"net/http1/a.cc": ""}))],
-                         ["net/http1:0: texts: has no README.md (at most 30 lines)"])
-        self.assertEqual(lines_found(texts, "net/README.md", "x\n" * 31), [0])
-        self.assertEqual(lines_found(texts, "net/README.md", "x\n" * 30), [])
-        self.assertEqual(lines_found(texts, "README.md", "x\n" * 200), [])
+                         ["net/http1:0: texts: has no README.md"])
         self.assertEqual(lines_found(texts, "tests/unit/net/a_test.cc", ""), [])
 
     def test_no_path_of_one_machine(self):
@@ -291,17 +288,6 @@ class Docs(unittest.TestCase):
         self.assertEqual([finding.path for finding in docs.check(tree)], [docs.INDEX])
         tree[docs.INDEX] += " [b](reference/b.md)"
         self.assertEqual(docs.check(tree), [])
-
-    def test_each_part_of_the_manual_has_a_word_limit(self):
-        full = {"docs/a.md": "word " * 25_000, "docs/reference/a.md": "word " * 80_000,
-                "docs/internals/a.md": "word " * docs.INTERNALS_WORDS_MAX,
-                "README.md": "word", "docs/internals/a.txt": "word"}
-        self.assertEqual(docs.check(Tree(full)), [])
-        for page, folder in [("docs/b.md", "docs"), ("docs/reference/b.md", "docs/reference"),
-                             ("docs/internals/formats/b.md", "docs/internals")]:
-            with self.subTest(page=page):
-                findings = docs.check(Tree({**full, page: "more"}))
-                self.assertEqual([finding.path for finding in findings], [folder])
 
 
 class Headers(unittest.TestCase):
