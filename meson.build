@@ -1,5 +1,5 @@
 project('meshd', 'cpp', 'c',
-  version: '0.4.0',
+  version: '0.5.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
   default_options: ['cpp_std=c++20', 'c_std=c11', 'warning_level=2', 'buildtype=debugoptimized', 'b_pch=true', 'b_ndebug=false'])

@@ -178,11 +178,12 @@ build() {
 }
 
 # The released versions, oldest first, and their commits.
-releases=(0.1.0 0.2.0 0.3.0)
+releases=(0.1.0 0.2.0 0.3.0 0.4.0)
 declare -gA release_commits=(
   [0.1.0]=3111cf2a7fa22c7c59c247f8af7e9e5151782be5
   [0.2.0]=ad0b0ea160abb214cee75bb3f17d6c4623e01d45
   [0.3.0]=b73bed5938e8e67a37a4c28959e17c807fa26381
+  [0.4.0]=b9b1440de46a21feb937d611cb4ea86bab8eda13
 )
 
 # build_commit FOLDER REF TARGET...: builds programs of another commit in FOLDER, with its own scripts and without
