@@ -1,6 +1,7 @@
 #include "daemon/data_plane.h"
 
 #include <algorithm>
+#include <cstdlib>
 
 #include "agent/proxy/explain.h"
 #include "agent/proxy/explain_instance.h"
@@ -28,6 +29,11 @@ class NoCgroupWalk final : public proxy::CgroupNow {
 
 std::size_t worker_count(std::uint32_t configured) {
   if (configured != 0) return configured;
+#ifdef MESH_DCHECK
+  // Lets ThreadSanitizer see races between workers on a machine with few CPUs.
+  if (const char* count = std::getenv("MESH_TEST_WORKERS"); count != nullptr)
+    return std::clamp<std::size_t>(std::strtoul(count, nullptr, 10), 1, model::kProxyThreadsMax);
+#endif
   // The workers divide the budgets for request bodies, so more than a few need memory as well.
   constexpr std::size_t kBytesPerWorker = std::size_t{128} << 20;
   constexpr std::size_t kFewWorkers = 4;

@@ -220,10 +220,14 @@ foreach recipe : ['cluster', 'cluster-names', 'sentinel']
   e2e_tests += {'redis_' + recipe.underscorify(): {'script': 'redis', 'args': [build_root, recipe], 'needs': needs_bpf + ['[programs]'],
     'full': true}}
 endforeach
+# The suite 'threads' is what scripts/test --threads runs under ThreadSanitizer.
+threads_tests = ['dns', 'federation', 'gateway', 'harness', 'http', 'mesh', 'policy_restart', 'reload', 'restart_failures',
+  'restart_policy', 'restart_traffic', 'udp']
 foreach name, spec : e2e_tests
+  suites = ['e2e'] + (spec.get('full', false) ? ['full'] : []) + (name in threads_tests ? ['threads'] : [])
   script = files('e2e' / spec.get('script', name) + '_test.py')
   test('e2e_' + name, requires, args: [spec.get('needs', needs_bpf), '--', script, spec.get('args', build_root)],
-    depends: e2e_programs, suite: spec.get('full', false) ? ['e2e', 'full'] : 'e2e', timeout: spec.get('timeout', 300),
+    depends: e2e_programs, suite: suites, timeout: spec.get('timeout', 300),
     is_parallel: not spec.get('alone', false))
 endforeach
 
@@ -254,6 +258,7 @@ test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e
 test('runner', find_program('runner/runner_test.py'), suite: 'lint', timeout: 60)
 test('scripts_host', find_program('scripts/host_test.py'), args: build_root, timeout: 60)
 
+subdir('hardening')
 subdir('contract')
 subdir('clients')
 subdir('docs')

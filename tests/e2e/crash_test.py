@@ -134,7 +134,7 @@ class Crashes:
         expect(ctypes.CDLL(None).tgkill(pid, int(worker), int(signal.SIGSEGV)) == 0, "tgkill failed")
         self.agent.daemon.process.wait(60)
         report = self.bundled_reports()
-        expect("Cause: SIGSEGV\nThread: proxy-0\nBacktrace:\n" in report, report)
+        expect(re.search(r"Cause: SIGSEGV\nThread: proxy-0\nBuild ID: \w+\nBacktrace:\n", report), report)
         self.expect_offline_crash(r"at \S+ \(SIGSEGV\)")
         self.manager.start()
         return "the bundle has the backtrace while the agent is still down"
@@ -183,6 +183,7 @@ class Crashes:
 
 
 if __name__ == "__main__":
-    os.environ["ASAN_OPTIONS"] = f"{os.environ.get('ASAN_OPTIONS', '')}:handle_segv=0".lstrip(":")
+    for name in ("ASAN_OPTIONS", "TSAN_OPTIONS"):
+        os.environ[name] = f"{os.environ.get(name, '')}:handle_segv=0".lstrip(":")
     become_subreaper()
     run_steps("crash", 2, Crashes)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A crash of any daemon fails its test, and so does a leak in a sanitized build.
+"""A crash of any daemon fails its test, and so does a leak or a race in a sanitized build.
 
     harness_test.py BUILD
 """
@@ -15,7 +15,7 @@ from pathlib import Path
 from deadlines import scaled
 from harness import Steps, expect, run
 from mesh import Programs
-from process_log import DAEMONS
+from process_log import DAEMONS, sanitizer_of
 
 HERE = Path(__file__).resolve().parent
 BUILD = sys.argv[1]
@@ -23,14 +23,18 @@ BUILD = sys.argv[1]
 
 def cases():
     """Yields the arguments of the inner test, and what its failure must say. None means that it passes."""
-    is_sanitized = b"__asan_init" in Path(Programs(BUILD).steer).read_bytes()
+    sanitizer = sanitizer_of(Programs(BUILD).steer)
     for daemon in DAEMONS:
         yield (daemon, "none"), None
         yield (daemon, "abort"), "died of SIGABRT"
     for program in (*DAEMONS, "meshctl"):
         yield (program, "abort-at-exit"), "died of SIGABRT"
-        if is_sanitized:
+        if sanitizer == "address":
             yield (program, "leak"), "LeakSanitizer: detected memory leaks"
+        if sanitizer == "thread":
+            yield (program, "race"), "ThreadSanitizer: data race"
+    if sanitizer == "thread":
+        yield ("meshd-server", "race", "replaced"), "ThreadSanitizer: data race"
     yield ("meshd-server", "declared-abort"), None
     yield ("meshd-steer", "outside-kill"), "died of SIGKILL"
     yield ("meshd-server", "abort", "successor"), "Cause: SIGABRT"

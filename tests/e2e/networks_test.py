@@ -22,6 +22,7 @@ from mesh import run_steps
 from networks.calls import Call, Client, Target, finish_call, start_call
 from networks.testbed import INGRESS_PORT, PATIENCE, SERVICES, Testbed, paused
 from networks.wire import PATTERN
+from process_log import sanitizer_of
 from programs import find
 
 GRPC_STREAM = str(Path(__file__).with_name("networks") / "grpc_stream.py")
@@ -39,8 +40,8 @@ class Case:
     def __init__(self, network, programs, cleanup):
         self.bed = Testbed(network, programs, self.place, cleanup, threads=self.threads)
         self.hosts = self.bed.hosts
-        # ASan retains freed memory, and reserves more address space than any limit allows.
-        self.is_sanitized = b"__asan_init" in Path(programs.steer).read_bytes()
+        # A sanitizer needs extra memory, and reserves more address space than any limit allows.
+        self.is_sanitized = sanitizer_of(programs.steer) is not None
 
     def start_mesh(self):
         self.bed.start(**self.more_services)

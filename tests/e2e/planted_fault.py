@@ -1,6 +1,6 @@
 """The inner test of harness_test.py. Its own steps never notice the fault.
 
-    planted_fault.py BUILD LIBRARY PROGRAM FAULT [successor|no-runner]
+    planted_fault.py BUILD LIBRARY PROGRAM FAULT [successor|replaced|no-runner]
 
 FAULT is none, abort, declared-abort, outside-kill, or one that planted_fault.c implements.
 """
@@ -13,6 +13,7 @@ import tempfile
 
 from harness import DevDaemon, run, wait_until
 from mesh import MeshHost, Programs, run_steps
+from processes import SANITIZER_STATUS
 from unit_privileges import as_unit
 
 BUILD, LIBRARY, PROGRAM, FAULT, *VARIANT = sys.argv[1:]
@@ -68,6 +69,11 @@ class PlantedFault:
             successor = self.server.ctl_json("restart")["Main"]["PID"]
             self.victim.process.wait(30)
             os.kill(successor, SIGNALS[FAULT])
+        elif VARIANT == ["replaced"]:
+            self.victim.allow_exit(SANITIZER_STATUS)  # only the log may reveal the fault
+            successor = self.server.ctl_json("restart")["Main"]["PID"]
+            self.victim.process.wait(30)
+            os.kill(successor, signal.SIGKILL)
         elif FAULT in SIGNALS:
             os.kill(self.victim.pid, SIGNALS[FAULT])
             self.victim.process.wait(30)

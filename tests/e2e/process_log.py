@@ -10,18 +10,31 @@ DAEMONS = ("meshd", "meshd-server", "meshd-steer", "meshd-netns")
 REPORT_LINES = 40
 SANITIZER_REPORT = re.compile(
     r"ERROR: \w+Sanitizer|Sanitizer has encountered a fatal error|Sanitizer:? CHECK failed"
-    r"|:\d+: runtime error: ")
+    r"|(WARNING|FATAL): ThreadSanitizer|:\d+: runtime error: ")
+# A race is shown in full, because its second stack may start after REPORT_LINES.
+RACE_REPORT = re.compile(r"WARNING: ThreadSanitizer(?s:.*?)\nSUMMARY: .*")
 # The last two cover processes that a daemon reaps itself: a failed successor and a supervised agent.
 CRASH_REPORT = re.compile(
     rf"{SANITIZER_REPORT.pattern}|Cause: SIG\w+\nThread: "
     r"|it was killed by signal (?!9\b|15\b)\d+|meshd has exited; starting it again")
 
 
+def sanitizer_of(program):
+    """Returns "address", "thread" or None."""
+    image = Path(program).read_bytes()
+    return "address" if b"__asan_init" in image else "thread" if b"__tsan_init" in image else None
+
+
 def find_reports(output, pattern):
     """Returns each matching line, with the lines that follow it."""
     text = output.decode(errors="replace") if isinstance(output, bytes) else output
     starts = sorted({text.rfind("\n", 0, match.start()) + 1 for match in pattern.finditer(text)})
-    return ["\n".join(text[start:].split("\n", REPORT_LINES)[:REPORT_LINES]) for start in starts]
+    return [_first_report(text[start:]) for start in starts]
+
+
+def _first_report(text):
+    race = RACE_REPORT.match(text)
+    return race[0] if race else "\n".join(text.split("\n", REPORT_LINES)[:REPORT_LINES])
 
 
 class ProcessLog:

@@ -42,10 +42,12 @@ def product_program(words):
 def product_environment(env):
     """Adds the harness's settings, also to an environment that a test built from scratch."""
     merged = dict(os.environ if env is None else env)
-    for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS"):
+    for name in ("ASAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS"):
         options = [os.environ.get(name), env and env.get(name), f"exitcode={SANITIZER_STATUS}"]
         merged[name] = ":".join(filter(None, options))
     merged.setdefault("MESH_TEST_TIME_SCALE", f"{TIME_SCALE:g}")  # test builds scale their election timeout
+    if "MESH_TEST_WORKERS" in os.environ:  # the default of limits.proxy_threads in test builds
+        merged.setdefault("MESH_TEST_WORKERS", os.environ["MESH_TEST_WORKERS"])
     return merged
 
 

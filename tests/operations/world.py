@@ -31,7 +31,8 @@ SERVICES = {"api": ("a", 8080, "http"), "db": ("a", 5432, "tcp"), "admin": ("b",
             "vault": ("c", 8200, "tcp")}
 DATA_SIZE = "2g"
 SETUP_SECONDS = 180
-ABORT = re.compile(r"^.*(fatal: .*CHECK.*|ERROR: \w+Sanitizer.*|runtime error: .*)$", re.MULTILINE)
+ABORT = re.compile(r"^.*(fatal: .*CHECK.*|(?:ERROR: \w+|WARNING: Thread)Sanitizer.*|runtime error: .*)$",
+                   re.MULTILINE)
 SUCCESSOR_ABORT = re.compile(r"it was (killed by signal (?!9\b|15\b)\d+)")
 USAGE_ERROR = re.compile(r"unknown command|has no (subcommand|flag)|does not take the argument")
 NOT_RESTARTED = (2, 4)  # RestartPreventExitStatus of the units
