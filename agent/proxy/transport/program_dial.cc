@@ -60,6 +60,7 @@ void ProgramDial::try_next() {
   attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), to, options,
                                                            [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); }));
   if (!left_.empty()) next_->start_after(kNextAddressAfter);
+  else if (next_) next_->stop();  // still running if the previous attempt failed early
 }
 
 void ProgramDial::connected(Result<std::unique_ptr<net::Stream>> result) {

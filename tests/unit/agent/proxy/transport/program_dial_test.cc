@@ -39,6 +39,23 @@ TEST_CASE("an address that does not answer is not waited for: the next one is tr
   EXPECT(one.loop.now() - began < seconds(2));
 }
 
+TEST_CASE("a dial times out if the first address refuses and the last one is silent") {
+  OneHost one;
+  const net::Endpoint any_port(*net::IpAddress::parse("127.0.0.77"), 0);
+  const auto full = net::StreamListener::listen(one.loop, any_port, {.backlog = 0, .paused = true}, [](std::unique_ptr<net::Stream>) {});
+  REQUIRE(full.ok());
+  const net::Endpoint silent = (*full)->local();
+  const CallingProgram fills_backlog(one.loop, silent);
+  one.host.run_instance("db-1", "db", net::Endpoint(*net::IpAddress::parse("127.0.0.75"), silent.address().port));
+  LocalInstances instances = *one.host.next.instances;
+  instances.at("db-1").limits.connect_timeout = 2 * kNextAddressAfter;
+  one.host.next.instances = std::make_shared<const LocalInstances>(std::move(instances));
+  give_addresses(one.host, {"127.0.0.77"});
+  CallingProgram caller(one.loop, one.host.mesh_address());
+  EXPECT(caller.is_reset(one.loop));
+  EXPECT_EQ(one.host.closed("outbound", "CONNECT_TIMEOUT"), 1);
+}
+
 TEST_CASE("when no address answers the last refusal is told") {
   OneHost one;
   Program gone(one.loop);
