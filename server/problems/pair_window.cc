@@ -253,7 +253,7 @@ void PairWindow::judge_outage(const CallTally& step, float missing_bytes, WallTi
   // Callers that wait for failures complete fewer calls, so the missing successes count too.
   float lost = 1 - (step.calls - step.errors) / std::max({1.0F, step.calls, statuses.successes()});
   // A pool connects mostly while its destination is down, which would exaggerate a brief restart.
-  if (!http && statuses.successes() < kBusyCalls) lost = std::clamp(missing_bytes, 0.0F, lost);
+  if (!http && statuses.successes() < kBusyCalls) lost = std::min(std::max(missing_bytes, 0.0F), lost);
   outage_steps_ = share < 0.1 ? 0 : outage_steps_ + lost;
   float count = 0;
   for (const auto& past : std::span(past_).first(std::min<std::size_t>(errors.streak, kPastSteps)))

@@ -31,7 +31,7 @@ WallTime traffic_time(std::int64_t unix_seconds) {
 // Chooses the finest tier that suits the period's length and still covers its start.
 std::pair<std::size_t, model::TrafficWindow> plan_traffic_query(const model::TrafficQuery& query,
                                                                 WallTime until) {
-  const WallTime to = query.to == WallTime() ? until : std::min(query.to, until);
+  const WallTime to = query.to == WallTime() ? until : std::min(std::max(query.to, WallTime()), until);
   const Duration since = std::clamp(query.since, model::kTrafficStep, model::kTrafficPeriodMax);
   const WallTime from =
       query.from == WallTime() ? to - since : std::clamp(query.from, to - model::kTrafficPeriodMax, to);

@@ -42,7 +42,7 @@ RequestTerms terms_of(const net::HttpRequest& request, const model::ServiceHttp*
   }
   const auto asked_ms = number_in(headers, net::kTimeoutHeader);
   if (declared != nullptr && declared->allow_overrides) {
-    if (asked_ms && terms.timeout != Duration{}) terms.timeout = std::clamp<Duration>(milliseconds(*asked_ms), terms.timeout, model::kHttpTimeoutMax);
+    if (asked_ms && terms.timeout != Duration{}) terms.timeout = std::min(std::max<Duration>(milliseconds(*asked_ms), terms.timeout), model::kHttpTimeoutMax);
     terms.retries = std::min(number_in(headers, kRetriesHeader).value_or(terms.retries), model::kHttpRetriesMax);
     terms.priority = enum_from_text<model::Priority>(headers.get(kPriorityHeader).value_or("")).value_or(routed);
   }

@@ -70,6 +70,14 @@ TEST_CASE("the traffic history has the same rate in every tier after a gap, a cl
   EXPECT_EQ(store.query({.from = kStart, .to = kStart + minutes(2)}, {}, until).step_seconds, 60U);
 }
 
+TEST_CASE("a traffic query that ends at the earliest possible time finds nothing") {
+  const TempDir folder = TempDir::make().value();
+  TrafficStore store(folder.path(), 0);
+  const WallTime until = fill(store, kStart, minutes(1));
+  for (const WallTime from : {WallTime(), WallTime::min(), kStart})
+    EXPECT(store.query({.from = from, .to = WallTime::min()}, {}, until).pairs.empty());
+}
+
 TEST_CASE("a corrupt traffic file costs only its step") {
   const TempDir folder = TempDir::make().value();
   TrafficStore store(folder.path(), 0);

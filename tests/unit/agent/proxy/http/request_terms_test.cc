@@ -45,6 +45,12 @@ TEST_CASE("a caller may always ask for less time, and for the rest where the ser
   }
 }
 
+TEST_CASE("a timeout override is limited even if another host has registered a timeout above the limit") {
+  const model::ServiceHttp declared{.timeout = 2 * model::kHttpTimeoutMax, .allow_overrides = true};
+  const Fields headers = {{"x-meshd-timeout", "4000000000"}};
+  EXPECT(terms_of(net::http_request("GET", "/", headers), &declared).timeout == model::kHttpTimeoutMax);
+}
+
 TEST_CASE("the program is told the time that is left, which no hop makes longer") {
   HttpSite site;
   const auto told = [&](std::string_view header) { return std::string(site.server.requests.back()->request.headers.get(header).value_or("none")); };
