@@ -13,6 +13,7 @@
 #include "model/config/host_markers.h"
 #include "model/names.h"
 #include "model/identity/token.h"
+#include "model/releases.h"
 #include "model/service/consul_proxy.h"
 #include "net/socket/namespace_sockets.h"
 
@@ -37,8 +38,8 @@ void drop_legacy_sidecar_targets(const AgentOptions& options, LocalState& local)
     if (target == endpoint(service.instance)) continue;
     const std::string remedy = fmt::format("create {}, restart the agent and repeat any API registration",
                                            model::consul_rules_path(options.data_dir));
-    LOG_WARN("ignored the sidecar's local service address and port, as meshd 0.1.0 did", {"service", id},
-             {"ignored", target}, {"try", remedy});
+    LOG_WARN("ignored the sidecar's local service address and port", {"service", id}, {"ignored", target},
+             {"as_in_release", model::last_release_without(model::kConsulRulesLevel)}, {"try", remedy});
   }
   local = local.with_services(changed, local.revision());
 }

@@ -8,6 +8,7 @@
 #include "agent/doctor/name_list.h"
 #include "model/catalog/address_index.h"
 #include "model/peering/exports.h"
+#include "model/releases.h"
 #include "model/routing/config_entry.h"
 #include "model/routing/route_chain.h"
 
@@ -66,8 +67,7 @@ Findings balanced_capture_findings(const model::Catalog& catalog) {
 Findings older_caller_findings(const model::Catalog& catalog) {
   std::set<std::string> hosts;
   for (const model::Node* node : catalog.nodes())
-    for (const std::string_view release : {"0.1.", "0.2.", "0.3."})
-      if (node->version.starts_with(release)) hosts.insert(node->name);
+    if (!host_supports(*node, model::kDirectServicesLevel)) hosts.insert(node->name);
   if (hosts.empty()) return {};
   std::set<std::string> services = services_with_choice(catalog, true);
   std::erase_if(services,
@@ -78,8 +78,9 @@ Findings older_caller_findings(const model::Catalog& catalog) {
       fmt::format("connections captured on {} ignore dialed_directly in the definitions of {}, and can "
                   "reach another instance",
                   abbreviated_names(hosts), abbreviated_names(services)),
-      "upgrade those agents; for 0.3.0, 'transparent_proxy: {dialed_directly: true}' in "
-      "service-defaults also works")};
+      fmt::format("upgrade those agents; for {}, 'transparent_proxy: {{dialed_directly: true}}' in "
+                  "service-defaults also works",
+                  model::first_release_with(model::kEntrySettingsLevel)))};
 }
 
 }  // namespace mesh::agent::doctor

@@ -4,15 +4,11 @@
 
 #include "agent/doctor/name_list.h"
 #include "model/policy/authorize.h"
+#include "model/releases.h"
 #include "model/service/udp_ports.h"
 
 namespace mesh::agent::doctor {
 namespace {
-
-bool predates_udp(const model::Node& node) {
-  return node.version.starts_with("0.1.") || node.version.starts_with("0.2.") ||
-         node.version.starts_with("0.3.");
-}
 
 Findings warn_of_older_senders(Place place, const std::set<std::string>& hosts) {
   if (hosts.empty()) return {};
@@ -30,10 +26,10 @@ std::set<std::string> hosts_without_udp(const model::Catalog& catalog, std::stri
   std::set<std::string> hosts;
   if (model::is_node_source(name)) {
     const model::Node* node = catalog.node_by_name(name.substr(model::kNodeSourcePrefix.size()));
-    if (node != nullptr && predates_udp(*node)) hosts.insert(node->name);
+    if (node != nullptr && !host_supports(*node, model::kUdpLevel)) hosts.insert(node->name);
   }
   for (const model::InstanceView& view : catalog.instances_of(name))
-    if (predates_udp(*view.node)) hosts.insert(view.node->name);
+    if (!host_supports(*view.node, model::kUdpLevel)) hosts.insert(view.node->name);
   return hosts;
 }
 
@@ -42,7 +38,7 @@ Findings older_udp_sender_findings(const model::Catalog& catalog, std::string_vi
   if (std::ranges::none_of(catalog.instances_on(node_id), receives)) return {};
   std::set<std::string> hosts;
   for (const model::Node* node : catalog.nodes())
-    if (predates_udp(*node)) hosts.insert(node->name);
+    if (!host_supports(*node, model::kUdpLevel)) hosts.insert(node->name);
   return warn_of_older_senders({"udp", "this cluster"}, hosts);
 }
 

@@ -167,8 +167,7 @@ std::string user_of(const Call& call) {
 }
 
 bool has_level(const Call& call, std::uint32_t level) {
-  const model::Cluster* cluster = call.view().catalog.cluster();
-  return cluster != nullptr && cluster->level >= level;
+  return cluster_supports(call.view().catalog.cluster(), level);
 }
 
 void warn_of_inert_fields(net::HttpResponse& response, const std::vector<std::string>& paths) {
@@ -252,7 +251,7 @@ Status check_cas_level(const model::Catalog& catalog, const model::Command& comm
 Duration Call::reconnect_wait() const {
   const model::Cluster* cluster = view().catalog.cluster();
   // Older servers end a silent node's sessions within seconds.
-  if (cluster != nullptr && cluster->level < model::kSilentSessionsLevel) return kReconnectWaitMin;
+  if (cluster != nullptr && !cluster_supports(cluster, model::kSilentSessionsLevel)) return kReconnectWaitMin;
   return std::clamp(parts_.silence_timeout / 2, kReconnectWaitMin, kReconnectWaitMax);
 }
 

@@ -209,7 +209,7 @@ std::vector<Command> cluster_commands() {
            .details = "With 'full', every agent holds the whole catalog. With 'subscriptions', an agent\n"
                       "holds only the services that its host uses. 'auto' turns subscriptions on above\n"
                       "5,000 instances. A new cluster starts with 'auto' and an upgraded one with\n"
-                      "'full'. Agents of release 0.1.0 always hold the whole catalog.",
+                      "'full'. Agents too old for subscriptions always hold the whole catalog.",
            .arguments = {{.name = "MODE", .help = "full, auto or subscriptions; omit it to show the mode", .optional = true}},
            .examples = {{"meshctl cluster replication auto", "opt in after an upgrade"}},
            .run = cluster_replication},

@@ -9,6 +9,7 @@
 #include "cli/invocation.h"
 #include "cli/live_screen.h"
 #include "cli/output.h"
+#include "model/releases.h"
 #include "model/telemetry/tax.h"
 #include "model/telemetry/traffic.h"
 #include "model/telemetry/traffic_history.h"
@@ -136,8 +137,8 @@ Status show_mesh_traffic(Invocation& run) {
     const char* cause = has_unreported_hosts(*client) ? " Hosts report it only with http_config.remote_diagnostics." : "";
     run.print(layout_note(fmt::format("No traffic was reported in this period.{}", cause), Tone::Warning, terminal()));
   } else if (traffic.pairs.empty() && !run.json()) {
-    print_warnings({"no traffic to show; hosts report traffic only with http_config.remote_diagnostics, which is "
-                    "off by default on hosts upgraded from 0.1.0"});
+    print_warnings({fmt::format("no traffic to show; hosts report traffic only with http_config.remote_diagnostics, which is "
+                                "off by default on hosts upgraded from {}", model::last_release_without(model::kTrafficReportsLevel))});
   }
   MESH_TRY_STATUS(show_traffic(run, traffic));
   warn_of_problems(run, "");

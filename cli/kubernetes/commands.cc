@@ -235,9 +235,8 @@ std::vector<Command> kubernetes_commands() {
              .value = "DIR",
              .help = "the nodes' CNI configuration (default: /etc/cni/net.d)"},
             {.name = "cni-bin-dir", .value = "DIR", .help = "the nodes' CNI plugins (default: /opt/cni/bin)"},
-            {.name = "no-preserve-client-ip",
-             .help = "pods see mesh clients at their own address, as in 0.3.0"},
-            {.name = "no-all-listeners", .help = "only declared ports of pods are reachable, as in 0.3.0"},
+            {.name = "no-preserve-client-ip", .help = "pods see mesh clients at their own address"},
+            {.name = "no-all-listeners", .help = "only declared ports of pods are reachable"},
             {.name = "startup-taint", .help = "let each agent remove its node's startup taint"}},
        .examples =
            {{"meshctl kubernetes manifest --image registry.example.com/meshd:1 --token-file join-token",

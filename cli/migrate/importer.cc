@@ -46,7 +46,7 @@ class BatchWriter {
 
 std::string too_old_for_long_keys(const model::Cluster& cluster, const JsonValue& rollout) {
   constexpr std::size_t kNamesBytes = 200;
-  if (cluster.level < model::kLongKeysLevel)
+  if (!cluster_supports(&cluster, model::kLongKeysLevel))
     return fmt::format("all servers to command level {}", model::kLongKeysLevel);
   const std::string hosts = joined(rollout.at("Outdated"), ", ");
   if (hosts.size() <= kNamesBytes) return hosts;

@@ -208,9 +208,9 @@ Status check_result(const model::Catalog& before, const std::vector<MigrationIte
   if (mesh.config_entries().size() > model::kConfigEntriesMax)
     return error(Code::Invalid, "configuration entries are limited to {}", model::kConfigEntriesMax);
   if (!entries_change) return {};
-  if (mesh.cluster()->level < model::kWaitingRoutesLevel)
+  if (!cluster_supports(mesh.cluster(), model::kWaitingRoutesLevel))
     MESH_TRY_STATUS(check_gateways(mesh, model::WaitingRoutes::Rejected));
-  if (mesh.cluster()->level < model::kBrokenEntriesLevel) return model::check_chains(mesh);
+  if (!cluster_supports(mesh.cluster(), model::kBrokenEntriesLevel)) return model::check_chains(mesh);
   return model::ChainChecker().check_change(before, mesh, false);
 }
 
@@ -307,11 +307,11 @@ MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh,
                              bool has_older_hosts) {
   MigrationPlan plan;
   Converted& wanted = plan.wanted;
-  wanted.accepts_oidc = !has_older_hosts && mesh.cluster()->level >= model::kOidcLevel;
+  wanted.accepts_oidc = !has_older_hosts && cluster_supports(mesh.cluster(), model::kOidcLevel);
   convert_rules(data, now, wanted);
   check_datacenter_case(wanted);  // before pinning, which merges lists that differ only in case
   pin_templated_policies(data, wanted);
-  if (has_older_hosts || mesh.cluster()->level < model::kEntrySettingsLevel)
+  if (has_older_hosts || !cluster_supports(mesh.cluster(), model::kEntrySettingsLevel))
     omit_optional_settings(mesh, wanted);
   convert_nodes(data, mesh, wanted);
   check_tokens_present(data, wanted);

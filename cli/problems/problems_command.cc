@@ -10,6 +10,7 @@
 #include "cli/problems/silence_commands.h"
 #include "cli/terminal.h"
 #include "model/problems/problem.h"
+#include "model/releases.h"
 
 namespace mesh::cli {
 namespace {
@@ -86,9 +87,8 @@ std::string problem_list_caveats(const model::ProblemList& list) {
     if (shown < list.unreported_nodes.size())
       names += fmt::format(" and {} more", list.unreported_nodes.size() - shown);
     text += fmt::format(
-        "Calls from {} are not counted: no connection to the leader, remote diagnostics off, or release "
-        "0.1.0\n",
-        names);
+        "Calls from {} are not counted: no connection to the leader, remote diagnostics off, or release {}\n",
+        names, model::last_release_without(model::kTrafficReportsLevel));
   }
   if (list.filtered) text += "ACLs hide some problems or details from this token\n";
   return text;

@@ -11,7 +11,6 @@ namespace mesh::model {
 
 class Faults;
 
-inline constexpr std::uint32_t kOidcLevel = 4;
 inline constexpr Duration kOidcTokenLifeDefault = hours(8);
 inline constexpr Duration kOidcLoginTime = minutes(10);  // for the user to sign in at the provider
 inline constexpr Duration kOidcStepTime = seconds(20);   // for the leader's requests to the provider

@@ -11,7 +11,6 @@
 namespace mesh::model {
 
 inline constexpr std::string_view kHiddenSecret = "<hidden>";  // Consul's placeholder for a withheld secret
-inline constexpr std::uint32_t kTokenSecretsLevel = 4;
 inline constexpr std::size_t kTokenSecretBytesMax = 512;
 inline constexpr std::size_t kTokenSecretsPerRequest = 512;
 

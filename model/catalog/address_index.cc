@@ -3,6 +3,7 @@
 #include <set>
 
 #include "model/names.h"
+#include "model/releases.h"
 #include "model/service/port_ranges.h"
 #include "model/service/sidecar.h"
 #include "model/service/udp_ports.h"
@@ -47,11 +48,8 @@ std::vector<InstanceAddress> secondary_addresses(const ServiceInstance& instance
   return out;
 }
 
-// Released agents pass on any tagged address.
-static bool lets_registrations_set_ranges(const Node& node) {
-  return node.version.starts_with("0.1.") || node.version.starts_with("0.2.") ||
-         node.version.starts_with("0.3.");
-}
+// Older agents pass on any tagged address.
+static bool lets_registrations_set_ranges(const Node& node) { return !host_supports(node, kPortRangesLevel); }
 
 // Only at addresses that its host has, because a range claims far more than a port.
 static void add_port_ranges(const ServiceInstance& instance, bool at_node_address, NodeAddresses& out) {

@@ -31,7 +31,6 @@ struct Migration {
   [[nodiscard]] bool has_acls() const { return !synced_at || counts.contains("token"); }
 };
 
-inline constexpr std::uint32_t kMigrationLevel = 3;
 inline constexpr std::size_t kMigrationItemsMax = 128;  // in one command
 inline constexpr std::size_t kMigrationKeysMax = 1024;  // in one command
 inline constexpr std::size_t kMigrationReportBytesMax = 8192;

@@ -12,6 +12,7 @@
 #include "model/config/consul_writer.h"
 #include "model/config/join_source.h"
 #include "model/names.h"
+#include "model/releases.h"
 #include "model/service/service.h"
 
 namespace mesh::model {
@@ -78,7 +79,9 @@ constexpr std::string_view kRestrictingKeys[] = {"addresses",
 constexpr int kMisspellingEditsMax = 2;
 
 constexpr std::string_view kByPeering = "connect datacenters with 'meshctl peer token' and 'meshctl peer join'";
-constexpr std::string_view kUntilConsent = "this host reads it as meshd 0.1.0 did: see docs/reference/consul-configuration.md";
+std::string until_consent() {
+  return fmt::format("this host reads it as meshd {} did: see docs/reference/consul-configuration.md", last_release_without(kConsulRulesLevel));
+}
 constexpr std::string_view kByInit =
     "create the first server with 'meshctl cluster init' and add more with 'meshctl token join --server'";
 constexpr std::string_view kAlwaysSecure =
@@ -242,7 +245,7 @@ class ConsulTranslator {
   }
 
   void join_entries(const ConsulSetting& setting) {
-    if (settings_.legacy_addresses) return ignore(setting, kUntilConsent);
+    if (settings_.legacy_addresses) return ignore(setting, until_consent());
     copy(&setting, "join");
   }
 
@@ -477,7 +480,7 @@ class ConsulTranslator {
     if (setting == nullptr) return out;
     out.templated = settings_.legacy_addresses && is_address_template(setting->value.scalar);
     if (out.templated) {
-      ignore(*setting, fmt::format("meshd uses {} in place of the template; {}", fallback, kUntilConsent));
+      ignore(*setting, fmt::format("meshd uses {} in place of the template; {}", fallback, until_consent()));
       return out;
     }
     for (const std::string& word : split_addresses(setting->value.scalar)) {
@@ -489,7 +492,7 @@ class ConsulTranslator {
         slot += " " + word;
       else
         writer(*setting).warn(setting->value.mark, fmt::format("{} {} has no effect", setting->written, word),
-                              is_socket ? "only the first socket is used" : kUntilConsent);
+                              is_socket ? "only the first socket is used" : until_consent());
     }
     return out;
   }

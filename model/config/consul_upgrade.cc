@@ -6,6 +6,7 @@
 #include "base/text/json.h"
 #include "model/config/consul_settings.h"
 #include "model/names.h"
+#include "model/releases.h"
 
 namespace mesh::model {
 namespace {
@@ -80,7 +81,9 @@ ConsulValues released_values(const std::vector<ConfigText>& files) {
 }
 
 ConfigText as_consul_file(const ConsulValues& values) {
-  ConfigText file{.path = "(settings kept from meshd 0.1.0)", .text = {}};
+  ConfigText file{
+      .path = fmt::format("(settings kept from meshd {})", last_release_without(kConsulRulesLevel)),
+      .text = {}};
   JsonWriter json(file.text);
   json.begin_object();
   for (const auto& [key, value] : values) {
@@ -138,14 +141,15 @@ Result<Config> parse_config_without_widening(const ConfigSources& sources, Confi
   MESH_TRY(config, parse_config(sources, texts));
   for (const auto& entry : kept) {
     if (entry.first == kHttpsMinVersionKey) {
-      config.without_effect.emplace_back(
-          "tls_min_version has no effect, as in meshd 0.1.0, whose agents need TLS 1.2; "
-          "set tls.min_version to 1.3 in meshd.yaml once every host is upgraded");
+      config.without_effect.push_back(
+          fmt::format("tls_min_version has no effect, as in meshd {}, whose agents need TLS 1.2; "
+                      "set tls.min_version to 1.3 in meshd.yaml once every host is upgraded",
+                      last_release_without(kTls13Level)));
       continue;
     }
     config.without_effect.push_back(fmt::format(
-        "{} keeps the value that meshd 0.1.0 used, because Consul's merge rules could allow more access; {}",
-        entry.first, remedy));
+        "{} keeps the value that meshd {} used, because Consul's merge rules could allow more access; {}",
+        entry.first, last_release_without(kConsulRulesLevel), remedy));
   }
   return config;
 }

@@ -11,7 +11,6 @@
 
 namespace mesh::model {
 
-inline constexpr std::uint32_t kCaConfigLevel = 4;
 inline constexpr std::size_t kCaConfigBytesMax = 4096;
 inline constexpr Duration kLeafTtlMin = hours(1);
 // The default, and the lifetime of node certificates. Replaced roots and removed nodes are retained just long

@@ -22,7 +22,6 @@ inline constexpr std::size_t kKvValueMax = std::size_t{512} << 10;    // bytes; 
 
 // Releases 0.1 and 0.2 reject any request that names a longer key (server/state/long_keys.h).
 inline constexpr std::size_t kKvShortKeyMax = 512;
-inline constexpr std::uint32_t kLongKeysLevel = 4;
 [[nodiscard]] inline bool is_long_key(std::string_view key) { return key.size() > kKvShortKeyMax; }
 
 }  // namespace mesh::model

@@ -47,7 +47,6 @@ inline constexpr Duration kSessionTtlMin = seconds(10);
 inline constexpr Duration kSessionTtlMax = hours(24);
 inline constexpr Duration kLockDelayDefault = seconds(15);
 inline constexpr Duration kLockDelayMax = seconds(60);  // a longer one is cut
-inline constexpr std::uint32_t kSilentSessionsLevel = 5;  // sessions outlast a short silence of their node
 inline constexpr std::size_t kSessionNameMax = 512;     // bytes
 inline constexpr std::size_t kSessionChecksMax = 64;
 

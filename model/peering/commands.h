@@ -7,8 +7,6 @@
 
 namespace mesh::model {
 
-inline constexpr std::uint32_t kPeeringLevel = 3;
-
 inline constexpr std::size_t kImportRowsDefault = 20'000;  // per peer
 inline constexpr std::size_t kImportRowsMax = 200'000;     // the highest MaxImportedRows
 inline constexpr std::size_t kImportBytesPerRow = 512;     // turns the row quota into a byte quota

@@ -10,8 +10,6 @@ namespace mesh::model {
 
 class Catalog;
 
-inline constexpr std::uint32_t kPeerHistoryLevel = 4;
-
 // HistoryEntry::table_id of each record. Releases without these records skip such entries.
 inline constexpr TableId kPeeringRecordTable = kTablePeerings;
 inline constexpr TableId kPeerLinkRecordTable = kTableMeshGateways;

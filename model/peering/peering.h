@@ -10,7 +10,6 @@ namespace mesh::model {
 inline constexpr std::size_t kPeeringsMax = 64;
 inline constexpr std::uint16_t kMeshGatewayPort = 8304;
 inline constexpr std::size_t kCaptureNetworksMax = 64;  // per peer
-inline constexpr std::uint32_t kCaptureNetworksLevel = 4;
 inline constexpr Duration kPeerFailingAfter = seconds(10);
 
 #define MESH_PEER_MODE_VALUES(E) E(0, Partner, "partner") E(1, Sibling, "sibling")

@@ -21,8 +21,6 @@ inline constexpr Duration kPeeringTokenTtl = hours(24);
 inline constexpr Duration kPeeringTokenTtlMax = hours(30 * 24);
 inline constexpr Duration kPeeringEstablishTimeout = seconds(20);  // the deadline that a caller should use
 
-inline constexpr std::uint32_t kPeerRootUpdateLevel = 5;  // an older leader ignores RootCert
-
 #define MESH_PEERING_WRITE_REQUEST_FIELDS(F)                                                         \
   F(1, std::string, token, "Token", "the caller's ACL token")                                        \
   F(2, std::string, name, "Name", "the local alias")                                                 \

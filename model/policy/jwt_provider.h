@@ -8,6 +8,7 @@
 #include "base/text/json.h"
 #include "base/schema/message.h"
 #include "model/policy/consumer_limits.h"
+#include "model/releases.h"
 
 namespace mesh::model {
 
@@ -81,7 +82,7 @@ struct JwksCluster {
   MESH_VERSIONED_MESSAGE(JwksCluster, MESH_JWKS_CLUSTER_FIELDS)
 };
 
-inline constexpr Feature kJwksCluster{3, OlderAgents::Excluded, "JWKSCluster or UseSNI"};
+inline constexpr Feature kJwksCluster{kJwksClusterLevel, OlderAgents::Excluded, "JWKSCluster or UseSNI"};
 
 #define MESH_REMOTE_KEY_SET_FIELDS(F)                                                                        \
   F(1, std::string, uri, "URI", "http or https", 0, kSince<2>)                                               \

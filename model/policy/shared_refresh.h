@@ -14,7 +14,6 @@
 namespace mesh::model {
 
 inline constexpr std::string_view kRefreshPath = "/mesh.Server/LoginRefresh";
-inline constexpr std::uint32_t kSharedRefreshLevel = 5;
 inline constexpr Duration kRefreshLease = seconds(15);
 inline constexpr Duration kSupersededRefreshMemory = seconds(60);
 inline constexpr std::size_t kRefreshIdBytes = 32;

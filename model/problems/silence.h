@@ -11,7 +11,6 @@ namespace mesh::model {
 class Rights;
 struct Problem;
 
-inline constexpr std::uint32_t kSilenceLevel = 5;
 inline constexpr Duration kSilenceLifeMin = seconds(1);
 inline constexpr Duration kSilenceLifeMax = hours(7 * 24);
 inline constexpr std::size_t kSilencesMax = 256;

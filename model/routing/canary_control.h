@@ -24,9 +24,6 @@ inline constexpr std::string_view kCanaryPromoted = "promoted manually";
 inline constexpr std::string_view kCanaryAborted = "aborted manually";
 inline constexpr std::string_view kCanaryRestored = "restored from the history";
 
-inline constexpr std::uint32_t kCanaryPauseLevel = 4;  // an older leader would ignore a pause
-// Below it, the state machine does not check an entry that comes with a status.
-inline constexpr std::uint32_t kCanaryRestoreLevel = 4;
 inline constexpr std::size_t kCanaryHistoryMax = 64;
 
 #define MESH_CANARY_ACTION_VALUES(E) \

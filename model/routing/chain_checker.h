@@ -17,9 +17,6 @@ namespace mesh::model {
 
 class Rights;
 
-// From this level on, a stored entry may be broken (EntryCheck::fault).
-inline constexpr std::uint32_t kBrokenEntriesLevel = 5;
-
 class ChainChecker {
  public:
   // Returns what check_chains() would. A failure costs a full check, and leaves this object unchanged.

@@ -28,6 +28,7 @@
 #include "base/schema/message.h"
 #include "base/result.h"
 #include "model/catalog/tables.h"
+#include "model/releases.h"
 #include "model/routing/canary.h"
 #include "model/policy/ext_authz.h"
 #include "model/routing/gateway_entry.h"
@@ -363,7 +364,7 @@ struct ConfigEntry {
 // A field that is valid only in a kind or command of level 3, and does not raise the level itself.
 inline constexpr Feature kWithLevel3{2};
 // Release 0.1 skips Peer and SamenessGroup, and would apply the entry to the local service. Defaults cannot have a Peer.
-inline constexpr Feature kPeerReference{3, OlderAgents::Excluded, "Peer or SamenessGroup", [](const void* entry, const void* message) {
+inline constexpr Feature kPeerReference{kPeerFieldsLevel, OlderAgents::Excluded, "Peer or SamenessGroup", [](const void* entry, const void* message) {
   return message != &static_cast<const ConfigEntry*>(entry)->upstream_config.defaults;
 }};
 

@@ -61,7 +61,6 @@ struct GatewayPort {
 [[nodiscard]] std::set<std::string> wildcard_services(const Catalog& catalog, const GatewayListener& listener);
 
 // A route waits, without effect, while its gateway or a matching listener is missing. Levels 1 to 3 reject that.
-inline constexpr std::uint32_t kWaitingRoutesLevel = 4;
 enum class WaitingRoutes : std::uint8_t { Allowed, Rejected };
 
 // Part of check_chains(). Invalid: two gateways have one name, two tcp-routes have one listener, or a route must not wait.

@@ -5,8 +5,8 @@
 //
 // To add a command: a body and its row in MESH_COMMAND_BODIES, its apply() and validate_body() in server/, its case in
 // model/acl/permit.cc, and a row in tests/unit/model/rpc/command_test.cc and in
-// docs/internals/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: raise kCommandLevel
-// once a release, and let level_of() say where it is used. It is proposed only when every server knows it (server/state/levels.h).
+// docs/internals/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: add a row to
+// model/releases.h, and let level_of() say where it is used. It is proposed only when every server knows it (server/state/levels.h).
 #pragma once
 
 #include <cstdint>
@@ -23,6 +23,7 @@
 #include "model/acl/token_secrets.h"
 #include "model/identity/authority.h"
 #include "model/identity/ca_config.h"
+#include "model/releases.h"
 #include "model/service/check.h"
 #include "model/routing/config_entry.h"
 #include "model/policy/grant.h"
@@ -44,8 +45,6 @@
 namespace mesh::model {
 
 inline constexpr std::uint8_t kCommandVersion = 1;  // first byte of a payload
-inline constexpr std::uint32_t kCommandLevel = 5;   // the highest level that this release can apply
-inline constexpr std::uint32_t kReadBackLevel = 4;  // of AutopilotExtras and AuthMethod::config_text
 inline constexpr std::size_t kRequestIdBytes = 16;
 inline constexpr std::size_t kCommandRandomBytes = 32;
 
@@ -302,9 +301,6 @@ struct NodeHealthCommand {
 };
 
 // Removes vanished agents from the catalog, and revokes those that are ephemeral. Skips any that has recovered.
-inline constexpr std::uint32_t kReapLevel = 3;
-inline constexpr std::uint32_t kMemberPruningLevel = 5;
-inline constexpr std::uint32_t kReservedNamesLevel = 5;  // they can have certificates and mesh addresses
 #define MESH_REAP_FIELDS(F)                       \
   F(1, ListOf<NodeId>, node_ids, "NodeIDs", "") \
   F(2, ListOf<NodeId>, pruned, "Pruned", "reaped agents to revoke, and revoked ones to delete", kOmitEmpty)
@@ -500,7 +496,6 @@ struct ReplicationPutCommand {
 
 // Lowers command time, after removing the tokens and grants that have expired. Not applied unless command time
 // is later than `to`. A provisional reset only makes lifetimes count from `to`; the highest time stays on record.
-inline constexpr std::uint32_t kTimeResetLevel = 4;
 #define MESH_TIME_RESET_FIELDS(F)                 \
   F(1, WallTime, to, "To", "set by the leader") \
   F(2, bool, provisional, "Provisional", "the servers' clocks have not been confirmed")

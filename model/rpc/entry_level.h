@@ -12,9 +12,6 @@
 
 namespace mesh::model {
 
-inline constexpr std::uint32_t kFrozenLevel = 3;  // up to here, each check has its own order and wording
-inline constexpr std::uint32_t kEntrySettingsLevel = 4;
-
 // `table` describes ConfigEntry.
 [[nodiscard]] std::uint32_t entry_level(const ConfigEntry& entry, const MessageTable& table);
 // Names the first setting of this level that an older agent would misapply. Empty if there is none.

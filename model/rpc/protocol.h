@@ -307,7 +307,6 @@ inline constexpr std::size_t kJoinTokenServicesMax = 64;
 // A token that is bound to an auth method admits no host without a JWT, so it can serve a scheduler for years.
 inline constexpr std::uint32_t kBoundJoinTokenUsesMax = 100'000'000;
 inline constexpr Duration kBoundJoinTokenLifeMax = hours(3650 * 24);
-inline constexpr std::uint32_t kBoundJoinTokenLevel = 4;
 #define MESH_JOIN_TOKEN_CREATE_REQUEST_FIELDS(F)                                                  \
   F(1, std::string, token, "Token", "see ApplyRequest", kHidden)                                  \
   F(2, JoinKind, kind, "Kind", "")                                                                \

@@ -10,7 +10,6 @@
 
 namespace mesh::model {
 
-inline constexpr std::uint32_t kQuotaLevel = 4;
 inline constexpr std::string_view kQuotaReportPath = "/mesh.Server/QuotaReport";  // -> QuotaTotals
 inline constexpr std::size_t kQuotaCountsMax = 4096;                              // per report
 inline constexpr std::size_t kQuotaRowsMax = 65536;

@@ -166,7 +166,7 @@ void IdentityService::sign(const Request<model::SignRequest>& request, net::RpcR
     out.subject.node_id = local ? message.node_id : model::NodeId(request.peer.id);
     out.subject.service = message.service;
     out.node_name = message.node_name;
-    out.on_demand = message.on_demand && level_in_force(state()) >= kExtendedCatalogLevel;
+    out.on_demand = message.on_demand && cluster_supports(state(), model::kExtendedCatalogLevel);
     MESH_TRY_STATUS(check_can_sign());
     MESH_TRY_STATUS(check_may_have_leaf(state(), out.subject.node_id, out.subject.service, out.on_demand));
     out.subject.kind = state().member(out.subject.node_id)->kind;

@@ -3,6 +3,7 @@
 
 #include "model/cluster/gossip_keys.h"
 #include "model/identity/spiffe.h"
+#include "model/releases.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/random_uuid.h"
 #include "server/backup/backup_restore.h"
@@ -82,7 +83,7 @@ std::string add_management_token(Transaction& tx) {
   token.description = "created by backup restore --as-new-cluster";
   token.created_at = tx.time();
   tx.insert(model::kTableManagementTokens, token.id, token);
-  if (level_in_force(tx.state()) >= 2) move_management_tokens(tx);
+  if (cluster_supports(tx.state(), model::kAclTokensLevel)) move_management_tokens(tx);
   return secret;
 }
 

@@ -42,7 +42,7 @@ Result<model::InitCommand> make_init(const NewCluster& cluster, CreatedCluster& 
   init.default_allow = cluster.default_allow;
   // None is level 1, which the release before levels would write, too.
   if (const std::uint32_t level = std::min(model::kCommandLevel, cluster.command_level_max); level > 1) init.level = level;
-  if (init.level >= 3) init.replication = model::Replication::Auto;
+  if (init.level >= model::kReplicationLevel) init.replication = model::Replication::Auto;
   init.sealed_key = ca_key.seal(root.row.id, root.key_pem);
   net::wipe(root.key_pem);
   made.gossip_key = net::random_bytes(model::kGossipKeyBytes);

@@ -5,6 +5,7 @@
 #include "base/text/base64.h"
 #include "model/identity/spiffe.h"
 #include "model/names.h"
+#include "model/releases.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/digest.h"
 #include "net/crypto/es256.h"
@@ -15,7 +16,6 @@
 namespace mesh::server {
 namespace {
 
-constexpr std::uint32_t kJwtSvidLevel = 4;
 constexpr DecodeLimits kJwtRequestMax{.size_max = std::size_t{16} * 1024,
                                       .memory_max = std::size_t{256} * 1024};
 
@@ -39,9 +39,9 @@ Status JwtService::load_key() {
   const State& state = parts_.state();
   if (!parts_.host.serves() || state.catalog().cluster() == nullptr)
     return error(Code::Unavailable, "this server is not the leader");
-  if (level_in_force(state) < kJwtSvidLevel)
+  if (!cluster_supports(state, model::kJwtSvidLevel))
     return error(Code::Precondition, "JWT-SVIDs require command level {}; upgrade all servers",
-                 kJwtSvidLevel);
+                 model::kJwtSvidLevel);
   const auto roots = state.catalog().roots();
   std::erase_if(public_keys_.points, [&roots](const auto& key) {
     return std::none_of(roots.begin(), roots.end(),

@@ -114,7 +114,7 @@ void ClusterClock::submit(model::Command command, RaftHost::OnResult on_result) 
 bool ClusterClock::may_reset() const {
   const State& state = parts_.machine.state();
   return parts_.host.serves() && state.catalog().cluster() != nullptr &&
-         level_in_force(state) >= model::kTimeResetLevel;
+         cluster_supports(state, model::kTimeResetLevel);
 }
 
 // Precedes other commands in the log, so that their lifetimes count from the agreed time.

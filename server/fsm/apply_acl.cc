@@ -2,6 +2,7 @@
 #include "base/text/time_text.h"
 #include "model/names.h"
 #include "model/acl/permit.h"
+#include "model/releases.h"
 #include "server/fsm/apply.h"
 #include "server/state/levels.h"
 
@@ -75,10 +76,9 @@ Status check_acl_place(const model::Catalog& catalog, const model::AclPutCommand
 // The percentage of the limits that a write may fill. Clients that never log out leave tokens without expiry behind, which must not
 // block other logins. Deleting them could break a client that still runs.
 std::size_t acl_share(const State& state, const model::AclObject& object) {
-  constexpr std::uint32_t kExpiringLoginsLevel = 5;
   constexpr std::size_t kAclExpiringLoginsShare = 95;
   if (object.kind != model::AclKind::Token || object.auth_method.empty()) return 100;
-  return object.expires_at && level_in_force(state) >= kExpiringLoginsLevel ? kAclExpiringLoginsShare : model::kAclLoginsShare;
+  return object.expires_at && cluster_supports(state, model::kExpiringLoginsLevel) ? kAclExpiringLoginsShare : model::kAclLoginsShare;
 }
 
 bool acl_cas_matches(const model::AclObjectPtr& stored, std::optional<std::uint64_t> cas) {

@@ -13,13 +13,13 @@ namespace {
 // Its name stays its own while its row is deleted, until its agent has written that again.
 const model::NodeId* member_without_row(const Transaction& tx, std::string_view name) {
   const model::NodeId* id = tx.state().member_named(name);
-  const bool holds = id != nullptr && level_in_force(tx.state()) >= 2 && !tx.state().member(*id)->revoked_at && tx.catalog().node(*id) == nullptr;
+  const bool holds = id != nullptr && cluster_supports(tx.state(), model::kMemberNamesLevel) && !tx.state().member(*id)->revoked_at && tx.catalog().node(*id) == nullptr;
   return holds ? id : nullptr;
 }
 
 model::NodeId generate_node_id(Transaction& tx) {
   std::string id = tx.next_uuid().to_string();
-  if (level_in_force(tx.state()) >= kExtendedCatalogLevel)
+  if (cluster_supports(tx.state(), model::kExtendedCatalogLevel))
     id.replace(0, model::kPlaceholderIdPrefix.size(), model::kPlaceholderIdPrefix);
   return model::NodeId(id);
 }
@@ -32,7 +32,7 @@ bool replaces_id(const Transaction& tx, const model::Node& old, const model::Nod
   if (next.id.empty() || tx.catalog().node(next.id) != nullptr || is_agent(old) || is_agent(next)) return false;
   const model::Check* health = tx.catalog().check(old.id, model::kSerfHealth);
   const bool alive = health != nullptr && health->status != model::CheckStatus::Critical;
-  return level_in_force(tx.state()) >= kExtendedCatalogLevel && (has_placeholder_id(old) || !alive);
+  return cluster_supports(tx.state(), model::kExtendedCatalogLevel) && (has_placeholder_id(old) || !alive);
 }
 
 // Moves the node's rows to the new ID. The old rows go last, so that no service disappears in between.
@@ -56,7 +56,7 @@ Result<Applied> put_coordinate(Transaction& tx, const model::Node& update) {
   if (existing == nullptr) return error(Code::NotFound, "node {} is not registered", update.name);
   if (!existing->version.empty() || tx.state().member(existing->id) != nullptr)
     return error(Code::Invalid, "node {} has an agent, which measures its coordinate", update.name);
-  MESH_TRY_STATUS(check_agents_enforce(tx.state(), kExtendedCatalogLevel, "coordinates of external nodes"));
+  MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kExtendedCatalogLevel, "coordinates of external nodes"));
   model::Node node = *existing;
   node.coordinate = update.coordinate;
   tx.upsert(model::kTableNodes, existing->id.text(), std::move(node), existing);

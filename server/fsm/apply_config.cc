@@ -13,11 +13,11 @@ namespace {
 // For a transaction that has written or deleted an entry of this kind.
 Status check_entry_references(Transaction& tx, const model::Catalog& before, model::ConfigKind kind, bool force) {
   constexpr auto kStrict = model::WaitingRoutes::Rejected;
-  if (level_in_force(tx.state()) < model::kWaitingRoutesLevel) {
+  if (!cluster_supports(tx.state(), model::kWaitingRoutesLevel)) {
     MESH_TRY_STATUS(check_gateways(tx.catalog(), kStrict));
     return tx.check_chains();
   }
-  MESH_TRY_STATUS(level_in_force(tx.state()) < model::kBrokenEntriesLevel ? tx.check_chains() : tx.check_chains(before, force));
+  MESH_TRY_STATUS(!cluster_supports(tx.state(), model::kBrokenEntriesLevel) ? tx.check_chains() : tx.check_chains(before, force));
   if (!defines_gateway_ports(kind)) return {};
   // Older agents skip a waiting route, but their meshctl can apply no file while there is one.
   const Status agents = check_agents_enforce(tx.state(), model::kWaitingRoutesLevel, "routes that wait for a gateway");
@@ -41,14 +41,14 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   next.modify_index = existing != nullptr ? existing->modify_index : 0;
   next.updated_by = existing != nullptr ? existing->updated_by : std::string();
   // A canary step is exempt from the checks of a write. An undo that restores a status is not.
-  const bool by_canary = next.canary_status && (level_in_force(tx.state()) < model::kCanaryRestoreLevel ||
+  const bool by_canary = next.canary_status && (!cluster_supports(tx.state(), model::kCanaryRestoreLevel) ||
                                                 (existing != nullptr && model::differs_only_in_canary_status(*existing, next)));
   if (existing != nullptr && !next.canary_status) keep_canary_status(*existing, next);
   if (existing != nullptr && next == *existing) return done;
   if (body.cas && body.index != next.modify_index) return Applied{false, done.id};
   if (existing == nullptr && before.config_count() >= model::kConfigEntriesMax)
     return error(Code::Overloaded, "there are {} configuration entries: delete some", model::kConfigEntriesMax);
-  if (uses_feature(next, model::kJwksCluster)) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kJwksClusterLevel, model::kJwksCluster.name));
+  if (uses_feature(next, model::kJwksCluster)) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kJwksClusterLevel, model::kJwksCluster.name));
   if (!by_canary) MESH_TRY_STATUS(check_entry_rule(tx.state(), next));
   MESH_TRY_STATUS(check_contracts_exist(before, next));
   const std::size_t bytes = before.config_bytes() + encode(next).size() - (existing == nullptr ? 0 : encode(*existing).size());

@@ -41,7 +41,7 @@ Result<Applied> apply(Transaction& tx, const model::InitCommand& body) {
     return error(Code::Conflict, "this is cluster {} already", tx.catalog().cluster()->id);
   }
   put_cluster(tx, body);
-  if (body.level >= 3) put_replication(tx, body.replication);
+  if (body.level >= model::kReplicationLevel) put_replication(tx, body.replication);
   if (body.root) tx.insert(model::kTableRoots, body.root->id, *body.root);
   if (body.sealed_key) tx.insert(model::kTableSealedKeys, body.sealed_key->root_id, *body.sealed_key);
   if (body.gossip_key) tx.insert(model::kTableSealedKeys, body.gossip_key->root_id, *body.gossip_key);
@@ -50,7 +50,7 @@ Result<Applied> apply(Transaction& tx, const model::InitCommand& body) {
     token.created_at = tx.time();
     Bytes key = token.id;
     tx.insert(model::kTableManagementTokens, std::move(key), std::move(token));
-    if (body.level >= 2) move_management_tokens(tx);
+    if (body.level >= model::kAclTokensLevel) move_management_tokens(tx);
   }
   if (body.member) {
     model::Member member = *body.member;

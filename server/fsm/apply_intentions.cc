@@ -28,7 +28,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   if (next.position == 0 && existing != nullptr) next.position = existing->position;
   const std::string id = next.id;
   if (existing != nullptr && next == *existing) return Applied{true, id};
-  if (wildcard) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kNodeWildcardLevel, "rules for node/*"));
+  if (wildcard) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kNodeWildcardLevel, "rules for node/*"));
   next.updated_by = body.intention.updated_by;
   next.updated_at = tx.time();
   tx.upsert(model::kTableIntentions, id, std::move(next), existing);

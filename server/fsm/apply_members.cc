@@ -59,7 +59,7 @@ void put_leaf(Transaction& tx, model::Leaf leaf) {
 // A certificate that was issued under a wrong clock can outlast the usual period.
 WallTime removal_end(const Transaction& tx, const model::Member& member) {
   WallTime end = *member.revoked_at + kRemovalKept;
-  if (level_in_force(tx.state()) < model::kTimeResetLevel) return end;
+  if (!cluster_supports(tx.state(), model::kTimeResetLevel)) return end;
   const auto& leaves = tx.state().leaves().rows();
   for (auto it = leaves.lower_bound(model::leaf_key(end, {})); it != leaves.end(); ++it)
     if (it->second.value->node_id == member.node_id) end = it->second.value->not_after + (kRemovalKept - kLeafLife);
@@ -69,7 +69,7 @@ WallTime removal_end(const Transaction& tx, const model::Member& member) {
 // Agents end what the node still has open, and let nothing in by its certificates.
 void put_removal(Transaction& tx, const model::Member& member) {
   // The margin covers a wrong clock whose jump is too small to be doubted.
-  const Duration margin = level_in_force(tx.state()) >= model::kTimeResetLevel ? Duration(hours(24)) : Duration{};
+  const Duration margin = cluster_supports(tx.state(), model::kTimeResetLevel) ? Duration(hours(24)) : Duration{};
   if (!is_time_doubtful(tx)) erase_expired(tx, model::kTableRemovals, tx.time() - margin, kRemovalsPrunedMax);
   const WallTime until = removal_end(tx, member);
   if (until <= tx.time() || tx.catalog().removal(member.node_id.text()) != nullptr) return;
@@ -145,7 +145,7 @@ void revoke(Transaction& tx, model::Member member) {
 }  // namespace
 
 Result<Applied> apply(Transaction& tx, const model::JoinTokenPutCommand& body) {
-  if (level_in_force(tx.state()) >= 2) erase_expired(tx, model::kTableJoinTokens, tx.time() - kTokenShown, kTokensPrunedMax);
+  if (cluster_supports(tx.state(), model::kJoinTokenPruningLevel)) erase_expired(tx, model::kTableJoinTokens, tx.time() - kTokenShown, kTokensPrunedMax);
   model::JoinToken token = body.token;
   const model::JoinToken* existing = tx.state().join_token(token.id);
   token.created_at = existing != nullptr ? existing->created_at : tx.time();
@@ -212,12 +212,12 @@ Result<Applied> apply(Transaction& tx, const model::ServerUpdateCommand& body) {
 
 void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level) {
   const model::Member* existing = tx.state().member(node_id);
-  if (existing == nullptr || level_in_force(tx.state()) < kAgentLevelsSince) return;
+  if (existing == nullptr || !cluster_supports(tx.state(), model::kAgentLevelsSince)) return;
   model::Member member = *existing;
   member.agent_level = level;
   put_member(tx, std::move(member));
-  if (level < kExtendedCatalogLevel) clear_extended_fields(tx);
-  if (level >= kNodeWildcardLevel) return;
+  if (level < model::kExtendedCatalogLevel) clear_extended_fields(tx);
+  if (level >= model::kNodeWildcardLevel) return;
   // Release 0.1 discards a catalog cache in which a row had an unknown field, and expired grants stay on
   // record.
   const model::Catalog before = tx.catalog();

@@ -112,7 +112,7 @@ std::set<std::string> possibly_routed_to_peers(Transaction& tx) {
 
 bool may_use_reserved_name(const Transaction& tx, std::string_view service) {
   const auto takes_tls = [](const model::InstanceView& view) { return view.instance->connect->native || model::direct_address_of(*view.instance) != nullptr; };
-  return level_in_force(tx.state()) >= model::kReservedNamesLevel && std::ranges::any_of(tx.catalog().instances_of(service), takes_tls);
+  return cluster_supports(tx.state(), model::kReservedNamesLevel) && std::ranges::any_of(tx.catalog().instances_of(service), takes_tls);
 }
 
 }  // namespace

@@ -33,7 +33,7 @@ void prune_member(Transaction& tx, const model::NodeId& id) {
 }  // namespace
 
 void set_down_since(Transaction& tx, const model::NodeId& node_id, std::optional<WallTime> since) {
-  if (level_in_force(tx.state()) < model::kReapLevel) return;
+  if (!cluster_supports(tx.state(), model::kReapLevel)) return;
   const model::Member* existing = tx.state().member(node_id);
   if (existing->down_since == since) return;
   // The modify index stays: this is not a change of membership, and the history does not record it.
@@ -54,7 +54,7 @@ Result<Applied> apply(Transaction& tx, const model::ReapCommand& body) {
     }
   }
   for (const model::NodeId& id : body.pruned) prune_member(tx, id);
-  if (level_in_force(tx.state()) < model::kMemberPruningLevel) prune_ephemeral_members(tx);
+  if (!cluster_supports(tx.state(), model::kMemberPruningLevel)) prune_ephemeral_members(tx);
   return Applied{};
 }
 

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/mutant.h"
+#include "model/releases.h"
 #include "model/routing/gateway_secrets.h"
 #include "server/state/agent_levels.h"
 #include "server/state/levels.h"
@@ -15,8 +16,6 @@ namespace mesh::server {
 namespace {
 
 constexpr std::size_t kPieceBytes = 1024 * 1024;  // of the present state at a time
-constexpr std::uint32_t kFormerNodesLevel = 4;
-constexpr std::uint32_t kEndedCredentialsLevel = 5;
 constexpr std::uint64_t kRecoveryGenerationsMin = 1000;  // a restore adds 1, and a recovery jumps to the Unix time
 
 // What a restore brings back. The rest says who is in the mesh now, and stays.
@@ -160,7 +159,7 @@ Status keep_cookie_key(const Transaction& tx, bool recovered, model::RowChange& 
 
 // Browser sessions, logins and uses of join tokens do not return. Their rightful holders can obtain new ones.
 Status drop_ended_credentials(const Transaction& tx, ByteView cluster_row, std::vector<model::RowChange>& saved) {
-  if (level_in_force(tx.state()) < kEndedCredentialsLevel) return {};
+  if (!cluster_supports(tx.state(), model::kEndedCredentialsLevel)) return {};
   // After a recovery the present state may be the older one: its cookie key may have ended, and a missing token may not have.
   MESH_TRY(cluster, decode<model::Cluster>(cluster_row));
   const bool recovered = tx.catalog().cluster()->generation > cluster.generation + kRecoveryGenerationsMin;
@@ -201,7 +200,7 @@ void erase_removed_nodes(Transaction& tx) {
 // Erases restored nodes whose agent the cluster has forgotten, or whose name now belongs to another host. Nothing would
 // update their health, and they would keep that host out of the catalog.
 void erase_former_nodes(Transaction& tx, const model::Catalog& before) {
-  if (level_in_force(tx.state()) < kFormerNodesLevel) return;
+  if (!cluster_supports(tx.state(), model::kFormerNodesLevel)) return;
   const model::Catalog restored = tx.catalog();
   for (const model::Node* node : restored.nodes()) {
     if (before.node(node->id) != nullptr || tx.state().member(node->id) != nullptr) continue;

@@ -39,7 +39,7 @@ void drop_expired_revocations(Transaction& tx) {
 Result<Applied> apply(Transaction& tx, const model::CertificateRevokeCommand& body) {
   if (tx.catalog().revocations().find(body.serial) != nullptr) return Applied{true, body.serial};
   MESH_TRY(leaf, revocable_leaf(tx.state(), body.serial));
-  MESH_TRY_STATUS(check_agents_enforce(tx.state(), kRevocationLevel, "certificate revocations"));
+  MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kRevocationLevel, "certificate revocations"));
   drop_expired_revocations(tx);
   if (tx.catalog().revocations().size() >= model::kRevocationsMax)
     return error(

@@ -18,7 +18,7 @@ constexpr Duration kTimeJumpMin = hours(24);  // hosts renew their certificates 
 bool is_time_jump(const Transaction& tx) {
   const WallTime before = tx.state().time();
   return before != WallTime() && tx.time() - before > kTimeJumpMin &&
-         level_in_force(tx.state()) >= model::kTimeResetLevel;
+         cluster_supports(tx.state(), model::kTimeResetLevel);
 }
 
 // Ends the tokens and grants that have expired at tx.time(), and that would be valid again at `to`.

@@ -12,7 +12,7 @@ void put_tombstone(Transaction& tx, const Bytes& key) {
 }  // namespace
 
 void drop_tombstones(Transaction& tx) {
-  if (level_in_force(tx.state()) < kKvTombstonesLevel) return;
+  if (!cluster_supports(tx.state(), model::kKvTombstonesLevel)) return;
   const State before = tx.state();  // keeps alive what the loop looks at
   before.kv_tombstones().each(
       {}, [&tx](const Bytes& key, const KvTombstone&) { tx.erase(model::kTableKvTombstones, key); });
@@ -27,7 +27,7 @@ void record_tombstones(Transaction& tx) {
     deleted.push_back(row.key);
     bytes += row.key.size();
   }
-  if (deleted.empty() || level_in_force(tx.state()) < kKvTombstonesLevel) return;
+  if (deleted.empty() || !cluster_supports(tx.state(), model::kKvTombstonesLevel)) return;
   if (tx.state().kv_tombstones().size() + deleted.size() > KvTable::kTombstonesMax ||
       bytes > KvTable::kTombstoneBytesMax)
     return drop_tombstones(tx);

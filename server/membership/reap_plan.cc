@@ -10,7 +10,7 @@
 namespace mesh::server {
 
 void ReapPlan::observe(MonoTime now, WallTime wall, const State& state, const NodeHealth& health) {
-  const bool prunes = level_in_force(state) >= model::kMemberPruningLevel;
+  const bool prunes = cluster_supports(state, model::kMemberPruningLevel);
   expired_.clear();
   std::map<std::string, Downtime> down;
   std::size_t reachable = 0;
@@ -47,7 +47,7 @@ std::vector<model::NodeId> ReapPlan::decide(MonoTime now, WallTime wall, const S
                                             const NodeHealth& health) {
   observe(now, wall, state, health);
   std::vector<model::NodeId> due;
-  if (paused_ || level_in_force(state) < model::kReapLevel) return due;
+  if (paused_ || !cluster_supports(state, model::kReapLevel)) return due;
   for (const auto& [id, downtime] : down_) {
     const model::Member& member = *state.member(id);
     const Duration timeout = member.ephemeral ? timeouts_.ephemeral : timeouts_.ordinary;
@@ -63,7 +63,7 @@ std::vector<model::NodeId> ReapPlan::decide(MonoTime now, WallTime wall, const S
 }
 
 std::vector<model::NodeId> ReapPlan::prunable(MonoTime now, WallTime wall, const State& state) const {
-  if (paused_ || level_in_force(state) < model::kMemberPruningLevel || follows_time_jump(state, wall))
+  if (paused_ || !cluster_supports(state, model::kMemberPruningLevel) || follows_time_jump(state, wall))
     return {};
   if (!expired_.empty()) return expired_;
   std::set<std::string> gone;

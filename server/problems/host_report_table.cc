@@ -1,5 +1,6 @@
 #include "server/problems/host_report_table.h"
 
+#include "model/releases.h"
 #include "server/problems/problem_events.h"
 #include "server/state/agent_levels.h"
 #include "server/state/levels.h"
@@ -11,14 +12,15 @@ namespace {
 constexpr Duration kHostReportKept = 2 * model::kDisabledHostReportRefresh + minutes(1);
 constexpr Duration kFirstStartWithin = seconds(30);  // of joining
 constexpr Duration kStartTimeError = seconds(5);     // the time that a report may spend in transit
-constexpr std::uint32_t kHostReportsLevel = 4;       // older agents send none
 
 // Zero if the cluster does not store the levels of agents.
 std::uint32_t known_agent_level(const State& state, const model::Member& member) {
-  return level_in_force(state) >= kAgentLevelsSince ? agent_level(state, member) : 0;
+  return cluster_supports(state, model::kAgentLevelsSince) ? agent_level(state, member) : 0;
 }
 
-bool predates_traffic_reports(std::uint32_t level) { return level != 0 && level <= kUnreportedAgentLevel; }
+bool predates_traffic_reports(std::uint32_t level) {
+  return level != 0 && level < model::kTrafficReportsLevel;
+}
 
 model::ProblemEvent agent_restart_event(const model::Catalog& catalog, const model::Member& member,
                                         WallTime time) {
@@ -62,8 +64,8 @@ HostReportTable::Contents HostReportTable::read(const State& state, WallTime now
     const auto found = hosts_.find(id);
     const std::uint32_t level = known_agent_level(state, member);
     // A report from a host with an older level was sent before a downgrade.
-    if (found == hosts_.end() || (level != 0 && level < kHostReportsLevel)) {
-      if (predates_traffic_reports(level) || level >= kHostReportsLevel)
+    if (found == hosts_.end() || (level != 0 && level < model::kHostReportsLevel)) {
+      if (predates_traffic_reports(level) || level >= model::kHostReportsLevel)
         contents.unreported_nodes.push_back(member.name);
       return;
     }

@@ -20,7 +20,7 @@ bool prepare_entry_body(const State& state, const model::Rights& writer, Body& b
     body.cas = true;
   }
   if (writer.is_unrestricted() || !has_trait(kind, model::kPerService) ||
-      level_in_force(state) < model::kBrokenEntriesLevel)
+      !cluster_supports(state, model::kBrokenEntriesLevel))
     return false;
   model::Catalog after = before;
   const auto row = next == nullptr ? std::nullopt : std::optional(encode(*next));

@@ -3,14 +3,13 @@
 #include "base/telemetry/log.h"
 #include "model/acl/attribution.h"
 #include "model/policy/intention_check.h"
+#include "model/releases.h"
 #include "model/routing/canary_control.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
 
 namespace {
-
-constexpr std::uint32_t kAuthorLevel = 2;  // from which on rows tell who made them
 
 std::string action_of(const model::Intention& intention) {
   const std::string action(enum_text(intention.audit ? model::IntentionAction::Audit : intention.action));
@@ -67,7 +66,7 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
     model::IntentionUpsertCommand& body = *command.intention_upsert();
     change = change_of(state, body);
     change.by = who(std::exchange(body.by, {}));
-    body.intention.updated_by = level_in_force(state) >= kAuthorLevel ? change.by : std::string();
+    body.intention.updated_by = cluster_supports(state, model::kAuthorLevel) ? change.by : std::string();
   } else if (command.intention_delete()) {
     change = change_of(state, *command.intention_delete());
     change.by = who(std::exchange(command.intention_delete()->by, {}));
@@ -92,7 +91,7 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
     change = change_of(body.entry.kind, "set", body.entry.name);
     change.by = who(std::exchange(body.by, {}));
     body.entry.updated_by = change.by;
-    if (level_in_force(state) < model::kCanaryRestoreLevel) body.entry.canary_status.reset();
+    if (!cluster_supports(state, model::kCanaryRestoreLevel)) body.entry.canary_status.reset();
     body.entry.canary_status = model::restored_canary_status(state.catalog().config_entry(body.entry.kind, body.entry.name), body.entry, now);
   } else if (command.config_delete()) {
     model::ConfigDeleteCommand& body = *command.config_delete();

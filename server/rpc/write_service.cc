@@ -80,8 +80,8 @@ Status prepare_acl(const State& state, const Ca& ca, model::AclObject& object) {
 void trim_for_older_members(const State& state, model::Command& command) {
   const auto trim = [&state](model::ServiceInstance& instance) {
     if (instance.proxy->json.empty()) return;
-    if (level_in_force(state) < kExtendedCatalogLevel ||
-        !check_agents_enforce(state, kExtendedCatalogLevel, {}).ok())
+    if (!cluster_supports(state, model::kExtendedCatalogLevel) ||
+        !check_agents_enforce(state, model::kExtendedCatalogLevel, {}).ok())
       instance.proxy.edit().json.clear();
   };
   if (command.registration()) std::ranges::for_each(command.registration()->services, trim);

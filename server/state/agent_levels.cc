@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <vector>
 
 #include "model/peering/exports.h"
@@ -13,7 +14,7 @@
 namespace mesh::server {
 namespace {
 
-std::string first_peer_rule(const model::Catalog& catalog) {
+std::string first_peer_rule(const model::Catalog& catalog, WallTime /*now*/) {
   for (const model::ConfigEntry* entry : catalog.config_entries())
     if (uses_feature(*entry, model::kPeerReference))
       return fmt::format("{} in {}", model::kPeerReference.name, config_name(entry->kind, entry->name));
@@ -29,12 +30,64 @@ std::string first_peer_rule(const model::Catalog& catalog) {
   return found ? "Peer, SamenessGroup or Targets in a prepared query" : "";
 }
 
-std::string first_jwks_rule(const model::Catalog& catalog) {
+std::string first_jwks_rule(const model::Catalog& catalog, WallTime /*now*/) {
   for (const model::ConfigEntry* entry : catalog.config_entries(model::ConfigKind::JwtProvider))
     if (uses_feature(*entry, model::kJwksCluster))
       return fmt::format("{} in {}", model::kJwksCluster.name, entry->name);
   return {};
 }
+
+std::string migrated_rules(const model::Catalog& catalog, WallTime /*now*/) {
+  return index_offset(catalog.cluster()) != 0 ? "rules migrated from Consul" : "";
+}
+
+std::string first_wildcard_intention(const model::Catalog& catalog, WallTime /*now*/) {
+  for (const model::Intention* rule : catalog.intentions())
+    if (rule->all_nodes.value_or(false)) return fmt::format("the intention node/* -> {}", rule->destination);
+  return {};
+}
+
+std::string first_wildcard_grant(const model::Catalog& catalog, WallTime now) {
+  for (const model::Grant* grant : catalog.grants())
+    if (grant->all_nodes && is_in_force(*grant, now))
+      return fmt::format("the grant node/* -> {}", grant->destination);
+  return {};
+}
+
+std::string revocation_rules(const model::Catalog& catalog, WallTime /*now*/) {
+  return catalog.revocations().size() != 0 ? "certificate revocations" : "";
+}
+
+std::string mesh_entry_rule(const model::Catalog& catalog, WallTime /*now*/) {
+  return catalog.config_entries(model::ConfigKind::Mesh).empty() ? "" : "the mesh entry";
+}
+
+std::string first_capture_rule(const model::Catalog& catalog, WallTime /*now*/) {
+  for (const model::Peering* peering : catalog.peerings())
+    if (!peering->settings.capture_networks.empty()) return "the capture networks of peer " + peering->name;
+  return {};
+}
+
+struct EnforcedRule {
+  std::uint32_t level;
+  std::string (*find)(const model::Catalog& catalog,
+                      WallTime now);  // describes one that is in effect, if any
+  int restore_order;
+  std::string_view restore_text = {};  // replaces the description in a restore's error
+};
+constexpr int kNotRestored = 0;  // a restore retains the cluster's own rows
+
+// A join reports the first rule in this order. Errors are replicated, so add rules at the end of both orders.
+constexpr std::array kEnforcedRules = {
+    EnforcedRule{model::kMigrationLevel, migrated_rules, kNotRestored},
+    EnforcedRule{model::kNodeWildcardLevel, first_wildcard_intention, 3, "the snapshot's rules for node/*"},
+    EnforcedRule{model::kNodeWildcardLevel, first_wildcard_grant, kNotRestored},
+    EnforcedRule{model::kJwksClusterLevel, first_jwks_rule, 4, "the snapshot's JWKSCluster or UseSNI"},
+    EnforcedRule{model::kRevocationLevel, revocation_rules, kNotRestored},
+    EnforcedRule{model::kExtendedCatalogLevel, mesh_entry_rule, 2, "the snapshot's mesh entry"},
+    EnforcedRule{model::kPeerFieldsLevel, first_peer_rule, 1},
+    EnforcedRule{model::kCaptureNetworksLevel, first_capture_rule, kNotRestored},
+};
 
 std::string entry_rule(const State& state, const model::ConfigEntry& entry, std::uint32_t level) {
   const std::string_view setting = security_setting(entry, level, state.entry_table());
@@ -55,7 +108,7 @@ bool all_members_reach(const State& state, std::uint32_t level) {
 
 void drop_position_for_older_hosts(const State& state, model::Intention& rule) {
   if (rule.position == 0) return;
-  if (level_in_force(state) < model::kEntrySettingsLevel ||
+  if (!cluster_supports(state, model::kEntrySettingsLevel) ||
       !check_agents_enforce(state, model::kEntrySettingsLevel, {}).ok())
     rule.position = 0;
 }
@@ -65,31 +118,13 @@ void drop_position_for_older_hosts(const State& state, model::Intention& rule) {
 std::uint32_t agent_level(const State& state, const model::Member& member) {
   // A server below the cluster's level does not start, so servers need not have reported.
   const bool server = member.kind == model::JoinKind::Server;
-  return std::max(member.agent_level, server ? level_in_force(state) : kUnreportedAgentLevel);
+  return std::max(member.agent_level, server ? level_in_force(state) : model::kUnreportedAgentLevel);
 }
 
 std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
-  const model::Catalog& catalog = state.catalog();
-  if (level < model::kMigrationLevel && index_offset(catalog.cluster()) != 0)
-    return "rules migrated from Consul";
-  if (level < kNodeWildcardLevel) {
-    for (const model::Intention* rule : catalog.intentions())
-      if (rule->all_nodes.value_or(false))
-        return fmt::format("the intention node/* -> {}", rule->destination);
-    for (const model::Grant* grant : catalog.grants())
-      if (grant->all_nodes && is_in_force(*grant, now))
-        return fmt::format("the grant node/* -> {}", grant->destination);
-  }
-  if (level < kJwksClusterLevel)
-    if (std::string rule = first_jwks_rule(catalog); !rule.empty()) return rule;
-  if (level < kRevocationLevel && catalog.revocations().size() != 0) return "certificate revocations";
-  if (level < kExtendedCatalogLevel && !catalog.config_entries(model::ConfigKind::Mesh).empty())
-    return "the mesh entry";
-  if (level < kPeerFieldsLevel)
-    if (std::string rule = first_peer_rule(catalog); !rule.empty()) return rule;
-  if (level < model::kCaptureNetworksLevel)
-    for (const model::Peering* peering : catalog.peerings())
-      if (!peering->settings.capture_networks.empty()) return "the capture networks of peer " + peering->name;
+  for (const EnforcedRule& kind : kEnforcedRules)
+    if (level < kind.level)
+      if (std::string rule = kind.find(state.catalog(), now); !rule.empty()) return rule;
   for (std::uint32_t since = level_in_force(state); since > level && since > model::kFrozenLevel; --since)
     if (std::string rule = first_entry_rule(state, since); !rule.empty()) return rule;
   return {};
@@ -120,9 +155,9 @@ Status check_agents_enforce(const State& state, std::uint32_t level, std::string
 }
 
 Status check_peer_rules(const State& state) {
-  if (all_members_reach(state, kPeerFieldsLevel)) return {};
-  const std::string rule = first_peer_rule(state.catalog());
-  return rule.empty() ? Status() : check_agents_enforce(state, kPeerFieldsLevel, rule);
+  if (all_members_reach(state, model::kPeerFieldsLevel)) return {};
+  const std::string rule = first_peer_rule(state.catalog(), state.time());
+  return rule.empty() ? Status() : check_agents_enforce(state, model::kPeerFieldsLevel, rule);
 }
 
 Status check_entry_rule(const State& state, const model::ConfigEntry& entry) {
@@ -139,7 +174,7 @@ std::string drop_settings_for_older_hosts(const State& state, model::Command& co
       if (item.intention) drop_position_for_older_hosts(state, *item.intention);
   if (command.restore() || entries_level(command) < model::kEntrySettingsLevel) return {};
   std::string cause;
-  if (level_in_force(state) >= model::kEntrySettingsLevel) {
+  if (cluster_supports(state, model::kEntrySettingsLevel)) {
     const Status agents = check_agents_enforce(state, model::kEntrySettingsLevel, "it");
     // If an older host joined after such a setting was stored, dropping more of them would not help it.
     const auto in_use = [](const model::ConfigEntry* entry) { return model::has_optional_settings(*entry); };
@@ -152,22 +187,23 @@ std::string drop_settings_for_older_hosts(const State& state, model::Command& co
 }
 
 Status check_restored_rules(const State& state) {
-  if (level_in_force(state) < kAgentLevelsSince) return {};
+  if (!cluster_supports(state, model::kAgentLevelsSince)) return {};
   for (std::uint32_t level = level_in_force(state); level > model::kFrozenLevel; --level)
     if (const std::string rule = first_entry_rule(state, level); !rule.empty())
       MESH_TRY_STATUS(check_agents_enforce(state, level, "the snapshot's " + rule));
-  MESH_TRY_STATUS(check_peer_rules(state));
-  if (!state.catalog().config_entries(model::ConfigKind::Mesh).empty())
-    MESH_TRY_STATUS(check_agents_enforce(state, kExtendedCatalogLevel, "the snapshot's mesh entry"));
-  for (const model::Intention* rule : state.catalog().intentions())
-    if (rule->all_nodes.value_or(false))
-      return check_agents_enforce(state, kNodeWildcardLevel, "the snapshot's rules for node/*");
-  if (first_jwks_rule(state.catalog()).empty()) return {};
-  return check_agents_enforce(state, kJwksClusterLevel, "the snapshot's JWKSCluster or UseSNI");
+  auto kinds = kEnforcedRules;
+  std::ranges::sort(kinds, {}, &EnforcedRule::restore_order);
+  for (const EnforcedRule& kind : kinds) {
+    if (kind.restore_order == kNotRestored || !cluster_supports(state, kind.level)) continue;
+    if (const std::string rule = kind.find(state.catalog(), state.time()); !rule.empty())
+      MESH_TRY_STATUS(
+          check_agents_enforce(state, kind.level, kind.restore_text.empty() ? rule : kind.restore_text));
+  }
+  return {};
 }
 
 Status check_agent_level(const State& state, std::string_view host, std::uint32_t level, WallTime now) {
-  if (level_in_force(state) < kAgentLevelsSince) return {};
+  if (!cluster_supports(state, model::kAgentLevelsSince)) return {};
   const std::string rule = rule_beyond(state, level, now);
   if (rule.empty()) return {};
   return error(Code::Unsupported,

@@ -1,6 +1,6 @@
 // Which security rules each agent can enforce.
 //
-// An agent's level is the command level (model/rpc/command.h) of its release. The agent sends it when it
+// An agent's level is the command level (model/releases.h) of its release. The agent sends it when it
 // joins and in every rollout report, and the servers store it in the member's row. Release 0.1 does not
 // report a level and counts as level 2. An agent ignores rules above its level, so the servers keep the two
 // apart:
@@ -10,7 +10,7 @@
 //     certificates (check_agent_level).
 //
 // The checks of configuration entries follow from their field tables (model/rpc/entry_level.h). For any other
-// kind of rule, call check_agents_enforce where it is applied and add it to rule_beyond().
+// kind of rule, call check_agents_enforce where it is applied and add it to kEnforcedRules.
 // Pure functions of the state; any thread.
 #pragma once
 
@@ -23,15 +23,6 @@
 #include "server/state/state.h"
 
 namespace mesh::server {
-
-inline constexpr std::uint32_t kUnreportedAgentLevel = 2;
-inline constexpr std::uint32_t kAgentLevelsSince = 3;  // the command level from which members store theirs
-inline constexpr std::uint32_t kNodeWildcardLevel = 3;
-inline constexpr std::uint32_t kRevocationLevel = 3;
-inline constexpr std::uint32_t kJwksClusterLevel = model::kJwksCluster.level;
-inline constexpr std::uint32_t kPeerFieldsLevel = model::kPeerReference.level;
-// Entries in kTableExtendedConfig, coordinates and IDs of external nodes, Proxy objects, on-demand leaves.
-inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 
 [[nodiscard]] std::uint32_t agent_level(const State& state, const model::Member& member);
 

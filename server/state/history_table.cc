@@ -5,6 +5,7 @@
 
 #include "model/acl/attribution.h"
 #include "model/peering/history_records.h"
+#include "model/releases.h"
 #include "server/state/peer_history.h"
 #include "server/state/transaction.h"
 
@@ -14,7 +15,6 @@ namespace {
 using model::HistoryEntry;
 using model::HistoryPart;
 
-constexpr std::uint32_t kFairHistoryLevel = 5;
 constexpr std::size_t kHistoryDropMin = 64;  // entries at a time, so that the start is not written anew with each command
 
 std::size_t entry_bytes(const HistoryEntry& entry) {
@@ -189,7 +189,7 @@ model::HistoryResponse HistoryTable::page(const model::HistoryRequest& request) 
 }
 
 void record_history(Transaction& tx, const State& before, const std::string& by) {
-  if (tx.catalog().cluster() == nullptr || tx.catalog().cluster()->level < 2) return;
+  if (!cluster_supports(tx.catalog().cluster(), model::kHistoryLevel)) return;
   std::vector<HistoryEntry> entries;
   for (const model::RowChange& row : tx.changes()) {
     if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
@@ -204,7 +204,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
     if (entry.before != entry.after) entries.push_back(std::move(entry));
   }
   const bool too_many = entries.size() > kHistoryCommandRowsMax;
-  if (tx.catalog().cluster()->level >= model::kPeerHistoryLevel) {
+  if (cluster_supports(tx.catalog().cluster(), model::kPeerHistoryLevel)) {
     for (HistoryEntry& entry : peer_history(before.catalog(), tx.catalog(), tx.changes())) {
       if (entry.table_id == model::kPeerLinkRecordTable && !settle_link_change(before, tx.catalog(), entry)) continue;
       entry.index = tx.index();
@@ -218,7 +218,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
     tx.put(model::kTableHistory, model::history_key(part_of(entries[i]), tx.highest_time(), tx.index(), i), encode(entries[i]));
   for (const HistoryPart part : {HistoryPart::Policy, HistoryPart::Catalog}) {
     if (too_many || tx.state().history().rows().find(model::history_key(part)) == nullptr) put_history_start(tx, part, tx.time());
-    if (tx.catalog().cluster()->level >= kFairHistoryLevel) drop_heaviest_history(tx, part);
+    if (cluster_supports(tx.catalog().cluster(), model::kFairHistoryLevel)) drop_heaviest_history(tx, part);
     drop_old_history(tx, part);
   }
   for (const HistoryPart part : {HistoryPart::Links, HistoryPart::Imports})

@@ -11,6 +11,8 @@ std::uint32_t level_in_force(const State& state) {
   return cluster == nullptr ? model::kCommandLevel : std::max(cluster->level, std::uint32_t{1});
 }
 
+bool cluster_supports(const State& state, std::uint32_t feature) { return level_in_force(state) >= feature; }
+
 Status check_level(const State& state, const model::Command& command) {
   const std::uint32_t in_force = level_in_force(state);
   const std::uint32_t needed = model::level_of(command);

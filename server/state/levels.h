@@ -1,4 +1,4 @@
-// Command levels (model/rpc/command.h) keep servers of two adjacent releases in one cluster: what the older one does not know is
+// Command levels (model/releases.h) keep servers of two adjacent releases in one cluster: what the older one does not know is
 // refused until every server tells that it applies it. Then the leader raises the cluster's level, through the log, for good:
 // from there on no server of the older release can take part. Pure; the driver is server/membership/membership_duty.h.
 #pragma once
@@ -14,6 +14,9 @@ namespace mesh::server {
 
 // Of the commands that the cluster uses; before it is founded: all that this release has.
 [[nodiscard]] std::uint32_t level_in_force(const State& state);
+
+// model::cluster_supports() for a server, whose state has every feature until the cluster is created.
+[[nodiscard]] bool cluster_supports(const State& state, std::uint32_t feature);
 
 // Unsupported: a command that some servers may not know yet.
 [[nodiscard]] Status check_level(const State& state, const model::Command& command);

@@ -32,7 +32,7 @@ bool creates_long_key(const KvTable& kv, const model::Command& command) {
 
 // Below the level, the state machine must return what released servers return.
 bool stores_long_keys(const State& state) {
-  return state.kv().long_keys() != 0 && level_in_force(state) >= model::kLongKeysLevel;
+  return state.kv().long_keys() != 0 && cluster_supports(state, model::kLongKeysLevel);
 }
 
 Status check_members_use_long_keys(const State& state, std::string_view subject) {

@@ -52,7 +52,7 @@ Status check_own_leaf(const State& state, const model::Member& member, const mod
 }
 
 Status check_service(const State& state, const model::Member& member, std::string_view service, bool on_demand) {
-  if (!model::is_mesh_name(service, level_in_force(state) >= model::kReservedNamesLevel)) return error(Code::Invalid, "\"{}\" is no name for a service of the mesh", service);
+  if (!model::is_mesh_name(service, cluster_supports(state, model::kReservedNamesLevel))) return error(Code::Invalid, "\"{}\" is no name for a service of the mesh", service);
   if (!model::service_allowed(member.services, service)) {
     return error(Code::Denied, "the join token of node {} does not allow service {}", member.name, service);
   }

@@ -14,7 +14,7 @@ inline constexpr std::string_view kSilentOutput = "Agent not live or unreachable
 [[nodiscard]] inline bool reports_silence(const State& state, const model::Check* check) {
   return check != nullptr && check->check_id == model::kSerfHealth &&
          check->status == model::CheckStatus::Critical && check->output == kSilentOutput &&
-         level_in_force(state) >= model::kSilentSessionsLevel;
+         cluster_supports(state, model::kSilentSessionsLevel);
 }
 
 }  // namespace mesh::server

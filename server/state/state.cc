@@ -216,7 +216,7 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
 void State::loaded_at(std::uint64_t index) {
   catalog_.loaded_at(index);
   kv_.loaded_at(index);
-  if (catalog_.cluster() == nullptr || catalog_.cluster()->level < kKvTombstonesLevel) kv_.forget_deletions(index);
+  if (!cluster_supports(catalog_.cluster(), model::kKvTombstonesLevel)) kv_.forget_deletions(index);
   kv_tombstones_.each({}, [this](const Bytes& key, const KvTombstone& tombstone) { kv_.recall_deletion(key, tombstone.index); });
   sessions_.loaded_at(index);
 }

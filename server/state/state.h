@@ -76,7 +76,6 @@ struct TokenSecret {
 struct KvTombstone {
   MESH_MESSAGE(KvTombstone, MESH_KV_TOMBSTONE_FIELDS)
 };
-inline constexpr std::uint32_t kKvTombstonesLevel = 5;
 
 class State {
  public:

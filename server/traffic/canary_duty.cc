@@ -84,7 +84,7 @@ void CanaryDuty::control(Request<model::CanaryRequest>& request, net::RpcReply r
   if (message.action == model::CanaryAction::None) return reply.finish(encoded_progress(message.service));
   if (message.by.size() > kCanaryUserBytesMax)
     return reply.finish(error(Code::Invalid, "the caller's name has {} bytes; the limit is {}", message.by.size(), kCanaryUserBytesMax));
-  if (message.action == model::CanaryAction::Pause && level_in_force(parts_.state()) < model::kCanaryPauseLevel)
+  if (message.action == model::CanaryAction::Pause && !cluster_supports(parts_.state(), model::kCanaryPauseLevel))
     return reply.finish(error(Code::Unsupported, "pausing a canary needs command level {}; upgrade every server first", model::kCanaryPauseLevel));
   message.by = change_author(parts_.state(), request.caller, parts_.node_id, message.by);
   apply_action(std::move(message), kActionAttempts, std::move(reply));

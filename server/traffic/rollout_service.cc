@@ -19,7 +19,7 @@ void RolloutService::serve(RpcService& rpc) {
 void RolloutService::take(const Request<model::RolloutReport>& request, net::RpcReply reply) {
   const std::string& node_id = request.peer.id.empty() ? parts_.node_id : request.peer.id;
   told_.insert_or_assign(node_id, Told{request.message, parts_.loop.now()});
-  record_level(node_id, std::max(request.message.level, kUnreportedAgentLevel), std::move(reply));
+  record_level(node_id, std::max(request.message.level, model::kUnreportedAgentLevel), std::move(reply));
 }
 
 // An agent repeats a report that fails. Raising the cluster's level changes the policy hash, so every
@@ -27,7 +27,7 @@ void RolloutService::take(const Request<model::RolloutReport>& request, net::Rpc
 void RolloutService::record_level(const std::string& node_id, std::uint32_t level, net::RpcReply reply) {
   const State& state = parts_.state();
   const model::Member* member = state.member(node_id);
-  if (member == nullptr || level_in_force(state) < kAgentLevelsSince || agent_level(state, *member) == level)
+  if (member == nullptr || !cluster_supports(state, model::kAgentLevelsSince) || agent_level(state, *member) == level)
     return reply.finish(Bytes());
   if (const Status able = check_agent_level(state, member->name, level, state.time()); !able.ok())
     LOG_ERROR("a host was downgraded and gets no more service certificates", {"why", able.error()});
@@ -37,14 +37,12 @@ void RolloutService::record_level(const std::string& node_id, std::uint32_t leve
 
 Result<model::Rollout> RolloutService::read(const Request<model::RolloutReport>& request) const {
   const State& state = parts_.state();
-  // Release 0.3.0 sends no level, and withholds its own features while any host is listed.
-  constexpr std::uint32_t kDefaultLevel = 4;
-  const std::uint32_t needed = std::min(level_in_force(state), request.message.level == 0 ? kDefaultLevel : request.message.level);
+  const std::uint32_t needed = std::min(level_in_force(state), request.message.level == 0 ? model::kDefaultRolloutLevel : request.message.level);
   const std::uint64_t hash = policy_hash(state.catalog());
   // Release 0.1 does not receive this table. rule_beyond() finds the entries that it would have to enforce.
   const std::uint64_t older_hash = hash - state.catalog().table_hash(model::kTableExtendedConfig);
   const auto is_current = [&](const model::RolloutReport& report) {
-    return report.hash == (report.level < kExtendedCatalogLevel ? older_hash : hash);
+    return report.hash == (report.level < model::kExtendedCatalogLevel ? older_hash : hash);
   };
   model::Rollout rollout;
   std::map<std::uint32_t, bool> enforces;  // by agent level: whether it enforces every rule

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the tree to its rules: layers, limits, calls, messages, texts, unity, patterns, docs, headers.
+"""Holds the tree to its rules: layers, limits, calls, messages, texts, unity, patterns, docs, releases, headers.
 
 usage: lint.py [--root DIR] [--cache DIR] [--build DIR] [--sizes] [RULE...]
 
@@ -17,6 +17,7 @@ import layers
 import limits
 import messages
 import patterns
+import releases
 import standard
 import texts
 import unity
@@ -24,7 +25,7 @@ from tree import read_tree
 
 RULES = {"layers": layers.check, "limits": limits.check, "calls": calls.check, "messages": messages.check,
          "texts": texts.check, "unity": unity.check,
-         "patterns": patterns.check, "docs": docs.check}
+         "patterns": patterns.check, "docs": docs.check, "releases": releases.check}
 
 
 def main():

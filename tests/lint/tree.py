@@ -86,6 +86,11 @@ def code_with_directives(text):
     return _TOKENS.sub(lambda m: _blank(m.group()) if m.group().startswith("/") else '"' + _blank(m.group()[1:-1]) + '"', text)
 
 
+def string_literals(text):
+    """The match of each string literal, including its quotes."""
+    return (match for match in _TOKENS.finditer(text) if not match.group().startswith(("/", "'")))
+
+
 _INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*(?P<open>["<])(?P<name>[^">\n]+)[">]', re.M)
 
 

@@ -1,6 +1,6 @@
 """Fills a mesh with every kind of data that release 0.1 stores, reads it back, and compares two readings.
 
-dataset_0_2.py and dataset_0_3.py add the data of later releases.
+The modules dataset_0_N.py add the data of later releases.
 """
 
 import base64
@@ -11,8 +11,8 @@ from pathlib import Path
 from echo_clients import eventually
 from harness import expect, run
 
-COMMAND_HEADER = Path(__file__).resolve().parents[2] / "model" / "rpc" / "command.h"
-CURRENT_LEVEL = int(re.search(r"kCommandLevel = (\d+);", COMMAND_HEADER.read_text())[1])
+RELEASES_HEADER = Path(__file__).resolve().parents[2] / "model" / "releases.h"
+CURRENT_LEVEL = max(map(int, re.findall(r"\bF\(k\w+,[\s\\]+(\d+),", RELEASES_HEADER.read_text())))
 POLICY = Path(__file__).with_name("policy.yaml")
 INACTIVE_RULES = Path(__file__).with_name("policy-0.1.yaml")
 CONFIG_KINDS = ("proxy-defaults", "service-defaults", "service-resolver", "service-splitter",

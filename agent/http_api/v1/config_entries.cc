@@ -120,7 +120,7 @@ void handlers::config_put(std::unique_ptr<Call> call) {
   model::Command put = model::make_command(std::move(command).value());
   // An older leader skips the field without a warning.
   const model::Cluster* cluster = call->is_forwarded() ? nullptr : call->view().catalog.cluster();
-  const bool too_early = cluster != nullptr && cluster->level < model::kEntrySettingsLevel;
+  const bool too_early = cluster != nullptr && !cluster_supports(cluster, model::kEntrySettingsLevel);
   std::string warning = too_early ? dropped_settings_warning(put) : std::string();
   apply_then(std::move(call), std::move(put), [warning = std::move(warning)](std::unique_ptr<Call> done, const model::CommandResult& result) {
     answer_written(*done, result, result.message.empty() ? warning : result.message);

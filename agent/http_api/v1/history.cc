@@ -54,8 +54,7 @@ struct HistoryRead {
 
   static model::HistoryPart last_part(const Call& call) {
     if (call.target().flag("undoable")) return model::HistoryPart::Policy;
-    const model::Cluster* cluster = call.view().catalog.cluster();
-    return cluster != nullptr && cluster->level >= model::kPeerHistoryLevel ? model::HistoryPart::Imports : model::HistoryPart::Catalog;
+    return has_level(call, model::kPeerHistoryLevel) ? model::HistoryPart::Imports : model::HistoryPart::Catalog;
   }
 
   static void on_page(HistoryRead read, model::HistoryPart part, model::HistoryResponse page) {

@@ -75,8 +75,7 @@ Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string
 
 // Responds once this agent's catalog shows the write.
 void finish_peering_write(std::unique_ptr<Call> call, std::string_view method, const Result<Bytes>& encoded) {
-  const model::Cluster* cluster = call->view().catalog.cluster();
-  const bool too_early = cluster == nullptr || cluster->level < model::kPeeringLevel;
+  const bool too_early = !has_level(*call, model::kPeeringLevel);
   if (!encoded.ok() && encoded.error().code == Code::Unsupported && too_early)
     return call->fail(error(Code::Unsupported, "peering requires that every server is upgraded: {}",
                             encoded.error().message));

@@ -5,6 +5,7 @@
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/balancing/sticky.h"
 #include "agent/proxy/listeners/connection_table.h"
+#include "model/releases.h"
 #include "model/service/udp_ports.h"
 
 namespace mesh::proxy {
@@ -54,8 +55,8 @@ EndReport why_no_udp_instance(const ProxySnapshot& snapshot, const UdpTarget& as
   const bool has_instances = known != nullptr && (!known->ports.empty() || !known->udp_ports.empty());
   if (!has_instances || known->udp_ports.contains(asked.port)) return report;
   return {ReasonCode::PortUnknown,
-          fmt::format("no instance has the port {}; add it to udp_ports, on a host with 0.4.0 or later",
-                      asked.port),
+          fmt::format("no instance has the port {}; add it to udp_ports, on a host with {} or later",
+                      asked.port, model::first_release_with(model::kUdpLevel)),
           {}};
 }
 

@@ -35,7 +35,7 @@ struct Store : Applier {
 };
 
 TEST_CASE("a restart changes no index of a key or prefix") {
-  Store store(kKvTombstonesLevel);
+  Store store(model::kKvTombstonesLevel);
   EXPECT_EQ(store.restarted().kv().index_below("config/"), store.index - 1);
   store.expect_same_indexes();
   store.run(kv_command(KvOp::Set, "config/b", "again"));
@@ -45,17 +45,17 @@ TEST_CASE("a restart changes no index of a key or prefix") {
 }
 
 TEST_CASE("deletions below the level of tombstones count as the snapshot's, and then as the level change's") {
-  Store store(kKvTombstonesLevel - 1);
+  Store store(model::kKvTombstonesLevel - 1);
   EXPECT_EQ(store.state().kv_tombstones().size(), 0U);
   EXPECT_EQ(store.restarted().kv().index_below("idle/"), store.index);
-  store.run(model::LevelRaiseCommand{.level = kKvTombstonesLevel});
+  store.run(model::LevelRaiseCommand{.level = model::kKvTombstonesLevel});
   store.run(kv_command(KvOp::Set, "other", "w"));
   EXPECT_EQ(store.state().kv().index_below("config/"), store.index - 1);
   store.expect_same_indexes();
 }
 
 TEST_CASE("stored tombstones are dropped together at their limit") {
-  Store store(kKvTombstonesLevel);
+  Store store(model::kKvTombstonesLevel);
   const std::uint64_t idle = store.state().kv().index_below("idle/");
   for (std::size_t i = 0; i < KvTable::kTombstoneBytesMax / model::kKvKeyMax; ++i) {
     REQUIRE_EQ(store.state().kv().index_below("idle/"), idle);

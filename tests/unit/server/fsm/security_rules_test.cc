@@ -93,13 +93,13 @@ TEST_CASE("a jwt-provider's own CA and an older agent exclude each other") {
   remote.uri = "https://idp.test/keys";
   EXPECT_EQ(model::level_of(model::make_command(put)), 2U);
   remote.cluster.tls_certificates.emplace().trusted_ca.filename = "/ca.pem";
-  EXPECT_EQ(model::level_of(model::make_command(put)), kJwksClusterLevel);
+  EXPECT_EQ(model::level_of(model::make_command(put)), model::kJwksClusterLevel);
   Cluster mixed;
-  REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
+  REQUIRE_EQ(mixed.join(2, model::kUnreportedAgentLevel).code, 0);
   EXPECT(mixed.run(put).message.find("host-2") != std::string::npos);
   Cluster upgraded;
   REQUIRE_EQ(upgraded.run(put).code, 0);
-  EXPECT(upgraded.join(2, kUnreportedAgentLevel).message.find("JWKSCluster") != std::string::npos);
+  EXPECT(upgraded.join(2, model::kUnreportedAgentLevel).message.find("JWKSCluster") != std::string::npos);
 }
 
 TEST_CASE("peer fields that an older agent would skip exclude it") {
@@ -107,15 +107,54 @@ TEST_CASE("peer fields that an older agent would skip exclude it") {
   resolver.entry.redirect.peer = "west";
   const model::QueryPutCommand query{.query = {.selection = {.service = "web", .peer = "west"}}};
   for (const model::Command& command : {model::make_command(resolver), model::make_command(query)}) {
-    EXPECT_EQ(model::level_of(command), kPeerFieldsLevel);
+    EXPECT_EQ(model::level_of(command), model::kPeerFieldsLevel);
     Cluster mixed;
-    REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
+    REQUIRE_EQ(mixed.join(2, model::kUnreportedAgentLevel).code, 0);
     EXPECT(mixed.run(command).message.find("host-2") != std::string::npos);
     EXPECT(check_peer_rules(mixed.state()).ok());  // nothing was stored
     Cluster upgraded;
     REQUIRE_EQ(upgraded.run(command).code, 0);
-    EXPECT(upgraded.join(2, kUnreportedAgentLevel).message.find("SamenessGroup") != std::string::npos);
+    EXPECT(upgraded.join(2, model::kUnreportedAgentLevel).message.find("SamenessGroup") != std::string::npos);
   }
+}
+
+TEST_CASE("joins and restores name rules in the released order and words") {
+  model::ConfigPutCommand jwks{.entry = {.kind = model::ConfigKind::JwtProvider, .name = "idp"}};
+  model::RemoteKeySet& remote = jwks.entry.json_web_key_set.emplace().remote.emplace();
+  remote.uri = "https://idp.test/keys";
+  remote.cluster.tls_certificates.emplace().trusted_ca.filename = "/ca.pem";
+  const model::ConfigPutCommand mesh_entry{.entry = {.kind = model::ConfigKind::Mesh, .name = "mesh"}};
+  const model::QueryPutCommand query{.query = {.selection = {.service = "web", .peer = "west"}}};
+  model::IntentionUpsertCommand wildcard{.intention = every_host(IntentionAction::Allow)};
+  wildcard.intention.all_nodes = true;
+
+  // Each rule takes precedence over those before it.
+  Cluster joined;
+  const auto expect_join = [&joined](const auto& rule, std::string_view words) {
+    REQUIRE_EQ(joined.run(rule).code, 0);
+    EXPECT_EQ(rule_beyond(joined.state(), model::kUnreportedAgentLevel, joined.time), words);
+  };
+  expect_join(query, "Peer, SamenessGroup or Targets in a prepared query");
+  expect_join(mesh_entry, "the mesh entry");
+  REQUIRE_EQ(joined.issue("a1").code, 0);
+  expect_join(model::CertificateRevokeCommand{.serial = "a1"}, "certificate revocations");
+  expect_join(jwks, "JWKSCluster or UseSNI in idp");
+  expect_join(wildcard, "the intention node/* -> db");
+
+  Cluster restored;
+  const auto expect_restore = [&restored](const auto& rule, std::string_view words) {
+    restored.run(model::AgentLevelCommand{.node_id = host_id(1), .level = model::kCommandLevel});
+    REQUIRE_EQ(restored.run(rule).code, 0);
+    restored.run(model::AgentLevelCommand{.node_id = host_id(1), .level = model::kUnreportedAgentLevel});
+    const Status checked = check_restored_rules(restored.state());
+    REQUIRE(!checked.ok());
+    EXPECT(checked.error().message.find(fmt::format("cannot enforce {}: host-1;", words)) !=
+           std::string::npos);
+  };
+  expect_restore(jwks, "the snapshot's JWKSCluster or UseSNI");
+  expect_restore(wildcard, "the snapshot's rules for node/*");
+  expect_restore(mesh_entry, "the snapshot's mesh entry");
+  expect_restore(query, "Peer, SamenessGroup or Targets in a prepared query");
 }
 
 TEST_CASE("capture networks and an agent of release 0.2 exclude each other") {
@@ -139,7 +178,7 @@ TEST_CASE("capture networks and an agent of release 0.2 exclude each other") {
 
 TEST_CASE("with an older agent, a group's rules may cover peers but not local callers") {
   Cluster mixed;
-  REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
+  REQUIRE_EQ(mixed.join(2, model::kUnreportedAgentLevel).code, 0);
   model::ConfigPutCommand group{.entry = {.kind = model::ConfigKind::SamenessGroup, .name = "prod"}};
   group.entry.members = {{.peer = "west"}};
   EXPECT_EQ(mixed.run(group).code, 0);
@@ -160,7 +199,8 @@ TEST_CASE("an older agent that joins finds no coordinates or Proxy objects in th
   external.node.coordinate = "encoded";
   REQUIRE_EQ(cluster.run(external).code, 0);
   for (const bool older : {false, true}) {
-    REQUIRE_EQ(cluster.join(older ? 3 : 2, older ? kUnreportedAgentLevel : model::kCommandLevel).code, 0);
+    REQUIRE_EQ(cluster.join(older ? 3 : 2, older ? model::kUnreportedAgentLevel : model::kCommandLevel).code,
+               0);
     const model::InstanceView view = cluster.catalog().instances_of("envoy").at(0);
     EXPECT_EQ(view.node->coordinate.empty(), older);
     EXPECT_EQ(view.instance->proxy->json.empty(), older);
