@@ -403,7 +403,7 @@ inline constexpr Duration kPassiveTimeMax = hours(1);
 
 // Key of the row: number of the kind, then the folded name.
 [[nodiscard]] std::string config_key(ConfigKind kind, std::string_view name);
-[[nodiscard]] inline ConfigKind config_key_kind(std::string_view key) { return static_cast<ConfigKind>(key.front()); }
+[[nodiscard]] inline ConfigKind config_key_kind(std::string_view key) { return key.empty() ? ConfigKind::None : static_cast<ConfigKind>(key.front()); }
 [[nodiscard]] inline std::string config_key_name(std::string_view key) { return std::string(key.substr(1)); }
 
 // All that is wrong with the entry by itself, each fault as one sentence that names the field; empty: it can be stored, if what it

@@ -198,6 +198,21 @@ TEST_CASE("rows that no state can hold are refused by the state machine, not by 
   EXPECT_EQ(a.state().kv().size(), 0);
 }
 
+TEST_CASE("a restore rejects a row with an empty key") {
+  for (const model::TableId table : {model::kTableConfig, model::kTableExtendedConfig, model::kTableGatewayConfig}) {
+    Applier a;
+    a.run(init_command());
+    REQUIRE(a.run(model::LevelRaiseCommand{.level = 5}).code == 0);
+    model::SnapshotHead head;
+    head.cluster_id = kClusterId;
+    model::SnapshotWriter writer;
+    Bytes file = writer.begin(head);
+    file += writer.rows({{table, "", encode(model::ConfigEntry{})}});
+    file += writer.end();
+    EXPECT(code_of(restore(a, file)) == Code::Corrupt);
+  }
+}
+
 TEST_CASE("a state of another cluster, and a restore that another one has overtaken, are refused") {
   Applier a;
   a.run(init_command());
